@@ -18,7 +18,7 @@ import (
 
 // architecture is what differs between the kinds of encoders, apart from the switches in forward.h.
 type architecture struct {
-	// configure, if not nil, checks the architecture's own settings, and brings the common ones into BERT's form.
+	// configure, if not nil, checks the architecture's own settings, and translates the common ones to BERT's fields.
 	configure   func(*config) error
 	readWeights func(*network, *config, *packer)
 	readHead    func(*config, *tensorFile) (*head, error)
@@ -33,7 +33,7 @@ var (
 	roberta     = architecture{readWeights: readBERT, readHead: robertaHead, positionsAfterPadding: true}
 )
 
-// architectures has those that run, by the model_type in config.json.
+// architectures has the supported architectures, by the model_type in config.json.
 var architectures = map[string]architecture{
 	"bert":        {readWeights: readBERT, readHead: tanhHead("pooler.dense", "classifier")},
 	"roberta":     roberta,
@@ -60,15 +60,17 @@ func defaultArchitectureConfig() architectureConfig {
 	return architectureConfig{Padding: 1, Buckets: mpnetBuckets, modernBERTConfig: defaultModernBERTConfig()}
 }
 
+// applyArchitecture refuses a model whose architecture can't run, and calls that architecture's configure.
 func (c *config) applyArchitecture() error {
 	a, ok := architectures[c.Type]
+	paddingHasPosition := c.Padding >= 0 && c.Padding < c.Positions
 	switch {
 	case !ok:
 		return unsupported("its architecture is %q %q, and only %q run in the server",
 			c.Type, c.Architectures, slices.Sorted(maps.Keys(architectures)))
 	case len(c.OwnCode) > 0 && c.Type != "bert": // such BERT models run as plain BERT, and collections rely on it
 		return unsupported("it comes with its own Python code (auto_map)")
-	case a.positionsAfterPadding && (c.Padding < 0 || c.Padding >= c.Positions):
+	case a.positionsAfterPadding && !paddingHasPosition: // lookUp would read outside the table of positions
 		return fmt.Errorf("config.json: pad_token_id is %d; it must be at least 0, and below max_position_embeddings",
 			c.Padding)
 	case a.configure != nil:
@@ -77,7 +79,7 @@ func (c *config) applyArchitecture() error {
 	return nil
 }
 
-// defaultTokenizerClasses are those of the models whose tokenizer_config.json names none, by their model_type.
+// defaultTokenizerClasses has the class for a model whose tokenizer_config.json names none, by its model_type.
 var defaultTokenizerClasses = map[string]string{"roberta": "RobertaTokenizer", "xlm-roberta": "XLMRobertaTokenizer"}
 
 // applyTokenizerClass changes a tokenizer's definition where its class in the transformers library overrides it.
@@ -110,7 +112,8 @@ func (c *config) padding() int {
 // window returns the number of tokens for which the model has positions.
 func (c *config) window() int { return c.Positions - c.padding() - 1 }
 
-// layerWeights returns the number of weights in the linear layers of one layer.
+// layerWeights returns the number of weights in the linear layers of one layer: four square matrices for the attention
+// (query, key, value and output), and two for the feed-forward network, or three with a gate.
 func (c *config) layerWeights() int {
 	if architectures[c.Type].gated {
 		return c.Hidden * (4*c.Hidden + 3*c.Intermediate)
@@ -153,7 +156,8 @@ func configureMPNet(c *config) error {
 		return unsupported("its relative_attention_num_buckets is %d, and only %d is supported",
 			c.Buckets, mpnetBuckets)
 	}
-	c.Types, c.Padding = 1, 1 // the transformers library ignores pad_token_id here
+	c.Types = 1   // MPNet has no token types
+	c.Padding = 1 // the transformers library ignores pad_token_id here
 	return nil
 }
 
@@ -161,16 +165,19 @@ func configureMPNet(c *config) error {
 func readMPNet(n *network, c *config, p *packer) {
 	readPostNorm(n, c, p, attentionNames{"attn.q", "attn.k", "attn.v", "attn.o", "LayerNorm"})
 	byBucket := p.table("encoder.relative_attention_bias.weight", mpnetBuckets, c.Heads)
+	// Expand the buckets into a bias for each head and distance, so that the kernel needs no bucket arithmetic.
 	distances := 2*c.Positions - 1
 	byDistance := p.allocate(c.Heads*distances, nil)
 	if p.err != nil {
 		return
 	}
 	for i := range byDistance {
-		head, distance := i/distances, i%distances-(c.Positions-1)
+		head := i / distances
+		distance := i%distances - (c.Positions - 1)
 		byDistance[i] = byBucket[relativeBucket(distance)*c.Heads+head]
 	}
-	n.model.relative_bias, n.model.positions = (*C.float)(&byDistance[0]), C.int(c.Positions)
+	n.model.relative_bias = (*C.float)(&byDistance[0])
+	n.model.positions = C.int(c.Positions)
 }
 
 // relativeBucket is T5's bucket for a key's position minus the query's. Each direction has half the buckets: one for
@@ -179,7 +186,9 @@ func relativeBucket(distance int) int {
 	const half, exact = mpnetBuckets / 2, mpnetBuckets / 4
 	bucket := max(distance, -distance)
 	if bucket >= exact {
-		bucket = min(exact+bits.Len(uint(bucket*bucket/(exact*exact)))-1, half-1)
+		// This is floor(2 * log2(bucket/exact)), computed in integers as the logarithm of the square.
+		halfDoublings := bits.Len(uint(bucket*bucket/(exact*exact))) - 1
+		bucket = min(exact+halfDoublings, half-1)
 	}
 	if distance > 0 {
 		return half + bucket

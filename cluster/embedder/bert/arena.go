@@ -19,7 +19,7 @@ type arena struct {
 
 // allocate returns zeroed memory that begins at a cache line.
 func (a *arena) allocate(floats int) ([]float32, error) {
-	size := (floats + 15) &^ 15
+	size := (floats + 15) &^ 15 // whole cache lines, of 16 floats each
 	if size > len(a.unused) {
 		chunk, err := unix.Mmap(-1, 0, 4*max(size, chunkFloats),
 			unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)

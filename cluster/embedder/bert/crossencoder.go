@@ -12,7 +12,8 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
 
-// usualMultiplications is how many weights a CPU multiplies in a second. It gives the first estimate of a model's speed.
+// usualMultiplications is how many weights a typical CPU multiplies in a second. It gives the estimate of a model's
+// speed until calls have been measured.
 const usualMultiplications = 25e9
 
 // maxPairTokens is the most that a cross-encoder reads of a query and a text. With a window of 8,192 tokens, one long
@@ -49,7 +50,7 @@ func loadCrossEncoder(ctx context.Context, source *hub.Source, k kernel) (*Cross
 	case len(c.Labels) > 1:
 		return nil, fmt.Errorf("it is a classifier with %d labels, and a reranker has a single score", len(c.Labels))
 	}
-	weights := c.Layers * c.layerWeights()
+	weights := c.Layers * c.layerWeights() // each token is multiplied with each of them once
 	e := &CrossEncoder{cpus: runtime.GOMAXPROCS(0)}
 	e.queue = callqueue.New(callqueue.Options{
 		Slots: int64(e.cpus), UnitTime: time.Duration(float64(weights) / usualMultiplications * float64(time.Second)),
@@ -89,13 +90,13 @@ func (e *CrossEncoder) Score(ctx context.Context, query string, texts []string) 
 
 // size returns how many CPUs the inputs keep busy, and how many tokens each of these gets.
 func (e *CrossEncoder) size(inputs []tokenizer.Encoding) callqueue.Size {
-	tokens, passes := 0, 0
+	var tokens, passes int
 	for _, input := range inputs {
 		tokens += len(input.IDs)
 	}
 	for rest := inputs; len(rest) > 0; passes++ {
 		rest = rest[len(nextPass(rest)):]
 	}
-	cpus := min(max(passes, 1), e.cpus)
+	cpus := min(max(passes, 1), e.cpus) // a pass runs on one CPU
 	return callqueue.Size{Slots: int64(cpus), Work: float64(max(tokens, 1)) / float64(cpus)}
 }

@@ -23,16 +23,21 @@ type Encoder struct {
 	normalize, lowerCase bool
 
 	queryPrefix, documentPrefix string
-	// queryTokens is the token limit of a query, and maxTokens that of a document.
-	queryTokens, dimensions int
+	// queryTokens is the token limit of a query. That of a document is model.maxTokens.
+	queryTokens int
+	// dimensions is the length of the vectors, which truncate_dim may set below that of the hidden states.
+	dimensions int
 	// skipsPrompt says that the pooling leaves out the tokens of the prefix.
 	skipsPrompt bool
 
+	// These are for SettingsFingerprint.
 	files      files
 	overridden string // the normalizer's settings, if they aren't those of tokenizer.json
-	former     *Encoder
-	ignored    []string
-	unchecked  error
+
+	// See the methods Former, Ignored and Unchecked.
+	former    *Encoder
+	ignored   []string
+	unchecked error
 }
 
 // poolings are the supported ways to make one vector of the states of a text's tokens.
@@ -62,6 +67,7 @@ func loadEncoder(ctx context.Context, source *hub.Source, k kernel) (*Encoder, e
 	return readEncoder(ctx, source, k, false)
 }
 
+// readEncoder loads an encoder. With mayIgnore, a model that has unsupported settings is loaded in its former form.
 func readEncoder(ctx context.Context, source *hub.Source, k kernel, mayIgnore bool) (*Encoder, error) {
 	c, err := readConfig(ctx, source)
 	if err != nil {
@@ -79,37 +85,41 @@ func readEncoder(ctx context.Context, source *hub.Source, k kernel, mayIgnore bo
 		return nil, err
 	}
 	refused := s.unsupported()
+	// readPooling accepts skipsPrompt only with cls pooling. Even there it is harmless only if the model has no prompt.
 	if query, document := s.model.prefixes(source.Name(), ""); e.skipsPrompt && query+document != "" {
 		refused = append(refused, "include_prompt")
 	}
 	if len(refused) > 0 && !mayIgnore {
 		return nil, unsupported("its settings %q are %w", refused, ErrSetting)
 	}
-	basic, _ := s.limit("max_seq_length")
-	query, _ := s.limit(queryLimits...)
-	document, _ := s.limit(documentLimits...)
-	if least := min(basic, query, document); least < minTokens {
+	formerLimit, _ := s.limit("max_seq_length")
+	queryLimit, _ := s.limit(queryLimits...)
+	documentLimit, _ := s.limit(documentLimits...)
+	if least := min(formerLimit, queryLimit, documentLimit); least < minTokens {
 		return nil, fmt.Errorf("its token limit is %d; it must be at least %d", least, minTokens)
 	}
-	if err := e.load(ctx, source, c, max(basic, query, document), k, nil); err != nil {
+	if err := e.load(ctx, source, c, max(formerLimit, queryLimit, documentLimit), k, nil); err != nil {
 		return nil, err
 	}
 	if e.files, err = describeFiles(ctx, source, c); err != nil {
 		return nil, err
 	}
 
-	// First the settings that all releases apply, and then the others.
-	mostTokens := e.maxTokens
-	e.maxTokens, e.queryTokens, e.dimensions = min(basic, mostTokens), min(basic, mostTokens), e.network.hidden
+	// Apply the settings in two stages, and copy the encoder in between: the copy is the one that Former describes.
+	mostTokens := e.maxTokens // load has capped the highest limit at the model's positions
+	e.maxTokens = min(formerLimit, mostTokens)
+	e.queryTokens = e.maxTokens
+	e.dimensions = e.network.hidden
 	e.queryPrefix, e.documentPrefix = s.model.prefixes(e.name, e.digest)
-	e.lowerCase, e.unchecked = s.transformer["do_lower_case"] == true, s.unchecked
+	e.lowerCase = s.transformer["do_lower_case"] == true
+	e.unchecked = s.unchecked
 	former := *e
 	changed, err := s.apply(ctx, source, c, e, mostTokens)
 	former.ignored = slices.Concat(refused, changed)
 	switch {
 	case err != nil:
 		return nil, err
-	case len(refused) > 0:
+	case len(refused) > 0: // only with mayIgnore
 		return &former, nil
 	case len(changed) > 0 && c.Type == "bert": // earlier releases ran no other architecture
 		e.former = &former
@@ -127,7 +137,7 @@ func (e *Encoder) Ignored() []string { return e.ignored }
 // Unchecked returns an error if the hub couldn't be asked for a file that a cached model probably doesn't need.
 func (e *Encoder) Unchecked() error { return e.unchecked }
 
-// ForQueries returns the encoder with the token limit of queries. That of e is for documents.
+// ForQueries returns a copy of the encoder with the token limit of queries. e itself has the limit of documents.
 func (e *Encoder) ForQueries() *Encoder {
 	queries := *e
 	queries.maxTokens = e.queryTokens
@@ -141,8 +151,9 @@ func (e *Encoder) readModules(ctx context.Context, source *hub.Source) error {
 		return err
 	}
 	for _, module := range modules {
-		switch kind := path.Ext(module.Type); {
-		case kind == ".Transformer" && module.Path == "":
+		kind := path.Ext(module.Type) // the class name, as in sentence_transformers.models.Pooling
+		switch {
+		case kind == ".Transformer" && module.Path == "": // load reads it, from the model's top folder only
 		case kind == ".Normalize":
 			e.normalize = true
 		case kind == ".Pooling" && fs.ValidPath(module.Path):
@@ -196,14 +207,17 @@ var e5Name = regexp.MustCompile(`(?i)(^|[/_-])e5-(small|base|large)`)
 
 const e5SmallV2 = "45bfa60070649aae2244fbc9d508537779b93b6f353c17b0f95ceccb1c5116c1"
 
+// document returns the prompt for documents, which has one of three names.
 func (p prompts) document() string {
 	return cmp.Or(p.ByName["document"], p.ByName["passage"], p.ByName["corpus"])
 }
 
+// prefixes returns the prefixes of a model, given its name and the SHA-256 of its weights.
 func (p prompts) prefixes(name, digest string) (query, document string) {
 	query = cmp.Or(p.ByName["query"], p.ByName[p.Default])
 	document = cmp.Or(p.document(), p.ByName[p.Default])
-	if query == "" && document == "" && (e5Name.MatchString(name) || digest == e5SmallV2) {
+	isE5 := e5Name.MatchString(name) || digest == e5SmallV2
+	if isE5 && query == "" && document == "" {
 		return "query: ", "passage: "
 	}
 	return query, document
@@ -237,7 +251,8 @@ func (e *Encoder) Embed(ctx context.Context, priority Priority, texts []string) 
 		inputs[i] = e.encode(text, e.maxTokens)
 	}
 	vectors := make([][]float32, len(texts))
-	err := e.network.run(ctx, priority, inputs, e.pooling == "cls", func(i int, s states) { vectors[i] = e.pool(s) })
+	firstOnly := e.pooling == "cls"
+	err := e.network.run(ctx, priority, inputs, firstOnly, func(i int, s states) { vectors[i] = e.pool(s) })
 	if err != nil {
 		return nil, err
 	}
@@ -258,7 +273,7 @@ func (e *Encoder) pool(s states) []float32 {
 	}
 	divisor := 1.0
 	switch {
-	case e.normalize:
+	case e.normalize: // it cancels any other divisor
 		divisor = max(math.Sqrt(dot(vector, vector)), 1e-12)
 	case e.pooling == "mean":
 		divisor = float64(s.tokens)
@@ -268,7 +283,7 @@ func (e *Encoder) pool(s states) []float32 {
 	for i := range vector {
 		vector[i] /= float32(divisor)
 	}
-	return vector[:e.dimensions] // sentence-transformers doesn't normalize it again either
+	return vector[:e.dimensions] // as in sentence-transformers, a truncated vector isn't normalized again
 }
 
 func dot(a, b []float32) (sum float64) {

@@ -50,10 +50,14 @@ func describeFiles(ctx context.Context, source *hub.Source, c *config) (files, e
 	add := func(file map[string]json.RawMessage, keys []string) {
 		for _, key := range keys {
 			var value bytes.Buffer
-			// Compact fails for a missing key. null means the same as that, except in local_rope_theta.
-			if json.Compact(&value, file[key]) == nil && (value.String() != "null" || key == "local_rope_theta") {
-				fmt.Fprintf(digest, "%s=%s\n", key, value.Bytes())
+			if json.Compact(&value, file[key]) != nil {
+				continue // the key is missing
 			}
+			// null means the same as a missing key, except in local_rope_theta, where it stands for the global base.
+			if value.String() == "null" && key != "local_rope_theta" {
+				continue
+			}
+			fmt.Fprintf(digest, "%s=%s\n", key, value.Bytes())
 		}
 	}
 	add(network, networkKeys)
@@ -71,7 +75,7 @@ func (e *Encoder) SettingsFingerprint(documentPrefix string) string {
 	return fmt.Sprintf("%x", digest[:4])
 }
 
-// FindWeights returns the commits of a model whose weights are in the cache and have one of some fingerprints.
+// FindWeights returns the commits of a model whose weights are in the cache and have one of the given fingerprints.
 func FindWeights(source *hub.Source, fingerprints []string) (commits []string) {
 	wanted := func(f hub.File) bool {
 		return slices.ContainsFunc(fingerprints, func(one string) bool { return strings.HasPrefix(f.SHA256, one) })

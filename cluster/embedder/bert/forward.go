@@ -21,7 +21,7 @@ import (
 // A kernel is an instruction set for which the forward pass is compiled.
 type kernel int
 
-// bestKernel returns the fastest kernel of this CPU, which also runs all lower ones.
+// bestKernel returns the fastest kernel that this CPU supports. It supports all kernels with lower numbers too.
 func bestKernel() kernel { return kernel(C.snip_bert_best_kernel()) }
 
 // quantized reports whether the kernel multiplies 16-bit integers in place of floats.
@@ -44,7 +44,7 @@ type network struct {
 	model  C.snip_bert_model
 	layers []C.snip_bert_layer
 	hidden int
-	// The embedding tables have one row of hidden values for each id. An architecture may have only words.
+	// The embedding tables have one row of hidden values for each id. positions and types may be nil.
 	words, positions, types []float32
 	// padding is config.padding.
 	padding int
@@ -83,7 +83,8 @@ type packer struct {
 
 func padded(n int) int { return (n + C.SNIP_BERT_PAD - 1) / C.SNIP_BERT_PAD * C.SNIP_BERT_PAD }
 
-// allocate returns zeroed memory, once it has checked that the file has the tensors that will fill it.
+// allocate returns zeroed memory for the named tensors. It first checks that the file has them in that shape, so that
+// a wrong size in config.json can't cause a huge allocation.
 func (p *packer) allocate(floats int, names []string, shape ...int) (memory []float32) {
 	for _, name := range names {
 		if p.err == nil {
@@ -102,6 +103,7 @@ func (p *packer) read(to []float32, name string, shape ...int) {
 	}
 }
 
+// table reads a tensor of two dimensions as it is, without packing.
 func (p *packer) table(name string, rows, width int) []float32 {
 	table := p.allocate(rows*width, []string{name}, rows, width)
 	p.read(table, name, rows, width)
@@ -131,15 +133,17 @@ func (p *packer) norm(width int, name string) C.snip_bert_norm {
 	return C.snip_bert_norm{gain: p.vector(width, name+".weight"), bias: p.bias(width, name+".bias")}
 }
 
-// linear packs linear layers with the same input as one, whose outputs are theirs in order.
+// linear fuses linear layers that have the same input into one, which concatenates their outputs, and packs it.
 func (p *packer) linear(inputs, outputs int, layers ...string) C.snip_bert_linear {
 	var weights, biases []string
 	for _, layer := range layers {
-		weights, biases = append(weights, layer+".weight"), append(biases, layer+".bias")
+		weights = append(weights, layer+".weight")
+		biases = append(biases, layer+".bias")
 	}
-	total, depth := len(layers)*outputs, inputs
+	total := len(layers) * outputs
+	depth := inputs // the rows of a panel
 	if p.quantize {
-		depth = (inputs + 1) / 2
+		depth = (inputs + 1) / 2 // two 16-bit weights take the place of one float
 	}
 	packed := p.allocate(padded(total)*depth, weights, outputs, inputs)
 	scales := p.allocate(padded(total), nil)
@@ -151,9 +155,13 @@ func (p *packer) linear(inputs, outputs int, layers ...string) C.snip_bert_linea
 		p.read(p.buffer[i*outputs*inputs:], name, outputs, inputs)
 	}
 	for o := range total {
-		row, column := p.buffer[o*inputs:][:inputs], packed[o/p.panel*p.panel*depth+o%p.panel:]
+		// The weights of an output are a row in the file, and become a column of a panel: see snip_bert_linear.
+		row := p.buffer[o*inputs:][:inputs]
+		panelStart := o / p.panel * p.panel * depth
+		column := packed[panelStart+o%p.panel:]
 		if p.quantize {
-			scales[o] = quantize(unsafe.Slice((*[2]int16)(unsafe.Pointer(&column[0])), len(column)), p.panel, row)
+			pairs := unsafe.Slice((*[2]int16)(unsafe.Pointer(&column[0])), len(column))
+			scales[o] = quantize(pairs, p.panel, row)
 			continue
 		}
 		for i, weight := range row {
@@ -176,7 +184,7 @@ func quantize(pairs [][2]int16, stride int, row []float32) float32 {
 	if length == 0 {
 		return 0
 	}
-	factor := C.SNIP_BERT_LENGTH / length
+	factor := C.SNIP_BERT_LENGTH / length // no dot product can overflow then: see forward.h
 	for i, weight := range row {
 		pairs[i/2*stride][i%2] = int16(math.RoundToEven(float64(weight) * factor))
 	}
@@ -214,7 +222,8 @@ func (n *network) forward(ctx context.Context, texts []tokenizer.Encoding, first
 ) error {
 	defer runtime.KeepAlive(n)
 	pass, floats := n.newPass(texts)
-	if pass.nice = C.int(nice); firstOnly {
+	pass.nice = C.int(nice)
+	if firstOnly {
 		pass.first_only = 1
 	}
 	lengths := make([]C.int32_t, len(texts))
@@ -226,16 +235,20 @@ func (n *network) forward(ctx context.Context, texts []tokenizer.Encoding, first
 		return err
 	}
 	defer release()
-	model, stride := n.model, n.stride()
-	rows, scratch := memory[:int(pass.tokens)*stride], memory[int(pass.tokens)*stride:]
+	model := n.model
+	stride := n.stride()
+	// The memory begins with a row for each token. The pass replaces the input embedding in it by the last state.
+	rows := memory[:int(pass.tokens)*stride]
+	scratch := memory[len(rows):]
 
 	n.lookUp(rows, stride, texts)
 	stop := context.AfterFunc(ctx, func() { atomic.StoreInt32((*int32)(&pass.canceled), 1) })
 	errno := C.snip_bert_forward(&model, &n.layers[0], pass, &lengths[0],
 		(*C.float)(&rows[0]), (*C.float)(&scratch[0]))
 	if !stop() {
-		return ctx.Err()
-	} else if errno != 0 {
+		return ctx.Err() // the pass may have ended early, without a result
+	}
+	if errno != 0 {
 		return fmt.Errorf("start a thread for the model: %w", syscall.Errno(errno))
 	}
 	for i, text := range texts {
@@ -265,7 +278,8 @@ func (n *network) lookUp(rows []float32, stride int, texts []tokenizer.Encoding)
 			clear(rows[:stride])
 			add(n.words, int(id))
 			add(n.types, int(text.Types[i]))
-			if int(id) == n.padding { // a text may have "<pad>" in it
+			if int(id) == n.padding {
+				// A text may contain "<pad>". As in fairseq, that token has a fixed position, and isn't counted.
 				add(n.positions, n.padding)
 			} else {
 				position++

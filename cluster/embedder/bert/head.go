@@ -1,7 +1,6 @@
 package bert
 
 import (
-	"cmp"
 	"math"
 	"slices"
 )
@@ -28,12 +27,17 @@ var activations = map[string]func(float64) float64{
 func tanhHead(dense, classifier string) func(*config, *tensorFile) (*head, error) {
 	return func(c *config, file *tensorFile) (*head, error) {
 		h := &head{activation: math.Tanh}
-		return h, cmp.Or(
-			h.dense.read(file, dense, true, c.Hidden, c.Hidden),
-			h.classifier.read(file, classifier, true, 1, c.Hidden))
+		if err := h.dense.read(file, dense, true, c.Hidden, c.Hidden); err != nil {
+			return nil, err
+		}
+		if err := h.classifier.read(file, classifier, true, 1, c.Hidden); err != nil {
+			return nil, err
+		}
+		return h, nil
 	}
 }
 
+// logit returns the score of a text, from the states of its tokens.
 func (h *head) logit(s states) float32 {
 	pooled := slices.Clone(s.token(0)) // without mean, s has only that token
 	for t := 1; t < s.tokens; t++ {
@@ -54,13 +58,15 @@ func (h *head) logit(s states) float32 {
 	return float32(h.classifier.output(0, x))
 }
 
+// normalize applies the layer normalization in place.
 func (h *head) normalize(x []float32) {
 	var sum float64
 	for _, v := range x {
 		sum += float64(v)
 	}
 	mean := sum / float64(len(x))
-	deviation := math.Sqrt(max(dot(x, x)/float64(len(x))-mean*mean, 0) + h.epsilon)
+	variance := max(dot(x, x)/float64(len(x))-mean*mean, 0) // rounding may make the difference negative
+	deviation := math.Sqrt(variance + h.epsilon)
 	for i, v := range x {
 		x[i] = float32((float64(v)-mean)/deviation)*h.norm.weights[i] + h.norm.bias[i]
 	}
@@ -71,6 +77,7 @@ type linear struct{ weights, bias []float32 }
 
 // read reads weights of a shape that begins with the number of outputs. Unless biased, the bias is zero.
 func (l *linear) read(file *tensorFile, name string, biased bool, shape ...int) error {
+	// Check the shape before allocating, as packer.allocate does.
 	if _, err := file.find(name+".weight", shape); err != nil {
 		return err
 	}
@@ -78,9 +85,13 @@ func (l *linear) read(file *tensorFile, name string, biased bool, shape ...int) 
 	for _, n := range shape {
 		size *= n
 	}
-	l.weights, l.bias = make([]float32, size), make([]float32, shape[0])
-	if err := file.read(l.weights, name+".weight", shape); err != nil || !biased {
+	l.weights = make([]float32, size)
+	l.bias = make([]float32, shape[0])
+	if err := file.read(l.weights, name+".weight", shape); err != nil {
 		return err
+	}
+	if !biased {
+		return nil
 	}
 	return file.read(l.bias, name+".bias", shape[:1])
 }

@@ -1,6 +1,3 @@
-// Package bert runs BERT, RoBERTa, XLM-RoBERTa, MPNet and ModernBERT on the CPU, from the files that models are
-// published in: sentence-transformers, which embed texts (Encoder), and cross-encoders, which score how well a text
-// answers a query (CrossEncoder). ../DESIGN.md explains how.
 package bert
 
 import (
@@ -17,7 +14,7 @@ import (
 )
 
 const (
-	// weightsFile has a model's weights, or else pyTorchFile.
+	// A model's weights are in weightsFile or, if it has no such file, in pyTorchFile.
 	weightsFile, pyTorchFile = "model.safetensors", "pytorch_model.bin"
 	// fingerprintDigits of the weights' SHA-256 tell models apart.
 	fingerprintDigits = 16
@@ -74,6 +71,7 @@ func readOptionalJSON(ctx context.Context, source *hub.Source, name string, to a
 
 // readConfig reads config.json, and refuses what this package would compute wrongly.
 func readConfig(ctx context.Context, source *hub.Source) (*config, error) {
+	// A key that the file lacks keeps the default of the transformers library.
 	c := &config{Activation: "gelu", PositionType: "absolute", Types: 2, Epsilon: 1e-12}
 	c.architectureConfig = defaultArchitectureConfig()
 	if err := readJSON(ctx, source, "config.json", c); err != nil {
@@ -145,19 +143,22 @@ func (m *model) MaxTokens() int { return m.maxTokens }
 func (m *model) Kernel() string { return kernel(m.network.model.kernel).String() }
 
 // load reads the tokenizer, and then the weights, so that nothing large is downloaded for a model that can't run.
-// maxTokens is the limit of an encoder, which applies tokenizer_config.json itself. With 0, that file gives the limit
-// and the normalizer's settings. head, if not nil, reads further tensors.
+// An encoder passes its limit as maxTokens, and applies tokenizer_config.json itself. A cross-encoder passes 0, and
+// gets the limit and the normalizer's settings from that file. head, if not nil, reads further tensors.
 func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxTokens int, k kernel,
 	head func(*tensorFile) error,
 ) error {
-	m.name, m.trims = source.Name(), c.Type == "bert"
+	m.name = source.Name()
+	m.trims = c.Type == "bert"
 	if err := m.loadTokenizer(ctx, source, c, maxTokens); err != nil {
 		return err
 	}
-	name, openTensors := weightsFile, openSafetensors
+	name := weightsFile
+	openTensors := openSafetensors
 	weights, err := source.File(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		name, openTensors = pyTorchFile, openPyTorch
+		name = pyTorchFile
+		openTensors = openPyTorch
 		weights, err = source.File(ctx, name)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -192,7 +193,8 @@ func (m *model) loadTokenizer(ctx context.Context, source *hub.Source, c *config
 		}
 		maxTokens = int(min(settings.MaxTokens, maxSize))
 	}
-	if m.maxTokens = min(maxTokens, c.window()); m.maxTokens < minTokens {
+	m.maxTokens = min(maxTokens, c.window())
+	if m.maxTokens < minTokens {
 		return fmt.Errorf("its token limit is %d; it must be at least %d", m.maxTokens, minTokens)
 	}
 	var definition tokenizer.Definition

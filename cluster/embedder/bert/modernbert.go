@@ -54,10 +54,19 @@ func defaultModernBERTConfig() modernBERTConfig {
 
 func configureModernBERT(c *config) error {
 	// Many files also have BERT's settings for these, which ModernBERT ignores.
-	c.Activation, c.Epsilon, c.PositionType, c.Types = c.HiddenActivation, c.NormEpsilon, "absolute", 1
+	c.Activation = c.HiddenActivation
+	c.Epsilon = c.NormEpsilon
+	c.PositionType = "absolute" // the value that readConfig accepts; the positions are always rotary
+	c.Types = 1
 	c.Decoder = c.Decoder || c.Causal
+
+	// rope_parameters takes precedence over the older keys.
 	c.GlobalBase = cmp.Or(c.Rope.Global.Base, c.GlobalBase)
-	c.LocalBase = new(cmp.Or(c.Rope.Local.Base, *cmp.Or(c.LocalBase, &c.GlobalBase)))
+	localBase := c.GlobalBase
+	if c.LocalBase != nil {
+		localBase = *c.LocalBase
+	}
+	c.LocalBase = new(cmp.Or(c.Rope.Local.Base, localBase))
 	for _, rope := range []ropeConfig{c.Rope.Global, c.Rope.Local} {
 		if kind := cmp.Or(rope.Type, rope.OldType, "default"); kind != "default" {
 			return unsupported("its rope_type is %q, and only default is supported", kind)
@@ -81,7 +90,7 @@ func configureModernBERT(c *config) error {
 		return fmt.Errorf("config.json: local_attention is %d; it must be 2 to %d", c.LocalAttention, maxSize)
 	case c.GlobalEvery < 1 || c.GlobalBase < 1 || *c.LocalBase < 1:
 		return errors.New("config.json: global_attn_every_n_layers and each rope_theta must be at least 1")
-	case c.Heads > 0 && c.Hidden/c.Heads%2 != 0:
+	case c.Heads > 0 && c.Hidden/c.Heads%2 != 0: // RoPE rotates pairs of values; readConfig refuses 0 heads later
 		return errors.New("config.json: hidden_size must be an even multiple of num_attention_heads")
 	}
 	return nil
@@ -106,10 +115,15 @@ func readModernBERT(n *network, c *config, p *packer) {
 	}
 	n.words = p.table("embeddings.tok_embeddings.weight", c.Vocabulary, c.Hidden)
 	n.model.embedding_norm = norm("embeddings.norm") // also the first layer's, which has none of its own
-	n.model.pre_norm, n.model.gated = 1, 1
-	n.model.rope_base, n.model.window_rope_base = C.float(c.GlobalBase), C.float(*c.LocalBase)
+	n.model.pre_norm = 1
+	n.model.gated = 1
+	n.model.rope_base = C.float(c.GlobalBase)
+	n.model.window_rope_base = C.float(*c.LocalBase)
 	for i := 0; i < c.Layers && p.err == nil; i++ {
-		name, nextNorm := fmt.Sprintf("layers.%d.", i), fmt.Sprintf("layers.%d.attn_norm", i+1)
+		name := fmt.Sprintf("layers.%d.", i)
+		// The forward pass normalizes after each block, and ModernBERT before. So each block gets the normalization of
+		// the block that follows it.
+		nextNorm := fmt.Sprintf("layers.%d.attn_norm", i+1)
 		if i == c.Layers-1 {
 			nextNorm = "final_norm"
 		}
@@ -130,8 +144,14 @@ func readModernBERT(n *network, c *config, p *packer) {
 
 func readModernBERTHead(c *config, file *tensorFile) (*head, error) {
 	h := &head{mean: c.HeadPooling == "mean", activation: activations[c.HeadActivation], epsilon: c.Epsilon}
-	return h, cmp.Or(
-		h.dense.read(file, "head.dense", c.HeadBias, c.Hidden, c.Hidden),
-		h.norm.read(file, "head.norm", c.NormBias, c.Hidden),
-		h.classifier.read(file, "classifier", true, 1, c.Hidden))
+	if err := h.dense.read(file, "head.dense", c.HeadBias, c.Hidden, c.Hidden); err != nil {
+		return nil, err
+	}
+	if err := h.norm.read(file, "head.norm", c.NormBias, c.Hidden); err != nil {
+		return nil, err
+	}
+	if err := h.classifier.read(file, "classifier", true, 1, c.Hidden); err != nil {
+		return nil, err
+	}
+	return h, nil
 }

@@ -30,7 +30,7 @@ var errDamagedPickle = errors.New("its list of tensors is damaged")
 type unpickler struct {
 	input []byte
 	stack []any
-	marks []int // lengths of the stack
+	marks []int // the length of the stack at each open MARK
 	memo  map[int]any
 	err   error
 }
@@ -89,20 +89,21 @@ func (u *unpickler) run(opcode int) {
 		u.setItems(u.popToMark())
 	case 'R': // REDUCE
 		arguments, _ := u.pop().(pickledTuple)
-		if function, _ := u.pop().(pickledName); function == "collections.OrderedDict" {
+		function, _ := u.pop().(pickledName)
+		if function == "collections.OrderedDict" { // it is created empty, and SETITEMS fills it
 			u.push(pickledDict{})
 		} else {
 			u.push(pickledCall{function, arguments})
 		}
 	case 'b': // BUILD sets an object's attributes, which have no weights
 		u.pop()
-	case 'Q': // BINPERSID: the tuple that describes a storage stands for it
+	case 'Q': // BINPERSID would load the storage that a tuple describes; the tuple stays on the stack in its place
 	default:
 		u.err = fmt.Errorf("its list of tensors has the pickle opcode %#02x, which is not supported", opcode)
 	}
 }
 
-// check records an error unless ok, and reports whether there is none so far.
+// check records errDamagedPickle unless ok. It returns false if there has been any error.
 func (u *unpickler) check(ok bool) bool {
 	if !ok && u.err == nil {
 		u.err = errDamagedPickle
@@ -145,10 +146,13 @@ func (u *unpickler) pop() any {
 	return value
 }
 
-func (u *unpickler) popLast(n int) (values pickledTuple) {
-	if from := len(u.stack) - n; u.check(n >= 0 && from >= 0) {
-		values, u.stack = slices.Clone(u.stack[from:]), u.stack[:from]
+func (u *unpickler) popLast(n int) pickledTuple {
+	from := len(u.stack) - n
+	if !u.check(n >= 0 && from >= 0) {
+		return nil
 	}
+	values := slices.Clone(u.stack[from:]) // the next push overwrites this part of the stack
+	u.stack = u.stack[:from]
 	return values
 }
 
@@ -168,7 +172,8 @@ func (u *unpickler) setItems(items pickledTuple) {
 		return
 	}
 	for pair := range slices.Chunk(items, 2) {
-		if key, ok := pair[0].(string); u.check(ok) {
+		key, ok := pair[0].(string)
+		if u.check(ok) {
 			dict[key] = pair[1]
 		}
 	}

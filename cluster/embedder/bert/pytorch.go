@@ -16,7 +16,7 @@ const (
 	maxTensorDimensions = 8
 )
 
-// storageTypes has the names in floatBytes of PyTorch's classes for the values of tensors.
+// storageTypes maps PyTorch's storage classes to the types in floatBytes.
 var storageTypes = map[pickledName]string{
 	"torch.FloatStorage": "F32", "torch.HalfStorage": "F16", "torch.BFloat16Storage": "BF16",
 }
@@ -37,7 +37,8 @@ func (s *tensorFile) readPyTorch() error {
 	if err != nil {
 		return err
 	}
-	list, order := members["data.pkl"], members["byteorder"]
+	list := members["data.pkl"]
+	order := members["byteorder"] // "little" or "big", so its size tells which; older files lack it
 	switch {
 	case list == nil || list.Size() > maxPickleBytes:
 		return errDamagedPickle
@@ -99,28 +100,37 @@ func locateTensor(value any, members map[string]*io.SectionReader) (t tensor, er
 	offset, hasOffset := call.arguments[1].(int)
 	shape, _ := call.arguments[2].(pickledTuple)
 	strides, _ := call.arguments[3].(pickledTuple)
-	if len(storage) < 3 || !hasOffset || offset < 0 || len(shape) != len(strides) || len(shape) > maxTensorDimensions {
+	validOffset := hasOffset && offset >= 0
+	validShape := len(shape) == len(strides) && len(shape) <= maxTensorDimensions
+	if len(storage) < 3 || !validOffset || !validShape {
 		return t, errNoTensor
 	}
 	class, _ := storage[1].(pickledName)
-	if t.Type = storageTypes[class]; t.Type == "" {
+	t.Type = storageTypes[class]
+	if t.Type == "" {
 		return tensor{Type: string(class)}, nil // such as position_ids; find refuses it if it is needed
 	}
 	key, _ := storage[2].(string)
-	values, valueBytes := members["data/"+key], int64(floatBytes[t.Type])
+	values := members["data/"+key]
 	if values == nil {
 		return t, errNoTensor
 	}
+	valueBytes := int64(floatBytes[t.Type])
+	available := values.Size()/valueBytes - int64(offset)
 	t.Shape = make([]int, len(shape))
-	room, count := values.Size()/valueBytes-int64(offset), int64(1)
+	// count is the product of the later dimensions. In row-major order, that is the stride of the current one.
+	count := int64(1)
 	for i := range slices.Backward(shape) {
 		length, _ := shape[i].(int)
-		if length < 1 || int64(length) > room/count {
+		if length < 1 || int64(length) > available/count { // a division, because the product could overflow
 			return t, errNoTensor
-		} else if stride, _ := strides[i].(int); length > 1 && int64(stride) != count {
+		}
+		stride, _ := strides[i].(int)
+		if length > 1 && int64(stride) != count { // with a single element, the stride is never used
 			return t, errors.New("is not stored in row-major order")
 		}
-		t.Shape[i], count = length, count*int64(length)
+		t.Shape[i] = length
+		count *= int64(length)
 	}
 	_, start, _ := values.Outer()
 	start += int64(offset) * valueBytes

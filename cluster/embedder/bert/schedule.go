@@ -43,7 +43,7 @@ var (
 	// a query doesn't wait for a long pass to end, and a flood of queries leaves half the CPU time to the rest.
 	interactiveCPUs = fair.NewSemaphore(fair.Limits{Capacity: int64(runtime.GOMAXPROCS(0))})
 	sharedCPUs      = fair.NewSemaphore(fair.Limits{Capacity: int64(runtime.GOMAXPROCS(0))})
-	// rerankings counts those that are running.
+	// rerankings counts the rerankings that are running.
 	rerankings atomic.Int64
 )
 
@@ -64,11 +64,14 @@ func (n *network) run(ctx context.Context, priority Priority, texts []tokenizer.
 	passes, ctx := errgroup.WithContext(ctx)
 	passes.SetLimit(threads)
 	for done := 0; done < len(texts); {
-		first, pass := done, nextPass(texts[done:])
+		first := done
+		pass := nextPass(texts[first:])
 		done += len(pass)
 		passes.Go(func() error {
 			if isLong(pass) {
-				memory, bytes := longPassMemory[priority], n.reservation(pass)
+				// The memory comes first, so that a pass doesn't hold a CPU while it waits for memory.
+				memory := longPassMemory[priority]
+				bytes := n.reservation(pass)
 				if err := memory.Acquire(ctx, owner, bytes); err != nil {
 					return err
 				}
@@ -107,7 +110,8 @@ func (p Priority) cpus() *fair.Semaphore {
 func nextPass(texts []tokenizer.Encoding) []tokenizer.Encoding {
 	tokens := 0
 	for i, text := range texts {
-		if tokens += len(text.IDs); tokens > passTokens && i > 0 {
+		tokens += len(text.IDs)
+		if tokens > passTokens && i > 0 {
 			return texts[:i]
 		}
 	}

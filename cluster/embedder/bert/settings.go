@@ -16,8 +16,8 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
 
-// settings are what a model's files say about its vectors, apart from the network and the pooling. Each one that
-// changes them is applied, or else named by unsupported.
+// settings are what a model's files say about its vectors, apart from the network and the pooling. A setting that
+// changes the vectors is either applied, or listed by the method unsupported.
 type settings struct {
 	// transformer is sentence_bert_config.json, by paths such as processing_kwargs.text.max_length.
 	transformer map[string]any
@@ -27,7 +27,7 @@ type settings struct {
 		TruncateDim int `json:"truncate_dim"`
 	}
 	tokenizer tokenizerSettings
-	// unchecked is why a file couldn't be had, if the model runs without it.
+	// unchecked has the errors of the files that couldn't be fetched, and without which the model runs.
 	unchecked error
 }
 
@@ -59,27 +59,31 @@ func readSettings(ctx context.Context, source *hub.Source, c *config) (*settings
 		if err := readOptionalJSON(ctx, source, name, &file); err != nil {
 			return nil, err
 		}
-		if flatten(s.transformer, "", file); file != nil || c.Type == "bert" {
+		flatten(s.transformer, "", file)
+		if file != nil || c.Type == "bert" { // the other names are those of other architectures
 			break
 		}
 	}
-	// Whatever has cached a model with its modules has also fetched its prompts, if it has any, but may not have
-	// recorded that it has none. Earlier releases fetched a BERT model's tokenizer_config.json only for a token limit.
+	// A cached model must load without a network, although the cache may not know whether the next two files exist.
+	// The program that cached the modules has fetched the prompts too if there are any, but may not have recorded that
+	// there are none.
 	if err := s.read(ctx, source, "config_sentence_transformers.json", &s.model, isCached); err != nil {
 		return nil, err
 	}
+	// Earlier releases fetched a BERT model's tokenizer_config.json only if they needed it for the token limit.
 	wasSkipped := c.Type == "bert" && s.transformer["max_seq_length"] != nil
 	return s, s.read(ctx, source, "tokenizer_config.json", &s.tokenizer, isCached && wasSkipped)
 }
 
-// read is readOptionalJSON. With mayDoWithout, a file that can't be had sets s.unchecked, unless it is known to exist.
+// read is readOptionalJSON. With mayDoWithout, a failed download is only recorded in s.unchecked, unless the file is
+// known to exist.
 func (s *settings) read(ctx context.Context, source *hub.Source, name string, to any, mayDoWithout bool) error {
 	if mayDoWithout && !source.Has(name) && !source.Lists(name) {
 		limited, cancel := context.WithTimeout(ctx, lateFileTimeout)
 		defer cancel()
 		if _, err := source.File(limited, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			s.unchecked = errors.Join(s.unchecked, err)
-			return ctx.Err()
+			return ctx.Err() // nil, unless the caller has given up
 		}
 	}
 	return readOptionalJSON(ctx, source, name, to)
@@ -109,7 +113,8 @@ func limitsWith(own string) []string {
 	}
 }
 
-// limit returns the token limit that the first of some settings gives, or else the tokenizer, and that setting's name.
+// limit returns the value and the name of the first of the named settings that is set. If none is, it returns the
+// tokenizer's limit.
 func (s *settings) limit(names ...string) (tokens int, name string) {
 	for _, name := range names {
 		if n, _ := s.transformer[name].(float64); n != 0 {
@@ -136,13 +141,7 @@ var usualSettings = map[string]any{
 // unsupported returns the names of the settings that would change the vectors, and can't be applied.
 func (s *settings) unsupported() (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.transformer)) {
-		value := s.transformer[name]
-		_, isNumber := value.(float64)
-		usual, known := usualSettings[name]
-		switch {
-		case known && (usual == nil || usual == value), strings.HasSuffix(name, ".trust_remote_code"):
-		case isNumber && (slices.Contains(queryLimits, name) || slices.Contains(documentLimits, name)):
-		default:
+		if !isSupported(name, s.transformer[name]) {
 			names = append(names, name)
 		}
 	}
@@ -156,6 +155,19 @@ func (s *settings) unsupported() (names []string) {
 		names = append(names, "split_special_tokens")
 	}
 	return names
+}
+
+// isSupported reports whether a setting of sentence_bert_config.json is applied or harmless.
+func isSupported(name string, value any) bool {
+	if usual, known := usualSettings[name]; known {
+		return usual == nil || usual == value
+	}
+	if strings.HasSuffix(name, ".trust_remote_code") {
+		return true // it only permits a model's own code, about which applyArchitecture decides
+	}
+	_, isNumber := value.(float64)
+	isTokenLimit := slices.Contains(queryLimits, name) || slices.Contains(documentLimits, name)
+	return isTokenLimit && isNumber
 }
 
 // ErrSetting is wrapped by the error for a model with a setting that can't be applied. LoadFormerEncoder loads it.
@@ -184,15 +196,19 @@ func (s *settings) apply(ctx context.Context, source *hub.Source, c *config, e *
 	query, hasQuery := s.model.ByName["query"]
 	_, hasDocument := s.model.ByName["document"]
 	document := s.model.document()
-	if hasQuery && hasDocument && query+document != "" && (query != e.queryPrefix || document != e.documentPrefix) {
-		e.queryPrefix, e.documentPrefix, changed = query, document, append(changed, "prompts")
+	statesBoth := hasQuery && hasDocument && query+document != ""
+	differs := query != e.queryPrefix || document != e.documentPrefix
+	if statesBoth && differs {
+		e.queryPrefix, e.documentPrefix = query, document
+		changed = append(changed, "prompts")
 	}
 
 	overridden, err := s.overrideNormalizer(ctx, source, c, e)
 	return append(changed, overridden...), err
 }
 
-// overrideNormalizer gives an encoder the tokenizer that tokenizerSettings.override makes, if that is another one.
+// overrideNormalizer gives an encoder a new tokenizer if tokenizer_config.json overrides its normalizer. The old one
+// stays as it is, because the former encoder uses it.
 func (s *settings) overrideNormalizer(ctx context.Context, source *hub.Source, c *config, e *Encoder) (
 	changed []string, err error,
 ) {
@@ -205,7 +221,8 @@ func (s *settings) overrideNormalizer(ctx context.Context, source *hub.Source, c
 	if err := readJSON(ctx, source, "tokenizer.json", &definition); err != nil {
 		return nil, err
 	}
-	if changed = s.tokenizer.override(&definition); len(changed) == 0 {
+	changed = s.tokenizer.override(&definition)
+	if len(changed) == 0 {
 		return nil, nil
 	}
 	n := definition.Normalizer
@@ -224,14 +241,19 @@ func (t *tokenizerSettings) override(d *tokenizer.Definition) (changed []string)
 	if n == nil || n.Type != bertNormalizer || isGeneric {
 		return nil
 	}
-	if t.StripAccents != nil && *t.StripAccents != *cmp.Or(n.StripAccents, t.LowerCase, &n.LowerCase) {
-		n.StripAccents, changed = t.StripAccents, append(changed, "strip_accents")
+	// A normalizer without strip_accents strips them if it lowers the case, and that may be overridden below.
+	stripsAccents := *cmp.Or(n.StripAccents, t.LowerCase, &n.LowerCase)
+	if t.StripAccents != nil && *t.StripAccents != stripsAccents {
+		n.StripAccents = t.StripAccents
+		changed = append(changed, "strip_accents")
 	}
 	if t.LowerCase != nil && *t.LowerCase != n.LowerCase {
-		n.LowerCase, changed = *t.LowerCase, append(changed, "do_lower_case")
+		n.LowerCase = *t.LowerCase
+		changed = append(changed, "do_lower_case")
 	}
 	if t.SplitChinese != nil && *t.SplitChinese != n.SplitChinese {
-		n.SplitChinese, changed = *t.SplitChinese, append(changed, "tokenize_chinese_chars")
+		n.SplitChinese = *t.SplitChinese
+		changed = append(changed, "tokenize_chinese_chars")
 	}
 	return changed
 }

@@ -30,7 +30,7 @@ type tensor struct {
 // floatBytes has the size of each supported type.
 var floatBytes = map[string]int{"F32": 4, "F16": 2, "BF16": 2}
 
-// encoderNames are those under which a model with a head, such as a cross-encoder, has its encoder.
+// encoderNames are the prefixes of the encoder's tensors in a model with a head, such as a cross-encoder.
 var encoderNames = []string{"bert", "roberta", "mpnet", "model"}
 
 // oldNames translates the names of tensors in models that were converted from TensorFlow.
@@ -51,14 +51,16 @@ func (s *tensorFile) find(name string, shape []int) (tensor, error) {
 	for _, n := range shape {
 		size *= int64(n)
 	}
-	switch from, to := t.Offsets[0], t.Offsets[1]; {
+	from, to := t.Offsets[0], t.Offsets[1]
+	withinFile := 0 <= from && from <= to && to <= s.data.Size()
+	switch {
 	case !ok:
 		return t, fmt.Errorf("the tensor %s is missing", name)
 	case floatBytes[t.Type] == 0:
 		return t, fmt.Errorf("the tensor %s has the type %q; only F32, F16 and BF16 are supported", name, t.Type)
 	case !slices.Equal(t.Shape, shape):
 		return t, fmt.Errorf("the tensor %s has the shape %v, but config.json implies %v", name, t.Shape, shape)
-	case from < 0 || to < from || to > s.data.Size() || to-from != size:
+	case !withinFile || to-from != size:
 		return t, fmt.Errorf("the tensor %s is incomplete: the file is truncated or damaged", name)
 	}
 	return t, nil
@@ -78,13 +80,15 @@ func (s *tensorFile) read(to []float32, name string, shape []int) error {
 		values := to[:len(chunk)/floatBytes[t.Type]]
 		decodeFloats(values, chunk, t.Type)
 		for i, v := range values {
-			if v-v != 0 {
+			if v-v != 0 { // infinite, or not a number
 				return fmt.Errorf("the tensor %s has the value %v: the file is damaged", name, v)
-			} else if math.Abs(float64(v)) < negligible {
+			}
+			if math.Abs(float64(v)) < negligible {
 				values[i] = 0
 			}
 		}
-		at, to = at+int64(len(chunk)), to[len(values):]
+		at += int64(len(chunk))
+		to = to[len(values):]
 	}
 	return nil
 }
@@ -95,15 +99,17 @@ func decodeFloats(to []float32, from []byte, floatType string) {
 		for i := range to {
 			to[i] = math.Float32frombits(binary.LittleEndian.Uint32(from[4*i:]))
 		}
-	case "BF16":
+	case "BF16": // the upper half of a float32
 		for i := range to {
 			to[i] = math.Float32frombits(uint32(binary.LittleEndian.Uint16(from[2*i:])) << 16)
 		}
 	case "F16":
 		for i := range to {
 			half := uint32(binary.LittleEndian.Uint16(from[2*i:]))
-			// The multiplication corrects the exponent's bias, also for subnormal numbers.
-			to[i] = math.Float32frombits(half&0x8000<<16|half&0x7fff<<13) * 0x1p112
+			sign := (half & 0x8000) << 16
+			exponentAndFraction := (half & 0x7fff) << 13
+			// The multiplication changes the exponent's bias from 15 to 127, also for subnormal numbers.
+			to[i] = math.Float32frombits(sign|exponentAndFraction) * 0x1p112
 			if half&0x7c00 == 0x7c00 { // infinite, or not a number
 				to[i] = float32(math.NaN())
 			}

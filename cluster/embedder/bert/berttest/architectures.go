@@ -21,7 +21,9 @@ func Of(architecture string, crossEncoder bool) *Model {
 	m.random = rand.New(rand.NewPCG(2, 0))
 	definition := m.Files["tokenizer.json"].(Object)
 	vocabulary := definition["model"].(Object)["vocab"].(map[string]int)
-	vocabulary["[PAD]"], vocabulary["[CLS]"] = 1, vocabulary["##."]
+	// [PAD] takes the id of [CLS], which takes that of the last token, so the vocabulary keeps its size.
+	vocabulary["[PAD]"] = 1
+	vocabulary["[CLS]"] = vocabulary["##."]
 	delete(vocabulary, "##.")
 	definition["normalizer"] = nil
 	definition["added_tokens"] = []Object{{
@@ -39,14 +41,20 @@ func Of(architecture string, crossEncoder bool) *Model {
 	var addHead func()
 	switch architecture {
 	case "xlm-roberta":
-		class, prefix, addHead = "XLMRoberta", "roberta.", m.addRoBERTaHead
+		class = "XLMRoberta"
+		prefix = "roberta."
+		addHead = m.addRoBERTaHead
 		m.addRoBERTaPositions()
 	case "mpnet":
-		class, prefix, addHead = "MPNet", "mpnet.", m.addRoBERTaHead
+		class = "MPNet"
+		prefix = "mpnet."
+		addHead = m.addRoBERTaHead
 		m.addRoBERTaPositions()
 		m.makeMPNet()
 	case "modernbert":
-		class, prefix, addHead = "ModernBert", "model.", m.addModernBERTHead
+		class = "ModernBert"
+		prefix = "model."
+		addHead = m.addModernBERTHead
 		m.makeModernBERT(crossEncoder)
 	}
 	m.Config()["architectures"] = []string{class + "Model"}
@@ -68,6 +76,7 @@ func (m *Model) rename(to func(name string) string) {
 	m.Tensors = renamed
 }
 
+// addRoBERTaPositions adds two more positions than tokens fit, because they are numbered from the id of [PAD] plus 1.
 func (m *Model) addRoBERTaPositions() {
 	m.Config()["max_position_embeddings"] = LongPositions + 2
 	m.add("embeddings.position_embeddings.weight", 0, 0.3, LongPositions+2, Hidden)

@@ -156,7 +156,8 @@ func (m *Model) safetensors(tb testing.TB) []byte {
 	header := Object{"__metadata__": Object{"format": "pt"}}
 	var data []byte
 	for _, name := range slices.Sorted(maps.Keys(m.Tensors)) {
-		tensor, start := m.Tensors[name], len(data)
+		tensor := m.Tensors[name]
+		start := len(data)
 		for _, v := range tensor.Values {
 			data = binary.LittleEndian.AppendUint32(data, math.Float32bits(v))
 		}
