@@ -39,14 +39,18 @@ type bpe struct {
 
 type merge struct{ rank, id int32 }
 
-// noToken is the id of nothing.
+// noToken is an id that no token has.
 const noToken = -1
 
-// byteLetters returns the printable character that stands for each byte in a byte-level vocabulary.
+// byteLetters returns the printable character that stands for each byte in a byte-level vocabulary. A byte that is
+// printable in Latin-1 stands for itself, and the others get the characters from U+0100 on.
 func byteLetters() (all [256]rune) {
 	next := rune(256)
 	for b := range rune(256) {
-		if all[b] = b; b <= ' ' || b >= 0x7f && b <= 0xa0 || b == 0xad {
+		const noBreakSpace, softHyphen = 0xa0, 0xad
+		invisible := b <= ' ' || b >= 0x7f && b <= noBreakSpace || b == softHyphen
+		all[b] = b
+		if invisible {
 			all[b] = next
 			next++
 		}
@@ -70,7 +74,9 @@ func newBPE(d *modelDefinition, ids int) (*bpe, error) {
 	b := &bpe{merges: make(map[[2]int32]merge, len(d.Merges))}
 	for value, letter := range byteLetters() {
 		id, ok := vocabulary[string(letter)]
-		if inUTF8 := value != 0xc0 && value != 0xc1 && value < 0xf5; inUTF8 && !ok {
+		// tokenize makes each text valid UTF-8, so a vocabulary may lack the bytes that never occur in that.
+		inUTF8 := value != 0xc0 && value != 0xc1 && value < 0xf5
+		if inUTF8 && !ok {
 			return nil, fmt.Errorf("the vocabulary has no token for the byte %#02x", value)
 		}
 		b.bytes[value] = id
@@ -94,7 +100,7 @@ func newBPE(d *modelDefinition, ids int) (*bpe, error) {
 
 var errNotByteLevel = errors.New(`the tokenizer "BPE" and the pre-tokenizer "ByteLevel" are only supported together`)
 
-// tokens yields none: they only decide which scripts a model can read, and bytes spell all of them.
+// tokens yields nothing. It only serves to find the scripts that a model can read, and bytes can spell any script.
 func (b *bpe) tokens() iter.Seq[string] { return func(func(string) bool) {} }
 func (b *bpe) unknownID() int32         { return noToken }
 
@@ -128,11 +134,13 @@ func (b *bpe) appendIDs(ids []int32, word string) []int32 {
 	for len(queue) > 0 {
 		c := heap.Pop(&queue).(candidate)
 		if m, ok := mergeAt(c.at); !ok || m != c.merge {
-			continue // an earlier merge has taken one of the two
+			continue // the candidate is stale: an earlier merge has taken one of its two symbols
 		}
 		left := &symbols[c.at]
 		right := &symbols[left.next]
-		left.id, left.next, right.id = c.id, right.next, noToken
+		left.id = c.id
+		left.next = right.next
+		right.id = noToken
 		if left.next < len(symbols) {
 			symbols[left.next].previous = c.at
 		}
@@ -159,7 +167,10 @@ func (c candidates) Swap(i, j int) { c[i], c[j] = c[j], c[i] }
 func (c *candidates) Push(x any)   { *c = append(*c, x.(candidate)) }
 
 func (c candidates) Less(i, j int) bool {
-	return c[i].rank < c[j].rank || c[i].rank == c[j].rank && c[i].at < c[j].at
+	if c[i].rank != c[j].rank {
+		return c[i].rank < c[j].rank
+	}
+	return c[i].at < c[j].at
 }
 
 func (c *candidates) Pop() any {

@@ -9,10 +9,10 @@ import (
 // splitAsGPT2 is the pre-tokenizer ByteLevel. It leaves the bytes as they are, because bpe looks up bytes, and not the
 // characters that stand for them in the vocabulary.
 func (d *preTokenizerDefinition) splitAsGPT2(text string, word func(string)) {
-	if (d.AddPrefix == nil || *d.AddPrefix) && !strings.HasPrefix(text, " ") {
+	if isOn(d.AddPrefix) && !strings.HasPrefix(text, " ") {
 		text = " " + text
 	}
-	if d.UseRegex != nil && !*d.UseRegex {
+	if !isOn(d.UseRegex) {
 		word(text)
 		return
 	}
@@ -32,6 +32,7 @@ func firstGPT2Word(text string) int {
 			return len(contraction)
 		}
 	}
+	// Every other word is an optional space and a run of characters of one class.
 	rest := text
 	if len(text) > 1 {
 		rest = strings.TrimPrefix(text, " ")
@@ -40,8 +41,12 @@ func firstGPT2Word(text string) int {
 	class := classOf(first)
 	rest = strings.TrimLeftFunc(rest, func(r rune) bool { return classOf(r) == class })
 	end := len(text) - len(rest)
-	if _, last := utf8.DecodeLastRuneInString(text[:end]); class == spaces && rest != "" && last < end {
-		return end - last // the last space may begin the next word
+	if class == spaces && rest != "" {
+		// \s+(?!\S): several spaces before a word leave their last one, which may begin that word.
+		_, lastBytes := utf8.DecodeLastRuneInString(text[:end])
+		if lastBytes < end {
+			return end - lastBytes
+		}
 	}
 	return end
 }

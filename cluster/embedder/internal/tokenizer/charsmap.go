@@ -16,7 +16,9 @@ type charsMap struct {
 	replacements string
 }
 
-// unit is a node of the trie, or the value of one.
+// unit is a node of the trie, or the value of one. In a node, bits 0 to 7 are the label, bit 8 says that it has a
+// value, and bits 10 to 31 are the offset, which is shifted left by 8 if bit 9 is set. A value has bit 31 set, so that
+// its label matches no byte.
 type unit uint32
 
 func (u unit) label() uint32  { return uint32(u) & (1<<31 | 0xff) }
@@ -31,7 +33,8 @@ func newCharsMap(data []byte) (*charsMap, error) {
 	if len(data) < 4 || int(binary.LittleEndian.Uint32(data)) > len(data)-4 {
 		return nil, errors.New("the normalizer's precompiled_charsmap is truncated")
 	}
-	size, data := binary.LittleEndian.Uint32(data), data[4:]
+	size := binary.LittleEndian.Uint32(data)
+	data = data[4:]
 	m := &charsMap{trie: make([]unit, size/4), replacements: string(data[size:])}
 	for i := range m.trie {
 		m.trie[i] = unit(binary.LittleEndian.Uint32(data[4*i:]))
@@ -65,6 +68,7 @@ func (m *charsMap) normalize(text string) string {
 
 // find returns the replacement for the shortest prefix of key that has one.
 func (m *charsMap) find(key string) (replacement string, ok bool) {
+	// A node's index XOR its offset is its base. Its value is at the base, and the child for a byte at base XOR byte.
 	at := m.unit(0).offset()
 	for i := 0; i < len(key) && key[i] != 0; i++ {
 		at ^= uint32(key[i])
@@ -72,7 +76,8 @@ func (m *charsMap) find(key string) (replacement string, ok bool) {
 		if node.label() != uint32(key[i]) {
 			break
 		}
-		if at ^= node.offset(); node.hasValue() {
+		at ^= node.offset()
+		if node.hasValue() {
 			start := min(m.unit(at).value(), len(m.replacements))
 			replacement, _, _ = strings.Cut(m.replacements[start:], "\x00")
 			return replacement, true

@@ -15,7 +15,7 @@ func (d *Definition) AsRoberta(prefixSpace bool) {
 // because they were converted by different versions of that library.
 func (d *Definition) AsXLMRoberta(prefixSpace bool) {
 	if d.Model.UnknownID == nil {
-		return
+		return // it is not Unigram
 	}
 	steps := []*normalizerDefinition{d.Normalizer}
 	if d.Normalizer != nil {

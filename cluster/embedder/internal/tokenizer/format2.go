@@ -50,7 +50,9 @@ func (d *Definition) UnmarshalJSON(text []byte) error {
 	default:
 		return fmt.Errorf("its format has the version %.20q; only 1.0 and 2.0 are supported", file.Version)
 	}
-	d.AddedTokens, d.Model = file.AddedTokens, model.modelDefinition
+	d.AddedTokens = file.AddedTokens
+	d.Model = model.modelDefinition
+	// The components are generic JSON in the format 1.0 by now. A round trip through JSON fills d's typed fields.
 	text, err := json.Marshal(file.components)
 	if err != nil {
 		return err
@@ -58,13 +60,18 @@ func (d *Definition) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*format1)(d))
 }
 
+// translate turns components of the format 2.0 into those of 1.0. That has no piece_normalizer: its work is done by the
+// pre-tokenizers ByteLevel and Metaspace.
 func (c *components) translate(byteLevel bool) (err error) {
 	flattenPatterns(c.Normalizer)
 	flattenPatterns(c.PreTokenizer)
 	nameSpecialTokens(c.PostProcessor)
-	switch kind := c.PieceNormalizer["type"]; {
-	case byteLevel && (kind == nil || kind == "PrefixSpace"):
-		c.PreTokenizer, err = asByteLevel(c.PreTokenizer, kind != nil)
+	kind := c.PieceNormalizer["type"]
+	switch {
+	case byteLevel && kind == nil:
+		c.PreTokenizer, err = asByteLevel(c.PreTokenizer, false)
+	case byteLevel && kind == "PrefixSpace":
+		c.PreTokenizer, err = asByteLevel(c.PreTokenizer, true)
 	case kind == "Metaspace" && !byteLevel:
 		c.PreTokenizer, err = asMetaspace(c.PieceNormalizer, c.PreTokenizer)
 	case kind != nil:
@@ -99,7 +106,8 @@ func nameSpecialTokens(processor object) {
 			item, _ := items[i].(object)
 			if ids, ok := item["ids"]; ok {
 				name := fmt.Sprint(ids)
-				special[name], processor["special_tokens"] = object{"ids": ids}, special
+				special[name] = object{"ids": ids}
+				processor["special_tokens"] = special
 				items[i] = object{"SpecialToken": object{"id": name, "type_id": item["type_id"]}}
 			} else if text, ok := item["seq"]; ok {
 				items[i] = object{"Sequence": object{"id": text, "type_id": item["type_id"]}}
@@ -110,14 +118,18 @@ func nameSpecialTokens(processor object) {
 
 // isSplit reports whether a pre-tokenizer splits at a pattern, which is of the kind String or Regex.
 func isSplit(preTokenizer object, kind string, pattern any) bool {
+	if preTokenizer["type"] != "Split" || preTokenizer["invert"] == true {
+		return false
+	}
 	patterns, _ := preTokenizer["pattern"].(object)
 	text, isText := patterns[kind].(string)
-	return preTokenizer["type"] == "Split" && preTokenizer["invert"] != true && isText && text == pattern
+	return isText && text == pattern
 }
 
 // asMetaspace joins the two halves of SentencePiece's handling of white space: the replacement, and the split.
 func asMetaspace(piece, split object) (object, error) {
-	if split != nil && !(isSplit(split, "String", piece["replacement"]) && split["behavior"] == "MergedWithNext") {
+	splitsBeforeMark := isSplit(split, "String", piece["replacement"]) && split["behavior"] == "MergedWithNext"
+	if split != nil && !splitsBeforeMark {
 		return nil, errors.New("the piece_normalizer Metaspace is supported only with a split before its replacement")
 	}
 	metaspace := object{
@@ -138,7 +150,8 @@ func asMetaspace(piece, split object) (object, error) {
 const gpt2Words = `'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`
 
 func asByteLevel(split object, prefixSpace bool) (object, error) {
-	if !isSplit(split, "Regex", gpt2Words) || split["behavior"] != nil && split["behavior"] != "Isolated" {
+	isolatesMatches := split["behavior"] == nil || split["behavior"] == "Isolated"
+	if !isSplit(split, "Regex", gpt2Words) || !isolatesMatches {
 		return nil, errors.New("byte_level is supported only with GPT-2's pre_tokenizer")
 	}
 	return object{"type": "ByteLevel", "add_prefix_space": prefixSpace, "use_regex": true}, nil

@@ -16,11 +16,14 @@ func toNFC(text string) string {
 		return composed
 	}
 	var out []rune
-	starter, lastClass := -1, uint8(0)
+	starter := -1       // the index in out of the last character of class 0
+	var lastClass uint8 // of the last character in out
 	for _, r := range decompose(text) {
 		class := combiningClass(r)
-		// Canonical composition (Unicode Standard Annex 15): a mark of the same or a higher class blocks it.
-		if starter >= 0 && (starter == len(out)-1 || lastClass < class) {
+		// Canonical composition (Unicode Standard Annex 15): a character may combine with the last starter, unless a
+		// mark of the same or a higher class stands between them.
+		blocked := starter != len(out)-1 && lastClass >= class
+		if starter >= 0 && !blocked {
 			if pair := []rune(norm.NFC.String(string([]rune{out[starter], r}))); len(pair) == 1 {
 				out[starter] = pair[0]
 				continue
@@ -29,7 +32,8 @@ func toNFC(text string) string {
 		if class == 0 {
 			starter = len(out)
 		}
-		out, lastClass = append(out, r), class
+		out = append(out, r)
+		lastClass = class
 	}
 	return string(out)
 }
@@ -39,6 +43,7 @@ func decompose(text string) (runes []rune) {
 	for _, r := range text {
 		runes = append(runes, []rune(norm.NFD.String(string(r)))...)
 	}
+	// Canonical ordering: sort each run of combining marks by class.
 	for start := 0; start < len(runes); {
 		end := start
 		for end < len(runes) && combiningClass(runes[end]) != 0 {

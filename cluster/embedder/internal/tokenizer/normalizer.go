@@ -96,9 +96,9 @@ func (d *normalizerDefinition) normalizeAsBERT(text string) string {
 	b.Grow(len(text))
 	for _, r := range text {
 		switch {
-		case r >= ' ' && r <= '~':
+		case r >= ' ' && r <= '~': // printable ASCII needs no Unicode tables
 			b.WriteByte(byte(r))
-		case d.CleanText && isControl(r):
+		case d.CleanText && isControl(r): // dropped
 		case d.CleanText && unicode.IsSpace(r):
 			b.WriteByte(' ')
 		case d.SplitChinese && unicode.Is(ideographs, r):
@@ -118,6 +118,7 @@ func (d *normalizerDefinition) normalizeAsBERT(text string) string {
 	return text
 }
 
+// isControl reports whether BERT drops a character. Tabs and line breaks count as white space instead.
 func isControl(r rune) bool {
 	if r == '\t' || r == '\n' || r == '\r' {
 		return false
@@ -132,7 +133,7 @@ func dropAccent(r rune) rune {
 	return r
 }
 
-// ideographs are the CJK characters of which BERT makes a word each. They are fewer than unicode.Han.
+// ideographs are the CJK characters that BERT treats as one word each. They are fewer than unicode.Han.
 var ideographs = &unicode.RangeTable{
 	R16: []unicode.Range16{
 		{Lo: 0x3400, Hi: 0x4DBF, Stride: 1},

@@ -28,12 +28,16 @@ type preTokenizerDefinition struct {
 	UseRegex *bool `json:"use_regex"`
 }
 
+// isOn returns the value of an option that is on by default.
+func isOn(option *bool) bool { return option == nil || *option }
+
 func newPreTokenizer(d *preTokenizerDefinition) (preTokenizer, error) {
 	if d == nil {
 		return splitNothing, nil
 	}
 	switch d.Type {
 	case "Sequence":
+		// The chain is built from its end: each step passes its words to the steps after it.
 		all := splitNothing
 		for _, step := range slices.Backward(d.PreTokenizers) {
 			if step != nil && step.Type == "ByteLevel" {
@@ -87,6 +91,7 @@ func splitAsBERT(text string, word func(string)) {
 	}
 }
 
+// isPunctuation is BERT's definition, which includes ASCII symbols such as $ and ^.
 func isPunctuation(r rune) bool {
 	return unicode.IsPunct(r) || r <= unicode.MaxASCII && unicode.IsSymbol(r)
 }
@@ -95,11 +100,12 @@ func isPunctuation(r rune) bool {
 func (d *preTokenizerDefinition) splitAsSentencePiece(text string, word func(string)) {
 	mark := d.Replacement
 	text = strings.ReplaceAll(text, " ", mark)
-	if (d.AddPrefix == nil || *d.AddPrefix) && d.PrependScheme != "never" && !strings.HasPrefix(text, mark) {
+	prepends := isOn(d.AddPrefix) && d.PrependScheme != "never"
+	if prepends && !strings.HasPrefix(text, mark) {
 		text = mark + text
 	}
-	for d.Split == nil || *d.Split {
-		next := strings.Index(text[1:], mark)
+	for isOn(d.Split) {
+		next := strings.Index(text[1:], mark) // not the mark with which this word begins
 		if next < 0 {
 			break
 		}

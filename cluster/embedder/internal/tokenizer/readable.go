@@ -28,14 +28,17 @@ const (
 // bytes, because a Chinese character says more than a Latin one. Anything else that is unknown, such as an emoji,
 // counts as one byte. A word before a colon doesn't count: it is a label, such as a speaker's name.
 func (t *Tokenizer) CanRead(text string) bool {
-	known, unknown := 0, 0
-	last := 0 // what the last piece has added to known
+	var known, unknown int
+	var lastKnown int // what the last piece has added to known
 	for piece, readable := range t.pieces(text) {
 		if piece == ":" {
-			known -= last
+			known -= lastKnown // that piece was a label
 		}
-		if last = 0; !readable {
-			if r, size := utf8.DecodeRuneInString(piece); unicode.IsLetter(r) && size == len(piece) {
+		lastKnown = 0
+		if !readable {
+			first, size := utf8.DecodeRuneInString(piece)
+			isOneLetter := unicode.IsLetter(first) && size == len(piece)
+			if isOneLetter {
 				unknown += size
 			} else {
 				unknown++
@@ -44,10 +47,11 @@ func (t *Tokenizer) CanRead(text string) bool {
 		}
 		for _, r := range piece {
 			if unicode.IsLetter(r) && t.covers(r) {
-				last += utf8.RuneLen(r)
+				lastKnown += utf8.RuneLen(r)
 			}
 		}
-		if known += last; known >= enoughLetters {
+		known += lastKnown
+		if known >= enoughLetters {
 			return true
 		}
 	}
@@ -61,10 +65,14 @@ func (t *Tokenizer) Readable(text string) string {
 	skipping := false
 	for piece, readable := range t.pieces(text) {
 		switch {
-		case !readable && !skipping:
-			kept.WriteByte(' ')
+		case !readable:
+			if !skipping {
+				kept.WriteByte(' ')
+			}
 			skipping = true
-		case readable && (!skipping || strings.ContainsFunc(piece, isAlphanumeric)):
+		case skipping && !strings.ContainsFunc(piece, isAlphanumeric):
+			// Spaces and punctuation belong to the passage that is being skipped.
+		default:
 			kept.WriteString(piece)
 			skipping = false
 		}
@@ -101,14 +109,17 @@ func (t *Tokenizer) pieces(text string) iter.Seq2[string, bool] {
 }
 
 func isSeparator(r rune) bool {
-	return unicode.IsSpace(r) || unicode.IsPunct(r) || r < utf8.RuneSelf && !isAlphanumeric(r)
+	if r < utf8.RuneSelf {
+		return !isAlphanumeric(r)
+	}
+	return unicode.IsSpace(r) || unicode.IsPunct(r)
 }
 
-// cutAt yields each character of a text for which is holds, and the runs of other characters between them.
-func cutAt(text string, is func(rune) bool) iter.Seq[string] {
+// cutAt splits a text at delimiters. It yields each delimiter by itself, and the runs of other characters between them.
+func cutAt(text string, isDelimiter func(rune) bool) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for text != "" {
-			end := strings.IndexFunc(text, is)
+			end := strings.IndexFunc(text, isDelimiter)
 			if end < 0 {
 				end = len(text)
 			} else if end == 0 {
@@ -123,11 +134,15 @@ func cutAt(text string, is func(rune) bool) iter.Seq[string] {
 }
 
 func (t *Tokenizer) readsRune(r rune) bool {
-	return r < utf8.RuneSelf || t.covers(r) && !t.hasUnknown(string(r))
+	if r < utf8.RuneSelf {
+		return true
+	}
+	return t.covers(r) && !t.hasUnknown(string(r))
 }
 
 func (t *Tokenizer) readsWord(word string) bool {
-	if len(word) <= shortWord && utf8.RuneCountInString(word) == len(word) {
+	isShortASCII := len(word) <= shortWord && utf8.RuneCountInString(word) == len(word)
+	if isShortASCII {
 		return true
 	}
 	greek := 0

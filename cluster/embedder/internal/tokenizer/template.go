@@ -39,19 +39,20 @@ type slot struct {
 func newTemplates(d *postProcessorDefinition, ids, types int) (single, pair template, err error) {
 	switch d.Type {
 	case "TemplateProcessing":
-		single, pair = d.template(d.Single), d.template(d.Pair)
+		single = d.template(d.Single)
+		pair = d.template(d.Pair)
 	case "BertProcessing", "RobertaProcessing":
 		cls, _ := d.CLS[1].(float64)
 		sep, _ := d.SEP[1].(float64)
 		single = template{{id: int32(cls)}, {text: "A"}, {id: int32(sep)}}
 		pair = slices.Concat(single, template{{text: "B", tokenType: 1}, {id: int32(sep), tokenType: 1}})
-		if d.Type == "RobertaProcessing" {
+		if d.Type == "RobertaProcessing" { // two separators between the texts, and a single token type
 			pair = slices.Concat(single, template{{id: int32(sep)}, {text: "B"}, {id: int32(sep)}})
 		}
 	default:
 		return nil, nil, fmt.Errorf("the post-processor %q is not supported", d.Type)
 	}
-	if single.texts() != "A" || pair.texts() != "AB" || !single.plausible() || !pair.plausible() {
+	if !single.isBERTLike("A") || !pair.isBERTLike("AB") {
 		return nil, nil, errors.New("the post-processor's template is not that of a BERT model")
 	}
 	for _, t := range []template{single, pair} {
@@ -81,7 +82,11 @@ func (d *postProcessorDefinition) template(items []templateItem) (t template) {
 // maxSpecial is the most special tokens in a template: <s> A </s></s> B </s>.
 const maxSpecial = 4
 
-func (t template) plausible() bool { return t.special() >= 1 && t.special() <= maxSpecial }
+// isBERTLike reports whether a template has the given texts, and a few special tokens. With at least one of those, even
+// an empty text has a token; with at most maxSpecial, the lowest token limit leaves room for text.
+func (t template) isBERTLike(texts string) bool {
+	return t.texts() == texts && t.special() >= 1 && t.special() <= maxSpecial
+}
 
 // texts returns the names of the template's texts, in order.
 func (t template) texts() (names string) {

@@ -1,6 +1,16 @@
 // Package tokenizer turns texts into a model's token ids. It reads the tokenizer.json of Hugging Face's tokenizers
 // library, and has the components that encoders use: WordPiece, SentencePiece's Unigram, and byte-level BPE. A
 // definition with another component is refused.
+//
+// A text passes through these steps, which tokenizer.go connects:
+//
+//  1. normalizer.go rewrites it, with the help of nfc.go and charsmap.go.
+//  2. pretokenizer.go and bytelevel.go split it into words.
+//  3. wordpiece.go, unigram.go or bpe.go turns each word into tokens.
+//  4. template.go puts the special tokens around them.
+//
+// format2.go reads the newer format of tokenizer.json, and classes.go has what the transformers library changes in a
+// definition. readable.go decides which texts are out of a model's vocabulary.
 package tokenizer
 
 import (
@@ -91,7 +101,10 @@ func New(d *Definition, ids, types int) (*Tokenizer, error) {
 	if t.model, err = newSubwords(&d.Model, ids); err != nil {
 		return nil, err
 	}
-	if _, isBPE := t.model.(*bpe); isBPE != (d.PreTokenizer != nil && d.PreTokenizer.Type == "ByteLevel") {
+	// splitAsGPT2 leaves the mapping of bytes to the vocabulary's characters to bpe, so each needs the other.
+	_, isBPE := t.model.(*bpe)
+	isByteLevel := d.PreTokenizer != nil && d.PreTokenizer.Type == "ByteLevel"
+	if isBPE != isByteLevel {
 		return nil, errNotByteLevel
 	}
 	t.scripts = sync.OnceValue(func() []*unicode.RangeTable { return coveredScripts(t.model.tokens()) })
@@ -154,20 +167,30 @@ func (t *Tokenizer) Encode(text string, limit int) Encoding {
 func (t *Tokenizer) EncodePair(first, second string, limit int) Encoding {
 	room := max(limit-t.pair.special(), 0)
 	a := t.tokenize(first, math.MaxInt)
-	enough, keep := max(room, len(a)), func(ids []int32, n int) []int32 { return ids[:n] }
+	// The second text needs only enough tokens to fill the room, and to show which text is longer.
+	enough := max(room, len(a))
 	if t.TruncatePairsLeft {
-		enough, keep = math.MaxInt, func(ids []int32, n int) []int32 { return ids[len(ids)-n:] }
+		enough = math.MaxInt // its end is kept
 	}
 	b := t.tokenize(second, enough)
 	shorter, longer := &a, &b
 	if len(a) > len(b) {
-		shorter, longer = &b, &a
+		shorter, longer = longer, shorter
 	}
 	if len(a)+len(b) > room {
-		*shorter = keep(*shorter, min(len(*shorter), room/2))
-		*longer = keep(*longer, room-len(*shorter))
+		// The shorter text gets up to half of the room, and the longer one the rest.
+		*shorter = t.truncateInPair(*shorter, min(len(*shorter), room/2))
+		*longer = t.truncateInPair(*longer, room-len(*shorter))
 	}
 	return t.pair.fill(a, b)
+}
+
+// truncateInPair returns the first n tokens of a text, or with TruncatePairsLeft the last n.
+func (t *Tokenizer) truncateInPair(ids []int32, n int) []int32 {
+	if t.TruncatePairsLeft {
+		return ids[len(ids)-n:]
+	}
+	return ids[:n]
 }
 
 // tokenize returns the tokens of a text. It may stop once it has enough of them.
@@ -207,7 +230,8 @@ func (a *addedTokens) split(text string, token func(id int32), between func(text
 			continue
 		}
 		found := candidates[i]
-		before, after := text[:at], text[at+len(found.Content):]
+		before := text[:at]
+		after := text[at+len(found.Content):]
 		if found.StripLeft {
 			before = strings.TrimRightFunc(before, unicode.IsSpace)
 		}
@@ -218,7 +242,8 @@ func (a *addedTokens) split(text string, token func(id int32), between func(text
 			between(before)
 		}
 		token(found.ID)
-		text, at = after, 0
+		text = after
+		at = 0
 	}
 	if text != "" {
 		between(text)

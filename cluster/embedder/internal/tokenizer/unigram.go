@@ -65,14 +65,16 @@ type segmentation struct {
 
 // appendIDs appends one unknown token for each run of characters that have no token.
 func (u *unigram) appendIDs(ids []int32, word string) []int32 {
-	best := make([]segmentation, len(word)+1)
+	best := make([]segmentation, len(word)+1) // best[i] is for word[:i]
 	extend := func(start, end int, id int32, score float64) {
-		if score += best[start].score; best[end].length == 0 || score > best[end].score {
+		score += best[start].score
+		if best[end].length == 0 || score > best[end].score {
 			best[end] = segmentation{score: score, id: id, length: end - start}
 		}
 	}
 	for start := range word {
 		_, size := utf8.DecodeRuneInString(word[start:])
+		// A character without a token of its own may be the unknown token, so that every prefix has a segmentation.
 		if _, ok := u.ids[word[start:start+size]]; !ok {
 			extend(start, start+size, u.unknown, u.unknownScore)
 		}
@@ -85,9 +87,12 @@ func (u *unigram) appendIDs(ids []int32, word string) []int32 {
 			}
 		}
 	}
+	// Follow the best path back from the end of the word, which gives the tokens in reverse order.
 	first := len(ids)
 	for end := len(word); end > 0; end -= best[end].length {
-		if id := best[end].id; id != u.unknown || len(ids) == first || ids[len(ids)-1] != u.unknown {
+		id := best[end].id
+		repeatsUnknown := id == u.unknown && len(ids) > first && ids[len(ids)-1] == u.unknown
+		if !repeatsUnknown {
 			ids = append(ids, id)
 		}
 	}
