@@ -33,7 +33,7 @@ func (s *Source) listing() map[string]struct{} {
 	return tree.Files
 }
 
-// Lists reports whether the cache has a listing of the model's files, and that names a file.
+// Lists reports whether the cache has a listing of the model's files that includes name.
 func (s *Source) Lists(name string) bool {
 	_, listed := s.listing()[name]
 	return listed
@@ -41,7 +41,8 @@ func (s *Source) Lists(name string) bool {
 
 // isKnownAbsent reports whether the hub has said earlier that the commit lacks a file.
 func (s *Source) isKnownAbsent(name string) bool {
-	return s.listing() != nil && !s.Lists(name) || exists(s.cached(".no_exist", s.commit, name))
+	unlisted := s.listing() != nil && !s.Lists(name)
+	return unlisted || exists(s.cached(".no_exist", s.commit, name))
 }
 
 // isProbablyAbsent reports whether a finished download of the whole repository lacks a file. Older versions of
@@ -49,7 +50,9 @@ func (s *Source) isKnownAbsent(name string) bool {
 func (s *Source) isProbablyAbsent(name string) bool {
 	blobs, _ := os.ReadDir(s.cached("blobs"))
 	isPartial := func(blob os.DirEntry) bool { return strings.HasSuffix(blob.Name(), partialSuffix) }
-	return s.Has(".gitattributes") && !s.Has(name) && s.listing() == nil && !slices.ContainsFunc(blobs, isPartial)
+	finished := s.Has(".gitattributes") && !slices.ContainsFunc(blobs, isPartial)
+	// With a listing there is no need to guess: isKnownAbsent has the answer.
+	return finished && s.listing() == nil && !s.Has(name)
 }
 
 // Has reports whether the cache has a file of the model. It is false for a folder.

@@ -28,8 +28,10 @@ func readFile(path, checksum string) (File, error) {
 		return File{}, err
 	}
 	digest := sha256.New()
-	checked, hashes := digest, io.Writer(digest)
+	checked := digest
+	var hashes io.Writer = digest
 	if len(checksum) == 2*sha1.Size {
+		// Git's object id hashes a header before the content. The SHA-256 is still needed for the result.
 		checked = sha1.New()
 		fmt.Fprintf(checked, "blob %d\x00", info.Size())
 		hashes = io.MultiWriter(digest, checked)

@@ -9,6 +9,10 @@
 //
 // A model that is in the cache needs no network, and this package never updates it: other weights would make other
 // vectors.
+//
+// hub.go decides where a file comes from. cache.go answers from the cache alone. download.go fills the cache, with the
+// requests of request.go, the attempts of retry.go and the checks of checksum.go. environment.go reads the options from
+// Hugging Face's environment variables.
 package hub
 
 import (
@@ -72,7 +76,7 @@ func Open(model string, o Options) (*Source, error) {
 		s.folder, err = filepath.Abs(model)
 		return s, err
 	}
-	name := modelName.FindStringSubmatch(model)
+	name := modelName.FindStringSubmatch(model) // the repository, and the revision if there is one
 	switch {
 	case err == nil:
 		return nil, fmt.Errorf("model %s is a file; give the folder that has config.json and model.safetensors", model)
@@ -84,7 +88,9 @@ func Open(model string, o Options) (*Source, error) {
 	case o.Cache == "":
 		return nil, fmt.Errorf("model %s: there is no home directory to download it to; set HF_HOME", model)
 	}
-	s.repository, s.revision = name[1], cmp.Or(name[2], "main")
+	s.repository = name[1]
+	s.revision = cmp.Or(name[2], "main")
+	// The revision is either a commit itself, or a name whose commit an earlier download may have recorded.
 	commit := s.revision
 	if saved, err := os.ReadFile(s.cached("refs", s.revision)); err == nil {
 		commit = strings.TrimSpace(string(saved))
@@ -170,14 +176,19 @@ func (s *Source) File(ctx context.Context, name string) (File, error) {
 	}
 	if s.commit != "" {
 		file, err := s.fromCache(name)
-		if err == nil || s.o.Offline && !errors.Is(err, fs.ErrNotExist) {
-			return file, err
+		if err == nil {
+			return file, nil
+		}
+		if s.o.Offline && !errors.Is(err, fs.ErrNotExist) {
+			return file, err // the copy is damaged or unreadable, and no download can replace it
 		}
 		if s.isKnownAbsent(name) {
 			return File{}, missingError("it has no " + name)
 		}
 	}
-	if (s.o.Offline || s.unreachable) && s.isProbablyAbsent(name) {
+	// A guess is good enough only if the hub can't be asked.
+	withoutHub := s.o.Offline || s.unreachable
+	if withoutHub && s.isProbablyAbsent(name) {
 		return File{}, missingError("it has no " + name)
 	}
 	if s.o.Offline {
@@ -185,7 +196,9 @@ func (s *Source) File(ctx context.Context, name string) (File, error) {
 			"with a network", name, s.o.Cache, s.nameToPull())
 	}
 	file, err := s.download(ctx, name)
-	if s.unreachable = errors.Is(err, errUnreachable) && ctx.Err() == nil; s.unreachable && s.isProbablyAbsent(name) {
+	// A canceled request fails in the same way, but says nothing about the network.
+	s.unreachable = errors.Is(err, errUnreachable) && ctx.Err() == nil
+	if s.unreachable && s.isProbablyAbsent(name) {
 		return File{}, missingError("it has no " + name)
 	}
 	return file, err

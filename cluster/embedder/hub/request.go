@@ -57,7 +57,7 @@ func (s *Source) request(ctx context.Context, client *http.Client, method, name 
 	*http.Response, error,
 ) {
 	u, err := url.Parse(s.o.Endpoint)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
+	if err != nil || !isHTTP(u) {
 		return nil, backoff.Permanent(errors.New("it must be a URL such as https://huggingface.co"))
 	}
 	// A revision such as refs/pr/1 is one element of the path.
@@ -86,6 +86,8 @@ func (s *Source) request(ctx context.Context, client *http.Client, method, name 
 	}
 	return response, nil
 }
+
+func isHTTP(u *url.URL) bool { return (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" }
 
 // unreachable returns the error for a failed connection, without the URL, which may be a signed one.
 func unreachable(ctx context.Context, err error) error {
@@ -125,15 +127,20 @@ func (s *Source) describe(ctx context.Context, client *http.Client, name string)
 		remote.commit = commit
 	}
 	if response.StatusCode == http.StatusNotFound {
-		// A mirror may send no error code. If the commit is known, then so is the model.
-		if code := header("X-Error-Code"); code == "EntryNotFound" || code == "" && s.commit != "" {
+		// The error code tells a missing file from a missing model. A mirror may send none, but if the commit is known,
+		// the model exists.
+		code := header("X-Error-Code")
+		fileIsMissing := code == "EntryNotFound" || code == "" && s.commit != ""
+		if fileIsMissing {
 			return remote, backoff.Permanent(missingError("it has no " + name))
 		}
 	}
 	if response.StatusCode >= http.StatusBadRequest {
 		return remoteFile{}, s.statusError(response)
 	}
-	remote.checksum = strings.Trim(strings.TrimPrefix(cmp.Or(header("X-Linked-Etag"), header("Etag")), "W/"), `"`)
+	// For a large file the response is a redirect to the CDN, and the X-Linked headers describe the file itself.
+	etag := cmp.Or(header("X-Linked-Etag"), header("Etag"))
+	remote.checksum = strings.Trim(strings.TrimPrefix(etag, "W/"), `"`)
 	if cmp.Or(remote.commit, s.commit) == "" || !checksumForm.MatchString(remote.checksum) {
 		return remoteFile{}, backoff.Permanent(errors.New("the response has no commit or no checksum, so the file " +
 			"can't be checked. Check HF_ENDPOINT, or copy the model's files into a folder and give that"))

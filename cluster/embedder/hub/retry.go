@@ -16,7 +16,7 @@ const (
 	// attempts is how often a download is tried that never gets a byte. Without a network, the error comes soon.
 	attempts = 3
 	// resumeAttempts is how many attempts in a row may add nothing to a download that has begun. Their pauses double,
-	// and bridge an outage of two minutes.
+	// so the download survives an outage of two minutes.
 	resumeAttempts = 8
 	// maxRateLimitWait bounds the waits for the rate limit between two steps of progress. It is three of the hub's
 	// windows.
@@ -27,34 +27,50 @@ const (
 var retryPause = time.Second
 
 // retry repeats an attempt until it succeeds, fails permanently, or stops making progress. An attempt that fails
-// reports how many bytes of the file there are.
+// sets reached to the size of the partial download.
 func (s *Source) retry(ctx context.Context, attempt func(reached *int64) (File, error)) (File, error) {
-	var furthest int64
-	var waited time.Duration
-	for failures := 0; ; {
+	var furthest int64 // the largest size of the partial download
+	// Both count from the last attempt that made progress.
+	var failures int
+	var rateLimitWait time.Duration
+	for {
 		var reached int64
 		file, err := attempt(&reached)
+		if err == nil {
+			return file, nil
+		}
 		if permanent, ok := errors.AsType[*backoff.PermanentError](err); ok {
 			return File{}, permanent.Unwrap()
-		} else if err == nil || ctx.Err() != nil {
+		}
+		if ctx.Err() != nil {
 			return file, err
 		}
 		if reached > furthest {
-			furthest, failures, waited = reached, 0, 0
+			furthest = reached
+			failures = 0
+			rateLimitWait = 0
 		}
 		pause := retryPause
 		if limit, ok := errors.AsType[*rateLimitError](err); ok && limit.reset > 0 {
+			// The hub has said when it will serve again, so this attempt doesn't count as a failure.
 			pause += limit.reset // which is rounded to seconds
-			if waited += pause; waited > maxRateLimitWait {
+			rateLimitWait += pause
+			if rateLimitWait > maxRateLimitWait {
 				return File{}, err
 			}
 			if s.o.RateLimited != nil {
 				s.o.RateLimited(s.repository, pause)
 			}
-		} else if failures++; furthest == 0 && failures == attempts || failures == resumeAttempts {
-			return File{}, err
-		} else if furthest > 0 {
-			pause <<= failures - 1
+		} else {
+			failures++
+			allowed := attempts
+			if furthest > 0 {
+				allowed = resumeAttempts
+				pause <<= failures - 1
+			}
+			if failures == allowed {
+				return File{}, err
+			}
 		}
 		select {
 		case <-ctx.Done():
