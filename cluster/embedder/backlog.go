@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxBacklogBytes bounds the memory of a model's backlog. While it is full, no more texts are scanned. The scan of old
-	// texts stops at half of that, which leaves room for new ones.
+	// maxBacklogBytes bounds the memory of a model's backlog. While it is full, no more texts are scanned. The scan of
+	// old texts stops at half of that, which leaves room for new ones.
 	maxBacklogBytes = 32 << 20
 	// spanBytes and pendingBytes are what a span and a pending cost, with their share of slices and maps.
 	spanBytes, pendingBytes = 24, 400
@@ -22,7 +22,7 @@ const (
 // goroutine that polls uses it.
 //
 // Like fq_codel with its sparse flows, it keeps the few new texts of an owner who has no others waiting in a lane of
-// their own. Somebody probably waits for these, and they get no place behind the batches of other owners' uploads.
+// their own. Somebody probably waits for these, so they shouldn't queue behind the batches of other owners' uploads.
 type backlog struct {
 	express, bulk lane
 	// wasExpress says from which lane the last batch came.
@@ -32,7 +32,8 @@ type backlog struct {
 // lane serves its owners round-robin, batch by batch, and each owner's collections in the same way.
 type lane struct {
 	turns fair.Queue[*pending]
-	// byPlace has those in turns that are not known to be empty.
+	// byPlace indexes the entries of turns by collection and owner. An entry that fill has emptied leaves byPlace at
+	// once, but stays in turns until its turn comes.
 	byPlace map[*place]map[fair.Owner]*pending
 	// newTexts counts the texts in each owner's pending.newer.
 	newTexts map[fair.Owner]uint64
@@ -64,24 +65,33 @@ func (q *backlog) bytes() int {
 	return spanBytes*(q.express.spans+q.bulk.spans) + pendingBytes*(q.express.turns.Len()+q.bulk.turns.Len())
 }
 
-// addNew adds new texts. An owner may have up to few of them in the express lane.
-func (q *backlog) addNew(p *place, texts []snippet.NumberedText, few int) {
-	owners, counts := make([]fair.Owner, len(texts)), map[fair.Owner]uint64{}
+// addNew adds new texts. An owner may have up to maxExpress of them in the express lane.
+func (q *backlog) addNew(p *place, texts []snippet.NumberedText, maxExpress int) {
+	owners := make([]fair.Owner, len(texts))
+	// toAdd counts each owner's texts that are in no lane yet. They must all fit into the express lane, or else the
+	// first texts of every upload would take it.
+	toAdd := map[fair.Owner]uint64{}
 	for i := range texts {
 		owners[i] = ownerOf(p.coll, &texts[i])
-		counts[owners[i]]++
+		toAdd[owners[i]]++
 	}
 	for i, owner := range owners {
 		l := &q.bulk
-		if q.bulk.newTexts[owner] == 0 && q.express.newTexts[owner]+counts[owner] <= uint64(few) &&
-			q.bulk.byPlace[p][owner].retries() == 0 {
+		fitsExpress := q.express.newTexts[owner]+toAdd[owner] <= uint64(maxExpress)
+		if fitsExpress && !q.waitsInBulk(p, owner) {
 			l = &q.express
 		}
-		counts[owner]--
+		toAdd[owner]--
 		w := l.pending(p, owner)
 		w.newer = l.extend(w.newer, texts[i].Number)
 		l.newTexts[owner]++
 	}
+}
+
+// waitsInBulk reports whether an owner has work in the bulk lane that further new texts must not overtake: other new
+// texts, or retries in the same collection.
+func (q *backlog) waitsInBulk(p *place, owner fair.Owner) bool {
+	return q.bulk.newTexts[owner] > 0 || q.bulk.byPlace[p][owner].retries() > 0
 }
 
 // addOld adds texts from before the term.
@@ -98,10 +108,11 @@ func (q *backlog) addRetry(g group) {
 	w.failed = append(w.failed, g)
 }
 
-// pending returns what an owner has waiting in a collection. If that is nothing so far, it joins the end of the lane.
+// pending returns what an owner has waiting in a collection. If there is no such entry, it adds one to the lane.
 func (l *lane) pending(p *place, owner fair.Owner) *pending {
 	if l.byPlace == nil {
-		l.byPlace, l.newTexts = map[*place]map[fair.Owner]*pending{}, map[fair.Owner]uint64{}
+		l.byPlace = map[*place]map[fair.Owner]*pending{}
+		l.newTexts = map[fair.Owner]uint64{}
 	}
 	if l.byPlace[p] == nil {
 		l.byPlace[p] = map[fair.Owner]*pending{}
@@ -115,6 +126,7 @@ func (l *lane) pending(p *place, owner fair.Owner) *pending {
 	return w
 }
 
+// extend appends a number to spans. Consecutive numbers share a span (run-length encoding).
 func (l *lane) extend(spans []span, number uint64) []span {
 	if last := len(spans) - 1; last >= 0 && spans[last].to == number {
 		spans[last].to++
@@ -126,7 +138,8 @@ func (l *lane) extend(spans []span, number uint64) []span {
 
 // next removes the next span of at most limit numbers. It is empty if there is none.
 func (l *lane) next(w *pending, limit int) span {
-	spans, isNew := &w.newer, len(w.newer) > 0
+	spans := &w.newer
+	isNew := len(w.newer) > 0
 	if !isNew {
 		spans = &w.older
 	}
@@ -135,12 +148,14 @@ func (l *lane) next(w *pending, limit int) span {
 	}
 	first := &(*spans)[0]
 	s := span{first.from, first.from + min(first.to-first.from, uint64(limit))}
-	if first.from = s.to; first.from == first.to {
+	first.from = s.to
+	if first.from == first.to {
 		*spans = (*spans)[1:]
 		l.spans--
 	}
 	if isNew {
-		if l.newTexts[w.owner] -= s.to - s.from; l.newTexts[w.owner] == 0 {
+		l.newTexts[w.owner] -= s.to - s.from
+		if l.newTexts[w.owner] == 0 {
 			delete(l.newTexts, w.owner)
 		}
 	}
@@ -152,8 +167,10 @@ func (l *lane) forgetIfEmpty(w *pending) bool {
 	if len(w.failed)+len(w.newer)+len(w.older) > 0 {
 		return false
 	}
+	// If fill has emptied w before its turn, the owner may have another pending by now, which must stay.
 	if owners := l.byPlace[w.place]; owners[w.owner] == w {
-		if delete(owners, w.owner); len(owners) == 0 {
+		delete(owners, w.owner)
+		if len(owners) == 0 {
 			delete(l.byPlace, w.place)
 		}
 	}
@@ -172,7 +189,8 @@ type taker struct {
 	*model
 	state State
 	now   time.Time
-	// missed counts the numbers whose texts were deleted, or got a vector, after the scan.
+	// missed counts the numbers whose texts were deleted, or got a vector, after the scan. They fill no batch, so
+	// without a limit on them a poll after a large deletion would read the whole backlog.
 	missed int
 	// wake is when the first of the retries that were passed over is due; zero if there was none.
 	wake time.Time
@@ -181,7 +199,8 @@ type taker struct {
 // take returns a batch of the owner whose turn it is, or nil if there is nothing to send now, or if missed has reached
 // maxScan.
 func (k *taker) take(ctx context.Context, l *lane) (*batch, error) {
-	// Those that have had their turn stay out of the lane until the end, so that each is seen once.
+	// Entries that have had their turn rejoin the lane only on return. Otherwise the loop would never end if they have
+	// nothing to send yet, such as a retry that isn't due.
 	var passed []*pending
 	defer func() {
 		for _, w := range passed {
@@ -207,24 +226,36 @@ func (k *taker) take(ctx context.Context, l *lane) (*batch, error) {
 // batchOf returns a retry of w that is due, or else up to model.Batch of its texts. It returns nil if there are none.
 func (k *taker) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, err error) {
 	if w.place.deleted {
-		for w.failed = nil; len(w.newer)+len(w.older) > 0; {
+		// Empty w, so that take forgets it. Removing the spans with next keeps the lane's counters right.
+		w.failed = nil
+		for len(w.newer)+len(w.older) > 0 {
 			l.next(w, maxScan)
 		}
 	}
 	if w.place.coll == nil {
-		return nil, nil
+		return nil, nil // the collection is gone, or can't be embedded at present
 	}
 	b = &batch{model: cmp.Or(w.place.model, k.model), coll: w.place.coll}
-	for len(b.texts) == 0 && err == nil && k.nextRetry(w, &b.group) {
+
+	// Retries come first. A group is dropped if all its texts were deleted or got a vector meanwhile.
+	for k.nextRetry(w, &b.group) {
 		b.texts, err = b.group.read(ctx, k.state, b.coll.ID)
-	}
-	if len(b.texts) == 0 && err == nil {
-		b.group = group{place: w.place, owner: w.owner}
-		if err = k.read(ctx, l, w, b); len(b.texts) > 0 && err == nil {
-			err = k.fill(ctx, l, b)
+		if err != nil {
+			return nil, err
+		}
+		if len(b.texts) > 0 {
+			return b, nil
 		}
 	}
-	if len(b.texts) == 0 || err != nil {
+
+	b.group = group{place: w.place, owner: w.owner}
+	if err := k.read(ctx, l, w, b); err != nil {
+		return nil, err
+	}
+	if len(b.texts) == 0 {
+		return nil, nil
+	}
+	if err := k.fill(ctx, l, b); err != nil {
 		return nil, err
 	}
 	return b, nil
@@ -238,14 +269,15 @@ func (k *taker) nextRetry(w *pending, g *group) bool {
 		case failed.due.After(k.now):
 			k.wake = earliest(k.wake, failed.due)
 		case !failed.slow || !k.slow.Load():
-			*g, w.failed = failed, slices.Delete(w.failed, i, i+1)
+			*g = failed
+			w.failed = slices.Delete(w.failed, i, i+1)
 			return true
 		}
 	}
 	return false
 }
 
-// read adds texts of w to a batch until that is full.
+// read adds texts of w to a batch until that is full. It adds none while w's retry queue is full.
 func (k *taker) read(ctx context.Context, l *lane, w *pending, b *batch) error {
 	for len(b.texts) < k.Batch && len(w.failed) < maxRetryGroups && k.missed < maxScan {
 		s := l.next(w, k.Batch-len(b.texts))
@@ -279,7 +311,10 @@ func (k *taker) fill(ctx context.Context, l *lane, b *batch) error {
 
 // earliest returns the earlier of two times, where zero means never.
 func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() {
+		return b
+	}
+	if !b.IsZero() && b.Before(a) {
 		return b
 	}
 	return a

@@ -27,8 +27,8 @@ var (
 )
 
 // WithMeasuredBaseline sets BaselineCosine of a local model to the mean cosine of some unrelated queries and texts,
-// unless it is set. The mean is rounded down to a tenth, so that all nodes get the same number, and 0 for the many models
-// that need no baseline.
+// unless it is set. The mean is rounded down to a tenth. That hides the rounding errors by which the nodes' kernels
+// differ, and gives 0 for the many models that need no baseline.
 func (o Options) WithMeasuredBaseline(ctx context.Context) (Options, error) {
 	if o.BaselineCosine != 0 {
 		return o, nil
@@ -51,7 +51,8 @@ func (o Options) WithMeasuredBaseline(ctx context.Context) (Options, error) {
 			sum += snippet.VectorOf(query).Cosine(snippet.VectorOf(text))
 		}
 	}
-	if mean := sum / float64(len(unrelatedQueries)*len(unrelatedTexts)); mean > 0 { // not NaN either
+	mean := sum / float64(len(unrelatedQueries)*len(unrelatedTexts))
+	if mean > 0 { // false for NaN too
 		o.BaselineCosine = min(math.Floor(10*mean)/10, maxBaselineCosine)
 	}
 	return o, nil

@@ -33,7 +33,7 @@ type batch struct {
 	coll  *snippet.Collection
 	group group
 	texts []snippet.NumberedText // those of the group
-	// express says from which lane of the backlog it is.
+	// express is true if the batch comes from the backlog's express lane.
 	express bool
 }
 

@@ -140,7 +140,7 @@ func (p endpoint) failure(response *http.Response, content []byte) error {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		e.refused = true
 		e.wantsTexts = strings.Contains(message, "missing field `texts`")
-	case http.StatusInternalServerError:
+	case http.StatusInternalServerError: // llama.cpp, Ollama and LocalAI send this for a text that is too long
 		e.refused = tooLong.MatchString(message)
 	case http.StatusTooManyRequests:
 		e.refused = aboveRateLimit.MatchString(message)
@@ -148,10 +148,11 @@ func (p endpoint) failure(response *http.Response, content []byte) error {
 	}
 	e.after = retryAfter(response.Header, e.limited)
 	if response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden {
-		e.text += ": check the key" // its own words may repeat the key
+		e.text += ": check the key" // the server's message may quote the key
 		return e
 	}
-	if message != "" && (p.key == "" || !strings.Contains(message, p.key)) {
+	revealsKey := p.key != "" && strings.Contains(message, p.key)
+	if message != "" && !revealsKey {
 		e.text += ": " + cut(message, messageBytes)
 	}
 	return e
@@ -166,12 +167,13 @@ func explanation(contentType string, content []byte) string {
 	} else if strings.HasPrefix(contentType, "text/plain") {
 		message = strings.ToValidUTF8(string(content), "")
 	}
-	return strings.Join(strings.FieldsFunc(message, func(r rune) bool { return r == ' ' || unicode.IsControl(r) }), " ")
+	words := strings.FieldsFunc(message, func(r rune) bool { return r == ' ' || unicode.IsControl(r) })
+	return strings.Join(words, " ")
 }
 
 // messageIn finds the message in decoded JSON. OpenAI, TEI, Ollama and vLLM use "error" and "message", FastAPI uses
-// "detail" and "msg", and Cloudflare uses "errors". Any of them may be in a list. Other fields are ignored, because they
-// may repeat the texts of the request.
+// "detail" and "msg", and Cloudflare uses "errors". Any of them may be in a list. Other fields are ignored, because
+// they may repeat the texts of the request.
 func messageIn(value any) (message string) {
 	switch v := value.(type) {
 	case string:
@@ -217,7 +219,8 @@ func retryAfter(header http.Header, limited bool) time.Duration {
 // duration parses a number of units, or a text such as 6m0s. It returns 0 for anything else.
 func duration(text string, unit time.Duration) time.Duration {
 	if n, err := strconv.ParseFloat(text, 64); err == nil && n > 0 {
-		return time.Duration(min(n, float64(longestAfter/unit)) * float64(unit))
+		n = min(n, float64(longestAfter/unit)) // before the conversion, which could overflow
+		return time.Duration(n * float64(unit))
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {

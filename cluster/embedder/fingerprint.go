@@ -11,15 +11,15 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Vectors are stored with the name of their model, so every node can tell whether its own model makes the same. That of
-// a local model is NAME@settings:FINGERPRINT@sha256:FINGERPRINT. The weights come last, where the releases before
-// command.ModelSettingsLevel look for them.
+// Vectors are stored with the name of their model, so every node can tell whether its own model makes the same vectors.
+// The name of a local model is NAME@settings:FINGERPRINT@sha256:FINGERPRINT. Below command.ModelSettingsLevel, it is
+// stored without the fingerprint of the settings.
 const (
 	settingsMark = "@settings:"
 	weightsMark  = "@sha256:"
 )
 
-// modelName is the name of a model in its parts. That of a model server has no fingerprints.
+// modelName is the parsed name of a model. The fingerprints are empty for a model server.
 type modelName struct{ name, settings, weights string }
 
 func parseModelName(model string) (n modelName) {
@@ -29,6 +29,9 @@ func parseModelName(model string) (n modelName) {
 	}
 	return n
 }
+
+// lacksSettings reports whether the name is that of a local model whose settings weren't recorded.
+func (n modelName) lacksSettings() bool { return n.weights != "" && n.settings == "" }
 
 // WeightsOf returns the fingerprint of the weights in the name of a local model, and "" for any other name.
 func WeightsOf(model string) string { return parseModelName(model).weights }
@@ -41,25 +44,29 @@ func SameModel(a, b string) bool {
 	if x.weights == "" || y.weights == "" {
 		return baseName(x.name) == baseName(y.name)
 	}
-	return x.weights == y.weights && (x.settings == y.settings || x.settings == "" || y.settings == "")
+	settingsAgree := x.settings == y.settings || x.lacksSettings() || y.lacksSettings()
+	return x.weights == y.weights && settingsAgree
 }
 
 // hasMade reports whether stored vectors are like those of the model.
 func (m *model) hasMade(stored string) bool {
-	if n := parseModelName(stored); m.former != nil && n.weights != "" && n.settings == "" {
-		return false // an earlier release has made them, with the former settings
+	if m.former != nil && parseModelName(stored).lacksSettings() {
+		return false // they were stored below command.ModelSettingsLevel, and so made with the former settings
 	}
 	return SameModel(stored, m.Model)
 }
 
 // HasMade reports whether stored vectors are like those of an embedder, with its present or its former settings.
 func (o Options) HasMade(stored string) bool {
-	return SameModel(stored, o.Model) || o.formerOptions != nil && SameModel(stored, o.formerOptions.Model)
+	if SameModel(stored, o.Model) {
+		return true
+	}
+	return o.formerOptions != nil && SameModel(stored, o.formerOptions.Model)
 }
 
 // Cluster is implemented by a Node that may have vectors of earlier releases, or other shards.
 type Cluster interface {
-	// FormatLevel returns that of the node's shard.
+	// FormatLevel returns the format level of the node's shard.
 	FormatLevel() uint32
 	// ModelInOtherShards returns the model that another shard has recorded for a collection, or "" if there is
 	// none. In that case, the error wraps command.ErrLevel if one of them is below command.ModelSettingsLevel.
@@ -72,15 +79,17 @@ type Cluster interface {
 // otherShardsTimeout bounds a call of Cluster that asks the other shards.
 const otherShardsTimeout = 2 * time.Second
 
-// isUpgraded reports whether all nodes of the shard know the fingerprints of settings, and apply all settings.
-func (e *Embedders) isUpgraded() bool {
+// recordsSettings reports whether the shard's format level allows the fingerprint of the settings in a model's name.
+// A shard with old data stays below that level while one of its members is down.
+func (e *Embedders) recordsSettings() bool {
 	c, ok := e.node.(Cluster)
 	return !ok || c.FormatLevel() >= command.ModelSettingsLevel
 }
 
 // storedName returns the name with which a model's vectors are stored.
 func (e *Embedders) storedName(m *model) string {
-	if n := parseModelName(m.Model); m.local != nil && !e.isUpgraded() {
+	if m.local != nil && !e.recordsSettings() {
+		n := parseModelName(m.Model)
 		return n.name + weightsMark + n.weights
 	}
 	return m.Model
@@ -89,7 +98,11 @@ func (e *Embedders) storedName(m *model) string {
 // forNewCollections returns an embedder with the settings that a new collection gets; nil if there is no such embedder.
 func (e *Embedders) forNewCollections(name string) *model {
 	m := e.models[name]
-	if m != nil && m.former != nil && !e.isUpgraded() {
+	if m == nil || m.former == nil {
+		return m
+	}
+	if !e.recordsSettings() {
+		// The vectors would be stored without the fingerprint of the settings, which stands for the former ones.
 		return m.former
 	}
 	return m
@@ -102,22 +115,32 @@ func (e *Embedders) forCollection(ctx context.Context, c *snippet.Collection) (*
 	if m == nil || m.former == nil {
 		return m, nil
 	}
-	stored := c.Model // it counts without vectors too, because they may have moved to a shard that has no record
+	// The recorded model counts even if this shard has no vectors: they may have moved to a shard that has no record.
+	stored := c.Model
 	if cluster, ok := e.node.(Cluster); ok && stored == "" {
 		ctx, cancel := context.WithTimeout(ctx, otherShardsTimeout)
 		defer cancel()
 		var err error
-		if stored, err = cluster.ModelInOtherShards(ctx, c.Name); errors.Is(err, command.ErrLevel) {
+		stored, err = cluster.ModelInOtherShards(ctx, c.Name)
+		if errors.Is(err, command.ErrLevel) {
+			// A shard below the level embeds its part of the collection with the former settings, so all shards must.
 			return m.former, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, fmt.Errorf("ask the other shards for the settings of their vectors: %w", err)
 		}
 	}
-	switch {
-	case stored != "" && !m.hasMade(stored) && m.former.hasMade(stored):
+	if stored != "" {
+		if !m.hasMade(stored) && m.former.hasMade(stored) {
+			return m.former, nil
+		}
+		return m, nil
+	}
+	// No shard has recorded a model, but the dimension shows if the collection was created with the former settings.
+	// A collection that is being embedded again gives those up, and gets its new dimension from DropVectors.
+	hasFormerDimension := c.Dimension != m.Dimensions && c.Dimension == m.former.Dimensions
+	if hasFormerDimension && c.StaleBelow == 0 {
 		return m.former, nil
-	case stored == "" && c.StaleBelow == 0 && c.Dimension != m.Dimensions && c.Dimension == m.former.Dimensions:
-		return m.former, nil // an earlier release has created it
 	}
 	return m, nil
 }
@@ -146,10 +169,17 @@ func (e *Embedders) ModelFor(ctx context.Context, c *snippet.Collection) (
 // KeepsFormerSettings reports whether a collection is embedded with other settings than a new one would be.
 func (e *Embedders) KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error) {
 	m, err := e.forCollection(ctx, c)
-	if err != nil || m == nil {
+	if err != nil {
 		return false, err
 	}
-	return m != e.forNewCollections(c.Embedder) || m.checkReproduced(c) != nil, nil
+	if m == nil {
+		return false, nil // there is no such embedder
+	}
+	if m != e.forNewCollections(c.Embedder) {
+		return true, nil
+	}
+	// Vectors that the model doesn't reproduce were made with other settings too, though nobody knows which.
+	return m.checkReproduced(c) != nil, nil
 }
 
 // Warning returns what clients should know about the vectors of a collection that has an embedder, or "".
@@ -159,7 +189,7 @@ func (e *Embedders) Warning(ctx context.Context, c *snippet.Collection) string {
 		return ""
 	}
 	remedy := "to apply them, finish any upgrade, and then POST …/reembed, or snipctl collection reembed"
-	if m == e.models[c.Embedder] {
+	if m == e.models[c.Embedder] { // the model runs only without these settings: see bert.LoadFormerEncoder
 		remedy = "they are not supported, so run the model in a model server, or choose another one"
 	}
 	return fmt.Sprintf("the collection is embedded as by earlier releases, without the model's settings %s; %s",

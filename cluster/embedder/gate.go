@@ -9,8 +9,7 @@ import (
 )
 
 const (
-	// firstPause and longestPause bound how long a failed server is left alone,
-	// unless it says for how long.
+	// firstPause and longestPause bound the backoff after failures. A server may ask for a longer pause.
 	firstPause   = 200 * time.Millisecond
 	longestPause = 2 * time.Second
 	// firstLimited and longestLimited bound the pause after a 429. Providers count refused calls against the rate
@@ -21,11 +20,11 @@ const (
 	longestAfter = time.Hour
 )
 
-// gate is a circuit breaker: it holds back all calls to a server that fails, longer with each
-// further failure. Single failures are retried at once.
+// gate is a circuit breaker: it holds back all calls to a failing server, with exponential backoff. The gate is closed
+// while the breaker has tripped. Occasional failures don't trip it, and are retried at once.
 type gate struct {
-	// parallel is the number of parallel calls. As many failures in a row are single ones: those
-	// that fail are faster than those that work.
+	// parallel is the number of concurrent calls. The breaker trips after more than that many consecutive failures.
+	// Fewer can come from a healthy server, because a call that fails returns sooner than one that succeeds.
 	parallel int
 
 	mu       sync.Mutex
@@ -126,7 +125,7 @@ func (g *gate) allowedCalls(usual int) int {
 	return usual
 }
 
-// opens returns when the gate lets calls through again. If that time has passed, it does already.
+// opens returns when the gate lets calls through again. That time is in the past if the gate is open.
 func (g *gate) opens() time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -30,13 +30,15 @@ func (o Options) WithLocalDefaults() Options {
 // model's own. It fails if Dimensions is set and is not the model's.
 func (o Options) WithLocal(encoder *bert.Encoder) (Options, error) {
 	former := encoder.Former()
-	if n := o.Dimensions; n != 0 && n != encoder.Dimensions() && n != cmp.Or(former, encoder).Dimensions() {
+	// A configuration that was written for the former settings may have their dimensions, and stays valid.
+	isModelsOwn := o.Dimensions == encoder.Dimensions() || o.Dimensions == cmp.Or(former, encoder).Dimensions()
+	if o.Dimensions != 0 && !isModelsOwn {
 		return o, fmt.Errorf("dimensions is %d, but the model's vectors have %d; leave it out",
 			o.Dimensions, encoder.Dimensions())
 	}
 	local := o.withEncoder(encoder)
 	if former != nil {
-		// The configured prefixes may replace all that differs.
+		// The two forms may differ only in a prefix that the configuration overrides. Then they make the same vectors.
 		if before := o.withEncoder(former); before.Model != local.Model {
 			local.formerOptions = &before
 		}
@@ -50,7 +52,8 @@ func (o Options) withEncoder(encoder *bert.Encoder) Options {
 	o.DocumentPrefix = cmp.Or(o.DocumentPrefix, document)
 	fingerprint := settingsMark + encoder.SettingsFingerprint(o.DocumentPrefix) + weightsMark + encoder.Fingerprint()
 	o.Model = cut(encoder.Name(), snippet.MaxModelBytes-len(fingerprint)) + fingerprint
-	o.local, o.ignored = encoder, strings.Join(encoder.Ignored(), ", ")
+	o.local = encoder
+	o.ignored = strings.Join(encoder.Ignored(), ", ")
 	o.Dimensions = encoder.Dimensions()
 	o.MaxTokens = encoder.MaxTokens()
 	return o.WithLocalDefaults()
@@ -60,11 +63,13 @@ func (o Options) withEncoder(encoder *bert.Encoder) Options {
 func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeout time.Duration, texts []string) (
 	[]snippet.Vector, error,
 ) {
-	encoder, prefix := m.local, m.DocumentPrefix
+	encoder := m.local
+	prefix := m.DocumentPrefix
 	if priority == bert.Interactive {
-		encoder, prefix = m.local.ForQueries(), m.QueryPrefix
+		encoder = m.local.ForQueries()
+		prefix = m.QueryPrefix
 	}
-	// Unknown tokens would draw a text towards all others that have some.
+	// Leave out unknown tokens, which would make a text look similar to all others that have some.
 	readable := make([]string, len(texts))
 	for i, text := range texts {
 		readable[i] = m.local.Readable(text)
@@ -74,7 +79,9 @@ func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeou
 		return nil, err
 	}
 	for i, embedding := range embeddings {
-		if text := strings.TrimPrefix(texts[i], prefix); !m.local.CanRead(text) {
+		// The model can always read its prefix, which would outweigh a short text that it can't read.
+		text := strings.TrimPrefix(texts[i], prefix)
+		if !m.local.CanRead(text) {
 			scatter(embedding, text, m.BaselineCosine)
 		}
 	}
@@ -98,10 +105,12 @@ func encode(
 
 // vectorsOf returns nil for each embedding that is no valid vector, and errNoVector if none is.
 func vectorsOf(embeddings [][]float32) ([]snippet.Vector, error) {
-	vectors, usable := make([]snippet.Vector, len(embeddings)), false
+	vectors := make([]snippet.Vector, len(embeddings))
+	var usable bool
 	for i, embedding := range embeddings {
 		if v := snippet.VectorOf(embedding); v.Validate() == nil {
-			vectors[i], usable = v, true
+			vectors[i] = v
+			usable = true
 		}
 	}
 	if !usable {

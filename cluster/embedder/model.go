@@ -45,15 +45,15 @@ type calls struct {
 	name   string
 	client *http.Client
 	met    *metrics
-	// Searches have a gate of their own: a server that is busy with a long batch answers them late,
-	// but is not down. They retry by themselves, so one failure closes it.
+	// Queries have their own circuit breaker, because a server that is busy with a long batch answers them late but is
+	// not down. A single failure trips it, so a query reports one only if the server seems to be down.
 	batches, queries *gate
 	// queryQueue is where queries wait for their turn.
 	queryQueue *callqueue.Queue
 	// The slots limit the batches of each lane that are being embedded or stored. For a server they are the same. In
 	// the process, an express batch doesn't wait for others, which may be getting little CPU time.
 	bulkSlots, expressSlots *fair.Semaphore
-	// These also count the batches that wait for a slot.
+	// busyBulk and busyExpress count each lane's batches in memory, including those that wait for a slot.
 	busyBulk, busyExpress atomic.Int64
 	// slow is true while a batch that has timed out before is running. Only one such batch runs at a time, which
 	// leaves the other slots to other texts.
@@ -95,7 +95,7 @@ type embeddingsResponse struct {
 	} `json:"data"`
 }
 
-// call sends one request. The priority is bert.Interactive for a query, and only for that.
+// call sends one request. The priority bert.Interactive marks it as the query of a search.
 func (m *model) call(ctx context.Context, priority bert.Priority, timeout time.Duration, texts []string) (
 	vectors []snippet.Vector, err error,
 ) {

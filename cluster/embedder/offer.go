@@ -17,11 +17,8 @@ import (
 // A model server may cost money, so it is offered only with Options.Offer. The error is meant to be shown to clients.
 func (e *Embedders) Offered(requested string) (name string, dimensions int, err error) {
 	m := e.models[requested]
-	for _, name := range e.Names() {
-		other := e.models[name]
-		if m == nil && other.offered() && baseName(parseModelName(other.Model).name) == baseName(requested) {
-			m = other
-		}
+	if m == nil {
+		m = e.offeredByModel(requested)
 	}
 	switch {
 	case m == nil:
@@ -31,6 +28,17 @@ func (e *Embedders) Offered(requested string) (name string, dimensions int, err 
 			"to let clients use it, the operator sets embeddings_api: true in its configuration", m.name)
 	}
 	return m.name, m.Dimensions, nil
+}
+
+// offeredByModel returns the first offered embedder, in the order of their names, whose model has a name; or nil.
+func (e *Embedders) offeredByModel(requested string) *model {
+	for _, name := range e.Names() {
+		m := e.models[name]
+		if m.offered() && baseName(parseModelName(m.Model).name) == baseName(requested) {
+			return m
+		}
+	}
+	return nil
 }
 
 // OfferedNames returns the names of the embedders that Offered accepts, sorted.
@@ -56,7 +64,8 @@ func (e *Embedders) Embed(ctx context.Context, name string, texts []string) (
 		if err != nil {
 			return nil, 0, fmt.Errorf("the embedder %q made no vectors: %w", name, err)
 		}
-		vectors, tokens = append(vectors, made...), tokens+n
+		vectors = append(vectors, made...)
+		tokens += n
 	}
 	return vectors, tokens, nil
 }

@@ -1,6 +1,3 @@
-// Package embedder embeds snippets that have no vector, with models that run in the process or speak OpenAI's
-// embeddings protocol. The leader does this for each collection that has an embedder. The texts of searches are
-// embedded on every node.
 package embedder
 
 import (
@@ -60,7 +57,8 @@ type Options struct {
 	formerOptions *Options
 	// ignored lists the settings of the local model that these options don't apply.
 	ignored string
-	// unreproduced, if not nil, has the ids of the collections that WithCheckedVectors has found.
+	// unreproduced, if not nil, has the ids of the collections whose vectors differ from those that the model makes.
+	// WithCheckedVectors sets it.
 	unreproduced *[]uint32
 }
 

@@ -20,9 +20,9 @@ const (
 
 // otherShards is what a leader knows about the models of a collection in the other shards. Embedders.mu guards it.
 type otherShards struct {
-	// wanted means that texts wait for the answer, and asking that a goroutine is getting it.
+	// wanted means that texts wait for the answer. asking means that a goroutine is getting it.
 	wanted, asking bool
-	// fitUntil is when the answer expires that the models fit, and err why there is no such answer.
+	// The other shards' models are known to fit until fitUntil. err is the error of the last check.
 	fitUntil time.Time
 	err      error
 }
@@ -31,9 +31,12 @@ type otherShards struct {
 // other shards are asked in the background, so that one that is down delays no other collection. Embedders.mu must be
 // held.
 func (t *term) mayEmbed(m *model, c *snippet.Collection, p *place) bool {
-	err, others := m.matches(c), &p.others
+	err := m.matches(c)
+	others := &p.others
 	cluster, ok := t.node.(Cluster)
-	others.wanted = ok && err == nil && (c.Embedded == 0 || c.Model == "")
+	// If this shard has vectors and their model's name, matches has compared the model with that, which is enough.
+	hasOwnRecord := c.Embedded > 0 && c.Model != ""
+	others.wanted = ok && err == nil && !hasOwnRecord
 	t.progress[c.ID].refusal = err
 	if !others.wanted {
 		return err == nil
@@ -43,7 +46,10 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, p *place) bool {
 		others.asking = true
 		t.batches.Go(func() {
 			pause := newPause(retryPause, maxOtherShardsPause)
-			for !t.askOtherShards(cluster, m, c, p) && contract.Pause(t.ctx, pause.NextBackOff()) {
+			for !t.askOtherShards(cluster, m, c, p) {
+				if !contract.Pause(t.ctx, pause.NextBackOff()) {
+					return // the term has ended
+				}
 			}
 		})
 	}
@@ -58,10 +64,13 @@ func (t *term) askOtherShards(cluster Cluster, m *model, c *snippet.Collection, 
 	err := cluster.CheckOtherShards(ctx, c.Name, m.checkModel)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p.others.err = err; err == nil {
+	p.others.err = err
+	if err == nil {
 		p.others.fitUntil = time.Now().Add(otherShardsValidity)
 	}
-	p.others.asking = err != nil && p.others.wanted && !p.deleted
+	// A conflict may end without any write to this shard, and so without a poll. Keep asking while texts wait.
+	textsWait := p.others.wanted && !p.deleted
+	p.others.asking = err != nil && textsWait
 	t.pollAgain()
 	return !p.others.asking
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// progress is that of a collection in the current term.
+// progress records what the leader has done for a collection in the current term.
 type progress struct {
 	wire.Embedding
 	rate rate
-	// refusal is why the last poll has left the texts without vectors; nil if it hasn't.
+	// refusal is why the last poll didn't embed the collection's texts, or nil.
 	refusal error
 }
 

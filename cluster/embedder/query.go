@@ -31,7 +31,10 @@ var (
 func newQueryQueue(o Options) *callqueue.Queue {
 	queue := callqueue.Options{Slots: int64(runtime.GOMAXPROCS(0)), UnitTime: 20 * time.Millisecond, Eager: true}
 	if o.local == nil {
-		queue.Slots, queue.MinSlots, queue.TargetLatency = 16, 4, queryTimeout/2
+		// A server's capacity is unknown, so its slots adapt to its latency.
+		queue.Slots = 16
+		queue.MinSlots = 4
+		queue.TargetLatency = queryTimeout / 2
 	}
 	return callqueue.New(queue)
 }
@@ -49,9 +52,10 @@ func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.V
 	defer cancel()
 	began := time.Now()
 	err := m.queryQueue.Do(ctx, callqueue.Size{Slots: 1, Work: 1}, func() (err error) {
-		if err = m.queries.closed(); err == nil {
-			v, err = e.callForQuery(ctx, m, text)
+		if err := m.queries.closed(); err != nil {
+			return err
 		}
+		v, err = e.callForQuery(ctx, m, text)
 		return err
 	})
 	switch {
@@ -72,7 +76,9 @@ func (e *Embedders) callForQuery(ctx context.Context, m *model, text string) (sn
 		vector snippet.Vector
 		err    error
 	}
-	done, began, answered := make(chan result, 1), time.Now(), m.answered.Load()
+	done := make(chan result, 1)
+	began := time.Now()
+	answeredBefore := m.answered.Load()
 	callCtx, cancel := context.WithTimeout(fair.WithOwner(e.ctx, fair.OwnerOf(ctx)), warmUpTimeout)
 	started := e.spawn(func() {
 		defer cancel()
@@ -96,8 +102,10 @@ func (e *Embedders) callForQuery(ctx context.Context, m *model, text string) (sn
 	if context.Cause(ctx) != errQueryTimeout {
 		return nil, errRequestDeadline
 	}
-	// A model in the process can't be down. Nor is a server that answers other queries, or that got this one late.
-	if m.local == nil && m.answered.Load() == answered && time.Since(began) > queryTimeout/2 {
+	// Trip the circuit breaker only if the server seems to be down. A model in the process can't be, and the timeout
+	// proves nothing if the server has answered other queries, or if this one spent most of its time in the queue.
+	seemsDown := m.local == nil && m.answered.Load() == answeredBefore && time.Since(began) > queryTimeout/2
+	if seemsDown {
 		m.queries.failed(errQueryTimeout)
 	}
 	return nil, errQueryTimeout
@@ -119,12 +127,13 @@ func (e *Embedders) spawn(call func()) bool {
 func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, error) {
 	sent := text
 	vectors, err := m.call(ctx, bert.Interactive, warmUpTimeout, []string{sent})
+	// A refused text may be too long. Servers have no common way of saying so.
 	for isRefused(err) && len(sent) > minTruncatedBytes {
 		sent = cut(sent, len(sent)/2)
 		vectors, err = m.call(ctx, bert.Interactive, warmUpTimeout, []string{sent})
 	}
-	var e *callError
-	if errors.As(err, &e) && !e.refused && !e.limited && e.after == 0 && ctx.Err() == nil {
+	// Even a healthy server fails now and then, so retry once.
+	if mayCallAgain(err) && !isRefused(err) && ctx.Err() == nil {
 		vectors, err = m.call(ctx, bert.Interactive, warmUpTimeout, []string{sent})
 	}
 	switch {
@@ -134,7 +143,7 @@ func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, er
 	case ctx.Err() != nil, isRefused(err), err == errNoVector:
 		return nil, err // says nothing about the server
 	default:
-		// The circuit breaker holds back the queries of all owners, so one text that a server fails on must not trip it.
+		// The circuit breaker holds back the queries of all owners, so a single bad text must not trip it.
 		if !m.answersProbe(ctx, err) {
 			m.queries.failed(err)
 		}
@@ -142,7 +151,8 @@ func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, er
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.cache)*(4*m.Dimensions+len(text)) > cacheBytes {
+	entryBytes := 4*m.Dimensions + len(text) // this entry stands in for the size of all others
+	if len(m.cache)*entryBytes > cacheBytes {
 		clear(m.cache)
 	}
 	m.cache[text] = vectors[0]
@@ -152,10 +162,15 @@ func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, er
 // answersProbe reports whether a server that has failed a query embeds a harmless text. One that has asked to be left
 // alone is not called.
 func (m *model) answersProbe(ctx context.Context, failure error) bool {
-	var e *callError
-	if !errors.As(failure, &e) || e.limited || e.after > 0 {
+	if !mayCallAgain(failure) {
 		return false
 	}
 	_, err := m.call(ctx, bert.Interactive, queryTimeout, []string{probeText})
 	return err == nil
+}
+
+// mayCallAgain reports whether err is the failure of a call, after which the server hasn't asked for a pause.
+func mayCallAgain(err error) bool {
+	var e *callError
+	return errors.As(err, &e) && !e.limited && e.after == 0
 }

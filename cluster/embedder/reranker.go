@@ -95,12 +95,14 @@ func (r *RemoteReranker) Score(ctx context.Context, query string, texts []string
 		work += min(len(query), rerankBytes) + min(len(text), rerankBytes)
 	}
 	err = r.queue.Do(ctx, callqueue.Size{Slots: 1, Work: float64(work)}, func() (err error) {
-		if scores, err = r.scoreShortening(ctx, query, texts); err == nil {
-			r.scale.toLogits(scores, func() ([]float32, error) {
-				return r.call(ctx, scaleProbeQuery, scaleProbeTexts, rerankBytes)
-			})
+		scores, err = r.scoreShortening(ctx, query, texts)
+		if err != nil {
+			return err
 		}
-		return err
+		r.scale.toLogits(scores, func() ([]float32, error) {
+			return r.call(ctx, scaleProbeQuery, scaleProbeTexts, rerankBytes)
+		})
+		return nil
 	})
 	return scores, err
 }
@@ -113,18 +115,21 @@ func (r *RemoteReranker) scoreShortening(ctx context.Context, query string, text
 	for _, text := range texts {
 		length = max(length, len(text))
 	}
-	for length = min(length, rerankBytes); ; length = max(length/2, minRerankBytes) {
+	length = min(length, rerankBytes)
+	for {
 		scores, err := r.call(ctx, query, texts, length)
 		if !isRefused(err) || length <= minRerankBytes {
 			return scores, err
 		}
+		length = max(length/2, minRerankBytes)
 	}
 }
 
 // call returns the server's scores for a query and texts that are cut to length bytes each.
 func (r *RemoteReranker) call(ctx context.Context, query string, texts []string, length int) ([]float32, error) {
-	query, texts = cut(query, length), slices.Clone(texts)
-	limit := 64 << 10
+	query = cut(query, length)
+	texts = slices.Clone(texts)
+	limit := 64 << 10 // bytes of the response
 	for i, text := range texts {
 		texts[i] = cmp.Or(cut(text, length), " ") // some servers refuse an empty text
 		limit += 6*rerankBytes + 256              // some servers repeat the text, and JSON may escape each byte
@@ -179,13 +184,16 @@ func parseScores(content []byte, texts int) ([]float32, error) {
 	if len(results) != texts {
 		return nil, &callError{text: fmt.Sprintf("it gave %d scores for %d texts", len(results), texts)}
 	}
-	scores, seen := make([]float32, texts), make([]bool, texts)
+	scores := make([]float32, texts)
+	seen := make([]bool, texts)
 	for _, r := range results {
 		score := cmp.Or(r.RelevanceScore, r.Score)
-		if r.Index == nil || score == nil || *r.Index < 0 || *r.Index >= texts || seen[*r.Index] {
+		hasValidIndex := r.Index != nil && *r.Index >= 0 && *r.Index < texts
+		if score == nil || !hasValidIndex || seen[*r.Index] {
 			return nil, &callError{text: "its results don't have an index and a score for each text"}
 		}
-		scores[*r.Index], seen[*r.Index] = *score, true
+		scores[*r.Index] = *score
+		seen[*r.Index] = true
 	}
 	return scores, nil
 }

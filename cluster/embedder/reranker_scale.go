@@ -21,7 +21,7 @@ const (
 // scaleProbeTexts are a plain answer to scaleProbeQuery and an unrelated text. Their logits are far from 0.
 var scaleProbeTexts = []string{"Paris is the capital of France.", "Knead the dough, and let it rise for an hour."}
 
-// scoreScale knows what the scores of a rerank API are. Most servers return probabilities, llama.cpp returns logits,
+// scoreScale detects the scale of a rerank API's scores. Most servers return probabilities, llama.cpp returns logits,
 // and vLLM returns cosines for an embedding model. No response says which, and the scores of one call don't tell
 // either, since logits may happen to be small. So the scale is found once, and then holds for all calls.
 type scoreScale struct {

@@ -56,9 +56,12 @@ func (t *term) retryLater(groups ...group) {
 // read returns those texts of a group that still have no vector.
 func (g *group) read(ctx context.Context, state State, coll uint32) (texts []snippet.NumberedText, err error) {
 	for i := 0; i < len(g.numbers); {
-		from, to := g.numbers[i], g.numbers[i]+1
-		for i++; i < len(g.numbers) && g.numbers[i] == to; i++ {
+		// Each run of consecutive numbers takes one read.
+		from := g.numbers[i]
+		to := from
+		for i < len(g.numbers) && g.numbers[i] == to {
 			to++
+			i++
 		}
 		found, err := state.Unembedded(ctx, coll, from, to)
 		if err != nil {
@@ -72,10 +75,13 @@ func (g *group) read(ctx context.Context, state State, coll uint32) (texts []sni
 // failed handles a call that returned no vectors. If the server is at fault, the group is retried as it is. If the
 // texts are, the batch is bisected until the bad text is alone.
 func (t *term) failed(b *batch, err error) {
-	m, g := b.model, b.group
-	refused, slow := isRefused(err), isSlow(err)
-	before := g.successes
-	g.successes = m.successes.Load()
+	m := b.model
+	g := b.group
+	refused := isRefused(err)
+	slow := isSlow(err)
+	successes := m.successes.Load()
+	othersSucceeded := successes != g.successes // since the group's last failure
+	g.successes = successes
 	g.slow = slow
 	switch {
 	case isLimited(err):
@@ -85,10 +91,11 @@ func (t *term) failed(b *batch, err error) {
 		t.retryLater(b.split(slow)...) // to get below the timeout
 		return
 	case g.fails == 0 && !refused:
+		// Even a healthy server fails now and then, so the first failure casts no suspicion on the texts.
 		g.fails = 1
 		t.retryLater(g)
 		return
-	case refused || before == g.successes:
+	case refused || !othersSucceeded:
 		// No other call has succeeded since, or the server refused this one. A probe tells a bad text from a broken
 		// server or a wrong request.
 		if !m.probe(t.ctx) {
@@ -96,6 +103,7 @@ func (t *term) failed(b *batch, err error) {
 			return
 		}
 	}
+	// The server works for other texts, so one of these is at fault.
 	m.batches.ignoreFailure(err)
 	if len(b.texts) > 1 {
 		t.retryLater(b.split(slow)...)
@@ -121,15 +129,16 @@ func (t *term) rateLimited(b *batch, g group) {
 // truncated by halves, and finally given up. sure means that the text was refused or timed out, so fewer retries are
 // needed.
 func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
-	most := maxFailures
-	if sure || g.bytes > 0 {
-		most = maxRefusals
+	attempts := maxFailures
+	truncated := g.bytes > 0 // the text has already used up its attempts at full length
+	if sure || truncated {
+		attempts = maxRefusals
 	}
 	g.fails++
 	length := min(len(b.texts[0].Content), cmp.Or(g.bytes, b.MaxBytes))
 	switch {
-	case g.fails < most:
-		if !sure {
+	case g.fails < attempts:
+		if !sure { // the cause may be a passing fault of the server, so back off
 			g.due = time.Now().Add(singleRetryPause << g.fails)
 		}
 	case length > minTruncatedBytes:
@@ -145,7 +154,8 @@ func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
 
 // giveUp leaves a text without a vector until the next term.
 func (t *term) giveUp(b *batch, err error) {
-	document, first := b.texts[0].Document, false
+	document := b.texts[0].Document
+	var first bool
 	t.met.text(b.name, "refused", 1)
 	t.note(b.coll.ID, func(p *progress) {
 		first = p.Error == ""
@@ -164,7 +174,8 @@ func (b *batch) only(number uint64) *batch {
 	one := *b
 	i := slices.IndexFunc(b.texts, func(text snippet.NumberedText) bool { return text.Number == number })
 	one.texts = b.texts[i : i+1]
-	one.group.numbers, one.group.owner = []uint64{number}, ownerOf(b.coll, &b.texts[i])
+	one.group.numbers = []uint64{number}
+	one.group.owner = ownerOf(b.coll, &b.texts[i]) // the text may have filled a free place in another owner's batch
 	return &one
 }
 
@@ -186,9 +197,12 @@ func (b *batch) split(slow bool) (groups []group) {
 	slices.SortStableFunc(b.texts, func(x, y snippet.NumberedText) int {
 		return cmp.Compare(len(x.Content), len(y.Content))
 	})
-	half, first, second := len(b.texts)/2, groups[0], groups[0]
-	first.numbers, second.numbers = numbersOf(b.texts[:half]), numbersOf(b.texts[half:])
-	return []group{first, second}
+	half := len(b.texts) / 2
+	shorter := groups[0]
+	shorter.numbers = numbersOf(b.texts[:half])
+	longer := groups[0]
+	longer.numbers = numbersOf(b.texts[half:])
+	return []group{shorter, longer}
 }
 
 func numbersOf(texts []snippet.NumberedText) []uint64 {

@@ -23,12 +23,12 @@ const (
 // have been found.
 type place struct {
 	next, old uint64
-	// unfound is at least the number of texts that are left to find below first, the collection's NextSnippet at the
-	// first poll. At 0 the scan of old texts ends, so a short backlog doesn't cost a scan of the whole collection.
+	// first is the collection's NextSnippet at the first poll, and unfound an upper bound for the texts that are left to
+	// find below it. At 0 the scan of old texts ends, so a short backlog doesn't cost a scan of the whole collection.
 	first, unfound uint64
 
 	embedder string
-	// model is the embedder with the collection's settings, if it has former ones too.
+	// model is the embedder with the settings that the collection gets; nil if the embedder has no former settings.
 	model *model
 	// coll is the collection at the last poll; nil while its texts can't be embedded.
 	coll     *snippet.Collection
@@ -54,14 +54,15 @@ func (t *term) scan(ctx context.Context, state State, places []*place) (more boo
 	places = slices.DeleteFunc(places, func(p *place) bool { return !t.scansNew(p) && !t.scansOld(p) })
 	for _, p := range places {
 		share := uint64(max(maxScan/len(places), minScan))
-		m, q := t.models[p.embedder], t.backlogs[p.embedder]
+		q := t.backlogs[p.embedder]
+		maxExpress := min(t.models[p.embedder].Batch, expressTexts)
 		for end := min(p.next+share, p.coll.NextSnippet); p.next < end && t.scansNew(p); {
 			s := span{p.next, min(p.next+scanStep, end)}
 			texts, err := t.find(ctx, state, p, s)
 			if err != nil {
 				return false, err
 			}
-			q.addNew(p, texts, min(m.Batch, expressTexts))
+			q.addNew(p, texts, maxExpress)
 			p.next = s.to
 		}
 		for end := p.old - min(share, p.old); p.old > end && t.scansOld(p); {
@@ -78,10 +79,12 @@ func (t *term) scan(ctx context.Context, state State, places []*place) (more boo
 	return more, nil
 }
 
+// scansNew reports whether a collection has new texts left to scan, and the backlog has room for them.
 func (t *term) scansNew(p *place) bool {
 	return p.next < p.coll.NextSnippet && t.backlogs[p.embedder].bytes() < maxBacklogBytes
 }
 
+// scansOld is scansNew for the texts from before the term.
 func (t *term) scansOld(p *place) bool {
 	return p.old > 0 && p.unfound > 0 && t.backlogs[p.embedder].bytes() < maxBacklogBytes/2
 }

@@ -18,8 +18,8 @@ func (e *Embedders) CanRead(name, text string) bool {
 // gives all such texts about the same vector, which with some models is also near every query.
 //
 // The vector is mixed with a random direction, which in many dimensions is nearly orthogonal to any other. Enough of it
-// remains that the cosine of two results is the model's baseline, as that of other unrelated texts is. Its length
-// stays. The text is the seed, so equal texts still match, on every node.
+// remains that two results have the model's baseline cosine, like any other unrelated texts. Its length doesn't change.
+// The text is the seed, so equal texts still match, on every node.
 func scatter(vector []float32, text string, baseline float64) {
 	random := rand.New(rand.NewChaCha8(sha256.Sum256([]byte(strings.TrimSpace(text)))))
 	noise := make([]float64, len(vector))
@@ -29,8 +29,10 @@ func scatter(vector []float32, text string, baseline float64) {
 		square += float64(x) * float64(x)
 		noiseSquare += noise[i] * noise[i]
 	}
-	own, other := math.Sqrt(baseline), math.Sqrt((1-baseline)*square/noiseSquare)
+	// The vector keeps the share baseline of the squared length, and the noise gets the rest.
+	vectorWeight := math.Sqrt(baseline)
+	noiseWeight := math.Sqrt((1 - baseline) * square / noiseSquare)
 	for i, x := range vector {
-		vector[i] = float32(own*float64(x) + other*noise[i])
+		vector[i] = float32(vectorWeight*float64(x) + noiseWeight*noise[i])
 	}
 }

@@ -37,6 +37,8 @@ func (o Options) WithCheckedVectors(ctx context.Context, name string, state Stor
 	o.unreproduced = &[]uint32{}
 	m := &model{Options: o}
 	if o.formerOptions != nil {
+		// Vectors without recorded settings were made with the former ones, so compare with those. The copy keeps the
+		// caller's options unchanged.
 		o.formerOptions = new(*o.formerOptions)
 		o.formerOptions.unreproduced = o.unreproduced
 		m.Options = *o.formerOptions
@@ -47,15 +49,20 @@ func (o Options) WithCheckedVectors(ctx context.Context, name string, state Stor
 	}
 	matches := 0
 	for _, c := range collections {
-		if c.Embedder != name || !lacksSettings(&c) || m.matches(&c) != nil {
+		if c.Embedder != name || !lacksSettings(&c) {
 			continue
+		}
+		if m.matches(&c) != nil {
+			continue // it is refused anyway, for its weights or its dimensions
 		}
 		same, differs, err := m.reproduces(ctx, state, &c)
 		switch {
 		case err != nil:
 			return o, fmt.Errorf("collection %s: %w", c.Name, err)
 		case same:
-			if matches++; matches >= enoughMatches && len(*o.unreproduced) == 0 {
+			matches++
+			// Once a collection differs, the settings have changed at some time, and every collection must be checked.
+			if matches >= enoughMatches && len(*o.unreproduced) == 0 {
 				return o, nil
 			}
 		case differs:
@@ -67,30 +74,34 @@ func (o Options) WithCheckedVectors(ctx context.Context, name string, state Stor
 
 // lacksSettings reports whether a collection has vectors of a local model whose settings weren't recorded.
 func lacksSettings(c *snippet.Collection) bool {
-	n := parseModelName(c.Model)
-	return c.Embedded > 0 && n.weights != "" && n.settings == ""
+	return c.Embedded > 0 && parseModelName(c.Model).lacksSettings()
 }
 
-// reproduces embeds the first snippets of some documents again. Both results are false if none has the model's vector.
+// reproduces embeds the first snippets of some documents again, and compares. same and differs are both false if none
+// of these snippets can be compared.
 func (m *model) reproduces(ctx context.Context, state Stored, c *snippet.Collection) (same, differs bool, err error) {
 	page, err := state.Documents(ctx, c.ID, snippet.ListQuery{Order: snippet.ByID, Limit: sampleDocuments})
 	if err != nil {
 		return false, false, err
 	}
 	for _, d := range page.Documents {
-		first, err := state.Snippets(ctx, c.ID, &d, 0, 1, true)
+		snippets, err := state.Snippets(ctx, c.ID, &d, 0, 1, true)
 		if err != nil {
 			return false, false, err
 		}
+		if len(snippets) == 0 {
+			continue
+		}
+		stored := &snippets[0]
 		// A client's vector proves nothing, because a client can give it the name of any model.
-		if len(first) == 0 || !first[0].ByEmbedder || first[0].Model != c.Model || len(first[0].Vector) == 0 {
+		madeByModel := stored.ByEmbedder && stored.Model == c.Model && len(stored.Vector) > 0
+		if !madeByModel {
 			continue
 		}
 		// Earlier releases treated long titles and unknown tokens differently, so such texts prove nothing.
-		text := first[0].Content
-		input := m.inputs([]snippet.NumberedText{{Title: d.Title, Content: text}})[0].Content
-		if m.shortTitle(d.Title) != d.Title || m.local.Readable(input) != input ||
-			!m.local.CanRead(input[len(m.DocumentPrefix):]) {
+		input := m.inputs([]snippet.NumberedText{{Title: d.Title, Content: stored.Content}})[0].Content
+		hasLongTitle := m.shortTitle(d.Title) != d.Title
+		if hasLongTitle || !m.readsAllOf(input) {
 			continue
 		}
 		made, err := encode(ctx, m.local, bert.Foreground, m.Timeout, []string{cut(input, m.MaxBytes)})
@@ -98,7 +109,7 @@ func (m *model) reproduces(ctx context.Context, state Stored, c *snippet.Collect
 			return false, false, err
 		}
 		v := snippet.VectorOf(made[0])
-		if len(v) == len(first[0].Vector) && v.Cosine(first[0].Vector) >= sameVectorCosine {
+		if len(v) == len(stored.Vector) && v.Cosine(stored.Vector) >= sameVectorCosine {
 			return true, false, nil
 		}
 		differs = true
@@ -106,9 +117,16 @@ func (m *model) reproduces(ctx context.Context, state Stored, c *snippet.Collect
 	return false, differs, nil
 }
 
-// checkReproduced returns an error for a collection that WithCheckedVectors has found, until it is embedded again.
+// readsAllOf reports whether embedLocally neither leaves out a part of a snippet's input nor scatters its vector.
+func (m *model) readsAllOf(input string) bool {
+	return m.local.Readable(input) == input && m.local.CanRead(input[len(m.DocumentPrefix):])
+}
+
+// checkReproduced returns an error for a collection whose vectors WithCheckedVectors couldn't reproduce, until it is
+// embedded again.
 func (m *model) checkReproduced(c *snippet.Collection) error {
-	if m.unreproduced == nil || !lacksSettings(c) || !slices.Contains(*m.unreproduced, c.ID) {
+	differed := m.unreproduced != nil && slices.Contains(*m.unreproduced, c.ID)
+	if !differed || !lacksSettings(c) {
 		return nil
 	}
 	return fmt.Errorf("the stored vectors have the weights of its model %q, but other settings, such as the "+

@@ -18,8 +18,8 @@ const (
 	// collectionPause lengthens the interval if there are many collections, all of which a poll reads. It is about ten
 	// times what reading one takes.
 	collectionPause = 20 * time.Microsecond
-	// ahead is how many batches of each lane are in memory for each slot, so that the next texts are there when one
-	// becomes free.
+	// ahead is how many batches each lane keeps in memory per slot, so that a slot that becomes free gets its next
+	// batch at once.
 	ahead = 2
 	// expressTexts is how many texts an owner may have in the express lane, unless a batch has fewer.
 	expressTexts = 16
@@ -35,11 +35,11 @@ type term struct {
 	places map[uint32]*place
 	// backlogs are by the name of the embedder.
 	backlogs map[string]*backlog
-	// chosen has the settings of the collections that have work to do, if their embedder has former ones too. It is nil
-	// for a collection if they are unknown at present.
+	// chosen says for each collection with work to do whether it gets its embedder's present or former settings. It has
+	// no entry if the embedder has no former settings, and nil if the other shards couldn't be asked.
 	chosen map[uint32]*model
 	polls  uint64
-	// collections is how many the last poll has read.
+	// collections is the number of collections at the last poll.
 	collections int
 	// seen is the applied index at the last poll; 0 forces another poll.
 	seen uint64
@@ -237,7 +237,7 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 		chosen, hasChoice := t.chosen[c.ID]
 		if p != nil && (p.embedder != c.Embedder || stale && !p.dropping ||
 			chosen != nil && p.model != nil && chosen != p.model) {
-			t.end(errSettings) // the vectors under way are old ones
+			t.end(errSettings) // the batches in flight would store vectors of the old model
 			return nil
 		}
 		m := t.models[c.Embedder]
@@ -267,7 +267,7 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 		}
 		if c.Snippets == c.Embedded {
 			p.next, p.old = c.NextSnippet, 0
-			p.coll = c // what is left of it in the backlog turns out to be gone
+			p.coll = c // so that the taker reads, and thereby drops, its stale numbers in the backlog
 			p.others.wanted, t.progress[c.ID].refusal = false, nil
 		} else if t.mayEmbed(m, c, p) {
 			p.coll = c

@@ -70,7 +70,7 @@ type Queue struct {
 	// seconds and work are exponentially decaying sums over the measured calls. Their ratio is the estimate, in which a
 	// small call, being mostly overhead, counts little.
 	seconds, work float64
-	// unloaded is the latency of the last call that ran beside no more than the fewest calls that are always allowed.
+	// unloaded is the latency without load: that of the last successful call with at most MinSlots calls running.
 	unloaded time.Duration
 	// ceiling bounds limit until ceilingEnd.
 	ceiling    float64
@@ -84,7 +84,8 @@ type call struct {
 	Size
 	owner fair.Owner
 	began time.Time
-	crowd int // how many calls ran when it began, itself included
+	// concurrency is how many calls were running when it began, itself included.
+	concurrency int
 }
 
 // load is the waiting calls of one owner.
@@ -110,11 +111,13 @@ func (q *Queue) Do(ctx context.Context, size Size, run func() error) (err error)
 	}
 	c := &call{Size: size, owner: fair.OwnerOf(ctx)}
 	need, err := q.admit(ctx, c)
-	if err == nil && c.began.IsZero() {
-		err = q.wait(ctx, c, need)
-	}
 	if err != nil {
 		return err
+	}
+	if c.began.IsZero() { // admit has queued it
+		if err := q.wait(ctx, c, need); err != nil {
+			return err
+		}
 	}
 	defer func() { q.end(c, err == nil, ctx.Err() != nil) }()
 	return run()
@@ -126,11 +129,12 @@ func (q *Queue) admit(ctx context.Context, c *call) (need time.Duration, err err
 	defer q.mu.Unlock()
 	need = q.duration(margin * c.Work)
 	probe := len(q.running) == 0 && time.Since(q.lastEnd) > probeAfter
+	mayBegin := q.opts.Eager || probe || hasTime(ctx, need)
 	switch {
-	case (q.opts.Eager || probe || hasTime(ctx, need)) && q.slots.TryAcquire(c.owner, c.Slots):
+	case mayBegin && q.slots.TryAcquire(c.owner, c.Slots):
 		q.begin(c)
 		return need, nil
-	case len(q.running) == 0 && !hasTime(ctx, need):
+	case len(q.running) == 0 && !hasTime(ctx, need): // the model is idle, so ErrBusy would mislead
 		return 0, fmt.Errorf("it would take about %v, and the search has less time left", need.Round(time.Millisecond))
 	case !hasTime(ctx, q.expectedWait(c)+need):
 		return 0, ErrBusy
@@ -163,13 +167,15 @@ func (q *Queue) wait(ctx context.Context, c *call, need time.Duration) error {
 	return ErrBusy
 }
 
-// expectedWait estimates how long a new call would wait: for a running call to end, for its owner's waiting
-// calls, and for as much work of each other owner. It errs on the short side, since wait refuses a call in time anyway.
+// expectedWait estimates how long a new call would wait: for a running call to end, for its owner's waiting calls, and
+// for at most as much work of each other owner, because owners take turns. It errs on the short side, since wait
+// refuses a call in time anyway.
 func (q *Queue) expectedWait(c *call) time.Duration {
 	var firstEnd, wait time.Duration
 	served := map[fair.Owner]bool{}
 	for r := range q.running {
-		if left := max(q.duration(r.Work)-time.Since(r.began), 0); len(served) == 0 || left < firstEnd {
+		left := max(q.duration(r.Work)-time.Since(r.began), 0)
+		if len(served) == 0 || left < firstEnd {
 			firstEnd = left
 		}
 		served[r.owner] = true
@@ -188,7 +194,7 @@ func (q *Queue) expectedWait(c *call) time.Duration {
 func (q *Queue) begin(c *call) {
 	c.began = time.Now()
 	q.running[c] = struct{}{}
-	c.crowd = len(q.running)
+	c.concurrency = len(q.running)
 }
 
 // end learns from a call, and frees its slots.
@@ -197,8 +203,10 @@ func (q *Queue) end(c *call, succeeded, interrupted bool) {
 	defer q.mu.Unlock()
 	took := time.Since(c.began)
 	// An interrupted call gives only a lower bound, and one that has failed says nothing about the model's speed.
-	if succeeded || interrupted && took > q.duration(c.Work) {
-		q.seconds, q.work = decay*q.seconds+took.Seconds(), decay*q.work+c.Work
+	raisesEstimate := interrupted && took > q.duration(c.Work)
+	if succeeded || raisesEstimate {
+		q.seconds = decay*q.seconds + took.Seconds()
+		q.work = decay*q.work + c.Work
 	}
 	if q.opts.TargetLatency > 0 {
 		q.adapt(c, took, succeeded)
@@ -209,29 +217,37 @@ func (q *Queue) end(c *call, succeeded, interrupted bool) {
 }
 
 // adapt sets the number of slots as TCP sets its congestion window. Per round of calls it doubles while they are fast,
-// grows by one near the target, and halves above it. So calls wait here, where owners take turns, and not in the server.
+// grows by one near the target, and halves above it. So calls wait here, where owners take turns, and not in the
+// server. A round has as many calls as there are slots, so each call makes its share of the change.
 func (q *Queue) adapt(c *call, took time.Duration, succeeded bool) {
-	if succeeded && int64(max(c.crowd, len(q.running))) <= max(q.opts.MinSlots, 1) {
+	ranWithoutLoad := int64(max(c.concurrency, len(q.running))) <= max(q.opts.MinSlots, 1)
+	if succeeded && ranWithoutLoad {
 		q.unloaded = took
 	}
 	target := q.opts.TargetLatency
-	if q.unloaded > target { // the server is slow by itself, so fewer calls would not make it faster
+	slowServer := q.unloaded > target // even without load, so fewer calls would not make it meet the target
+	if slowServer {
 		target = time.Duration(slowFactor * float64(q.unloaded))
 	}
+	// A raised target may be beyond the deadline. Then calls time out before they exceed it, which must count too.
+	failedLate := !succeeded && took > q.opts.TargetLatency
 	switch {
-	case took > target, !succeeded && took > q.opts.TargetLatency: // a raised target may be beyond the deadline
-		if target > q.opts.TargetLatency && c.crowd >= int(q.limit) {
-			q.ceiling, q.ceilingEnd = float64(c.crowd-1), time.Now().Add(ceilingTime)
+	case took > target || failedLate:
+		if slowServer && c.concurrency >= int(q.limit) {
+			q.ceiling = float64(c.concurrency - 1)
+			q.ceilingEnd = time.Now().Add(ceilingTime)
 		}
-		q.limit -= 0.5
-	case !succeeded || len(q.running) < int(q.limit):
+		q.limit -= 0.5 // multiplicative decrease
+	case !succeeded:
+		return // a quick failure says nothing about the server's capacity
+	case len(q.running) < int(q.limit):
 		return // a limit that isn't reached hasn't been tested
 	case took < target/2:
-		q.limit++
+		q.limit++ // slow start
 	default:
-		q.limit += 1 / q.limit
+		q.limit += 1 / q.limit // additive increase
 	}
-	if target > q.opts.TargetLatency && time.Now().Before(q.ceilingEnd) {
+	if slowServer && time.Now().Before(q.ceilingEnd) {
 		q.limit = min(q.limit, q.ceiling)
 	}
 	q.limit = min(max(q.limit, float64(q.opts.MinSlots), 1), maxSlots)
@@ -243,7 +259,8 @@ func (q *Queue) countWaiting(c *call, sign int) {
 	l := q.waiting[c.owner]
 	l.calls += sign
 	l.slotWork += float64(sign) * float64(c.Slots) * c.Work
-	if q.waiting[c.owner] = l; l.calls == 0 {
+	q.waiting[c.owner] = l
+	if l.calls == 0 {
 		delete(q.waiting, c.owner)
 	}
 }

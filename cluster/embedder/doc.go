@@ -1,0 +1,33 @@
+// Package embedder embeds snippets that have no vector, with models that run in the process or speak OpenAI's
+// embeddings protocol. The leader does this for each collection that has an embedder. The texts of searches are
+// embedded on every node. DESIGN.md has the rules and their reasons.
+//
+// The entry points:
+//
+//   - embedders.go, options.go: Embedders, which holds a node's models, and the settings of one model.
+//   - query.go: the vector for the text of a search.
+//   - offer.go: vectors for clients that store them themselves.
+//   - reranker.go, reranker_scale.go: the client of a rerank API.
+//
+// The leader's work, in the order in which a text passes through it:
+//
+//   - work.go: the loop that polls the state during one term.
+//   - scan.go: finds the snippets without a vector.
+//   - backlog.go: queues them by owner, and forms batches.
+//   - batch.go: embeds a batch, and proposes its vectors.
+//   - retry.go: retries, bisects or gives up a batch that has failed.
+//   - progress.go, metrics.go: what users and operators see of this.
+//
+// Calling a model:
+//
+//   - model.go: builds the input from a snippet and its document's title, and makes one call.
+//   - endpoint.go: HTTP requests to a model server, and what its errors mean.
+//   - gate.go: the circuit breaker.
+//   - local.go, baseline.go, unreadable.go: models in the process, which package bert runs.
+//
+// Keeping the vectors of different models apart:
+//
+//   - fingerprint.go: the model's name that is stored with vectors, and which settings a collection gets.
+//   - othershards.go: asks the other shards for their model before a shard stores its first vector.
+//   - unrecorded.go: checks old vectors whose settings weren't recorded.
+package embedder
