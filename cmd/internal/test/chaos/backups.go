@@ -16,7 +16,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// The faults in this file are an operator's steps with backups and recoveries, right and wrong, while clients write.
+// The faults in this file are backups and recoveries while clients write, including an operator's mistakes.
 
 // restoreMember restores a backup onto the lost disk of a member, and starts it without --join. It must refuse its
 // very first write. The copy has the member's Raft address, but its API is elsewhere: the checkers would take its log
@@ -108,7 +108,8 @@ func (r *shardRun) backUp() {
 	var task wire.BackupTask
 	n.Must(http.StatusAccepted, http.MethodPost, "/v1/cluster/backup", wire.BackupInput{To: store}, nil)
 	proctest.Eventually(r.tb, "the backup ends", func() error {
-		if n.Must(http.StatusOK, http.MethodGet, "/v1/cluster/backup", nil, &task); task.Status == wire.BackupRunning {
+		n.Must(http.StatusOK, http.MethodGet, "/v1/cluster/backup", nil, &task)
+		if task.Status == wire.BackupRunning {
 			return errors.New("it is running")
 		}
 		return nil
@@ -144,8 +145,11 @@ func (r *shardRun) recoverShard() {
 			r.tb.Fatal(err)
 		}
 		for _, e := range log.Entries {
-			if e.Term > last.Term || e.Term == last.Term && e.Index > last.Index {
-				newest, last = n, e
+			// Logs are compared as in a Raft election: by term, and then by index.
+			isNewer := e.Term > last.Term || e.Term == last.Term && e.Index > last.Index
+			if isNewer {
+				newest = n
+				last = e
 			}
 		}
 	}

@@ -111,6 +111,7 @@ func socketInode(local, remote netip.AddrPort) (uint32, error) {
 	}
 	_, err = binary.Decode(got[:n], binary.NativeEndian, &response)
 	if err != nil || response.Type != unix.SOCK_DIAG_BY_FAMILY {
+		// The kernel has sent an error message in place of the socket's description.
 		return 0, fmt.Errorf("chaos: there is no connection from %v to %v", local, remote)
 	}
 	return response.Inode, nil

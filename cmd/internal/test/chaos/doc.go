@@ -17,4 +17,14 @@
 // A failed run leaves history, events, logs and data in a folder of its own, in
 // the temporary directory or PROCTEST_KEEP, and prints the command that
 // repeats it.
+//
+// # The parts
+//
+//   - run.go, phases.go, schedule.go: a run with one shard, and the schedule of its faults.
+//   - faults.go, storagefaults.go: the faults of processes, links and disks.
+//   - operators.go, backups.go, purge.go: an operator's procedures, which are run like faults.
+//   - shards.go, shards_operators.go: a run with several shards, and its own faults.
+//   - network.go, proxy.go, clusternetwork.go, dialer.go: the proxies that cut and slow the links between nodes.
+//   - verify.go runs the checkers in book.go, hashes.go, logs.go, terms.go, floors.go and resources.go.
+//   - report.go: the figures of a run.
 package chaos

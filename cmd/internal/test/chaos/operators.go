@@ -45,7 +45,9 @@ func longestGap(ops []*workload.Op, span workload.Span) time.Duration {
 		last = max(last, at)
 	}
 	for _, o := range ops {
-		if o.Outcome == workload.OK && !o.IsRead() && o.Return >= span.From && o.Return <= span.To {
+		isAcknowledgedWrite := o.Outcome == workload.OK && !o.IsRead()
+		inSpan := o.Return >= span.From && o.Return <= span.To
+		if isAcknowledgedWrite && inSpan {
 			next(o.Return)
 		}
 	}

@@ -5,7 +5,7 @@ import "time"
 // A purge rewrites every node's files, erases its log, clears stored responses and removes tombstones. Clients must
 // notice nothing, except that the cursors of feeds may expire.
 
-// purge runs `snipctl purge`. Half of the time, an earlier purge is disturbed by a node's death. That one may fail.
+// purge runs `snipctl purge`. Half of the time, it first runs a purge during which it kills a node. That one may fail.
 func (r *Run) purge(p Planned) {
 	defer r.load.AllowResets()()
 	if p.Pick%2 == 0 {

@@ -47,7 +47,7 @@ func shardFaults() []shardFault {
 	)
 }
 
-// shardAccidents returns the faults that are no operator's procedure. They also strike during grow_and_drain.
+// shardAccidents returns the crashes, pauses and partitions. They also strike during grow_and_drain.
 func shardAccidents() []shardFault {
 	return []shardFault{
 		{"kill_one", func(r *shardRun) { r.crash(r.one(r.shard())) }},
@@ -71,7 +71,7 @@ func runShards(t *testing.T, o Options, n int) {
 	}
 	r := &shardRun{tb: t, network: newClusterNetwork(t), random: rand.New(rand.NewPCG(o.Seed, 2)), overlap: 8}
 	if o.Duration < time.Minute {
-		r.overlap = 2
+		r.overlap = 2 // with more, the first round alone takes minutes
 	}
 	r.cluster = proctest.Start(t, proctest.Options{
 		Args:     smallLimits(o),
@@ -90,13 +90,15 @@ func runShards(t *testing.T, o Options, n int) {
 	t.Cleanup(func() {
 		if t.Failed() {
 			r.cluster.Keep(o.Keep)
-			t.Logf("logs, data and history are in %s: %v", o.Keep, r.load.History.Save(filepath.Join(o.Keep, "history.jsonl")))
+			err := r.load.History.Save(filepath.Join(o.Keep, "history.jsonl"))
+			t.Logf("logs, data and history are in %s: %v", o.Keep, err)
 		}
 	})
 	r.writePagedDocuments()
 	r.load.Start()
 	r.load.WaitWrites(5 * phaseOps) // collections can't be made while a shard is cut off
-	for start, round := time.Now(), 0; time.Since(start) < o.Duration && !t.Failed(); round++ {
+	start := time.Now()
+	for round := 0; time.Since(start) < o.Duration && !t.Failed(); round++ {
 		r.random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 		for _, f := range faults {
 			if round > 0 && time.Since(start) >= o.Duration {
@@ -210,7 +212,8 @@ func (r *shardRun) killInWrite() {
 		return !strings.HasPrefix(string(name), "txn.") && !strings.HasPrefix(string(name), "part.")
 	})
 	slices.Sort(points)
-	point, n := points[r.random.IntN(len(points))], r.one(r.nodes)
+	point := points[r.random.IntN(len(points))]
+	n := r.one(r.nodes)
 	n.Arm(fmt.Sprintf("%s=kill@%d", point, 1+r.random.IntN(5)))
 	proctest.Eventually(r.tb, fmt.Sprintf("%s dies at %s", n.ID, point), func() error {
 		if n.Running() {
@@ -263,7 +266,8 @@ func (r *shardRun) growAndDrain() {
 // withFaults injects other faults while do runs. Their number is limited, because slots can't finish moving while a
 // node keeps dying.
 func (r *shardRun) withFaults(do func(faultsEnded <-chan struct{})) {
-	stop, ended := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	ended := make(chan struct{})
 	defer func() {
 		close(stop)
 		<-ended
@@ -297,7 +301,8 @@ func (r *shardRun) waitTxnsResolved() {
 			if err != nil {
 				return err
 			}
-			if wait := response.Metric(fmt.Sprintf("snipdb_shards_joint_wait_seconds{group=%q}", status.Shard)); wait != 0 {
+			wait := response.Metric(fmt.Sprintf("snipdb_shards_joint_wait_seconds{group=%q}", status.Shard))
+			if wait != 0 {
 				return fmt.Errorf("a transaction has been unresolved at %s for %v s", n.ID, wait)
 			}
 		}

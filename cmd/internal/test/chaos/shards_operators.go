@@ -23,8 +23,12 @@ func (r *shardRun) replaceVolumes() {
 		n.Wipe()
 		n.Start()
 		n.WaitReady()
-		if self, err := n.Self(); err != nil || !self.Voter {
-			r.tb.Fatalf("%s is ready without a vote: %+v, %v", n.ID, self, err)
+		self, err := n.Self()
+		if err != nil {
+			r.tb.Fatalf("%s is ready, but its membership can't be read: %v", n.ID, err)
+		}
+		if !self.Voter {
+			r.tb.Fatalf("%s is ready without a vote: %+v", n.ID, self)
 		}
 	}
 }
@@ -73,14 +77,15 @@ const (
 	pagedCount      = 200
 )
 
-// writePagedDocuments writes the documents for pageAcross. They come in one batch, and so have the same times.
+// writePagedDocuments writes the documents for pageAcross. They are written in one batch, so their timestamps tie.
 func (r *shardRun) writePagedDocuments() {
 	var operations []any
 	for i := range pagedCount {
 		operations = append(operations,
 			map[string]any{"op": "put_doc", "id": fmt.Sprint("d", i), "doc": map[string]any{"content": "x"}})
 	}
-	r.nodes[0].Must(http.StatusOK, http.MethodPost, pagedCollection+"/batch", map[string]any{"operations": operations}, nil)
+	batch := map[string]any{"operations": operations}
+	r.nodes[0].Must(http.StatusOK, http.MethodPost, pagedCollection+"/batch", batch, nil)
 }
 
 // pageAcross reads half of a listing by time before a migration and the rest after it. Each document must come once.
@@ -109,11 +114,12 @@ func (r *shardRun) pageAcross(migrate func()) {
 	read(fmt.Sprintf("limit=%d&cursor=%s", pagedCount, cursor))
 	different := len(slices.Compact(slices.Sorted(slices.Values(ids))))
 	if len(ids) != pagedCount || different != pagedCount {
-		r.tb.Errorf("paging across a migration gave %d documents, %d different ones; want %d", len(ids), different, pagedCount)
+		r.tb.Errorf("paging across a migration gave %d documents, %d different ones; want %d",
+			len(ids), different, pagedCount)
 	}
 }
 
-// checkNoInternalErrors fails the run if a node has responded with 500. No fault of this run is an excuse for that.
+// checkNoInternalErrors fails the run if a node has responded with 500, which none of this run's faults should cause.
 // Clients retry such a response, so only the log shows it.
 func (r *shardRun) checkNoInternalErrors() {
 	for _, n := range r.cluster.Nodes {

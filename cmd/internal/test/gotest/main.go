@@ -54,7 +54,10 @@ func run(args []string) error {
 	}
 	err = report(io.TeeReader(events, saved), os.Stdout, skipped)
 	_ = events.Close() // if report returned early, go test must not block on the pipe
-	return cmp.Or(cmd.Wait(), err)
+	if waitErr := cmd.Wait(); waitErr != nil {
+		return waitErr // a failed build, for example, explains why no test was run
+	}
+	return err
 }
 
 // appendTo opens a file that stays open until the process exits. Without a name it returns the fallback.
@@ -97,7 +100,7 @@ func report(events io.Reader, out, skipped io.Writer) error {
 			open = append(open, &test{pkg: e.Package, name: e.Test})
 			started++
 		case i >= 0 && e.Action == "output":
-			if !strings.HasPrefix(e.Output, "=== ") {
+			if !strings.HasPrefix(e.Output, "=== ") { // not the lines RUN, PAUSE and CONT of -v
 				open[i].output = append(open[i].output, e.Output)
 			}
 		case i >= 0 && e.Action == "skip":

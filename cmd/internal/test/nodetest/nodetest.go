@@ -37,7 +37,7 @@ func LoadConfig(t *testing.T, yaml string, environ []string, args ...string) (*n
 	return config, flags, config.Load(flags, file, environ)
 }
 
-// version is the one of a program that was built without a version.
+// version is what a program reports that was built without one.
 const version = "unknown"
 
 // Run runs a node until the context ends or the node fails.
@@ -49,7 +49,8 @@ func Run(ctx context.Context, config *node.Config, log io.Writer) error {
 func Start(t *testing.T, config *node.Config, log io.Writer) (base string, stop func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	started, ended := make(chan func() error, 1), make(chan error, 1)
+	started := make(chan func() error, 1)
+	ended := make(chan error, 1)
 	o := node.Options{Version: version, Log: log, Started: func(groupReady func() error) { started <- groupReady }}
 	go func() { ended <- node.Run(ctx, config, o) }()
 	stop = func() error {

@@ -16,9 +16,14 @@ func InParallel(t testing.TB, workers, n int, f func(i int) error) {
 	)
 	for range workers {
 		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
+			for {
+				i := int(next.Add(1)) - 1
+				if i >= n {
+					return
+				}
 				if err := f(i); err != nil {
-					if failed.Add(1) <= 5 {
+					const maxReported = 5
+					if failed.Add(1) <= maxReported {
 						t.Error(err)
 					}
 					return

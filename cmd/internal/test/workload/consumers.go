@@ -23,7 +23,7 @@ const (
 	catchUpWait = 30 * time.Second
 	// feedPage is small, so that pages end inside the changes of a log entry.
 	feedPage = 7
-	// mostPerClient is how many violations a consumer or a tenant's writer records. More say no more.
+	// mostPerClient is how many violations a consumer or a tenant's writer records. Further ones add no information.
 	mostPerClient = 5
 )
 
@@ -42,9 +42,15 @@ type consumer struct {
 
 	mu     sync.Mutex // guards what follows
 	mirror *mirror
-	// These are values of Workload.disruptions: when the consumer last caught up; the time before, since when its
-	// cursor was issued; and one at which such a cursor passed an audit. Its cursors must stay valid until that changes.
-	caughtUpAt, issuedSince, validAt   uint64
+	// The next three are values of Workload.disruptions, which decide whether a reset is a violation.
+	//
+	// caughtUpAt is the value when the consumer last caught up, and issuedSince the value when it caught up the time
+	// before. Its cursor was issued after that.
+	caughtUpAt, issuedSince uint64
+	// validAt is the issuedSince of the last cursor that passed an audit, if no fault was under way then. While
+	// Workload.disruptions still has that value, no cursor may expire.
+	validAt uint64
+
 	changes, deletions, resets, audits int
 	found                              Violations
 }
@@ -66,11 +72,13 @@ func (w *Workload) addConsumer(collection string, owner *wire.Owner) {
 	_, token := w.nodes[0].Credentials()
 	if owner != nil {
 		name += " for " + owner.ID
-		if c.scoped = token != ""; c.scoped {
+		c.scoped = token != ""
+		if c.scoped {
 			token = w.createToken("read", owner, collection)
 		}
 	}
-	c.client, c.mirror = w.newClientWith(token), newMirror(name, owner)
+	c.client = w.newClientWith(token)
+	c.mirror = newMirror(name, owner)
 	w.consumers = append(w.consumers, c)
 }
 
@@ -120,6 +128,9 @@ func (w *Workload) AllowResets() (ended func()) {
 	return func() { w.disruptions.Add(1) }
 }
 
+// isDisrupted reports whether a value of Workload.disruptions was read during a fault that AllowResets announced.
+func isDisrupted(disruptions uint64) bool { return disruptions%2 == 1 }
+
 // report records violations. c.mu must be held.
 func (c *consumer) report(found Violations) {
 	c.found = append(c.found, found[:min(len(found), mostPerClient-len(c.found))]...)
@@ -150,17 +161,22 @@ func (c *consumer) options(cursor string, follow bool) client.FeedOptions {
 
 // follow keeps the mirror until ctx ends. The iterator may only give up before its first response.
 func (c *consumer) follow(ctx context.Context) {
-	for responded := false; ctx.Err() == nil; sleep(ctx, 100*time.Millisecond) {
+	var responded bool
+	for ctx.Err() == nil {
 		for event, err := range c.client.Changes(ctx, c.collection, c.options("", true)) {
 			if err == nil {
 				responded = true
 				c.handle(event)
-			} else if ctx.Err() == nil && (responded || isClientError(err)) {
+				continue
+			}
+			mayGiveUp := !responded && !isClientError(err)
+			if ctx.Err() == nil && !mayGiveUp {
 				c.mu.Lock()
 				c.report(Violations{{"mirror", c.mirror.name, "the iterator has ended: " + err.Error()}})
 				c.mu.Unlock()
 			}
 		}
+		sleep(ctx, 100*time.Millisecond)
 	}
 }
 
@@ -185,7 +201,10 @@ func (c *consumer) handle(event client.FeedEvent) {
 			c.load.large.record(byFeed, largeRead{id: event.Change.ID, by: byFeed}, event.Change.Document)
 		}
 	case event.CaughtUp:
-		c.issuedSince, c.caughtUpAt = c.caughtUpAt, c.load.disruptions.Load()
+		// A fault may have ended between the node's response and now, so only the previous value is known to be from
+		// before the cursor.
+		c.issuedSince = c.caughtUpAt
+		c.caughtUpAt = c.load.disruptions.Load()
 	}
 	c.mirror.cursor = event.Cursor
 }
@@ -212,7 +231,9 @@ func (c *consumer) auditRegularly() {
 // interrupts has no result.
 func (c *consumer) audit() (size int) {
 	c.mu.Lock()
-	m, issuedSince, validAt := c.mirror.clone(), c.issuedSince, c.validAt
+	m := c.mirror.clone()
+	issuedSince := c.issuedSince
+	validAt := c.validAt
 	c.mu.Unlock()
 	if m.cursor == "" {
 		return 0
@@ -232,13 +253,13 @@ func (c *consumer) audit() (size int) {
 	switch {
 	case isClientError(err):
 		c.report(Violations{{"answers", c.mirror.name, "a correct request was refused: " + err.Error()}})
-	case err != nil:
+	case err != nil: // a fault has interrupted the audit
 	case reset:
 		c.noteReset(validAt)
 	default:
 		c.audits++
 		c.report(m.audit(listed, later))
-		if issuedSince%2 == 0 {
+		if !isDisrupted(issuedSince) {
 			c.validAt = issuedSince
 		}
 	}
@@ -271,7 +292,8 @@ func (w *Workload) listAll(
 ) (documentSet, error) {
 	listed := documentSet{}
 	opts = append(opts, client.WithConsistency(client.Linearizable()))
-	for q.Limit = 500; ; {
+	q.Limit = 500
+	for {
 		page, _, err := w.Admin.ListDocuments(ctx, collection, q, opts...)
 		if err != nil {
 			return nil, err
@@ -279,9 +301,10 @@ func (w *Workload) listAll(
 		for i, d := range page.Items {
 			listed[keyOf(d.Owner, d.ID)] = &page.Items[i]
 		}
-		if q.Cursor = page.NextCursor; q.Cursor == "" {
+		if page.NextCursor == "" {
 			return listed, nil
 		}
+		q.Cursor = page.NextCursor
 	}
 }
 
@@ -296,7 +319,8 @@ func (c *consumer) awaitEqual(deadline time.Time) (size int) {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		size, found = len(listed), c.mirror.compare(listed)
+		size = len(listed)
+		found = c.mirror.compare(listed)
 		if len(found) > 0 {
 			return fmt.Errorf("%d documents differ", len(found))
 		}

@@ -23,7 +23,8 @@ func (w *worker) expire() {
 	in.ExpiresAt = &wire.Time{Time: time.Now().Add(expireAfter)}
 	ctx, cancel := context.WithTimeout(context.Background(), plainWait)
 	defer cancel()
-	_, _, err := w.session.CreateDocument(ctx, collExpiring, in, client.WithoutIdempotencyKey(), client.OnEndpoint(w.endpoint()))
+	_, _, err := w.session.CreateDocument(ctx, collExpiring, in,
+		client.WithoutIdempotencyKey(), client.OnEndpoint(w.endpoint()))
 	if err == nil {
 		w.load.expiring.Add(1)
 	}
@@ -47,7 +48,8 @@ func (w *Workload) awaitExpired(n *proctest.Node) error {
 	ctx, cancel := context.WithTimeout(context.Background(), expireWait)
 	defer cancel()
 	for {
-		c, _, err := w.Admin.GetCollection(ctx, collExpiring, client.OnEndpoint(n.URL), client.WithConsistency(client.Local()))
+		c, _, err := w.Admin.GetCollection(ctx, collExpiring,
+			client.OnEndpoint(n.URL), client.WithConsistency(client.Local()))
 		if err != nil {
 			return err
 		}

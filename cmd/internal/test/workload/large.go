@@ -63,7 +63,7 @@ type Large struct {
 	mu     sync.Mutex // guards what follows, and the writes' outcomes
 	writes []*largeWrite
 	reads  []largeRead
-	counts map[string]int // of what checks names
+	counts map[string]int // how often each kind of write and read has happened; see checks
 	found  Violations
 }
 
@@ -117,10 +117,12 @@ func (l *Large) round(ctx context.Context) {
 		}
 		l.rounds++
 	}
+	// moment returns a random delay that probably ends while a write is under way.
 	moment := func() time.Duration { return time.Millisecond + time.Duration(l.rng.Int64N(int64(l.took))) }
 	var wg sync.WaitGroup
 	for _, w := range writes {
-		node, timeout := l.someNode(), largeWait
+		node := l.someNode()
+		timeout := largeWait
 		if w.way.hurried && w.outcome == "" {
 			timeout = moment()
 		}
@@ -174,19 +176,24 @@ func (l *Large) send(ctx context.Context, n *proctest.Node, w *largeWrite, timeo
 	ctx, cancel := context.WithTimeout(ctx, timeout+largeGrace)
 	defer cancel()
 	in := w.version.Input()
-	in.ID, in.Owner = w.id, largeOwner(w.id)
+	in.ID = w.id
+	in.Owner = largeOwner(w.id)
 	if w.way.beyondQuota && !w.way.upload {
 		// Texts beyond the quota are refused at once. With vectors, the refusal comes only after staging.
 		for i := range in.Snippets {
 			in.Snippets[i].Vector = slices.Repeat(wire.Floats{1}, largeSnippetBytes/4/mostSnippets)
 		}
 	}
-	method, path, body := http.MethodPut, largePath+"/docs/"+w.id, any(in)
+	method := http.MethodPut
+	path := largePath + "/docs/" + w.id
+	var body any = in
 	switch {
 	case w.way.remove:
-		method, body = http.MethodDelete, nil
+		method = http.MethodDelete
+		body = nil
 	case w.way.upload:
-		method, path = http.MethodPost, largePath+"/files?name=book.jsonl"
+		method = http.MethodPost
+		path = largePath + "/files?name=book.jsonl"
 	}
 	header := []string{wire.HeaderIdempotencyKey, w.key, wire.HeaderTimeout, timeout.Round(time.Millisecond).String()}
 	if token := l.tokens[w.id]; token != "" {
@@ -197,26 +204,32 @@ func (l *Large) send(ctx context.Context, n *proctest.Node, w *largeWrite, timeo
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	outcome := Unknown
-	if w.lastError = err; err == nil {
+	w.lastError = err
+	if err == nil {
 		outcome = l.outcomeOf(w, response)
 	}
-	if w.outcome == "" || w.outcome == Unknown { // otherwise only the response's revision counts
-		w.outcome, w.acknowledged = outcome, l.load.History.Now()
+	// A known outcome stays. If the write is repeated after that, only the revision in the response is checked.
+	if w.outcome == "" || w.outcome == Unknown {
+		w.outcome = outcome
+		w.acknowledged = l.load.History.Now()
 	}
 	return outcome
 }
 
 // outcomeOf returns what is known of a write after a response. l.mu must be held.
 func (l *Large) outcomeOf(w *largeWrite, response *proctest.Answer) Outcome {
-	problem, way := response.Problem(), "PUT"
+	problem := response.Problem()
+	way := "PUT"
 	if w.way.upload {
 		way = "upload"
 	}
 	if response.Status >= http.StatusBadRequest {
 		w.lastError = fmt.Errorf("%d %.500s", response.Status, response.Body)
 	}
-	switch applied := w.lastError == nil; {
-	case w.way.remove && (applied || problem.Code == wire.CodeNotFound):
+	applied := w.lastError == nil
+	wasAbsent := problem.Code == wire.CodeNotFound
+	switch {
+	case w.way.remove && (applied || wasAbsent):
 		return OK
 	case applied:
 		if w.way.beyondQuota {
@@ -244,10 +257,17 @@ func (l *Large) outcomeOf(w *largeWrite, response *proctest.Answer) Outcome {
 // finish repeats the writes whose outcome is unknown. A short run has few rounds, so it also goes on until every
 // kind of write and read has succeeded once. The cluster must be healthy.
 func (l *Large) finish(ctx context.Context) {
-	isEmpty := func(c Check) bool { return c.Looked == 0 }
-	for ctx.Err() == nil && (len(l.pending()) > 0 || l.load.o.Large && slices.ContainsFunc(l.checks(), isEmpty)) {
+	for ctx.Err() == nil && l.needsAnotherRound() {
 		l.round(ctx)
 	}
+}
+
+func (l *Large) needsAnotherRound() bool {
+	if len(l.pending()) > 0 {
+		return true
+	}
+	neverDone := func(c Check) bool { return c.Looked == 0 }
+	return l.load.o.Large && slices.ContainsFunc(l.checks(), neverDone)
 }
 
 // Interrupt writes a version of a large document through a node, calls arm, and begins to write another version, during
@@ -256,13 +276,15 @@ func (l *Large) finish(ctx context.Context) {
 // Call resume when all nodes are ready again. It reads the document at every node with every reader, repeats the write
 // with its idempotency key, and reads again. Verify reports what was wrong.
 func (l *Large) Interrupt(router *proctest.Node, upload, beyondQuota bool, arm func()) (resume func()) {
-	ctx, id := context.Background(), largeIDs[0]
+	ctx := context.Background()
+	id := largeIDs[0]
 	proctest.Eventually(l.load.tb, "a large document is written", func() error {
 		old := l.newWrite(id, largeWay{})
 		l.settle(old, router)
 		return old.lastError
 	})
-	l.readEverywhere(id, largeReaders[:1]) // so no node gets to a failpoint because of the old version
+	// Make every node apply the old version first. Otherwise that write, and not the next, might hit the failpoint.
+	l.readEverywhere(id, largeReaders[:1])
 	arm()
 	w := l.newWrite(id, largeWay{upload: upload, beyondQuota: beyondQuota})
 	var first sync.WaitGroup
@@ -271,12 +293,15 @@ func (l *Large) Interrupt(router *proctest.Node, upload, beyondQuota bool, arm f
 	return func() {
 		first.Wait()
 		l.readEverywhere(id, largeReaders)
-		if w.outcome == Failed && !beyondQuota { // its client may try again, like any other
+		if w.outcome == Failed && !beyondQuota {
+			// A client may repeat a write that was not applied. Check now that no read has shown it, because the next
+			// attempt changes its outcome.
 			l.mu.Lock()
 			l.found = append(l.found, checkLarge(l.writes, l.reads)...)
 			w.outcome = Unknown
 			l.mu.Unlock()
 		}
+		// The second attempt repeats a write that is settled, and must not apply it again.
 		for _, n := range []*proctest.Node{router, l.someNode()} {
 			l.settle(w, n)
 			l.readEverywhere(id, largeReaders[:1])

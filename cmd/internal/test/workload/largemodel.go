@@ -120,6 +120,7 @@ func checkLarge(writes []*largeWrite, reads []largeRead) (found Violations) {
 			found.Add("large_lost", r.id, "%s shows %v at %v, when a later write was acknowledged",
 				r.by, r.version, time.Duration(r.call))
 		}
+		// A version with two revisions was applied twice.
 		if first := revisions[r.version]; first == 0 {
 			revisions[r.version] = r.revision
 		} else if r.revision != 0 && r.revision != first {
@@ -132,7 +133,13 @@ func checkLarge(writes []*largeWrite, reads []largeRead) (found Violations) {
 
 // isReplaced reports whether another write has certainly replaced w before a time.
 func isReplaced(w *largeWrite, writes []*largeWrite, before int64) bool {
-	return w.outcome == OK && slices.ContainsFunc(writes, func(later *largeWrite) bool {
-		return later.outcome == OK && later.id == w.id && w.acknowledged < later.call && later.acknowledged < before
+	if w.outcome != OK {
+		return false // if its outcome is unknown, it may be applied after any other write
+	}
+	return slices.ContainsFunc(writes, func(later *largeWrite) bool {
+		if later.outcome != OK || later.id != w.id {
+			return false
+		}
+		return w.acknowledged < later.call && later.acknowledged < before
 	})
 }

@@ -35,12 +35,16 @@ func getLarge(ctx context.Context, c *client.Client, id string, opts ...client.R
 func exportLarge(ctx context.Context, c *client.Client, id string, opts ...client.ReadOption) (*wire.Document, error) {
 	var lines bytes.Buffer
 	query := client.ExportQuery{Filter: client.Filter{Owner: largeOwner(id)}}
-	if summary, err := c.Export(ctx, collLarge, &lines, query, opts...); err != nil || summary.Documents == 0 {
+	summary, err := c.Export(ctx, collLarge, &lines, query, opts...)
+	if err != nil {
 		return nil, err
+	}
+	if summary.Documents == 0 {
+		return nil, nil
 	}
 	d := new(wire.Document)
 	if err := json.Unmarshal(lines.Bytes(), d); err != nil {
-		d.Title = "not one document: " + err.Error()
+		d.Title = "not one document: " + err.Error() // SeeLarge reports this title, as a violation
 	}
 	return d, nil
 }
@@ -49,8 +53,11 @@ func exportLarge(ctx context.Context, c *client.Client, id string, opts ...clien
 func searchLarge(ctx context.Context, c *client.Client, id string, opts ...client.ReadOption) (*wire.Document, error) {
 	in := wire.SearchInput{Text: largeWord, Owners: []wire.Owner{*largeOwner(id)}, Limit: new(2 * mostSnippets)}
 	result, _, err := c.Search(ctx, collLarge, in, opts...)
-	if err != nil || len(result.Hits) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(result.Hits) == 0 {
+		return nil, nil
 	}
 	slices.SortFunc(result.Hits, func(a, b wire.Hit) int { return cmp.Compare(a.Index, b.Index) })
 	d := &wire.Document{Title: result.Hits[0].Title, Revision: result.Hits[0].Revision}
@@ -75,7 +82,9 @@ func (l *Large) read(
 	switch {
 	case err == nil:
 		l.record(reader.name, r, d)
-	case isClientError(err) && (linearizable || !client.IsNotFound(err)): // an emptied node lacks the collection
+	case !linearizable && client.IsNotFound(err):
+		// A node that got an empty disk lacks the collection until it has caught up.
+	case isClientError(err):
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.found.Add("answers", id, "%s was refused: %v", r.by, err)
@@ -93,7 +102,8 @@ func (l *Large) record(reader string, r largeRead, d *wire.Document) {
 		l.found.Add("large_whole", r.id, "%s shows no whole version: %v", r.by, err)
 		return
 	}
-	if r.version = version; d != nil {
+	r.version = version
+	if d != nil {
 		r.revision = d.Revision
 		l.counts[reader]++
 	}

@@ -73,7 +73,8 @@ func (m *mirror) apply(c wire.Change) (found Violations) {
 		found.Add("feed_owner", m.name, "the feed has a change of %v", key)
 	}
 	d := c.Document
-	if c.Deleted != (d == nil) || d != nil && keyOf(d.Owner, d.ID) != key {
+	hasOtherKey := d != nil && keyOf(d.Owner, d.ID) != key
+	if c.Deleted != (d == nil) || hasOtherKey {
 		found.Add("mirror", m.name, "the change of %v contradicts its document: %.300s", key, asJSON(c))
 		return found
 	}
@@ -95,7 +96,9 @@ func (m *mirror) apply(c wire.Change) (found Violations) {
 // compare checks that the mirror equals a listing with snippets. Nobody may be writing.
 func (m *mirror) compare(listed documentSet) (found Violations) {
 	for _, key := range keysOfBoth(m.documents, listed) {
-		if mirrored, stored := asJSON(m.documents[key]), asJSON(listed[key]); mirrored != stored {
+		mirrored := asJSON(m.documents[key])
+		stored := asJSON(listed[key])
+		if mirrored != stored {
 			found.Add("mirror", m.name, "at the end, %v is %.300s in the mirror, and %.300s in the collection",
 				key, mirrored, stored)
 		}
@@ -116,16 +119,18 @@ func (m *mirror) audit(listed documentSet, later []wire.Change) (found Violation
 		changed[keyOf(c.Owner, c.ID)] = true
 	}
 	for _, key := range keysOfBoth(after.documents, listed) {
-		mirrored, stored := after.documents[key], listed[key]
+		mirrored := after.documents[key]
+		stored := listed[key]
 		switch {
 		case mirrored == nil && !changed[key]:
 			found.Add("mirror", m.name, "the feed has missed %v, which has revision %d", key, stored.Revision)
-		case mirrored == nil:
+		case mirrored == nil: // it was deleted after the listing
 		case stored == nil && !changed[key] && mirrored.ExpiresAt == nil:
 			found.Add("mirror", m.name, "the feed has missed the deletion of %v after revision %d",
 				key, mirrored.Revision)
-		case stored == nil:
-		case mirrored.Revision < stored.Revision || mirrored.Revision > stored.Revision && !changed[key]:
+		case stored == nil: // it was written after the listing, or has expired
+		case mirrored.Revision > stored.Revision && changed[key]: // it was changed after the listing
+		case mirrored.Revision != stored.Revision:
 			found.Add("mirror", m.name, "%v has revision %d at the end of the feed, and had %d in an earlier listing",
 				key, mirrored.Revision, stored.Revision)
 		}

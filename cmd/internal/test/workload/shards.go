@@ -53,7 +53,11 @@ func withSequenceNumbers(reads, ops []*Op) (out []*Op) {
 		r.Index = math.MaxUint64
 		if r.Seen != nil {
 			seen := *r.Seen
-			seen.Found, seen.Revision = true, last[r.Key]
+			// The revision is an index in some shard's log, so it must be replaced too. The checker of queues wants the
+			// number of the last write, and the others accept any revision that no write exceeds. Found relaxes them as
+			// for a search, so that no write needs to have produced that revision.
+			seen.Found = true
+			seen.Revision = last[r.Key]
 			if r.Kind != KindQueueRead {
 				seen.Revision = math.MaxUint64
 			}
@@ -68,7 +72,8 @@ func withSequenceNumbers(reads, ops []*Op) (out []*Op) {
 func checkDamage(ops []*Op) (checked int, found Violations) {
 	for _, o := range ops {
 		if o.IsRead() && o.Outcome == OK && o.Seen != nil {
-			if checked++; o.Seen.Damage != "" {
+			checked++
+			if o.Seen.Damage != "" {
 				found.Add("whole", o.Key, "%s #%d (%s, at %s): %s", o.Kind, o.ID, o.Level, o.Node, o.Seen.Damage)
 			}
 		}

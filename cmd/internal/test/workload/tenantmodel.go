@@ -18,8 +18,10 @@ type tenantDocument struct {
 }
 
 func (d tenantDocument) input() wire.DocumentInput {
-	in, titled := documentOf(d.token), documentOf(d.title)
-	in.Title, in.Metadata = titled.Title, titled.Metadata
+	in := documentOf(d.token)
+	patched := documentOf(d.title) // a patch replaces the title and the metadata
+	in.Title = patched.Title
+	in.Metadata = patched.Metadata
 	return in
 }
 
@@ -81,7 +83,8 @@ func (m tenantModel) after(changes []tenantChange) tenantModel {
 
 // usage returns the bounds of an owner's usage: without the documents that expire, and with them.
 func (m tenantModel) usage(owner wire.Owner) (least, most wire.Usage) {
-	least.Owner, most.Owner = owner, owner
+	least.Owner = owner
+	most.Owner = owner
 	for key, d := range m {
 		if key.owner != owner {
 			continue
@@ -98,7 +101,10 @@ func (m tenantModel) usage(owner wire.Owner) (least, most wire.Usage) {
 
 // exceedsQuota reports whether a usage is above the quota, which doesn't limit ownerless documents.
 func exceedsQuota(u wire.Usage) bool {
-	return u.Owner != wire.Owner{} && (u.Documents > tenantQuota.Documents || u.Bytes > tenantQuota.Bytes)
+	if u.Owner == (wire.Owner{}) {
+		return false
+	}
+	return u.Documents > tenantQuota.Documents || u.Bytes > tenantQuota.Bytes
 }
 
 // checkResponse checks the response to a write whose operations have different owners. code is "" if the write was
@@ -111,9 +117,14 @@ func (m tenantModel) checkResponse(
 	var mayBeMissing, mayExceed bool
 	for i, c := range changes {
 		needsDocument := c.op == wire.OpPatchDoc || c.op == wire.OpDeleteDoc
+		if needsDocument && m.mayLack(c.key) {
+			mayBeMissing = true
+		}
 		least, most := next.usage(c.key.owner)
-		mayBeMissing = mayBeMissing || needsDocument && m.mayLack(c.key)
-		mayExceed = mayExceed || (c.op == wire.OpPutDoc || c.op == wire.OpPatchDoc) && exceedsQuota(most)
+		mayGrow := c.op == wire.OpPutDoc || c.op == wire.OpPatchDoc
+		if mayGrow && exceedsQuota(most) {
+			mayExceed = true
+		}
 		if code != "" || c.op == wire.OpDeleteOwner {
 			continue
 		}
@@ -138,8 +149,10 @@ func (m tenantModel) checkResponse(
 // growsBeyondQuota reports whether a put that leaves its owner with a usage has increased an exceeded resource.
 func (m tenantModel) growsBeyondQuota(put tenantChange, usage wire.Usage) bool {
 	if m.mayHave(put.key) {
+		// The put may have replaced a document. That adds no document, and adds bytes only if the new one is larger.
 		usage.Documents = 0
-		if (tenantDocument{token: put.token, title: put.token}).size("") <= m[put.key].size("") {
+		written := tenantDocument{token: put.token, title: put.token}
+		if written.size("") <= m[put.key].size("") {
 			return false
 		}
 	}

@@ -36,7 +36,7 @@ type tenantWriter struct {
 	client  *client.Client
 	rng     *rand.Rand
 	owners  []wire.Owner // the zero owner stands for the ownerless documents
-	tokens  int
+	tokens  int          // how many unique values it has made
 	model   tenantModel
 	pending *tenantWrite // its outcome is not known yet
 
@@ -208,7 +208,9 @@ func (t *tenantWriter) tryWrite(ctx context.Context) bool {
 	w := t.pending
 	created, err := t.send(ctx, w)
 	code := client.CodeOf(err)
-	if err != nil && (!isClientError(err) || code == wire.CodeWriteConflict) {
+	// Only a 4xx is a final refusal, except for a conflict, after which the same write may succeed.
+	refused := isClientError(err) && code != wire.CodeWriteConflict
+	if err != nil && !refused {
 		w.lastError = err
 		return false
 	}
@@ -228,9 +230,12 @@ func (t *tenantWriter) tryWrite(ctx context.Context) bool {
 	return true
 }
 
-// slotsMayHaveMoved reports whether that was possible at any time since w.disruptions had a value.
+// slotsMayHaveMoved reports whether a migration may have run at any time since w.disruptions had the value since.
 func (w *Workload) slotsMayHaveMoved(since uint64) bool {
-	return w.o.Shards && (since%2 == 1 || w.disruptions.Load() != since)
+	if !w.o.Shards {
+		return false
+	}
+	return isDisrupted(since) || w.disruptions.Load() != since
 }
 
 // settle repeats the pending write after the run.
@@ -255,7 +260,8 @@ func (t *tenantWriter) read(ctx context.Context) {
 		}
 	} else {
 		var d *wire.Document
-		if d, _, err = getDocument(ctx, t.client, collTenants, key, linearizable); err == nil || client.IsNotFound(err) {
+		d, _, err = getDocument(ctx, t.client, collTenants, key, linearizable)
+		if err == nil || client.IsNotFound(err) {
 			t.reads++
 			t.report(t.model.checkDocument(key, d))
 			return
@@ -282,9 +288,10 @@ func readUsage(
 			}
 			usage[u.Owner] = u
 		}
-		if q.Cursor = page.NextCursor; q.Cursor == "" {
+		if page.NextCursor == "" {
 			return usage, nil
 		}
+		q.Cursor = page.NextCursor
 	}
 }
 
@@ -314,13 +321,15 @@ func (w *Workload) checkTenants(v *Verdict, nodes []*proctest.Node) {
 	)
 	model := tenantModel{}
 	for _, t := range w.tenants {
-		writes, refusals, reads = writes+t.writes, refusals+t.refusals, reads+t.reads
+		writes += t.writes
+		refusals += t.refusals
+		reads += t.reads
 		found = append(found, t.found...)
 		maps.Copy(model, t.model)
 		if t.pending != nil && len(nodes) > 0 {
 			found.Add("progress", collTenants, "%v has no outcome, though no fault holds: %v",
 				t.pending.changes, t.pending.lastError)
-			nodes = nil
+			nodes = nil // the model may lack that write, so the nodes can't be compared with it
 		}
 	}
 	v.add("responses to writes with ids per owner", writes, 0.5, found)
@@ -364,7 +373,7 @@ func (w *Workload) checkTenantsAt(n *proctest.Node, model tenantModel, found *Vi
 	for key, d := range listed {
 		*found = append(*found, model.checkDocument(key, d)...)
 		if _, ok := usage[key.owner]; !ok && key.ownerOrNil() != nil {
-			usage[key.owner] = wire.Usage{Owner: key.owner}
+			usage[key.owner] = wire.Usage{Owner: key.owner} // so that checkUsage reports the missing owner
 		}
 	}
 	for _, u := range usage {

@@ -1,6 +1,6 @@
-// Command oldclient was written for the Go client of commit bb483d4, and is built with that. It makes the same calls to
-// two clusters, one of which has several shards, or gets them meanwhile. It prints each difference between their
-// responses, and ends with its input.
+// Command oldclient is written for the Go client of commit bb483d4, and is built with that. It makes the same calls to
+// two clusters, one of which has several shards, or gets them meanwhile. It prints the differences between their
+// responses, and exits when its standard input is closed.
 //
 //	oldclient URL,URL,… URL,URL,…
 package main
@@ -30,14 +30,14 @@ const (
 	documents = 40 // ids that a worker writes again and again
 )
 
-// cluster is one of both, for one worker.
+// cluster is one worker's client of one of the two clusters.
 type cluster struct {
 	*client.Client
 	revisions map[string]uint64
 	made      []string // ids that the cluster has chosen
 }
 
-// call is one that both clusters get.
+// call is a request that is sent to both clusters.
 type call struct {
 	name string
 	do   func(ctx context.Context, c *cluster) (any, error)
@@ -65,7 +65,8 @@ func main() {
 		all.Go(func() {
 			for !ended.Load() {
 				next := w.next()
-				one, several := next.response(both[0]), next.response(both[1])
+				one := next.response(both[0])
+				several := next.response(both[1])
 				calls.Add(1)
 				if !reflect.DeepEqual(one, several) && differences.Add(1) <= 20 {
 					a, _ := json.Marshal(one)
@@ -105,6 +106,7 @@ func (c call) response(to *cluster) any {
 	return without(v)
 }
 
+// without removes from decoded JSON the fields that depend on a cluster's log, clock or shards.
 func without(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -168,11 +170,15 @@ func (w *worker) document() wire.DocumentInput {
 // next returns a random call. Everything random is decided here, so that both clusters get the same.
 func (w *worker) next() call {
 	w.calls++
-	coll, id, other := w.collection, w.id(), w.id()
+	coll := w.collection
+	id := w.id()
+	other := w.id()
 	name := func(kind string, a ...any) string {
 		return kind + " " + id + " " + strings.TrimSpace(fmt.Sprintln(a...))
 	}
-	doc, text, owner := w.document(), w.text(), wire.Owner{Type: "agent", ID: fmt.Sprint("a", 2+w.random.IntN(6))}
+	doc := w.document()
+	text := w.text()
+	owner := wire.Owner{Type: "agent", ID: fmt.Sprint("a", 2+w.random.IntN(6))} // one of those that w.owner returns
 	switch kind := w.random.IntN(26); kind {
 	default:
 		return call{name("put", doc.Owner), func(ctx context.Context, c *cluster) (any, error) {
@@ -282,9 +288,10 @@ func (w *worker) next() call {
 						ids = append(ids, d.ID)
 					}
 				}
-				if q.Cursor = page.NextCursor; q.Cursor == "" {
+				if page.NextCursor == "" {
 					return ids, nil
 				}
+				q.Cursor = page.NextCursor
 			}
 		}}
 	case 15:
