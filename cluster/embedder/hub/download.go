@@ -18,7 +18,7 @@ import (
 	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
-// lockPoll is how often a process looks whether another one has finished the same download.
+// lockPoll is how often a process checks whether another one has finished the same download.
 const lockPoll = 100 * time.Millisecond
 
 // download brings a file into the cache.
@@ -43,11 +43,11 @@ func (s *Source) download(ctx context.Context, name string) (File, error) {
 	return File{}, fmt.Errorf("download %s from %s: %w", name, s.host(), err)
 }
 
-// tryDownload is one attempt. It continues where the last one stopped, and sets reached to the bytes that it then has.
+// tryDownload is one attempt. It resumes a partial download, and sets reached to the size of that if it fails.
 func (s *Source) tryDownload(ctx context.Context, client *http.Client, name string, reached *int64) (File, error) {
 	remote, err := s.describe(ctx, client, name)
 	if s.commit == "" && remote.commit != "" {
-		// All other files come from the same commit.
+		// Record the commit even if it lacks this file. All other files must come from it, though the branch may move.
 		if err := replaceFile(s.cached("refs", s.revision), remote.commit); err != nil {
 			return File{}, backoff.Permanent(err)
 		}
@@ -68,8 +68,9 @@ func (s *Source) tryDownload(ctx context.Context, client *http.Client, name stri
 	defer unlock()
 	blob := s.cached("blobs", remote.checksum)
 	file, err := readFile(blob, remote.checksum)
-	if err != nil {
-		if file, err = s.downloadBlob(ctx, client, name, remote, blob); err != nil {
+	if err != nil { // the blob is missing or damaged
+		file, err = s.downloadBlob(ctx, client, name, remote, blob)
+		if err != nil {
 			if partial, err := os.Stat(blob + partialSuffix); err == nil {
 				*reached = partial.Size()
 			}
@@ -94,19 +95,24 @@ func (s *Source) downloadBlob(ctx context.Context, client *http.Client, name str
 	}
 	file, err := readFile(partial.Name(), remote.checksum)
 	if errors.Is(err, errChecksum) {
+		// Remove the file, or the next attempt would resume it.
 		return File{}, errors.Join(errChecksum, os.Remove(partial.Name()))
-	} else if err != nil {
+	}
+	if err != nil {
 		return File{}, err
 	}
 	// There is no sync: a blob that a crash has damaged fails its check, and is downloaded again.
 	return file, os.Rename(partial.Name(), blob)
 }
 
-// fetch appends to a partial download what it lacks. size is -1 if it is unknown.
+// fetch appends the missing bytes to a partial download. size is the whole file's, or -1 if that is unknown.
 func (s *Source) fetch(ctx context.Context, client *http.Client, name string, size int64, to *os.File) error {
 	done, err := to.Seek(0, io.SeekEnd)
-	if err != nil || done > 0 && done == size {
+	if err != nil {
 		return err
+	}
+	if done > 0 && done == size {
+		return nil // an earlier attempt has got all bytes, but ended before the rename
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -123,20 +129,24 @@ func (s *Source) fetch(ctx context.Context, client *http.Client, name string, si
 	defer response.Body.Close()
 	switch response.StatusCode {
 	case http.StatusPartialContent:
-	case http.StatusOK: // the whole file
-		if done, err = to.Seek(0, io.SeekStart); err == nil {
-			err = to.Truncate(0)
-		}
-		if err != nil {
+	case http.StatusOK:
+		// This is the whole file, because no range was asked for, or the server has ignored it. Start over.
+		if _, err := to.Seek(0, io.SeekStart); err != nil {
 			return err
 		}
+		if err := to.Truncate(0); err != nil {
+			return err
+		}
+		done = 0
 	default:
 		return s.statusError(response)
 	}
-	for buffer := make([]byte, 256<<10); ; {
+	buffer := make([]byte, 256<<10)
+	for {
 		n, readErr := response.Body.Read(buffer)
 		stalled.Reset(stallTimeout)
-		if done += int64(n); size >= 0 && done > size {
+		done += int64(n)
+		if size >= 0 && done > size {
 			return fmt.Errorf("it is longer than the %d bytes that the hub announced", size)
 		}
 		if _, err := to.Write(buffer[:n]); err != nil {
@@ -188,7 +198,8 @@ func link(blob, path string) error {
 	return nil
 }
 
-// lock takes the lock file that huggingface_hub takes too. Its holder either makes progress or times out.
+// lock takes the lock file that huggingface_hub takes too. It needs no timeout of its own, because the holder either
+// makes progress or times out. It polls, because a blocking flock can't be canceled.
 func lock(ctx context.Context, path string) (unlock func(), err error) {
 	f, err := create(path)
 	if err != nil {
