@@ -5,17 +5,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cmd/internal/jobs"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // A job is work that a node does for another node, as part of a backup of all shards. Jobs run beside the node's one
-// task, which is what clients see: that task may itself be waiting for the backup.
+// task, which is what clients see: that task may itself be waiting for the backup. Package jobs runs them; this file
+// has their messages. One request starts a job and returns its id, and further requests poll that id.
 
 // The operations of a jobRequest. They are part of the protocol between releases.
 const (
@@ -23,21 +24,19 @@ const (
 	opCluster = "cluster" // start a job that backs up all shards, or join the running one
 	opCreate  = "create"  // start a job that backs up the receiver's shard
 	opLog     = "log"     // start a job that archives the shard's log up to now
-	opPoll    = "poll"    // return the state of a job once it has ended, or after pollWait
+	opPoll    = "poll"    // return the state of a job once it has ended, or after a short wait
 )
 
 const (
-	// pollWait is how long a poll waits for the end of a job.
-	pollWait = 500 * time.Millisecond
 	// callLimit bounds one RPC, including the failover to other nodes.
 	callLimit = 10 * time.Second
 	// silenceLimit is how long the polls of a job may fail before the job counts as failed.
 	silenceLimit = 15 * time.Second
-	// jobKept is how long the result of a job can be polled.
-	jobKept = time.Minute
-	// maxJobs bounds the running jobs of a node.
-	maxJobs = 16
 )
+
+// jobLimits bound the jobs of a node. A result is kept for longer than silenceLimit, so a node that is still polling
+// finds it.
+var jobLimits = jobs.Limits{MaxRunning: 16, Timeout: taskLimit, KeepFor: time.Minute}
 
 type jobRequest struct {
 	Op    string           `json:"op"`
@@ -60,13 +59,12 @@ type jobState struct {
 	Error       string        `json:"error,omitempty"`
 }
 
-// job is guarded by Runner.mu.
+// job is what this node knows of a job beyond the state that it reports.
 type job struct {
-	jobState
-	request        jobRequest
-	started, ended time.Time
-	done           chan struct{} // closed when the job has ended
-	// joins counts the requests that have joined the job.
+	id      string
+	request jobRequest
+	started time.Time // by the cluster's clock
+	// joins counts the requests that have joined the job. Runner.mu guards it.
 	joins int
 }
 
@@ -87,13 +85,14 @@ func (b *Runner) serveJobs(ctx context.Context, body json.RawMessage) (any, erro
 		}
 		return jobState{BackupNode: status.BackupNode}, nil
 	case opPoll:
-		return b.pollJob(ctx, in.Job)
+		return b.pollJob(ctx, in.Job), nil
 	case opCluster, opCreate, opLog:
 		return b.startJob(in)
 	}
 	return nil, fmt.Errorf("%w: unknown operation %q", contract.ErrOldRelease, in.Op)
 }
 
+// startJob starts a job, or joins the running backup of all shards.
 func (b *Runner) startJob(in jobRequest) (jobState, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,47 +101,37 @@ func (b *Runner) startJob(in jobRequest) (jobState, error) {
 			return jobState{}, errors.New("a backup to another store is running; try again later")
 		}
 		j.joins++
-		return jobState{ID: j.ID, Joined: true}, nil
+		return jobState{ID: j.id, Joined: true}, nil
 	}
-	maps.DeleteFunc(b.jobs, func(_ string, j *job) bool { return j.Ended && time.Since(j.ended) > jobKept })
-	running := 0
-	for _, j := range b.jobs {
-		if !j.Ended {
-			running++
-		}
-	}
-	if b.closed || running >= maxJobs {
-		return jobState{}, errors.New("the node is stopping, or busy with other backups; try again later")
-	}
-	j := &job{jobState: jobState{ID: uuid.NewString()}, request: in, started: b.now(), done: make(chan struct{})}
-	b.jobs[j.ID] = j
-	if in.Op == opCluster {
-		b.clusterJob = j
-	}
-	b.wait.Go(func() {
-		ctx, cancel := context.WithTimeout(b.ctx, taskLimit)
-		defer cancel()
-		found, err := b.runJob(ctx, j)
+	j := &job{id: uuid.NewString(), request: in, started: b.now()}
+	state := jobState{ID: j.id}
+	_, err := b.jobs.Start(j.id, state, func(ctx context.Context, running *jobs.Job[jobState]) error {
+		found, err := b.runJob(ctx, j, func(done, copied int64) {
+			running.Update(func(s *jobState) {
+				s.DoneBytes = done
+				s.CopiedBytes = copied
+			})
+		})
+		running.Update(func(s *jobState) { s.Backups = found })
+		// A backup of all shards that has failed is still open to joins. A later request must start a new one.
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if b.clusterJob == j {
 			b.clusterJob = nil
 		}
-		j.Ended, j.ended, j.Backups = true, time.Now(), found
-		if err != nil {
-			j.Error = err.Error()
-		}
-		close(j.done)
+		return err
 	})
-	return j.jobState, nil
+	if err != nil {
+		return jobState{}, errors.New("the node is stopping, or busy with other backups; try again later")
+	}
+	// The job can't clear this field before it is set, because b.mu is still held.
+	if in.Op == opCluster {
+		b.clusterJob = j
+	}
+	return state, nil
 }
 
-func (b *Runner) runJob(ctx context.Context, j *job) ([]wire.Backup, error) {
-	progress := func(done, copied int64) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		j.DoneBytes, j.CopiedBytes = done, copied
-	}
+func (b *Runner) runJob(ctx context.Context, j *job, progress progressFunc) ([]wire.Backup, error) {
 	store, status, err := b.open(ctx, j.request.Input)
 	if err != nil {
 		return nil, err
@@ -156,21 +145,16 @@ func (b *Runner) runJob(ctx context.Context, j *job) ([]wire.Backup, error) {
 	return render(b.archiveNow(ctx, store, j.request.Input.To, status))
 }
 
-func (b *Runner) pollJob(ctx context.Context, id string) (jobState, error) {
-	b.mu.Lock()
-	j := b.jobs[id]
-	b.mu.Unlock()
-	if j == nil {
-		return jobState{Ended: true, Error: "the node was restarted"}, nil
+func (b *Runner) pollJob(ctx context.Context, id string) jobState {
+	running := b.jobs.Find(id)
+	if running == nil {
+		return jobState{Ended: true, Error: "the node was restarted"}
 	}
-	select {
-	case <-j.done:
-	case <-time.After(pollWait):
-	case <-ctx.Done():
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return j.jobState, nil
+	status := running.Poll(ctx)
+	state := status.State
+	state.Ended = status.Ended
+	state.Error = status.Error
+	return state
 }
 
 // call sends one request to a node of a shard, or to any if node is "".
@@ -190,24 +174,23 @@ func (b *Runner) runOn(
 	if err != nil {
 		return nil, err
 	}
-	for heard := time.Now(); ; {
+	var made []wire.Backup
+	err = jobs.Await(ctx, silenceLimit, func() (ended bool, err error) {
 		state, err := b.call(ctx, shard, node, jobRequest{Op: opPoll, Job: started.ID})
 		if err != nil {
-			if time.Since(heard) > silenceLimit || !contract.Pause(ctx, pollWait) {
-				return nil, err
-			}
-			continue
+			return false, err
 		}
-		if heard = time.Now(); !started.Joined {
+		if !started.Joined {
 			progress(state.DoneBytes, state.CopiedBytes)
 		}
-		switch {
-		case state.Error != "":
-			return state.Backups, errors.New(state.Error)
-		case state.Ended:
-			return state.Backups, nil
-		case ctx.Err() != nil:
-			return nil, ctx.Err()
+		if !state.Ended {
+			return false, nil
 		}
-	}
+		made = state.Backups // a job that has failed may have made some
+		if state.Error != "" {
+			return true, errors.New(state.Error)
+		}
+		return true, nil
+	})
+	return made, err
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/cmd/internal/jobs"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/fsm/snapshot"
@@ -88,6 +89,7 @@ type Runner struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	wait   sync.WaitGroup
+	jobs   *jobs.Table[string, jobState] // by id
 
 	mu     sync.Mutex // guards what follows
 	newest *task
@@ -95,7 +97,6 @@ type Runner struct {
 	working *task
 	unread  bool // a client requested the newest task, and has not read its result yet
 	closed  bool
-	jobs    map[string]*job // by id
 	// clusterJob is the running backup of all shards that this node coordinates, while requests can join it, or nil.
 	clusterJob *job
 }
@@ -123,7 +124,6 @@ func Start(o Options) *Runner {
 		schedule:  o.Schedule,
 		creating:  make(chan struct{}, 1),
 		rounds:    make(chan roundRequest),
-		jobs:      map[string]*job{},
 		free:      o.DiskFree,
 		reserve:   o.DiskReserveBytes,
 		newestBackup: metrics.NewGauge(prometheus.GaugeOpts{
@@ -162,6 +162,7 @@ func Start(o Options) *Runner {
 		Help: "1 if this node has a schedule for backups in its configuration.",
 	}).Set(map[bool]float64{true: 1}[o.Schedule != nil])
 	b.ctx, b.cancel = context.WithCancel(context.Background())
+	b.jobs = jobs.NewTable[string, jobState](b.ctx, jobLimits)
 	o.Shards.ServeBackups(b.serveJobs)
 	if o.Schedule != nil {
 		s := &scheduler{Schedule: *o.Schedule, tasks: b, ahead: map[uint64]int64{}}
@@ -170,12 +171,13 @@ func Start(o Options) *Runner {
 	return b
 }
 
-// Close interrupts a running task and waits for its end.
+// Close interrupts the running tasks and jobs, and waits for their end.
 func (b *Runner) Close() {
 	b.cancel()
 	b.mu.Lock()
 	b.closed = true
 	b.mu.Unlock()
+	b.jobs.Close()
 	b.wait.Wait()
 }
 

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/cmd/internal/jobs"
 )
 
 // The steps. Like the JSON names below, they are part of the protocol between releases.
@@ -25,17 +25,17 @@ const (
 )
 
 const (
-	// pollWait is how long a request waits for the end of its job, and callLimit bounds the RPC.
-	pollWait  = 500 * time.Millisecond
+	// callLimit bounds one RPC.
 	callLimit = 5 * time.Second
 	// silenceLimit is how long a node may fail to respond before the purge fails. It allows for a restart. A node that
 	// is down from the start is given firstSilenceLimit.
 	silenceLimit      = time.Minute
 	firstSilenceLimit = 2 * time.Second
-	// maxJobs bounds the running jobs of a node, and maxEndedJobs those whose result it remembers.
-	maxJobs      = 256
-	maxEndedJobs = 1024
 )
+
+// jobLimits bound the jobs of a node. Results don't expire: the coordinator polls an ended job again after the slowest
+// node is done, and a job that was forgotten by then would run again.
+var jobLimits = jobs.Limits{MaxRunning: 256, Timeout: timeLimit, MaxEnded: 1024}
 
 // request starts a job, or polls the one that an equal request has started.
 type request struct {
@@ -66,12 +66,12 @@ type response struct {
 	Store    string   `json:"store,omitempty"` // the URL of its scheduled backups
 }
 
-// job is guarded by Runner.mu.
-type job struct {
-	response
-	state origin // when the job began
-	ended time.Time
-	done  chan struct{} // closed when the job has ended
+// jobState is what a node keeps of a job. The first three fields go into the response.
+type jobState struct {
+	attempt string
+	doing   string
+	index   uint64
+	origin  origin // when the job began
 }
 
 // origin changes whenever files from another node come into the data directory.
@@ -88,25 +88,25 @@ func (r *Runner) serve(ctx context.Context, body json.RawMessage) (any, error) {
 	if err := json.Unmarshal(body, &in); err != nil {
 		return nil, err
 	}
-	j, err := r.job(in)
+	job, err := r.job(in)
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-j.done:
-	case <-time.After(pollWait):
-	case <-ctx.Done():
-	}
+	status := job.Poll(ctx)
 	if r.ctx.Err() != nil { // the job was interrupted, and can begin again after a restart
 		return nil, contract.ErrShutdown
 	}
-	r.mu.Lock()
-	out := j.response
-	out.Ended = j.Ended && !r.outdated(in, j)
-	r.mu.Unlock()
-	out.Members, out.Store = r.members(), r.o.Backups.Scheduled()
-	out.Clusters = append([]string{r.o.FSM.ClusterID()}, r.o.FSM.Replaces()...)
-	return out, nil
+	return response{
+		Attempt: status.State.attempt,
+		Doing:   status.State.doing,
+		// An outdated job is reported as running, so that the coordinator polls once more, which starts it again.
+		Ended:    status.Ended && !r.outdated(in, status),
+		Error:    status.Error,
+		Index:    status.State.index,
+		Members:  r.members(),
+		Store:    r.o.Backups.Scheduled(),
+		Clusters: append([]string{r.o.FSM.ClusterID()}, r.o.FSM.Replaces()...),
+	}, nil
 }
 
 // members returns the members of this node's shard.
@@ -117,62 +117,34 @@ func (r *Runner) members() (nodes []shards.Node) {
 	return nodes
 }
 
-// outdated reports whether an ended job must begin again, because the node has other files by now. r.mu is held.
-func (r *Runner) outdated(in request, j *job) bool {
-	return j.Ended && in.Step == stepErase && j.state != r.origin()
+// outdated reports whether an ended job must begin again, because the node has received other files since it began.
+func (r *Runner) outdated(in request, job jobs.Status[jobState]) bool {
+	return job.Ended && in.Step == stepErase && job.State.origin != r.origin()
 }
 
 // job returns the job for a request, and starts it if necessary.
-func (r *Runner) job(in request) (*job, error) {
+func (r *Runner) job(in request) (*jobs.Job[jobState], error) {
 	step := r.step(in.Step)
 	if step == nil {
 		return nil, fmt.Errorf("%w: unknown step %q", contract.ErrOldRelease, in.Step)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if j := r.jobs[in]; j != nil && !r.outdated(in, j) {
-		return j, nil
+	if job := r.jobs.Find(in); job != nil && !r.outdated(in, job.Status()) {
+		return job, nil
 	}
-	if r.closed {
-		return nil, contract.ErrShutdown
-	}
-	if r.forgetOldJobs() >= maxJobs {
+	state := jobState{attempt: uuid.NewString(), origin: r.origin()}
+	job, err := r.jobs.Start(in, state, func(ctx context.Context, job *jobs.Job[jobState]) error {
+		index, err := step(ctx, in, func(doing string) {
+			job.Update(func(s *jobState) { s.doing = doing })
+		})
+		job.Update(func(s *jobState) { s.index = index })
+		return err
+	})
+	if errors.Is(err, jobs.ErrBusy) {
 		return nil, errors.New("the node is busy with other purges")
 	}
-	j := &job{response: response{Attempt: uuid.NewString()}, state: r.origin(), done: make(chan struct{})}
-	r.jobs[in] = j
-	r.wait.Go(func() {
-		ctx, cancel := context.WithTimeout(r.ctx, timeLimit)
-		defer cancel()
-		index, err := step(ctx, in, func(doing string) {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			j.Doing = doing
-		})
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if j.Ended, j.ended, j.Index = true, time.Now(), index; err != nil {
-			j.Error = err.Error()
-		}
-		close(j.done)
-	})
-	return j, nil
-}
-
-// forgetOldJobs removes the oldest results if there are too many, and returns the number of running jobs. r.mu is held.
-func (r *Runner) forgetOldJobs() (running int) {
-	oldest := time.Now()
-	for _, j := range r.jobs {
-		if !j.Ended {
-			running++
-		} else if j.ended.Before(oldest) {
-			oldest = j.ended
-		}
-	}
-	if len(r.jobs)-running >= maxEndedJobs {
-		maps.DeleteFunc(r.jobs, func(_ request, j *job) bool { return j.Ended && !j.ended.After(oldest) })
-	}
-	return running
+	return job, err
 }
 
 // runOn runs a job on a node, which may be this one, and waits for its end. doing is told the job's progress.
@@ -181,29 +153,25 @@ func (r *Runner) runOn(ctx context.Context, n shards.Node, in request, doing fun
 	if in.Step == stepBegin {
 		limit = firstSilenceLimit
 	}
-	for heard := time.Now(); ; {
-		var out response
+	var out response
+	err := jobs.Await(ctx, limit, func() (ended bool, err error) {
 		callCtx, cancel := context.WithTimeout(ctx, callLimit)
-		err := r.o.Shards.CallPurge(callCtx, n, &in, &out)
-		cancel()
+		defer cancel()
+		out = response{} // decoding would keep the previous values of the fields that this response omits
+		err = r.o.Shards.CallPurge(callCtx, n, &in, &out)
 		switch {
 		case errors.Is(err, contract.ErrOldRelease):
-			return out, errors.New("it runs an older release: finish the upgrade first")
+			return true, errors.New("it runs an older release: finish the upgrade first")
 		case err != nil:
 			doing("not responding")
-			if time.Since(heard) > limit || !contract.Pause(ctx, pollWait) {
-				return out, fmt.Errorf("it doesn't respond; start it, or remove it from the cluster: %w", err)
-			}
+			return false, fmt.Errorf("it doesn't respond; start it, or remove it from the cluster: %w", err)
 		case !out.Ended:
-			heard = time.Now()
 			doing(out.Doing)
-			if ctx.Err() != nil {
-				return out, ctx.Err()
-			}
+			return false, nil
 		case out.Error != "":
-			return out, errors.New(out.Error)
-		default:
-			return out, nil
+			return true, errors.New(out.Error)
 		}
-	}
+		return true, nil
+	})
+	return out, err
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/backups"
+	"github.com/snipdb/snipdb/cmd/internal/jobs"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -57,11 +58,11 @@ type Runner struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	wait   sync.WaitGroup
+	jobs   *jobs.Table[request, jobState]
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards what follows, and makes finding and starting a job one step
 	closed bool
 	newest wire.Purge // that this node has coordinated
-	jobs   map[request]*job
 }
 
 // Start returns a Runner that serves the requests of other nodes. Close stops it.
@@ -71,9 +72,9 @@ func Start(o Options) *Runner {
 		log:     o.Logger.With("component", "purge"),
 		erasing: make(chan struct{}, 1),
 		newest:  wire.Purge{Node: o.NodeID, Status: wire.PurgeNone},
-		jobs:    map[request]*job{},
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.jobs = jobs.NewTable[request, jobState](r.ctx, jobLimits)
 	o.Shards.ServePurge(r.serve)
 	return r
 }
@@ -84,6 +85,7 @@ func (r *Runner) Close() {
 	r.mu.Lock()
 	r.closed = true
 	r.mu.Unlock()
+	r.jobs.Close()
 	r.wait.Wait()
 }
 

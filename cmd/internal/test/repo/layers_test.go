@@ -176,12 +176,14 @@ var mayImport = map[string][]string{
 		"storage/snippet", "storage/atomicfile",
 	},
 	"cmd/internal/datadir": {"cluster/raftlog"},
+	"cmd/internal/jobs":    {"cluster/contract"},
 	"cmd/internal/backups": {
 		"storage", "fsm", "fsm/backup", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
+		"cmd/internal/jobs",
 	},
 	"cmd/internal/purge": {
 		"storage", "fsm", "fsm/command", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract",
-		"httpapi/wire", "cmd/internal/backups",
+		"httpapi/wire", "cmd/internal/backups", "cmd/internal/jobs",
 	},
 	"cmd/internal/offline": {
 		"storage", "storage/failpoint", "fsm", "fsm/backup", "fsm/snapshot", "fsm/command",
