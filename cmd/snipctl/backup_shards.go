@@ -35,8 +35,12 @@ func (a *app) createShards(
 	ctx context.Context, cl *client.Client, endpoints []string, in wire.BackupInput,
 ) (*wire.BackupTask, error) {
 	first, err := a.runBackupTask(ctx, cl, endpoints[0], in)
-	if err != nil || first.Status == wire.BackupFailed || len(first.Backups) > 1 || len(endpoints) == 1 {
+	if err != nil || first.Status == wire.BackupFailed {
 		return first, err
+	}
+	coversAllShards := len(first.Backups) > 1 || len(endpoints) == 1
+	if coversAllShards {
+		return first, nil
 	}
 	task, err := a.runOnEach(ctx, cl, endpoints[1:], in)
 	if err != nil || task.Status == wire.BackupFailed {
@@ -46,8 +50,10 @@ func (a *app) createShards(
 	// to restore to.
 	copied := first.CopiedBytes + task.CopiedBytes
 	in.Action = wire.BackupLog
-	if task, err = a.runOnEach(ctx, cl, endpoints, in); task != nil {
-		task.Action, task.CopiedBytes = wire.BackupCreate, copied
+	task, err = a.runOnEach(ctx, cl, endpoints, in)
+	if task != nil { // report it as the one backup that the user has asked for
+		task.Action = wire.BackupCreate
+		task.CopiedBytes = copied
 	}
 	return task, err
 }
@@ -59,16 +65,20 @@ func backupEndpoints(ctx context.Context, cl *client.Client, status *wire.Status
 			continue
 		}
 		endpoint := ""
+		// A status names the backup node of the responding node's own shard only, so ask a node of each.
 		for _, n := range shard.Nodes {
 			own, _, err := cl.Status(ctx, client.OnEndpoint(n.HTTPAddr))
-			if err == nil {
-				if endpoint = backupEndpoint(own); endpoint != "" {
-					break
-				}
+			if err != nil {
+				continue
+			}
+			endpoint = backupEndpoint(own)
+			if endpoint != "" {
+				break
 			}
 		}
 		if endpoint == "" {
-			return nil, &exitError{exitUnavailable, fmt.Errorf("no node of shard %s can make or read backups now", shard.Name)}
+			err := fmt.Errorf("no node of shard %s can make or read backups now", shard.Name)
+			return nil, &exitError{exitUnavailable, err}
 		}
 		all = append(all, endpoint)
 	}
@@ -92,6 +102,7 @@ func (a *app) runOnEach(
 	return joinTasks(tasks), nil
 }
 
+// joinTasks adds up the results of tasks. If any have failed, the sum has the node and the error of the first of them.
 func joinTasks(tasks []*wire.BackupTask) *wire.BackupTask {
 	all := *tasks[0]
 	for _, one := range tasks[1:] {
@@ -99,7 +110,9 @@ func joinTasks(tasks []*wire.BackupTask) *wire.BackupTask {
 		all.CopiedBytes += one.CopiedBytes
 		all.Backups = append(all.Backups, one.Backups...)
 		if one.Status == wire.BackupFailed && all.Status != wire.BackupFailed {
-			all.Node, all.Status, all.Error = one.Node, one.Status, one.Error
+			all.Node = one.Node
+			all.Status = one.Status
+			all.Error = one.Error
 		}
 	}
 	return &all
@@ -110,8 +123,11 @@ func (a *app) verifyShards(
 	ctx context.Context, cl *client.Client, endpoints []string, in wire.BackupInput,
 ) (*wire.BackupTask, error) {
 	task, err := a.runBackupTask(ctx, cl, endpoints[0], in)
-	if err != nil || task.Status == wire.BackupFailed || in.Backup != "" {
+	if err != nil || task.Status == wire.BackupFailed {
 		return task, err
+	}
+	if in.Backup != "" { // the user has named one backup, and that is checked
+		return task, nil
 	}
 	list, err := a.runBackupTask(ctx, cl, endpoints[0], wire.BackupInput{Action: wire.BackupList, To: in.To})
 	if err != nil {
@@ -127,7 +143,8 @@ func (a *app) verifyShards(
 		if in.Backup == "" {
 			return nil, fmt.Errorf("the store has no backup of the shard of node %s", own.NodeID)
 		}
-		if task, err = a.runBackupTask(ctx, cl, endpoint, in); err != nil {
+		task, err := a.runBackupTask(ctx, cl, endpoint, in)
+		if err != nil {
 			return nil, err
 		}
 		tasks = append(tasks, task)
@@ -135,7 +152,7 @@ func (a *app) verifyShards(
 	return joinTasks(tasks), nil
 }
 
-// newestOf returns the id of a cluster's newest backup, "" if there is none.
+// newestOf returns the id of a cluster's newest backup, which a listing has first; "" if there is none.
 func newestOf(backups []wire.Backup, cluster string) string {
 	for _, b := range backups {
 		if b.ClusterID == cluster {

@@ -37,7 +37,8 @@ Each document has one vector, and each owner has ten documents.
 	read.add(cmd, client.LevelSession)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		g.Consistency = read.level()
-		if err := errors.Join(checkWorkers(append(g.Clients, g.Writers)...), above0(cmd, "duration", "dim")); err != nil {
+		workers := append(slices.Clone(g.Clients), g.Writers)
+		if err := errors.Join(checkWorkers(workers...), above0(cmd, "duration", "dim")); err != nil {
 			return err
 		}
 		if len(g.Sizes) == 0 || slices.Min(g.Sizes) < 100 {
@@ -66,10 +67,11 @@ func (a *app) printGrowth(r *bench.GrowthResult) error {
 		for _, cost := range row.Costs {
 			cells = append(cells, ms(cost.P50), ms(cost.CPU/1000))
 		}
-		for len(cells) < len(header) {
+		for len(cells) < len(header) { // a run that has failed lacks the later sizes
 			cells = append(cells, "")
 		}
-		first, last := row.Costs[0].CPU, row.Costs[len(row.Costs)-1].CPU
+		first := row.Costs[0].CPU
+		last := row.Costs[len(row.Costs)-1].CPU
 		t.add(append(cells, fmt.Sprintf("%.1f×", last/max(first, 1)))...)
 	}
 	err := a.report(r, t, []string{fmt.Sprintf("errors: %v", r.Errors)})

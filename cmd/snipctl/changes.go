@@ -48,27 +48,32 @@ again. A program that keeps a copy must then discard it, as it must before a run
 			opts = append(opts, client.WithEmbeddings(client.AsNumbers))
 		}
 		feed.Owner = owner.one()
-		cursor, responded := feed.Cursor, false
+		cursor := feed.Cursor
+		var responded bool
 		defer func() {
 			if responded && cursor != "" {
 				fmt.Fprintf(a.stderr, "continue with --cursor %s\n", display.Clean(cursor))
 			}
 		}()
 		for event, err := range cl.Changes(ctx, args[0], feed, opts...) {
-			if err != nil && feed.Follow && responded && ctx.Err() != nil {
-				return nil // an interrupt is how a follower ends
-			}
 			if err != nil {
+				following := feed.Follow && responded
+				if following && ctx.Err() != nil {
+					return nil // an interrupt is the normal end of --follow
+				}
 				return err
 			}
 			a.retries.responded()
-			// The user knows that a run without a cursor begins with all documents.
-			if event.Change != nil || event.Reset && cursor != "" {
+			// A run without a cursor begins with a reset too. That one isn't printed, because the user expects it.
+			cursorExpired := event.Reset && cursor != ""
+			if event.Change != nil || cursorExpired {
 				if err := a.printEvent(event); err != nil {
 					return err
 				}
 			}
-			cursor, responded = event.Cursor, true
+			// The cursor moves only after the line is printed, so a run that resumes from it misses nothing.
+			cursor = event.Cursor
+			responded = true
 		}
 		return nil
 	})

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -35,7 +36,8 @@ func (a *app) checkIDIndex(ctx context.Context, views []view, repair bool) (*wir
 	defer cl.Close()
 	for {
 		check, meta, err := cl.StartIDIndexCheck(ctx, endpoint, wire.IDIndexInput{Repair: repair})
-		if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusNotFound && !repair {
+		// An older node lacks the route. The other checks still count then, but a requested repair must fail.
+		if remote.IsMissing(err) && !repair {
 			fmt.Fprintln(a.stderr, "the id index is not checked: finish the upgrade of the nodes first")
 			return nil, nil
 		}
@@ -50,9 +52,13 @@ func (a *app) checkIDIndex(ctx context.Context, views []view, repair bool) (*wir
 			}
 			check, _, err = cl.IDIndexCheck(ctx, endpoint)
 		}
-		if err != nil || meta.Status == http.StatusAccepted { // otherwise that was an earlier check
+		if err != nil {
 			return check, err
 		}
+		if meta.Status == http.StatusAccepted {
+			return check, nil
+		}
+		// The node was busy with an earlier check, which may not have been a repair. Start this one.
 	}
 }
 

@@ -80,8 +80,8 @@ paragraphs, or JSON as the HTTP API takes it. Without an ID, the server chooses 
 	return cmd
 }
 
-// splitText returns the snippets of a text. If one of them might exceed the window of the collection's model, it returns
-// the whole text for the node to split, which knows the model. A size that the user has chosen stands.
+// splitText returns the snippets of a text. If one of them might exceed the window of the collection's model, it
+// returns the whole text, because only the node knows the model. A size that the user has chosen is always used.
 func splitText(text string, target int) (content wire.Content, split bool) {
 	const smallestWindow = 128 // tokens, each of at least one byte
 	content = importer.Split(text, target)

@@ -19,7 +19,7 @@ const noSettings = "the collection's settings, such as its analyzer, are not in 
 // owner.
 func (a *app) exportSettings(c *wire.Collection, file string) error {
 	name := file + ingest.SettingsSuffix
-	if file != "" && c != nil && (c.IDs == wire.IDsPerOwner || c.Quota != nil || c.PointVector != nil) {
+	if file != "" && needsSettingsFile(c) {
 		err := writeFile(name, func(w io.Writer) error { return json.NewEncoder(w).Encode(settingsOf(c)) })
 		if err == nil {
 			fmt.Fprintf(a.stderr, "the collection's settings are in %s; keep it beside the export\n", name)
@@ -37,9 +37,18 @@ func (a *app) exportSettings(c *wire.Collection, file string) error {
 			"  snipctl collection create NAME%s\n", flags)
 	}
 	if _, err := os.Stat(name); file != "" && err == nil {
-		return os.Remove(name) // it is that of an earlier export
+		return os.Remove(name) // an earlier export has left it, and an import would apply it to this one
 	}
 	return nil
+}
+
+// needsSettingsFile reports whether a collection with the default settings might not hold an export of c, which may be
+// nil. The import must then create the collection from a file of settings.
+func needsSettingsFile(c *wire.Collection) bool {
+	if c == nil {
+		return false
+	}
+	return c.IDs == wire.IDsPerOwner || c.Quota != nil || c.PointVector != nil
 }
 
 func settingsOf(c *wire.Collection) wire.CollectionInput {

@@ -59,6 +59,7 @@ func (t *table) widths() []int {
 	return widths
 }
 
+// total returns the width of a table with these columns.
 func total(widths []int) (sum int) {
 	for _, n := range widths {
 		sum += n + len(gap)
@@ -105,15 +106,22 @@ func (t *table) transposed() *table {
 // wrap breaks a cell into lines of at most so many columns, at spaces if there are some.
 func wrap(cell string, columns int) (lines []string) {
 	for {
-		at, space, n := 0, 0, 0
-		escaped := false
+		// The line ends at the byte offset at. space is the offset after its last space.
+		var at, space, used int
+		escaped := false // within an escape sequence, which takes no columns and ends with 'm'
+	scan:
 		for i, r := range cell {
-			if !escaped && r != '\x1b' {
-				if n += cellWidth(string(r)); n > columns {
-					break
+			switch {
+			case r == '\x1b':
+				escaped = true
+			case escaped:
+				escaped = r != 'm'
+			default:
+				used += cellWidth(string(r))
+				if used > columns {
+					break scan
 				}
 			}
-			escaped = r == '\x1b' || escaped && r != 'm'
 			at = i + len(string(r))
 			if r == ' ' {
 				space = at
@@ -122,9 +130,10 @@ func wrap(cell string, columns int) (lines []string) {
 		if at == len(cell) {
 			break
 		}
-		if cell[at] == ' ' {
+		if cell[at] == ' ' { // the last word ends exactly at the limit
 			space = at
 		}
+		// Break at the last space, unless that would leave half of the line empty. Then cut the long word instead.
 		if space > at/2 {
 			at = space
 		}

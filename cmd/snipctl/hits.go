@@ -72,8 +72,12 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 	rows := wrapStyled(p.location(hit, source, text.page), p.columns)
 
 	headings := text.headings
-	if title := display.OneSpace(hit.Title); title != "" && title != hit.ID && title != path.Base(hit.ID) &&
-		(len(headings) == 0 || headings[0] != inlineText(title)) {
+	// The title leads the headings, unless the hit shows the same words already.
+	title := display.OneSpace(hit.Title)
+	repeatsID := title == hit.ID || title == path.Base(hit.ID)
+	repeatsHeading := len(headings) > 0 && headings[0] == inlineText(title)
+	redundant := repeatsID || repeatsHeading
+	if title != "" && !redundant {
 		headings = slices.Insert(headings, 0, title)
 	}
 	if len(headings) > 0 {
@@ -117,7 +121,7 @@ func (p hitPage) location(hit *wire.Hit, source hitSource, page string) string {
 
 // passage returns the rows of a text around its best matches. Source code has its line numbers.
 func (p hitPage) passage(lines []textLine, words *wordMarker) []string {
-	digits := 0
+	digits := 0 // of the last line number, which is the widest
 	for _, line := range lines {
 		if line.number > 0 {
 			digits = len(strconv.Itoa(line.number))
@@ -125,27 +129,39 @@ func (p hitPage) passage(lines []textLine, words *wordMarker) []string {
 	}
 	var rows []string
 	for _, line := range lines {
-		first, others := margin, margin
+		// A line may wrap into several rows. Only the first has the line number, and the others leave its place blank.
+		blank := margin
 		if digits > 0 {
-			others += strings.Repeat(" ", digits) + gap
-			if first = others; line.number > 0 {
-				first = fmt.Sprintf("%s%s%*d%s%s", margin, lineStyle, digits, line.number, noStyle, gap)
-			}
+			blank += strings.Repeat(" ", digits) + gap
+		}
+		prefix := blank
+		if line.number > 0 {
+			prefix = fmt.Sprintf("%s%s%*d%s%s", margin, lineStyle, digits, line.number, noStyle, gap)
 		}
 		text := strings.TrimLeft(line.text, " ")
+		// Deeply nested code must leave room for its text.
 		indent := strings.Repeat(" ", min(len(line.text)-len(text), p.columns/4))
 		hanging := strings.Repeat(" ", len(listMarker.FindString(text)))
-		width := max(p.columns-len(others+indent+hanging), 2) // a character takes up to two columns
+		width := max(p.columns-len(blank+indent+hanging), 2) // a character takes up to two columns
 		for i, row := range wrapStyled(words.mark(text, ""), width) {
 			if i > 0 {
-				first, row = others, hanging+row
+				prefix = blank
+				row = hanging + row
 			}
-			rows = append(rows, strings.TrimRight(first+indent+row, " "))
+			rows = append(rows, strings.TrimRight(prefix+indent+row, " "))
 		}
 	}
 	from, to := bestRows(rows)
-	more := []string{margin + faintStyle + "…" + noStyle}
-	return slices.Concat(more[:min(from, 1)], rows[from:to], more[:min(len(rows)-to, 1)])
+	const ellipsis = margin + faintStyle + "…" + noStyle
+	var shown []string
+	if from > 0 {
+		shown = append(shown, ellipsis)
+	}
+	shown = append(shown, rows[from:to]...)
+	if to < len(rows) {
+		shown = append(shown, ellipsis)
+	}
+	return shown
 }
 
 var markedWord = regexp.MustCompile(regexp.QuoteMeta(matchStyle) + "[^\x1b]*")
@@ -162,16 +178,19 @@ func bestRows(rows []string) (from, to int) {
 	most := 0
 	for start := range rows {
 		// Apart from the text's beginning, a passage begins one row before a match.
-		if start > 0 && (start+1 == len(rows) || len(marked[start+1]) == 0) {
+		precedesMatch := start+1 < len(rows) && len(marked[start+1]) > 0
+		if start > 0 && !precedesMatch {
 			continue
 		}
 		words := slices.Concat(marked[start:min(start+passageRows, len(rows))]...)
 		slices.Sort(words)
 		if n := len(slices.Compact(words)); n > most {
-			from, most = start, n
+			from = start
+			most = n
 		}
 	}
-	if from = min(from, len(rows)-passageRows); from == 1 {
+	from = min(from, len(rows)-passageRows)
+	if from == 1 { // the first row takes no more room than the ellipsis that would replace it
 		return 0, passageRows + 1
 	}
 	return from, from + passageRows
@@ -180,12 +199,14 @@ func bestRows(rows []string) (from, to int) {
 // wrapStyled is like wrap, but each row begins and ends its own styles, so that rows can be left out.
 func wrapStyled(text string, columns int) []string {
 	rows := wrap(text, columns)
-	open := ""
+	open := "" // the style that is in effect at the end of the previous row
 	for i, row := range rows {
 		row = open + row
-		if open = ""; strings.Contains(row, "\x1b") {
-			if last := escapeSequence.FindString(row[strings.LastIndexByte(row, '\x1b'):]); last != noStyle {
-				open, row = last, row+noStyle
+		open = ""
+		if at := strings.LastIndexByte(row, '\x1b'); at >= 0 {
+			if last := escapeSequence.FindString(row[at:]); last != noStyle {
+				open = last
+				row += noStyle
 			}
 		}
 		rows[i] = row
@@ -216,7 +237,8 @@ func (s hitSource) line(index int) (line int) {
 	return line
 }
 
-// wordMarker marks the words that a search has found. Highlights have them only in some passages of the raw text.
+// wordMarker marks the words that a search has found. The node's highlights can't be shown instead, because they cover
+// only some passages, and still have their Markdown.
 type wordMarker struct {
 	byFirstByte [256][]string // the longest first
 }
@@ -264,9 +286,11 @@ func hasWordAt(text string, at int, word string) bool {
 		return false
 	}
 	continues := func(left, right string) bool {
-		l, _ := utf8.DecodeLastRuneInString(left)
-		r, _ := utf8.DecodeRuneInString(right)
-		return unicode.In(l, unicode.Ll, unicode.Lu) && unicode.IsLower(r) || unicode.IsDigit(l) && unicode.IsDigit(r)
+		before, _ := utf8.DecodeLastRuneInString(left)
+		after, _ := utf8.DecodeRuneInString(right)
+		sameWord := unicode.In(before, unicode.Ll, unicode.Lu) && unicode.IsLower(after)
+		sameNumber := unicode.IsDigit(before) && unicode.IsDigit(after)
+		return sameWord || sameNumber
 	}
 	return !continues(text[:at], word) && !continues(word, rest)
 }

@@ -34,7 +34,7 @@ type importFlags struct {
 	continueFrom int
 	owner        ownerFlag
 	quiet        bool
-	// wait is set if the import waits for the vectors, and hasWait if --wait says so, and not the terminal.
+	// wait is set if the import waits for the vectors. hasWait is set if --wait was given; otherwise the terminal decides.
 	wait, hasWait bool
 }
 
@@ -177,7 +177,7 @@ func (a *app) importDocuments(
 	return a.finishImport(ctx, cl, fl, collection, report, err)
 }
 
-// finishImport prints the report, and turns to the vectors unless the import has broken off.
+// finishImport prints the report. Unless the import was aborted, it then waits for the vectors or reports on them.
 func (a *app) finishImport(
 	ctx context.Context, cl *client.Client, fl *importFlags, collection string, report *ingest.Report, err error,
 ) error {

@@ -24,7 +24,7 @@ func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
 		}
 		doc, err := item.Divide()
 		if err != nil {
-			if errors.Is(err, importer.ErrInput) {
+			if errors.Is(err, importer.ErrInput) { // the input can't be read any further
 				failed = err
 				break
 			}
@@ -37,7 +37,8 @@ func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
 		if doc.First.Owner == nil {
 			doc.First.Owner = owner
 		}
-		if shown = append(shown, doc.First); len(shown) == shownDocuments {
+		shown = append(shown, doc.First)
+		if len(shown) == shownDocuments {
 			break
 		}
 	}
@@ -65,7 +66,8 @@ func (a *app) printShown(shown []wire.DocumentInput) error {
 		return a.printJSON(map[string]any{"documents": shown})
 	}
 	for i, doc := range shown {
-		t := fields("id", doc.ID, "title", orDash(doc.Title), "metadata", orDash(string(doc.Metadata)), "snippets", len(doc.Snippets))
+		t := fields("id", doc.ID, "title", orDash(doc.Title), "metadata", orDash(string(doc.Metadata)),
+			"snippets", len(doc.Snippets))
 		if len(doc.Snippets) > 0 {
 			t.add("text", clip(display.OneSpace(doc.Snippets[0].Content), shownText))
 		}

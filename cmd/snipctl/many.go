@@ -48,7 +48,7 @@ func (a *app) docAppend() *cobra.Command {
 			return usagef("the input is empty")
 		}
 		doc, meta, err := cl.AppendSnippets(ctx, args[0], args[1], in, opts...)
-		if in.Split && remote.IsOlderNode(err) {
+		if in.Split && remote.IsOlderNode(err) { // the node can't split the text, so split it here
 			in = wire.SnippetsInput{Content: importer.Split(text, target)}
 			doc, meta, err = cl.AppendSnippets(ctx, args[0], args[1], in, opts...)
 		}

@@ -85,10 +85,11 @@ func (a *app) serveMCP(ctx context.Context, options mcpserver.Options, listen st
 			"listen on 127.0.0.1 behind a proxy with TLS, or give --insecure", listen)
 	}
 	o := a.clientOptions()
-	o.Token = ""
+	o.Token = "" // an MCP client that sends no token must not get this one's rights
 	if o.CertsDir != "" {
 		// Don't load the client certificate: it would give its rights to every MCP client.
-		if o.TLS, err = rootsOnly(o.CertsDir); err != nil {
+		o.TLS, err = rootsOnly(o.CertsDir)
+		if err != nil {
 			return err
 		}
 		o.CertsDir = ""
@@ -107,6 +108,7 @@ func (a *app) serveMCP(ctx context.Context, options mcpserver.Options, listen st
 	return mcpserver.ServeHTTP(ctx, cl, options, listener)
 }
 
+// rootsOnly returns TLS settings that verify the nodes' certificates, and present none.
 func rootsOnly(certsDir string) (*tls.Config, error) {
 	ca, err := os.ReadFile(filepath.Join(certsDir, "ca.crt"))
 	if err != nil {

@@ -21,7 +21,8 @@ func suggestOwner(ctx context.Context, cl *client.Client, collection, id string,
 	if owner != nil || !client.IsNotFound(err) {
 		return err
 	}
-	if perOwner, _ := remote.HasIDsPerOwner(ctx, cl, collection); !perOwner { // after an error, the first one stands
+	// If this request fails too, the user gets the original error.
+	if perOwner, _ := remote.HasIDsPerOwner(ctx, cl, collection); !perOwner {
 		return err
 	}
 	return &exitError{exitNotFound, fmt.Errorf(

@@ -40,8 +40,11 @@ After a failure, run it again.`,
 		if err != nil {
 			return err
 		}
-		if err := a.printPurge(purge); err != nil || purge.Status == wire.PurgeOK {
+		if err := a.printPurge(purge); err != nil {
 			return err
+		}
+		if purge.Status == wire.PurgeOK {
+			return nil
 		}
 		return &exitError{exitUnavailable, fmt.Errorf("the purge did not finish: %s", purge.Error)}
 	})
@@ -60,18 +63,23 @@ func (a *app) purge(
 		if err != nil {
 			return nil, err
 		}
-		// A purge that was running already may not cover the latest deletions.
 		purge, err = a.awaitPurge(ctx, cl, status, endpoint, purge)
-		if err != nil || meta.Status == http.StatusAccepted {
-			return purge, err
+		if err != nil {
+			return nil, err
 		}
+		if meta.Status == http.StatusAccepted {
+			return purge, nil
+		}
+		// That purge was running already, and may not cover the latest deletions. Start another.
 	}
 }
 
+// awaitPurge polls the node that coordinates a purge until the purge has ended, and shows each node's steps.
 func (a *app) awaitPurge(
 	ctx context.Context, cl *client.Client, status *wire.Status, endpoint string, purge *wire.Purge,
 ) (*wire.Purge, error) {
-	node, shown := purge.Node, map[string]string{}
+	node := purge.Node
+	shown := map[string]string{} // the last step of each node
 	for purge.Status == wire.PurgeRunning {
 		select {
 		case <-time.After(purgePoll):
@@ -80,7 +88,9 @@ func (a *app) awaitPurge(
 		}
 		// If another purge has followed this one by now, it covers all that this one did.
 		var err error
-		if purge, _, err = cl.Purge(ctx, endpoint); err == nil && purge.Node != node { // a load balancer
+		purge, _, err = cl.Purge(ctx, endpoint)
+		if err == nil && purge.Node != node {
+			// The endpoint is a load balancer, and only the coordinator knows the purge. Ask it directly from here on.
 			endpoint = advertised(status, node)
 			purge, _, err = cl.Purge(ctx, endpoint)
 		}
@@ -119,8 +129,11 @@ func (a *app) printPurge(purge *wire.Purge) error {
 	for _, n := range purge.Nodes {
 		t.add(n.ID, n.Shard, n.Status)
 	}
-	if err := a.print(purge, t); err != nil || a.output != "table" {
+	if err := a.print(purge, t); err != nil {
 		return err
+	}
+	if a.output != "table" { // the JSON has all that follows
+		return nil
 	}
 	if len(purge.FormerShards) > 0 {
 		fmt.Fprintf(a.stdout, "\nNot purged: the drained or removed shards %s. Delete their nodes' data directories.\n",

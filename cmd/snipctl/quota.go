@@ -51,7 +51,8 @@ type quotaFlags struct {
 }
 
 func (q *quotaFlags) add(f *pflag.FlagSet, prefix string) {
-	q.flags, q.prefix = f, prefix
+	q.flags = f
+	q.prefix = prefix
 	f.Uint64Var(&q.documents, prefix+"quota-documents", 0, "most documents of each owner; 0 for no limit")
 	f.Var(&q.bytes, prefix+"quota-bytes", "most bytes of each owner, such as 10MiB; 0 for no limit")
 }
@@ -81,7 +82,8 @@ func (q *quotaFlags) quota(ctx context.Context, cl *client.Client, collection st
 // over returns the quota of the flags. The API replaces the whole quota, so a limit without a flag is taken from the
 // current one, which may be nil.
 func (q *quotaFlags) over(current func() (*wire.Quota, error)) (*wire.Quota, error) {
-	hasDocuments, hasBytes := q.has(wire.ResourceDocuments), q.has(wire.ResourceBytes)
+	hasDocuments := q.has(wire.ResourceDocuments)
+	hasBytes := q.has(wire.ResourceBytes)
 	var quota wire.Quota
 	if !hasDocuments || !hasBytes {
 		now, err := current()
@@ -118,13 +120,15 @@ func (a *app) collectionUsage() *cobra.Command {
 	cmd.Flags().Var(&owner, "owner", "only this owner, as TYPE/ID")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		all := wire.UsageList{Items: []wire.Usage{}}
-		for q := (client.UsageQuery{Owner: owner.one()}); ; {
+		q := client.UsageQuery{Owner: owner.one()}
+		for {
 			page, _, err := cl.ListUsage(ctx, args[0], q, read.options()...)
 			if err != nil {
 				return err
 			}
 			all.Items = append(all.Items, page.Items...)
-			if q.Cursor = page.NextCursor; q.Cursor == "" {
+			q.Cursor = page.NextCursor
+			if q.Cursor == "" {
 				break
 			}
 		}

@@ -36,29 +36,37 @@ func (a *app) retrying(e client.RetryEvent) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if e.Attempt == 1 {
-		p.begin, p.warned = time.Now(), false
+		p.begin = time.Now()
+		p.warned = false
 	}
-	var response *client.Error
-	if errors.As(e.Err, &response) && response.Status != 0 {
+	if isResponse(e.Err) {
 		p.keepWaiting = true
 	}
+	mayGiveUp := !p.keepWaiting && p.giveUp != nil
 	waited := time.Since(p.begin)
 	if !p.warned && waited >= min(quietRetries, a.timeout/4) {
 		p.warned = true
 		limit := a.timeout
-		if !p.keepWaiting && p.giveUp != nil {
+		if mayGiveUp {
 			limit = min(limit, firstResponseTimeout)
 		}
 		fmt.Fprintf(a.stderr, "snipctl: %s: %s; trying again for up to %s\n", e.Endpoint, remote.Cause(e.Err), limit)
 	}
-	if waited+e.Wait < firstResponseTimeout || p.keepWaiting || p.giveUp == nil {
+	if !mayGiveUp || waited+e.Wait < firstResponseTimeout {
 		return
 	}
+	// The next attempt would be too late. This request has had no response, but ask every endpoint before giving up.
 	if reasons := a.whyUnreachable(context.Background()); reasons != "" {
 		p.giveUp(&exitError{exitUnavailable, a.unreachableError(reasons)})
 	} else {
 		p.keepWaiting = true
 	}
+}
+
+// isResponse reports whether an error is a node's response, and not a failure to reach the node.
+func isResponse(err error) bool {
+	var response *client.Error
+	return errors.As(err, &response) && response.Status != 0
 }
 
 // responded records that a node has responded.
@@ -72,8 +80,7 @@ func (p *retryMonitor) responded() {
 func (a *app) whyUnreachable(ctx context.Context) string {
 	var reasons []string
 	for _, v := range a.survey(ctx) {
-		var response *client.Error
-		if v.err == nil || errors.As(v.err, &response) && response.Status != 0 {
+		if v.err == nil || isResponse(v.err) {
 			return ""
 		}
 		reasons = append(reasons, remote.Cause(v.err))

@@ -105,9 +105,11 @@ func shardsTable(shards []wire.ShardStatus) *table {
 				up++
 			}
 		}
-		documents, bytes := "-", "-"
-		if up > 0 {
-			documents, bytes = fmt.Sprint(s.Documents), display.Size(s.Bytes)
+		documents := "-"
+		bytes := "-"
+		if up > 0 { // otherwise the sizes are unknown, and 0 would suggest that the data is lost
+			documents = fmt.Sprint(s.Documents)
+			bytes = display.Size(s.Bytes)
 		}
 		t.add(s.Name, s.State, fmt.Sprintf("%d of %d", up, len(s.Nodes)), orDash(s.Leader), s.Slots, documents, bytes,
 			orDash(moving(s)), orDash(s.Error))
@@ -132,7 +134,7 @@ func moving(s wire.ShardStatus) string {
 // no longer respond are left out.
 func combineShards(views []view) []wire.ShardStatus {
 	var all []wire.ShardStatus
-	of := map[string][]view{}
+	reports := map[string][]view{} // by shard
 	for _, v := range views {
 		for _, s := range v.status.Shards {
 			at := slices.IndexFunc(all, func(other wire.ShardStatus) bool { return other.Name == s.Name })
@@ -143,20 +145,24 @@ func combineShards(views []view) []wire.ShardStatus {
 			if all[at].Error != "" && s.Error == "" { // prefer the report of a node that can reach the shard
 				all[at] = s
 			}
-			if s.Name != v.status.Shard { // for the node's own shard, its full status has more detail
-				v := v
-				v.node = ""
-				v.status = &wire.Status{ClusterID: v.status.ClusterID, Leader: s.Leader, Term: s.Term, Nodes: s.Nodes}
-				of[s.Name] = append(of[s.Name], v)
-			} else {
-				of[s.Name] = append(of[s.Name], v)
+			// For the node's own shard, its full status has more detail. For another shard, it only passes on what it
+			// has heard, so the report doesn't count as that of a member.
+			report := v
+			if s.Name != v.status.Shard {
+				report.node = ""
+				report.status = &wire.Status{
+					ClusterID: v.status.ClusterID, Leader: s.Leader, Term: s.Term, Nodes: s.Nodes,
+				}
 			}
+			reports[s.Name] = append(reports[s.Name], report)
 		}
 	}
 	for i := range all {
 		s := &all[i]
-		whole := combine(of[s.Name])
-		s.Leader, s.Term, s.Nodes = whole.Leader, whole.Term, whole.Nodes
+		combined := combine(reports[s.Name])
+		s.Leader = combined.Leader
+		s.Term = combined.Term
+		s.Nodes = combined.Nodes
 	}
 	return all
 }
@@ -171,7 +177,7 @@ func shardStatuses(s *wire.Status) []*wire.Status {
 		all = append(all, &wire.Status{Shard: shard.Name, Leader: shard.Leader, Term: shard.Term, Nodes: shard.Nodes})
 	}
 	for _, n := range s.Nodes {
-		if n.ID == "?" {
+		if n.ID == "?" { // an endpoint that didn't respond, and whose shard is unknown
 			all[0].Nodes = append(all[0].Nodes, n)
 		}
 	}
@@ -197,7 +203,8 @@ func checkLeaders(s *wire.Status) error {
 	var errs []error
 	for _, shard := range s.Shards {
 		if shard.Error != "" || shard.Leader == "" {
-			errs = append(errs, fmt.Errorf("shard %s can't serve: %s", shard.Name, cmp.Or(shard.Error, "it has no leader")))
+			reason := cmp.Or(shard.Error, "it has no leader")
+			errs = append(errs, fmt.Errorf("shard %s can't serve: %s", shard.Name, reason))
 		}
 	}
 	return errors.Join(errs...)
@@ -224,7 +231,8 @@ func outsiders(views []view, shards []wire.ShardStatus) (nodes []wire.NodeStatus
 	for _, v := range views {
 		listed := slices.ContainsFunc(shards, func(s wire.ShardStatus) bool { return s.Name == v.status.Shard })
 		at := slices.IndexFunc(v.status.Nodes, func(n wire.NodeStatus) bool { return n.ID == v.node })
-		if v.status.Shard != "" && !listed && at >= 0 {
+		outside := v.status.Shard != "" && !listed
+		if outside && at >= 0 {
 			nodes = append(nodes, v.status.Nodes[at])
 		}
 	}
@@ -262,9 +270,11 @@ func shardOf(s *wire.Status, node string) string {
 func (a *app) atShardOf(ctx context.Context, cl *client.Client, node string, change func(*client.Client) error) error {
 	err := change(cl)
 	var response *client.Error
-	if !errors.As(err, &response) || response.Problem.Code != wire.CodeMembership || node == "" {
+	refused := errors.As(err, &response) && response.Problem.Code == wire.CodeMembership
+	if !refused || node == "" {
 		return err
 	}
+	// If the node's shard can't be found or reached, the user gets the original refusal.
 	views := a.survey(ctx)
 	status, failed := merge(views)
 	if failed != nil || len(status.Shards) == 0 {
@@ -297,12 +307,13 @@ type shardMember struct {
 
 // membersOfShards lists the members of all shards.
 func (a *app) membersOfShards(status *wire.Status) error {
-	list, out := &wire.MemberList{}, []shardMember{}
+	list := &wire.MemberList{} // for the table
+	out := []shardMember{}     // for JSON
 	for _, s := range status.Shards {
 		for _, n := range s.Nodes {
 			m := wire.Member{
-				ID: n.ID, RaftAddr: n.RaftAddr, HTTPAddr: n.HTTPAddr, Voter: n.Voter, Learner: !n.Voter && !n.AwaitsVote,
-				Leader: n.ID == s.Leader, Version: n.Version,
+				ID: n.ID, RaftAddr: n.RaftAddr, HTTPAddr: n.HTTPAddr, Version: n.Version,
+				Voter: n.Voter, Learner: !n.Voter && !n.AwaitsVote, Leader: n.ID == s.Leader,
 			}
 			list.Items = append(list.Items, m)
 			out = append(out, shardMember{m, s.Name})

@@ -25,7 +25,7 @@ type textLine struct {
 	number int // in the file, if that is source code; otherwise 0
 }
 
-// wrappedLength is the length from which the end of a line is taken for that of wrapped prose.
+// wrappedLength is the length from which a line may be hard-wrapped prose. A shorter line ends its paragraph.
 const wrappedLength = 60
 
 var (
@@ -35,7 +35,7 @@ var (
 	listMarker     = regexp.MustCompile(`^([-*+]|\d{1,9}[.)]) `)
 	tableDelimiter = regexp.MustCompile(`^\|( *:?-+:? *\|)+$`)
 	// inlineMarkup matches code, a link or picture, bold text and an escaped character. Its groups have their texts.
-	// Single stars and underscores stay: they are easy to read, and often no markup.
+	// Single stars and underscores stay: they are easy to read, and often aren't markup.
 	inlineMarkup = regexp.MustCompile("``(.+?)``|`([^`]+)`|" + `!?\[([^\[\]]+)\]\([^\s()]+\)|` +
 		`\B\*\*([^\s*](?:[^*]*[^\s*])?)\*\*\B|\\([*_#|<>\[\]` + "`])")
 )
@@ -44,9 +44,12 @@ var (
 // file, or 0.
 func readSnippet(content, format string, line int) (s snippetText) {
 	lines := strings.Split(strings.ReplaceAll(content, "\r\n", "\n"), "\n")
-	// The importer gives every format the path of its headings, and source code a fence.
+	// These formats aren't Markdown, apart from what the importer adds: a first line with the path of the headings, and
+	// a fence around source code.
 	plain := slices.Contains([]string{"text", "code", "pdf", "mail"}, format)
-	if m := headingLine.FindStringSubmatch(lines[0]); m != nil && len(lines) > 2 && lines[1] == "" {
+	hasFences := !plain || format == "code"
+	bodyFollows := len(lines) > 2 && lines[1] == ""
+	if m := headingLine.FindStringSubmatch(lines[0]); m != nil && bodyFollows {
 		lines = lines[2:]
 		switch page := pageHeading.FindStringSubmatch(m[1]); {
 		case page != nil && format == "pdf":
@@ -62,7 +65,7 @@ func readSnippet(content, format string, line int) (s snippetText) {
 	}
 	for len(lines) > 0 {
 		var block []textLine
-		if fence := fenceLine.FindStringSubmatch(lines[0]); fence != nil && (!plain || format == "code") {
+		if fence := fenceLine.FindStringSubmatch(lines[0]); fence != nil && hasFences {
 			block, lines = readCode(lines[1:], fence[1], line)
 			line = 0 // only the line of the first block is known
 		} else {
@@ -98,12 +101,16 @@ func readProse(lines []string, plain, markdownFile bool) (prose []textLine, rest
 	}
 	isRow := len(first) > 1 && first[0] == '|' && first[len(first)-1] == '|'
 	end := 1
-	for ; !isRow && end < len(lines) && len(lines[end-1]) >= wrappedLength; end++ {
+	for ; !isRow && end < len(lines); end++ {
+		if len(lines[end-1]) < wrappedLength {
+			break
+		}
 		next := strings.TrimSpace(lines[end])
 		r, _ := utf8.DecodeRuneInString(next)
 		beginsBlock := next == "" || strings.ContainsRune("|>#", r) || listMarker.MatchString(next) ||
 			fenceLine.MatchString(next)
-		if beginsBlock || !markdownFile && !unicode.IsLower(r) {
+		mayContinue := markdownFile || unicode.IsLower(r)
+		if beginsBlock || !mayContinue {
 			break
 		}
 	}

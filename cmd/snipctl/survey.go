@@ -126,7 +126,8 @@ func merge(views []view) (*wire.Status, error) {
 //   - For a node, its own view comes first, then any view in which it is reachable.
 //   - The leader is that of the highest term, because an old leader behind a partition still
 //     considers itself the leader.
-//   - Who has a vote is what the leader says. A node that got an empty disk doesn't know yet that it lost its vote.
+//   - The leader's view says which nodes are voters. A node that got an empty disk doesn't know yet that it lost its
+//     vote.
 func combine(views []view) *wire.Status {
 	out := &wire.Status{Nodes: []wire.NodeStatus{}}
 	known := map[string]int{}
@@ -166,7 +167,7 @@ func combine(views []view) *wire.Status {
 	return out
 }
 
-// homeCluster returns the cluster that most endpoints belong to, or of equals the first. A cluster
+// homeCluster returns the cluster that most endpoints belong to; in a tie, the first. A cluster
 // that was replaced by a recovery is the last choice. It returns "" if no node has a cluster.
 func homeCluster(views []view) string {
 	count, home := map[string]int{}, ""

@@ -17,9 +17,9 @@ import (
 const (
 	// embeddingPoll is how often the number of snippets without a vector is read.
 	embeddingPoll = 250 * time.Millisecond
-	// embeddingQuiet is after how long without progress the leaders are asked for the reason.
+	// embeddingQuiet is how long a wait sees no progress before it asks the leaders why.
 	embeddingQuiet = time.Second
-	// embeddingStall is after how long without progress a wait gives up. Model servers' rate limits last a minute.
+	// embeddingStall is how long a wait sees no progress before it gives up. Model servers' rate limits last a minute.
 	embeddingStall = 90 * time.Second
 )
 
@@ -54,7 +54,11 @@ func readBacklog(ctx context.Context, cl *client.Client, collection string) (*ba
 		return readOwnersBacklog(ctx, cl, collection)
 	case err != nil:
 		return nil, err
-	case c.Embedder == "" && (c.Embedded == 0 || c.Embedded < c.Snippets):
+	}
+	// Without an embedder, the wait is over only if the client has sent a vector with each snippet.
+	complete := c.Embedded > 0 && c.Embedded >= c.Snippets
+	switch {
+	case c.Embedder == "" && !complete:
 		return nil, errNoEmbedder
 	case c.Embedding == nil: // the client has sent all vectors
 		return &backlog{}, nil
@@ -96,7 +100,8 @@ func (a *app) addLeaders(ctx context.Context, collection string, b *backlog) {
 	}
 	for _, e := range a.embedding(ctx, views, status) {
 		if e.Collection == collection {
-			b.Refused, b.Error = e.Refused, e.Error
+			b.Refused = e.Refused
+			b.Error = e.Error
 		}
 	}
 }
@@ -107,8 +112,11 @@ func (a *app) awaitVectors(
 	ctx context.Context, cl *client.Client, collection string, stall time.Duration, quiet bool,
 ) error {
 	first, err := readBacklog(ctx, cl, collection)
-	if err != nil || first.Pending == 0 {
+	if err != nil {
 		return err
+	}
+	if first.Pending == 0 {
+		return nil
 	}
 	var shown atomic.Pointer[backlog]
 	shown.Store(first)
@@ -136,7 +144,8 @@ func (a *app) followBacklog(
 	if latest.Load().ofOwner { // each forbidden request would be a line of the audit log
 		read = readOwnersBacklog
 	}
-	for changed := time.Now(); ; {
+	changed := time.Now()
+	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -186,8 +195,12 @@ func (a *app) afterImport(ctx context.Context, cl *client.Client, fl *importFlag
 	advice := fmt.Sprintf("searches find them by their words only; to wait for their vectors, run: snipctl wait %s",
 		collection)
 	if !fl.wait {
+		b, err := readBacklog(ctx, cl, collection)
+		if err != nil || b.Pending == 0 {
+			return nil
+		}
 		// A backlog is progress, which --quiet hides, unless the embedder reports an error.
-		if b, err := readBacklog(ctx, cl, collection); err == nil && b.Pending > 0 && (!fl.quiet || b.Error != "") {
+		if !fl.quiet || b.Error != "" {
 			fmt.Fprintf(a.stderr, "note: %s; %s\n", b, advice)
 		}
 		return nil

@@ -42,6 +42,7 @@ func (b *Runner) createAll(
 		return render(b.create(ctx, store, b.progress))
 	}
 	nodes, err := b.backupNodes(ctx)
+	// Only the coordinator is needed here. It looks for the other shards' nodes itself, and reports those that fail.
 	if nodes[shards.Default] == "" {
 		return nil, err
 	}
@@ -55,18 +56,18 @@ func (b *Runner) backupNodes(ctx context.Context) (map[string]string, error) {
 	nodes := map[string]string{}
 	err := inEach(b.shards.Clusters(), func(shard string) error {
 		out, err := b.call(ctx, shard, "", jobRequest{Op: opNode})
-		if err == nil && out.BackupNode == "" {
-			err = errors.New("no node can make backups now")
+		switch {
+		case errors.Is(err, contract.ErrOldRelease):
+			return errors.New("it runs an older release: finish the upgrade first")
+		case err != nil:
+			return err
+		case out.BackupNode == "":
+			return errors.New("no node can make backups now")
 		}
-		if errors.Is(err, contract.ErrOldRelease) {
-			err = errors.New("it runs an older release: finish the upgrade first")
-		}
-		if err == nil {
-			mu.Lock()
-			defer mu.Unlock()
-			nodes[shard] = out.BackupNode
-		}
-		return err
+		mu.Lock()
+		defer mu.Unlock()
+		nodes[shard] = out.BackupNode
+		return nil
 	})
 	return nodes, err
 }
@@ -103,7 +104,8 @@ func (b *Runner) coordinate(
 		return nil, err
 	}
 	made, createErr := b.createInEach(ctx, nodes, j.request.Input, progress)
-	if err = errors.Join(err, createErr); err != nil && scheduled {
+	err = errors.Join(err, createErr)
+	if err != nil && scheduled {
 		return made, err
 	}
 	if err != nil {
@@ -112,37 +114,47 @@ func (b *Runner) coordinate(
 		}
 		return nil, err
 	}
-	for deadline := time.Now().Add(shards.ClockSkew + clockNoise); ; {
+	// Steps 2 and 3 are repeated if a request has joined meanwhile, and while a shard's log ends before the restore
+	// point. A shard whose clock is behind needs as long to reach that point as the clocks may differ.
+	deadline := time.Now().Add(shards.ClockSkew + clockNoise)
+	for {
 		b.mu.Lock()
 		joins := j.joins
 		b.mu.Unlock()
 		err := inEach(nodes, func(shard string) error {
-			_, err := b.runOn(ctx, shard, nodes[shard], jobRequest{Op: opLog, Input: j.request.Input}, func(_, _ int64) {})
+			request := jobRequest{Op: opLog, Input: j.request.Input}
+			_, err := b.runOn(ctx, shard, nodes[shard], request, func(_, _ int64) {})
 			return err
 		})
 		if err != nil {
 			return made, fmt.Errorf("archive the log: %w", err)
 		}
 		stored, err := readBack(ctx, store, made)
-		if err != nil && (time.Now().After(deadline) || !contract.Pause(ctx, logRetryPause)) {
-			return made, fmt.Errorf("%w. All nodes must reach the same store at this URL, and their clocks must differ "+
-				"by less than %v", err, shards.ClockSkew)
+		if err != nil {
+			timedOut := time.Now().After(deadline)
+			if !timedOut && contract.Pause(ctx, logRetryPause) {
+				continue
+			}
+			return made, fmt.Errorf("%w. All nodes must reach the same store at this URL, "+
+				"and their clocks must differ by less than %v", err, shards.ClockSkew)
 		}
-		if err == nil && b.stopJoins(j, joins) {
+		if b.stopJoins(j, joins) {
 			b.checkRestorePoints(ctx, store)
 			return stored, nil
 		}
 	}
 }
 
-// stopJoins lets no more requests join a job, unless one has joined since the job had this many.
+// stopJoins closes a job to further requests, if it still has the given number of joins. Otherwise a request has joined
+// after step 2 began, and the archived log may lack writes that were acknowledged before that request.
 func (b *Runner) stopJoins(j *job, joins int) (stopped bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if j.joins == joins {
-		b.clusterJob = nil
+	if j.joins != joins {
+		return false
 	}
-	return j.joins == joins
+	b.clusterJob = nil
+	return true
 }
 
 // createInEach has a node of each shard make a backup. It returns those that were made, even with an error.
@@ -152,12 +164,16 @@ func (b *Runner) createInEach(
 	var mu sync.Mutex // guards made, done and copied
 	var done, copied int64
 	err = inEach(nodes, func(shard string) error {
-		var shardDone, shardCopied int64
-		one, err := b.runOn(ctx, shard, nodes[shard], jobRequest{Op: opCreate, Input: in}, func(d, c int64) {
+		// A shard reports its totals, so the sums grow by the difference from its previous report.
+		var lastDone, lastCopied int64
+		request := jobRequest{Op: opCreate, Input: in}
+		one, err := b.runOn(ctx, shard, nodes[shard], request, func(shardDone, shardCopied int64) {
 			mu.Lock()
 			defer mu.Unlock()
-			done, copied = done+d-shardDone, copied+c-shardCopied
-			shardDone, shardCopied = d, c
+			done += shardDone - lastDone
+			copied += shardCopied - lastCopied
+			lastDone = shardDone
+			lastCopied = shardCopied
 			progress(done, copied)
 		})
 		mu.Lock()
@@ -172,11 +188,14 @@ func (b *Runner) createInEach(
 // be restored with all shards.
 func readBack(ctx context.Context, store *backup.Store, made []wire.Backup) (stored []wire.Backup, err error) {
 	all, err := store.List(ctx)
+	// An old backup that is damaged must not fail the new ones. If a new one is damaged, it is missing below.
 	if err != nil && !errors.Is(err, backup.ErrDamaged) {
 		return nil, err
 	}
 	for _, one := range made {
-		at := slices.IndexFunc(all, func(b backup.Backup) bool { return b.ClusterID == one.ClusterID && b.ID == one.ID })
+		at := slices.IndexFunc(all, func(b backup.Backup) bool {
+			return b.ClusterID == one.ClusterID && b.ID == one.ID
+		})
 		switch {
 		case at < 0:
 			return nil, fmt.Errorf("the backup that shard %s has made is not in the store", one.Shard)

@@ -16,12 +16,13 @@ import (
 // archiveRounds is how many rounds of the schedule it may take until all shards have archived their logs up to a time.
 const archiveRounds = 3
 
-// incomplete returns the incomplete backups among some, without those that may still become complete.
+// incomplete returns the incomplete backups in a list, except those that may still become complete.
 func (b *Runner) incomplete(all []backup.Backup) []backup.Backup {
 	b.mu.Lock()
 	running := b.clusterJob
 	b.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(all), func(one backup.Backup) bool {
+		// The running backup of all shards hasn't archived the logs yet. Its parts are dated by other shards' clocks.
 		inProgress := running != nil && one.Taken.After(running.started.Add(-shards.ClockSkew))
 		// A shard's schedule makes a backup by itself if it has none. The others' next rounds complete that backup.
 		young := b.schedule != nil && one.Shard != shards.Default &&

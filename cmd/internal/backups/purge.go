@@ -61,7 +61,7 @@ func (b *Runner) Scheduled() string {
 }
 
 // Before lists what a store has from before a purge. purged has the cluster id of each shard, with the last log index
-// that the shard's nodes have erased. Clusters from which the shards were recovered have the highest index.
+// that the shard's nodes have erased. For the clusters from which shards were recovered, that is math.MaxUint64.
 //
 // All backups count, whatever their index: until the end of the purge, the nodes' files had deleted rows.
 func (b *Runner) Before(ctx context.Context, url string, purged map[string]uint64) (wire.PurgeStore, error) {
@@ -79,9 +79,10 @@ func (b *Runner) Before(ctx context.Context, url string, purged map[string]uint6
 		one := &all[i]
 		if _, known := purged[one.ClusterID]; !known {
 			if _, known := purged[one.Set()]; !known {
-				continue
+				continue // another cluster shares the store
 			}
-			purged[one.ClusterID] = math.MaxUint64 // a former shard
+			// The backup is of a former shard of this cluster, so all of its archived log counts.
+			purged[one.ClusterID] = math.MaxUint64
 		}
 		out.Backups = append(out.Backups, renderBackup(one))
 	}

@@ -1,5 +1,12 @@
 // Package backups runs a node's backup tasks and its backup schedule. Package fsm/backup has the format of a backup
 // store, and package offline restores from one.
+//
+//   - runner.go has the tasks that clients request and see: create, list, verify and prune.
+//   - schedule.go archives the log, and starts a backup when one is due.
+//   - coordinator.go backs up all shards together, through the jobs on other nodes that jobs.go starts and serves.
+//   - shards.go has what a shard's backup needs so that all shards can be restored to one point in time, and
+//     incomplete.go reports the backups for which there is no such point.
+//   - purge.go has what package purge needs of backups.
 package backups
 
 import (
@@ -93,7 +100,8 @@ type Runner struct {
 
 	mu     sync.Mutex // guards what follows
 	newest *task
-	// working is the newest task as well, unless that is a listing which has started beside it.
+	// working is the task that gets progress reports. It differs from newest only if newest is a listing that was
+	// started beside it.
 	working *task
 	unread  bool // a client requested the newest task, and has not read its result yet
 	closed  bool
@@ -128,7 +136,8 @@ func Start(o Options) *Runner {
 		reserve:   o.DiskReserveBytes,
 		newestBackup: metrics.NewGauge(prometheus.GaugeOpts{
 			Name: "snipdb_backup_newest_timestamp_seconds",
-			Help: "When the newest backup was taken that this node made, or knows of because it makes the scheduled ones.",
+			Help: "When the newest backup was taken that this node made, " +
+				"or knows of because it makes the scheduled ones.",
 		}),
 		newestLog: metrics.NewGauge(prometheus.GaugeOpts{
 			Name: "snipdb_backup_log_timestamp_seconds",
@@ -160,7 +169,7 @@ func Start(o Options) *Runner {
 	metrics.NewGauge(prometheus.GaugeOpts{
 		Name: "snipdb_backup_scheduled",
 		Help: "1 if this node has a schedule for backups in its configuration.",
-	}).Set(map[bool]float64{true: 1}[o.Schedule != nil])
+	}).Set(oneIf(o.Schedule != nil))
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.jobs = jobs.NewTable[string, jobState](b.ctx, jobLimits)
 	o.Shards.ServeBackups(b.serveJobs)
@@ -169,6 +178,14 @@ func Start(o Options) *Runner {
 		b.wait.Go(s.run)
 	}
 	return b
+}
+
+// oneIf returns the value of a gauge that reports a condition.
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
 }
 
 // Close interrupts the running tasks and jobs, and waits for their end.
@@ -185,7 +202,9 @@ func (b *Runner) Close() {
 func (b *Runner) Backup() wire.BackupTask {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.unread = b.unread && b.newest.running()
+	if !b.newest.running() { // the caller gets the result, so the schedule may replace it
+		b.unread = false
+	}
 	return b.newest.BackupTask
 }
 
@@ -204,13 +223,15 @@ func (b *Runner) start(
 ) (now wire.BackupTask, started bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	beside := b.working.running() && !b.working.requested && requested && in.Action == wire.BackupList
+	scheduledIsRunning := b.working.running() && !b.working.requested
+	beside := scheduledIsRunning && requested && in.Action == wire.BackupList
+	listingIsRunning := b.newest.running() && b.newest != b.working
 	switch {
 	case b.working.running() && !beside:
 		return b.working.BackupTask, false
-	case b.closed, b.newest.running() && b.newest != b.working:
+	case b.closed, listingIsRunning:
 		return b.newest.BackupTask, false
-	case !requested && b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept:
+	case !requested && b.resultIsAwaited():
 		return b.newest.BackupTask, false
 	}
 	t := &task{requested: requested, BackupTask: wire.BackupTask{
@@ -220,7 +241,9 @@ func (b *Runner) start(
 		To:      in.To,
 		Started: &wire.Time{Time: b.now()},
 	}}
-	if b.newest, b.unread = t, requested; !beside {
+	b.newest = t
+	b.unread = requested
+	if !beside {
 		b.working = t
 	}
 	b.wait.Go(func() {
@@ -232,7 +255,13 @@ func (b *Runner) start(
 	return t.BackupTask, true
 }
 
-// end keeps the result of a task.
+// resultIsAwaited reports whether a client may still come for the result of the newest task, which has ended. b.mu is
+// held.
+func (b *Runner) resultIsAwaited() bool {
+	return b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept
+}
+
+// end records the result of a task.
 func (b *Runner) end(task *task, found []wire.Backup, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -276,11 +305,11 @@ const clockNoise = 2 * time.Second
 // it. The cluster's clock is the median of the members' clocks; with an even number of members, the lower median.
 func clockOffsets(status *wire.Status, node string) (behind, leaderAhead time.Duration) {
 	var all []int64
-	at := map[string]int64{}
+	clockOf := map[string]int64{} // by node id; a node that hasn't reported its clock is missing
 	for _, n := range status.Nodes {
 		if n.ClockMs != 0 {
 			all = append(all, n.ClockMs)
-			at[n.ID] = n.ClockMs
+			clockOf[n.ID] = n.ClockMs
 		}
 	}
 	if len(all) == 0 {
@@ -288,17 +317,17 @@ func clockOffsets(status *wire.Status, node string) (behind, leaderAhead time.Du
 	}
 	slices.Sort(all)
 	median := all[(len(all)-1)/2]
-	apart := func(id string) time.Duration {
-		d := time.Duration(at[id]-median) * time.Millisecond
-		if at[id] == 0 || d.Abs() < clockNoise {
+	ahead := func(id string) time.Duration {
+		offset := time.Duration(clockOf[id]-median) * time.Millisecond
+		if clockOf[id] == 0 || offset.Abs() < clockNoise {
 			return 0
 		}
-		return d
+		return offset
 	}
-	return -apart(node), apart(status.Leader)
+	return -ahead(node), ahead(status.Leader)
 }
 
-// open opens the store of a request, and brings this node's idea of the cluster's clock up to date.
+// open opens the store of a request, and updates this node's offset from the cluster's clock.
 func (b *Runner) open(ctx context.Context, in wire.BackupInput) (*backup.Store, *wire.Status, error) {
 	status, err := b.group.Status(ctx)
 	if err != nil {
@@ -338,11 +367,13 @@ func (b *Runner) list(ctx context.Context, store *backup.Store) ([]backup.Backup
 // prune deletes old backups of this cluster with all its shards, or of the cluster that the request names. It returns
 // the remaining backups of that cluster or of this node's shard, because snipctl asks every shard.
 func (b *Runner) prune(ctx context.Context, store *backup.Store, in wire.BackupInput) ([]backup.Backup, error) {
-	cluster, running := cmp.Or(in.Cluster, b.shards.ClusterID()), b.runningShards()
+	cluster := cmp.Or(in.Cluster, b.shards.ClusterID())
+	running := b.runningShards()
 	if in.Keep == 0 && slices.Contains(running, cluster) {
 		return nil, errors.New("this would delete all backups of the cluster that runs here: keep at least 1")
 	}
-	if _, err := store.Prune(ctx, cluster, backup.Keep{Last: in.Keep, None: in.Keep == 0, Running: running}); err != nil {
+	keep := backup.Keep{Last: in.Keep, None: in.Keep == 0, Running: running}
+	if _, err := store.Prune(ctx, cluster, keep); err != nil {
 		return nil, err
 	}
 	left, err := b.list(ctx, store)
@@ -394,13 +425,14 @@ func (b *Runner) create(
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	// A restore would spread a state that differs from the other nodes' to the whole shard.
 	if err := b.group.Diverged(); err != nil {
 		return nil, err
 	}
 	if err := b.catchUp(ctx); err != nil { // without a leader, an older backup is better than none
 		b.log.Warn("the backup may lack the newest writes", "error", err)
 	}
-	// Nothing is applied during a checkpoint, which flushes. Flushing before keeps it short.
+	// A checkpoint flushes the memtables, and no entry is applied meanwhile. Flushing first keeps that pause short.
 	if err := b.store.Flush(); err != nil {
 		return nil, err
 	}
@@ -438,7 +470,9 @@ func (b *Runner) catchUp(ctx context.Context) error {
 // id, it checks only that backup. With several shards, each backup must also be restorable with all of them.
 func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (found []backup.Backup, err error) {
 	all, err := b.list(ctx, store)
-	if err != nil && (id == "" || !errors.Is(err, backup.ErrDamaged)) {
+	// With ErrDamaged, the list has the intact backups. Damage to the others doesn't fail the check of a single one.
+	tolerated := id != "" && errors.Is(err, backup.ErrDamaged)
+	if err != nil && !tolerated {
 		return nil, err
 	}
 	if id != "" {
@@ -447,11 +481,17 @@ func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (fo
 	if len(all) == 0 {
 		return nil, errors.Join(errors.New("there is no such backup in the store"), err)
 	}
-	m := &all[max(0, slices.IndexFunc(all, func(m backup.Backup) bool { return m.ClusterID == b.fsm.ClusterID() }))]
+	// Each cluster's backups are listed newest first.
+	newestOwn := slices.IndexFunc(all, func(m backup.Backup) bool { return m.ClusterID == b.fsm.ClusterID() })
+	m := &all[max(0, newestOwn)]
 	found = []backup.Backup{*m}
 	var read int64
 	if id == "" {
-		if err := store.Verify(ctx, func(done int64) { read = done; b.progress(done, 0) }); err != nil {
+		err := store.Verify(ctx, func(done int64) {
+			read = done
+			b.progress(done, 0)
+		})
+		if err != nil {
 			return found, err
 		}
 	}
@@ -473,9 +513,9 @@ func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (fo
 	return found, b.compareFiles(ctx, dir, &m.Manifest)
 }
 
-// compareFiles opens restored files and compares the state in them.
+// compareFiles opens restored files, and compares the state in them with the backup's manifest.
 func (b *Runner) compareFiles(ctx context.Context, dir string, m *backup.Manifest) (err error) {
-	// A cache of its own leaves the node's alone.
+	// The check reads every row. With a block cache of its own, it doesn't evict what the node's requests need.
 	options := storage.Options{Profile: storage.Small, ReadOnly: true, Logger: b.log}
 	shared, err := storage.NewShared(storage.Options{Profile: storage.Small})
 	if err != nil {
@@ -502,7 +542,8 @@ func CompareState(ctx context.Context, view *storage.View, m *backup.Manifest) e
 		return fmt.Errorf("verify the restored state: %w", err)
 	}
 	want := storage.Position{Index: m.Index, Term: m.Term}
-	if found.OK() && found.Computed.String() == m.StateHash && found.Position == want {
+	matchesManifest := found.Computed.String() == m.StateHash && found.Position == want
+	if found.OK() && matchesManifest {
 		return nil
 	}
 	return fmt.Errorf("%w: the restored state is at %v with hash %s, the original was at %v with %s %v",

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +45,9 @@ func (s *Schedule) Validate() error {
 	if s.Every < time.Second || s.LogEvery < time.Second {
 		fail("every is %v and log_every %v; they must be at least 1s", s.Every, s.LogEvery)
 	}
-	if k := s.Keep; min(k.Hourly, k.Daily, k.Weekly) < 0 || max(k.Hourly, k.Daily, k.Weekly) == 0 {
+	negative := min(s.Keep.Hourly, s.Keep.Daily, s.Keep.Weekly) < 0
+	keepsNothing := max(s.Keep.Hourly, s.Keep.Daily, s.Keep.Weekly) == 0
+	if negative || keepsNothing {
 		fail("keep: hourly, daily and weekly must not be negative, and one must be at least 1")
 	}
 	if s.MiBPerSecond < 0 {
@@ -56,23 +57,23 @@ func (s *Schedule) Validate() error {
 }
 
 const (
-	// roundLimit is how long one look at the schedule may take.
+	// roundLimit is how long one round of the schedule may take, not counting the backup that it starts.
 	roundLimit = 5 * time.Minute
-	// backupRetry is how long a scheduled backup that failed isn't tried again.
+	// backupRetry is how long the schedule waits before it retries a failed backup.
 	backupRetry = 5 * time.Minute
-	// checkEvery is the longest time between two looks for backups that can't be restored with all shards.
+	// checkEvery is the longest time between two checks for backups that can't be restored with all shards.
 	checkEvery = 5 * time.Minute
 	// segmentBytes is how much of the log is stored at once.
 	segmentBytes = 4 << 20
 )
 
-// scheduler makes backups and archives the log while this node is the one that does it. What is due
-// follows from the store, so a restart or two nodes at once do no harm.
+// scheduler makes backups and archives the log while this node is its shard's backup node. It reads from the store what
+// is due, so it survives a restart, and two nodes that both think they are the backup node do no harm.
 type scheduler struct {
 	Schedule
 	tasks *Runner
 	store *backup.Store // nil: not open yet
-	// archived has the log since the newest backup, and maybe more. nil: ask the store.
+	// archived caches the parts of the archived log, at least those since the newest backup. nil: read the store.
 	archived []backup.Part
 	// ahead maps each term of the log that isn't archived yet to how many milliseconds its leader's clock was ahead of
 	// the cluster's.
@@ -100,13 +101,18 @@ func (s *scheduler) run() {
 		case request = <-s.tasks.rounds:
 		}
 		err := s.round()
-		if request.done != nil {
-			request.done <- cmp.Or(err, s.checkArchived(request.index))
+		if request.done != nil { // a purge has asked for this round
+			if err != nil {
+				request.done <- err
+			} else {
+				request.done <- s.checkArchived(request.index)
+			}
 		}
-		s.tasks.failing.Set(map[bool]float64{true: 1}[err != nil || s.backupFailed.Load()])
+		s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
 		if err != nil && s.tasks.ctx.Err() == nil {
-			s.archived = nil
-			if s.newest == "" { // no backup can get old, so its age alerts nobody
+			s.archived = nil // a write that has failed may still have reached the store
+			// The alert on the age of the newest backup can't fire before there is one, so count a failure instead.
+			if s.newest == "" {
 				s.tasks.failures.Inc()
 			}
 			s.tasks.log.Warn("archiving the log failed; it is tried again", "to", s.To, "error", err)
@@ -124,14 +130,15 @@ func (s *scheduler) round() error {
 	}
 	cluster := s.tasks.fsm.ClusterID()
 	if status.BackupNode != s.tasks.node || cluster == "" {
-		s.archived = nil // another node goes on
+		s.archived = nil // another node continues the archive, so the cache would be stale
 		s.tasks.idle.Set(0)
 		s.backupFailed.Store(false)
 		return nil
 	}
 	s.recordLeaderClock(status)
 	if s.store == nil {
-		if s.store, err = backup.Open(ctx, s.To, int64(s.MiBPerSecond)<<20, s.tasks.now); err != nil {
+		s.store, err = backup.Open(ctx, s.To, int64(s.MiBPerSecond)<<20, s.tasks.now)
+		if err != nil {
 			return err
 		}
 	}
@@ -145,13 +152,15 @@ func (s *scheduler) round() error {
 		s.backupFailed.Store(false)
 	}
 	if s.archived == nil {
-		if s.archived, err = s.store.Log(ctx, cluster); err != nil {
+		s.archived, err = s.store.Log(ctx, cluster)
+		if err != nil {
 			return err
 		}
 	}
 	if err := s.archive(ctx, cluster); err != nil {
 		return err
 	}
+	// The entries of earlier terms are archived, with their leaders' clock offsets.
 	maps.DeleteFunc(s.ahead, func(term uint64, _ int64) bool { return term < status.Term })
 	if len(backups) == 0 {
 		s.backUp()
@@ -163,13 +172,18 @@ func (s *scheduler) round() error {
 	until, _ := newest.Until()
 	s.tasks.newestBackup.Set(float64(newest.Taken.Unix()))
 	s.tasks.newestLog.Set(float64(until.Unix()))
-	// After a gap in the log, only a new backup makes later points in time restorable. A backup that is dated in the
-	// future was made by a node with a wrong clock.
 	age := s.tasks.now().Sub(newest.Taken)
-	if s.shardsChanged(ctx, cluster) || age >= s.maxAge() || age < -time.Hour || resumes != 0 {
+	tooOld := age >= s.maxAge()
+	// A backup that is dated in the future was made by a node with a wrong clock, and would delay the next one.
+	misdated := age < -time.Hour
+	// After a gap in the log, only a new backup makes later points in time restorable.
+	logHasGap := resumes != 0
+	due := tooOld || misdated || logHasGap
+	if s.shardsChanged(ctx, cluster) || due {
 		s.backUp()
 	}
-	if s.coordinates() && s.tasks.shards.Several() && time.Since(s.checked) >= min(checkEvery, s.Every) {
+	checksAllShards := s.coordinates() && s.tasks.shards.Several()
+	if checksAllShards && time.Since(s.checked) >= min(checkEvery, s.Every) {
 		s.checked = time.Now()
 		s.tasks.checkRestorePoints(ctx, s.store)
 	}
@@ -217,23 +231,29 @@ func (s *scheduler) archive(ctx context.Context, cluster string) error {
 		}
 	}
 	clock, err := s.appliedUntil(ctx)
-	if err != nil { // without a leader, nothing is acknowledged
+	if err != nil {
+		// This node may lack acknowledged writes, for example without a leader. It archives the entries that it has,
+		// but doesn't claim that the archive is complete up to a later time.
 		clock = last.Clock
 	}
-	for applied, _ := s.tasks.fsm.Applied(); last.Last < applied; {
+	applied, _ := s.tasks.fsm.Applied()
+	for last.Last < applied {
 		first, records, err := s.tasks.group.LogRecords(last.Last, segmentBytes)
 		if err != nil || len(records) == 0 {
 			return err
 		}
 		segment := &backup.Segment{First: first, Records: records, Clock: clock, Ahead: s.ahead}
 		if segment.Last() < applied {
-			segment.Clock = last.Clock // the rest follows
+			segment.Clock = last.Clock // only the last segment completes the archive up to clock
 		}
-		if segment.Skipped = first - last.Last - 1; segment.Skipped > 0 && last.Last > 0 {
+		segment.Skipped = first - last.Last - 1
+		// A new archive begins wherever the node's log does, which is no reason for a warning.
+		if segment.Skipped > 0 && last.Last > 0 {
 			s.tasks.log.Warn("the archive of the log has a gap: entries were dropped before they were archived; "+
 				"no point in time can be restored from the gap until the next backup",
 				"after", last.Last, "before", first)
 		}
+		// The segment carries its last state hash, with which a restore checks its replay of the log.
 		_, points := s.tasks.fsm.StateHash()
 		for _, p := range points {
 			if p.Index >= first && p.Index <= segment.Last() {
@@ -241,7 +261,8 @@ func (s *scheduler) archive(ctx context.Context, cluster string) error {
 				segment.StateHash = p.Sum.String()
 			}
 		}
-		if last, err = s.store.AppendLog(ctx, cluster, segment); err != nil {
+		last, err = s.store.AppendLog(ctx, cluster, segment)
+		if err != nil {
 			return err
 		}
 		s.archived = append(s.archived, last)
@@ -251,7 +272,11 @@ func (s *scheduler) archive(ctx context.Context, cluster string) error {
 
 // backUp starts a backup, and prunes the store after it.
 func (s *scheduler) backUp() {
-	if s.tasks.now().Sub(s.tried) < min(backupRetry, s.Every) || len(s.tasks.creating) > 0 {
+	if s.tasks.now().Sub(s.tried) < min(backupRetry, s.Every) {
+		return
+	}
+	// This node is backing up its shard already, perhaps in a job for the coordinator, which is not a task.
+	if len(s.tasks.creating) > 0 {
 		return
 	}
 	in := wire.BackupInput{Action: wire.BackupCreate, To: s.To, MiBPerSecond: s.MiBPerSecond}

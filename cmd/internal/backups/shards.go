@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -34,7 +33,8 @@ func (b *Runner) runningShards() []string { return slices.Collect(maps.Values(b.
 
 // describeShard adds this shard's name and the list of all shards to a manifest.
 func (b *Runner) describeShard(m *backup.Manifest) {
-	if m.Shards = b.allShards(); m.Shards == nil {
+	m.Shards = b.allShards()
+	if m.Shards == nil {
 		return
 	}
 	m.Shard = b.shards.Name()
@@ -46,17 +46,19 @@ func (b *Runner) describeShard(m *backup.Manifest) {
 // shardsChanged reports whether a shard has joined, left or got a new id since the default shard's newest backup.
 // The default shard then needs a new backup, because a restore learns from its manifest which shards there are.
 func (s *scheduler) shardsChanged(ctx context.Context, cluster string) bool {
-	now := s.tasks.allShards()
-	if s.tasks.shards.Name() != shards.Default || slices.Equal(now, s.backedUp) {
+	current := s.tasks.allShards()
+	if !s.coordinates() || slices.Equal(current, s.backedUp) {
 		return false
 	}
+	// backedUp is only a cache: it is empty after a start, and a backup may have been made since it was read.
 	if newest, err := s.store.Find(ctx, backup.Target{Cluster: cluster, ID: s.newest}); err == nil {
 		s.backedUp = newest.Shards
 	}
-	if !slices.Equal(now, s.wanted) { // the first attempt for this list need not wait for backupRetry
-		s.wanted, s.tried = now, time.Time{}
+	if !slices.Equal(current, s.wanted) { // the first attempt for this list need not wait for backupRetry
+		s.wanted = current
+		s.tried = time.Time{}
 	}
-	return !slices.Equal(now, s.backedUp)
+	return !slices.Equal(current, s.backedUp)
 }
 
 // appliedUntilInLog is appliedUntil for a cluster of several shards, where the log's own timestamps count. It writes a
@@ -64,14 +66,16 @@ func (s *scheduler) shardsChanged(ctx context.Context, cluster string) bool {
 func (b *Runner) appliedUntilInLog(ctx context.Context, ahead map[uint64]int64) (time.Time, error) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
 	defer cancel()
-	r, err := b.shards.Mark(ctx)
+	mark, err := b.shards.Mark(ctx)
 	if err == nil {
-		err = b.fsm.WaitApplied(ctx, r.GetIndex())
+		err = b.fsm.WaitApplied(ctx, mark.GetIndex())
 	}
-	if r.GetMs() == 0 { // the shard's state still has no other shards, so the result has no timestamp
+	if mark.GetMs() == 0 { // the shard's state still has no other shards, so the result has no timestamp
 		return b.now(), errors.Join(err, b.catchUp(ctx))
 	}
-	return time.UnixMilli(r.GetMs() - 1 - ahead[r.GetTerm()]), err
+	// Later entries may have the marker's timestamp too, so only the millisecond before it is complete. Subtracting
+	// the leader's offset converts that to the cluster's clock.
+	return time.UnixMilli(mark.GetMs() - 1 - ahead[mark.GetTerm()]), err
 }
 
 // archiveNow archives the log from this shard's newest backup up to now. It runs in every shard after all of them
@@ -83,6 +87,7 @@ func (b *Runner) archiveNow(
 		return nil, errors.New("archiving the log on request is only for a cluster of several shards")
 	}
 	cluster := b.fsm.ClusterID()
+	// The node's own scheduler, if there is one, belongs to its goroutine and may use another store.
 	s := &scheduler{tasks: b, store: store, ahead: map[uint64]int64{}}
 	s.recordLeaderClock(status)
 	newest, err := store.Find(ctx, backup.Target{Cluster: cluster})
@@ -90,9 +95,11 @@ func (b *Runner) archiveNow(
 		return nil, err
 	}
 	s.archived = newest.Log
-	if b.schedule != nil && strings.TrimRight(b.schedule.To, "/") == strings.TrimRight(to, "/") {
+	isScheduledStore := b.schedule != nil && strings.TrimRight(b.schedule.To, "/") == strings.TrimRight(to, "/")
+	if isScheduledStore {
 		// The schedule continues after the last archived entry, so it would never fill a gap before the backup.
-		if s.archived, err = store.Log(ctx, cluster); err != nil {
+		s.archived, err = store.Log(ctx, cluster)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -109,9 +109,10 @@ func (r *growthRun) vector(doc int) wire.Floats {
 	return v
 }
 
-// commonFilter matches three in ten documents, rareFilter this one and up to nine others.
+// commonFilter matches three in ten documents.
 const commonFilter = `{"tenth":{"$lt":3}}`
 
+// rareFilter matches a document and up to nine others, whatever the size of the collection.
 func (r *growthRun) rareFilter(doc int) string { return fmt.Sprintf(`{"ten":%d}`, doc/10) }
 
 func (r *growthRun) measure(ctx context.Context) error {
@@ -157,8 +158,9 @@ func (r *growthRun) buildIndexes(ctx context.Context) error {
 		busy     = 0.3 // of one CPU; an index build takes a whole one
 	)
 	r.awaitCompactions(ctx)
-	start, begin := r.usage(ctx), time.Now()
-	for range r.nodes {
+	start := r.usage(ctx)
+	begin := time.Now()
+	for range r.nodes { // find asks the nodes in turn
 		in := wire.SearchInput{Vector: r.vector(0), Approximate: true, Filter: json.RawMessage(commonFilter)}
 		if err := r.find(ctx, in); err != nil {
 			return fmt.Errorf("bench: build the indexes: %w", err)
@@ -290,7 +292,7 @@ func (r *growthRun) repeatCall(ctx context.Context, what string, do func() error
 	load := Load{Workers: r.Clients[0], Duration: r.Duration}
 	_, elapsed := load.Run(ctx, func(ctx context.Context, _ int, _ int64, begin time.Time) {
 		switch err := do(); {
-		case ctx.Err() != nil:
+		case ctx.Err() != nil: // a call that ends after a cancellation counts neither as done nor as failed
 		case err != nil:
 			rec.Failed()
 			r.failures.add(what, err)
@@ -304,7 +306,8 @@ func (r *growthRun) repeatCall(ctx context.Context, what string, do func() error
 
 // once measures a single call.
 func (r *growthRun) once(ctx context.Context, what string, do func() error) {
-	start, begin := r.usage(ctx), time.Now()
+	start := r.usage(ctx)
+	begin := time.Now()
 	if err := do(); err != nil {
 		r.failures.add(what, err)
 	}
@@ -341,7 +344,9 @@ func (r *growthRun) restart(ctx context.Context) error {
 // deleteByFilter deletes three in ten documents by a filter.
 func (r *growthRun) deleteByFilter(ctx context.Context) error {
 	r.awaitCompactions(ctx)
-	start, begin, deleted := r.usage(ctx), time.Now(), 0
+	start := r.usage(ctx)
+	begin := time.Now()
+	var deleted int
 	for more := true; more; {
 		result, _, err := r.session.DeleteDocuments(ctx, r.collection, client.Filter{Match: commonFilter})
 		if err != nil {

@@ -1,4 +1,4 @@
-// Package cgroup reads the limits of Linux's control groups, which containers and systemd units are.
+// Package cgroup reads the limits of Linux's control groups, through which containers and systemd limit a process.
 package cgroup
 
 import (
@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// MemoryLimit returns how much memory the process may use by the limits of its group and of those around it, in
-// version 1 or 2 of control groups; 0 if there is no limit. root is the folder that has proc and sys: "/".
+// MemoryLimit returns the lowest memory limit of the process's group and its ancestors, in cgroup v1 or v2; 0 if there
+// is no limit. root is the folder that has proc and sys, which is "/" except in tests.
 func MemoryLimit(root string) uint64 {
 	groups, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
@@ -24,30 +24,36 @@ func MemoryLimit(root string) uint64 {
 	lowest := uint64(math.MaxUint64)
 	for line := range strings.Lines(string(mounts)) {
 		// 41 36 0:37 /shown/group /mount/point rw shared:9 - cgroup cgroup rw,memory
-		place, kind, _ := strings.Cut(line, " - ")
-		places, kinds := strings.Fields(place), strings.Fields(kind)
-		if len(places) < 5 || len(kinds) < 3 {
+		before, after, _ := strings.Cut(line, " - ")
+		mount := strings.Fields(before)
+		fileSystem := strings.Fields(after)
+		if len(mount) < 5 || len(fileSystem) < 3 {
 			continue
 		}
+		mountedGroup := mount[3]
+		mountPoint := mount[4]
+		fsType := fileSystem[0]
+		options := strings.Split(fileSystem[2], ",")
 		var files []string
 		controller := ""
 		switch {
-		case kinds[0] == "cgroup2":
+		case fsType == "cgroup2":
 			// Above memory.high, the kernel makes a process so slow that it loses its leadership.
 			files = []string{"memory.max", "memory.high"}
-		case kinds[0] == "cgroup" && slices.Contains(strings.Split(kinds[2], ","), "memory"):
+		case fsType == "cgroup" && slices.Contains(options, "memory"):
 			files = []string{"memory.limit_in_bytes"}
 			controller = "memory"
 		default:
 			continue
 		}
-		group, err := filepath.Rel(places[3], groupOf(string(groups), controller))
+		group, err := filepath.Rel(mountedGroup, groupOf(string(groups), controller))
 		if err != nil || strings.HasPrefix(group, "..") {
 			group = "." // a container sees no more than its own group
 		}
+		// A group's limit also applies to the groups below it, so walk up to the mount point.
 		for ; ; group = filepath.Dir(group) {
 			for _, file := range files {
-				lowest = min(lowest, read(filepath.Join(root, places[4], group, file)))
+				lowest = min(lowest, read(filepath.Join(root, mountPoint, group, file)))
 			}
 			if group == "." {
 				break
@@ -64,9 +70,9 @@ func MemoryLimit(root string) uint64 {
 func groupOf(groups, controller string) string {
 	for line := range strings.Lines(groups) {
 		// 4:cpu,memory:/user.slice, or in version 2 0::/user.slice
-		if part := strings.SplitN(strings.TrimSpace(line), ":", 3); len(part) == 3 &&
-			slices.Contains(strings.Split(part[1], ","), controller) {
-			return part[2]
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		if len(fields) == 3 && slices.Contains(strings.Split(fields[1], ","), controller) {
+			return fields[2]
 		}
 	}
 	return "/"

@@ -19,7 +19,7 @@ import (
 //	node/       the node's identity and votes (package cluster)
 //	log/        the Raft log (package cluster/raftlog)
 //	state/      the documents (package storage)
-//	RESTORING   there while a backup is restored; the node doesn't start
+//	RESTORING   exists while a backup is restored, and keeps the node from starting
 //	snapshots/  checkpoints of the state (package fsm/snapshot)
 //	models.json the commits of the models from Hugging Face (package node)
 //	catalog     only with several shards: a copy of the catalog (package cluster/shards)
@@ -94,8 +94,8 @@ func (d *Dir) checkRestored() error {
 		"empty the directory and run `snipdb restore` again", d.path), d.Close())
 }
 
-// takeLock locks the directory. The kernel removes the lock when the process ends, however it
-// ends.
+// takeLock locks the directory with flock. The kernel releases that lock when the process ends, so a crash leaves no
+// stale lock behind.
 func (d *Dir) takeLock() error {
 	file, err := os.OpenFile(filepath.Join(d.path, "LOCK"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Clean makes a single line of the text and replaces control characters, because titles and texts
-// come from users.
+// Clean makes a single line of the text and replaces control characters. Titles and texts come from users, and could
+// otherwise send escape sequences to the terminal or reorder what it shows.
 func Clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -32,11 +32,13 @@ func Size(n uint64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%dB", n)
 	}
-	f, unit := float64(n)/1024, 0
-	for f >= 1024 && unit < len(units)-1 {
-		f, unit = f/1024, unit+1
+	size := float64(n) / 1024
+	var unit int
+	for size >= 1024 && unit < len(units)-1 {
+		size /= 1024
+		unit++
 	}
-	return fmt.Sprintf("%.1f%ciB", f, units[unit])
+	return fmt.Sprintf("%.1f%ciB", size, units[unit])
 }
 
 // Quota describes a quota: "1000 documents and 10.0MiB for each owner".

@@ -43,8 +43,11 @@ func argumentKey(name string) string {
 // the tool doesn't have.
 func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, into any) (ignored []string, err error) {
 	var given map[string]json.RawMessage
-	if !isAbsent(raw) && json.Unmarshal(unquoted(raw), &given) != nil {
-		return nil, errors.New("the arguments must be a JSON object")
+	if !isAbsent(raw) {
+		// The whole object may come as a JSON string.
+		if json.Unmarshal(unquoted(raw), &given) != nil {
+			return nil, errors.New("the arguments must be a JSON object")
+		}
 	}
 	maps.DeleteFunc(given, func(_ string, value json.RawMessage) bool { return isAbsent(value) })
 	known := slices.Sorted(maps.Keys(schema.Properties))
@@ -54,7 +57,9 @@ func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, into any) (
 		i := slices.IndexFunc(known, func(own string) bool { return argumentKey(own) == key })
 		if i < 0 {
 			i = slices.IndexFunc(known, func(own string) bool {
-				return slices.Contains(synonyms[own], key) && given[own] == nil && converted[own] == nil
+				// A synonym never replaces the argument itself, or another synonym that came before it.
+				unset := given[own] == nil && converted[own] == nil
+				return unset && slices.Contains(synonyms[own], key)
 			})
 		}
 		if i < 0 {
@@ -100,7 +105,7 @@ func unquoted(value json.RawMessage) []byte {
 func convert(value json.RawMessage, kind string) (any, error) {
 	var items []json.RawMessage
 	if kind == "string" {
-		if json.Unmarshal(value, &items) == nil && len(items) == 1 {
+		if json.Unmarshal(value, &items) == nil && len(items) == 1 { // ["a"] means "a"
 			value = items[0]
 		}
 		return string(unquoted(value)), nil
@@ -111,7 +116,7 @@ func convert(value json.RawMessage, kind string) (any, error) {
 	}
 	switch kind {
 	case "array":
-		if json.Unmarshal(text, &items) != nil {
+		if json.Unmarshal(text, &items) != nil { // "a" means ["a"]
 			return []string{string(text)}, nil
 		}
 		list := []string{}
@@ -131,6 +136,7 @@ func convert(value json.RawMessage, kind string) (any, error) {
 		return nil, fmt.Errorf("must be a number, not %.40s", value)
 	}
 	if kind == "integer" {
+		// Rounding up keeps 0.5 from becoming 0, which means "not given". The bounds keep the conversion defined.
 		return int(max(min(math.Ceil(number), math.MaxInt32), math.MinInt32)), nil
 	}
 	return number, nil

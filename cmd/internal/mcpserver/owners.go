@@ -49,20 +49,26 @@ func (m *memories) documents(
 	if len(ids) == 0 || slices.Contains(ids, "") {
 		return nil, errors.New("an id is missing")
 	}
-	for cursor, more := "", true; more; more = cursor != "" {
+	var cursor string
+	for {
 		err := remote.WithOwner(owner, func(owner *wire.Owner) error {
 			q := client.ListQuery{Filter: client.Filter{IDs: ids, Owner: owner}, Cursor: cursor}
 			page, _, err := cl.ListDocuments(ctx, m.collection, q, remote.Linearizable)
-			if err == nil {
-				docs, cursor = append(docs, page.Items...), page.NextCursor
+			if err != nil {
+				return err
 			}
-			return err
+			docs = append(docs, page.Items...)
+			cursor = page.NextCursor
+			return nil
 		})
 		if err != nil {
 			return nil, err
 		}
+		if cursor == "" {
+			break
+		}
 	}
-	// An older node was asked without the owner.
+	// WithOwner asks a node of an older release without the owner, so the list may have other owners' documents.
 	return slices.DeleteFunc(docs, func(d wire.Document) bool {
 		return owner != nil && !remote.SameOwner(d.Owner, owner)
 	}), nil
@@ -83,6 +89,7 @@ func (m *memories) document(ctx context.Context, cl *client.Client, givenOwner, 
 	case len(docs) == 1:
 		return &docs[0], nil
 	}
+	// Several memories have the id. The search result of one without an owner has no owner to pass, so that one is meant.
 	if doc := findDocument(docs, id, nil); doc != nil {
 		return doc, nil
 	}

@@ -21,8 +21,8 @@ import (
 // The fields of the metadata that remember sets.
 const (
 	tagsField = "tags"
-	// hashField has the SHA-256 of the text without its outer white space. It finds a text that is remembered again. It
-	// also tells that the snippets concatenate to the text; those of other documents are separate paragraphs.
+	// hashField has the SHA-256 of the trimmed text, by which duplicates are found. It also marks a document whose
+	// snippets concatenate to the text; those of other documents are separate paragraphs.
 	hashField = "text_sha256"
 )
 
@@ -56,7 +56,8 @@ func (m *memories) remember(ctx context.Context, cl *client.Client, in rememberI
 	sum := sha256.Sum256([]byte(strings.TrimSpace(in.Text)))
 	hash := hex.EncodeToString(sum[:])
 	if in.ID == "" {
-		// Models call tools in parallel, also twice with the same text.
+		// Models call tools in parallel, sometimes twice with the same text. Without the lock, both calls would find no
+		// duplicate and both would store it. The locks are striped by hash, so that other texts rarely wait.
 		lock := &m.remembering[int(sum[0])%len(m.remembering)]
 		lock.Lock()
 		defer lock.Unlock()
@@ -65,6 +66,7 @@ func (m *memories) remember(ctx context.Context, cl *client.Client, in rememberI
 			return nil, err
 		}
 		if known != nil {
+			// If the memory was deleted or has expired since it was found, it is saved as a new one.
 			if out, err := m.refresh(ctx, cl, known, in, hash); !client.IsNotFound(err) {
 				return out, err
 			}
@@ -79,7 +81,8 @@ func splitCommas(given []string) (tags []string) {
 		return given
 	}
 	for tag := range strings.SplitSeq(given[0], ",") {
-		if tag = strings.TrimSpace(tag); tag != "" {
+		tag = strings.TrimSpace(tag)
+		if tag != "" {
 			tags = append(tags, tag)
 		}
 	}
@@ -108,14 +111,17 @@ func (in *rememberInput) expiry() *wire.Time {
 }
 
 // save writes the memory, and waits for its vectors so that the next search finds it.
-func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput, hash string) (*rememberOutput, error) {
+func (m *memories) save(
+	ctx context.Context, cl *client.Client, in rememberInput, hash string,
+) (*rememberOutput, error) {
 	metadata, err := in.metadata(hash)
 	if err != nil {
 		return nil, err
 	}
 	owner := m.owner
 	if in.ID != "" {
-		if owner, err = m.ownerOr(in.Owner); err != nil {
+		owner, err = m.ownerOr(in.Owner)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -130,7 +136,10 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 	wait := []client.WriteOption{client.WaitEmbedded()}
 	saved, meta, err := remote.Put(ctx, cl, m.collection, doc, wait)
 	if remote.IsOlderNode(err) {
-		doc.Content, doc.Split, doc.Verbatim = importer.CutText(in.Text, importer.SplitOptions{}), false, false
+		// The node doesn't know the fields that make it split the text, so split it here.
+		doc.Content = importer.CutText(in.Text, importer.SplitOptions{})
+		doc.Split = false
+		doc.Verbatim = false
 		saved, meta, err = remote.Put(ctx, cl, m.collection, doc, wait)
 	}
 	if err != nil {
@@ -148,9 +157,9 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 	return out, nil
 }
 
-// createCollection creates the collection with the ids of the options, unless it exists or they leave that to the
-// write. It runs before each write, because the collection may have been deleted. An existing collection with other ids
-// stays in use, so that adding the flag to a configuration doesn't take an agent's memories away.
+// createCollection creates the collection if it is missing and --ids is set; without the flag, the write creates it. It
+// runs before each write, because the collection may have been deleted. An existing collection with other ids stays in
+// use, so that adding the flag to a configuration doesn't take an agent's memories away.
 func (m *memories) createCollection(ctx context.Context, cl *client.Client) (otherIDs bool, err error) {
 	if m.ids == "" {
 		return false, nil
@@ -185,11 +194,13 @@ func (m *memories) withText(ctx context.Context, cl *client.Client, text, hash s
 			return nil, err
 		}
 		for i := range page.Items {
-			if doc := &page.Items[i]; strings.TrimSpace(joinSnippets(doc, doc.Snippets)) == strings.TrimSpace(text) {
+			doc := &page.Items[i]
+			if strings.TrimSpace(joinSnippets(doc, doc.Snippets)) == strings.TrimSpace(text) {
 				return doc, nil
 			}
 		}
-		if q.Cursor = page.NextCursor; q.Cursor == "" {
+		q.Cursor = page.NextCursor
+		if q.Cursor == "" {
 			return nil, nil
 		}
 	}
@@ -217,7 +228,7 @@ func (m *memories) refresh(
 		patch.Title = &in.Title
 	}
 	switch expiry := in.expiry(); {
-	case known.ExpiresAt == nil:
+	case known.ExpiresAt == nil: // any expiry would shorten its lifetime
 	case expiry == nil:
 		patch.ExpiresAt = wire.Expiry{Never: true}
 	case expiry.After(known.ExpiresAt.Time):

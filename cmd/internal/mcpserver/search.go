@@ -1,7 +1,6 @@
 package mcpserver
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -20,8 +19,8 @@ import (
 const (
 	// foundMemories is how many memories a search returns unless the model wants another number.
 	foundMemories = 10
-	// weakRanks is how many of the best hits are returned by default even if they are weak. No relevance is low enough to
-	// hide them: "Which foods must I avoid?" and "allergic to peanuts" are as far apart as many unrelated texts.
+	// weakRanks is how many of the best hits are returned by default even if they are weak. A threshold would hide right
+	// answers: "Which foods must I avoid?" and "allergic to peanuts" are as far apart as many unrelated texts.
 	weakRanks = 5
 )
 
@@ -64,7 +63,9 @@ func (m *memories) search(ctx context.Context, cl *client.Client, in searchInput
 	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
 		err = m.newest(ctx, cl, request, out)
 	} else {
-		err = m.find(ctx, cl, request, in.MinRelevance == nil && in.Limit <= 0, out)
+		// A model that has set a bound of its own gets all hits within it.
+		fewWeak := in.MinRelevance == nil && in.Limit <= 0
+		err = m.find(ctx, cl, request, fewWeak, out)
 	}
 	if client.IsNotFound(err) { // nobody has remembered anything, so there is no collection
 		err = nil
@@ -74,9 +75,13 @@ func (m *memories) search(ctx context.Context, cl *client.Client, in searchInput
 
 // request validates the arguments and returns them as a search request.
 func (in *searchInput) request(now time.Time) (*wire.SearchInput, error) {
+	limit := foundMemories
+	if in.Limit > 0 {
+		limit = in.Limit
+	}
 	r := &wire.SearchInput{
 		Text: in.Query, Syntax: "plain", GroupBy: "document",
-		Limit: new(min(cmp.Or(max(in.Limit, 0), foundMemories), snippet.MaxHits)),
+		Limit: new(min(limit, snippet.MaxHits)),
 	}
 	if in.MinRelevance != nil {
 		r.MinRelevance = *in.MinRelevance
@@ -128,7 +133,9 @@ func (m *memories) find(
 	}
 	found, meta, err := cl.Search(ctx, m.collection, *r, remote.Linearizable)
 	if remote.IsOlderNode(err) {
-		r.MinRelevance, r.Recency, r.Around = 0, "", nil
+		r.MinRelevance = 0
+		r.Recency = ""
+		r.Around = nil
 		out.note("the database is of an older release, so min_relevance, recency and around have no effect")
 		found, meta, err = cl.Search(ctx, m.collection, *r, remote.Linearizable)
 	}
@@ -144,9 +151,11 @@ func (m *memories) find(
 	if found.Unembedded > 0 {
 		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
 	}
-	// Hits by words never have the relevance 0, unless an older node has left the field out.
-	rated := slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Relevance > 0 }) ||
-		!slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.TextScore != nil })
+	// A node of an older release reports no relevance, and all its hits would count as weak. It is recognized by hits
+	// that match words and still have the relevance 0, which no other node returns.
+	anyRelevant := slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Relevance > 0 })
+	anyByWords := slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.TextScore != nil })
+	rated := anyRelevant || !anyByWords
 	docs, err := m.documentsOf(ctx, cl, found.Hits)
 	if err != nil {
 		return err
@@ -159,6 +168,7 @@ func (m *memories) find(
 		}
 		memory := m.shown(doc, hit.Content)
 		if rated {
+			// Weak follows from the rounded value, so that it agrees with the number that the model sees.
 			memory.Relevance = new(math.Round(100*hit.Relevance) / 100)
 			memory.Weak = *memory.Relevance < wire.WeakRelevance
 		}
@@ -168,7 +178,8 @@ func (m *memories) find(
 		}
 		out.Memories = append(out.Memories, memory)
 	}
-	if len(out.Memories) > 0 && !slices.ContainsFunc(out.Memories, func(f foundMemory) bool { return !f.Weak }) {
+	anyStrong := slices.ContainsFunc(out.Memories, func(f foundMemory) bool { return !f.Weak })
+	if len(out.Memories) > 0 && !anyStrong {
 		out.note("all matches are weak: use one only if its text answers the question")
 	}
 	if leftOut {
@@ -177,15 +188,16 @@ func (m *memories) find(
 	return nil
 }
 
-// newest adds the memories that were changed last to out. There is no ranking that could prefer the period of around,
-// so that period selects.
+// newest adds the most recently changed memories to out. A listing has no ranking that could prefer the period of
+// around, so that period is used as a filter.
 func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.SearchInput, out *searchOutput) error {
 	q := client.ListQuery{
 		Filter: client.Filter{Owner: m.owner, Match: string(r.Filter)},
 		Order:  "-updated_at", Limit: *r.Limit, WithSnippets: true,
 	}
 	if r.Around != nil {
-		q.UpdatedSince, q.UpdatedBefore = r.Around.From.Time, r.Around.To.Time
+		q.UpdatedSince = r.Around.From.Time
+		q.UpdatedBefore = r.Around.To.Time
 	}
 	if r.UpdatedSince != nil {
 		q.UpdatedSince = r.UpdatedSince.Time
@@ -206,13 +218,15 @@ func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.Search
 			out.Memories = append(out.Memories, m.shown(&page.Items[i], first))
 		}
 		// A page may end early, because of its size or the filter.
-		q.Cursor, q.Limit = page.NextCursor, *r.Limit-len(out.Memories)
+		q.Cursor = page.NextCursor
+		q.Limit = *r.Limit - len(out.Memories)
 		if q.Cursor == "" || q.Limit <= 0 {
 			return nil
 		}
 	}
 }
 
+// shown returns a document as a search result, with one of its passages.
 func (m *memories) shown(doc *wire.Document, passage string) foundMemory {
 	metadata := metadataOf(doc)
 	delete(metadata, hashField)

@@ -1,5 +1,13 @@
 // Package mcpserver gives agents a memory, through the Model Context Protocol. It presents a collection as the tools
 // search, read, remember and forget, and reaches the nodes with the HTTP client. snipctl mcp runs it.
+//
+//   - server.go has the transports: standard input and output, and HTTP.
+//   - tools.go declares the tools, and has read and forget. The other two are in search.go and remember.go.
+//   - arguments.go converts what a model sends to a tool's input.
+//   - owners.go finds the memory that an id and an owner name.
+//
+// A model sees only those fields of a document that foundMemory and readOutput have, and sets those of rememberInput.
+// Filters go to the nodes as they are, so a new filter operator needs no change here.
 package mcpserver
 
 import (
@@ -42,6 +50,7 @@ func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader,
 	return err
 }
 
+// unclosed keeps the SDK from closing the caller's writer.
 type unclosed struct{ io.Writer }
 
 func (unclosed) Close() error { return nil }
@@ -59,16 +68,17 @@ func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.L
 	mux.Handle("/mcp", m.guard(cl, tools))
 	h := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 	stopped := make(chan struct{})
-	defer context.AfterFunc(ctx, func() {
+	cancelShutdown := context.AfterFunc(ctx, func() {
 		defer close(stopped)
 		stopping, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 		defer cancel()
 		_ = h.Shutdown(stopping)
-	})()
+	})
+	defer cancelShutdown()
 	if err := h.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
-	<-stopped // Serve returns at once, and requests may go on
+	<-stopped // Serve returns as soon as Shutdown begins, while requests may still be running
 	return nil
 }
 

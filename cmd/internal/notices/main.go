@@ -3,7 +3,8 @@
 //
 //	go run ./cmd/internal/notices VERSION GOARCH C-COMPILER
 //
-// It fails if a dependency has no license, or one that nobody has checked against a static link.
+// It fails if a dependency has no license, or one that nobody has reviewed for static linking. modules.go finds the
+// licenses of Go modules, and libraries.go those of the C and C++ libraries.
 package main
 
 import (
@@ -91,7 +92,7 @@ func ownComponents() ([]component, error) {
 	if err != nil {
 		return nil, err
 	}
-	notice, _, _ := strings.Cut(string(stopWords), "\n[") // the first list follows
+	notice, _, _ := strings.Cut(string(stopWords), "\n[") // the notice ends where the first list of words begins
 	return []component{
 		{"snipdb", []string{"Apache-2.0"}, []text{{"LICENSE", string(license)}}},
 		{"Stop words of Snowball and Lucene", []string{"BSD-3-Clause"}, []text{{"license", notice}}},
@@ -108,6 +109,7 @@ func expression(components []component) string {
 	return strings.Join(slices.Compact(all), " AND ")
 }
 
+// sections returns each distinct text once, with the files that have it.
 func sections(components []component) []section {
 	var all []section
 	for _, c := range components {
@@ -115,7 +117,8 @@ func sections(components []component) []section {
 			content := strings.Trim(strings.ReplaceAll(t.content, "\r\n", "\n"), "\n")
 			i := slices.IndexFunc(all, func(s section) bool { return s.Text == content })
 			if i < 0 {
-				i, all = len(all), append(all, section{Text: content})
+				i = len(all)
+				all = append(all, section{Text: content})
 			}
 			all[i].Files = append(all[i].Files, fmt.Sprintf("%s, %s", c.Name, t.file))
 		}

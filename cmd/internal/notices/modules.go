@@ -69,16 +69,20 @@ func listPackages(arch string) ([]listed, error) {
 // from each of its packages up to its root, because code that it has copied from elsewhere keeps its own license there.
 func modulesOf(packages []listed) ([]component, error) {
 	var modules []component
-	roots, folders := map[string]string{}, map[string][]string{} // by module
+	roots := map[string]string{}     // by module
+	folders := map[string][]string{} // by module, relative to its root
 	for _, p := range packages {
+		// The runtime is in GOROOT/src/runtime. It is listed once for each program.
 		if p.ImportPath == "runtime" && modules == nil {
 			modules = append(modules, standardLibrary(filepath.Join(p.Dir, "../..")))
 		}
 		if p.Module == nil || p.Module.Main {
 			continue
 		}
-		name, below := p.Module.Path+"@"+p.Module.Version, strings.TrimPrefix(p.ImportPath, p.Module.Path)
+		name := p.Module.Path + "@" + p.Module.Version
+		below := strings.TrimPrefix(p.ImportPath, p.Module.Path)
 		roots[name] = strings.TrimSuffix(p.Dir, below)
+		// Walk up to a folder that is listed already. That ends at the root at the latest, because path.Dir(".") is ".".
 		for folder := path.Clean("./" + below); !slices.Contains(folders[name], folder); folder = path.Dir(folder) {
 			folders[name] = append(folders[name], folder)
 		}
@@ -107,7 +111,8 @@ func readModule(name, root string, folders []string) (component, error) {
 		}
 		for _, entry := range entries {
 			isLicense := licenseFile.MatchString(entry.Name())
-			if entry.IsDir() || !isLicense && !noticeFile.MatchString(entry.Name()) {
+			wanted := isLicense || noticeFile.MatchString(entry.Name())
+			if entry.IsDir() || !wanted {
 				continue
 			}
 			file := path.Join(folder, entry.Name())
@@ -136,7 +141,7 @@ func readModule(name, root string, folders []string) (component, error) {
 
 // identify returns the accepted licenses in a file, which may have several.
 func identify(content string) []string {
-	content = strings.Join(strings.Fields(content), " ")
+	content = strings.Join(strings.Fields(content), " ") // a phrase may be wrapped anywhere
 	var found []string
 	for id, phrase := range accepted {
 		if !phrase.MatchString(content) {

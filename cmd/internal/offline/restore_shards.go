@@ -30,14 +30,22 @@ func (f *restoreFlags) alignWithShards(
 	if found.Shard == "" || f.alone {
 		return found, nil
 	}
-	if f.target.ID != "" && f.target.Time.IsZero() && f.target.Index == 0 && len(found.Shards) > 1 {
+	isDefault := found.Shard == shards.Default
+	hasOthers := len(found.Shards) > 1
+	namesOnlyBackup := f.target.ID != "" && f.target.Time.IsZero() && f.target.Index == 0
+	if namesOnlyBackup && hasOthers {
+		// The shards' backups were taken at different times, so a backup stands for its restore point. If it has none,
+		// at is zero, and a shard other than the default one is restored by itself.
 		at, err := store.RestorePoint(ctx, &found.Manifest)
-		if err != nil && found.Shard == shards.Default {
+		if err != nil && isDefault {
 			return nil, fmt.Errorf("%w\nTo restore only this shard, use --alone", err)
 		}
-		f.target.Cluster, f.target.Time = found.ClusterID, at
+		f.target.Cluster = found.ClusterID
+		f.target.Time = at
 	}
-	if f.target.Time.IsZero() && (found.Shard != shards.Default || len(found.Shards) < 2) {
+	// Only the default shard picks a point in time. The others get it from the operator.
+	picksTime := isDefault && hasOthers
+	if f.target.Time.IsZero() && !picksTime {
 		return found, nil
 	}
 	if f.target.Index != 0 {
@@ -56,6 +64,7 @@ func (f *restoreFlags) alignWithShards(
 		}
 		f.target.Time = at
 	}
+	// The catalog compares the shards' points in time in whole milliseconds.
 	f.target.Time = f.target.Time.Truncate(time.Millisecond)
 	return store.Find(ctx, f.target)
 }
@@ -75,10 +84,11 @@ func (f *restoreFlags) prepareShard(
 	}
 	restored := max(1, f.target.Time.UnixMilli()) // without a time, 1 stands for one that matches no other shard's
 	awaited := restored
-	if f.alone {
+	if f.alone { // the other shards keep running as they are, so the catalog must not wait for them
 		awaited = 0
 	}
 	o.Shard = recoveredShard(state, restored, awaited)
+	// The commands are built here only to see which shards they await, so the shard's new id isn't needed yet.
 	others = shards.Awaited(o.Shard.More(""))
 	var all []backup.Shard
 	for name, id := range others {
@@ -101,7 +111,9 @@ func recoveredShard(state *fsm.FSM, restoredMs, awaitedMs int64) *cluster.Recove
 	}
 	return &cluster.RecoveredShard{
 		RestoredMs: restoredMs,
-		More:       func(id string) []*command.Command { return shards.RecoveryCommands(state.Catalog(), id, awaitedMs) },
+		More: func(id string) []*command.Command {
+			return shards.RecoveryCommands(state.Catalog(), id, awaitedMs)
+		},
 	}
 }
 
@@ -116,7 +128,8 @@ func (f *restoreFlags) printShardSteps(output io.Writer, state *fsm.FSM, others 
 	for name, id := range others {
 		fmt.Fprintf(output, "Then restore shard %s to the same point in time, "+
 			"into an empty directory of its own, and start it with "+
-			"--shard %[1]s and this node in --join:\n  snipdb restore --from '%s' --cluster %s --to-time %s --data-dir DIR "+
-			"--node-id ID\n", name, f.from, id, f.target.Time.UTC().Format(time.RFC3339Nano))
+			"--shard %[1]s and this node in --join:\n"+
+			"  snipdb restore --from '%s' --cluster %s --to-time %s --data-dir DIR --node-id ID\n",
+			name, f.from, id, f.target.Time.UTC().Format(time.RFC3339Nano))
 	}
 }

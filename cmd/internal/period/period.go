@@ -22,7 +22,7 @@ func (p Period) Around() *wire.Period {
 	return &wire.Period{From: &wire.Time{Time: p.Start}, To: &wire.Time{Time: p.End}}
 }
 
-// examples ends the error for a text that is no period.
+// examples is the advice in the error for a text that isn't a period.
 const examples = "write a day such as 2026-01-31, a month such as 2026-01, a time such as 2026-01-31T18:00:00Z, " +
 	"or an age such as 7d"
 
@@ -43,6 +43,7 @@ var calendarLayouts = []struct {
 // Parse reads a year, a month, a day, a time, an age such as "7d" or "3 days ago", or two of these with ".." or
 // "/" between them. A time without a zone is in UTC.
 func Parse(text string, now time.Time) (Period, error) {
+	// Try the whole text first, because a day such as 2026/01/31 contains a separator.
 	if p, ok := parseOne(text, now); ok {
 		return p, nil
 	}
@@ -107,9 +108,9 @@ func ParseAge(text string) (time.Duration, bool) {
 		return 0, false
 	}
 	count, err := strconv.ParseFloat(match[1], 64)
-	if err != nil {
+	if err != nil { // "a week", or just "week"
 		count = 1
 	}
-	hours := count * ageUnits[match[2]]
+	hours := count * ageUnits[match[2]] // 0 for an unknown unit
 	return time.Duration(hours * float64(time.Hour)), hours > 0 && hours <= maxHours
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// maxRounds is how often the coordinator polls all nodes for a state in which none has had to begin again.
+// maxRounds bounds the rounds of eraseEverywhere. It needs at least two.
 const maxRounds = 10
 
 // coordinator is one purge, on the node that was asked for it.
@@ -57,9 +57,11 @@ func (c *coordinator) run(ctx context.Context) error {
 		return err
 	}
 	c.indexes = highestIndexes(begun)
-	if c.base.Move, err = c.o.Shards.FenceIDIndex(ctx); err != nil {
+	c.base.Move, err = c.o.Shards.FenceIDIndex(ctx)
+	if err != nil {
 		return fmt.Errorf("fence the id index: %w", err)
 	}
+	// The next two steps work through the log, so one node of a shard does them for all.
 	sameShard := func(a, b shards.Node) bool { return a.Shard == b.Shard }
 	onePerShard := slices.CompactFunc(slices.Clone(layout.Nodes), sameShard)
 	if _, err := c.runStep(ctx, stepSettle, onePerShard); err != nil {
@@ -70,12 +72,14 @@ func (c *coordinator) run(ctx context.Context) error {
 		return err
 	}
 	c.indexes = highestIndexes(scrubbed)
+	// The members are those that the shards have just reported, because the layout may lack a node that has joined.
 	erased, err := c.eraseEverywhere(ctx, membersOf(scrubbed))
 	if err != nil {
 		return err
 	}
 	// A migration copies rows between shards, so it may have brought back what a shard had removed.
-	if layout, err = c.layout(ctx); err != nil {
+	layout, err = c.layout(ctx)
+	if err != nil {
 		return fmt.Errorf("check for new shards: %w", err)
 	}
 	if layout.Move != c.base.Move {
@@ -87,39 +91,45 @@ func (c *coordinator) run(ctx context.Context) error {
 // eraseEverywhere runs stepErase until a whole round of polls has found all members done, with nothing to do again.
 // Before that, a node could still get a snapshot from a node that wasn't purged.
 func (c *coordinator) eraseEverywhere(ctx context.Context, nodes []shards.Node) ([]result, error) {
-	var before []result
+	var previous []result
 	for range maxRounds {
-		now, err := c.runStep(ctx, stepErase, nodes)
+		results, err := c.runStep(ctx, stepErase, nodes)
 		if err != nil {
 			return nil, err
 		}
-		members := membersOf(now)
+		members := membersOf(results)
 		sameNodes := slices.EqualFunc(nodes, members, func(a, b shards.Node) bool { return a.ID == b.ID })
-		if sameNodes && slices.EqualFunc(before, now, func(a, b result) bool { return a.Attempt == b.Attempt }) {
-			return now, nil
+		// A node that is still done returns the attempt of the previous round, without any work.
+		sameAttempts := slices.EqualFunc(previous, results, func(a, b result) bool { return a.Attempt == b.Attempt })
+		if sameNodes && sameAttempts {
+			return results, nil
 		}
-		before, nodes = now, members
+		previous = results
+		nodes = members
 	}
 	return nil, errors.New("nodes keep restarting, joining or receiving snapshots: purge again when they are stable")
 }
 
 // runStep runs a step on nodes at the same time, and waits for all of them. The error names those that have failed.
 func (c *coordinator) runStep(ctx context.Context, step string, nodes []shards.Node) ([]result, error) {
-	results, errs := make([]result, len(nodes)), make([]error, len(nodes))
+	results := make([]result, len(nodes))
+	errs := make([]error, len(nodes))
 	var wait sync.WaitGroup
 	for i, n := range nodes {
 		in := c.base
-		in.Step, in.Index = step, c.indexes[n.Shard]
+		in.Step = step
+		in.Index = c.indexes[n.Shard]
 		c.show(n, wire.PurgeNode{Status: wire.PurgeRunning})
 		wait.Go(func() {
 			out, err := c.runOn(ctx, n, in, func(doing string) {
 				c.show(n, wire.PurgeNode{Status: wire.PurgeRunning, Step: doing})
 			})
-			switch results[i] = (result{n, out}); {
+			results[i] = result{n, out}
+			switch {
 			case err != nil:
 				errs[i] = fmt.Errorf("node %s: %w", n.ID, err)
 				c.show(n, wire.PurgeNode{Status: wire.PurgeFailed, Error: err.Error()})
-			case step == stepErase:
+			case step == stepErase: // the last step
 				c.show(n, wire.PurgeNode{Status: wire.PurgeOK})
 			default:
 				c.show(n, wire.PurgeNode{Status: wire.PurgeRunning})
@@ -139,7 +149,8 @@ func (c *coordinator) update(change func(*wire.Purge)) {
 
 // show sets what clients see of a node.
 func (c *coordinator) show(n shards.Node, state wire.PurgeNode) {
-	state.ID, state.Shard = n.ID, n.Shard
+	state.ID = n.ID
+	state.Shard = n.Shard
 	c.update(func(p *wire.Purge) {
 		if i := slices.IndexFunc(p.Nodes, func(shown wire.PurgeNode) bool { return shown.ID == n.ID }); i >= 0 {
 			p.Nodes[i] = state
@@ -151,7 +162,8 @@ func (c *coordinator) show(n shards.Node, state wire.PurgeNode) {
 
 // listBackups records what the backup stores still have.
 func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
-	urls, purged := map[string]bool{}, map[string]uint64{}
+	urls := map[string]bool{}
+	purged := map[string]uint64{} // by cluster id, the last log index that may have deleted data
 	for _, url := range c.in.Backups {
 		urls[strings.TrimRight(url, "/")] = true
 	}
@@ -160,8 +172,10 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 			urls[strings.TrimRight(r.Store, "/")] = true
 		}
 		for i, cluster := range r.Clusters {
-			if purged[cluster] = math.MaxUint64; i == 0 {
+			if i == 0 {
 				purged[cluster] = c.indexes[r.Shard]
+			} else { // the shard was recovered from this cluster, whose whole log is from before the purge
+				purged[cluster] = math.MaxUint64
 			}
 		}
 	}

@@ -101,7 +101,8 @@ func (r *Runner) Newest() wire.Purge {
 // Begin starts a purge in the background, unless this node is coordinating one.
 func (r *Runner) Begin(in wire.PurgeInput) (now wire.Purge, started bool) {
 	r.mu.Lock()
-	if started = !r.closed && r.newest.Status != wire.PurgeRunning; started {
+	started = !r.closed && r.newest.Status != wire.PurgeRunning
+	if started {
 		r.newest = wire.Purge{Node: r.o.NodeID, Status: wire.PurgeRunning, Started: &wire.Time{Time: r.o.Now()}}
 		r.wait.Go(func() {
 			ctx, cancel := context.WithTimeout(r.ctx, timeLimit)
@@ -124,10 +125,12 @@ func (r *Runner) end(err error) {
 		r.log.Info("deleted data is purged from all nodes", "started", p.Started.Time, "nodes", len(p.Nodes))
 		return
 	}
-	p.Status, p.Error = wire.PurgeFailed, err.Error()
+	p.Status = wire.PurgeFailed
+	p.Error = err.Error()
 	for i := range p.Nodes {
 		if n := &p.Nodes[i]; n.Status == wire.PurgeRunning {
-			n.Status, n.Step = wire.PurgeStopped, ""
+			n.Status = wire.PurgeStopped
+			n.Step = ""
 		}
 	}
 	r.log.Error("the purge has failed", "error", err)

@@ -1,7 +1,6 @@
 package purge
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +25,7 @@ const (
 	retryPause     = 100 * time.Millisecond
 )
 
-// A step is safe to repeat, also after it was interrupted. It tells doing what it does or waits for.
+// A step is idempotent, and may be repeated after an interruption. It calls doing to show the operator its progress.
 type step func(ctx context.Context, in request, doing func(string)) (index uint64, err error)
 
 // step returns a step by its name, or nil.
@@ -40,16 +39,21 @@ func (r *Runner) step(name string) step {
 func (r *Runner) begin(ctx context.Context, _ request, doing func(string)) (uint64, error) {
 	doing("catching up with the log")
 	index, err := r.catchUp(ctx)
-	if level, _ := r.o.FSM.Level(); err == nil && level < command.PurgeLevel {
-		err = command.ErrLevel
+	if err != nil {
+		return index, err
 	}
-	return index, err
+	// A shard that was opened on old data keeps that data's level until its leader has raised it.
+	if level, _ := r.o.FSM.Level(); level < command.PurgeLevel {
+		return index, command.ErrLevel
+	}
+	return index, nil
 }
 
 // settle completes the deletions that were decided before the purge.
 func (r *Runner) settle(ctx context.Context, in request, doing func(string)) (uint64, error) {
 	doing("waiting for cross-shard transactions")
 	err := retry(ctx, retryTimeout, func() error {
+		// The fence on the id index holds in this shard only once the shard has applied its move number.
 		if move, settled := r.o.FSM.SettledMove(); move < in.Move || !settled {
 			return errors.New("the shard's slots don't match the catalog yet: see `snipctl status`")
 		}
@@ -81,35 +85,41 @@ func (r *Runner) settle(ctx context.Context, in request, doing func(string)) (ui
 	})
 }
 
-// scrub removes from the state what names deleted documents. It returns the index of an entry after the last one that
-// does so: these entries have ids themselves.
+// scrub removes the rows that still name deleted documents. The commands that remove them contain those ids too, so it
+// returns the index of a later entry, up to which the log must be erased.
 func (r *Runner) scrub(ctx context.Context, in request, doing func(string)) (uint64, error) {
 	settled, err := r.catchUp(ctx)
 	if err != nil {
 		return 0, err
 	}
 	var find fsm.Finder
-	if in.Move != 0 {
+	hasIDIndex := in.Move != 0 // there are several shards, and a document may be in any of them
+	if hasIDIndex {
 		find = r.o.Shards.FindDocuments
 	}
 	doing("clearing stored responses") // before the id index, which some of them need
 	err = r.scan(ctx, func(ctx context.Context, v *fsm.View, after []byte) (*command.Purge, []byte, error) {
 		return v.ResultsToPurge(ctx, after, in.Index, find)
 	})
-	if err == nil && in.Move != 0 {
-		doing("clearing the id index")
-		err = r.scrubIDIndex(ctx, in.Move, find)
-	}
-	if err == nil {
-		doing("removing the change feed's tombstones")
-		err = r.removeTombstones(ctx, settled)
-	}
-	if level, _ := r.o.FSM.Level(); err == nil && level >= command.StagingLevel {
-		doing("discarding the chunks of unfinished writes")
-		err = r.discardChunks(ctx, settled)
-	}
 	if err != nil {
 		return 0, err
+	}
+	if hasIDIndex {
+		doing("clearing the id index")
+		if err := r.scrubIDIndex(ctx, in.Move, find); err != nil {
+			return 0, err
+		}
+	}
+	doing("removing the change feed's tombstones")
+	if err := r.removeTombstones(ctx, settled); err != nil {
+		return 0, err
+	}
+	// Below this level a shard has no chunks, and would refuse the command.
+	if level, _ := r.o.FSM.Level(); level >= command.StagingLevel {
+		doing("discarding the chunks of unfinished writes")
+		if err := r.discardChunks(ctx, settled); err != nil {
+			return 0, err
+		}
 	}
 	return r.mark(ctx)
 }
@@ -141,12 +151,18 @@ func (r *Runner) scrubIDIndex(ctx context.Context, move uint64, find fsm.Finder)
 	}
 	collections, err := v.Collections("", 0)
 	v.Close()
-	for i := 0; i < len(collections) && err == nil; i++ {
-		err = r.scan(ctx, func(ctx context.Context, v *fsm.View, after []byte) (*command.Purge, []byte, error) {
-			return v.IDEntriesToPurge(ctx, collections[i].Name, after, move, find)
-		})
+	if err != nil {
+		return err
 	}
-	return err
+	for _, collection := range collections {
+		err := r.scan(ctx, func(ctx context.Context, v *fsm.View, after []byte) (*command.Purge, []byte, error) {
+			return v.IDEntriesToPurge(ctx, collection.Name, after, move, find)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // scan reads page after page, each from a new view, and proposes the commands that they yield.
@@ -161,13 +177,17 @@ func (r *Runner) scan(
 		}
 		purge, next, err := page(ctx, v, cursor)
 		v.Close()
-		if err == nil && len(purge.GetResults())+len(purge.GetIdEntries()) > 0 {
-			_, err = r.propose(ctx, &command.Command{Op: &command.Command_Purge{Purge: purge}})
+		if err != nil {
+			return false, err
 		}
-		if err == nil {
-			cursor = next
+		if len(purge.GetResults())+len(purge.GetIdEntries()) > 0 {
+			if _, err := r.propose(ctx, &command.Command{Op: &command.Command_Purge{Purge: purge}}); err != nil {
+				return false, err
+			}
 		}
-		return next != nil, err
+		// The cursor moves only after success, so a retry reads the same page again.
+		cursor = next
+		return next != nil, nil
 	})
 }
 
@@ -181,10 +201,16 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 		return 0, ctx.Err()
 	}
 	doing("catching up with the log")
-	if applied, err := r.catchUp(ctx); err != nil || applied < in.Index {
-		return 0, cmp.Or(err, errors.New("the shard has lost the end of its log: purge again"))
+	applied, err := r.catchUp(ctx)
+	if err != nil {
+		return 0, err
 	}
-	// The log is sealed early and erased last, so that followers have the time between to fetch the sealed entries.
+	// A node that has caught up lacks the entries of scrub only if the shard was recovered or restored since.
+	if applied < in.Index {
+		return 0, errors.New("the shard has lost the end of its log: purge again")
+	}
+	// The log is sealed early and erased last. That gives followers time to fetch the sealed entries, so that they
+	// don't need a snapshot.
 	sealed, err := r.o.Group.SealLog()
 	if err != nil {
 		return 0, err
@@ -192,10 +218,12 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 	if err := r.o.FSM.PurgeFiles(ctx, doing); err != nil {
 		return 0, err
 	}
-	// Only checkpoints of the rewritten files have this entry. A new leader may have cut the sealed entries off.
+	// A checkpoint that has this marker was made from the rewritten files. EraseLog also needs a snapshot beyond the
+	// sealed entries. If a new leader has truncated them, that takes more than one marker.
 	var index uint64
 	for index <= sealed {
-		if index, err = r.mark(ctx); err != nil {
+		index, err = r.mark(ctx)
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -209,7 +237,7 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 	if err := r.o.Group.EraseLog(sealed); err != nil {
 		return 0, err
 	}
-	// The copy of the catalog may have revoked tokens, which name owners.
+	// Refresh this node's copy of the catalog, because an old copy may still have revoked tokens, which name owners.
 	if _, err := r.layout(ctx); err != nil {
 		return 0, err
 	}
@@ -235,13 +263,18 @@ func (r *Runner) replaceSnapshot(ctx context.Context, index uint64, doing func(s
 		return err
 	}
 	doing("waiting for a running backup or snapshot transfer")
+	// Older also lists temporary checkpoints that are made from now on. Those have the rewritten files, so the wait is
+	// only for the names of the first list.
 	return retry(ctx, checkpointTimeout, func() error {
-		now, err := r.o.Snapshots.Older(index)
-		if err == nil && slices.ContainsFunc(now, func(name string) bool { return slices.Contains(older, name) }) {
-			err = fmt.Errorf("a backup or a snapshot transfer still uses the old files of %v in %s",
-				now, r.o.Snapshots.Dir())
+		left, err := r.o.Snapshots.Older(index)
+		if err != nil {
+			return err
 		}
-		return err
+		if slices.ContainsFunc(left, func(name string) bool { return slices.Contains(older, name) }) {
+			return fmt.Errorf("a backup or a snapshot transfer still uses the old files of %v in %s",
+				left, r.o.Snapshots.Dir())
+		}
+		return nil
 	})
 }
 
@@ -256,6 +289,7 @@ func (r *Runner) awaitArchive(ctx context.Context, index uint64) error {
 	i := slices.IndexFunc(members, func(n shards.Node) bool { return n.ID == status.BackupNode })
 	switch {
 	case i >= 0:
+		// With a new id, a retry starts a new job instead of getting the error of the failed one.
 		in := request{Purge: uuid.NewString(), Step: stepArchive, Index: index}
 		_, err = r.runOn(ctx, members[i], in, func(string) {})
 		return err
@@ -265,6 +299,7 @@ func (r *Runner) awaitArchive(ctx context.Context, index uint64) error {
 	return nil
 }
 
+// archive is the backup node's side of awaitArchive. It catches up first, because only applied entries are archived.
 func (r *Runner) archive(ctx context.Context, in request, _ func(string)) (uint64, error) {
 	if _, err := r.catchUp(ctx); err != nil {
 		return 0, err
@@ -288,10 +323,18 @@ func (r *Runner) catchUp(ctx context.Context) (applied uint64, err error) {
 		before, _ := r.o.FSM.Applied()
 		err = repeat(ctx, func(ctx context.Context) (bool, error) {
 			stamp, err := r.o.Group.ReadIndex(ctx, contract.Consistency{Level: contract.Linearizable})
-			return false, cmp.Or(err, r.o.FSM.WaitApplied(ctx, stamp.Index))
+			if err != nil {
+				return false, err
+			}
+			return false, r.o.FSM.WaitApplied(ctx, stamp.Index)
 		})
 		applied, _ = r.o.FSM.Applied()
-		if err == nil || ctx.Err() != nil || applied == before && !r.o.Group.LocalStatus().Restoring {
+		if err == nil || ctx.Err() != nil {
+			return applied, err
+		}
+		// The applied index stands still while the node installs a snapshot, but that is progress too.
+		stuck := applied == before && !r.o.Group.LocalStatus().Restoring
+		if stuck {
 			return applied, err
 		}
 	}
@@ -340,8 +383,13 @@ func repeat(ctx context.Context, f func(context.Context) (more bool, err error))
 
 // retry calls f until it succeeds, and returns its last error after limit.
 func retry(ctx context.Context, limit time.Duration, f func() error) error {
-	for begun := time.Now(); ; {
-		if err := f(); err == nil || time.Since(begun) > limit || !contract.Pause(ctx, retryPause) {
+	begun := time.Now()
+	for {
+		err := f()
+		if err == nil {
+			return nil
+		}
+		if time.Since(begun) > limit || !contract.Pause(ctx, retryPause) {
 			return err
 		}
 	}

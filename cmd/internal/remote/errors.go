@@ -11,14 +11,15 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Message returns an error's text without what only programs need: a client.Error names the HTTP
-// request, and a user has typed a command.
+// Message returns an error's text for a user. It leaves out the HTTP request that a client.Error names, because the
+// user typed a command and never saw that request.
 func Message(err error) string {
 	var answer *client.Error
 	if !errors.As(err, &answer) {
 		return err.Error()
 	}
 	text := Cause(answer)
+	// If the node didn't respond or has failed, the user needs to know which node, and what to look for in its log.
 	if answer.Status == 0 || answer.Status >= http.StatusInternalServerError {
 		text = answer.Endpoint + ": " + text
 		if answer.Problem.RequestID != "" {
@@ -28,6 +29,7 @@ func Message(err error) string {
 	if client.OutcomeUnknown(answer) {
 		text += "; the write may have been applied"
 	}
+	// Keep the context that callers have wrapped around the client's error.
 	return strings.Replace(err.Error(), answer.Error(), text, 1)
 }
 
@@ -42,7 +44,8 @@ func Cause(err error) string {
 		return "no answer in time"
 	case e.Cause != nil:
 		return e.Cause.Error()
-	case e.Problem.Code == wire.CodeUnauthorized && strings.HasSuffix(e.Problem.Detail, "Bearer TOKEN"): // none was sent
+	case e.Problem.Code == wire.CodeUnauthorized && strings.HasSuffix(e.Problem.Detail, "Bearer TOKEN"):
+		// No token was sent. The node's advice names the HTTP header, which a user of snipctl doesn't set.
 		return e.Problem.Detail + ", or give snipctl --token-file"
 	case e.Problem.Code != "":
 		return e.Problem.Detail

@@ -10,7 +10,12 @@ import (
 )
 
 // SameOwner reports whether two owners are equal, or both absent.
-func SameOwner(a, b *wire.Owner) bool { return a == b || a != nil && b != nil && *a == *b }
+func SameOwner(a, b *wire.Owner) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}
 
 // DocumentKey returns the key of a document in a collection with ids per owner.
 func DocumentKey(id string, owner *wire.Owner) string {
@@ -35,7 +40,8 @@ func FiltersOf(keys []string) (filters []client.Filter) {
 	for _, key := range keys {
 		i, ok := position[snippet.KeyOwner(key)]
 		if !ok {
-			i, filters = len(filters), append(filters, client.Filter{Owner: KeyOwner(key)})
+			i = len(filters)
+			filters = append(filters, client.Filter{Owner: KeyOwner(key)})
 			position[snippet.KeyOwner(key)] = i
 		}
 		filters[i].IDs = append(filters[i].IDs, snippet.DocumentID(key))
@@ -47,11 +53,19 @@ func FiltersOf(keys []string) (filters []client.Filter) {
 // sends the request again without one: such a cluster has no collection with ids per owner.
 func WithOwner(owner *wire.Owner, send func(*wire.Owner) error) error {
 	err := send(owner)
-	if e, ok := errors.AsType[*client.Error](err); ok && owner != nil && e.Problem.Code == wire.CodeInvalidParameter &&
-		(e.Problem.Field == wire.ParamOwnerType || e.Problem.Field == wire.ParamOwnerID) {
+	if owner != nil && isOwnerRefused(err) {
 		return send(nil)
 	}
 	return err
+}
+
+// isOwnerRefused reports whether a node has refused a request because of the parameters that name an owner.
+func isOwnerRefused(err error) bool {
+	refused, ok := errors.AsType[*client.Error](err)
+	if !ok || refused.Problem.Code != wire.CodeInvalidParameter {
+		return false
+	}
+	return refused.Problem.Field == wire.ParamOwnerType || refused.Problem.Field == wire.ParamOwnerID
 }
 
 // HasIDsPerOwner reports whether requests by id must name the owner. They needn't if the collection doesn't exist yet,
