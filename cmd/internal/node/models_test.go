@@ -79,6 +79,18 @@ func wantWarning(t *testing.T, collection, want string) {
 	}
 }
 
+// reembed has a collection embedded again, and waits until all its snippets have their vectors.
+func reembed(t *testing.T, collection string) {
+	t.Helper()
+	nodetest.Request(t, "POST", collection+"/reembed", "{}")
+	proctest.Eventually(t, "the collection is embedded again", func() error {
+		if c := request[wire.Collection](t, "GET", collection, ""); c.Embedding.Pending > 0 {
+			return fmt.Errorf("%+v", c.Embedding)
+		}
+		return nil
+	})
+}
+
 func TestModelFlag(t *testing.T) {
 	t.Parallel()
 	dir, model := t.TempDir(), berttest.Encoder(1).Write(t)
@@ -105,13 +117,7 @@ func TestModelFlag(t *testing.T) {
 	stop()
 	base, stop = startWith(t, modelConfig(t, "n1", dir, "", "--model", berttest.Encoder(2).Write(t)))
 	wantWarning(t, base+notes, "reembed")
-	nodetest.Request(t, "POST", base+notes+"/reembed", "{}")
-	proctest.Eventually(t, "the collection is embedded again", func() error {
-		if c := request[wire.Collection](t, "GET", base+notes, ""); c.Embedding.Pending > 0 {
-			return fmt.Errorf("%+v", c.Embedding)
-		}
-		return nil
-	})
+	reembed(t, base+notes)
 	wantSameVector(t, base+notes, "crane")
 
 	stop()

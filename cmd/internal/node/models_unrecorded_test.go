@@ -8,7 +8,6 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
-	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -53,13 +52,7 @@ func TestAChangedPoolingIsNoticedWithoutRecordedSettings(t *testing.T) {
 	stop()
 
 	base, _ = startUpgraded(t, dir, cls)
-	nodetest.Request(t, "POST", base+notes+"/reembed", "{}")
-	proctest.Eventually(t, "the collection is embedded again", func() error {
-		if c := request[wire.Collection](t, "GET", base+notes, ""); c.Embedding.Pending > 0 {
-			return fmt.Errorf("%+v", c.Embedding)
-		}
-		return nil
-	})
+	reembed(t, base+notes)
 	wantSameVector(t, base+notes, "crane")
 }
 
