@@ -72,7 +72,7 @@ func wantedBy(byNode map[string][]wire.Embedder, collections []snippet.Collectio
 	}
 	for name, all := range byName {
 		w.usual[name] = commonest(all, func(a, b wire.Embedder) bool {
-			return embedder.SameModel(a.Model, b.Model) && sameDimensions(a, b)
+			return embedder.SameModel(a.Model, b.Model) && a.Dimensions == b.Dimensions
 		})
 	}
 	var defaults []string
@@ -100,7 +100,7 @@ func (w wantedEmbedders) problems(embedders []wire.Embedder) (problems []string)
 		case !embedder.SameModel(e.Model, usual.Model):
 			note("its embedder %s has the model %s, but on other nodes it has %s; all nodes need the same",
 				name, e.Model, usual.Model)
-		case !sameDimensions(e, usual):
+		case e.Dimensions != usual.Dimensions:
 			note("its embedder %s has %d dimensions, but on other nodes it has %d",
 				name, e.Dimensions, usual.Dimensions)
 		}
@@ -115,12 +115,6 @@ func (w wantedEmbedders) problems(embedders []wire.Embedder) (problems []string)
 			embedderText(ownDefault), embedderText(w.usualDefault))
 	}
 	return problems
-}
-
-// sameDimensions compares two embedders that have the same model. The fingerprint of a local one covers its dimensions.
-// They can still differ during an upgrade: earlier releases ignore truncate_dim, and so does this one until it is over.
-func sameDimensions(a, b wire.Embedder) bool {
-	return a.Local && b.Local || a.Dimensions == b.Dimensions
 }
 
 // defaultOf returns the name of the default embedder; empty if there is none.

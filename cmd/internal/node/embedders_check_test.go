@@ -19,9 +19,8 @@ func TestEmbedderProblems(t *testing.T) {
 		spelled = wire.Embedder{Name: "e", Model: "acme/M:latest", Dimensions: 2}
 		other   = wire.Embedder{Name: "e", Model: "other", Dimensions: 2}
 		longer  = wire.Embedder{Name: "e", Model: "m", Dimensions: 3}
-		// The earlier release reports no settings, and ignores truncate_dim.
-		earlier   = wire.Embedder{Name: "e", Model: "m@sha256:1", Local: true, Dimensions: 4}
-		upgraded  = wire.Embedder{Name: "e", Model: "m@settings:1@sha256:1", Local: true, Dimensions: 4}
+		// Two local models with the same weights and different settings.
+		whole     = wire.Embedder{Name: "e", Model: "m@settings:1@sha256:1", Local: true, Dimensions: 4}
 		truncated = wire.Embedder{Name: "e", Model: "m@settings:2@sha256:1", Local: true, Dimensions: 2}
 	)
 	const (
@@ -44,9 +43,7 @@ func TestEmbedderProblems(t *testing.T) {
 		{"all lack a collection's", [3]has{{f}, {f}, {f}}, "e", [3]string{needed, needed, needed}},
 		{"another model", [3]has{{other}, {e}, {e}}, "", [3]string{"has the model other, but on other nodes it has m"}},
 		{"other dimensions", [3]has{{e}, {e}, {longer}}, "", [3]string{2: "has 3 dimensions, but on other"}},
-		{"during an upgrade", [3]has{{earlier}, {upgraded}, {earlier}}, "e", [3]string{}},
-		{"an upgrade that applies truncate_dim", [3]has{{truncated}, {truncated}, {earlier}}, "e", [3]string{}},
-		{"other settings", [3]has{{upgraded}, {upgraded}, {truncated}}, "", [3]string{2: "has the model m@settings:2"}},
+		{"other settings", [3]has{{whole}, {whole}, {truncated}}, "", [3]string{2: "has the model m@settings:2"}},
 		{"one node has no default", [3]has{{e}, {chosen}, {chosen}}, "", [3]string{noDefault}},
 		{"one node has a default", [3]has{{chosen}, {e}, {e}}, "", [3]string{"get the embedder e, but through other"}},
 	} {
