@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -151,7 +150,9 @@ func (a *admin) TransferLeadership(ctx context.Context, to string) error {
 // another shard.
 func (a *admin) explainNotFound(id string, err error) error {
 	if refused, ok := errors.AsType[*contract.MembershipError](err); ok && refused.NotFound {
-		return cmp.Or(a.shards.Elsewhere(id), err)
+		if elsewhere := a.shards.Elsewhere(id); elsewhere != nil {
+			return elsewhere
+		}
 	}
 	return err
 }

@@ -16,12 +16,13 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Embedders are settings of each node, and nothing makes them equal. But only the leader embeds snippets, and the node
-// that gets a request embeds its query and chooses the embedder of a new collection. This file reports the differences.
+// Each node configures its own embedders, and nothing enforces that they are the same. They must be: the leader embeds
+// the snippets, while any node that gets a request embeds its query and chooses the embedder of a new collection. This
+// file reports the differences.
 
 // wantedEmbedders is what each node of a cluster should have.
 type wantedEmbedders struct {
-	// usual has each embedder that any node has, as most nodes have it.
+	// usual has every embedder of any node, by name, in the configuration that most nodes have for it.
 	usual map[string]wire.Embedder
 	// used has the names of the embedders of the collections.
 	used map[string]bool
@@ -48,6 +49,7 @@ func noteEmbedderProblems(status *wire.Status, collections []snippet.Collection)
 		for i := range nodes {
 			if n := &nodes[i]; n.Reachable {
 				problems := wanted.problems(n.Embedders)
+				// Clip makes append copy, because a node that is listed twice may share these slices with its copy.
 				n.EmbedderErrors = append(slices.Clip(n.EmbedderErrors), problems...)
 				n.Errors = append(slices.Clip(n.Errors), problems...)
 			}
@@ -55,6 +57,7 @@ func noteEmbedderProblems(status *wire.Status, collections []snippet.Collection)
 	}
 }
 
+// wantedBy decides by majority what each node should have, so that the errors name the nodes that deviate.
 func wantedBy(byNode map[string][]wire.Embedder, collections []snippet.Collection) wantedEmbedders {
 	w := wantedEmbedders{usual: map[string]wire.Embedder{}, used: map[string]bool{}}
 	for i := range collections {
@@ -63,7 +66,8 @@ func wantedBy(byNode map[string][]wire.Embedder, collections []snippet.Collectio
 		}
 	}
 	ids := slices.Sorted(maps.Keys(byNode)) // so that all nodes break ties alike
-	byName, most := map[string][]wire.Embedder{}, 0
+	byName := map[string][]wire.Embedder{}
+	var most int // the highest number of embedders on one node
 	for _, id := range ids {
 		most = max(most, len(byNode[id]))
 		for _, e := range byNode[id] {
@@ -94,7 +98,9 @@ func (w wantedEmbedders) problems(embedders []wire.Embedder) (problems []string)
 		own[e.Name] = e
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.usual)) {
-		switch e, usual := own[name], w.usual[name]; {
+		e := own[name]
+		usual := w.usual[name]
+		switch {
 		case e.Name == "":
 			note("it lacks the embedder %s, which other nodes have with the model %s", name, usual.Model)
 		case !embedder.SameModel(e.Model, usual.Model):
@@ -145,7 +151,8 @@ func commonest[T any](values []T, same func(a, b T) bool) (first T) {
 			}
 		}
 		if count > most {
-			first, most = value, count
+			first = value
+			most = count
 		}
 	}
 	return first
@@ -186,14 +193,20 @@ func (s *server) otherModels() (problems []string) {
 	if len(s.embedderOptions) == 0 {
 		return nil
 	}
-	first, count := map[string]string{}, map[string]int{}
+	// There may be many collections, so each embedder gets one error, with their number and the first as an example.
+	first := map[string]string{}
+	count := map[string]int{}
 	for _, c := range storedCollections(s.store) {
 		options, configured := s.embedderOptions[c.Embedder]
-		if !configured || c.StaleBelow > 0 { // the old vectors are being dropped
+		if !configured { // noteEmbedderProblems reports a missing embedder
+			continue
+		}
+		if c.StaleBelow > 0 { // the old vectors are being dropped
 			continue
 		}
 		if err := options.CheckCollection(&c); err != nil {
-			if count[c.Embedder]++; count[c.Embedder] == 1 {
+			count[c.Embedder]++
+			if count[c.Embedder] == 1 {
 				first[c.Embedder] = fmt.Sprintf("the collection %s: %v", c.Name, err)
 			}
 		}
@@ -219,8 +232,11 @@ func (s *server) checkModel(ctx context.Context, collection, model string) error
 	}
 	c, err := view.Collection(collection)
 	view.Close()
-	if err != nil || c == nil {
+	if err != nil {
 		return err
+	}
+	if c == nil { // this shard has no vectors that could differ
+		return nil
 	}
 	return s.embedders.CheckQueries(ctx, c, model)
 }
@@ -233,7 +249,8 @@ func (s *server) registerEmbedderChecks() {
 		Name: "snipdb_embedder_default", Help: "1 if new collections get this embedder, otherwise 0.",
 	}, []string{"embedder"})
 	for name := range s.embedderOptions {
-		if gauge := isDefault.WithLabelValues(name); name == s.config.DefaultEmbedder {
+		gauge := isDefault.WithLabelValues(name) // creates the series, with the value 0
+		if name == s.config.DefaultEmbedder {
 			gauge.Set(1)
 		}
 	}
@@ -242,7 +259,10 @@ func (s *server) registerEmbedderChecks() {
 		Help: "Collections whose embedder this node lacks, or has with another model than made their vectors.",
 	}, func() (count float64) {
 		for _, c := range storedCollections(s.store) {
-			if c.Embedder != "" && (s.embedders == nil || !s.embedders.Serves(&c)) {
+			if c.Embedder == "" {
+				continue
+			}
+			if s.embedders == nil || !s.embedders.Serves(&c) {
 				count++
 			}
 		}

@@ -48,9 +48,9 @@ var collection struct {
 	notBefore time.Time
 }
 
-// usedWithoutGarbage is usedMemory for a caller that refuses work above most. It collects garbage first if that may
-// help. A node that refuses work allocates too little for Go to collect by itself, so it would go on refusing. These
-// collections take at most a tenth of the time.
+// usedWithoutGarbage is usedMemory for a caller that refuses work when more than most bytes are used. It collects
+// garbage first if that may help. A node that refuses work allocates too little for Go to collect by itself, so it
+// would go on refusing. These collections take at most a tenth of the time.
 func usedWithoutGarbage(most uint64) uint64 {
 	if used := usedMemory(); used <= most {
 		return used

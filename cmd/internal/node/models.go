@@ -27,14 +27,16 @@ func (s *server) loadModels(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.revisions, err = readRevisions(s.dir.Models()); err != nil {
+	s.revisions, err = readRevisions(s.dir.Models())
+	if err != nil {
 		return err
 	}
 	s.embedderOptions = map[string]embedder.Options{}
 	for name, c := range s.config.allEmbedders() {
 		options := c.options
 		if c.isLocal() {
-			if options, err = s.loadEmbedder(ctx, name, c, stored[name]); err != nil {
+			options, err = s.loadEmbedder(ctx, name, c, stored[name])
+			if err != nil {
 				return err
 			}
 			options = s.checkVectors(ctx, name, options)
@@ -44,6 +46,7 @@ func (s *server) loadModels(ctx context.Context) error {
 	if err := s.loadReranker(ctx); err != nil {
 		return s.revisions.explain(s.config.Reranker.Source, err)
 	}
+	// Record the commits last, so that a model that can't be loaded is never pinned.
 	return s.revisions.record()
 }
 
@@ -58,18 +61,20 @@ func (s *server) loadEmbedder(ctx context.Context, name string, c *EmbedderConfi
 	s.revisions.pinToVectors(ctx, source, c.options, stored)
 	encoder, err := bert.LoadEncoder(ctx, source)
 	if errors.Is(err, bert.ErrSetting) && len(stored) > 0 {
-		// An earlier release may have ignored the setting. Its collections must go on after the upgrade.
+		// The model has a setting that can't be applied. An earlier release may have ignored it and made the stored
+		// vectors with these weights. Those collections must keep working, so the model then runs as it did there.
 		former, _ := bert.LoadFormerEncoder(ctx, source) // if it fails too, the first error says more
-		if former != nil && slices.ContainsFunc(stored, func(model string) bool {
-			return embedder.WeightsOf(model) == former.Fingerprint()
-		}) {
-			encoder, err = former, nil
+		hasItsWeights := func(model string) bool { return embedder.WeightsOf(model) == former.Fingerprint() }
+		if former != nil && slices.ContainsFunc(stored, hasItsWeights) {
+			encoder = former
+			err = nil
 		}
 	}
 	if err != nil {
 		return options, s.revisions.explain(c.Model, err)
 	}
-	if options, err = c.options.WithLocal(encoder); err == nil {
+	options, err = c.options.WithLocal(encoder)
+	if err == nil {
 		options, err = options.WithMeasuredBaseline(ctx)
 	}
 	if err != nil {
@@ -92,7 +97,7 @@ func (s *server) loadEmbedder(ctx context.Context, name string, c *EmbedderConfi
 // has recorded.
 func (s *server) openModel(model string) (*hub.Source, error) {
 	bar := s.output
-	if s.config.LogFormat == "json" {
+	if s.config.LogFormat == "json" { // a progress bar would break the lines of JSON
 		bar = nil
 	}
 	source, err := hub.Open(model, hubOptions(s.config.environ, bar, s.log))
@@ -135,7 +140,10 @@ func Pull(ctx context.Context, model string, environ []string, output io.Writer)
 // downloadProgress returns a function that shows the progress of large downloads: as a bar if output is a terminal,
 // and otherwise in the log.
 func downloadProgress(output io.Writer, log *slog.Logger) func(model, file string, done, total int64) {
-	const large, cells = 1 << 20, 20
+	const (
+		large = 1 << 20 // bytes
+		cells = 20      // of the bar
+	)
 	terminal, isTerminal := output.(*os.File)
 	isTerminal = isTerminal && term.IsTerminal(int(terminal.Fd()))
 	interval := 10 * time.Second
@@ -144,7 +152,11 @@ func downloadProgress(output io.Writer, log *slog.Logger) func(model, file strin
 	}
 	var shown time.Time
 	return func(model, file string, done, total int64) {
-		if total < large || done < total && time.Since(shown) < interval {
+		if total < large {
+			return
+		}
+		// The end of a download is always shown, because it completes the bar's line.
+		if done < total && time.Since(shown) < interval {
 			return
 		}
 		shown = time.Now()

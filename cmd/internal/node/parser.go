@@ -14,9 +14,11 @@ func newParser(command []string, limit uint64) *parser.Pool {
 	if limit == 0 {
 		return parser.NewPool(parser.Options{Command: command, Workers: workers})
 	}
+	// No more workers than the limit has room for at their full size, but at least one.
 	workers = min(workers, max(int(limit/parser.MaxMemory), 1))
 	return parser.NewPool(parser.Options{Command: command, Workers: workers, Memory: func() int64 {
 		usable := uint64(memoryShare * float64(limit))
+		// If less than a child's minimum seems to be left, measure again after a garbage collection.
 		used := usedWithoutGarbage(usable - min(usable, parser.MinMemory))
 		return (int64(usable) - int64(used)) / int64(workers)
 	}})

@@ -19,8 +19,8 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// This file translates: settings into the options of the packages, and what
-// storage and fsm know into the words of cluster, which imports neither.
+// This file turns the settings into the options of the packages. It also adapts storage and fsm to the types of package
+// cluster, which imports neither.
 
 func (s *server) hostOptions() cluster.HostOptions {
 	o := cluster.HostOptions{

@@ -23,17 +23,21 @@ func (s *server) startReclaiming() (stop func()) {
 		defer close(ended)
 		for pause := reclaimInterval; contract.Pause(ctx, pause); {
 			begun := time.Now()
-			switch tried, freed := s.reclaim(ctx); {
+			tried, freed := s.reclaim(ctx)
+			switch {
 			case !tried:
 				pause = reclaimInterval
 			case freed: // pause as long as the compaction took, so that it runs at most half of the time
 				pause = max(reclaimInterval, time.Since(begun))
-			default:
+			default: // the attempt was in vain, and the next one may well be too
 				pause = max(min(2*pause, maxReclaimBackoff), time.Since(begun))
 			}
 		}
 	}()
-	return func() { cancel(); <-ended }
+	return func() {
+		cancel()
+		<-ended
+	}
 }
 
 // reclaim compacts the database if it holds enough deleted data. It then takes a new snapshot, because the old
@@ -46,7 +50,9 @@ func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
 	}
 	data, snapshot := size()
 	tried, err := s.store.Reclaim(ctx, snapshot)
-	if tried && snapshot > 0 && ctx.Err() == nil {
+	// The snapshot is replaced even after an error, because a part of the files may have been rewritten.
+	replaceSnapshot := tried && snapshot > 0
+	if replaceSnapshot && ctx.Err() == nil {
 		_, failed := s.group.Snapshot(ctx)
 		err = errors.Join(err, failed)
 	}

@@ -51,11 +51,16 @@ func (c *RerankerConfig) validate(insecure bool) error {
 		return fmt.Errorf("--reranker: %w", err)
 	}
 	key, err := c.key()
-	if u, _ := url.Parse(c.Source); key != "" && u.Scheme == "http" && !isLoopback(u.Hostname()) && !insecure {
+	if err != nil {
+		return err
+	}
+	u, _ := url.Parse(c.Source) // CheckURL has parsed it
+	crossesNetworkInClear := u.Scheme == "http" && !isLoopback(u.Hostname())
+	if key != "" && crossesNetworkInClear && !insecure {
 		return errors.New("--reranker: the key would be sent unencrypted; use https, or --insecure if the network " +
 			"is trusted")
 	}
-	return err
+	return nil
 }
 
 func (c *RerankerConfig) key() (string, error) {

@@ -19,8 +19,8 @@ import (
 	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
-// revisions keeps a node on the commits of its models. The cache can't: Python's libraries share it, and move its
-// branches to the newest commit whenever they load a model.
+// revisions pins each of a node's models to the commit that it has used before. The Hugging Face cache can't do that:
+// Python's libraries share it, and move its branches to the newest commit whenever they load a model.
 type revisions struct {
 	path string
 	// recorded has the commits of the last start, and sources the models of this one, by their names in the
@@ -50,7 +50,8 @@ func (r *revisions) pin(source *hub.Source) {
 }
 
 // pinToVectors looks in the cache for the commit that has made the stored vectors, if none is recorded, as after an
-// upgrade or a restore. A record of another revision means that the operator has just named this one, which counts.
+// upgrade or a restore. If the record has the model under another revision, the operator has just changed the revision,
+// and that choice wins.
 func (r *revisions) pinToVectors(ctx context.Context, source *hub.Source, o embedder.Options, stored []string) {
 	for model := range r.recorded {
 		if name, _, _ := strings.Cut(model, "@"); name == source.Name() {
@@ -68,14 +69,16 @@ func (r *revisions) pinToVectors(ctx context.Context, source *hub.Source, o embe
 	}
 	commits := bert.FindWeights(source, weights)
 	for _, commit := range commits {
-		// Most commits leave the weights as they are, and only a loaded model has the fingerprint of its settings.
+		// Several commits may have the same weights and differ in their settings. Only loading a commit tells its
+		// settings, which isn't worth it if there is no choice.
 		candidate := *source
-		if candidate.Pin(commit); len(commits) == 1 || hasMade(ctx, &candidate, o, stored) {
+		candidate.Pin(commit)
+		if len(commits) == 1 || hasMade(ctx, &candidate, o, stored) {
 			source.Pin(commit)
 			return
 		}
 	}
-	if len(commits) > 0 {
+	if len(commits) > 0 { // no commit has the stored settings, so take one that at least has the weights
 		source.Pin(commits[0])
 	}
 }
@@ -92,15 +95,16 @@ func hasMade(ctx context.Context, source *hub.Source, o embedder.Options, stored
 	}
 	for _, model := range stored {
 		if embedder.WeightsOf(model) == embedder.WeightsOf(o.Model) {
-			if found = o.HasMade(model); !found {
-				break
+			if !o.HasMade(model) {
+				return false
 			}
+			found = true
 		}
 	}
 	return found
 }
 
-// explain adds to the error of a model that can't be loaded how to get away from its recorded commit.
+// explain extends the error of a model that can't be loaded: it names the pinned commit, and says how to use another.
 func (r *revisions) explain(model string, err error) error {
 	if commit := r.recorded[model]; commit != "" {
 		return fmt.Errorf("%w. This node keeps the commit %s, as %s records; for another one, name the model as "+

@@ -47,7 +47,7 @@ func (s *server) checkShard() error {
 				s.config.DataDir, shards.Default)
 		}
 	}
-	if has == "" || has == s.config.Shard {
+	if has == "" || has == s.config.Shard { // "": the directory is new, or doesn't say yet which shard it is of
 		return nil
 	}
 	return fmt.Errorf("%s has the data of shard %s: start the node with --shard %s, or with an empty data directory "+
