@@ -34,7 +34,8 @@ type importFlags struct {
 	continueFrom int
 	owner        ownerFlag
 	quiet        bool
-	// wait is set if the import waits for the vectors. hasWait is set if --wait was given; otherwise the terminal decides.
+	// wait is set if the import waits for the vectors, and hasWait if --wait was given. Without that flag, the import
+	// waits if it runs in a terminal.
 	wait, hasWait bool
 }
 

@@ -154,7 +154,8 @@ func Start(o Options) *Runner {
 		}),
 		failing: metrics.NewGauge(prometheus.GaugeOpts{
 			Name: "snipdb_backup_schedule_failing",
-			Help: "1 if this node makes the scheduled backups, and its last backup or its last archiving of the log failed.",
+			Help: "1 if this node makes the scheduled backups, " +
+				"and its last backup or its last archiving of the log failed.",
 		}),
 		incompleteBackups: metrics.NewGauge(prometheus.GaugeOpts{
 			Name: "snipdb_backup_incomplete",

@@ -89,7 +89,7 @@ func (m *memories) document(ctx context.Context, cl *client.Client, givenOwner, 
 	case len(docs) == 1:
 		return &docs[0], nil
 	}
-	// Several memories have the id. The search result of one without an owner has no owner to pass, so that one is meant.
+	// Several memories have the id. If one of them has no owner, it is meant: there is no other way to name it.
 	if doc := findDocument(docs, id, nil); doc != nil {
 		return doc, nil
 	}

@@ -19,8 +19,8 @@ import (
 const (
 	// foundMemories is how many memories a search returns unless the model wants another number.
 	foundMemories = 10
-	// weakRanks is how many of the best hits are returned by default even if they are weak. A threshold would hide right
-	// answers: "Which foods must I avoid?" and "allergic to peanuts" are as far apart as many unrelated texts.
+	// weakRanks is how many of the best hits are returned by default even if they are weak. A threshold would hide
+	// right answers: "Which foods must I avoid?" and "allergic to peanuts" are as far apart as many unrelated texts.
 	weakRanks = 5
 )
 

@@ -82,7 +82,7 @@ func modulesOf(packages []listed) ([]component, error) {
 		name := p.Module.Path + "@" + p.Module.Version
 		below := strings.TrimPrefix(p.ImportPath, p.Module.Path)
 		roots[name] = strings.TrimSuffix(p.Dir, below)
-		// Walk up to a folder that is listed already. That ends at the root at the latest, because path.Dir(".") is ".".
+		// Walk up to a folder that is listed already. The walk stops at the root, because path.Dir(".") is ".".
 		for folder := path.Clean("./" + below); !slices.Contains(folders[name], folder); folder = path.Dir(folder) {
 			folders[name] = append(folders[name], folder)
 		}
