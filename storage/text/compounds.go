@@ -17,7 +17,9 @@ const maxParts = 8
 
 // connect adds the plain token at [from, to) to the current compound, or ends that compound and begins a new one.
 func (p *tokenizer) connect(from, to int) {
-	if p.joined > 0 && from-p.last <= maxConnection && p.s[p.last] != ' ' && p.connected(p.last, from) {
+	// Most tokens follow a space, which is ruled out here without the cost of a call.
+	mayContinue := p.joined > 0 && from-p.last <= maxConnection && p.s[p.last] != ' '
+	if mayContinue && p.connected(p.last, from) {
 		p.joined++
 		p.last = to
 		return
@@ -25,7 +27,8 @@ func (p *tokenizer) connect(from, to int) {
 	if p.joined > 1 {
 		p.addCompound()
 	}
-	p.joined, p.first, p.last = 1, from, to
+	p.joined = 1
+	p.first, p.last = from, to
 }
 
 // endCompound ends the current compound, and emits its variants.
@@ -61,8 +64,9 @@ func (p *tokenizer) addCompound() {
 	}
 	var numbers []string
 	var separators []rune // between the numbers
-	start, letters := -1, false
-	end := func(i int) {
+	var hasLetter bool
+	start := -1 // of the current number; -1 between numbers
+	endNumber := func(i int) {
 		if start >= 0 {
 			numbers = append(numbers, s[start:i])
 			start = -1
@@ -79,10 +83,13 @@ func (p *tokenizer) addCompound() {
 	for i, r := range s {
 		if r < utf8.RuneSelf && isDigit(byte(r)) {
 			if start < 0 {
-				// A T separates date and time.
-				if len(numbers) > 0 && (between != 1 || classOf(before) != none && before != 'T') {
+				// A sequence of numbers continues across a single separator, or across the T between a date and
+				// a time.
+				continues := between == 1 && (classOf(before) == none || before == 'T')
+				if len(numbers) > 0 && !continues {
 					p.numbers(numbers, separators)
-					numbers, separators = nil, nil
+					numbers = nil
+					separators = nil
 				}
 				if len(numbers) > 0 {
 					separators = append(separators, before)
@@ -92,14 +99,14 @@ func (p *tokenizer) addCompound() {
 			between = 0
 			continue
 		}
-		end(i)
+		endNumber(i)
 		before = r
 		between++
-		letters = letters || unicode.IsLetter(r)
+		hasLetter = hasLetter || unicode.IsLetter(r)
 	}
-	end(len(s))
+	endNumber(len(s))
 	p.numbers(numbers, separators)
-	if letters {
+	if hasLetter {
 		p.addVariant(whole, p.first, p.last)
 	}
 }
@@ -114,13 +121,13 @@ func (p *tokenizer) numbers(list []string, separators []rune) {
 	add := func(word string) { p.fn(Token{Text: []byte(word), From: p.first, To: p.last, Kind: Variant}) }
 	last := len(separators) - 1
 	uniform := allSame(separators)
+	endsInFraction := !uniform && allSame(separators[:last]) && (separators[last] == '.' || separators[last] == ',')
 	switch {
 	case uniform && inThousands(list): // 1,000 or 1.000
 		add(strings.Join(list, ""))
 	case uniform && separators[0] == '-': // 555-0142, also typed without the hyphen
 		add(strings.Join(list, ""))
-	case !uniform && allSame(separators[:last]) && (separators[last] == '.' || separators[last] == ',') &&
-		inThousands(list[:last+1]): // 1,000.50
+	case endsInFraction && inThousands(list[:last+1]): // 1,000.50
 		whole := strings.Join(list[:last+1], "")
 		add(whole)
 		list = []string{whole, list[last+1]}
@@ -159,7 +166,8 @@ func (p *tokenizer) addVariant(s string, from, to int) {
 func (p *tokenizer) parts(from, to int) {
 	s := p.s[from:to]
 	var starts [maxParts]int  // of all parts but the first
-	n, digits := 0, 0         // how many there are, and how many of them begin or end a number
+	n := 0                    // how many of starts are set
+	numberEdges := 0          // how many cuts are between a letter and a digit
 	var beforeLast, last rune // the two previous characters
 	at := 0                   // the offset of last
 	meaningful := false       // whether the parts are meaningful on their own
@@ -172,14 +180,19 @@ func (p *tokenizer) parts(from, to int) {
 		case last == 0:
 		case unicode.IsDigit(r) != unicode.IsDigit(last):
 			cut = i
-			if digits++; (last == 'x' || last == 'X') && unicode.IsDigit(beforeLast) && s[0] != '0' { // 10x15cm
+			numberEdges++
+			// The x of 10x15cm is a multiplication sign, so its two edges don't count. That of 0x15 isn't.
+			afterTimes := (last == 'x' || last == 'X') && unicode.IsDigit(beforeLast) && s[0] != '0'
+			if afterTimes {
 				meaningful = true
-				digits -= 2
+				numberEdges -= 2
 			}
-		case unicode.IsUpper(r) && unicode.IsLower(last):
+		case unicode.IsUpper(r) && unicode.IsLower(last): // readFile
 			cut = i
 		case unicode.IsLower(r) && unicode.IsUpper(last) && unicode.IsUpper(beforeLast):
-			if cut = at; s[i:] == "s" { // IDs
+			// The last capital after an acronym begins the next word, as in HTTPServer, but not in the plural IDs.
+			cut = at
+			if s[i:] == "s" {
 				cut = i
 			}
 		}
@@ -190,9 +203,13 @@ func (p *tokenizer) parts(from, to int) {
 			starts[n] = cut
 			n++
 		}
-		beforeLast, last, at = last, r, i
+		beforeLast, last = last, r
+		at = i
 	}
-	if n == 0 || digits > 2 {
+	if n == 0 {
+		return
+	}
+	if numberEdges > 2 { // letters and digits keep alternating, as in a hash
 		return
 	}
 	ends := append(starts[:n:n], len(s))
@@ -214,10 +231,12 @@ func (p *tokenizer) parts(from, to int) {
 		if isDigit(s[begin]) || utf8.RuneCountInString(s[begin:end]) > 1 {
 			p.addVariant(s[begin:end], from+begin, from+end)
 		}
+		endsLetters := end == len(s) || isDigit(s[end])
 		if isDigit(s[begin]) {
 			letters = end
-		} else if digits > 0 && letters < begin && (end == len(s) || isDigit(s[end])) {
-			p.addVariant(s[letters:end], from+letters, from+end) // oauth for OAuth2
+		} else if numberEdges > 0 && letters < begin && endsLetters {
+			// Several parts stand between two numbers, or next to one. They are a variant together: oauth for OAuth2.
+			p.addVariant(s[letters:end], from+letters, from+end)
 		}
 		begin = end
 	}
@@ -227,23 +246,29 @@ func (p *tokenizer) parts(from, to int) {
 // c#.
 func (p *tokenizer) withSymbols(from, to int) {
 	s := p.s
-	if to < len(s) && (s[to] == '+' || s[to] == '#') {
+	hasSuffix := to < len(s) && (s[to] == '+' || s[to] == '#')
+	if hasSuffix {
 		end := to + 1
 		if s[to] == '+' && strings.HasPrefix(s[end:], "+") {
 			end++
 		}
-		if s[end-1] != '+' || end == to+2 {
-			if end == len(s) || ascii[s[end]] == 0 {
-				p.addWithSymbol(s[from:to]+s[to:end], from, end)
-			}
+		// The symbol is # or ++, and no letter or digit follows: a+b and page#top have no such variant.
+		singlePlus := s[end-1] == '+' && end != to+2
+		endsWord := end == len(s) || ascii[s[end]] == 0
+		if !singlePlus && endsWord {
+			p.addWithSymbol(s[from:to]+s[to:end], from, end)
 		}
 	}
-	if from > 0 && (s[from-1] == '-' || s[from-1] == '.') {
+	hasPrefix := from > 0 && (s[from-1] == '-' || s[from-1] == '.')
+	if hasPrefix {
+		// The variant of --amend has one dash, like that of -amend, but its offsets cover all of them.
 		at := from - 1
 		for s[at] == '-' && at > 0 && s[at-1] == '-' {
 			at--
 		}
-		if at == 0 || s[at-1] <= ' ' || strings.IndexByte("`\"'([", s[at-1]) >= 0 {
+		// Within a word, as in utf-8 or main.go, the symbol is only a connector.
+		beginsWord := at == 0 || s[at-1] <= ' ' || strings.IndexByte("`\"'([", s[at-1]) >= 0
+		if beginsWord {
 			p.addWithSymbol(s[from-1:to], at, to)
 		}
 	}

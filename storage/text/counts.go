@@ -21,6 +21,7 @@ func (ix *Index) Count(ctx context.Context, q *Query) (*Counts, error) {
 	for _, c := range q.Clauses {
 		forms := []Clause{c}
 		if !c.Prefix {
+			// Each spelling without accents is counted as a term of its own.
 			forms[0].Unaccented = nil
 			for _, bare := range c.Unaccented {
 				forms = append(forms, Clause{Terms: []string{bare}})
@@ -69,6 +70,7 @@ func (ix *Index) DocFreq(ctx context.Context, term string, keeps func(number uin
 
 // docFreq returns the number of snippets that have a term or a union.
 func (s *search) docFreq(term string) (n int, err error) {
+	// The check for typos may have found that the first parts lack the term.
 	for i := s.emptyParts[term]; i < len(s.Parts); i++ {
 		inPart, err := s.docFreqIn(i, term)
 		if err != nil {

@@ -18,9 +18,10 @@
 //	lookalikes.go  telling a name from the names that look like it
 //	mixups.go      noticing that a hit has a similar name in place of the query's
 //	vocabulary.go  the words of an index, by stem and by spelling
-//	hashchains.go  the hash table of the vocabulary
+//	termtable.go   the hash table that gives each term an id
 //	stopwords.go   words that get less weight in a query
 //	delta.go       the in-memory inverted index of the newest snippets
+//	ownerindex.go  the in-memory inverted index of one small owner
 //	postings.go    the encoding of posting lists in segments
 //	spans.go       encoded postings as searches within owners read them
 //	list.go        posting lists as the ranking reads them
@@ -29,6 +30,8 @@
 //	bm25.go        the terms of a query, their posting lists and their weights
 //	counts.go      BM25 statistics across shards
 //	rank.go        top-k retrieval with block-max MaxScore
+//	saturation.go  the upper limit of a term's score
+//	headings.go    whether a query names the heading of a snippet
 //	phrase.go      phrase queries without a positional index
 //	signatures.go  phrase signatures, which rule out most candidates for a phrase
 //	highlight.go   the passages that contain terms of a query

@@ -29,11 +29,16 @@ func (ix *Index) AddForms(q *Query) error {
 		return err
 	}
 	for i := range q.Clauses {
-		if c := &q.Clauses[i]; c.Inflection != "" && (!c.Name || wordLength(c.Terms[0]) >= longNameLetters) {
+		c := &q.Clauses[i]
+		if c.Inflection == "" {
+			continue
+		}
+		shortName := c.Name && wordLength(c.Terms[0]) < longNameLetters
+		if !shortName {
 			c.OtherForms = v.otherForms(c.Terms[0], c.Inflection)
 		}
 	}
-	q.terms = nil
+	q.terms = nil // the cached set lacks the new forms
 	return nil
 }
 
@@ -48,9 +53,11 @@ func (v *Vocabulary) otherForms(word, inflection string) string {
 		stem = newStemmer().stemHash(word)
 	}
 	union := make([]byte, 0, 256)
+	// The vocabulary has only words, so it can't rule out an inflection that is none.
 	if _, found := v.words.find(inflection); found || wordLength(inflection) == 0 {
 		union = append(append(union, unionSeparator...), inflection...)
 	}
+	// byStem has only the lower half of each hash, so the whole hash is compared.
 	for id := range v.byStem.with(uint32(stem)) {
 		if form := v.words.term(id); v.stems[id] == stem && string(form) != word && string(form) != inflection {
 			union = append(append(union, unionSeparator...), form...)
@@ -111,8 +118,8 @@ func irregularStems(word, stem string) string {
 
 // stemFamilies has, for each line of irregular.txt, the sorted stems of its words.
 type stemFamilies struct {
-	// byStem finds them by the stem of the base form, which its regular forms share. byForm finds them by an irregular
-	// form. Its stem wouldn't do: "founded" is no form of "find".
+	// byStem is keyed by the stem of the base form, which its regular forms share. byForm is keyed by the irregular
+	// form itself, not by its stem: "founded" has the stem "found", but isn't a form of "find".
 	byStem, byForm map[string][]string
 }
 

@@ -23,14 +23,17 @@ func HeadingPath(content []byte) []byte {
 }
 
 // NamesHeading reports whether the query has more than half of the words of the last heading in a path. Stop words
-// don't count, and neither does the numbering of "3.1 Scope". A later number does, or "page" would name each "Page 14".
+// don't count, and neither does the numbering of "3.1 Scope". A later number counts, because otherwise the query "page"
+// would name every heading like "Page 14".
 func (q *Query) NamesHeading(a *Analyzer, path []byte) bool {
 	const separator = " > "
 	if at := bytes.LastIndex(path, []byte(separator)); at >= 0 {
 		path = path[at+len(separator):]
 	}
-	terms, isStopWord := q.positiveTerms(), stopWords()[a.name]
-	found, missing, numbering := 0, 0, true
+	terms := q.positiveTerms()
+	isStopWord := stopWords()[a.name]
+	var found, missing int
+	numbering := true // until the first token that doesn't begin with a digit
 	a.Each(string(path), func(w Token) {
 		first, _ := utf8.DecodeRune(w.Text)
 		numbering = numbering && unicode.IsDigit(first)

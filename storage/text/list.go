@@ -76,7 +76,8 @@ func newDenseBlock(postings []packed, impacts []impact) *denseBlock {
 // find returns the index of the posting at an offset, if there is one.
 func (d *denseBlock) find(at uint16) (index int, found bool) {
 	i := at % blockSize / 64
-	upTo := d.bits[i] << (63 - at%64) // the bit of at is now the highest
+	// This is a rank query. The shift drops the bits of later offsets, and makes the bit of at the sign bit.
+	upTo := d.bits[i] << (63 - at%64)
 	return int(d.ranks[i]) + bits.OnesCount64(upTo) - 1, int64(upTo) < 0
 }
 
@@ -133,9 +134,13 @@ func (l *PostingList) Clone() PostingList {
 
 // block returns the list's i-th block.
 func (l *PostingList) block(i int) blockPostings {
-	first, postings, impacts := &l.blocks[i], len(l.postings), len(l.impacts)
+	first := &l.blocks[i]
+	// The block ends where the next one begins, or with the list.
+	postings := len(l.postings)
+	impacts := len(l.impacts)
 	if i+1 < len(l.blocks) {
-		postings, impacts = int(l.blocks[i+1].postings), int(l.blocks[i+1].impacts)
+		postings = int(l.blocks[i+1].postings)
+		impacts = int(l.blocks[i+1].impacts)
 	}
 	return blockPostings{l.postings[first.postings:postings], l.impacts[first.impacts:impacts], first.dense}
 }
@@ -148,7 +153,8 @@ func (l *PostingList) between(first, end uint64) PostingList {
 			p := l.block(i)
 			part.blocks = append(part.blocks,
 				block{number, uint32(len(part.postings)), uint32(len(part.impacts)), p.dense})
-			part.postings, part.impacts = append(part.postings, p.postings...), append(part.impacts, p.impacts...)
+			part.postings = append(part.postings, p.postings...)
+			part.impacts = append(part.impacts, p.impacts...)
 		}
 	}
 	return part
@@ -158,7 +164,8 @@ func (l *PostingList) between(first, end uint64) PostingList {
 func (l *PostingList) appendTo(all []Posting) []Posting {
 	all = slices.Grow(all, len(l.postings))
 	for i := range l.blocks {
-		from, block := l.blocks[i].number*blockSize, l.block(i)
+		from := l.blocks[i].number * blockSize
+		block := l.block(i)
 		for _, p := range block.postings {
 			k := block.impacts[p.impact]
 			all = append(all, Posting{Number: from + uint64(p.at), Count: k.count, Length: k.length})
@@ -172,7 +179,10 @@ func (l *PostingList) appendTo(all []Posting) []Posting {
 func (l *PostingList) intersect(postings []Posting) []Posting {
 	kept := postings[:0]
 	for i := range l.blocks {
-		number, block := l.blocks[i].number, l.block(i)
+		number := l.blocks[i].number
+		block := l.block(i)
+		// The loop also passes the postings of earlier blocks, which the list doesn't have. Their offsets may match by
+		// chance, so the block number is compared too.
 		for ; len(postings) > 0 && postings[0].Number/blockSize <= number; postings = postings[1:] {
 			p := postings[0]
 			if k, found := block.find(uint16(p.Number % blockSize)); found && p.Number/blockSize == number {
@@ -203,11 +213,16 @@ func (m *Arena) List(postings []Posting) PostingList {
 	if len(postings) == 0 {
 		return PostingList{}
 	}
-	l, before := &m.made, m.size()
+	l := &m.made
+	before := m.size()
 	l.postings = slices.Grow(l.postings, len(postings))
 	for len(postings) > 0 {
-		number, first, firstImpact := postings[0].Number/blockSize, len(l.postings), len(l.impacts)
-		out, n := l.postings[first:first+len(postings)], 0
+		// Each round packs the postings of one block, straight into the capacity that Grow has reserved.
+		number := postings[0].Number / blockSize
+		first := len(l.postings)
+		firstImpact := len(l.impacts)
+		out := l.postings[first : first+len(postings)]
+		n := 0
 		for ; n < len(postings) && postings[n].Number/blockSize == number; n++ {
 			k := impact{postings[n].Count, postings[n].Length}
 			recent := &m.recent[(k.length<<2+k.count)%uint32(len(m.recent))]
@@ -217,7 +232,9 @@ func (m *Arena) List(postings []Posting) PostingList {
 			}
 			out[n] = packed{uint16(postings[n].Number % blockSize), *recent}
 		}
-		l.postings, postings = l.postings[:first+n], postings[n:]
+		l.postings = l.postings[:first+n]
+		postings = postings[n:]
+		// A block's indexes count from the start of its own list, not from that of the arena.
 		next := block{number, uint32(first - before.postings), uint32(firstImpact - before.impacts), nil}
 		if n >= densePostings {
 			next.dense = newDenseBlock(out[:n], l.impacts[firstImpact:])
@@ -238,6 +255,8 @@ func (m *Arena) size() listSize {
 // truncate frees the lists that were built since the arena had the given size.
 func (m *Arena) truncate(s listSize) {
 	l := &m.made
-	clear(l.blocks[s.blocks:])
-	l.blocks, l.postings, l.impacts = l.blocks[:s.blocks], l.postings[:s.postings], l.impacts[:s.impacts]
+	clear(l.blocks[s.blocks:]) // so that their dense blocks can be collected
+	l.blocks = l.blocks[:s.blocks]
+	l.postings = l.postings[:s.postings]
+	l.impacts = l.impacts[:s.impacts]
 }

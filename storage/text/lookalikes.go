@@ -15,8 +15,8 @@ import (
 const (
 	// maxNameTexts is how many snippets are read to see whether a word occurs in lower case.
 	maxNameTexts = 16
-	// longNameLetters is the length from which a name with a letter less, or with another ending, is hardly another
-	// name. From veryLongNameLetters on, that holds for any edit after its first letter.
+	// From longNameLetters on, dropping a letter of a name or changing its ending rarely gives another name. From
+	// veryLongNameLetters on, that holds for any edit after the first letter.
 	longNameLetters, veryLongNameLetters = 8, 10
 )
 
@@ -27,31 +27,34 @@ func isAnotherName(typed, candidate string, storedAsName bool) bool {
 	if !typedAsName && !storedAsName {
 		return false
 	}
-	a, b := []rune(fold(typed, nil)), []rune(candidate)
-	if len(a) == 0 || len(b) == 0 || a[0] != b[0] {
+	word := []rune(fold(typed, nil))
+	stored := []rune(candidate)
+	if len(word) == 0 || len(stored) == 0 || word[0] != stored[0] {
 		return true // Jason, Mason
 	}
-	at := 0
-	for at < len(a) && at < len(b) && a[at] == b[at] {
+	at := 0 // the first letter that differs
+	for at < len(word) && at < len(stored) && word[at] == stored[at] {
 		at++
 	}
+	sameLength := len(word) == len(stored)
+	swapped := sameLength && at+1 < len(word) && word[at+1] != stored[at+1]
 	switch {
-	case len(b) >= veryLongNameLetters:
+	case len(stored) >= veryLongNameLetters:
 		return false
-	case at == len(a) || at == len(b):
+	case at == len(word) || at == len(stored): // one has an extra letter at the end
 		return true // Julia, Julian
-	case len(a) == len(b) && at+1 < len(a) && a[at+1] != b[at+1]: // two letters are swapped
-		return at+2 == len(a) && slices.Contains(a[at:], 'a') // Christian, Christina
-	case a[len(a)-1] != b[len(b)-1]:
+	case swapped:
+		return at+2 == len(word) && slices.Contains(word[at:], 'a') // Christian, Christina
+	case word[len(word)-1] != stored[len(stored)-1]:
 		return true // Mario, Maria
-	case len(a) == len(b):
-		return !areAdjacentKeys(a[at], b[at]) // Marta, Maria
-	case !typedAsName || !storedAsName: // it may well be no name: "budgt" for a heading, "Recive" to begin a sentence
+	case sameLength: // one letter is replaced
+		return !areAdjacentKeys(word[at], stored[at]) // Marta, Maria
+	case !typedAsName || !storedAsName: // it may not be a name: "budgt" for a heading, "Recive" to begin a sentence
 		return false
-	case len(a) > len(b):
-		return a[at] != a[at-1] // Marisa, Maria; but a key may be pressed twice
+	case len(word) > len(stored):
+		return word[at] != word[at-1] // Marisa, Maria; but a key may be pressed twice
 	}
-	return len(b) < longNameLetters // Marina, Martina
+	return len(stored) < longNameLetters // Marina, Martina
 }
 
 // markNames marks the clauses of the words that the query has with a capital first letter within a sentence. It is for
@@ -92,8 +95,12 @@ func isInTitleCase(query string) bool {
 // areAdjacentKeys reports whether two letters are side by side on a QWERTY keyboard.
 func areAdjacentKeys(a, b rune) bool {
 	const rows = "qwertyuiop asdfghjkl zxcvbnm"
-	i, j := strings.IndexRune(rows, a), strings.IndexRune(rows, b)
-	return i >= 0 && j >= 0 && (i == j+1 || j == i+1)
+	i := strings.IndexRune(rows, a)
+	j := strings.IndexRune(rows, b)
+	if i < 0 || j < 0 {
+		return false
+	}
+	return i == j+1 || j == i+1
 }
 
 // isName reports whether some snippets and their titles have a term only with a capital letter.
@@ -104,8 +111,11 @@ func (s *search) isName(term string, numbers []uint64) (bool, error) {
 				continue
 			}
 			content, err := read(number)
-			if err != nil || s.Analyzer.hasInLowerCase(content, term) {
+			if err != nil {
 				return false, err
+			}
+			if s.Analyzer.hasInLowerCase(content, term) {
+				return false, nil
 			}
 		}
 	}
@@ -116,12 +126,18 @@ func (s *search) isName(term string, numbers []uint64) (bool, error) {
 // an identifier doesn't count, because names are in lower case there too.
 func (a *Analyzer) hasInLowerCase(s, term string) (found bool) {
 	a.Each(s, func(w Token) {
-		if found || w.Kind == Variant || string(w.Text) != term || isCapitalized(s[w.From:]) {
+		if found { // Each can't be stopped
 			return
 		}
-		before, after := s[max(w.From-1, 0):w.From], s[w.To:min(w.To+2, len(s))]
+		isTerm := w.Kind != Variant && string(w.Text) == term
+		if !isTerm || isCapitalized(s[w.From:]) {
+			return
+		}
+		before := s[max(w.From-1, 0):w.From]
+		after := s[w.To:min(w.To+2, len(s))] // two bytes tell the dot in maria.org from the end of a sentence
 		inAddress := len(after) == 2 && after[0] == '.' && ascii[after[1]] != 0
-		found = !inAddress && !strings.ContainsAny(before+after[:min(len(after), 1)], "@/_") && before != "."
+		connected := strings.ContainsAny(before+after[:min(len(after), 1)], "@/_") || before == "."
+		found = !inAddress && !connected
 	})
 	return found
 }

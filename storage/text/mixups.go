@@ -8,7 +8,7 @@ import (
 )
 
 // A query about Mario is close to a text about Maria: by its other words, and even more by its vector, because an
-// embedding model hardly tells two such names apart. Their spelling does.
+// embedding model can hardly tell two such names apart. So this file compares their spelling.
 
 // minNameLetters is the length of the shortest name. Every word of two letters is one edit away from many others.
 const minNameLetters = 3
@@ -30,7 +30,8 @@ func NamesIn(analyzer, query string) (names Names) {
 	}
 	heading := isInTitleCase(query)
 	for word, inSentence := range capitalizedWords(query) {
-		if names = append(names, queryName{word, inSentence && !heading}); len(names) == maxTypoWords {
+		names = append(names, queryName{word: word, certain: inSentence && !heading})
+		if len(names) == maxTypoWords {
 			break
 		}
 	}
@@ -39,7 +40,8 @@ func NamesIn(analyzer, query string) (names Names) {
 
 // MixedUpIn reports whether a text lacks one of the names, and has another name that is one edit away from it.
 func (names Names) MixedUpIn(s string) bool {
-	if len(names) == 1 && beginsWithWord(s, names[0].word) { // as the turns of the speaker whom a query names do
+	// A shortcut for a common case: the turns of the speaker whom a query names begin with that name.
+	if len(names) == 1 && beginsWithWord(s, names[0].word) {
 		return false
 	}
 	present := make([]bool, len(names)) // whether the text is known to have a name, which takes a scan to find out
@@ -48,11 +50,13 @@ func (names Names) MixedUpIn(s string) bool {
 			continue
 		}
 		for i, n := range names {
-			if !present[i] && n.looksLike(other) {
-				if present[i] = hasWord(s, n.word); !present[i] {
-					return true
-				}
+			if present[i] || !n.looksLike(other) {
+				continue
 			}
+			if !hasWord(s, n.word) {
+				return true
+			}
+			present[i] = true
 		}
 	}
 	return false
@@ -60,31 +64,51 @@ func (names Names) MixedUpIn(s string) bool {
 
 // looksLike reports whether a word is one edit away from the name, and not just another form of it.
 func (n queryName) looksLike(other string) bool {
-	if !oneEditApart(n.word, []byte(other)) || n.word+"s" == other || other+"s" == n.word {
+	if !oneEditApart(n.word, []byte(other)) {
 		return false
 	}
+	plural := n.word+"s" == other || other+"s" == n.word
+	if plural {
+		return false
+	}
+	if n.certain {
+		return true
+	}
 	// Ordinary words begin sentences too: "Book" and "Look", "Move" and "Moved".
-	return n.certain || n.word[0] == other[0] && n.word+"d" != other && other+"d" != n.word
+	pastTense := n.word+"d" == other || other+"d" == n.word
+	return n.word[0] == other[0] && !pastTense
 }
 
 // capitalizedWords yields, in lower case, the words that may be names in an English text, and whether each stands
-// within a sentence. They have only the letters a to z, of which just the first is a capital.
+// within a sentence.
 func capitalizedWords(s string) iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
 		inSentence := false
 		for piece := range strings.FieldsSeq(s) {
 			for word := range strings.FieldsFuncSeq(piece, separatesWords) {
-				if len(word) < minNameLetters || !isCapitalized(word) || !isASCII(word) ||
-					strings.ContainsFunc(word[1:], func(r rune) bool { return !unicode.IsLower(r) }) {
+				if !isSpelledLikeName(word) {
 					continue
 				}
-				if word = strings.ToLower(word); !stopWords()[Standard][word] && !yield(word, inSentence) {
+				word = strings.ToLower(word)
+				if stopWords()[Standard][word] {
+					continue
+				}
+				if !yield(word, inSentence) {
 					return
 				}
 			}
 			inSentence = !endsSentence(piece)
 		}
 	}
+}
+
+// isSpelledLikeName reports whether a word is long enough for a name, and has only the letters a to z, of which just
+// the first is a capital.
+func isSpelledLikeName(word string) bool {
+	if len(word) < minNameLetters || !isCapitalized(word) {
+		return false
+	}
+	return isASCII(word) && !strings.ContainsFunc(word[1:], func(r rune) bool { return !unicode.IsLower(r) })
 }
 
 func beginsWithWord(s, word string) bool {

@@ -47,9 +47,11 @@ func (x *OwnerIndex) Vocabulary() *Vocabulary { return x.vocabulary }
 
 // head returns the head of a term's posting list, or nil if the index doesn't have the term. The caller holds mu.
 func (x *OwnerIndex) head(term string) *uint32 {
-	table, heads := &x.others, x.otherHeads
+	table := &x.others
+	heads := x.otherHeads
 	if wordLength(term) > 0 {
-		table, heads = &x.vocabulary.words, x.wordHeads
+		table = &x.vocabulary.words
+		heads = x.wordHeads
 	}
 	if id, found := table.find(term); found {
 		return &heads[id]
@@ -81,6 +83,7 @@ func (x *OwnerIndex) Add(number uint64, tokens Tokens) {
 		if head == nil {
 			head = x.addTerm(string(token))
 		}
+		// The newest posting is first, so the head is this snippet's if the term has occurred in it before.
 		if *head == 0 || x.postings[*head].snippet != at {
 			x.postings = append(x.postings, linkedPosting{snippet: at, next: *head})
 			*head = uint32(len(x.postings) - 1)
@@ -117,12 +120,15 @@ func (x *OwnerIndex) Compact() {
 			sorted[len(sorted)-1].next = 0
 		}
 	}
-	x.postings, x.snippets = sorted, slices.Clone(x.snippets)
-	x.wordHeads, x.otherHeads = slices.Clone(x.wordHeads), slices.Clone(x.otherHeads)
+	x.postings = sorted
+	x.snippets = slices.Clone(x.snippets)
+	x.wordHeads = slices.Clone(x.wordHeads)
+	x.otherHeads = slices.Clone(x.otherHeads)
 	x.others.shrink()
 	v := x.vocabulary
 	v.words.shrink()
-	v.stems, v.byStem.links = slices.Clone(v.stems), slices.Clone(v.byStem.links)
+	v.stems = slices.Clone(v.stems)
+	v.byStem.links = slices.Clone(v.byStem.links)
 }
 
 // Bytes returns the approximate memory of the index.
@@ -139,17 +145,18 @@ func (x *OwnerIndex) Bytes() int {
 func (x *OwnerIndex) appendPostings(list []Posting, term string, end, position uint64) []Posting {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	head, n := x.head(term), len(list)
+	head := x.head(term)
 	if head == nil {
 		return list
 	}
+	n := len(list)
 	for at := *head; at != 0; at = x.postings[at].next {
 		p := &x.postings[at]
 		if s := &x.snippets[p.snippet]; s.number < end && s.deletedAt > position {
 			list = append(list, Posting{s.number, p.count, s.length})
 		}
 	}
-	slices.Reverse(list[n:])
+	slices.Reverse(list[n:]) // the linked list has the newest first
 	return list
 }
 
@@ -162,15 +169,19 @@ type ownersPart struct {
 // NewOwnersPart returns a Part with the snippets that some indexes have at a position, at which end is the number of
 // the next snippet. The part has no deleted snippets.
 func NewOwnersPart(indexes []*OwnerIndex, end, position uint64) Part {
-	from, to := end, uint64(0)
+	from := end
+	var to uint64
 	for _, x := range indexes {
 		x.mu.RLock()
 		if n := len(x.snippets); n > 0 {
-			from, to = min(from, x.snippets[0].number), max(to, x.snippets[n-1].number+1)
+			from = min(from, x.snippets[0].number)
+			to = max(to, x.snippets[n-1].number+1)
 		}
 		x.mu.RUnlock()
 	}
-	return &ownersPart{indexes, from, min(max(from, to), end), position}
+	// The range is empty if there are no snippets, and leaves out those that later commits have added.
+	to = min(max(from, to), end)
+	return &ownersPart{indexes, from, to, position}
 }
 
 func (p *ownersPart) Numbers() (from, to uint64) { return p.from, p.to }

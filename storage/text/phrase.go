@@ -16,6 +16,7 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 	}
 	if len(candidates) > maxPhraseRead-s.phraseTexts {
 		if c.Not {
+			// Verifying only some candidates would return hits that have the excluded phrase.
 			return nil, &TooBroadError{fmt.Sprintf(
 				"%d snippets have all the words of the excluded phrase %q, and a search reads at most %d for its "+
 					"phrases: use rarer words",
@@ -25,12 +26,15 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 		candidates = s.likeliest(candidates)
 	}
 	s.phraseTexts += len(candidates)
-	found, pattern, signature := candidates[:0], newPattern(c.Terms), phraseSignature(c.Terms)
+	found := candidates[:0]
+	pattern := newPattern(c.Terms)
+	signature := phraseSignature(c.Terms)
 	for _, p := range candidates {
 		if err := s.ctx.Err(); err != nil {
 			return nil, err
 		}
 		inTitle := s.Title != nil && p.Count >= titleBoost // necessary for a match in the title
+		// A signature covers only the text, so it can't rule out a match in the title.
 		if s.Signatures != nil && !inTitle {
 			if signatures := s.Signatures(p.Number); signatures != nil && signatures.lacks(p.Number, signature) {
 				continue
@@ -46,13 +50,15 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 			if err != nil {
 				return nil, err
 			}
+			// The phrase counts in the title as a token does in AppendTokens.
 			times := uint32(titleBoost)
 			if beginsWith(content, title) {
 				times--
 			}
 			count += times * pattern.count(s.Analyzer, title)
 		}
-		if p.Count = count; count > 0 {
+		if count > 0 {
+			p.Count = count
 			found = append(found, p)
 		}
 	}
@@ -63,6 +69,7 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 // the likeliest to contain the phrase, and would rank highest.
 func (s *search) likeliest(all []Posting) []Posting {
 	slices.SortFunc(all, func(a, b Posting) int {
+		// Cross-multiplying compares Count/Length without a division.
 		return cmp.Or(-cmp.Compare(uint64(a.Count)*uint64(b.Length), uint64(b.Count)*uint64(a.Length)), compare(a, b))
 	})
 	all = all[:min(len(all), likelyPhrases)]
@@ -86,6 +93,7 @@ func (s *search) withAllTerms(terms []string) ([]Posting, error) {
 				return nil, err
 			}
 		}
+		// Only the shortest list is scanned. Its snippets are looked up in the others.
 		slices.SortFunc(lists, func(a, b PostingList) int { return cmp.Compare(a.Len(), b.Len()) })
 		first := len(all)
 		all = lists[0].appendTo(all)

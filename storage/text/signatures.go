@@ -20,7 +20,8 @@ func (s *PhraseSignatures) Add(number uint64, tokens Tokens) {
 	s.skipTo(number)
 	for b := tokens.b; len(b) > padding; {
 		term, plain, rest := cutToken(b)
-		if b = rest; plain {
+		b = rest
+		if plain {
 			s.hashes = append(s.hashes, termHash(term))
 		}
 	}
@@ -37,13 +38,16 @@ func (s *PhraseSignatures) skipTo(number uint64) {
 // Extend returns a copy of s that continues with the signatures of other for the numbers [s.End(), end). other must
 // cover all of these numbers.
 func (s *PhraseSignatures) Extend(other *PhraseSignatures, end uint64) *PhraseSignatures {
-	first, last := s.End()-other.First, end-other.First
+	// The new signatures are other.ends[first:last].
+	first := s.End() - other.First
+	last := end - other.First
 	from := other.begin(first)
 	joined := &PhraseSignatures{
 		First:  s.First,
 		hashes: slices.Concat(s.hashes, other.hashes[from:other.begin(last)]),
 		ends:   slices.Concat(s.ends, other.ends[first:last]),
 	}
+	// The copied ends are still offsets in other.hashes.
 	for i := len(s.ends); i < len(joined.ends); i++ {
 		joined.ends[i] += uint32(len(s.hashes)) - from
 	}
@@ -51,7 +55,10 @@ func (s *PhraseSignatures) Extend(other *PhraseSignatures, end uint64) *PhraseSi
 }
 
 // Trim frees unused capacity.
-func (s *PhraseSignatures) Trim() { s.hashes, s.ends = slices.Clone(s.hashes), slices.Clone(s.ends) }
+func (s *PhraseSignatures) Trim() {
+	s.hashes = slices.Clone(s.hashes)
+	s.ends = slices.Clone(s.ends)
+}
 
 // Bytes returns the memory that the signatures take.
 func (s *PhraseSignatures) Bytes() int { return len(s.hashes) + 4*len(s.ends) }

@@ -24,21 +24,31 @@ const skipInterval = 16
 
 // cutOwner splits the first owner and its encoded postings off a chunk. ok is false if the chunk is damaged.
 func cutOwner(chunk []byte) (owner uint32, body, rest []byte, ok bool) {
+	// The postings follow two uvarints: the owner's number and their size. A search passes many owners to find one, so
+	// the usual cases are decoded inline: a number of one, two or three bytes, and a size of one byte.
 	var number, size uint64
-	var n int
-	switch { // the fast paths are for a size of one byte
+	var n int // the length of both uvarints
+	switch {
 	case len(chunk) > 1 && chunk[0]|chunk[1] < 0x80:
-		number, size, n = uint64(chunk[0]), uint64(chunk[1]), 2
+		number = uint64(chunk[0])
+		size = uint64(chunk[1])
+		n = 2
 	case len(chunk) > 2 && chunk[0] >= 0x80 && chunk[1]|chunk[2] < 0x80:
-		number, size, n = uint64(chunk[0]&0x7f)|uint64(chunk[1])<<7, uint64(chunk[2]), 3
+		number = uint64(chunk[0]&0x7f) | uint64(chunk[1])<<7
+		size = uint64(chunk[2])
+		n = 3
 	case len(chunk) > 3 && chunk[0]&chunk[1] >= 0x80 && chunk[2]|chunk[3] < 0x80:
-		number, size, n = uint64(chunk[0]&0x7f)|uint64(chunk[1]&0x7f)<<7|uint64(chunk[2])<<14, uint64(chunk[3]), 4
+		number = uint64(chunk[0]&0x7f) | uint64(chunk[1]&0x7f)<<7 | uint64(chunk[2])<<14
+		size = uint64(chunk[3])
+		n = 4
 	default:
-		var m int
-		if number, n = binary.Uvarint(chunk); n <= 0 || number > math.MaxUint32 {
+		number, n = binary.Uvarint(chunk)
+		if n <= 0 || number > math.MaxUint32 {
 			return 0, nil, nil, false
 		}
-		if size, m = binary.Uvarint(chunk[n:]); m <= 0 {
+		var m int
+		size, m = binary.Uvarint(chunk[n:])
+		if m <= 0 {
 			return 0, nil, nil, false
 		}
 		n += m
@@ -67,18 +77,23 @@ func (s *OwnerSpan) NeedsSkips() bool {
 // AddSkips builds the skip list, so that AppendPostings needn't scan the span from its start.
 func (s *OwnerSpan) AddSkips() error {
 	var buffer [256]skip
-	skips, previous, since := buffer[:0], uint32(0), 0
+	skips := buffer[:0]
+	var previous uint32 // the last owner
+	var since int       // the owners since the last skip
 	for rest := s.Chunks; len(rest) > 0; since++ {
 		owner, _, next, ok := cutOwner(rest)
 		if !ok {
 			return errPostings
 		}
-		if since >= skipInterval && owner != previous { // an owner may continue from the previous chunk
-			skips, since = append(skips, skip{owner, uint32(len(s.Chunks) - len(rest))}), 0
+		// An owner may continue from the previous chunk. A skip to that place would miss its first postings.
+		if since >= skipInterval && owner != previous {
+			skips = append(skips, skip{owner, uint32(len(s.Chunks) - len(rest))})
+			since = 0
 		}
-		previous, rest = owner, next
+		previous = owner
+		rest = next
 	}
-	s.skips = append([]skip{}, skips...)
+	s.skips = append([]skip{}, skips...) // not nil even if it is empty, so that NeedsSkips turns false
 	return nil
 }
 
@@ -87,6 +102,7 @@ func (s *OwnerSpan) AddSkips() error {
 func (s *OwnerSpan) AppendPostings(list []Posting, owners []uint32) ([]Posting, error) {
 	rest := s.Chunks
 	for _, wanted := range owners {
+		// Jump to the last skip at or before the owner, unless the scan is already past it.
 		if i := sort.Search(len(s.skips), func(i int) bool { return s.skips[i].owner > wanted }); i > 0 {
 			if ahead := s.Chunks[s.skips[i-1].offset:]; len(ahead) < len(rest) {
 				rest = ahead
@@ -100,7 +116,8 @@ func (s *OwnerSpan) AppendPostings(list []Posting, owners []uint32) ([]Posting, 
 			if owner > wanted {
 				break
 			}
-			if rest = next; owner == wanted {
+			rest = next
+			if owner == wanted {
 				var err error
 				if list, err = decodePostings(body, list); err != nil {
 					return nil, err

@@ -51,7 +51,9 @@ func (t *termTable) appendWithPrefix(list []string, prefix string) []string {
 
 // shrink frees unused capacity.
 func (t *termTable) shrink() {
-	t.text, t.ends, t.byHash.links = slices.Clone(t.text), slices.Clone(t.ends), slices.Clone(t.byHash.links)
+	t.text = slices.Clone(t.text)
+	t.ends = slices.Clone(t.ends)
+	t.byHash.links = slices.Clone(t.byHash.links)
 }
 
 func (t *termTable) bytes() int { return cap(t.text) + 4*cap(t.ends) + t.byHash.bytes() }
@@ -72,14 +74,17 @@ func (c *hashChains) add(hash uint32) {
 	c.links = append(c.links, link{hash: hash})
 	first := len(c.links) - 1
 	if len(c.links) > len(c.heads) {
-		c.heads, first = make([]uint32, max(2*len(c.heads), 16)), 0
+		// The table is full. Double it, and insert all ids again instead of only the new one.
+		c.heads = make([]uint32, max(2*len(c.heads), 16))
 		c.filter = make([]uint64, len(c.heads)/4)
+		first = 0
 	}
 	for id := first; id < len(c.links); id++ {
 		hash := c.links[id].hash
 		c.filter[hash&uint32(len(c.filter)-1)] |= filterBits(hash)
 		head := &c.heads[hash&uint32(len(c.heads)-1)]
-		c.links[id].next, *head = *head, uint32(id+1)
+		c.links[id].next = *head
+		*head = uint32(id + 1)
 	}
 }
 

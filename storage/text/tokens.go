@@ -30,7 +30,8 @@ const titleBoost = 2
 // less, because the text already contains the title once.
 func beginsWith(s, title string) bool {
 	rest, found := strings.CutPrefix(strings.TrimLeft(s, "#* \n"), title)
-	return found && (rest == "" || ascii[rest[0]] == 0)
+	endsWord := rest == "" || ascii[rest[0]] == 0
+	return found && endsWord
 }
 
 // AppendTokens tokenizes s, using b as the buffer. It returns the extended buffer, and the tokens of s and of its
@@ -70,10 +71,17 @@ func (a *Analyzer) appendTokens(b []byte, s string) (_ []byte, count int) {
 		b = append(binary.AppendUvarint(b, head), token.Text...)
 	}}
 	for i := 0; i < len(s); i = p.step(i) {
-		if a.stem == nil && p.joined <= 1 && i > 0 && s[i-1] == ' ' {
-			before, n := len(b), 0
-			if b, n = appendSimple(b, s[i:]); n > 0 {
-				i, count, p.joined = i+len(b)-before, count+n, 0
+		// The fast path copies words unchanged, past the tokenizer. So it can't be used with a stemmer, within a word,
+		// or while a compound still has to emit its variants.
+		afterSpace := i > 0 && s[i-1] == ' '
+		if a.stem == nil && p.joined <= 1 && afterSpace {
+			before := len(b)
+			var words int
+			b, words = appendSimple(b, s[i:])
+			if words > 0 {
+				i += len(b) - before // it has consumed as many bytes as it has appended
+				count += words
+				p.joined = 0
 			}
 		}
 	}
@@ -91,15 +99,17 @@ func appendSimple(b []byte, s string) (_ []byte, count int) {
 	for ; len(s) > padding; count++ {
 		low, high := load64(s), load64(s[8:])
 		n := lowercaseRun(low)
-		n += n >> 3 * lowercaseRun(high)
+		n += n >> 3 * lowercaseRun(high) // the second half counts only if n is 8
 		if n == 0 || n == padding || s[n] != ' ' {
 			break
 		}
+		// All 16 bytes are stored. What lies beyond the word is overwritten by the next token, or cut off.
 		token := b[at : at+1+padding]
 		token[0] = byte(n<<1 | 1)
 		binary.LittleEndian.PutUint64(token[1:], low)
 		binary.LittleEndian.PutUint64(token[9:], high)
-		at, s = at+n+1, s[n+1:]
+		at += n + 1
+		s = s[n+1:]
 	}
 	return b[:at], count
 }
@@ -115,6 +125,7 @@ func load64(s string) uint64 {
 func lowercaseRun(x uint64) int {
 	const each = 0x0101010101010101
 	low := x & (0x7f * each) // so that no sum carries into the next byte
+	// The top bit of a byte is set if the byte is at least 'a', isn't above 'z', and is ASCII.
 	letters := (low + (0x80-'a')*each) &^ (low + (0x7f-'z')*each) &^ x
 	return bits.TrailingZeros64(^letters&(0x80*each)) >> 3
 }

@@ -37,7 +37,7 @@ func (r *Tombstones) Mark(number, position uint64) {
 }
 
 func (p *tombstonePage) mark(at, position uint64) {
-	p.since[at].Store(position)
+	p.since[at].Store(position) // first, because a reader that sees the bit goes on to read the position
 	p.bits[at/64].Or(1 << (at % 64))
 }
 
@@ -63,13 +63,15 @@ func (r *Tombstones) page(number uint64) *tombstonePage {
 
 // Has reports whether a snippet is deleted in the state at a position.
 func (r *Tombstones) Has(number, position uint64) bool {
-	page, at := r.existingPage(number), number%tombstonePageLen
+	page := r.existingPage(number)
+	at := number % tombstonePageLen
 	return page != nil && page.bits[at/64].Load()>>(at%64)&1 == 1 && page.since[at].Load() <= position
 }
 
 // existingPage returns the page of a number, or nil if no number of that page has a tombstone.
 func (r *Tombstones) existingPage(number uint64) *tombstonePage {
-	if pages, i := *r.pages.Load(), number/tombstonePageLen; i < uint64(len(pages)) {
+	pages := *r.pages.Load()
+	if i := number / tombstonePageLen; i < uint64(len(pages)) {
 		return pages[i].Load()
 	}
 	return nil
@@ -96,7 +98,9 @@ func (r *Tombstones) countAmong(base uint64, snippets *blockBitmap, position uin
 		}
 		for i := range page.bits {
 			deleted := page.bits[i].Load() & snippets[offset/64+uint64(i)]
-			if r.newest.Load() <= position { // loaded after the bits, so it covers them
+			// If no tombstone is newer than the position, the bits alone give the count. newest is loaded after the
+			// bits, so it covers them.
+			if r.newest.Load() <= position {
 				n += bits.OnesCount64(deleted)
 				continue
 			}
@@ -128,11 +132,14 @@ func (r *Tombstones) Without(from, to, position uint64) *Tombstones {
 	return next
 }
 
+// without is Tombstones.Without for the page that begins at the number first. It returns nil if no tombstone is left.
 func (p *tombstonePage) without(first, from, to, position uint64) *tombstonePage {
 	var left *tombstonePage
 	for i := range p.since {
-		number, since := first+uint64(i), p.since[i].Load()
-		if since == 0 || number >= from && number < to && since <= position {
+		number := first + uint64(i)
+		since := p.since[i].Load()
+		dropped := number >= from && number < to && since <= position
+		if since == 0 || dropped {
 			continue
 		}
 		if left == nil {

@@ -37,8 +37,8 @@ type UnknownWord struct {
 // if there is none. It passes over those that are likely to be another name.
 func (u *UnknownWord) Correction() (best string) {
 	for word, n := range u.Candidates {
-		if cmp.Or(cmp.Compare(u.Candidates[best], n), strings.Compare(word, best)) < 0 &&
-			!isAnotherName(u.Word, word, slices.Contains(u.Names, word)) {
+		better := cmp.Or(cmp.Compare(u.Candidates[best], n), strings.Compare(word, best)) < 0
+		if better && !isAnotherName(u.Word, word, slices.Contains(u.Names, word)) {
 			best = word
 		}
 	}
@@ -64,6 +64,7 @@ func UnknownToBoth(a, b []UnknownWord) []UnknownWord {
 				sums[candidate] += n
 			}
 		}
+		// A candidate stays a name only if neither index has it in lower case.
 		names := slices.DeleteFunc(slices.Concat(word.Names, b[i].Names), func(name string) bool {
 			return word.hasInLowerCase(name) || b[i].hasInLowerCase(name)
 		})
@@ -103,6 +104,7 @@ func (q *Query) MarkCorrections(a *Analyzer, typed, corrected string) {
 	if typed == corrected {
 		return
 	}
+	// Correct replaces one word by one word, so the pieces of both texts line up.
 	before := strings.Fields(typed)
 	for i, piece := range strings.Fields(corrected) {
 		if i >= len(before) || piece == before[i] {
@@ -111,7 +113,8 @@ func (q *Query) MarkCorrections(a *Analyzer, typed, corrected string) {
 		term := ParsePlain(a, piece).Clauses // the correction, and perhaps the s of a possessive
 		for k := range q.Clauses {
 			if c := &q.Clauses[k]; len(term) > 0 && !c.operator() && c.Terms[0] == term[0].Terms[0] {
-				c.Corrected, c.Name = true, strings.ContainsFunc(piece, unicode.IsUpper)
+				c.Corrected = true
+				c.Name = strings.ContainsFunc(piece, unicode.IsUpper)
 			}
 		}
 	}
@@ -147,8 +150,8 @@ func (ix *Index) UnknownWords(ctx context.Context, query string) ([]UnknownWord,
 }
 
 // correctableWords yields the words of a query that may be corrected, with their offsets. These are ordinary words of
-// a sentence. Whatever is quoted, has an operator or looks like a name in a program was probably typed with care, and
-// a similar name is another thing.
+// a sentence. Whatever is quoted, has an operator or looks like an identifier was probably typed with care, and a
+// similar identifier means something else.
 func correctableWords(query string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		for at := 0; at < len(query); {
@@ -250,6 +253,7 @@ func (s *search) has(term string) (bool, error) {
 		}
 	}
 	if part > 0 {
+		// Remember the parts that lack the term, so that the search itself needn't look there again.
 		if s.emptyParts == nil {
 			s.emptyParts = map[string]int{}
 		}
@@ -284,7 +288,8 @@ func (s *search) findCandidates(u *UnknownWord) error {
 
 // addCandidate adds a spelling, if a snippet that the filter keeps has its term.
 func (s *search) addCandidate(u *UnknownWord, spelling, term string) error {
-	n, sample := 0, make([]uint64, 0, maxNameTexts)
+	docFreq := 0
+	sample := make([]uint64, 0, maxNameTexts) // the snippets that isName reads
 	for part := range s.Parts {
 		before := s.arena.size()
 		list, err := s.read(s.Parts[part], term)
@@ -292,7 +297,8 @@ func (s *search) addCandidate(u *UnknownWord, spelling, term string) error {
 			return err
 		}
 		if s.Keeps == nil && len(sample) == maxNameTexts {
-			n += s.countLive(part, &list)
+			// Only the count is still needed, and without a filter that takes no loop over the postings.
+			docFreq += s.countLive(part, &list)
 			list = PostingList{}
 		}
 		for _, p := range s.withoutDeleted(list.appendTo(nil)) {
@@ -303,16 +309,20 @@ func (s *search) addCandidate(u *UnknownWord, spelling, term string) error {
 					continue
 				}
 			}
-			if n++; len(sample) < maxNameTexts {
+			docFreq++
+			if len(sample) < maxNameTexts {
 				sample = append(sample, p.Number)
 			}
 		}
 		s.arena.truncate(before)
 	}
-	if n == 0 || u.Candidates[spelling] > 0 {
+	if docFreq == 0 {
 		return nil
 	}
-	u.Candidates[spelling] = n
+	if u.Candidates[spelling] > 0 { // findStemmedCandidates may reach a spelling in two ways
+		return nil
+	}
+	u.Candidates[spelling] = docFreq
 	name, err := s.isName(term, sample)
 	if name {
 		u.Names = append(u.Names, spelling)
@@ -345,7 +355,8 @@ func (s *search) findStemmedCandidates(u *UnknownWord, v *Vocabulary, word strin
 		return nil
 	}
 	// A typo in the stem leaves the ending as it is: "pianting" has the stem "piant", which is close to "paint".
-	own, letters := string(s.Analyzer.stemmed([]byte(word))), []rune(word)
+	own := string(s.Analyzer.stemmed([]byte(word)))
+	letters := []rune(word)
 	for _, stem := range v.neighbours(own) {
 		spellings := append(transpositions(letters), stem)
 		for changed := range 2 { // the stemmer may have changed the last letter, as from y to i

@@ -56,19 +56,21 @@ func findClass(r rune) class {
 		if r == 0xAD { // soft hyphen
 			return joiner
 		}
-		if (unicode.IsLetter(r) || unicode.IsNumber(r)) && !(r >= 0x2B9 && r <= 0x2BF) { // these are apostrophes
+		alphanumeric := unicode.IsLetter(r) || unicode.IsNumber(r)
+		apostrophe := r >= 0x2B9 && r <= 0x2BF // Unicode calls these modifier letters
+		if alphanumeric && !apostrophe {
 			return letter
 		}
 		return none
-	case unicode.IsMark(r) || unicode.Is(unicode.Cf, r) || secondJamo(r) || r == 0xFF9E || r == 0xFF9F || skinTone(r):
+	case unicode.IsMark(r), unicode.Is(unicode.Cf, r), secondJamo(r), halfwidthVoicing(r), skinTone(r):
 		return joiner
-	case unicode.Is(unicode.So, r) && (r >= 0x2600 && r < 0x27C0 || r >= 0x1F000 && r < 0x1FB00):
+	case unicode.Is(unicode.So, r) && inEmojiBlock(r):
 		return emoji
 	case unicode.IsDigit(r):
 		return letter
 	case !unicode.IsLetter(r) && !unicode.IsNumber(r):
 		return none
-	case r < 0xE00:
+	case r < 0xE00: // Thai is the first script without spaces, so this saves the lookups below
 		return letter
 	case r == 0x30FC || r == 0xFF70 || unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana):
 		return ideograph // also the sign for a long vowel, which belongs to two scripts
@@ -81,6 +83,13 @@ func findClass(r rune) class {
 // secondJamo reports whether a Korean letter continues a syllable.
 func secondJamo(r rune) bool { return r >= 0x1160 && r <= 0x11FF }
 
+// halfwidthVoicing reports whether a character is a voicing mark of halfwidth Katakana. Unicode classifies these two
+// as letters, not as marks.
+func halfwidthVoicing(r rune) bool { return r == 0xFF9E || r == 0xFF9F }
+
+// inEmojiBlock reports whether a character is in one of the Unicode blocks of symbols, dingbats and pictographs.
+func inEmojiBlock(r rune) bool { return r >= 0x2600 && r < 0x27C0 || r >= 0x1F000 && r < 0x1FB00 }
+
 // skinTone reports whether a character is the colour of the emoji before it.
 func skinTone(r rune) bool { return r >= 0x1F3FB && r <= 0x1F3FF }
 
@@ -89,7 +98,8 @@ func clusterEnd(s string, i int) int {
 	_, size := utf8.DecodeRuneInString(s[i:])
 	for i += size; i < len(s); i += size {
 		var r rune
-		if r, size = utf8.DecodeRuneInString(s[i:]); classOf(r) != joiner {
+		r, size = utf8.DecodeRuneInString(s[i:])
+		if classOf(r) != joiner {
 			break
 		}
 	}
@@ -133,9 +143,9 @@ func fold(s string, lowerTurkish *cases.Caser) string {
 	if turkish {
 		s = lowerTurkish.String(s)
 	}
-	s = norm.NFKC.String(foldCase.String(s))
+	s = norm.NFKC.String(foldCase.String(s)) // case folding doesn't preserve the normal form
 	s = strings.Map(simplifyRune, s)
-	if !turkish {
+	if !turkish { // the Turkish stemmer needs the ı, so there Analyzer.stemmed replaces it afterwards
 		s = string(withoutDotless([]byte(s)))
 	}
 	return equivalentLetters.Replace(s)
@@ -203,7 +213,13 @@ func withoutDotless(word []byte) []byte {
 
 // visible is a mapping for strings.Map that drops invisible characters.
 func visible(r rune) rune {
-	if r == 0xAD || r >= 0x300 && (unicode.In(r, unicode.Cf, unicode.Variation_Selector) || skinTone(r)) {
+	if r == 0xAD { // the soft hyphen, the only one below U+0300
+		return -1
+	}
+	if r < 0x300 {
+		return r
+	}
+	if unicode.In(r, unicode.Cf, unicode.Variation_Selector) || skinTone(r) {
 		return -1
 	}
 	return r
@@ -220,7 +236,7 @@ func simplifyRune(r rune) rune {
 		r >= 0x591 && r <= 0x5C7, r >= 0x610 && r <= 0x61A, r == 0x640, r >= 0x64B && r <= 0x65F, r == 0x670,
 		r >= 0x6D6 && r <= 0x6ED && unicode.IsMark(r):
 		return -1
-	case r < 0x400 || r >= 0x1F00 && r < 0x2000: // Greek
+	case r < 0x400, r >= 0x1F00 && r < 0x2000: // Greek, and Greek Extended
 		base, _ := utf8.DecodeRuneInString(norm.NFD.String(string(r)))
 		return base
 	case r == 'ё':

@@ -22,7 +22,9 @@ func (m *Arena) Read(
 			return PostingList{}, err
 		}
 		if n > 0 && len(m.Scratch) > n {
-			m.Scratch, m.merged = merge(m.merged[:0], m.Scratch[:n], m.Scratch[n:]), m.Scratch
+			// Scratch has two sorted lists. Merge them into the other buffer, and swap the buffers.
+			m.merged = merge(m.merged[:0], m.Scratch[:n], m.Scratch[n:])
+			m.Scratch, m.merged = m.merged, m.Scratch
 		}
 	}
 	return m.List(m.Scratch), nil
@@ -34,9 +36,11 @@ func merge(dst, a, b []Posting) []Posting {
 	for len(a) > 0 && len(b) > 0 {
 		switch {
 		case a[0].Number < b[0].Number:
-			dst, a = append(dst, a[0]), a[1:]
+			dst = append(dst, a[0])
+			a = a[1:]
 		case a[0].Number > b[0].Number:
-			dst, b = append(dst, b[0]), b[1:]
+			dst = append(dst, b[0])
+			b = b[1:]
 		default:
 			dst = append(dst, Posting{Number: a[0].Number, Count: a[0].Count + b[0].Count, Length: a[0].Length})
 			a, b = a[1:], b[1:]

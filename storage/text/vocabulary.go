@@ -44,7 +44,9 @@ const maxWordLetters = 40
 func wordLength(term string) (letters int) {
 	for _, r := range term {
 		if r < 'a' || r > 'z' {
-			if class := classOf(r); class != letter && class != joiner || unicode.IsNumber(r) {
+			class := classOf(r)
+			inWord := class == letter || class == joiner
+			if !inWord || unicode.IsNumber(r) { // the class letter includes digits
 				return 0
 			}
 		}
@@ -63,7 +65,10 @@ func (v *Vocabulary) Add(term string) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if _, found := v.words.find(term); found || uint64(len(v.words.text)+len(term)) > math.MaxUint32 {
+	if _, found := v.words.find(term); found {
+		return
+	}
+	if uint64(len(v.words.text)+len(term)) > math.MaxUint32 { // the table's offsets have 32 bits
 		return
 	}
 	v.words.add(term)
@@ -130,8 +135,13 @@ func (v *Vocabulary) neighbours(word string) []string {
 		}
 	}
 	// prefix is the hash of letters[:i], and factor is the factor of the letter at i.
-	for i, prefix, factor := 0, uint64(0), hashBase; i <= n; i++ {
-		inserted, replaced := prefix+factor*suffixes[i], prefix+factor*suffixes[i+1]
+	var prefix uint64
+	factor := hashBase
+	for i := 0; i <= n; i++ {
+		// These are the hashes of the word with a gap at i, either before letters[i] or in its place. Each letter of
+		// the alphabet then fills the gap.
+		inserted := prefix + factor*suffixes[i]
+		replaced := prefix + factor*suffixes[i+1]
 		for _, r := range v.alphabet {
 			try(inserted + factor*uint64(r))
 			try(replaced + factor*uint64(r))
@@ -143,9 +153,11 @@ func (v *Vocabulary) neighbours(word string) []string {
 			try(prefix) // without the last letter
 		}
 		if i < n {
-			prefix, factor = prefix+factor*uint64(letters[i]), factor*hashBase
+			prefix += factor * uint64(letters[i])
+			factor *= hashBase
 		}
 	}
+	// Hashes may collide, so each word is compared.
 	var list []string
 	for _, hash := range hashes {
 		for id := range v.words.byHash.with(hash) {
@@ -164,9 +176,11 @@ var hashBase = rand.Uint64() | 1
 // wordHash is a polynomial hash, as in the Rabin-Karp algorithm: the sum of each letter times hashBase to the power of
 // its position, which starts at 1. The result is the upper half, whose bits are mixed better.
 func wordHash(word string) uint32 {
-	sum, factor := uint64(0), hashBase
+	var sum uint64
+	factor := hashBase
 	for _, r := range word {
-		sum, factor = sum+factor*uint64(r), factor*hashBase
+		sum += factor * uint64(r)
+		factor *= hashBase
 	}
 	return uint32(sum >> 32)
 }
@@ -178,12 +192,12 @@ func oneEditApart(a string, b []byte) bool {
 	x, sizeX := utf8.DecodeRuneInString(a)
 	y, sizeY := utf8.DecodeRune(b)
 	switch {
-	case sizeX+sizeY == 0:
+	case sizeX+sizeY == 0: // the words are equal
 		return false
 	case a[sizeX:] == string(b[sizeY:]), a[sizeX:] == string(b), a == string(b[sizeY:]):
-		return true
+		return true // x is replaced by y, x is deleted, or y is inserted
 	case len(a) != len(b) || len(a) < sizeX+sizeY || a[sizeX+sizeY:] != string(b[sizeX+sizeY:]):
-		return false
+		return false // only a transposition is left, which keeps the length and all that follows the two letters
 	}
 	secondX, _ := utf8.DecodeRuneInString(a[sizeX:])
 	secondY, _ := utf8.DecodeRune(b[sizeY:])
@@ -195,6 +209,7 @@ func commonPrefix(a string, b []byte) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
 	}
+	// Two different letters may begin with the same bytes.
 	for n > 0 && n < len(a) && !utf8.RuneStart(a[n]) {
 		n--
 	}
