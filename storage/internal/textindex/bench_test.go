@@ -82,7 +82,7 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 			for _, part := range f.postings.parts {
 				clear(part.terms)
 			}
-			f.postings.bytes = f.postings.filterBytes + f.postings.reserved
+			f.postings.bytes = f.postings.filterBytes + f.postings.ownerIndexBytes
 		}
 		var owners []snippet.Owner
 		if s.owner != nil {

@@ -26,9 +26,9 @@ type postingsCache struct {
 	mu    sync.RWMutex
 	parts map[partID]*partCache
 	bytes int64
-	// filterBytes and reserved are the parts of bytes that the owner filters and the indexes of small owners take. Their
-	// limits add up to less than limit, so evict can always make room.
-	filterBytes, reserved int64
+	// filterBytes and ownerIndexBytes are the parts of bytes that the owner filters and the indexes of small owners
+	// take. evict can't free these, but their limits add up to less than limit, so it can always make room.
+	filterBytes, ownerIndexBytes int64
 }
 
 // partID identifies a segment or a delta with a form of its postings. Ids aren't reused while the database is open.
@@ -94,7 +94,7 @@ func cacheOf[T any](c *postingsCache, id partID, object *T) *partCache {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.parts[id] == nil {
+	if c.parts[id] == nil { // another search may have added it between the two locks
 		c.parts[id] = &partCache{cache: c, terms: map[string]*cacheEntry{}}
 		runtime.AddCleanup(object, c.drop, id)
 	}
@@ -105,7 +105,7 @@ func cacheOf[T any](c *postingsCache, id partID, object *T) *partCache {
 func (p *partCache) get(term string) *cacheEntry {
 	p.cache.mu.RLock()
 	e := p.terms[term]
-	if e != nil && !e.used.Load() {
+	if e != nil && !e.used.Load() { // a store on every hit would make the cores fight over the cache line
 		e.used.Store(true)
 	}
 	p.cache.mu.RUnlock()
@@ -132,11 +132,13 @@ func (p *partCache) putSpan(term string, span text.OwnerSpan) {
 	e.spans = e.inline[:0]
 	p.cache.mu.Lock()
 	defer p.cache.mu.Unlock()
-	at := 0
+	at := 0 // the place of the new span among the others
 	if old := p.terms[term]; old != nil {
 		for _, other := range old.spans {
 			equal := other.First == span.First && other.Last == span.Last
-			if !equal && other.First <= span.First && other.Last >= span.Last {
+			covers := other.First <= span.First && other.Last >= span.Last
+			// An equal span is replaced, because the new one may have a skip list.
+			if covers && !equal {
 				return // another search was faster
 			}
 			if other.First < span.First {
@@ -148,8 +150,9 @@ func (p *partCache) putSpan(term string, span text.OwnerSpan) {
 		}
 		e.used.Store(true)
 	}
-	if e.spans = slices.Insert(e.spans, at, span); len(e.spans) > len(e.inline) {
-		clear(e.inline[:])
+	e.spans = slices.Insert(e.spans, at, span)
+	if len(e.spans) > len(e.inline) {
+		clear(e.inline[:]) // the spans have moved to an array of their own
 	}
 	p.replace(term, e)
 }
@@ -157,7 +160,10 @@ func (p *partCache) putSpan(term string, span text.OwnerSpan) {
 // replace sets the entry of a term, and evicts entries if the cache is then too large. The caller holds mu.
 func (p *partCache) replace(term string, e *cacheEntry) {
 	c := p.cache
-	if p.terms == nil || e.memory() > c.limit-c.filterBytes-c.reserved {
+	if p.terms == nil { // the part was dropped
+		return
+	}
+	if e.memory() > c.limit-c.filterBytes-c.ownerIndexBytes { // it wouldn't fit even if all others were evicted
 		return
 	}
 	if old := p.terms[term]; old != nil {
@@ -186,11 +192,12 @@ func (c *postingsCache) evict() {
 	}
 }
 
-// reserve sets how much of the cache the indexes of small owners take.
-func (c *postingsCache) reserve(bytes int64) {
+// setOwnerIndexBytes records how much of the cache the indexes of small owners take, and evicts entries to make room.
+func (c *postingsCache) setOwnerIndexBytes(bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.bytes, c.reserved = c.bytes+bytes-c.reserved, bytes
+	c.bytes += bytes - c.ownerIndexBytes
+	c.ownerIndexBytes = bytes
 	for c.bytes > c.limit {
 		c.evict()
 	}

@@ -82,6 +82,7 @@ func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 			x.singles.broken.Store(true)
 		}
 	}
+	// Removals follow the additions, because a commit may add a snippet and remove it again.
 	for i := range c.Removed {
 		if err := c.remove(&c.Removed[i]); err != nil {
 			return err
@@ -282,7 +283,7 @@ func (c *commit) write() {
 		if !totals[at.x] {
 			totals[at.x] = true
 			total := at.x.total
-			total.number = at.x.owners
+			total.number = at.x.owners // a restart continues to number the owners from here
 			c.key = at.x.key(c.key[:0], rowTotal)
 			c.rows.Put(c.key, nil, total.append(nil))
 		}
@@ -295,6 +296,7 @@ func (c *commit) write() {
 	}
 }
 
+// wake makes the background goroutine call maintain. It doesn't block: one pending signal is enough.
 func (w *Indexes) wake() {
 	select {
 	case w.work <- struct{}{}:

@@ -17,6 +17,21 @@
 //
 // A restart rebuilds the delta from the texts that are in no segment.
 //
+//	database.go     what the index needs of the database
+//	index.go        the indexes of all collections, and the keys of their rows
+//	commit.go       applying a commit
+//	segments.go     opening the index; the background goroutine, which flushes and merges
+//	rebuild.go      building an index again from the texts
+//	search.go       the index as one search sees it
+//	cache.go        the cache of posting lists
+//	ownerfilter.go  Bloom filters that say which owners have a term in a segment
+//	owners.go       the cached indexes of small owners
+//	vocabulary.go   the words of an index, for word forms and typos
+//	signatures.go   the cache of phrase signatures
+//	singles.go      whether every document has only one snippet
+//	purge.go        removing the terms of deleted snippets
+//	verify.go       comparing an index with the texts
+//
 // Invariant W1: a commit is in the index before it is in the database. So the index has everything that a view has. It
 // may have newer snippets too, which a search skips by their numbers and positions.
 //

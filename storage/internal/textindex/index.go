@@ -222,7 +222,12 @@ func newIndex(coll, build uint32, analyzer string, first uint64) (*Index, error)
 // outdated reports whether x is missing or must be rebuilt. x may come from another release, which tokenizes some texts
 // differently. Searches use it until the rebuild is complete, and warn that they may miss such texts.
 func (w *Indexes) outdated(x *Index, analyzer string) bool {
-	return x == nil || x.name != analyzer || x.version != text.Version || x.oldTitles.Load() && w.reindexesTitles.Load()
+	if x == nil || x.name != analyzer || x.version != text.Version {
+		return true
+	}
+	// Old titles are a reason only once commits keep titles up to date. Until then, the next new title would make the
+	// rebuilt index outdated again.
+	return x.oldTitles.Load() && w.reindexesTitles.Load()
 }
 
 // swap replaces the state. The caller holds x.mu.

@@ -68,7 +68,9 @@ func (p *segmentPart) ownersLack(term string) bool {
 	if filter := p.cache.filter.Load(); filter != nil {
 		return !filter.mayHave(term, owners)
 	}
-	if n := p.cache.lookups.Add(1); n >= ownerFilterLookups && n&(n-1) == 0 {
+	lookups := p.cache.lookups.Add(1)
+	powerOfTwo := lookups&(lookups-1) == 0
+	if lookups >= ownerFilterLookups && powerOfTwo {
 		select {
 		case p.indexes.ownerFilterRequests <- ownerFilterRequest{p.x, p.segment, p.cache}:
 		default:
@@ -84,9 +86,12 @@ func (w *Indexes) buildOwnerFilter(ctx context.Context, r ownerFilterRequest) er
 		return err
 	}
 	defer v.Close()
+	if r.cache.filter.Load() != nil { // it was requested twice
+		return nil
+	}
 	// The view has all rows of the segment if the segment is still in use after the view was opened (W2).
-	if r.cache.filter.Load() != nil || !slices.Contains(w.of(r.x.coll), r.x) ||
-		!slices.Contains(r.x.state.Load().segments, r.segment) {
+	inUse := slices.Contains(w.of(r.x.coll), r.x) && slices.Contains(r.x.state.Load().segments, r.segment)
+	if !inUse {
 		return nil
 	}
 	maxPairs := w.postings.roomForFilters() / 8 * pairsPerWord
@@ -101,8 +106,11 @@ func (w *Indexes) buildOwnerFilter(ctx context.Context, r ownerFilterRequest) er
 			pairs = append(pairs, pairHash(term, owner))
 			return nil
 		})
-		if damage != nil || int64(len(pairs)) >= maxPairs {
+		if damage != nil {
 			return corrupt(damage)
+		}
+		if int64(len(pairs)) >= maxPairs { // the filter wouldn't fit, and searches work without it
+			return nil
 		}
 	}
 	if err != nil {
@@ -129,12 +137,13 @@ func (p *partCache) putFilter(filter ownerFilter) {
 	c := p.cache
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.terms == nil {
+	if p.terms == nil { // the part was dropped
 		return
 	}
 	p.filter.Store(&filter)
 	c.filterBytes += filter.bytes()
-	for c.bytes += filter.bytes(); c.bytes > c.limit; {
+	c.bytes += filter.bytes()
+	for c.bytes > c.limit {
 		c.evict()
 	}
 }

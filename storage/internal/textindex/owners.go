@@ -12,9 +12,9 @@ import (
 )
 
 // A search looks up each word of its query, the word's other forms and the candidates for typos. In the segments, each
-// of these takes a lookup in every segment, and a small owner has few of them. So repeated searches within a small owner
-// have the background goroutine load a text.OwnerIndex from the owner's texts, in which a term takes one lookup. These
-// indexes only save time: searches have the same results without them.
+// of these terms takes a lookup in every segment, although a small owner has few of them. So after repeated searches
+// within a small owner, the background goroutine loads a text.OwnerIndex from the owner's texts, in which a term takes
+// one lookup. These indexes only save time: searches have the same results without them.
 //
 // A load costs as much as many searches, so the cache admits owners as LRU-K does: an owner gets an index at its K-th
 // search, where K grows with the cost of the load. If the cache is full, the least recently used index makes room only
@@ -35,7 +35,7 @@ const (
 	// An index that was used within ownerIdleTime isn't evicted for the load of another. That bounds the work of loading
 	// for any order of searches.
 	ownerIdleTime = time.Minute
-	// maxCandidates is for how many owners without an index searches are counted. Then all counts start again.
+	// maxCandidates limits the owners without an index whose searches are counted. At the limit, all counts are reset.
 	maxCandidates = 1 << 13
 	// An index is dropped when it has grown to twice its size plus ownerGrowthBytes. Later searches have it loaded
 	// again, without the deleted snippets, if the owner is still small.
@@ -62,13 +62,20 @@ func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
 		return nil, false
 	}
 	now := time.Now()
+	cache := s.indexes.smallOwners
 	for i, number := range s.numbers {
-		cache, id := s.indexes.smallOwners, s.x.ownerID(number)
+		id := s.x.ownerID(number)
 		index, missing := cache.get(id, at, now)
 		if index != nil {
 			indexes = append(indexes, index)
-		} else if missing && s.small() && cache.mayHold(s.tokens/int64(len(s.numbers))) &&
-			cache.admits(id, s.searchesBeforeLoad(), now) {
+			continue
+		}
+		if !missing { // the index is being loaded, has failed to load, or is newer than the view
+			continue
+		}
+		// The search has only the sum of its owners' counts, so it takes their mean for the size of this one.
+		likelyFits := s.small() && cache.mayHold(s.tokens/int64(len(s.numbers)))
+		if likelyFits && cache.admits(id, s.searchesBeforeLoad(), now) {
 			select {
 			case s.indexes.ownerRequests <- ownerOfIndex{s.x, s.Known[i]}:
 			default: // later searches repeat the request
@@ -95,19 +102,26 @@ func (w *Indexes) loadOwner(ctx context.Context, r ownerOfIndex) error {
 // beginOwnerLoad opens a view, and adds an entry that collects the changes of all later commits (W4). The entry is nil
 // if there is nothing to load.
 func (w *Indexes) beginOwnerLoad(r ownerOfIndex) (View, *ownerEntry, error) {
+	// Commits wait until the entry exists. One that came between the view and the entry would be in neither.
 	at, release := w.db.Hold()
 	defer release()
 	v, err := w.db.View()
-	if err != nil || !slices.Contains(w.of(r.x.coll), r.x) {
+	if err != nil {
 		return v, nil, err
+	}
+	if !slices.Contains(w.of(r.x.coll), r.x) { // the index was rebuilt or deleted since the request
+		return v, nil, nil
 	}
 	row, err := v.Get(r.x.ownerKey(nil, r.o))
 	if err != nil || row == nil {
 		return v, nil, err
 	}
 	counts, err := parseCounts(row)
-	if err != nil || !counts.small() {
+	if err != nil {
 		return v, nil, err
+	}
+	if !counts.small() {
+		return v, nil, nil
 	}
 	return v, w.smallOwners.beginLoad(r.x.ownerID(counts.number), at, time.Now()), nil
 }
@@ -123,7 +137,8 @@ func readOwnerIndex(ctx context.Context, v View, x *Index, o snippet.Owner, maxB
 	for t := range v.OwnedTexts(ctx, x.coll, o, &err) {
 		var tokens text.Tokens
 		buf, tokens = analyzer.AppendTokens(buf[:0], t.Title, t.Content)
-		if index.Add(t.Number, tokens); int64(index.Bytes()) > maxBytes {
+		index.Add(t.Number, tokens)
+		if int64(index.Bytes()) > maxBytes {
 			return nil, nil
 		}
 	}
@@ -211,11 +226,16 @@ func (c *ownerCache) get(id ownerID, at uint64, now time.Time) (index *text.Owne
 	defer c.mu.Unlock()
 	e := c.entries[id]
 	if e != nil && e.index == nil && e.idle(now) {
+		// The entry has been without an index for long enough that another load may be tried.
 		c.drop(e)
 		e = nil
 	}
-	if e == nil || e.index == nil || at < e.loadedAt {
-		return nil, e == nil
+	if e == nil {
+		return nil, true
+	}
+	// The index lacks the snippets that were deleted before it was loaded, which an older view still has.
+	if e.index == nil || at < e.loadedAt {
+		return nil, false
 	}
 	e.used = now
 	c.byUse.MoveToFront(e.element)
@@ -229,16 +249,24 @@ func (c *ownerCache) admits(id ownerID, k int, now time.Time) bool {
 	defer c.mu.Unlock()
 	seen, found := c.candidates[id]
 	if !found {
-		if seen.since = now; len(c.candidates) == maxCandidates {
+		seen.since = now
+		if len(c.candidates) == maxCandidates {
 			clear(c.candidates)
 		}
 	}
-	if seen.searches++; seen.searches < k {
+	seen.searches++
+	if seen.searches < k {
 		c.candidates[id] = seen
 		return false
 	}
 	delete(c.candidates, id)
-	return c.hasRoom() || c.oldest().idle(now) && c.oldest().used.Before(seen.since)
+	if c.hasRoom() {
+		return true
+	}
+	// Replace only an index that wasn't used during this owner's k searches. Otherwise owners that search in turns
+	// would evict each other.
+	victim := c.oldest()
+	return victim.idle(now) && victim.used.Before(seen.since)
 }
 
 func (e *ownerEntry) idle(now time.Time) bool { return now.Sub(e.used) > ownerIdleTime }
@@ -263,7 +291,8 @@ func (c *ownerCache) beginLoad(id ownerID, at uint64, now time.Time) *ownerEntry
 		c.drop(c.oldest())
 	}
 	e := &ownerEntry{id: id, loadedAt: at, loading: true, used: now}
-	c.entries[id], e.element = e, c.byUse.PushFront(e)
+	e.element = c.byUse.PushFront(e)
+	c.entries[id] = e
 	c.resize(e, ownerEntryBytes)
 	return e
 }
@@ -273,15 +302,20 @@ func (c *ownerCache) finishLoad(e *ownerEntry, index *text.OwnerIndex) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	pending := e.pending
-	e.loading, e.pending = false, nil
-	if index == nil || c.entries[e.id] != e {
+	e.loading = false
+	e.pending = nil
+	if index == nil { // the entry stays, so that the next searches don't repeat the load
+		return
+	}
+	if c.entries[e.id] != e { // it was dropped during the load, and may have missed commits since
 		return
 	}
 	for i := range pending {
 		pending[i].applyTo(index)
 	}
 	bytes := ownerEntryBytes + int64(index.Bytes())
-	e.index, e.maxBytes = index, 2*bytes+ownerGrowthBytes
+	e.index = index
+	e.maxBytes = 2*bytes + ownerGrowthBytes
 	c.resize(e, bytes)
 }
 
@@ -292,7 +326,8 @@ func (c *ownerCache) apply(id ownerID, change ownerChange) {
 	e := c.entries[id]
 	if e != nil && e.loading {
 		e.pending = append(e.pending, change)
-		if e.pendingTokens += 1 + change.tokens.Count; e.pendingTokens > maxPendingTokens {
+		e.pendingTokens += 1 + change.tokens.Count
+		if e.pendingTokens > maxPendingTokens {
 			c.drop(e)
 		}
 	}
@@ -305,7 +340,7 @@ func (c *ownerCache) apply(id ownerID, change ownerChange) {
 	bytes := ownerEntryBytes + int64(index.Bytes())
 	c.mu.Lock()
 	switch {
-	case c.entries[id] != e:
+	case c.entries[id] != e: // it was dropped while mu was released
 	case bytes > e.maxBytes:
 		c.drop(e)
 	case bytes != e.bytes:
@@ -315,11 +350,12 @@ func (c *ownerCache) apply(id ownerID, change ownerChange) {
 
 // resize sets the size of an entry, and evicts entries, perhaps that one, until the cache fits. The caller holds mu.
 func (c *ownerCache) resize(e *ownerEntry, bytes int64) {
-	c.bytes, e.bytes = c.bytes+bytes-e.bytes, bytes
+	c.bytes += bytes - e.bytes
+	e.bytes = bytes
 	for c.bytes > c.limit {
 		c.drop(c.oldest())
 	}
-	c.postings.reserve(c.bytes)
+	c.postings.setOwnerIndexBytes(c.bytes)
 }
 
 // drop removes an entry. The searches that have its index may go on, because their views are open. The caller holds mu.
@@ -327,7 +363,8 @@ func (c *ownerCache) drop(e *ownerEntry) {
 	delete(c.entries, e.id)
 	c.byUse.Remove(e.element)
 	c.bytes -= e.bytes
-	c.postings.reserve(min(c.bytes, c.limit))
+	// While resize evicts, bytes may still be above the limit, and the postings cache relies on that limit.
+	c.postings.setOwnerIndexBytes(min(c.bytes, c.limit))
 }
 
 // dropCollection removes the entries of a collection.

@@ -69,6 +69,7 @@ func (w *Indexes) rewriteSegments(ctx context.Context, x *Index) error {
 		if state.tombstones.Count(segment.From, segment.To) == 0 {
 			continue
 		}
+		// The segment may have moved up in the list, because an earlier one disappears if all its snippets are deleted.
 		i := slices.Index(state.segments, segment)
 		if err := w.merge(ctx, x, i, i+1); err != nil {
 			return err
@@ -108,7 +109,8 @@ func (w *Indexes) dropUnusedRows(ctx context.Context, x *Index) error {
 	return nil
 }
 
-// dropOwners deletes the counts of those owners that still have no snippets.
+// dropOwners deletes the counts of those owners that still have no snippets. It reads the counts again while commits
+// wait, because an owner may have written since they were listed.
 func (w *Indexes) dropOwners(keys [][]byte) error {
 	_, release := w.db.Hold()
 	defer release()

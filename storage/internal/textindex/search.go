@@ -118,8 +118,9 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		return vocabulary, err
 	}
 	if owned, ok := s.ownerIndexes(at); ok {
-		index.Parts, index.Tombstones = []text.Part{text.NewOwnersPart(owned, s.coll.NextSnippet, at)}, noTombstones
-		if len(owned) == 1 {
+		index.Parts = []text.Part{text.NewOwnersPart(owned, s.coll.NextSnippet, at)}
+		index.Tombstones = noTombstones
+		if len(owned) == 1 { // its own vocabulary has all its words, so that of the collection needn't be loaded
 			vocabulary = owned[0].Vocabulary()
 		}
 		return index
@@ -154,6 +155,7 @@ const (
 
 // appendDelta appends the parts for the view's snippets in a delta. Their ranges stay the same while commits add texts.
 func (s *Search) appendDelta(parts []text.Part, delta *text.Delta) []text.Part {
+	// The delta may be newer than the view (W1), so its range ends at the view's next snippet number.
 	to := min(delta.First+uint64(delta.Snippets()), max(s.coll.NextSnippet, delta.First))
 	split := to - (to-delta.First)%deltaStep
 	if s.owners != nil || split == delta.First {
@@ -184,6 +186,7 @@ func (p *deltaPart) Postings(term string, arena *text.Arena) (text.PostingList, 
 		return p.DeltaRange.Postings(term, arena)
 	}
 	_, to := p.Numbers()
+	// The head grows with the delta, so a cached list may have been made for a head of another length.
 	if e := p.cache.get(term); e != nil && e.to == to {
 		return e.list, nil
 	}
@@ -239,7 +242,10 @@ func (p *segmentPart) appendPostings(list []text.Posting, term string) (_ []text
 	if err != nil {
 		return nil, err
 	}
-	if sorted := text.Sorted(list[n:], p.segment.From, p.segment.To); len(sorted) > 0 && &sorted[0] != &list[n] {
+	// A segment groups its postings by owner. Sorted may sort them in place, or return a copy.
+	sorted := text.Sorted(list[n:], p.segment.From, p.segment.To)
+	isCopy := len(sorted) > 0 && &sorted[0] != &list[n]
+	if isCopy {
 		copy(list[n:], sorted)
 	}
 	return list, nil
@@ -260,7 +266,7 @@ func (p *segmentPart) lastChunk(term string) (chunk []byte, only bool, err error
 // false. lastOwner is the last owner in the chunk, or MaxUint32 in the term's last chunk.
 func (p *segmentPart) eachChunk(term string, owner uint32, fn func(chunk []byte, lastOwner uint32) bool) (err error) {
 	lo := p.x.appendChunkKey(nil, p.segment.Id, term, owner, 0)
-	hi := append(append(p.x.segmentKey(nil, p.segment.Id), term...), 1)
+	hi := append(append(p.x.segmentKey(nil, p.segment.Id), term...), 1) // in its keys, a 0 follows the term
 	for key, row := range p.r.Few(lo, hi, &err) {
 		if len(row) == 0 {
 			return damaged("the row %x of a segment is empty", key)
@@ -308,13 +314,17 @@ func (p *segmentPart) appendOwners(list []text.Posting, term string, cached *cac
 	// If a span doesn't cover all owners, the term has several chunks.
 	several := len(spans) > 0
 	for owners := p.owners.List(); len(owners) > 0; several = true {
+		// Each round takes the span with the first remaining owner, and decodes all owners that it covers.
 		spans = spans[sort.Search(len(spans), func(i int) bool { return spans[i].Last >= owners[0] }):]
 		var span text.OwnerSpan
 		var err error
 		if len(spans) > 0 && spans[0].First <= owners[0] {
 			span, err = p.withSkips(term, spans[0])
-		} else if span, err = p.readSpan(term, owners, several); err == nil && p.cache.admits() {
-			p.cache.putSpan(term, span)
+		} else {
+			span, err = p.readSpan(term, owners, several)
+			if err == nil && p.cache.admits() {
+				p.cache.putSpan(term, span)
+			}
 		}
 		if err != nil {
 			return list, err
@@ -348,6 +358,7 @@ const fewOwners = 16
 // have several chunks.
 func (p *segmentPart) readSpan(term string, owners []uint32, several bool) (span text.OwnerSpan, err error) {
 	if !several {
+		// Most terms have a single chunk, which a point lookup finds without the cost of an iterator.
 		chunk, only, err := p.lastChunk(term)
 		if err != nil {
 			return span, err
@@ -355,7 +366,8 @@ func (p *segmentPart) readSpan(term string, owners []uint32, several bool) (span
 		if only {
 			return text.OwnerSpan{Last: math.MaxUint32, Chunks: bytes.Clone(chunk)}, nil
 		}
-		// The postings of a chunk's first owner may begin in the previous chunk.
+		// The postings of a chunk's first owner may begin in the previous chunk, so the last chunk is enough only for
+		// the owners after that one.
 		if first, err := text.FirstOwner(chunk); err != nil || first < owners[0] {
 			return text.OwnerSpan{First: first + 1, Last: math.MaxUint32, Chunks: bytes.Clone(chunk)}, corrupt(err)
 		}
@@ -364,10 +376,12 @@ func (p *segmentPart) readSpan(term string, owners []uint32, several bool) (span
 	if len(owners) > fewOwners {
 		until = owners[len(owners)-1]
 	}
-	// The postings of a chunk's last owner may continue in the next chunk.
-	end := uint32(0)
+	// The postings of a chunk's last owner may continue in the next chunk, so read until a chunk ends with a later
+	// owner.
+	var end uint32 // the last owner of the last chunk read
 	err = p.eachChunk(term, owners[0], func(chunk []byte, lastOwner uint32) bool {
-		span.Chunks, end = append(span.Chunks, chunk...), lastOwner
+		span.Chunks = append(span.Chunks, chunk...)
+		end = lastOwner
 		return lastOwner <= until
 	})
 	if err != nil {
@@ -376,7 +390,10 @@ func (p *segmentPart) readSpan(term string, owners []uint32, several bool) (span
 	if end <= until && end < math.MaxUint32 {
 		return span, damaged("segment %d lacks the last row of the term %q", p.segment.Id, term)
 	}
-	if span.Last = end; end < math.MaxUint32 {
+	// The span doesn't vouch for the owners at its two edges, whose postings may be incomplete. The exceptions are the
+	// end of the term, and owners[0], at whose first chunk the scan began.
+	span.Last = end
+	if end < math.MaxUint32 {
 		span.Last--
 	}
 	first, err := text.FirstOwner(span.Chunks)
@@ -392,8 +409,10 @@ func (p *segmentPart) TermsWithPrefix(prefix string) (list []string, err error) 
 // eachTerm calls fn for each term with a prefix, in order.
 func (p *segmentPart) eachTerm(prefix string, fn func(term string)) (err error) {
 	lo := append(p.x.segmentKey(nil, p.segment.Id), prefix...)
-	skip, last := len(lo)-len(prefix), ""
-	for key := range p.r.Keys(p.ctx, lo, append(bytes.Clone(lo), 0xFF), &err) { // UTF-8 never has that byte
+	skip := len(lo) - len(prefix)       // the bytes of a key before the term
+	var last string                     // a term with several chunks has several keys
+	hi := append(bytes.Clone(lo), 0xFF) // UTF-8 never has that byte
+	for key := range p.r.Keys(p.ctx, lo, hi, &err) {
 		if len(key) < skip+chunkKeySuffix {
 			return damaged("the key %x of a segment is too short", key)
 		}

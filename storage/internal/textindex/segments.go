@@ -34,7 +34,7 @@ const (
 	segmentBatchBytes = 1 << 20
 )
 
-// full reports whether a delta must be written.
+// full reports whether a delta must be written. There are several deltas only if a flush has begun and not ended.
 func (w *Indexes) full(x *Index) bool {
 	deltas := x.state.Load().deltas
 	last := deltas[len(deltas)-1]
@@ -45,12 +45,17 @@ func (w *Indexes) full(x *Index) bool {
 func Open(db Database, o Options) (*Indexes, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	w := &Indexes{
-		db: db, log: o.Log, colls: map[uint32]*collectionIndexes{},
-		segmentSnippets: int(failpoint.Value(failpoint.WordsSnippets, int64(cmp.Or(o.SegmentSnippets, deltaSnippets)))),
-		deltaBytes:      cmp.Or(o.DeltaBytes, deltaBytes),
-		work:            make(chan struct{}, 1), stop: stop, done: make(chan struct{}),
-		postings:          newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
-		signatureRequests: make(chan signatureRequest, 1024), signatureLimit: o.CacheBytes / signatureShare,
+		db:                  db,
+		log:                 o.Log,
+		colls:               map[uint32]*collectionIndexes{},
+		segmentSnippets:     int(failpoint.Value(failpoint.WordsSnippets, int64(cmp.Or(o.SegmentSnippets, deltaSnippets)))),
+		deltaBytes:          cmp.Or(o.DeltaBytes, deltaBytes),
+		work:                make(chan struct{}, 1),
+		stop:                stop,
+		done:                make(chan struct{}),
+		postings:            newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
+		signatureRequests:   make(chan signatureRequest, 1024),
+		signatureLimit:      o.CacheBytes / signatureShare,
 		ownerFilterRequests: make(chan ownerFilterRequest, 256),
 		ownerRequests:       make(chan ownerOfIndex, 256),
 		vocabularyRequests:  make(chan *Index, 256),
@@ -102,6 +107,7 @@ func (w *Indexes) sweep() error {
 	}
 	defer v.Close()
 	for id := uint32(0); ; id++ {
+		// Seek to the next collection that has rows.
 		key, _, err := first(v, appendCollection(nil, id), nil)
 		if err != nil || key == nil {
 			return err
@@ -137,6 +143,7 @@ func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
 			return err
 		}
 		build = binary.BigEndian.Uint32(key[4:])
+		// The record is the first row of a build, if the build has one.
 		var r *WordsRecord
 		if key[8] == rowRecord {
 			if r, err = parseRecord(row); err != nil {
@@ -144,6 +151,8 @@ func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
 			}
 		}
 		if !r.GetComplete() || own.current != nil {
+			// This is left over from an interrupted rebuild, or its record is damaged. If no build remains, the
+			// background goroutine builds a new index.
 			if err := w.drop(c.ID, build); err != nil {
 				return err
 			}
@@ -152,7 +161,8 @@ func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
 		own.current, err = w.loadIndex(v, c, build, r)
 		if errors.Is(err, snippet.ErrCorrupt) {
 			w.logDamage(c, err)
-			own.current, err = nil, w.drop(c.ID, build)
+			own.current = nil
+			err = w.drop(c.ID, build)
 		}
 		if err != nil {
 			return err
@@ -250,6 +260,7 @@ func (w *Indexes) dropSegments(v View, x *Index, live []*SegmentRecord) error {
 	}
 	slices.Sort(ids)
 	ids = append(ids, math.MaxUint32)
+	// Look into each gap between the live ids. Range deletions slow down reads, so only a gap with rows gets one.
 	for i := 1; i < len(ids); i++ {
 		lo, hi := x.segmentKey(nil, ids[i-1]+1), x.segmentKey(nil, ids[i])
 		if bytes.Compare(lo, hi) >= 0 {
@@ -298,6 +309,8 @@ func (x *Index) texts(
 // run is the background goroutine. It ends when the database is closed.
 func (w *Indexes) run(ctx context.Context) {
 	defer close(w.done)
+	// A signal on work and a purge are followed by maintain. The other requests only fill caches, so they skip it, and
+	// their failure is only logged.
 	for {
 		select {
 		case <-ctx.Done():
@@ -370,7 +383,10 @@ func (w *Indexes) maintain(ctx context.Context) error {
 
 func (w *Indexes) maintainCollection(ctx context.Context, id uint32, c *collectionIndexes) (did bool, err error) {
 	w.mu.RLock()
-	x, wanted, alive, damaged := c.current, c.analyzer, w.colls[id] == c, c.damaged
+	x := c.current
+	wanted := c.analyzer
+	alive := w.colls[id] == c // maintain works on a copy of the map
+	damaged := c.damaged
 	w.mu.RUnlock()
 	switch {
 	case !alive:
@@ -394,6 +410,8 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	x.mu.Lock()
 	state := x.state.Load()
 	if len(state.deltas) == 1 {
+		// Freeze the delta: later commits add to a new one, and searches read both until the segment is installed.
+		// If there are two already, an earlier flush has failed after this step.
 		delta := state.deltas[0]
 		next := *state
 		next.deltas = []*text.Delta{delta, text.NewDelta(delta.First + uint64(delta.Snippets()))}
@@ -432,7 +450,8 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 		bytes int
 	}
 	var full, others []sized
-	total, counted := 0, w.totalDeltaBytes.Load()
+	total := 0 // the size of the deltas that stay in memory
+	counted := w.totalDeltaBytes.Load()
 	w.mu.RLock()
 	for _, c := range w.colls {
 		for _, x := range c.all() {
@@ -440,17 +459,17 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 			for _, delta := range x.state.Load().deltas {
 				one.bytes += delta.Bytes()
 			}
-			total += one.bytes
 			if w.full(x) {
 				full = append(full, one)
-				total -= one.bytes
 			} else {
 				others = append(others, one)
+				total += one.bytes
 			}
 		}
 	}
 	w.mu.RUnlock()
 	if total > w.deltaBytes {
+		// Go down to half the limit, so that the next commits don't exceed it again at once.
 		slices.SortFunc(others, func(a, b sized) int { return cmp.Compare(b.bytes, a.bytes) })
 		for ; total > w.deltaBytes/2; others = others[1:] {
 			full = append(full, others[0])
@@ -523,6 +542,8 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 // segment with many tombstones.
 func (w *Indexes) mergeable(x *Index) (from, to int) {
 	state := x.state.Load()
+	// A segment's level is about how many merges have made it. The factor 2 keeps a segment that is somewhat too small
+	// on the level of its peers.
 	level := func(s *SegmentRecord) int {
 		size := float64(max(s.To-s.From, 1)) / float64(w.segmentSnippets)
 		return int(portable.Log(size*2) / portable.Log(float64(mergeSegments)))
@@ -538,6 +559,8 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 		}
 		to = from + 1
 	}
+	// No run is long enough. Rewrite a segment alone if more than a quarter of it is deleted, and that is more than a
+	// few snippets.
 	for i, s := range state.segments {
 		if gone := state.tombstones.Count(s.From, s.To); gone > uint64(w.segmentSnippets/8) && gone > (s.To-s.From)/4 {
 			return i, i + 1
@@ -553,7 +576,8 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 		return err
 	}
 	defer v.Close()
-	at, state := v.Index(), x.state.Load()
+	at := v.Index()
+	state := x.state.Load()
 	old := state.segments[from:to]
 	segment := &SegmentRecord{From: old[0].From, To: old[len(old)-1].To}
 	out := w.newSegment(x, segment)
@@ -577,13 +601,19 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		term, ok := "", false
+		// This is a k-way merge: find the smallest term of all readers, and then take its rows from each of them.
+		var term string
+		var found bool
 		for _, r := range readers {
-			if r.ok && (!ok || r.term < term) {
-				term, ok = r.term, true
+			if !r.ok {
+				continue
+			}
+			if !found || r.term < term {
+				term = r.term
+				found = true
 			}
 		}
-		if !ok {
+		if !found {
 			break
 		}
 		groups = groups[:0]
@@ -609,6 +639,7 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 	if err != nil {
 		return err
 	}
+	// No new view can get the old segments any more (W2), and open views keep their rows.
 	for _, one := range old {
 		if err := w.deleteRows(x.segmentKey(nil, one.Id), x.segmentKey(nil, one.Id+1)); err != nil {
 			return err
@@ -644,14 +675,16 @@ type termReader struct {
 
 func (r *termReader) next() error {
 	key, value, ok := r.row()
-	if r.ok = ok; !ok {
+	r.ok = ok
+	if !ok {
 		return r.failed
 	}
 	term, _, found := bytes.Cut(key[r.prefix:], []byte{0})
 	if !found || len(value) == 0 {
 		return fmt.Errorf("textindex: read the row %x of a segment: %w", key, snippet.ErrCorrupt)
 	}
-	r.term, r.value = string(term), value[1:]
+	r.term = string(term)
+	r.value = value[1:] // without the flag of segmentWriter
 	return nil
 }
 
@@ -691,8 +724,9 @@ func (x *Index) appendChunkKey(dst []byte, segment uint32, term string, owner ui
 }
 
 func (out *segmentWriter) writeTerm(term string, groups []text.Group) error {
+	// The last chunk gets a special key, so each chunk waits until it is known whether another one follows.
 	var waiting text.Chunk
-	flag := byte(0)
+	var flag byte // 1 if the term has several rows
 	text.EncodeChunks(groups, func(c text.Chunk) {
 		if waiting.Value != nil {
 			out.put(term, waiting.LastOwner, waiting.LastNumber, 0, waiting.Value)

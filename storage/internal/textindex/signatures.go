@@ -63,7 +63,8 @@ func (s *Search) signatures(deltas []*text.Delta, number uint64) *text.PhraseSig
 			return s.lastSignatures
 		}
 	}
-	cache, at := &s.x.signatures, number/SignatureBlockSize
+	cache := &s.x.signatures
+	at := number / SignatureBlockSize
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if block := cache.blocks[at]; block != nil && block.Has(number) {
@@ -75,8 +76,10 @@ func (s *Search) signatures(deltas []*text.Delta, number uint64) *text.PhraseSig
 		cache.reads = map[uint64]int{}
 	}
 	cache.reads[at]++
-	if cache.reads[at] >= signatureReads && (at+1)*SignatureBlockSize <= s.coll.NextSnippet &&
-		s.indexes.requestSignatures(signatureRequest{s.x, at, true}) {
+	paysOff := cache.reads[at] >= signatureReads
+	// A block that is built from the texts counts as complete, so all its numbers must have been given out.
+	allWritten := (at+1)*SignatureBlockSize <= s.coll.NextSnippet
+	if paysOff && allWritten && s.indexes.requestSignatures(signatureRequest{s.x, at, true}) {
 		cache.reads[at] = 0
 	}
 	return nil
@@ -130,7 +133,8 @@ func (w *Indexes) keepSignatures(x *Index, delta *text.PhraseSignatures) {
 			continue // the block ends before the delta begins, or already covers the delta
 		}
 		longer := old.Extend(delta, end)
-		if room -= int64(longer.Bytes() - old.Bytes()); room < 0 {
+		room -= int64(longer.Bytes() - old.Bytes())
+		if room < 0 {
 			return
 		}
 		cache.put(at, &signatureBlock{PhraseSignatures: longer, complete: end%SignatureBlockSize == 0, used: old.used})
@@ -151,13 +155,22 @@ func (w *Indexes) buildSignatureBlock(ctx context.Context, request signatureRequ
 	cache.mu.Lock()
 	old := cache.blocks[request.block]
 	cache.mu.Unlock()
-	if old != nil && (old.complete || !request.bySearch) {
-		return nil
+	if old != nil {
+		// An incomplete block is built again only for a search that needs the rest of it.
+		if old.complete || !request.bySearch {
+			return nil
+		}
 	}
-	if w.signatureBytes(false) >= w.signatureLimit &&
-		(!request.bySearch || w.signatureBytes(true) >= w.signatureLimit) {
-		return nil
+	if w.signatureBytes(false) >= w.signatureLimit {
+		if !request.bySearch {
+			return nil
+		}
+		// Evict the idle blocks, and give up if that isn't enough.
+		if w.signatureBytes(true) >= w.signatureLimit {
+			return nil
+		}
 	}
+	// The old block goes first, so that its memory counts as room for the new one.
 	cache.mu.Lock()
 	delete(cache.blocks, request.block)
 	cache.mu.Unlock()
@@ -177,7 +190,8 @@ func (w *Indexes) buildSignatureBlock(ctx context.Context, request signatureRequ
 	for number, content := range v.Contents(ctx, request.x.coll, first, first+SignatureBlockSize, &err) {
 		var tokens text.Tokens
 		buf, tokens = analyzer.AppendTokens(buf[:0], "", content)
-		if block.Add(number, tokens); int64(block.Bytes()) > room {
+		block.Add(number, tokens)
+		if int64(block.Bytes()) > room {
 			block.complete = false
 			break
 		}

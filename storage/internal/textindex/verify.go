@@ -55,8 +55,12 @@ func Verify(ctx context.Context, view View, c *snippet.Collection, read func(byt
 	if err := v.counts(); err != nil {
 		return err
 	}
-	if old, err := v.Get(v.x.key(nil, rowOldTitles)); err != nil || old != nil {
-		return err // some postings come from old titles, so they can't be compared
+	oldTitles, err := v.Get(v.x.key(nil, rowOldTitles))
+	if err != nil {
+		return err
+	}
+	if oldTitles != nil {
+		return nil // some postings come from old titles, so they can't be compared
 	}
 	if err := v.x.eachTombstone(v, 0, math.MaxUint64, v.tombstones.Mark); err != nil {
 		return err
@@ -73,7 +77,7 @@ func Verify(ctx context.Context, view View, c *snippet.Collection, read func(byt
 func builtIndex(ctx context.Context, v View, coll uint32) (build uint32, record *WordsRecord, err error) {
 	lo, hi := appendCollection(nil, coll), appendCollection(nil, coll+1)
 	for key, row := range v.All(ctx, lo, hi, &err) {
-		if len(key) != 9 || key[8] != rowRecord {
+		if len(key) != 9 || key[8] != rowRecord { // the kind follows 4 bytes of collection and 4 of build
 			continue
 		}
 		if record, err = parseRecord(row); err != nil {
@@ -89,7 +93,8 @@ func builtIndex(ctx context.Context, v View, coll uint32) (build uint32, record 
 // counts reads the counts of the owners, and compares their sum with the total.
 func (v *verifier) counts() error {
 	var sum Counts
-	numbers, highest := map[uint32]bool{}, uint32(0)
+	var highest uint32
+	numbers := map[uint32]bool{}
 	lo, hi := v.x.key(nil, rowOwner), v.x.key(nil, rowOwner+1)
 	var err error
 	for key, row := range v.All(v.ctx, lo, hi, &err) {
@@ -104,7 +109,8 @@ func (v *verifier) counts() error {
 		if numbers[counts.number] {
 			return damaged("two owners have the number %d", counts.number)
 		}
-		numbers[counts.number], highest = true, max(highest, counts.number)
+		numbers[counts.number] = true
+		highest = max(highest, counts.number)
 		v.owners[o] = &counts
 		sum.add(counts)
 	}
@@ -122,7 +128,8 @@ func (v *verifier) counts() error {
 	if highest > total.number { // it is lower if a purge has removed the last owner
 		return damaged("an owner has the number %d, the total says %d", highest, total.number)
 	}
-	if total.number = 0; total != sum {
+	total.number = 0 // it isn't a sum
+	if total != sum {
 		return damaged("the owners have %+v, the total is %+v", sum, total)
 	}
 	return nil
@@ -143,11 +150,15 @@ func (v *verifier) segment(segment *SegmentRecord) error {
 			return damaged("the row %x of a segment", key)
 		}
 		// A search reads the last row of a term first, which says whether there are others.
-		end := binary.BigEndian.Uint64(place[4:]) == math.MaxUint64
-		if last != nil && !bytes.Equal(term, last) || end && (row[0] != 0) != (last != nil) {
+		isLastRow := binary.BigEndian.Uint64(place[4:]) == math.MaxUint64
+		continues := last != nil
+		previousUnfinished := continues && !bytes.Equal(term, last)
+		wrongFlag := isLastRow && (row[0] != 0) != continues
+		if previousUnfinished || wrongFlag {
 			return damaged("segment %d lacks rows of the term %q", segment.Id, term)
 		}
-		if last = append(last[:0], term...); end {
+		last = append(last[:0], term...)
+		if isLastRow {
 			last = nil
 		}
 		if postings, err = text.DecodeGroups(row[1:], postings[:0]); err != nil {
@@ -193,7 +204,7 @@ func (v *verifier) compare(c *snippet.Collection) error {
 			return damaged("the snippet %d is there, and marked as removed", t.Number)
 		}
 		v.owners[t.Owner].add(Counts{Snippets: -1, tokens: -int64(tokens.Count)})
-		if t.Number < v.record.Covered {
+		if t.Number < v.record.Covered { // later texts are in the delta, which isn't stored
 			tokens.Each(func(term []byte, times uint32) {
 				v.texts += uint64(times) * v.hash(string(term), owner, t.Number, uint32(tokens.Count))
 			})
@@ -213,7 +224,9 @@ func (v *verifier) compare(c *snippet.Collection) error {
 		return err
 	}
 	for o, counts := range v.owners {
-		if counts.number = 0; *counts != (Counts{}) {
+		// All texts and vectors have been subtracted, so only the owner's number may be left.
+		counts.number = 0
+		if *counts != (Counts{}) {
 			return damaged("the counts of the owner %v are too high by %+v", o, *counts)
 		}
 	}

@@ -53,7 +53,9 @@ func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocab
 
 // vocabularyOf returns the vocabulary of an index, which may be new and empty.
 func (w *Indexes) vocabularyOf(x *Index) *vocabulary {
-	now, v := time.Now(), x.vocabulary.Load()
+	now := time.Now()
+	v := x.vocabulary.Load()
+	// Another search may install its own first, and a new one may be dropped before it is loaded again here.
 	for ; v == nil; v = x.vocabulary.Load() {
 		w.dropIdleVocabularies(now)
 		fresh := &vocabulary{Vocabulary: text.NewVocabulary(x.name), loading: make(chan struct{}, 1),
@@ -98,7 +100,8 @@ func (w *Indexes) preloadVocabulary(ctx context.Context, x *Index) error {
 	if full || !slices.Contains(w.of(x.coll), x) {
 		return nil
 	}
-	v, segments := w.vocabularyOf(x), x.state.Load().segments
+	v := w.vocabularyOf(x)
+	segments := x.state.Load().segments
 	next := slices.IndexFunc(segments, func(s *SegmentRecord) bool { return !v.hasSegments([]*SegmentRecord{s}) })
 	if next < 0 {
 		return nil
