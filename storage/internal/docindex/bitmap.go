@@ -28,6 +28,8 @@ func (s bitmap) remove(row uint32)   { s[row/64] &^= 1 << (row % 64) }
 // flip inverts the bits of some snippets. The first bit stands for the number base.
 func (s bitmap) flip(spans []span, base uint64) {
 	for _, run := range spans {
+		// Each round flips the part of the run that is in one word, and goes on at the start of the next word. The left
+		// shift drops the bits that belong there.
 		for from, to := run.first()-base, run.end()-base; from < to; from = from&^63 + 64 {
 			s[from/64] ^= ^uint64(0) >> (64 - min(to-from, 64)) << (from % 64)
 		}
@@ -50,7 +52,8 @@ func (s bitmap) or(other bitmap) {
 // xor replaces s by its symmetric difference with a bitmap that isn't longer, and returns the new number of members.
 func (s bitmap) xor(other bitmap) (n int) {
 	for i, word := range other {
-		if s[i] ^= word; s[i] != 0 {
+		s[i] ^= word
+		if s[i] != 0 {
 			n += bits.OnesCount64(s[i])
 		}
 	}

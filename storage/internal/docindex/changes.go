@@ -46,9 +46,17 @@ func (c *Changes) RemoveSnippet(coll uint32, d *snippet.Document, number uint64)
 // Put records a new version of a document. before is the previous version, or nil. The bytes of d.Metadata must not
 // change afterwards.
 func (c *Changes) Put(coll uint32, d, before *snippet.Document) {
-	same := before != nil && before.CreatedMs == d.CreatedMs && before.UpdatedMs == d.UpdatedMs &&
-		before.RenewedMs == d.RenewedMs && before.ExpiresMs == d.ExpiresMs && string(before.Metadata) == string(d.Metadata)
+	same := before != nil && sameInIndex(before, d)
 	c.documents = append(c.documents, documentChange{coll: coll, document: *d, same: same, snippets: len(c.snippets)})
+}
+
+// sameInIndex reports whether two versions of a document agree in all fields that the index has and that can change.
+func sameInIndex(a, b *snippet.Document) bool {
+	return a.CreatedMs == b.CreatedMs &&
+		a.UpdatedMs == b.UpdatedMs &&
+		a.RenewedMs == b.RenewedMs &&
+		a.ExpiresMs == b.ExpiresMs &&
+		string(a.Metadata) == string(b.Metadata)
 }
 
 // Delete records the deletion of a document.
@@ -65,7 +73,8 @@ func (c *Changes) Mark() Mark { return Mark{len(c.documents), len(c.snippets)} }
 // Truncate drops the changes since a mark. The zero Mark drops all.
 func (c *Changes) Truncate(m Mark) {
 	clear(c.documents[m.documents:])
-	c.documents, c.snippets = c.documents[:m.documents], c.snippets[:m.snippets]
+	c.documents = c.documents[:m.documents]
+	c.snippets = c.snippets[:m.snippets]
 }
 
 // updates returns the updates of the collections for which wanted is true. It leaves out versions that differ in
@@ -73,7 +82,10 @@ func (c *Changes) Truncate(m Mark) {
 func (c *Changes) updates(wanted func(coll uint32) bool) map[uint32][]update {
 	updates := map[uint32][]update{}
 	type numbers struct{ added, removed []uint64 }
-	pending, next := map[documentKey]numbers{}, 0
+	// The snippet changes of a document wait in pending for its Put or Delete, because the changes of other documents
+	// may come in between.
+	pending := map[documentKey]numbers{}
+	next := 0 // the first of c.snippets that hasn't been read
 	for i := range c.documents {
 		change := &c.documents[i]
 		for ; next < change.snippets; next++ {
@@ -90,9 +102,10 @@ func (c *Changes) updates(wanted func(coll uint32) bool) map[uint32][]update {
 			pending[s.documentKey] = n
 		}
 		key := documentKey{change.coll, change.document.Ordinal}
-		n, changed := pending[key]
+		n, snippetsChanged := pending[key]
 		delete(pending, key)
-		if wanted(change.coll) && (changed || !change.same) {
+		affectsIndex := snippetsChanged || !change.same
+		if wanted(change.coll) && affectsIndex {
 			slices.Sort(n.added)
 			slices.Sort(n.removed)
 			updates[change.coll] = append(updates[change.coll], update{change.document, change.deleted, n.added, n.removed})

@@ -31,21 +31,29 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 		slices.SortStableFunc(conjuncts, func(a, b *predicate) int { return cmp.Compare(a.cost, b.cost) })
 	}
 	m := &Matches{s: s, evaluated: and(conjuncts)}
+	// Start with all visible rows, or with those of the named ids and owners.
 	if len(selector.IDs)+len(selector.Owners) == 0 {
 		m.set = s.visible()
-	} else if m.rows = s.scope(selector); len(conjuncts) > 0 && !s.few(len(m.rows)) {
-		m.set = s.newSet()
-		for _, row := range m.rows {
-			m.set.add(row)
+	} else {
+		m.rows = s.scope(selector)
+		if len(conjuncts) > 0 && !s.few(len(m.rows)) {
+			// These are too many to test one by one, and term-at-a-time evaluation needs a bitmap.
+			m.set = s.newSet()
+			for _, row := range m.rows {
+				m.set.add(row)
+			}
+			m.rows = nil
 		}
-		m.rows = nil
 	}
 	m.documents = m.set.len() + len(m.rows)
-	var sure bitmap // nil: all rows of the set are
+
+	// Evaluate conditions term at a time while many rows are left.
+	var sure bitmap // the rows for which these conditions certainly hold; nil: all rows of the set
 	for ; m.set != nil && len(conjuncts) > 0 && !s.few(m.documents); conjuncts = conjuncts[1:] {
 		found := s.evaluate(ctx, conjuncts[0], m.set)
 		m.set.free()
-		m.set, m.documents = found.possible, found.possible.len()
+		m.set = found.possible
+		m.documents = found.possible.len()
 		if sure == nil {
 			sure = found.sure
 		} else if found.sure != nil {
@@ -53,9 +61,12 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 		}
 	}
 	m.keepPeriods(selector)
+
+	// Test the remaining conditions document at a time. The same pass lists the undecided rows.
 	if len(conjuncts) > 0 || sure != nil {
 		m.test(ctx, and(conjuncts), sure)
 	}
+	// The steps above stop early when ctx ends, and leave wrong matches then.
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -66,6 +77,7 @@ func and(operands []*predicate) *predicate {
 	return &predicate{Condition: &snippet.Condition{Op: snippet.OpAnd}, operands: operands}
 }
 
+// few reports whether testing so many rows one by one costs less than reading a posting for every row.
 func (s *Snapshot) few(rows int) bool { return rows*rowCost < int(s.rows) }
 
 // keepPeriods keeps the rows whose times the selector accepts.
@@ -80,6 +92,7 @@ func (m *Matches) keepPeriods(selector *snippet.Selector) {
 	if selector.Written.Bounded() {
 		m.deleteFunc(func(row uint32) bool { return !selector.Written.HasEither(s.created[row], s.renewed[row]) })
 	}
+	// Nearly every query has a NowMs, so the pass over the rows is skipped until the first row has expired.
 	if s.firstExpiry != 0 && s.firstExpiry <= selector.NowMs {
 		m.deleteFunc(func(row uint32) bool { return s.expires[row] != 0 && s.expires[row] <= selector.NowMs })
 	}
@@ -98,11 +111,13 @@ func (m *Matches) test(ctx context.Context, p *predicate, sure bitmap) {
 			continue
 		}
 		kept = append(kept, row)
-		if truth == snippet.Maybe || sure != nil && !sure.has(row) {
+		undecidedBefore := sure != nil && !sure.has(row)
+		if truth == snippet.Maybe || undecidedBefore {
 			m.undecided = append(m.undecided, row)
 		}
 	}
-	m.rows, m.documents = kept, len(kept)
+	m.rows = kept
+	m.documents = len(kept)
 }
 
 // predicate is a condition whose fields and values have been looked up in a snapshot.
@@ -125,7 +140,9 @@ func (s *Snapshot) compile(c *snippet.Condition) *predicate {
 	switch c.Op {
 	case snippet.OpScan:
 		f, _ := s.field(c.Field)
-		p.field, p.terms, p.cost = f.id, f.terms, len(f.terms)
+		p.field = f.id
+		p.terms = f.terms
+		p.cost = len(f.terms)
 		if f.scale != snippet.NoScale && f.scale == c.Range.Scale {
 			p.keys = f.keys
 		}
@@ -150,11 +167,14 @@ func (s *Snapshot) compile(c *snippet.Condition) *predicate {
 
 // accepts says whether a leaf accepts one of its terms.
 func (s *Snapshot) accepts(ctx context.Context, p *predicate, t uint32) snippet.Truth {
-	if r, at := &p.Range, &s.terms[t]; r.Scale != snippet.NoScale && at.scale == r.Scale {
-		if at.sortKey < r.Low || at.sortKey > r.High {
+	bounds := &p.Range
+	term := &s.terms[t]
+	// The sort key decides without parsing the value, unless it equals a bound: different values may share a key.
+	if bounds.Scale != snippet.NoScale && term.scale == bounds.Scale {
+		if term.sortKey < bounds.Low || term.sortKey > bounds.High {
 			return snippet.No
 		}
-		if r.Solid && at.sortKey > r.Low && at.sortKey < r.High {
+		if bounds.Solid && term.sortKey > bounds.Low && term.sortKey < bounds.High {
 			return snippet.Yes
 		}
 	}
@@ -166,15 +186,22 @@ func (s *Snapshot) test(ctx context.Context, p *predicate, terms []uint32) (trut
 	switch p.Op {
 	case snippet.OpAnd:
 		truth = snippet.Yes
-		for i := 0; i < len(p.operands) && truth != snippet.No && (i == 0 || ctx.Err() == nil); i++ {
+		for i := 0; i < len(p.operands) && truth != snippet.No; i++ {
+			// A filter may have thousands of operands, so even one row can outlast the deadline.
+			if i > 0 && ctx.Err() != nil {
+				break
+			}
 			truth = min(truth, s.test(ctx, p.operands[i], terms))
 		}
 	case snippet.OpOr:
-		for i := 0; i < len(p.operands) && truth != snippet.Yes && (i == 0 || ctx.Err() == nil); i++ {
+		for i := 0; i < len(p.operands) && truth != snippet.Yes; i++ {
+			if i > 0 && ctx.Err() != nil {
+				break
+			}
 			truth = max(truth, s.test(ctx, p.operands[i], terms))
 		}
 	case snippet.OpNot:
-		truth = snippet.Yes - s.test(ctx, p.operands[0], terms)
+		truth = snippet.Yes - s.test(ctx, p.operands[0], terms) // swaps Yes and No, and keeps Maybe
 	case snippet.OpUnknown:
 		truth = snippet.Maybe
 	default:
@@ -221,6 +248,7 @@ func (s *Snapshot) evaluate(ctx context.Context, p *predicate, within bitmap) ou
 	case snippet.OpOr:
 		return s.combine(ctx, p.operands, within, s.newSet(), bitmap.or)
 	case snippet.OpNot:
+		// A negation may hold where its operand isn't sure, and is sure where its operand can't hold.
 		inner := s.evaluate(ctx, p.operands[0], within)
 		inner.possible.subtractFrom(within)
 		if inner.sure == nil {
@@ -257,6 +285,7 @@ func (p *predicate) inRange() (terms []uint32) {
 	if p.keys == nil {
 		return p.terms
 	}
+	// The bounds are rounded like the keys, so rounding can't push a term out of the range.
 	low, high := roundKey(p.Range.Low), roundKey(p.Range.High)
 	for i, key := range p.keys {
 		if outside := key < low || key > high; !outside { // NaN is not outside
@@ -287,6 +316,7 @@ func (s *Snapshot) combine(
 func (s *Snapshot) union(p *predicate, terms []uint32, within bitmap) bitmap {
 	set := s.newSet()
 	s.eachList(terms, func(t uint32, rows []uint32) {
+		// addFrequent takes a lock, so it is only asked about terms with enough rows to have bitmaps.
 		if len(rows) >= minFrequent && s.addFrequent(set, t) {
 			p.frequent = append(p.frequent, t)
 			return

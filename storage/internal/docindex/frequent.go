@@ -15,8 +15,8 @@ import (
 // guess, and corrects it by the rows in which it differs from the query's matches (Matches.denseSnippets). That one
 // correction covers commits after the view, expired documents, and conditions on rare values.
 //
-// Invariant D2: between commits, bitmaps.snippets has exactly the snippets of the rows in bitmaps.rows that aren't dead.
-// No snippet is in two such rows, so the invariant also holds for unions, intersections and differences.
+// Invariant D2: between commits, bitmaps.snippets has exactly the snippets of the rows in bitmaps.rows that aren't
+// dead. No snippet is in two such rows, so the invariant also holds for unions, intersections and differences.
 
 // bitmaps are some rows and their snippets.
 type bitmaps struct{ rows, snippets bitmap }
@@ -25,7 +25,8 @@ func (b *bitmaps) bytes() int64 { return bytesPerBitmaps + capBytes(b.rows) + ca
 
 // grow makes room for all rows and snippets.
 func (b *bitmaps) grow(c *columns) {
-	b.rows, b.snippets = b.rows.grown(uint64(len(c.born))), b.snippets.grown(c.snippetBits())
+	b.rows = b.rows.grown(uint64(len(c.born)))
+	b.snippets = b.snippets.grown(c.snippetBits())
 }
 
 // everyRow stands in index.frequent for a term that all rows have. A negation is the difference from it.
@@ -67,8 +68,13 @@ func (x *index) frequency(t uint32) int {
 	return len(x.rowsOf(t))
 }
 
+// mayBeFrequent reports whether a term qualifies for bitmaps. Ids and owners don't, because only filters use the
+// bitmaps, and a filter names only metadata.
 func (x *index) mayBeFrequent(t uint32) bool {
-	return x.frequency(t) >= minFrequent && (t == everyRow || x.terms[t].field >= firstField)
+	if x.frequency(t) < minFrequent {
+		return false
+	}
+	return t == everyRow || x.terms[t].field >= firstField
 }
 
 // eachFrequent calls fn with those terms of a row that may have bitmaps.
@@ -84,7 +90,9 @@ func (x *index) eachFrequent(row uint32, fn func(t uint32)) {
 
 // reconsider builds the bitmaps of a term that has become frequent, and drops those that have become too sparse.
 func (x *index) reconsider(t uint32) {
-	b, bitsPerRow := x.frequent[t], (uint64(len(x.born))+x.snippetBits())/uint64(x.frequency(t))
+	b := x.frequent[t]
+	bitsPerRow := (uint64(len(x.born)) + x.snippetBits()) / uint64(x.frequency(t))
+	// The two thresholds differ (hysteresis), so that a term near one of them isn't built and dropped over and over.
 	switch {
 	case b != nil && bitsPerRow > 2*maxBitsPerRow:
 		x.frequentBytes -= b.bytes()
@@ -93,7 +101,8 @@ func (x *index) reconsider(t uint32) {
 		b = &bitmaps{}
 		b.grow(&x.columns)
 		add := func(row uint32) {
-			if b.rows.add(row); !x.dead.has(row) {
+			b.rows.add(row)
+			if !x.dead.has(row) { // D2
 				b.snippets.flip(x.spansOfRow(row), x.snippetBase())
 			}
 		}
@@ -123,10 +132,12 @@ func (x *index) updateFrequent(before, after uint32) {
 	if after != noRow {
 		added = x.spansOfRow(after)
 	}
-	// A document that only grows, such as a conversation, mustn't pay for all its snippets at each change.
+	// With the same terms, the spans that both versions share would be flipped twice in the same bitmaps. Skip them, so
+	// that a document that only grows, such as a conversation, doesn't pay for all its snippets at each change.
 	if before != noRow && after != noRow && slices.Equal(x.termsOf(before), x.termsOf(after)) {
 		for len(removed) > 0 && len(added) > 0 && removed[0] == added[0] {
-			removed, added = removed[1:], added[1:]
+			removed = removed[1:]
+			added = added[1:]
 		}
 	}
 	if before != noRow {
@@ -166,14 +177,14 @@ func (s *Snapshot) addFrequent(set bitmap, t uint32) bool {
 }
 
 // guess returns the live rows that an evaluated predicate holds for if only its frequent terms count, with their
-// snippets. They are those of the newest state, whose columns it returns too. The guess is empty if it would cost more
-// than going through some number of matching rows.
+// snippets. They are those of the newest state, whose columns it returns too. matches is the number of matching rows.
+// The guess is empty if it would cost more than visiting each of these.
 func (x *index) guess(p *predicate, matches int) (bitmaps, columns) {
 	const wordsPerRow = 16 // that can be combined in the time of finding the snippets of one row
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	if n := p.bitmapCount(); n > maxCombined || n*len(x.dead) > matches*wordsPerRow {
-		return x.unionOfFrequent(), x.columns
+		return x.unionOfFrequent(), x.columns // the union of no terms is empty
 	}
 	b := x.combineFrequent(p)
 	b.rows.subtract(x.dead)
@@ -189,11 +200,12 @@ func (p *predicate) bitmapCount() int {
 	return n
 }
 
+// combineFrequent evaluates a predicate on the bitmaps of its frequent terms alone. The caller holds x.mu.
 func (x *index) combineFrequent(p *predicate) bitmaps {
 	switch {
-	case p.Op == snippet.OpAnd && len(p.operands) == 0:
+	case p.Op == snippet.OpAnd && len(p.operands) == 0: // there is no filter
 		return x.unionOfFrequent(everyRow)
-	case len(p.operands) == 0:
+	case len(p.operands) == 0: // a leaf
 		return x.unionOfFrequent(p.frequent...)
 	}
 	b := x.combineFrequent(p.operands[0])

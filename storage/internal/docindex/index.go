@@ -155,7 +155,8 @@ func (x *index) apply(updates []update, at uint64) {
 		var snippets span
 		var before, after uint32 = noRow, noRow
 		if row, ok := x.liveRow(u.document.ID); ok {
-			before, snippets = row, x.snippets[row]
+			before = row
+			snippets = x.snippets[row]
 			x.kill(row, at)
 		}
 		if !u.deleted {
@@ -177,12 +178,13 @@ func (x *index) liveRow(id string) (row uint32, ok bool) {
 	return row, !x.dead.has(row)
 }
 
+// kill marks a row as dead from the commit with index at on, and counts its memory as garbage.
 func (x *index) kill(row uint32, at uint64) {
 	x.dead.add(row)
 	x.deaths = append(x.deaths, death{at, row})
 	x.garbage += bytesPerRow + int64(unsafe.Sizeof(death{})) + int64(len(x.termsOf(row)))*bytesPerEntry
 	for _, t := range x.termsOf(row) {
-		if x.postings[t].list == 0 {
+		if x.postings[t].list == 0 { // no other row has the term, so the term is garbage too
 			x.garbage += int64(unsafe.Sizeof(term{})+unsafe.Sizeof(posting{})) + bytesPerDictionary +
 				int64(len(x.value(t)))
 		}
@@ -197,7 +199,8 @@ func (x *index) appendRow(d *snippet.Document, snippets span, at uint64) {
 	x.updated = append(x.updated, d.UpdatedMs)
 	x.renewed = append(x.renewed, d.RenewedMs)
 	x.expires = append(x.expires, d.ExpiresMs)
-	if d.ExpiresMs != 0 && (x.firstExpiry == 0 || d.ExpiresMs < x.firstExpiry) {
+	expiresFirst := x.firstExpiry == 0 || d.ExpiresMs < x.firstExpiry
+	if d.ExpiresMs != 0 && expiresFirst {
 		x.firstExpiry = d.ExpiresMs
 	}
 	x.snippets = append(x.snippets, snippets)
@@ -221,11 +224,16 @@ func (x *index) appendRow(d *snippet.Document, snippets span, at uint64) {
 		}
 		if t, isNew := x.addTerm(row, f.id, value); isNew {
 			key, scale := value.SortKey()
-			x.terms[t].sortKey, x.terms[t].scale = key, scale
-			if f.scale = cmp.Or(f.scale, scale); scale != f.scale {
+			x.terms[t].sortKey = key
+			x.terms[t].scale = scale
+			// The first term with a sort key sets the field's scale. A key on another scale can't be compared with the
+			// field's, and as NaN it is never rejected by inRange.
+			f.scale = cmp.Or(f.scale, scale)
+			if scale != f.scale {
 				key = math.NaN()
 			}
-			f.terms, f.keys = appendCounted(x, f.terms, t), appendCounted(x, f.keys, roundKey(key))
+			f.terms = appendCounted(x, f.terms, t)
+			f.keys = appendCounted(x, f.keys, roundKey(key))
 		}
 	}
 	x.entryEnds = append(x.entryEnds, uint32(len(x.entries)))
@@ -246,11 +254,12 @@ func (x *index) addTerm(row, field uint32, value []byte) (t uint32, isNew bool) 
 		x.entries = append(x.entries, t)
 		return t, true
 	}
-	rows, p := x.rowsOf(t), &x.postings[t]
+	rows := x.rowsOf(t)
+	p := &x.postings[t]
 	if rows[len(rows)-1] == row { // a list has the value twice
 		return t, false
 	}
-	if p.list == 0 {
+	if p.list == 0 { // this is the term's second row
 		x.lists = append(x.lists, appendCounted(x, nil, p.first[0]))
 		p.list = uint32(len(x.lists))
 	}
@@ -263,9 +272,14 @@ func (x *index) addTerm(row, field uint32, value []byte) (t uint32, isNew bool) 
 func (x *index) lookup(field uint32, value []byte) (t, hash uint32, found bool) {
 	const golden = 0x9e3779b1 // spreads the same value of different fields
 	for hash = uint32(maphash.Bytes(x.seed, value)) + field*golden; ; hash++ {
-		if t, found = x.dictionary[hash]; !found || x.terms[t].field == field && bytes.Equal(x.value(t), value) {
-			return t, hash, found
+		t, found = x.dictionary[hash]
+		if !found {
+			return 0, hash, false
 		}
+		if x.terms[t].field == field && bytes.Equal(x.value(t), value) {
+			return t, hash, true
+		}
+		// Another term has this hash, so try the next one (linear probing).
 	}
 }
 

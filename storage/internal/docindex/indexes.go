@@ -108,7 +108,10 @@ func (w *Indexes) use(coll uint32, at uint64) *index {
 		w.collections[coll] = c
 	}
 	c.queried = now
-	if c.load == nil && !now.Before(c.retry) && (c.current == nil || c.wasteful()) {
+	needsLoad := c.current == nil || c.wasteful()
+	mayLoad := c.load == nil && !now.Before(c.retry)
+	if needsLoad && mayLoad {
+		// A wasteful index keeps serving queries while its successor is loaded.
 		l := &load{coll: coll, of: c}
 		c.load = l
 		w.loads.Go(func() { w.run(l) })
@@ -120,8 +123,8 @@ func (w *Indexes) use(coll uint32, at uint64) *index {
 	return c.current
 }
 
-// wasteful reports whether dead rows take more than a third of the index. Loading it again then costs each write a
-// constant on average.
+// wasteful reports whether dead rows take more than a third of the index. With that threshold, the amortized cost of
+// loading it again is constant for each write.
 func (c *collection) wasteful() bool { return c.garbage > leastGarbage && c.garbage > c.bytes/3 }
 
 // Commit applies the changes of the commit with index at, and drops the indexes of the collections that it deletes. The
@@ -156,14 +159,18 @@ func (w *Indexes) Commit(changes *Changes, dropped []uint32, at uint64) {
 // follows reports whether a collection has an index or a load that needs the commits.
 func (w *Indexes) follows(coll uint32) bool {
 	c := w.collections[coll]
-	return c != nil && (c.current != nil || c.load != nil)
+	if c == nil {
+		return false
+	}
+	return c.current != nil || c.load != nil
 }
 
 // measure counts the memory of a collection's index after it has changed.
 func (w *Indexes) measure(c *collection) {
 	bytes := c.current.bytes()
 	w.used += bytes - c.bytes
-	c.bytes, c.garbage = bytes, c.current.garbage
+	c.bytes = bytes
+	c.garbage = c.current.garbage
 	if bytes > maxIndexBytes {
 		w.evict(c)
 	}
@@ -171,7 +178,9 @@ func (w *Indexes) measure(c *collection) {
 
 func (w *Indexes) evict(c *collection) {
 	w.used -= c.bytes
-	c.current, c.bytes, c.garbage = nil, 0, 0
+	c.current = nil
+	c.bytes = 0
+	c.garbage = 0
 }
 
 // forget evicts the index of a collection and cancels its load.
@@ -191,7 +200,10 @@ func (w *Indexes) makeRoom(spareAfter time.Time) bool {
 	for w.used > w.o.LimitBytes {
 		var oldest *collection
 		for _, c := range w.collections {
-			if c.current != nil && !c.queried.After(spareAfter) && (oldest == nil || c.queried.Before(oldest.queried)) {
+			if c.current == nil || c.queried.After(spareAfter) {
+				continue
+			}
+			if oldest == nil || c.queried.Before(oldest.queried) {
 				oldest = c
 			}
 		}

@@ -73,7 +73,11 @@ func (l *load) postpone(updates []update, at uint64) {
 	}
 }
 
-func (l *load) cancel(why error) { l.err, l.backlog = why, nil }
+// cancel makes the load give up at its next call of reserve.
+func (l *load) cancel(why error) {
+	l.err = why
+	l.backlog = nil
+}
 
 // run is the goroutine of a load.
 func (w *Indexes) run(l *load) {
@@ -87,7 +91,7 @@ func (w *Indexes) run(l *load) {
 		defer func() { <-w.turn }()
 	case <-w.ctx.Done():
 	}
-	if err == nil {
+	if err == nil { // catchUp has installed the index
 		return
 	}
 	w.mu.Lock()
@@ -106,6 +110,8 @@ func (w *Indexes) run(l *load) {
 
 // read builds an index from a new view.
 func (w *Indexes) read(l *load) (*index, error) {
+	// The backlog starts before the view is opened, so that no commit falls between the two. replay skips the commits
+	// that are in both.
 	w.mu.Lock()
 	l.started = true
 	w.mu.Unlock()
@@ -116,6 +122,7 @@ func (w *Indexes) read(l *load) (*index, error) {
 	defer v.Close()
 	x := newIndex(v.Index())
 	rows := map[uint64]uint32{} // by ordinal
+	// reserve takes the lock that commits need, so it is called only after each reserveBytes of growth.
 	const reserveBytes = 1 << 20
 	reserved := int64(0)
 	for d := range v.Documents(w.ctx, l.coll, &err) {
@@ -175,12 +182,17 @@ func (w *Indexes) catchUp(l *load, x *index) error {
 			return err
 		}
 		w.mu.Lock()
-		backlog, last := l.backlog, l.backlogBytes <= lockedUpdatesBytes && l.err == nil
-		l.backlog, l.backlogBytes = nil, 0
+		backlog := l.backlog
+		// A cancelled load has lost updates, and must not be installed. It ends in the next round, at reserve.
+		last := l.backlogBytes <= lockedUpdatesBytes && l.err == nil
+		l.backlog = nil
+		l.backlogBytes = 0
 		if last {
+			// The rest is applied under the lock, so that no commit comes between it and the installation.
 			x.replay(backlog)
-			w.used -= l.bytes
-			l.of.load, l.of.current = nil, x
+			w.used -= l.bytes // measure counts the index from here on
+			l.of.load = nil
+			l.of.current = x
 			w.measure(l.of)
 			w.makeRoom(w.o.Now())
 			w.mu.Unlock()

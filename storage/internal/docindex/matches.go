@@ -37,7 +37,7 @@ func (m *Matches) deleteFunc(del func(row uint32) bool) {
 		m.rows = slices.DeleteFunc(m.rows, del)
 		m.documents = len(m.rows)
 	}
-	for row := range m.set.all {
+	for row := range m.set.all { // a nil set yields nothing
 		if del(row) {
 			m.set.remove(row)
 			m.documents--
@@ -88,11 +88,17 @@ const maxSpacing = 512
 // slice, which is not nil even if it is empty. The other result is nil.
 func (m *Matches) Snippets() (sorted []uint64, set *bitset.Set) {
 	s := m.s
-	count, low, high := uint64(m.documents), s.firstSnippet, s.endSnippet
-	if (high-low)/maxSpacing >= count { // few documents, but they may have many snippets, or adjacent ones
-		count, low, high = 0, math.MaxUint64, 0
+	// A first estimate costs nothing: one snippet for each document, spread over all numbers of the collection.
+	count := uint64(m.documents)
+	low, high := s.firstSnippet, s.endSnippet
+	if (high-low)/maxSpacing >= count {
+		// The documents are few, but they may have many snippets, or adjacent ones. So measure exactly.
+		count = 0
+		low, high = math.MaxUint64, 0
 		for run := range m.spans {
-			count, low, high = count+run.count(), min(low, run.first()), max(high, run.end())
+			count += run.count()
+			low = min(low, run.first())
+			high = max(high, run.end())
 		}
 	} else if m.set != nil {
 		return nil, m.denseSnippets()
@@ -122,6 +128,7 @@ func (m *Matches) denseSnippets() *bitset.Set {
 	defer guess.rows.free()
 	wrong := guess.rows
 	if wrong.xor(m.set) > m.documents {
+		// Correcting the guess would take more steps than starting from nothing.
 		wrong = m.set
 		clear(guess.snippets)
 	}
@@ -147,9 +154,9 @@ func (m *Matches) spans(yield func(span) bool) {
 	}
 }
 
-// Page returns the ids of the first limit documents in an order, including undecided ones. If after is not nil, the page
-// begins behind the place of that document, of which only the id, the times and the first ordinal count.
-// Documents with the same place as the last one are included beyond the limit.
+// Page returns the ids of the first limit documents in an order, including undecided ones. If after is not nil, the
+// page begins after that document, of which only the id, the times and the first ordinal are used. Documents that tie
+// with the last one are included beyond the limit.
 func (m *Matches) Page(order snippet.Order, after *snippet.Document, limit int) []string {
 	s := m.s
 	keyOf := func(row uint32) sortKey { return sortKey{id: s.id(row), row: row} }
@@ -170,10 +177,12 @@ func (m *Matches) Page(order snippet.Order, after *snippet.Document, limit int) 
 			start = sortKey{id: []byte(after.ID)}
 		}
 	}
-	compare, rows := sortKey.compare, slices.All(m.list())
+	compare := sortKey.compare
+	rows := slices.All(m.list())
 	if order[0] == '-' {
+		compare = func(a, b sortKey) int { return b.compare(a) }
 		// Rows are roughly in the order of all three keys. Reading the best first rejects most others at once.
-		compare, rows = func(a, b sortKey) int { return b.compare(a) }, slices.Backward(m.rows)
+		rows = slices.Backward(m.rows)
 	}
 	// best collects candidates, and is cut back to the first limit whenever it has twice as many.
 	var best []sortKey
@@ -188,10 +197,14 @@ func (m *Matches) Page(order snippet.Order, after *snippet.Document, limit int) 
 	}
 	for _, row := range rows {
 		key := keyOf(row)
-		if after != nil && compare(key, start) <= 0 || full && compare(key, best[limit-1]) > 0 {
+		if after != nil && compare(key, start) <= 0 { // it was on an earlier page
 			continue
 		}
-		if best = append(best, key); len(best) >= 2*limit {
+		if full && compare(key, best[limit-1]) > 0 { // a whole page of better ones is known
+			continue
+		}
+		best = append(best, key)
+		if len(best) >= 2*limit {
 			cut()
 			full = true
 		}
@@ -223,15 +236,17 @@ func (a sortKey) compare(b sortKey) int {
 }
 
 // Count counts the documents, none of which is undecided, and groups them by a field unless that is empty. It leaves
-// out the documents whose values the index doesn't contain, and returns their ids. It stops early if there are more than
-// maxUnknown of these, or too many groups. The error is that of ctx.
+// out the documents whose values the index doesn't contain, and returns their ids. It stops early if there are more
+// than maxUnknown of these, or too many groups. The error is that of ctx.
 func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 	count *snippet.Count, unknown []string, err error,
 ) {
 	s := m.s
 	name, indexed := snippet.TermField(field)
 	f, exists := s.field(name)
-	if field == "" || indexed && !exists {
+	// A field whose path is too long for terms may be in documents although the index doesn't know it.
+	inNoDocument := indexed && !exists
+	if field == "" || inNoDocument {
 		return &snippet.Count{Documents: m.Len()}, nil, nil
 	}
 	count = &snippet.Count{}
@@ -242,6 +257,7 @@ func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 		if i%checkEvery == 0 && ctx.Err() != nil {
 			return nil, nil, ctx.Err()
 		}
+		// The row's groups are collected first, because one unknown value makes the caller count the whole document.
 		known := indexed
 		ofRow = ofRow[:0]
 		for _, t := range s.termsOf(rows[i])[1:] {
@@ -250,7 +266,8 @@ func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 			}
 			g, seen := groups[t]
 			if !seen {
-				if g, known = count.GroupOf(s.value(t)); known {
+				g, known = count.GroupOf(s.value(t))
+				if known {
 					groups[t] = g
 				}
 			}

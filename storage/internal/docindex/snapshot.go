@@ -48,12 +48,13 @@ func (s *Snapshot) visible() bitmap {
 	}
 	later := s.laterDeaths()
 	s.x.mu.RUnlock()
+	// The rows that later commits have killed are still alive for this snapshot.
 	for _, d := range later {
 		if d.row < s.rows {
 			set.add(d.row)
 		}
 	}
-	if s.rows%64 != 0 {
+	if s.rows%64 != 0 { // the last word has bits beyond the snapshot's rows
 		set[len(set)-1] &= 1<<(s.rows%64) - 1
 	}
 	return set
@@ -125,7 +126,8 @@ func (s *Snapshot) eachList(terms []uint32, fn func(t uint32, rows []uint32)) {
 	}
 }
 
-// scope returns the visible rows of the ids and owners that a selector names, in ascending order. It names some.
+// scope returns the visible rows of the ids and owners that a selector names, in ascending order. The selector must
+// name at least one id or owner.
 func (s *Snapshot) scope(selector *snippet.Selector) []uint32 {
 	var ids, owners []uint32
 	var key []byte
@@ -151,6 +153,7 @@ func (s *Snapshot) scope(selector *snippet.Selector) []uint32 {
 		}
 	}
 	slices.Sort(owners)
+	// If the selector has both, the posting lists of the ids are read, and their rows are checked for the owners below.
 	terms := ids
 	if len(selector.IDs) == 0 {
 		terms = owners
