@@ -133,6 +133,7 @@ func compared(t Term, with kind, accepts func(operand) bool) Truth {
 }
 
 func (n exists) condition() *Condition {
+	// A null counts as missing, and no other JSON value begins with n.
 	c := n.path.scan(Range{}, func(_ context.Context, t Term) Truth { return truthOf(t[1] != 'n') })
 	if !n.want {
 		return negate(c)
@@ -160,9 +161,12 @@ func (p path) equalTo(values []operand, onlyElements bool) *Condition {
 	for _, v := range values {
 		if v.isTime {
 			key, _ := v.sortKey()
-			times, span.Low, span.High = append(times, v), min(span.Low, key), max(span.High, key)
+			times = append(times, v)
+			span.Low = min(span.Low, key)
+			span.High = max(span.High, key)
 			continue
 		}
+		// A value has one term as an element of a list, and another one on its own.
 		terms = append(terms, appendTerm(nil, v, termElement))
 		if !onlyElements {
 			terms = append(terms, appendTerm(nil, v, 0))
@@ -175,7 +179,13 @@ func (p path) equalTo(values []operand, onlyElements bool) *Condition {
 	if len(times) > 0 {
 		among := newIn(p, times...)
 		c.add(p.scan(span, func(_ context.Context, t Term) Truth {
-			return truthOf(!t.opaque() && (t.element() || !onlyElements) && among.accepts(t.value()))
+			if t.opaque() { // a list, an object or a long text isn't a time
+				return No
+			}
+			if onlyElements && !t.element() {
+				return No
+			}
+			return truthOf(among.accepts(t.value()))
 		}))
 	}
 	return c
@@ -193,7 +203,7 @@ func (n order) condition() *Condition {
 func (n between) condition() *Condition {
 	low, scale := n.low.sortKey()
 	high, highScale := n.high.sortKey()
-	if scale != highScale {
+	if scale != highScale { // one end is a time and the other is another text
 		scale = NoScale
 	}
 	r := Range{Scale: scale, Low: low, High: high, Solid: true}
@@ -204,7 +214,7 @@ func (n contains) condition() *Condition {
 	c := n.path.equalTo([]operand{n.value}, true)
 	if n.value.kind == kindText {
 		c.add(n.path.scan(Range{}, func(_ context.Context, t Term) Truth {
-			if t.element() {
+			if t.element() { // an element of a list must be equal, which equalTo has covered
 				return No
 			}
 			return compared(t, kindText, n.isSubstringOf)

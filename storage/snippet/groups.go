@@ -34,6 +34,7 @@ func (c *Count) Add(metadata []byte, field string) {
 	if field == "" {
 		return
 	}
+	// The function returns false to visit all values at the path.
 	newPath(field).each(metadata, func(raw []byte) bool {
 		if raw[0] != '[' {
 			c.Increment(c.group(canonicalValue(raw)))
@@ -65,7 +66,8 @@ func (c *Count) Increment(g *Group) {
 }
 
 func (c *Count) group(v operand) *Group {
-	key, value := v.equalityKey(), string(v.appendNormalized(nil))
+	key := v.equalityKey()
+	value := string(v.appendNormalized(nil))
 	g := c.groups[key]
 	if g == nil {
 		if c.groups == nil {

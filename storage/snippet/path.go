@@ -55,7 +55,7 @@ func eachAt(raw []byte, parts [][]byte, fn func([]byte) bool) bool {
 // missing value is null.
 func (p path) any(metadata []byte, fn func(operand) bool) bool {
 	missing := true
-	return p.each(metadata, func(raw []byte) bool {
+	found := p.each(metadata, func(raw []byte) bool {
 		missing = false
 		if fn(canonicalValue(raw)) {
 			return true
@@ -69,7 +69,11 @@ func (p path) any(metadata []byte, fn func(operand) bool) bool {
 			}
 		}
 		return false
-	}) || missing && fn(operand{})
+	})
+	if missing {
+		return fn(operand{})
+	}
+	return found
 }
 
 // member returns the value of a key of a canonical object, or nil.
@@ -91,12 +95,12 @@ func objectFields(object []byte) iter.Seq2[[]byte, []byte] {
 			return
 		}
 		for rest := object[1 : len(object)-1]; len(rest) > 0; {
-			k := valueLength(rest)
-			v := k + 1 + valueLength(rest[k+1:])
-			if !yield(rest[:k], rest[k+1:v]) {
+			colon := valueLength(rest)
+			end := colon + 1 + valueLength(rest[colon+1:])
+			if !yield(rest[:colon], rest[colon+1:end]) {
 				return
 			}
-			rest = rest[min(v+1, len(rest)):] // after the comma
+			rest = rest[min(end+1, len(rest)):] // after the comma
 		}
 	}
 }
@@ -131,7 +135,11 @@ func valueLength(b []byte) int {
 		case '}', ']':
 			depth--
 		default:
-			if depth > 0 || i+1 < len(b) && b[i+1] != ',' && b[i+1] != ':' && b[i+1] != '}' && b[i+1] != ']' {
+			if depth > 0 {
+				continue
+			}
+			// A number, true, false or null ends before the next delimiter. Canonical JSON has no white space.
+			if i+1 < len(b) && !isDelimiter(b[i+1]) {
 				continue
 			}
 		}
@@ -141,3 +149,5 @@ func valueLength(b []byte) int {
 	}
 	return len(b)
 }
+
+func isDelimiter(c byte) bool { return c == ',' || c == ':' || c == '}' || c == ']' }

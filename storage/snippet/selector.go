@@ -28,7 +28,10 @@ func (p Period) Bounded() bool { return p.Since != nil || p.Before != nil }
 
 // Has reports whether a time is in the period.
 func (p Period) Has(ms int64) bool {
-	return (p.Since == nil || ms >= *p.Since) && (p.Before == nil || ms < *p.Before)
+	if p.Since != nil && ms < *p.Since {
+		return false
+	}
+	return p.Before == nil || ms < *p.Before
 }
 
 // HasEither reports whether a document was created or renewed in the period. renewedMs is 0 if it wasn't renewed.
@@ -44,12 +47,17 @@ func (s *Selector) Matches(ctx context.Context, d *Document) (bool, error) {
 			return false, nil
 		}
 	}
-	if len(s.Owners) > 0 && !slices.Contains(s.Owners, d.Owner) || !s.Written.HasEither(d.CreatedMs, d.RenewedMs) ||
-		!s.Created.Has(d.CreatedMs) || !s.Updated.Has(d.UpdatedMs) || d.ExpiredAt(s.NowMs) {
+	if len(s.Owners) > 0 && !slices.Contains(s.Owners, d.Owner) {
+		return false, nil
+	}
+	inPeriods := s.Written.HasEither(d.CreatedMs, d.RenewedMs) &&
+		s.Created.Has(d.CreatedMs) &&
+		s.Updated.Has(d.UpdatedMs)
+	if !inPeriods || d.ExpiredAt(s.NowMs) {
 		return false, nil
 	}
 	matches := s.Filter == nil || s.Filter.node.holds(ctx, d.Metadata)
-	if err := ctx.Err(); err != nil {
+	if err := ctx.Err(); err != nil { // holds has given up, so its result means nothing
 		return false, err
 	}
 	return matches, nil

@@ -1,6 +1,3 @@
-// Package snippet has the data types of snipdb: collections, documents, owners, snippets and
-// vectors, with their limits and validation. It imports only the standard library, so that the
-// client and the CLI don't link RocksDB.
 package snippet
 
 import (

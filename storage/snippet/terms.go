@@ -96,7 +96,11 @@ func Terms(metadata []byte) iter.Seq2[[]byte, Term] {
 				continue
 			}
 			path := append(field[:0], unquoted(name)...)
-			if !w.value(path, raw) || !hasDot(name) && !w.children(path, raw) {
+			if !w.value(path, raw) {
+				return
+			}
+			// A path is split at every dot, so none leads into a field whose own name has one.
+			if !hasDot(name) && !w.children(path, raw) {
 				return
 			}
 		}
@@ -113,14 +117,16 @@ type termWalk struct {
 
 // value yields the terms of one value.
 func (w *termWalk) value(path, raw []byte) bool {
-	if w.term = appendTerm(w.term[:0], canonicalValue(raw), 0); !w.yield(path, w.term) {
+	w.term = appendTerm(w.term[:0], canonicalValue(raw), 0)
+	if !w.yield(path, w.term) {
 		return false
 	}
 	if raw[0] != '[' {
 		return true
 	}
 	for element := range arrayElements(raw) {
-		if w.term = appendTerm(w.term[:0], canonicalValue(element), termElement); !w.yield(path, w.term) {
+		w.term = appendTerm(w.term[:0], canonicalValue(element), termElement)
+		if !w.yield(path, w.term) {
 			return false
 		}
 	}
@@ -143,7 +149,12 @@ func (w *termWalk) children(parent, raw []byte) bool {
 			continue
 		}
 		path := append(append(parent, '.'), unquoted(name)...)
-		if !w.dotted[string(path)] && !w.value(path, value) || !w.children(path, value) {
+		// A top-level name that equals the path hides this value, but not the fields below it.
+		hidden := w.dotted[string(path)]
+		if !hidden && !w.value(path, value) {
+			return false
+		}
+		if !w.children(path, value) {
 			return false
 		}
 	}

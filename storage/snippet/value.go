@@ -90,6 +90,8 @@ func (v operand) compare(w operand) (int, bool) {
 	switch v.kind {
 	case kindNumber:
 		if v.float == w.float && v.isLarge() {
+			// Different large numbers, such as 64-bit ids, may round to the same float64. The digits have no sign, so
+			// their order is reversed for negative numbers.
 			return compareDigits(v.exactDigits(), w.exactDigits()) * cmp.Compare(v.float, 0), true
 		}
 		return cmp.Compare(v.float, w.float), true
@@ -143,7 +145,7 @@ func (v operand) appendNormalized(dst []byte) []byte {
 	return strconv.AppendFloat(dst, v.float, 'f', -1, 64)
 }
 
-// isLarge reports whether v is a finite number of which a float64 may not even have all digits before the point.
+// isLarge reports whether v is a finite number so large that a float64 may round even its integer part.
 func (v operand) isLarge() bool {
 	return v.kind == kindNumber && math.Abs(v.float) >= 1<<53 && !math.IsInf(v.float, 0)
 }
@@ -154,17 +156,19 @@ func (v operand) exactDigits() []byte {
 	if v.digits != nil {
 		return v.digits
 	}
-	mantissa, exponent := bytes.TrimPrefix(v.raw, []byte("-")), 0
+	mantissa := bytes.TrimPrefix(v.raw, []byte("-"))
+	exponent := 0
 	if e := bytes.IndexAny(mantissa, "eE"); e >= 0 {
 		exponent, _ = strconv.Atoi(string(mantissa[e+1:]))
 		mantissa = mantissa[:e]
 	}
 	whole, fraction, _ := bytes.Cut(mantissa, []byte("."))
 	digits := bytes.TrimLeft(slices.Concat(whole, fraction), "0")
-	// point is the number of digits before it. strconv.ParseFloat doesn't read all of an absurdly long exponent, so a
-	// number that it takes for large may be outside these bounds.
+	// point is the number of digits before the decimal point. A large, finite float64 has 16 to 309 of them. But
+	// strconv.ParseFloat doesn't read all of an absurdly long exponent, so the text may be outside these bounds.
 	point := min(max(len(digits)-len(fraction)+exponent, 16), 309)
-	if digits = bytes.TrimRight(digits, "0"); len(digits) > point {
+	digits = bytes.TrimRight(digits, "0")
+	if len(digits) > point {
 		return slices.Insert(digits, point, '.')
 	}
 	return append(digits, bytes.Repeat([]byte("0"), point-len(digits))...)
@@ -199,7 +203,14 @@ const (
 // spellings of an instant.
 func parseTime(text []byte) (time.Time, bool) {
 	const shortest = len("2006-01-02T15:04:05Z")
-	if len(text) < shortest || len(text) > 2*shortest || text[4] != '-' || text[13] != ':' || text[19] == ',' {
+	// Most texts aren't times, and these checks reject them without an allocation.
+	if len(text) < shortest || len(text) > 2*shortest {
+		return time.Time{}, false
+	}
+	if text[4] != '-' || text[13] != ':' {
+		return time.Time{}, false
+	}
+	if text[19] == ',' { // time.Parse accepts a comma before the fraction, but RFC 3339 doesn't
 		return time.Time{}, false
 	}
 	upper := bytes.ToUpper(text)
@@ -249,6 +260,8 @@ func newPattern(s string, fold bool) pattern {
 	return p
 }
 
+// folded returns a character without its case, if the pattern ignores case. Going through the upper case also merges
+// the lowercase letters that share a capital, such as σ and ς.
 func (p pattern) folded(r rune) rune {
 	if p.fold {
 		return unicode.ToLower(unicode.ToUpper(r))
@@ -275,27 +288,39 @@ const patternCheckSteps = 1 << 12
 // takes one more character: earlier ones never need more than they have. In the worst case that takes the product of
 // both lengths in steps, so it gives up and returns false when ctx ends.
 func (p pattern) matches(ctx context.Context, text []byte) bool {
-	at, again, from := 0, -1, 0
-	for i, steps := 0, 1; i < len(text); steps++ {
+	at := 0 // the next item of the pattern
+	i := 0  // the next byte of the text
+	// Backtracking resumes at the item after the last %, and at the end of what that % has matched so far.
+	resumeItem := -1
+	resumeByte := 0
+	for steps := 1; i < len(text); steps++ {
 		if steps%patternCheckSteps == 0 && ctx.Err() != nil {
 			return false
 		}
 		r, size := utf8.DecodeRune(text[i:])
+		var item patternItem
+		hasItem := at < len(p.items)
+		if hasItem {
+			item = p.items[at]
+		}
 		switch {
-		case at < len(p.items) && p.items[at].any == '%':
+		case item.any == '%':
 			at++
-			again, from = at, i
-		case at < len(p.items) && (p.items[at].any == '_' || p.items[at].any == 0 && p.items[at].char == p.folded(r)):
+			resumeItem = at
+			resumeByte = i
+		case item.any == '_', hasItem && item.char == p.folded(r):
 			at++
 			i += size
-		case again >= 0:
-			_, size = utf8.DecodeRune(text[from:])
-			from += size
-			at, i = again, from
+		case resumeItem >= 0:
+			_, size = utf8.DecodeRune(text[resumeByte:])
+			resumeByte += size
+			at = resumeItem
+			i = resumeByte
 		default:
 			return false
 		}
 	}
+	// The text has ended, and only a % can match nothing.
 	for at < len(p.items) && p.items[at].any == '%' {
 		at++
 	}

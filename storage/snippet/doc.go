@@ -1,0 +1,45 @@
+// Package snippet has the data types of snipdb: collections, documents, owners, snippets and vectors, with their limits
+// and validation, and the filters that select documents. It is pure Go, so that the client and the CLI don't link
+// RocksDB.
+//
+//	snippet.go    collections, owners, documents, snippets and listings
+//	key.go        document keys, for collections with ids per owner
+//	vector.go     vectors
+//	search.go     searches and their hits
+//	usage.go      quotas and usage
+//	limits.go     the limits of all these
+//	validate.go   the checks of names, ids and texts
+//	sum.go        the sums of the state checksum
+//	metadata.go   canonical JSON and merge patches
+//	selector.go   everything by which a query chooses documents: owners, ids, times and a filter
+//	filter.go     parsing a filter into nodes
+//	match.go      the kinds of nodes, and whether one holds for a document
+//	path.go       finding a field in canonical JSON
+//	value.go      comparing numbers, texts and times; LIKE patterns
+//	terms.go      the values of a document as the filter index in memory stores them
+//	condition.go  a filter as that index evaluates it
+//	fields.go     the keys of the stored field index, and a filter as ranges of these keys
+//	groups.go     counting documents by the values of a field
+//
+// # A new filter operator
+//
+// A filter is evaluated in three ways, which must agree. An operator that can be written with existing nodes, as $nin
+// is, needs only the first step and the last two.
+//
+//  1. filter.go: parse it in filterParser.compare, and name it in operatorList.
+//  2. match.go: add a type of node, with the methods holds, which defines what the operator means, and constant.
+//  3. condition.go: add the method condition, for the filter index in memory (storage/internal/docindex).
+//  4. fields.go: add the method lookup, for the stored field index. It may return nil, or too many documents.
+//  5. filter.go: add the node to the type switch in Filter.Fields. The compiler doesn't check this one.
+//  6. Test it in TestFiltersMatchMetadata, and add it to the random filters of storage/internal/docindex.
+//  7. Describe it in deploy/manual/SEARCH.md, httpapi/openapi.json and the TypeScript client's src/index.d.ts.
+//
+// Nodes send filters to each other as JSON, and each parses them again. So a node of an older release refuses the new
+// operator. Qdrant's filters have an evaluator of their own (httpapi/qdrant/match.go).
+//
+// # A new field of a document
+//
+// Add it to Document. Package storage lists the places that store it, and the other packages that must carry it. If
+// queries select by it, add it to Selector and Selector.Matches, and to Search and ListQuery with their Selector
+// methods. If it counts toward a quota, add it to Document.HeaderBytes.
+package snippet
