@@ -92,8 +92,12 @@ func ParseCursor(text, collection string, owner snippet.Owner) (*Cursor, error) 
 			ScanAfter:  d.text(),
 			After:      snippet.ChangeKey{Index: d.number(math.MaxInt64), Sequence: uint32(d.number(math.MaxUint32))},
 		}
+		if snippet.ValidateName("shard", p.Shard) != nil || c.Has(p.Shard) {
+			return nil, ErrCursor
+		}
+		// The position in a shard that hasn't been read yet has nothing but the shard's name.
 		unread := p.Collection == 0
-		if snippet.ValidateName("shard", p.Shard) != nil || c.Has(p.Shard) || unread && p != (Position{Shard: p.Shard}) {
+		if unread && p != (Position{Shard: p.Shard}) {
 			return nil, ErrCursor
 		}
 		c.Positions = append(c.Positions, p)
@@ -125,10 +129,16 @@ type decoder struct {
 	failed bool
 }
 
+// fail drops the rest of the input, so that all later reads fail too.
+func (d *decoder) fail() {
+	d.rest = nil
+	d.failed = true
+}
+
 func (d *decoder) number(most uint64) uint64 {
 	n, size := binary.Uvarint(d.rest)
 	if size <= 0 || n > most {
-		d.rest, d.failed = nil, true
+		d.fail()
 		return 0
 	}
 	d.rest = d.rest[size:]
@@ -138,7 +148,7 @@ func (d *decoder) number(most uint64) uint64 {
 func (d *decoder) text() string {
 	n := d.number(math.MaxUint64)
 	if n > uint64(len(d.rest)) {
-		d.rest, d.failed = nil, true
+		d.fail()
 		return ""
 	}
 	text := string(d.rest[:n])

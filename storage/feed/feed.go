@@ -4,6 +4,10 @@
 //
 // The feed is compacted, like CouchDB's: it has each document once, at its last change, and a tombstone for each recent
 // deletion.
+//
+//	feed.go      positions, changes, and the requests and pages of a shard and of the cluster
+//	cursor.go    the cursor and its text
+//	notifier.go  topics, and waiting for their events
 package feed
 
 import (
@@ -57,6 +61,7 @@ func (p Position) Needs() uint64 { return max(p.Start, p.After.Index) }
 // Complete returns the log index up to which the consumer has all the tombstones that it needs.
 func (p Position) Complete() uint64 {
 	if p.After.Index > 0 && p.After != EndOf(p.After.Index) {
+		// The position is within a log entry, whose remaining changes may include deletions.
 		return max(p.Start, p.After.Index-1)
 	}
 	return p.Needs()
@@ -64,10 +69,12 @@ func (p Position) Complete() uint64 {
 
 // Past returns the position right after a change that follows p.
 func (p Position) Past(c *Change) Position {
-	if p.Scanning = c.Key.IsZero(); p.Scanning {
+	p.Scanning = c.Key.IsZero() // only the scan yields changes without a key
+	if p.Scanning {
 		p.ScanAfter = c.ID
 	} else {
-		p.ScanAfter, p.After = "", c.Key
+		p.ScanAfter = ""
+		p.After = c.Key
 	}
 	return p
 }
@@ -121,7 +128,9 @@ type Batch struct {
 
 // Truncate ends the batch after n changes.
 func (b *Batch) Truncate(n int) {
-	b.Changes, b.End, b.More = b.Changes[:n], b.From, true
+	b.Changes = b.Changes[:n]
+	b.More = true
+	b.End = b.From
 	if n > 0 {
 		b.End = b.From.Past(&b.Changes[n-1])
 	}

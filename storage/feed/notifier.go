@@ -73,7 +73,7 @@ func (n *Notifier) Record(index uint64, topics ...Topic) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, t := range topics {
-		if t < topicCount {
+		if t < topicCount { // Merge passes on topics from other nodes
 			n.recordLocked(index, t)
 		}
 	}
@@ -132,7 +132,8 @@ func (n *Notifier) Subscribe(after uint64, wake chan<- struct{}, topics ...Topic
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		for _, t := range topics {
-			if delete(n.subscribers[t], s); len(n.subscribers[t]) == 0 {
+			delete(n.subscribers[t], s)
+			if len(n.subscribers[t]) == 0 { // Watched counts the topics in the map
 				delete(n.subscribers, t)
 			}
 		}

@@ -64,9 +64,13 @@ func (s *Set) Has(number uint64) bool {
 // Positions returns the indexes of those numbers that are in the set. It writes them to a buffer that is at least as
 // long as numbers. It doesn't branch on the bits, which the CPU couldn't predict.
 func (s *Set) Positions(numbers []uint64, buffer []uint16) []uint16 {
-	base, words, n := s.base, s.words, uint64(0)
+	// Local copies needn't be loaded again after each store to the buffer.
+	base := s.base
+	words := s.words
+	var n uint64
 	for at, number := range numbers {
 		if i := (number - base) / 64; i < uint64(len(words)) {
+			// Every index is written, but n only moves past it if its bit is set.
 			buffer[n] = uint16(at)
 			n += words[i] >> (number % 64) & 1
 		}

@@ -27,11 +27,15 @@ type found struct {
 	before, written []string
 }
 
-// parse returns all that may be dates in a text.
+// separatesWords is false for the characters within 2023-05-08, 05/08/2023 and 10:30, so that their numbers aren't
+// taken for days or years of their own.
+func separatesWords(r rune) bool {
+	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '/' && r != ':'
+}
+
+// parse returns everything in a text that may be a date.
 func parse(text string) (list []found) {
-	written := strings.FieldsFunc(text, func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '/' && r != ':'
-	})
+	written := strings.FieldsFunc(text, separatesWords)
 	words := make([]string, len(written))
 	for i, word := range written {
 		words[i] = strings.ToLower(word)
@@ -55,9 +59,11 @@ func parseAt(words []string) (d Date, n int) {
 		}
 		return ""
 	}
-	if d.Year = year(at(0)); d.Year != 0 {
+	d.Year = year(at(0))
+	if d.Year != 0 {
 		return d, 1
 	}
+	// An ISO date is one word: 2023-05-08, perhaps followed by a time, or 2023-05.
 	if iso := at(0); len(iso) >= len("2006-01") && iso[4] == '-' {
 		if t, err := time.Parse(time.DateOnly, iso[:min(len(iso), len(time.DateOnly))]); err == nil {
 			return Date{t.Year(), t.Month(), t.Day()}, 1
@@ -66,22 +72,30 @@ func parseAt(words []string) (d Date, n int) {
 			return Date{Year: t.Year(), Month: t.Month()}, 1
 		}
 	}
-	if d.Day = day(at(0)); d.Day != 0 {
-		if n = 1; at(n) == "of" {
+	// What is left has the name of a month. The day may come before it: "8 May", "8th of May".
+	d.Day = day(at(0))
+	if d.Day != 0 {
+		n = 1
+		if at(n) == "of" {
 			n++
 		}
 	}
-	if d.Month = month(at(n)); d.Month == 0 {
+	d.Month = month(at(n))
+	if d.Month == 0 {
 		return Date{}, 0
 	}
-	if n++; d.Day == 0 && day(at(n)) != 0 {
+	n++
+	// Or the day comes after it: "May 8th".
+	if d.Day == 0 && day(at(n)) != 0 {
 		d.Day = day(at(n))
 		n++
 	}
+	// A year may follow: "May 2023", "May of 2023".
 	if at(n) == "of" && year(at(n+1)) != 0 {
 		n++
 	}
-	if d.Year = year(at(n)); d.Year != 0 {
+	d.Year = year(at(n))
+	if d.Year != 0 {
 		n++
 	}
 	return d, n
@@ -112,8 +126,11 @@ var monthNames = strings.Fields("january february march april may june july augu
 // month returns the month that a word names or abbreviates, or 0.
 func month(word string) time.Month {
 	word = strings.TrimPrefix(word, "mid-")
+	if word == "sept" { // the only abbreviation with four letters
+		return time.September
+	}
 	return time.Month(1 + slices.IndexFunc(monthNames, func(name string) bool {
-		return word == name || word == name[:3] || word == "sept" && name == "september"
+		return word == name || word == name[:3]
 	}))
 }
 
@@ -122,7 +139,7 @@ func (d Date) exists() bool {
 	if d.Year == 0 {
 		d.Year = 2000 // a leap year
 	}
-	return d.Day == 0 || d.start().Day() == d.Day
+	return d.Day == 0 || d.start().Day() == d.Day // time.Date turns 31 April into 1 May
 }
 
 func (d Date) start() time.Time {
@@ -144,9 +161,9 @@ func (f found) saysWhen() bool {
 		return false
 	case f.Year != 0 && f.Month != 0:
 		return true
-	case f.Day != 0: // "may" and "march" are verbs too
-		return f.Month != time.May && f.Month != time.March ||
-			f.after("on", "the", "of", "around", "before", "after", "from", "between", "to", "and")
+	case f.Day != 0:
+		mayBeVerb := f.Month == time.May || f.Month == time.March
+		return !mayBeVerb || f.after("on", "the", "of", "around", "before", "after", "from", "between", "to", "and")
 	}
 	// A year alone may be any number, and a month alone may be a name.
 	return f.after("in", "during", "throughout", "early", "late", "mid", "last", "this", "beginning of", "start of",
@@ -174,6 +191,7 @@ func Words(query string) string {
 func when(query string) (list []found) {
 	all := parse(query)
 	for i, f := range all {
+		// Both ends of "between May and July" count, although neither would on its own.
 		opens := i+1 < len(all) && f.after("between", "from") && all[i+1].after("and", "to")
 		continues := len(list) > 0 && f.after("and", "to", "or")
 		if opens || continues || f.saysWhen() {
@@ -183,8 +201,8 @@ func when(query string) (list []found) {
 	return list
 }
 
-// Span returns the time from the earliest of some dates to the end of the latest, in UTC. A date without a year has the
-// latest year in which it doesn't begin after the next date ends, or for the last date, after latest.
+// Span returns the time from the earliest of some dates to the end of the latest, in UTC. A date without a year is
+// taken as its most recent occurrence: the last date must begin by latest, and each other one before the next one ends.
 func Span(list []Date, latest time.Time) (from, to time.Time) {
 	for i, d := range slices.Backward(list) {
 		if d.Year == 0 {
@@ -228,16 +246,20 @@ func (d Date) mayBeIn(text string) bool {
 	if d.Month == 0 {
 		return strings.Contains(text, strconv.Itoa(d.Year))
 	}
-	return strings.Contains(text, d.Month.String()[:3]) || strings.Contains(text, monthNames[d.Month-1][:3]) ||
-		strings.Contains(text, "-0") || strings.Contains(text, "-1")
+	if strings.Contains(text, d.Month.String()[:3]) || strings.Contains(text, monthNames[d.Month-1][:3]) {
+		return true
+	}
+	return strings.Contains(text, "-0") || strings.Contains(text, "-1") // the month of an ISO date
 }
 
-// within reports whether what a text has is a date, or a part of it.
+// within reports whether a date in a text is d, or a day or month within d.
 func (f found) within(d Date) bool {
 	if d.Month == 0 {
 		return f.Year == d.Year
 	}
-	if f.Month != d.Month || d.Day != 0 && f.Day != d.Day || f.Year != 0 && d.Year != 0 && f.Year != d.Year {
+	otherDay := d.Day != 0 && f.Day != d.Day
+	otherYear := f.Year != 0 && d.Year != 0 && f.Year != d.Year
+	if f.Month != d.Month || otherDay || otherYear {
 		return false
 	}
 	// A month alone may be a verb or a name.

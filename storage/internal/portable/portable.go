@@ -35,9 +35,11 @@ func Log(x float64) float64 {
 	// x = 2^k · (1+f), with 1+f between √½ and √2. Then log(1+f) = 2·atanh(s), which is a series in s².
 	mantissa, exponent := math.Frexp(x)
 	if mantissa <= math.Sqrt2/2 {
-		mantissa, exponent = float64(2*mantissa), exponent-1
+		mantissa = float64(2 * mantissa)
+		exponent--
 	}
-	k, f := float64(exponent), mantissa-1
+	k := float64(exponent)
+	f := mantissa - 1
 	s := f / (2 + f)
 	square := s * s
 	fourth := square * square
@@ -57,7 +59,8 @@ func Exp2(x float64) float64 {
 	}
 	// 2^x = 2^k · e^r, with r = high − low of at most ln(2)/2. e^r is a rational function of r.
 	k := math.Trunc(x + math.Copysign(0.5, x))
-	high, low := float64((x-k)*ln2High), float64((k-x)*ln2Low)
+	high := float64((x - k) * ln2High)
+	low := float64((k - x) * ln2Low)
 	r := high - low
 	square := r * r
 	c := r - float64(square*horner(expAll, square))

@@ -2,9 +2,10 @@
 // from RocksDB takes microseconds even from its block cache, and a search makes three for each hit, which is more than
 // the ranking costs within an owner. RocksDB's own row cache can't be used, because it doesn't support range deletions.
 //
-// The cache is direct-mapped: each key has one slot, and a new row replaces the one there. It takes no locks, and commits
-// don't remove entries. Instead, each slot has the log index of the last commit that changed any key of that slot. An
-// entry serves a view only if that commit is older than both the view and the entry, so that the row is the same in both.
+// The cache is direct-mapped: each key has one slot, and a new row replaces the one there. It takes no locks, and
+// commits don't remove entries. Instead, each slot has the log index of the last commit that changed any key of that
+// slot. An entry serves a view only if that commit is older than both the view and the entry, so that the row is the
+// same in both.
 //
 // Invariant C1: a commit calls Invalidate for its rows before it writes them to the database.
 package rowcache
@@ -64,8 +65,13 @@ func (c *Cache) slotOf(family int, key []byte) *slot {
 func (c *Cache) Get(family int, key []byte, at uint64) []byte {
 	s := c.slotOf(family, key)
 	e := s.entry.Load()
-	if e == nil || s.changed.Load() > min(at, e.readAt) ||
-		int(e.family) != family || !bytes.Equal(e.row[:e.keyLength], key) {
+	if e == nil {
+		return nil
+	}
+	if s.changed.Load() > min(at, e.readAt) { // the row may have changed between the entry's view and this one
+		return nil
+	}
+	if int(e.family) != family || !bytes.Equal(e.row[:e.keyLength], key) { // another key has the slot
 		return nil
 	}
 	return e.row[e.keyLength:]
@@ -74,11 +80,15 @@ func (c *Cache) Get(family int, key []byte, at uint64) []byte {
 // Put stores a copy of the value that the view with the log index at has for a key.
 func (c *Cache) Put(family int, key, value []byte, at uint64) {
 	s := c.slotOf(family, key)
-	if len(value) > maxValueBytes || s.changed.Load() > at {
+	if len(value) > maxValueBytes {
+		return
+	}
+	if s.changed.Load() > at { // Get would never return the entry
 		return
 	}
 	row := append(append(make([]byte, 0, len(key)+len(value)), key...), value...)
 	c.replace(s, &entry{readAt: at, family: int32(family), keyLength: int32(len(key)), row: row})
+	// Empty the slots in turn until the cache fits. Keys are hashed to slots, so this is random eviction.
 	for i := 0; i < len(c.slots) && c.used.Load() > c.limit; i++ {
 		c.replace(&c.slots[c.hand.Add(1)%uint64(len(c.slots))], nil)
 	}

@@ -23,10 +23,14 @@ func candidates(query string) (list []candidate) {
 	anyCase := !strings.ContainsFunc(query, unicode.IsUpper)
 	for at, word := range Words(query) {
 		first, size := utf8.DecodeRuneInString(word)
+		// An auxiliary verb is only told from a name by its capital letter within a sentence, or by a possessive.
+		caseIsNoClue := at == 0 || anyCase
 		switch {
-		case size == len(word), !unicode.IsLetter(first), !anyCase && unicode.IsLower(first), kindOf(word) != name:
+		case size == len(word), !unicode.IsLetter(first): // a single letter, or a number
+		case !anyCase && unicode.IsLower(first):
+		case kindOf(word) != name: // a role or a heading
 		case strings.HasSuffix(" "+query[:at], " -"): // an excluded word
-		case (at == 0 || anyCase) && isAuxiliary(word) && possessive(query[at+len(word):]) == 0:
+		case caseIsNoClue && isAuxiliary(word) && possessive(query[at+len(word):]) == 0: // "Will it rain?"
 		case marksOrdinaryWord(query[:at]):
 		default:
 			list = append(list, candidate{word, at, at > 0 && unicode.IsUpper(first)})
@@ -35,7 +39,7 @@ func candidates(query string) (list []candidate) {
 	return list
 }
 
-// isAuxiliary reports whether a word is one of the names with which questions begin as well.
+// isAuxiliary reports whether a word is both a name and a verb with which questions begin.
 func isAuxiliary(word string) bool {
 	return strings.EqualFold(word, "will") || strings.EqualFold(word, "may")
 }
@@ -76,7 +80,7 @@ func Count(query string, docFreq func(term string) (int, error)) (map[string]int
 			if err != nil {
 				return nil, err
 			}
-			if n == 0 {
+			if n == 0 { // a word without turns has no spoken ones either
 				break
 			}
 			counts[term] = n
@@ -85,14 +89,17 @@ func Count(query string, docFreq func(term string) (int, error)) (map[string]int
 	return counts, nil
 }
 
-// speaks reports whether a candidate is a speaker. No list has all the labels that are nobody, and each of the three
-// signs is also found in some of those, so two are needed.
+// speaks reports whether a candidate is a speaker. labels.txt can't list every label that isn't a person, and some of
+// those show one of the three signs below. So a speaker must show two.
 func (c candidate) speaks(counts map[string]int, snippets int64) bool {
 	turns := counts[turnsTerm(c.word)]
 	repeated := turns > 1
 	spoken := turns > 0 && 4*counts[spokenTerm(c.word)] >= turns
 	prominent := turns > 0 && c.capitalized && 10*int64(turns) >= snippets
-	return repeated && (spoken || prominent) || spoken && prominent
+	if repeated {
+		return spoken || prominent
+	}
+	return spoken && prominent
 }
 
 // Named returns the speakers that a query names, as it writes them, and the query without their names. counts are those
@@ -102,12 +109,15 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 		return nil, query
 	}
 	var kept strings.Builder
-	copied, nameEnd := 0, 0
+	copied := 0  // the query is handled up to this offset
+	nameEnd := 0 // the end of the last name, or 0
 	for _, c := range candidates(query) {
 		if !c.speaks(counts, snippets) || slices.Contains(strings.Fields(dates.Words(query)), c.word) { // "in May"
 			continue
 		}
-		if between := query[nameEnd:c.at]; nameEnd > 0 && (between == " " || between == "-") {
+		between := query[nameEnd:c.at]
+		adjacent := between == " " || between == "-"
+		if nameEnd > 0 && adjacent { // "Ana Silva" and "Jean-Luc" are one speaker each
 			speakers[len(speakers)-1] += between + c.word
 		} else {
 			speakers = append(speakers, c.word)

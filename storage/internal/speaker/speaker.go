@@ -3,6 +3,11 @@
 // A turn is a snippet that begins with a label, as in "Ana: Yes, last week". The text index has a few extra terms for
 // each turn, so the document frequencies of these terms say who speaks among the searched snippets.
 // A change to Terms, or to what it calls, needs a new text.Version.
+//
+//	speaker.go  turns, their labels, and their terms for the index
+//	speech.go   sentences, questions and pronouns
+//	query.go    the speakers that a query names
+//	labels.txt  the labels that are roles or headings, not names
 package speaker
 
 import (
@@ -27,8 +32,8 @@ type Turn struct {
 	Label, Said string
 }
 
-// Cut splits a turn. ok is false if the text has no label, or one such as "Note" that is nobody. The label may follow
-// a time in square brackets, may be bold, and may be followed by a remark in parentheses.
+// Cut splits a turn. ok is false if the text has no label, or one such as "Note" that isn't a speaker. The label may
+// follow a time in square brackets, may be bold, and may be followed by a remark in parentheses.
 func Cut(text string) (t Turn, ok bool) {
 	head := text[:min(len(text), maxPrefixBytes)]
 	from := 0
@@ -54,10 +59,14 @@ func isLabel(label string) bool {
 	words := 0
 	for word := range strings.SplitSeq(label, " ") {
 		first, _ := utf8.DecodeRuneInString(word)
-		switch words++; {
+		words++
+		oneOfSeveral := len(word) < len(label)
+		switch {
 		case words > maxLabelWords, word == "", strings.ContainsFunc(word, notInLabel), kindOf(word) == heading:
 			return false
-		case words == 1 && !unicode.IsLetter(first), len(word) < len(label) && unicode.IsLower(first):
+		case words == 1 && !unicode.IsLetter(first): // a later word may be a number: "Speaker 2"
+			return false
+		case oneOfSeveral && unicode.IsLower(first): // the start of a sentence: "She said: ..."
 			return false
 		}
 	}
@@ -68,7 +77,8 @@ func notInLabel(r rune) bool { return !inWord(r) && !strings.ContainsRune(".-'â€
 
 func inWord(r rune) bool {
 	if r < utf8.RuneSelf {
-		return 'a' <= r|0x20 && r|0x20 <= 'z' || '0' <= r && r <= '9' || r == '_'
+		lower := r | 0x20 // for a letter
+		return 'a' <= lower && lower <= 'z' || '0' <= r && r <= '9' || r == '_'
 	}
 	return unicode.IsLetter(r) || unicode.IsMark(r)
 }
@@ -114,7 +124,8 @@ var kinds = sync.OnceValue(func() map[string]kind {
 		all[word] = role
 	}
 	for word := range strings.FieldsSeq(headings) {
-		all[word], all[word+"s"] = heading, heading
+		all[word] = heading
+		all[word+"s"] = heading
 	}
 	return all
 })
@@ -208,12 +219,13 @@ func Terms(text string) []string {
 		return nil
 	}
 	terms := []string{AnyTurn}
-	if t.HasRole() {
+	if t.HasRole() { // a query never names a role as its speaker: see candidates
 		return terms
 	}
 	spoken := t.Spoken()
 	for _, word := range Words(t.Label) {
-		if terms = append(terms, turnsTerm(word)); spoken {
+		terms = append(terms, turnsTerm(word))
+		if spoken {
 			terms = append(terms, spokenTerm(word))
 		}
 	}

@@ -10,7 +10,8 @@ func Sentences(text string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		from := 0
 		for i := 1; i < len(text); i++ {
-			if text[i] == '\n' || text[i] == ' ' && strings.IndexByte(".?!", text[i-1]) >= 0 {
+			afterSentence := text[i] == ' ' && strings.IndexByte(".?!", text[i-1]) >= 0
+			if text[i] == '\n' || afterSentence {
 				if strings.TrimSpace(text[from:i]) != "" && !yield(text[from:i]) {
 					return
 				}
