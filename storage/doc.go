@@ -26,6 +26,72 @@
 // The package needs cgo and RocksDB 7 (Debian 12: librocksdb-dev); all C
 // memory is made and freed in native.go. Layout, invariants and decisions are
 // in DESIGN.md.
+//
+// # Files
+//
+// The database:
+//
+//	store.go       the directory, and replacing its live database
+//	db.go          one database: opening, commits and checkpoints
+//	pins.go        counting the users of a database
+//	options*.go    RocksDB's options; shared.go has what several databases share
+//	native*        the calls into RocksDB, and the C++ that its C API lacks
+//	stats.go       statistics, with counters.go
+//	space.go       writes that wait on a full disk
+//	reclaim*.go    giving the space of deleted data back
+//	purge.go       removing deleted rows from all files
+//
+// The rows:
+//
+//	keys.go        column families and keys
+//	record.go      values, with record.proto
+//	level.go       format levels
+//	batch*.go      writing; overlay.go lets a batch read its own writes
+//	view.go        reading by key
+//	list.go        listings of documents, with cursor.go
+//	fields.go      the stored field index
+//	feedrows.go    the change feed
+//	usage.go       what each owner stores
+//	idindex.go     the id index of a cluster of several shards
+//	moving.go      the scans of a slot migration
+//	unembedded.go  the texts that still need a vector
+//	statehash.go   the state checksum
+//	*verify*.go    checking all rows against each other
+//
+// Searches and their indexes:
+//
+//	search.go      what package search gets of the database
+//	select.go      finding the documents that a snippet.Selector chooses
+//	indexed.go     what a commit tells the indexes
+//	textrows.go    the database as internal/textindex sees it
+//	vectorrows.go  the database as internal/vectorcache sees it
+//	filterrows.go  the database as internal/docindex sees it
+//
+// # A new filter operator
+//
+// Nothing changes here, because select.go and fields.go work on any filter. Package snippet lists the places.
+//
+// # A new field of a document
+//
+// Document.RenewedMs is an example to follow. A new field needs a new format level (level.go, fsm/command/DESIGN.md),
+// and must stay zero below it, so that nodes of both releases store the same bytes. In this folder:
+//
+//  1. Add it to snippet.Document, with the JSON option omitzero: nodes send documents to each other as JSON.
+//  2. Add it to DocumentRecord in record.proto, and copy it in DocumentRecord.set and decodeDocument (record.go). The
+//     state checksum, snapshots and backups then cover it.
+//  3. Record its bytes in a golden file of the new level (keys_test.go), and in the table of DESIGN.md if it has rows
+//     of its own.
+//  4. Only if documents are listed or selected by it: give its listing a kind in keys.go, and keep the rows in
+//     PutDocument and DeleteDocument (batch_docs.go). Read them in list.go, with cursor.go, or in candidateIDs
+//     (select.go). The packages snippet and internal/docindex say what a selector needs there.
+//
+// These other packages copy a document field by field, and silently drop a field that they don't know:
+//
+//   - fsm/command has it in the command PutDocument, with its format level, and perhaps in a write's result.
+//   - fsm sets it when a document is written, and carries it in both directions of a slot migration.
+//   - cluster/internal/searchrpc and searchpb carry it in the hits of a search across shards.
+//   - httpapi parses it (internal/write) and renders it, with its form in httpapi/wire and openapi.json. An export must
+//     have it too, or an import loses it.
 package storage
 
 import _ "github.com/snipdb/snipdb/storage/requires-gcc-and-rocksdb-7.8" // says so if they are missing

@@ -123,17 +123,23 @@ func (b *Batch) RemoveTombstones(
 	lo, hi := remainingTombstones(c)
 	err = b.scanMerged(cfListing, lo, hi, func(key, value []byte) (bool, error) {
 		t, err := decodeTombstone(key, value)
-		if err != nil || !due(t) {
+		if err != nil {
 			return false, err
 		}
-		if more = len(found) == limit; !more {
-			found = append(found, t)
+		if !due(t) {
+			return false, nil
 		}
-		return !more, nil
+		if len(found) == limit {
+			more = true
+			return false, nil
+		}
+		found = append(found, t)
+		return true, nil
 	})
 	if err != nil {
 		return 0, false, err
 	}
+	// The rows are deleted after the scan, whose callback must not use the batch.
 	for _, t := range found {
 		tombstoneRows.delete(b, c.ID, t.Owner, t.Key, t.value())
 		c.Tombstones--
@@ -182,11 +188,15 @@ func (v *View) Changes(
 			if err := r.scanDocuments(ctx); err != nil || r.out.More {
 				return r.out, err
 			}
-			r.out.End.Scanning, r.out.End.ScanAfter = false, ""
+			// The scan is complete, and the batch has room for feed rows.
+			r.out.End.Scanning = false
+			r.out.End.ScanAfter = ""
 		}
 		if err := r.readRows(ctx); err != nil || r.out.More {
 			return r.out, err
 		}
+		// The consumer has everything in this view. Moving it to the view's index keeps an idle consumer ahead of the
+		// horizon of removed tombstones.
 		r.out.End.After = feed.EndOf(v.position.Index)
 		return r.out, nil
 	})
@@ -202,7 +212,7 @@ type feedReader struct {
 	examined, bytes int
 }
 
-// full must be called before each row. It reports whether that row is for the next batch.
+// full must be called before each row. It reports whether the batch is full, so that the row must wait for the next.
 func (r *feedReader) full() bool {
 	r.out.More = len(r.out.Changes) == r.limit || r.examined == maxFeedRows || r.bytes >= maxFeedBytes
 	r.examined++
@@ -248,6 +258,7 @@ func (r *feedReader) readRows(ctx context.Context) error {
 	changes := r.scan(cfListing, lo, hi, 0)
 	defer changes.close()
 	if from.After.Index <= from.Start {
+		// The consumer has never seen the documents that were deleted before it began, so it skips their tombstones.
 		from.After = feed.EndOf(from.Start)
 	}
 	lo, hi = tombstoneRows.after(r.coll, r.owner, from.After)
@@ -263,13 +274,21 @@ func (r *feedReader) readRows(ctx context.Context) error {
 				return err
 			}
 		}
-		if !hasChange && !hasTombstone || r.full() {
+		// The end is checked first, because full would report more rows although there are none.
+		if !hasChange && !hasTombstone {
 			return nil
 		}
-		// The two keys differ in the kind of their listing, and then have the same owner.
-		const kindEnd = 5
+		if r.full() {
+			return nil
+		}
+		changeIsNext := hasChange
+		if hasChange && hasTombstone {
+			// The two keys differ in the kind of their listing, and then have the same owner.
+			const kindEnd = 5
+			changeIsNext = bytes.Compare(changeKey[kindEnd:], tombstoneKey[kindEnd:]) < 0
+		}
 		var err error
-		if !hasTombstone || hasChange && bytes.Compare(changeKey[kindEnd:], tombstoneKey[kindEnd:]) < 0 {
+		if changeIsNext {
 			err = r.addDocument(string(id))
 			changeKey, id, hasChange = changes.next()
 		} else {

@@ -17,6 +17,8 @@ import (
 type filterDB struct{ db *DB }
 
 func (d filterDB) View() (docindex.View, error) {
+	// The lock waits for a commit that has told the filter index, but isn't in the database yet. A load would find that
+	// commit neither in its view nor in its backlog.
 	d.db.commits.Lock()
 	v, err := d.db.View()
 	d.db.commits.Unlock()
@@ -63,7 +65,7 @@ func (v filterView) SnippetNumbers(ctx context.Context, coll uint32, failed *err
 		var ordinal uint64
 		var numbers []uint64
 		flush := func() bool {
-			slices.Sort(numbers)
+			slices.Sort(numbers) // the rows are in the order of the snippets' indexes, not of their numbers
 			return len(numbers) == 0 || yield(ordinal, numbers)
 		}
 		prefix := appendCollectionPrefix(nil, coll)
@@ -80,7 +82,8 @@ func (v filterView) SnippetNumbers(ctx context.Context, coll uint32, failed *err
 				if !flush() {
 					return
 				}
-				ordinal, numbers = next, numbers[:0]
+				ordinal = next
+				numbers = numbers[:0]
 			}
 			numbers = append(numbers, number)
 		}

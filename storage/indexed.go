@@ -34,12 +34,18 @@ func (i *indexed) mark() indexedLen {
 }
 
 func (i *indexed) cut(n indexedLen) {
-	i.Collections, i.Added, i.Removed = i.Collections[:n.colls], i.Added[:n.added], i.Removed[:n.removed]
-	i.Embedded, i.Retitled, i.Dropped = i.Embedded[:n.embedded], i.Retitled[:n.retitled], i.Dropped[:n.dropped]
-	i.SeveralSnippets, i.vectors = i.SeveralSnippets[:n.several], i.vectors[:n.vectors]
+	i.Collections = i.Collections[:n.colls]
+	i.Added = i.Added[:n.added]
+	i.Removed = i.Removed[:n.removed]
+	i.Embedded = i.Embedded[:n.embedded]
+	i.Retitled = i.Retitled[:n.retitled]
+	i.SeveralSnippets = i.SeveralSnippets[:n.several]
+	i.Dropped = i.Dropped[:n.dropped]
+	i.vectors = i.vectors[:n.vectors]
 	i.documents.Truncate(n.documents)
 }
 
+// reset empties the lists for the next batch. It clears those with strings, which would otherwise stay in memory.
 func (i *indexed) reset() {
 	clear(i.Collections)
 	clear(i.Added)

@@ -17,7 +17,8 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// This file removes deleted rows from all files of a store. cmd/internal/purge/DESIGN.md says where they rest.
+// This file removes deleted rows from all files of a store. cmd/internal/purge/DESIGN.md lists the files that may still
+// contain them.
 
 const (
 	// manifestBytes is the size above which RocksDB begins a new MANIFEST. It is small, because RocksDB has no call for
@@ -61,20 +62,22 @@ func (st *Store) Purge(ctx context.Context, hooks PurgeHooks) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	p := &purge{DB: db, ctx: ctx, PurgeHooks: hooks}
-	defer db.watchCompaction(func() bool {
+	// A compaction can't be given a context, so a watcher cancels it when the purge has to end.
+	stop := db.watchCompaction(func() bool {
 		if g := st.current.Load(); g == nil || g.db != db {
 			cancel(errors.New("the database was closed or replaced"))
 		} else if err := p.checkRoom(0); err != nil {
 			cancel(err)
 		}
 		return ctx.Err() == nil
-	})()
+	})
+	defer stop()
 	for _, step := range []func() error{
 		p.checkRoomForCopy, p.indexes, p.awaitOldViews, p.dropDeletedRows, p.rewriteFiles, p.replaceManifest,
 		p.emptyInfoLogs, p.awaitFormerDatabases,
 	} {
 		if err := step(); err != nil {
-			if ctx.Err() != nil {
+			if ctx.Err() != nil { // the step only knows that it was cancelled, and the cause says why
 				err = context.Cause(ctx)
 			}
 			return fmt.Errorf("storage: purge %s: %w", db.dir, err)
@@ -121,7 +124,7 @@ func (p *purge) awaitOldViews() error {
 	return p.await("reads and exports that began before the purge", func() bool {
 		p.ReleaseViews()
 		oldest := p.property("oldest-snapshot-sequence")
-		return oldest == 0 || oldest >= newest
+		return oldest == 0 || oldest >= newest // 0 means that no view is open
 	})
 }
 

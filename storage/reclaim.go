@@ -26,8 +26,8 @@ const (
 )
 
 // Reclaim compacts the live database if deleted data takes much of its files. That may take minutes. snapshot is the
-// size of the newest Raft snapshot in bytes. again tells the caller to take a new snapshot, even after an error, because
-// the old one has hard links to files that the database no longer needs.
+// size of the newest Raft snapshot in bytes. again tells the caller to take a new snapshot, even after an error,
+// because the old one has hard links to files that the database no longer needs.
 func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err error) {
 	db, release := st.DB()
 	defer release()
@@ -45,12 +45,14 @@ func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err 
 	}
 	waste := uint64(share * float64(files))
 	if !db.worth(waste, files) {
+		// The database is lean, but the snapshot may still keep much larger files alive.
 		return db.worth(snapshot-min(snapshot, files), snapshot), nil
 	}
 	db.log.Info("compacting, to give the space of deleted data back", "component", "storage", "bytes", waste)
 	stop := db.watchCompaction(func() bool {
 		g := st.current.Load()
-		return ctx.Err() == nil && g != nil && g.db == db && db.room() > 0
+		stillLive := g != nil && g.db == db // the store is open, and no snapshot has replaced the database
+		return ctx.Err() == nil && stillLive && db.room() > 0
 	})
 	defer stop()
 	if err := errors.Join(db.removeDeadFiles(ctx), db.compactAll()); err != nil {
@@ -81,8 +83,9 @@ func (db *DB) fileBytes(cf int) uint64 {
 	return db.familyProperty(cf, "live-sst-files-size") + db.familyProperty(cf, "live-blob-file-size")
 }
 
-// waste estimates the share of deleted data in the files of documents, texts and vectors. It compares the number of rows
-// that RocksDB has with the number that the collections count. The other column families grow in proportion to these.
+// waste estimates the share of deleted data in the files of documents, texts and vectors. It compares the number of
+// rows that RocksDB has with the number that the collections count. The other column families grow in proportion to
+// these.
 func (db *DB) waste() (share float64, err error) {
 	colls, err := db.collections()
 	if err != nil {
@@ -97,8 +100,10 @@ func (db *DB) waste() (share float64, err error) {
 	var waste, total uint64
 	for cf, alive := range alive {
 		bytes := db.fileBytes(cf)
+		// RocksDB knows the garbage in blob files. For the other bytes, all rows are assumed to be equally large.
 		known := min(bytes, db.familyProperty(cf, "live-blob-file-garbage-size"))
-		waste, total = waste+known, total+bytes
+		waste += known
+		total += bytes
 		if rows := db.rows(cf); rows > alive {
 			waste += uint64(float64(bytes-known) * float64(rows-alive) / float64(rows))
 		}
@@ -159,7 +164,8 @@ func (db *DB) compactAll() (first error) {
 
 // watchCompaction polls goOn until stop is called, and cancels manual compactions when goOn returns false.
 func (db *DB) watchCompaction(goOn func() bool) (stop func()) {
-	done, cancelled := make(chan struct{}), make(chan bool)
+	done := make(chan struct{})
+	cancelled := make(chan bool)
 	go func() {
 		ticker := time.NewTicker(100 * time.Millisecond)
 		defer ticker.Stop()
@@ -176,7 +182,7 @@ func (db *DB) watchCompaction(goOn func() bool) (stop func()) {
 	}()
 	return func() {
 		close(done)
-		if <-cancelled {
+		if <-cancelled { // manual compactions stay disabled until they are allowed again
 			C.snip_compact_allow(db.n.rocks(), 1)
 		}
 	}

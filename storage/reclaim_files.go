@@ -36,7 +36,11 @@ func (db *DB) removeDeadFiles(ctx context.Context) error {
 		id, ok := onlyCollection(&f)
 		return !ok || alive[id]
 	})
-	if len(files) == 0 || !db.viewsEnd(ctx) {
+	if len(files) == 0 {
+		return nil
+	}
+	// Deleting a file ignores RocksDB's snapshots, so a view from before the collection was deleted would lose rows.
+	if !db.viewsEnd(ctx) {
 		return nil
 	}
 	if err := db.n.flush(); err != nil { // so that a power failure can't undo the deletion of the collection
@@ -48,8 +52,8 @@ func (db *DB) removeDeadFiles(ctx context.Context) error {
 	return nil
 }
 
-// onlyCollection returns the collection to which all rows of a file belong, if the file is in the last level. It ignores
-// the SST files of vectors: they are small, and only a compaction accounts their blobs as garbage.
+// onlyCollection returns the collection to which all rows of a file belong, if the file is in the last level. It
+// ignores the SST files of vectors: they are small, and only a compaction accounts their blobs as garbage.
 func onlyCollection(f *grocksdb.LiveFileMetadata) (id uint32, ok bool) {
 	switch slices.Index(familyNames[:], f.ColumnFamilyName) {
 	case cfDocs, cfListing, cfSnippetMeta, cfText, cfWords:

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -59,7 +58,7 @@ func (s session) selectSnippets(
 		return s.selectByReading(ctx, coll, selector, exhaustive)
 	}
 	defer m.Close()
-	if m.Undecided() > fewDocuments && !exhaustive {
+	if m.Undecided() > fewDocuments && !exhaustive { // too many to read, unless the search insists
 		return nil, nil
 	}
 	if err := s.decide(ctx, coll, selector, m); err != nil {
@@ -78,13 +77,17 @@ func (s session) selectByReading(
 		most = manyDocuments
 	}
 	ids, err := s.candidateIDs(ctx, coll, selector, most)
-	if err != nil || ids == nil && !exhaustive {
+	if err != nil {
 		return nil, err
 	}
-	if ids == nil && len(selector.Owners) == 0 {
-		return s.selectByScan(ctx, coll, selector)
-	}
 	if ids == nil {
+		// No stored index narrows the documents down, so all those of the collection or of the owners must be read.
+		if !exhaustive {
+			return nil, nil
+		}
+		if len(selector.Owners) == 0 {
+			return s.selectByScan(ctx, coll, selector)
+		}
 		if ids, err = s.ownedIDs(ctx, coll, selector.Owners, -1); err != nil {
 			return nil, err
 		}
@@ -92,12 +95,16 @@ func (s session) selectByReading(
 	found := &search.Selection{}
 	var failed error
 	err = s.eachMatch(ctx, coll, selector, ids, func(d *snippet.Document) {
-		if found.Documents++; failed == nil {
+		found.Documents++
+		if failed == nil {
 			found.Sorted, failed = s.appendSnippetNumbers(ctx, found.Sorted, coll, d, 0, d.SnippetCount)
 		}
 	})
-	if err = cmp.Or(err, failed); err != nil {
+	if err != nil {
 		return nil, err
+	}
+	if failed != nil {
+		return nil, failed
 	}
 	slices.Sort(found.Sorted)
 	return found, nil
@@ -151,6 +158,7 @@ func (s session) candidateIDs(
 	if len(selector.Owners) > 0 {
 		return s.ownedIDs(ctx, coll, selector.Owners, most)
 	}
+	// Try the stored indexes in turn, until one has few enough documents. The caller checks the other conditions.
 	var found candidates
 	if selector.Filter != nil {
 		found, err = s.fieldCandidates(ctx, coll, selector.Filter, most)
@@ -170,7 +178,8 @@ func (s session) candidateIDs(
 // keysOfIDs returns the sorted keys of the documents that have one of some sorted ids, or nil if there are more than
 // most. With ids per owner, any number of documents may have the same id.
 func (s session) keysOfIDs(ctx context.Context, coll uint32, ids []string, most int) (_ []string, err error) {
-	keys, prefix := []string{}, appendCollectionPrefix(nil, coll)
+	keys := []string{} // not nil, which would mean too many
+	prefix := appendCollectionPrefix(nil, coll)
 	for _, id := range slices.Compact(slices.Clone(ids)) {
 		lo, hi := idRange(prefix, id)
 		for key := range s.rows(ctx, cfDocs, lo, hi, scanKeysOnly, &err) {
@@ -218,8 +227,8 @@ func periodKeys(prefix []byte, p snippet.Period) (lo, hi []byte) {
 	return lo, hi
 }
 
-// ownedIDs returns the sorted ids of the documents of some owners, or nil if there are more than most, which is negative
-// for no limit.
+// ownedIDs returns the sorted ids of the documents of some owners, or nil if there are more than most, which is
+// negative for no limit.
 func (s session) ownedIDs(ctx context.Context, coll uint32, owners []snippet.Owner, most int) (_ []string, err error) {
 	ids := []string{}
 	for i, o := range owners {
@@ -276,8 +285,8 @@ func (s session) appendSnippetNumbers(
 }
 
 // Count counts the documents that a listing with the query would return, and groups them by a metadata field unless
-// groupBy is empty. It uses the filter index, and returns nil if there is none or it can't decide on many documents: the
-// caller then counts the pages of Documents with snippet.Count.Add.
+// groupBy is empty. It uses the filter index, and returns nil if there is none or it can't decide on many documents:
+// the caller then counts the pages of Documents with snippet.Count.Add.
 func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
 	count, err := read(v, func(s session) (*snippet.Count, error) { return s.count(ctx, coll, q.Selector(), groupBy) })
 	if err != nil {
@@ -290,15 +299,23 @@ func (s session) count(
 	ctx context.Context, coll uint32, selector *snippet.Selector, groupBy string,
 ) (*snippet.Count, error) {
 	m, err := s.matches(ctx, coll, selector)
-	if err != nil || m == nil || m.Undecided() > fewDocuments {
+	if err != nil {
 		return nil, err
+	}
+	if m == nil || m.Undecided() > fewDocuments {
+		return nil, nil
 	}
 	if err := s.decide(ctx, coll, selector, m); err != nil {
 		return nil, err
 	}
 	count, unknown, err := m.Count(ctx, groupBy, fewDocuments)
-	if err != nil || len(unknown) > fewDocuments {
+	if err != nil {
 		return nil, err
 	}
-	return count, s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) { count.Add(d.Metadata, groupBy) })
+	if len(unknown) > fewDocuments {
+		return nil, nil
+	}
+	// The index doesn't have these documents' values of the field, so they are read.
+	err = s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) { count.Add(d.Metadata, groupBy) })
+	return count, err
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"iter"
@@ -97,7 +96,7 @@ func (r wordsReader) Get(key []byte) ([]byte, error) { return r.get(cfWords, key
 func (r wordsReader) Few(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, row []byte) bool) {
 		sc := r.v.db.n.newScan(cfWords, r.v.snap, lo, hi, 0, r.scratch.value)
-		sc.fill = 1
+		sc.fill = 1 // don't read ahead: the caller may need only one row
 		defer func() {
 			r.scratch.value = sc.buf
 			sc.close()
@@ -106,8 +105,9 @@ func (r wordsReader) Few(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
 			key, row, ok := sc.next()
 			if !ok {
 				*failed = scanError(cfWords, sc)
+				return
 			}
-			if !ok || !yield(key, row) {
+			if !yield(key, row) {
 				return
 			}
 		}
@@ -151,19 +151,27 @@ func (v wordsView) OwnedTexts(
 	ctx context.Context, coll uint32, o snippet.Owner, failed *error,
 ) iter.Seq[*textindex.Text] {
 	return func(yield func(*textindex.Text) bool) {
-		var numbers []uint64
-		if numbers, *failed = v.ownedNumbers(ctx, coll, o); *failed != nil {
+		numbers, err := v.ownedNumbers(ctx, coll, o)
+		if err != nil {
+			*failed = err
 			return
 		}
 		var d *snippet.Document // kept, because texts of a document are usually adjacent
 		for _, number := range numbers {
 			row, err := v.get(cfText, appendTextKey(v.key(), coll, number))
-			if *failed = cmp.Or(err, ctx.Err()); *failed != nil {
+			if err != nil {
+				*failed = err
+				return
+			}
+			if err := ctx.Err(); err != nil {
+				*failed = err
 				return
 			}
 			t := cutText(row)
 			content := string(t.content) // the row is valid until the next one is read
-			if d, *failed = v.documentOfText(coll, t, d); *failed != nil {
+			d, err = v.documentOfText(coll, t, d)
+			if err != nil {
+				*failed = err
 				return
 			}
 			if !yield(&textindex.Text{Collection: coll, Owner: o, Number: number, Title: d.Title, Content: content}) {
@@ -203,6 +211,7 @@ func (v wordsView) Contents(
 func (v wordsView) HasSeveralSnippets(ctx context.Context, coll uint32) (_ bool, err error) {
 	lo, hi := appendCollectionPrefix(nil, coll), appendCollectionPrefix(nil, coll+1)
 	for key := range v.rows(ctx, cfSnippetMeta, lo, hi, scanPast|scanKeysOnly, &err) {
+		// The key of a meta row ends with the snippet's index in its document.
 		if index := binary.BigEndian.Uint32(key[len(key)-4:]); index > 0 {
 			return true, nil
 		}

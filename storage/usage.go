@@ -26,10 +26,14 @@ type UsageRow struct {
 // usageRowBytes is the length of a row without CountedTo, which follows the two big-endian numbers.
 const usageRowBytes = 16
 
-// usagePageRows is the number of documents and snippets after which View.Usage begins to count no further owner.
+// usagePageRows bounds the work for one page of View.Usage: after so many documents and snippets, the page ends with
+// the current owner.
 const usagePageRows = 200_000
 
 func (r *UsageRow) covers(id string) bool { return r.CountedTo == "" || id <= r.CountedTo }
+
+// complete reports whether the row exists and covers all documents of its owner.
+func (r *UsageRow) complete() bool { return r != nil && r.CountedTo == "" }
 
 // UsedBytes returns how much a snippet counts in snippet.Usage. dimension is that of its collection.
 func (m *SnippetMeta) UsedBytes(dimension int) int {
@@ -90,6 +94,7 @@ func (b *Batch) AddUsage(coll uint32, d *snippet.Document, documents, bytes int)
 	if err != nil || r == nil || !r.covers(d.ID) {
 		return err
 	}
+	// A negative change wraps around, which subtracts it.
 	r.Documents += uint64(documents)
 	r.Bytes += uint64(bytes)
 	if documents < 0 && d.ID == r.CountedTo {
@@ -119,13 +124,18 @@ func (b *Batch) DocumentBytes(c *snippet.Collection, d *snippet.Document) (int, 
 // document with which it has read maxRows documents and snippets; maxRows must be positive. It returns the new row and
 // how many it has read.
 func (b *Batch) CountUsage(c *snippet.Collection, o snippet.Owner, maxRows int) (r *UsageRow, rows int, err error) {
-	if r, err = readUsageRow(b, c.ID, o); err != nil || r != nil && r.CountedTo == "" {
-		return r, 0, err
+	r, err = readUsageRow(b, c.ID, o)
+	if err != nil {
+		return nil, 0, err
+	}
+	if r.complete() {
+		return r, 0, nil
 	}
 	r = cmp.Or(r, &UsageRow{})
 	prefix := appendOwnerIDKey(nil, c.ID, o, "")
 	lo := append(appendOwnerIDKey(nil, c.ID, o, r.CountedTo), 0) // the next possible key
-	var ids []string                                             // one more than can be counted, to tell if that was all
+	// List one more document than can be counted, to tell whether the count is complete.
+	var ids []string
 	err = b.scanMerged(cfListing, lo, prefixEnd(prefix), func(key, _ []byte) (bool, error) {
 		ids = append(ids, string(key[len(prefix):]))
 		return len(ids) <= maxRows, nil
@@ -173,25 +183,35 @@ func (v *View) Usage(ctx context.Context, c *snippet.Collection, q snippet.Usage
 			lo = appendOwnerIDKey(nil, c.ID, q.Owner, "")
 			hi = prefixEnd(lo)
 		}
+		// Begin after all rows of the previous page's last owner. The zero owner sorts before all others.
 		if next := prefixEnd(appendOwnerIDKey(nil, c.ID, q.After, "")); string(next) > string(lo) {
 			lo = next
 		}
-		page, rows := &snippet.UsagePage{}, 0
+		page := &snippet.UsagePage{}
+		rows := 0 // read for this page
+		addRows := func(n int) error {
+			rows += n
+			return nil
+		}
+		// This is a skip scan: each round seeks to the next owner, and then past all of that owner's documents.
 		for string(lo) < string(hi) {
 			o, err := s.firstOwner(ctx, lo, hi, len(prefix))
 			if err != nil || o.IsZero() {
 				return page, err
 			}
-			if page.More = len(page.Owners) == q.Limit || rows >= usagePageRows; page.More {
+			if len(page.Owners) == q.Limit || rows >= usagePageRows {
+				page.More = true
 				break
 			}
 			r, err := readUsageRow(s, c.ID, o)
-			if err == nil && (r == nil || r.CountedTo != "") {
-				r = &UsageRow{}
-				err = s.sumUsage(ctx, c, o, r, func(n int) error { rows += n; return nil })
-			}
 			if err != nil {
 				return nil, err
+			}
+			if !r.complete() {
+				r = &UsageRow{}
+				if err := s.sumUsage(ctx, c, o, r, addRows); err != nil {
+					return nil, err
+				}
 			}
 			page.Owners = append(page.Owners, snippet.Usage{Owner: o, Documents: r.Documents, Bytes: r.Bytes})
 			lo = prefixEnd(appendOwnerIDKey(nil, c.ID, o, ""))

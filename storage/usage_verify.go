@@ -38,9 +38,12 @@ func (r *verifier) usageRow(c *snippet.Collection, o snippet.Owner, value []byte
 	}
 	counted := &UsageRow{CountedTo: stored.CountedTo}
 	err = r.sumUsage(r.ctx, c, o, counted, func(rows int) error { return r.row(rows * typicalRowBytes) })
-	if err == nil && (*counted != *stored || stored.Documents == 0) {
+	if err != nil {
+		return err
+	}
+	if *counted != *stored || stored.Documents == 0 { // S9 allows no row without a document
 		r.problem("collection %q: %s %q has %d documents with %d bytes, the usage row says %d with %d",
 			c.Name, o.Type, o.ID, counted.Documents, counted.Bytes, stored.Documents, stored.Bytes)
 	}
-	return err
+	return nil
 }

@@ -122,6 +122,7 @@ func (o Options) spareBytes(dir string) (int64, error) {
 type vectorDB struct{ db *DB }
 
 func (d vectorDB) View() (vectorcache.View, error) {
+	// The lock waits for a commit that has told the cache, but isn't in the database yet (V1).
 	d.db.commits.Lock()
 	defer d.db.commits.Unlock()
 	v, err := d.db.View()
@@ -227,11 +228,12 @@ func (s session) vectors(ctx context.Context, r keyRange, failed *error) iter.Se
 	return func(yield func(vectorcache.Key, snippet.Vector) bool) {
 		var owners ownerDecoder
 		for key, row := range s.rows(ctx, cfVectors, r.lo, r.hi, scanPast, failed) {
-			if len(key) < 14 {
+			if len(key) < 14 { // 4 bytes of collection, at least 2 of owner, and 8 of number
 				*failed = fmt.Errorf("storage: read a vector: key %x: %w", key, ErrCorrupt)
 				return
 			}
-			owner, number := key[4:len(key)-8], key[len(key)-8:]
+			owner := key[4 : len(key)-8]
+			number := key[len(key)-8:]
 			if !yield(vectorcache.Key{Owner: owners.decode(owner), Number: binary.BigEndian.Uint64(number)}, row) {
 				return
 			}
@@ -256,8 +258,8 @@ func (s session) vectorDigests(ctx context.Context, r keyRange, failed *error) i
 	}
 }
 
-// vectorOf returns what a snippet's row says of its vector. Decoding the whole row would take most of the time of a
-// start.
+// vectorOf returns a snippet's number, the digest of its vector, and whether it has one. It picks these fields from the
+// meta row, because decoding all rows in full would take most of a node's startup time.
 func vectorOf(row []byte) (number, sum uint64, embedded bool, err error) {
 	for len(row) > 0 {
 		field, kind, n := protowire.ConsumeTag(row)
@@ -293,8 +295,8 @@ func vectorOf(row []byte) (number, sum uint64, embedded bool, err error) {
 // keyRange is the keys from lo to hi, without hi.
 type keyRange struct{ lo, hi []byte }
 
-// split halves a range of keys some times, so that each part has about as many rows as long as their numbers or names
-// are spread evenly.
+// split halves a range of keys the given number of times. The parts have about equally many rows, provided that the
+// keys are spread evenly.
 func (v *View) split(cf int, r keyRange, times int) ([]keyRange, error) {
 	if times == 0 {
 		return []keyRange{r}, nil
@@ -326,6 +328,7 @@ func (s session) middle(cf int, r keyRange) ([]byte, error) {
 		}
 	}
 	first, last := ends[0], ends[1]
+	// After their common prefix, the next 8 bytes of both keys are read as numbers, and the result has their mean.
 	same := 0
 	for same < len(first) && same < len(last) && first[same] == last[same] {
 		same++
@@ -335,9 +338,9 @@ func (s session) middle(cf int, r keyRange) ([]byte, error) {
 		copy(b[:], key[same:])
 		return binary.BigEndian.Uint64(b[:])
 	}
-	a, b := number(first), number(last)
-	if b-a < 2 {
+	low, high := number(first), number(last)
+	if high-low < 2 { // no number lies between them
 		return nil, nil
 	}
-	return binary.BigEndian.AppendUint64(bytes.Clone(first[:same]), a+(b-a)/2), nil
+	return binary.BigEndian.AppendUint64(bytes.Clone(first[:same]), low+(high-low)/2), nil
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// verifiedFeed is what a full scan has found of one collection's change feed. The rows are in other orders than the
-// documents and than their own copies, so the scan compares sums.
+// verifiedFeed is what a full scan has found of one collection's change feed. The documents, the feed rows and their
+// copies under the owners are each sorted differently, so the scan compares order-independent sums.
 type verifiedFeed struct {
 	// expected is the sum of the rows that the documents and the tombstones imply, and found that of the actual ones.
 	expected, found snippet.Sum
@@ -44,6 +44,7 @@ func (r *verifier) feedRow(key, value []byte, sum snippet.Sum) {
 	case listChanged, listOwnerChanged, listOwnerDeleted:
 		f.found = f.found.Add(sum)
 	case listDeleted:
+		// Nothing else implies this row, so it is only counted. It implies its own copy under the owner.
 		f.tombstones++
 		if t, err := decodeTombstone(key, value); err != nil {
 			r.problem("collection %d: %v", coll, err)
@@ -58,7 +59,9 @@ func (r *verifier) compareFeeds() {
 	for i := range r.list {
 		c := &r.list[i]
 		f := &r.collection(c.ID).feed
-		if f.expected != f.found || c.FeedSinceCreation && f.withoutRows > 0 {
+		// Only a collection that is older than the feed may have documents without feed rows.
+		lacksRows := c.FeedSinceCreation && f.withoutRows > 0
+		if f.expected != f.found || lacksRows {
 			r.problem("collection %q: the rows of the change feed don't match the documents and tombstones", c.Name)
 		}
 		if f.tombstones != c.Tombstones {
