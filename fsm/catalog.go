@@ -27,7 +27,8 @@ func (x *execution) setCatalog(c *command.Catalog) (*command.Result, error) {
 	// A migration has the number of the version that starts it. So with a lower number, a recovered shard learns of a
 	// migration whose start it had lost. It may have reopened by now, with documents that it had moved away.
 	lostMove := c.GetMove() > x.sys.catalog.GetMove() && c.GetMove() < c.GetVersion()
-	if lostMove && len(x.sys.replaces) > 0 && x.sys.level >= command.CloseOnAdoptionLevel {
+	recovered := len(x.sys.replaces) > 0
+	if lostMove && recovered && x.sys.level >= command.CloseOnAdoptionLevel {
 		if err := x.close(c.GetVersion()); err != nil {
 			return nil, err
 		}
@@ -39,11 +40,12 @@ func (x *execution) setCatalog(c *command.Catalog) (*command.Result, error) {
 // requireAllShards refuses to change a collection unless every shard that isn't drained takes part. That catches a
 // coordinator with an outdated catalog. others are the participants besides this shard.
 func (x *execution) requireAllShards(m *command.Mutation, others []string) error {
-	if m.GetPutCollection() == nil && m.GetDeleteCollection() == nil {
+	if !changesCollection(m) {
 		return nil
 	}
 	for i, s := range x.sys.catalog.GetShards() { // only the default shard has a catalog, and it is first
-		if i > 0 && s.GetState() != command.ShardState_DRAINED && !slices.Contains(others, s.GetName()) {
+		takesPart := i == 0 || slices.Contains(others, s.GetName())
+		if !takesPart && s.GetState() != command.ShardState_DRAINED {
 			return refuse(command.Outcome_WRONG_SHARD, "shard %q must have the collection, too", s.GetName())
 		}
 	}

@@ -61,7 +61,8 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 			return nil, err
 		}
 	}
-	outcome, revision := command.Outcome_UPDATED, uint64(0)
+	outcome := command.Outcome_UPDATED
+	var revision uint64
 	if c.coll != nil {
 		revision = c.coll.Revision
 	}
@@ -88,6 +89,7 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 			return nil, err
 		}
 	}
+	// The router's own PutCollection, which has a Place, is no client's change, and so leaves the revision alone.
 	if c.where == nil {
 		c.coll.Revision = c.revision
 		c.coll.UpdatedMs = max(c.coll.UpdatedMs, c.proposedMs)
@@ -98,9 +100,12 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 // changesNothing reports whether a PutCollection that the router sends to all shards would change nothing in this one.
 // Such a command skips the lock on the collection, which it might never get under constant writes.
 func (c *change) changesNothing(in *command.PutCollection) bool {
-	if c.where == nil || c.coll == nil || in.GetReindex() || in.GetReembed() {
+	fromRouter := c.where != nil
+	rebuilds := in.GetReindex() || in.GetReembed()
+	if !fromRouter || c.coll == nil || rebuilds {
 		return false
 	}
+	// Try the change, and undo it.
 	before := *c.coll
 	err := cmp.Or(c.configureIDs(in, false), c.configure(in))
 	same := *c.coll == before
@@ -187,7 +192,8 @@ func (c *change) configure(op *command.PutCollection) error {
 			return refuse(command.Outcome_COLLECTION_CONFLICT,
 				"the collection can't become one of points while %d documents are stored", c.coll.Documents)
 		}
-		c.coll.Points, c.coll.VectorName = true, op.GetPointVector()
+		c.coll.Points = true
+		c.coll.VectorName = op.GetPointVector()
 	}
 	if op.Quota != nil {
 		c.setQuota(op.GetQuota())
@@ -207,11 +213,13 @@ func (c *change) configure(op *command.PutCollection) error {
 
 // deleteCollection deletes a collection with its contents.
 func (c *change) deleteCollection() (*command.Result, error) {
-	err := cmp.Or(c.checkScope(snippet.Owner{}), c.claimCollection(c.name))
-	if err == nil && c.lacksCollection() {
+	if err := cmp.Or(c.checkScope(snippet.Owner{}), c.claimCollection(c.name)); err != nil {
+		return nil, err
+	}
+	if c.lacksCollection() {
 		return done(), nil
 	}
-	if err = cmp.Or(err, c.requireCollection()); err != nil {
+	if err := c.requireCollection(); err != nil {
 		return nil, err
 	}
 	if err := c.checkCondition("collection", c.name, c.coll.Revision); err != nil {
@@ -234,7 +242,8 @@ func (c *change) deleteOwner(owner snippet.Owner) (*command.Result, error) {
 	if owner.IsZero() || c.condition != nil {
 		return nil, refuse(command.Outcome_INVALID, "a deletion by owner needs an owner and takes no condition")
 	}
-	first, second := c.requireCollection, func() error { return c.checkOwnerIsHere(owner) }
+	first := c.requireCollection
+	second := func() error { return c.checkOwnerIsHere(owner) }
 	// Check the slot first: the owner's new shard may have a stored result for the request.
 	if c.atReassignmentLevel() {
 		first, second = second, first
@@ -281,13 +290,16 @@ func (c *change) deleteDocuments(in *command.DeleteDocuments) (*command.Result, 
 	if err := c.requireCollection(); err != nil {
 		return nil, err
 	}
-	deleted, more := 0, in.GetMore()
+	deleted := 0
+	more := in.GetMore()
 	remove := func(id string, revision uint64) error {
 		d, err := c.readNamed(id)
 		if d == nil || err != nil {
 			return err
 		}
-		if revision != 0 && d.Revision != revision || !c.mayDelete(d) {
+		// A document that has changed since it was found may no longer match the filter. The next request looks again.
+		changed := revision != 0 && d.Revision != revision
+		if changed || !c.mayDelete(d) {
 			more = true
 			return nil
 		}
@@ -317,14 +329,20 @@ func (c *change) readNamed(id string) (*snippet.Document, error) {
 		return nil, err
 	}
 	d, err := c.b.Document(c.coll.ID, id)
-	if d == nil && err == nil && c.where.GetMove() < c.sys.shard.move() && !c.finishing {
+	if err != nil {
+		return nil, err
+	}
+	// The router names a document in every shard to which it may move. It can't have done so for a move that it
+	// doesn't know yet.
+	routerIsStale := c.where.GetMove() < c.sys.shard.move()
+	if d == nil && routerIsStale && !c.finishing {
 		return nil, refuse(command.Outcome_WRONG_SHARD,
 			"document %s may have moved to another shard", snippet.QuoteDocument(id))
 	}
 	if c.hides(d) {
-		return nil, err
+		return nil, nil
 	}
-	return d, err
+	return d, nil
 }
 
 // patchDocuments changes the metadata of the documents that the proposer found, except those

@@ -22,15 +22,16 @@ const creatorPrefix = "creator/"
 // what a write of the owner would have done in a single shard.
 func (c *change) checkCollectionScope(in *command.PutCollection) error {
 	switch {
-	case c.scope.IsZero() || c.sys.level < command.QuotaLevel:
+	case c.scope.IsZero() || c.sys.level < command.QuotaLevel: // below that level, any scope is refused
 		return c.checkScope(snippet.Owner{})
-	case c.where != nil:
+	case c.where != nil: // the router's own
 		return nil
 	case in.GetQuota().GetDocuments() > 0 || in.GetQuota().GetBytes() > 0:
 		return refuse(command.Outcome_OUT_OF_SCOPE, "a token for one owner may not set a quota")
 	case c.coll == nil:
 		return nil
 	}
+	// The condition comes first, so that a creation with If-None-Match learns that the collection exists already.
 	if err := c.checkCondition("collection", c.name, c.coll.Revision); err != nil {
 		return err
 	}
@@ -47,12 +48,15 @@ func (c *change) recordCreator() error {
 	c.coll.Creator = c.scope
 	c.setQuota(c.sys.defaultQuota)
 	n, err := c.countCreated(1)
-	if err == nil && n > uint64(c.f.rules.maxOwnerColls) && !c.finishing {
+	if err != nil {
+		return err
+	}
+	if n > uint64(c.f.rules.maxOwnerColls) && !c.finishing {
 		return refuse(command.Outcome_LIMIT_EXCEEDED,
 			"one owner may create %d collections, and %s %q has created %d: use one of them, or have an administrator "+
 				"create collection %q or delete another", c.f.rules.maxOwnerColls, c.scope.Type, c.scope.ID, n-1, c.name)
 	}
-	return err
+	return nil
 }
 
 // applyDefaultQuota sets the quota of a collection that an owner's PutCollection has just created. Call it after
@@ -68,7 +72,8 @@ func (c *change) applyDefaultQuota(in *command.PutCollection) error {
 	// The shard "default" has no catalog yet while the second shard joins. Finish must do what Prepare has promised,
 	// even if the default has changed in between.
 	isDefaultShard := c.sys.catalog != nil || c.sys.defaultQuota != nil
-	if isDefaultShard && !c.finishing && quotaOf(in.GetDefaultQuota()) != quotaOf(c.sys.defaultQuota) {
+	routerIsStale := isDefaultShard && quotaOf(in.GetDefaultQuota()) != quotaOf(c.sys.defaultQuota)
+	if routerIsStale && !c.finishing {
 		return refuse(command.Outcome_WRONG_SHARD, "the default quota has changed")
 	}
 	c.setQuota(in.GetDefaultQuota())
@@ -89,7 +94,8 @@ func (c *change) countCreated(by int) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if n += uint64(by); n == 0 {
+	n += uint64(by) // a negative number wraps around, which subtracts it
+	if n == 0 {
 		c.b.DeleteSystem(key)
 	} else {
 		c.b.PutSystem(key, encodeNumber(n))

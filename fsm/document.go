@@ -19,7 +19,10 @@ func (c *change) claimExisting(id string) (*snippet.Document, error) {
 		return nil, err
 	}
 	d, err := c.read(id)
-	if err = cmp.Or(err, c.checkArrivingDocument(d, c.scope)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := c.checkArrivingDocument(d, c.scope); err != nil {
 		return nil, err
 	}
 	if d == nil {
@@ -50,7 +53,8 @@ func (c *change) read(id string) (*snippet.Document, error) {
 
 // store writes the changed document and its collection's counters, and returns the result.
 func (c *change) store(d *snippet.Document, outcome command.Outcome) (*command.Result, error) {
-	d.Revision, d.Change = c.revision, c.nextChange(d.Owner)
+	d.Revision = c.revision
+	d.Change = c.nextChange(d.Owner)
 	d.UpdatedMs = max(d.UpdatedMs, c.proposedMs)
 	if c.stored != nil && c.stored.ExpiresMs != 0 {
 		c.coll.Expiring--
@@ -69,15 +73,18 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	if err := c.validateDocument(in); err != nil {
 		return nil, err
 	}
-	owner, touchedBefore := c.ownerFor(in), c.touching
+	owner := c.ownerFor(in)
+	touchedBefore := c.touching // by earlier operations of the batch, without this put's own claim
 	if err := cmp.Or(c.checkScope(owner), c.claimDocument(c.name, in.GetId())); err != nil {
 		return nil, err
 	}
 	var d *snippet.Document
 	var err error
 	if c.coll != nil {
-		d, err = c.read(in.GetId())
-		if err = cmp.Or(err, c.checkArrivingDocument(d, owner), c.checkReleased(d, touchedBefore)); err != nil {
+		if d, err = c.read(in.GetId()); err != nil {
+			return nil, err
+		}
+		if err := cmp.Or(c.checkArrivingDocument(d, owner), c.checkReleased(d, touchedBefore)); err != nil {
 			return nil, err
 		}
 	}
@@ -112,7 +119,9 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	if in.CreatedMs != nil {
 		d.CreatedMs = in.GetCreatedMs()
 	}
-	d.Title, d.Metadata, d.ExpiresMs = in.GetTitle(), in.GetMetadata(), in.GetExpiresMs()
+	d.Title = in.GetTitle()
+	d.Metadata = in.GetMetadata()
+	d.ExpiresMs = in.GetExpiresMs()
 	if in.GetStaged() != nil { // last, so that a put which is refused anyway needs no chunks
 		if in, err = c.assemble(d, in); err != nil {
 			return nil, err
@@ -123,9 +132,9 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 		return nil, err
 	}
 	switch {
-	case in.GetRenewedMs() != 0:
+	case in.GetRenewedMs() != 0: // the put brings the time along, for example from an export
 		d.RenewedMs = in.GetRenewedMs()
-	case c.stored == nil:
+	case c.stored == nil: // a new document replaces no text
 	case in.CreatedMs == nil && changed:
 		c.renew(d)
 	case changed || d.CreatedMs != c.stored.CreatedMs: // the client says how old the text is
@@ -272,7 +281,9 @@ func (c *change) renumber(d *snippet.Document, index int, m *storage.SnippetMeta
 	if !c.retitled(d) {
 		return false
 	}
-	if m.Embedded && (m.ByEmbedder && c.coll.Embedder != "" || m.Number < c.coll.StaleBelow) {
+	embedderReplacesIt := m.ByEmbedder && c.coll.Embedder != ""
+	stale := m.Number < c.coll.StaleBelow // with a new number, DropVectors would miss it
+	if m.Embedded && (embedderReplacesIt || stale) {
 		c.countEmbedding(d, true, false)
 		c.snippetBytes -= m.ClientVectorBytes(c.coll.Dimension)
 		c.b.DropVector(c.coll.ID, d, m)
@@ -346,7 +357,7 @@ func (c *change) deleteDocument(in *command.DeleteDocument) (*command.Result, er
 	d, err := c.claimExisting(in.GetId())
 	var refused *refusal
 	if in.GetMissingOk() && errors.As(err, &refused) && refused.outcome == command.Outcome_DOCUMENT_NOT_FOUND {
-		// Read may have removed an expired one.
+		// Write the collection all the same, because read may have removed an expired document.
 		return &command.Result{Outcome: command.Outcome_DONE}, c.b.PutCollection(c.coll)
 	}
 	if err != nil {

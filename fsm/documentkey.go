@@ -27,8 +27,10 @@ func (c *change) checkKeys(m *command.Mutation) error {
 	perOwner := c.coll != nil && c.coll.IDsPerOwner
 	namesOwner := !m.NamedOwner(c.scope).IsZero()
 	for key := range m.ClientKeys() {
-		hasOwner := snippet.KeyHasOwner(*key)
-		mismatch := hasOwner && !perOwner || !hasOwner && perOwner && namesOwner
+		assumedPerOwner := snippet.KeyHasOwner(*key)
+		assumedGlobal := !assumedPerOwner && namesOwner
+		mismatch := (assumedPerOwner && !perOwner) || (assumedGlobal && perOwner)
+		// A retry can't mend an invalid key. That is left to the mutation, which refuses it for good.
 		if mismatch && c.validateKey(*key) == nil {
 			return refuse(command.Outcome_IDS_CONFLICT,
 				"collection %q was created or deleted while the write was prepared: retry", c.name)
@@ -57,15 +59,16 @@ func (c *change) configureIDs(op *command.PutCollection, created bool) error {
 	if op.IdsPerOwner == nil || op.GetIdsPerOwner() == c.coll.IDsPerOwner {
 		return nil
 	}
-	if created || c.where != nil && c.coll.Documents == 0 {
+	copiedToEmpty := c.where != nil && c.coll.Documents == 0
+	if created || copiedToEmpty {
 		c.coll.IDsPerOwner = op.GetIdsPerOwner()
 		return nil
 	}
-	is := "global"
+	setting := "global"
 	if c.coll.IDsPerOwner {
-		is = "per_owner"
+		setting = "per_owner"
 	}
 	return refuse(command.Outcome_COLLECTION_CONFLICT,
 		"the setting ids is %q, and was fixed when the collection was created; "+
-			"to change it, export the documents and import them into a new collection", is)
+			"to change it, export the documents and import them into a new collection", setting)
 }

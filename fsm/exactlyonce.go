@@ -38,6 +38,9 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 		return nil, err
 	}
 	r.RequestId = idem.GetRequestId()
+	// A final result is stored. So are the two kinds of refusal that lead a retry to the shard with the final result:
+	// see "Retried requests" in cluster/shards/PROTOCOLS.md. They are stored for the first operation alone, without the
+	// ids of the other operations.
 	kept := slim(r, c)
 	switch {
 	case isRedirect(r):
@@ -77,8 +80,12 @@ func isMovedOn(r *command.Result) bool {
 // idSlotIsLeaving reports whether the first operation targets the slot of its id, and that slot is leaving this shard.
 func (e *entry) idSlotIsLeaving(c *command.Command) bool {
 	first := firstMutation(c)
-	idSlot, place := command.Slot(first.GetCollection(), first.DocumentID()), first.GetPlace()
-	return first.DocumentID() != "" && (place == nil || byte(place.GetSlot()) == idSlot) && e.sys.shard.leaving(idSlot)
+	if first.DocumentID() == "" {
+		return false
+	}
+	idSlot := command.Slot(first.GetCollection(), first.DocumentID())
+	targetsIDSlot := first.GetPlace() == nil || byte(first.GetPlace().GetSlot()) == idSlot
+	return targetsIDSlot && e.sys.shard.leaving(idSlot)
 }
 
 // storedResultIs reports whether the result in an idempotency row satisfies a predicate.
@@ -102,9 +109,13 @@ func firstMutation(c *command.Command) *command.Mutation {
 // that r points at, or says that r's id index entry has been fenced.
 func followedRedirect(r *command.Result, c *command.Command) bool {
 	first := firstMutation(c)
-	to, place := r.GetIdEntries()[0], first.GetPlace()
-	docSlot := command.Slot(first.GetCollection(), command.OwnerKey(ownerOf(to.GetOwner())))
-	return place != nil && (place.GetFencedVersion() >= to.GetVersion() || byte(place.GetSlot()) == docSlot)
+	place := first.GetPlace()
+	if place == nil {
+		return false
+	}
+	entry := r.GetIdEntries()[0]
+	docSlot := command.Slot(first.GetCollection(), command.OwnerKey(ownerOf(entry.GetOwner())))
+	return place.GetFencedVersion() >= entry.GetVersion() || byte(place.GetSlot()) == docSlot
 }
 
 // replay returns the stored result for a command's idempotency key, or nil if the command must run.
@@ -118,9 +129,16 @@ func (e *entry) replay(row []byte, c *command.Command) (*command.Result, error) 
 		reused.RequestId = r.GetRequestId()
 		return reused, nil
 	}
-	if isRedirect(r) && followedRedirect(r, c) ||
-		isMovedOn(r) && (!e.idSlotIsLeaving(c) || r.GetMove() != e.sys.shard.move()) {
+	// Replaying a redirect that the router has followed would send it in a circle.
+	if isRedirect(r) && followedRedirect(r, c) {
 		return nil, nil
+	}
+	// "Moved on" holds only for the id's slot, and only during the move in which it was stored.
+	if isMovedOn(r) {
+		stillHolds := e.idSlotIsLeaving(c) && r.GetMove() == e.sys.shard.move()
+		if !stillHolds {
+			return nil, nil
+		}
 	}
 	e.f.metrics.idemReplayed.Inc()
 	r.Replayed = true

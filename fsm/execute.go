@@ -155,10 +155,13 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 		workBefore: e.work,
 		quota:      quotaState{countedBefore: e.countedRows},
 	}
-	savepoint, shard := e.b.Savepoint(), e.sys.shard
+	savepoint := e.b.Savepoint()
+	shard := e.sys.shard // copy on write, so the pointer is its savepoint
 	r, err := x.command(c)
+	// COLLECTION_NEEDED comes last, so that the router creates no collection for a command that is refused anyway.
 	if err == nil && x.needed != nil {
-		r, err = &command.Result{FailedOperation: x.neededBy}, x.collectionNeeded()
+		r = &command.Result{FailedOperation: x.neededBy}
+		err = x.collectionNeeded()
 	}
 	var refused *refusal
 	switch {

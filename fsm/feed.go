@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -64,8 +63,13 @@ func (x *execution) removeTombstones(in *command.RemoveTombstones) (*command.Res
 		if err == nil && n > 0 {
 			err = x.b.PutCollection(c)
 		}
-		if r.Updated, r.More = r.Updated+uint32(n), more; more || err != nil {
-			return r, err
+		if err != nil {
+			return nil, err
+		}
+		r.Updated += uint32(n)
+		if more { // the command has reached MaxRemovedTombstones
+			r.More = true
+			break
 		}
 	}
 	return r, nil
@@ -102,10 +106,12 @@ func (x *execution) recordDepartures(next *command.SetSlots) error {
 	if err != nil {
 		return err
 	}
-	departures, changed := make([]byte, departuresBytes), false
+	departures := make([]byte, departuresBytes)
 	copy(departures, row)
+	changed := false
 	for slot := range 256 {
-		if contains(next.GetLeaving(), byte(slot)) && (x.sys.shard == nil || !x.sys.shard.leaving(byte(slot))) {
+		wasLeaving := x.sys.shard != nil && x.sys.shard.leaving(byte(slot))
+		if contains(next.GetLeaving(), byte(slot)) && !wasLeaving {
 			binary.BigEndian.PutUint64(departures[8*slot:], x.at.Index)
 			changed = true
 		}
@@ -125,8 +131,11 @@ func (f *FSM) Notifier() *feed.Notifier { return &f.notifier }
 // feed.ErrNoCollection, command.ErrLevel and those of storage.
 func (v *View) Feed(ctx context.Context, q *feed.Query) (*feed.Batch, error) {
 	level, err := v.Level()
-	c, collectionErr := v.Collection(q.Collection)
-	switch err = cmp.Or(err, collectionErr); {
+	if err != nil {
+		return nil, err
+	}
+	c, err := v.Collection(q.Collection)
+	switch {
 	case err != nil:
 		return nil, err
 	case c == nil:
@@ -139,14 +148,19 @@ func (v *View) Feed(ctx context.Context, q *feed.Query) (*feed.Batch, error) {
 		return nil, err
 	}
 	b, err := v.Changes(ctx, c.ID, q.Owner, from, q.Limit)
-	if err != nil || v.shard == nil {
+	if err != nil {
 		return b, err
+	}
+	if v.shard == nil {
+		return b, nil
 	}
 	b.Move = v.shard.move()
 	v.markMoving(b, c.Name)
 	if q.Owner.IsZero() {
 		return b, nil
 	}
+	// An owner's cursor has only the shards of the owner's slot. If that slot has begun to leave since the position,
+	// the reader must add other shards.
 	departures, err := v.System(departuresKey)
 	if len(departures) == departuresBytes {
 		slot := int(command.Slot(c.Name, command.OwnerKey(q.Owner)))
@@ -165,20 +179,24 @@ func (v *View) feedPosition(c *snippet.Collection, q *feed.Query) (feed.Position
 	from := q.From
 	fresh := feed.Position{Shard: from.Shard, Group: feed.GroupID(string(clusterID)), Collection: c.ID}
 	if q.Begin {
-		fresh.Start, fresh.Scanning = v.Position().Index, !c.FeedSinceCreation
+		fresh.Start = v.Position().Index
+		fresh.Scanning = !c.FeedSinceCreation // documents from before the feed have no rows in it, and need a scan
 		return fresh, nil
 	}
 	// A shard that is new to the cursor is read from its beginning, which needs all the tombstones that it ever had.
 	if from.Collection == 0 && c.FeedSinceCreation {
 		from = fresh
 	}
-	if from.Group != fresh.Group || from.Collection != fresh.Collection || from.Needs() > v.Position().Index {
+	// A position means nothing after the shard was recovered, or after the collection was deleted and created again.
+	sameHistory := from.Group == fresh.Group && from.Collection == fresh.Collection
+	if !sameHistory || from.Needs() > v.Position().Index {
 		return from, feed.ErrExpired
 	}
 	// The horizon is the whole collection's. If an owner has had no change at all since the position, the removed
 	// tombstones were those of others.
-	if complete := from.Complete(); c.FeedHorizon > complete &&
-		v.notifier.Last(feed.Changed(c.Name, q.Owner)) > complete {
+	complete := from.Complete()
+	tombstonesRemoved := c.FeedHorizon > complete
+	if tombstonesRemoved && v.notifier.Last(feed.Changed(c.Name, q.Owner)) > complete {
 		return from, feed.ErrExpired
 	}
 	return from, nil
@@ -195,7 +213,7 @@ func (v *View) markMoving(b *feed.Batch, collection string) {
 		case c.Document == nil && lookups < maxLookups:
 			c.MaybeElsewhere = true
 			lookups++
-		case c.Document == nil:
+		case c.Document == nil: // one lookup too many: the next batch begins with it
 			b.Truncate(i)
 			return
 		case v.Locked(collection, c.ID) != nil:

@@ -186,7 +186,8 @@ func (f *FSM) View(ctx context.Context, index uint64) (*View, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fsm: open view: %w", err)
 	}
-	// An entry is committed a moment before it is applied in Limits, Tokens and so on.
+	// The store has an entry a moment before it is published. Wait for that, so that Limits, Tokens and the other
+	// system rows are at least as new as the view.
 	if err := f.WaitApplied(ctx, view.Position().Index); err != nil {
 		view.Close()
 		return nil, err

@@ -11,6 +11,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
+// This file applies the commands of a slot move: MoveAway in the old shard, and MoveHere, StageSnippets and MoveKeys in
+// the new one. moves.go has the scan that builds them. cluster/shards/PROTOCOLS.md specifies the protocol.
+
 // stagedPrefix begins the keys of command.StageSnippets rows. It is followed by the collection, a zero byte, the
 // document's id, a zero byte, the copy's id (8 bytes) and the chunk's number (4 bytes).
 const stagedPrefix = "staged/"
@@ -44,35 +47,32 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if n := m.GetIdEntryVersion(); n != 0 {
-			if current.Owner.IsZero() || current.Version != n {
+		if version := m.GetIdEntryVersion(); version != 0 { // an id index entry moves, not a document
+			if current.Owner.IsZero() || current.Version != version {
 				return nil, changedSinceRead(m.GetId())
 			}
 			// Leave a fence, so that a delayed creation with the old entry is refused.
-			c.b.PutIDEntry(c.coll.ID, m.GetId(), storage.IDEntry{Version: n})
+			c.b.PutIDEntry(c.coll.ID, m.GetId(), storage.IDEntry{Version: version})
 			continue
 		}
 		d, err := c.b.Document(c.coll.ID, m.GetId())
 		if err != nil {
 			return nil, err
 		}
-		if d == nil || d.Revision != m.GetRevision() || string(d.SnippetsSum.Append(nil)) != string(m.GetSnippets()) {
+		if !c.isStillMovable(d, m) {
 			return nil, changedSinceRead(m.GetId())
 		}
-		// An expired document doesn't move, because its id may be in use again in the new shard. The leader will delete
-		// it soon.
-		if !c.finishing && (d.ExpiredAt(c.proposedMs) || !c.sys.shard.matchesMove(c.name, d, m)) {
-			return nil, changedSinceRead(m.GetId())
-		}
-		if m.GetDocumentStays() {
+		if m.GetDocumentStays() { // only its id's slot leaves, and this transaction gives the new shard an entry
 			if err := c.noteEntryMoved(d.ID, d.Owner); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		if err := c.removeRows(d); err != nil { // a move is no deletion
+		// A move leaves no tombstone, because the consumers of the change feed must not see a deletion.
+		if err := c.removeRows(d); err != nil {
 			return nil, err
 		}
+		// The id's slot stays. The document needed no id index entry while it was in the same shard, but now it does.
 		if m.GetLeaveIdEntry() {
 			c.putIDEntry(d.ID, d.Owner, current, 0)
 		}
@@ -81,17 +81,37 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 	return r, c.b.PutCollection(c.coll)
 }
 
+// isStillMovable reports whether a document, which may be nil, can move as the mover has planned.
+func (c *change) isStillMovable(d *snippet.Document, m *command.MovedID) bool {
+	if d == nil || d.Revision != m.GetRevision() {
+		return false
+	}
+	// An embedder's vectors change the snippets without changing the revision.
+	if string(d.SnippetsSum.Append(nil)) != string(m.GetSnippets()) {
+		return false
+	}
+	// Prepare has checked the rest, and the slots may have changed since (invariant X3).
+	if c.finishing {
+		return true
+	}
+	// An expired document doesn't move, because its id may be in use again in the new shard. The leader will delete it
+	// soon.
+	return !d.ExpiredAt(c.proposedMs) && c.sys.shard.matchesMove(c.name, d, m)
+}
+
 func changedSinceRead(id string) error {
 	return refuse(command.Outcome_WRITE_CONFLICT, "%s has changed since it was to be moved", snippet.QuoteDocument(id))
 }
 
 // matchesMove reports whether the mover's plan for a document agrees with this shard's current slots.
 func (s *shard) matchesMove(collection string, d *snippet.Document, m *command.MovedID) bool {
-	idSlot, docSlot := command.Slot(collection, d.ID), command.DocumentSlot(collection, d.ID, d.Owner)
+	idSlot := command.Slot(collection, d.ID)
+	docSlot := command.DocumentSlot(collection, d.ID, d.Owner)
 	if m.GetDocumentStays() {
 		return s.leaving(idSlot)
 	}
-	return s.leaving(docSlot) && m.GetLeaveIdEntry() == (idSlot != docSlot && s.owns(idSlot))
+	needsIDEntry := idSlot != docSlot && s.owns(idSlot)
+	return s.leaving(docSlot) && m.GetLeaveIdEntry() == needsIDEntry
 }
 
 // moveHere stores documents and id index entries in the new shard of a slot move. Result.Updated counts those that
@@ -142,6 +162,8 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	if err := c.validateDocument(in); err != nil {
 		return false, err
 	}
+	// A client's write must prove that it has tried the old shard. This command comes from there, so it passes this
+	// shard's own move number, and the slot only has to be arriving or owned.
 	if err := c.wrongShard(c.documentSlot(owner, in.GetId()), c.sys.shard.move()); err != nil {
 		return false, err
 	}
@@ -159,6 +181,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 			return false, err
 		}
 	}
+	// The document keeps its revision, so its next change here must get a higher one (invariant X6).
 	if err := c.raiseRevisionAbove(m.GetRevision()); err != nil {
 		return false, err
 	}
@@ -170,14 +193,21 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	d := c.newDocument(in.GetId(), owner)
 	d.Change = c.nextChange(owner)
 	d.Origin = snippet.Origin{Shard: m.GetOriginShard(), Ordinal: m.GetOriginOrdinal()}
-	d.CreatedMs, d.UpdatedMs, d.ExpiresMs = in.GetCreatedMs(), m.GetUpdatedMs(), in.GetExpiresMs()
-	d.Title, d.Metadata, d.Revision, d.RenewedMs = in.GetTitle(), in.GetMetadata(), m.GetRevision(), in.GetRenewedMs()
+	d.Revision = m.GetRevision()
+	d.Title = in.GetTitle()
+	d.Metadata = in.GetMetadata()
+	d.CreatedMs = in.GetCreatedMs()
+	d.UpdatedMs = m.GetUpdatedMs()
+	d.RenewedMs = in.GetRenewedMs()
+	d.ExpiresMs = in.GetExpiresMs()
 	if d.ExpiresMs != 0 {
 		c.coll.Expiring++
 	}
 	if err := c.moveSnippets(d, m.GetSnippets()); err != nil {
 		return false, err
 	}
+	// A large document has its snippets in chunks. One may be missing because another copy has begun, which deletes
+	// the chunks of all earlier ones.
 	key := stagedKey(c.name, d.ID)
 	for n := range m.GetStaged() {
 		var chunk command.StageSnippets
@@ -224,7 +254,9 @@ func (c *change) moveSnippets(d *snippet.Document, list []*command.MovedSnippet)
 			// A vector of another dimension is dropped, because the collection is being embedded again: see
 			// DropVectors.
 			if v.Dimension() == c.coll.Dimension {
-				s.Model, s.Vector, s.ByEmbedder = in.GetModel(), v, m.GetByEmbedder()
+				s.Model = in.GetModel()
+				s.Vector = v
+				s.ByEmbedder = m.GetByEmbedder()
 				if s.ByEmbedder && c.sys.level >= command.ModelSettingsLevel {
 					c.recordFirstModel(s.Model)
 				}
@@ -248,7 +280,7 @@ func (x *execution) stageSnippets(in *command.StageSnippets) (*command.Result, e
 		return nil, refuse(command.Outcome_WRONG_SHARD, "no slots are moving to shard %q", x.sys.shard.row.GetShard())
 	}
 	key := stagedKey(in.GetCollection(), in.GetId())
-	if in.GetNumber() == 0 {
+	if in.GetNumber() == 0 { // a new copy begins: drop what earlier attempts have left
 		if err := x.b.DeleteSystemPrefix(key); err != nil {
 			return nil, err
 		}
@@ -272,20 +304,24 @@ func (x *execution) moveKeys(in *command.MoveKeys) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
+		// A stored redirect or "moved on" only leads to the shard with the result, so the row from there replaces it.
 		final := here != nil && !storedResultIs(here, isRedirect) && !storedResultIs(here, isMovedOn)
 		if final || k.GetExpiresMs() <= x.sys.clockMs {
 			continue
 		}
 		// Clients use the index for read-your-writes, so it must refer to this shard's log.
-		for _, r := range append(r.GetItems(), r) {
-			r.Index, r.Term = x.at.Index, x.at.Term
+		for _, result := range withItems(r) {
+			result.Index = x.at.Index
+			result.Term = x.at.Term
 		}
 		row, err := encodeRow(request, r)
 		if err != nil {
 			return nil, err
 		}
-		x.movedKeys++ // count down from the top: the entry's own keys count up from 0
-		if err := x.b.PutIdempotency(hash, k.GetExpiresMs(), x.at.Index, math.MaxUint32-x.movedKeys, row); err != nil {
+		// Each key of an entry needs its own sequence number. The entry's own keys count up from 0, so these count down.
+		x.movedKeys++
+		sequence := math.MaxUint32 - x.movedKeys
+		if err := x.b.PutIdempotency(hash, k.GetExpiresMs(), x.at.Index, sequence, row); err != nil {
 			return nil, err
 		}
 	}

@@ -17,6 +17,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
+// This file is the mover's scan in the old shard of a slot move. It reads a view and builds commands, which move.go
+// applies. It runs on the leader alone and changes nothing, so it need not be deterministic.
+
 const (
 	// maxMovedPerCall limits the documents, id index entries or idempotency keys that one call of View.Moves moves, and
 	// maxScannedPerCall limits the rows that it scans.
@@ -49,15 +52,18 @@ func (v *View) Moves(
 	if err != nil {
 		return nil, nil, err
 	}
-	p := &pass{View: v, ctx: ctx, to: to, maxBytes: maxBytes, level: level, kind: idEntryPass}
+	p := &pass{View: v, ctx: ctx, to: to, maxBytes: maxBytes, level: level, phase: idEntryPass}
+	// A cursor is the phase (1 byte) and the name of a collection. If that collection is unfinished, a zero byte and the
+	// last id follow. The cursor of keyPass has another format: see keys.
 	var collection string
 	if len(after) > 0 {
-		name, id, _ := bytes.Cut(after[1:], []byte{0}) // the cursor of keyPass has another format: see keys
-		p.kind, collection, p.after = after[0], string(name), string(id)
+		name, id, _ := bytes.Cut(after[1:], []byte{0})
+		p.phase = after[0]
+		collection = string(name)
+		p.after = string(id)
 	}
-	for ; p.kind < keyPass; p.kind++ {
+	for ; p.phase < keyPass; p.phase++ { // each of these phases scans all collections
 		for {
-			// A cursor with an id is in the middle of its collection.
 			c, err := p.collection(collection)
 			if err != nil {
 				return nil, nil, err
@@ -69,14 +75,18 @@ func (v *View) Moves(
 			if err != nil {
 				return nil, nil, err
 			}
-			next := append([]byte{p.kind}, c.Name...)
+			next := append([]byte{p.phase}, c.Name...)
 			if more {
-				next = append(append(next, 0), p.after...)
+				next = append(next, 0)
+				next = append(next, p.after...)
 			}
-			if steps := append(p.entrySteps, p.documentSteps...); more || len(steps) > 0 || p.read == maxScannedPerCall {
+			// A step has only one collection, so the call goes on to the next one only if it has found nothing.
+			steps := append(p.entrySteps, p.documentSteps...)
+			if more || len(steps) > 0 || p.read == maxScannedPerCall {
 				return steps, next, nil
 			}
-			collection, p.after = c.Name, ""
+			collection = c.Name
+			p.after = ""
 		}
 		collection = ""
 	}
@@ -91,29 +101,35 @@ const (
 	keyPass
 )
 
-// keys returns steps that copy idempotency keys to every shard that receives slots. After the phase byte, the cursor
-// has the applied index at the start of this phase (8 bytes; newer keys are not copied) and the position of the last
-// key in the expiry queue.
+// keyCursorPrefix is the size of the phase byte and the index with which a cursor of keyPass begins.
+const keyCursorPrefix = 1 + 8
+
+// keys returns steps that copy idempotency keys to every shard that receives slots, because a key doesn't say which
+// slots its command has touched. After the phase byte, the cursor has the applied index at the start of this phase
+// (8 bytes; newer keys are not copied) and the position of the last key in the expiry queue.
 func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
-	if len(after) < 9 || after[0] != keyPass {
+	if len(after) < keyCursorPrefix || after[0] != keyPass { // the phase begins
 		after = binary.BigEndian.AppendUint64([]byte{keyPass}, p.Position().Index)
 	}
 	newest := binary.BigEndian.Uint64(after[1:])
-	type found struct {
-		cursor []byte
-		hash   [32]byte
-		ms     int64
+	prefix := slices.Clip(after[:keyCursorPrefix]) // clipped, so that appending copies it
+	position := after[keyCursorPrefix:]
+	type foundKey struct {
+		cursor    []byte
+		hash      [32]byte
+		expiresMs int64
 	}
-	var list []found
+	var found []foundKey
 	more := false
-	err = p.EachIdempotency(p.ctx, after[9:], func(cursor []byte, hash [32]byte, expiresMs int64, index uint64) bool {
-		if more = len(list) == maxMovedPerCall || p.read == maxScannedPerCall; more {
+	err = p.EachIdempotency(p.ctx, position, func(cursor []byte, hash [32]byte, expiresMs int64, index uint64) bool {
+		more = p.atLimit(len(found))
+		if more {
 			return false
 		}
 		p.read++
-		next = append(after[:9:9], cursor...)
+		next = append(prefix, cursor...)
 		if index <= newest {
-			list = append(list, found{cursor, hash, expiresMs})
+			found = append(found, foundKey{cursor, hash, expiresMs})
 		}
 		return true
 	})
@@ -123,24 +139,29 @@ func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 	if !more {
 		next = nil
 	}
-	in, size := &command.MoveKeys{}, 0
-	for i, f := range list {
-		row, err := p.Idempotency(f.hash)
+	in := &command.MoveKeys{}
+	size := 0
+	for i, key := range found {
+		row, err := p.Idempotency(key.hash)
 		if err != nil {
 			return nil, nil, err
 		}
-		if size += len(row); i > 0 && size > p.maxBytes {
-			next = append(after[:9:9], list[i-1].cursor...)
+		size += len(row)
+		if i > 0 && size > p.maxBytes { // the first row goes whatever its size, or the scan would never end
+			next = append(prefix, found[i-1].cursor...)
 			break
 		}
 		if !storedResultIs(row, isMovedOn) { // "moved on" holds only for this shard
-			in.Keys = append(in.Keys, &command.MovedKey{Hash: f.hash[:], ExpiresMs: f.ms, Row: row})
+			in.Keys = append(in.Keys, &command.MovedKey{Hash: key.hash[:], ExpiresMs: key.expiresMs, Row: row})
 		}
+	}
+	if len(in.GetKeys()) == 0 {
+		return nil, next, nil
 	}
 	for slot := range 256 {
 		shard := p.to(byte(slot))
-		known := slices.ContainsFunc(steps, func(s MoveStep) bool { return s.Shard == shard })
-		if len(in.GetKeys()) > 0 && p.shard.leaving(byte(slot)) && !known {
+		hasStep := slices.ContainsFunc(steps, func(s MoveStep) bool { return s.Shard == shard })
+		if p.shard.leaving(byte(slot)) && !hasStep {
 			c := &command.Command{Op: &command.Command_MoveKeys{MoveKeys: in}}
 			stage := func(yield func(*command.Command, error) bool) { yield(c, nil) }
 			steps = append(steps, MoveStep{Shard: shard, Bytes: size, Stage: stage})
@@ -156,16 +177,22 @@ type pass struct {
 	to       func(slot byte) string
 	maxBytes int
 	level    uint32 // the format level
-	kind     byte
+	phase    byte
 	after    string // the last id that was looked at
-	read     int
+	read     int    // how many rows the call has scanned
 	// entrySteps move id index entries and documentSteps move documents. Each has at most one step for a destination,
 	// and entrySteps run first.
 	entrySteps, documentSteps []MoveStep
 }
 
+// atLimit reports whether a call that has found this many rows to move must stop scanning.
+func (p *pass) atLimit(found int) bool {
+	return found == maxMovedPerCall || p.read == maxScannedPerCall
+}
+
 // collection returns the collection to scan next, or nil after the last one.
 func (p *pass) collection(last string) (*snippet.Collection, error) {
+	// A cursor with an id is in the middle of its collection. Go on there, unless it has been deleted since.
 	if p.after != "" {
 		if c, err := p.View.Collection(last); c != nil || err != nil {
 			return c, err
@@ -181,7 +208,7 @@ func (p *pass) collection(last string) (*snippet.Collection, error) {
 
 // scanCollection continues the scan in a collection, and reports whether the collection may have more to move.
 func (p *pass) scanCollection(c *snippet.Collection) (more bool, err error) {
-	if p.kind == idEntryPass {
+	if p.phase == idEntryPass {
 		return p.idEntries(c)
 	}
 	return p.documents(c)
@@ -203,11 +230,13 @@ func stepTo(steps *[]MoveStep, c *snippet.Collection, shard string) *MoveStep {
 	return &(*steps)[i]
 }
 
+// add names a document or an id index entry in the old shard's part of the step.
 func (s *MoveStep) add(m *command.MovedID) {
 	away := s.Away.GetMoveAway()
 	away.Ids = append(away.Ids, m)
 }
 
+// addIDEntry adds an id index entry to the new shard's part of the step.
 func (s *MoveStep) addIDEntry(id string, idEntry *storage.IDEntry) {
 	here := s.Here.GetMoveHere()
 	here.IdEntries = append(here.IdEntries, idEntryMessage(id, idEntry))
@@ -220,14 +249,15 @@ func (p *pass) idEntries(c *snippet.Collection) (more bool, err error) {
 		storage.IDEntry
 	}
 	var found []leavingEntry
-	err = p.EachIDEntry(p.ctx, c.ID, p.after, func(id string, s *storage.IDEntry) bool {
-		if more = len(found) == maxMovedPerCall || p.read == maxScannedPerCall; more {
+	err = p.EachIDEntry(p.ctx, c.ID, p.after, func(id string, entry *storage.IDEntry) bool {
+		more = p.atLimit(len(found))
+		if more {
 			return false
 		}
 		p.read++
 		p.after = id
-		if !s.Owner.IsZero() && p.shard.leaving(command.Slot(c.Name, id)) {
-			found = append(found, leavingEntry{id, *s})
+		if !entry.Owner.IsZero() && p.shard.leaving(command.Slot(c.Name, id)) {
+			found = append(found, leavingEntry{id, *entry})
 		}
 		return true
 	})
@@ -258,7 +288,8 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	var found []*snippet.Document
 	last := p.after
 	err = p.EachDocument(p.ctx, c.ID, p.after, func(d *snippet.Document) bool {
-		if more = len(found) == maxMovedPerCall || p.read == maxScannedPerCall; more {
+		more = p.atLimit(len(found))
+		if more {
 			return false
 		}
 		p.read++
@@ -273,34 +304,47 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	}
 	size := 0
 	for _, d := range found {
-		idSlot, docSlot := command.Slot(c.Name, d.ID), command.DocumentSlot(c.Name, d.ID, d.Owner)
+		idSlot := command.Slot(c.Name, d.ID)
+		docSlot := command.DocumentSlot(c.Name, d.ID, d.Owner)
+		documentLeaves := p.shard.leaving(docSlot)
 		large := false
-		if p.shard.leaving(docSlot) {
-			var in *command.MovedDocument
-			if in, large, err = p.document(c, d); err != nil {
+		if documentLeaves {
+			var moved *command.MovedDocument
+			if moved, large, err = p.document(c, d); err != nil {
 				return false, err
 			}
-			n := proto.Size(in)
-			if size > 0 && (large || size+n > p.maxBytes) {
+			// The call's first document always moves. A large one fills a call, so it waits for the next if it isn't the
+			// first.
+			movedBytes := proto.Size(moved)
+			fits := !large && size+movedBytes <= p.maxBytes
+			if size > 0 && !fits {
 				return true, nil // p.after is still the previous document
 			}
-			size += n
+			size += movedBytes
 			step := stepTo(&p.documentSteps, c, p.to(docSlot))
 			here := step.Here.GetMoveHere()
-			here.Documents = append(here.Documents, in)
-			step.add(movedID(d, false, idSlot != docSlot && p.shard.owns(idSlot)))
+			here.Documents = append(here.Documents, moved)
+			away := movedID(d)
+			away.LeaveIdEntry = idSlot != docSlot && p.shard.owns(idSlot)
+			step.add(away)
 			step.Documents++
-			step.Bytes += n
+			step.Bytes += movedBytes
 			if large {
-				step.Stage = p.stage(c, d, in)
+				step.Stage = p.stage(c, d, moved)
 			}
 		}
-		if p.shard.leaving(idSlot) && !(p.shard.leaving(docSlot) && p.to(docSlot) == p.to(idSlot)) {
+		// A document needs no id index entry while it is in the same shard as its id's slot. If the move separates
+		// them, the slot's new shard must get one.
+		leavesWithIDSlot := documentLeaves && p.to(docSlot) == p.to(idSlot)
+		if p.shard.leaving(idSlot) && !leavesWithIDSlot {
 			step := stepTo(&p.entrySteps, c, p.to(idSlot))
 			step.addIDEntry(d.ID, &storage.IDEntry{Owner: d.Owner})
-			step.add(movedID(d, true, false))
+			away := movedID(d)
+			away.DocumentStays = true // at least for this step, which runs before documentSteps
+			step.add(away)
 		}
-		if p.after = d.ID; large {
+		p.after = d.ID
+		if large {
 			return true, nil
 		}
 	}
@@ -308,11 +352,9 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	return more, nil
 }
 
-func movedID(d *snippet.Document, documentStays, leaveIDEntry bool) *command.MovedID {
-	return &command.MovedID{
-		Id: d.ID, Revision: d.Revision, Snippets: d.SnippetsSum.Append(nil),
-		DocumentStays: documentStays, LeaveIdEntry: leaveIDEntry,
-	}
+// movedID names a document in the state in which the scan has read it, so that moveAway can notice a later change.
+func movedID(d *snippet.Document) *command.MovedID {
+	return &command.MovedID{Id: d.ID, Revision: d.Revision, Snippets: d.SnippetsSum.Append(nil)}
 }
 
 // document returns a document in the form that moves. A document with more than maxBytes of snippets is large, and is
@@ -327,7 +369,8 @@ func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.
 		Revision:  d.Revision,
 	}
 	if p.level >= command.OriginLevel {
-		m.OriginShard, m.OriginOrdinal = cmp.Or(d.Origin.Shard, p.shard.row.GetShard()), d.FirstOrdinal()
+		m.OriginShard = cmp.Or(d.Origin.Shard, p.shard.row.GetShard()) // without an origin, it was created here
+		m.OriginOrdinal = d.FirstOrdinal()
 	}
 	if !d.Owner.IsZero() {
 		m.Document.Owner = ownerMessage(d.Owner)
@@ -337,7 +380,8 @@ func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.
 		if err != nil {
 			return nil, false, err
 		}
-		if size += proto.Size(s); size > p.maxBytes {
+		size += proto.Size(s)
+		if size > p.maxBytes {
 			m.Snippets = nil
 			return m, true, nil
 		}
@@ -363,7 +407,9 @@ func (p *pass) snippets(c *snippet.Collection, d *snippet.Document) iter.Seq2[*c
 					Revision: s.Revision,
 				}
 				if s.Vector != nil && s.Number >= c.StaleBelow {
-					m.Snippet.Vector, m.Snippet.Model, m.ByEmbedder = s.Vector, s.Model, s.ByEmbedder
+					m.Snippet.Vector = s.Vector
+					m.Snippet.Model = s.Model
+					m.ByEmbedder = s.ByEmbedder
 				}
 				if !yield(m, nil) {
 					return
@@ -379,12 +425,15 @@ func (p *pass) stage(
 	c *snippet.Collection, d *snippet.Document, m *command.MovedDocument,
 ) iter.Seq2[*command.Command, error] {
 	return func(yield func(*command.Command, error) bool) {
-		m.Staged, m.Copy = 0, rand.Uint64()
-		chunk, size := &command.StageSnippets{Collection: c.Name, Id: d.ID, Copy: m.Copy}, 0
+		m.Staged = 0
+		m.Copy = rand.Uint64()
+		chunk := &command.StageSnippets{Collection: c.Name, Id: d.ID, Copy: m.Copy}
+		size := 0
 		send := func() bool {
 			out := &command.Command{Op: &command.Command_StageSnippets{StageSnippets: chunk}}
 			m.Staged++
-			chunk, size = &command.StageSnippets{Collection: c.Name, Id: d.ID, Number: m.Staged, Copy: m.Copy}, 0
+			chunk = &command.StageSnippets{Collection: c.Name, Id: d.ID, Number: m.Staged, Copy: m.Copy}
+			size = 0
 			return yield(out, nil)
 		}
 		for s, err := range p.snippets(c, d) {
@@ -392,11 +441,13 @@ func (p *pass) stage(
 				yield(nil, err)
 				return
 			}
-			n := proto.Size(s)
-			if size > 0 && size+n > p.maxBytes && !send() {
+			snippetBytes := proto.Size(s)
+			chunkIsFull := size > 0 && size+snippetBytes > p.maxBytes
+			if chunkIsFull && !send() {
 				return
 			}
-			chunk.Snippets, size = append(chunk.Snippets, s), size+n
+			chunk.Snippets = append(chunk.Snippets, s)
+			size += snippetBytes
 		}
 		send()
 	}

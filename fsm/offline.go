@@ -78,7 +78,8 @@ func (f *FSM) replay(log raft.LogStore, next, end uint64) (entries uint64, err e
 			slice = append(slice, entry)
 		}
 		if len(slice) == rebuildSlice || next == end {
-			if f.ApplyBatch(slice); f.stopped != nil {
+			f.ApplyBatch(slice)
+			if f.stopped != nil {
 				return entries, f.stopped
 			}
 			entries += uint64(len(slice))

@@ -22,6 +22,18 @@ import (
 // A shard that can't serve a command refuses it with an outcome that tells the router (package cluster/shards) what to
 // do next. In a cluster without shards, none of these checks refuses anything. Refusal texts are part of the stored
 // format, and say "signpost" for an id index entry.
+//
+// Three slots occur throughout, and any two of them may be the same:
+//
+//   - idSlot, the slot of the id, has the id index entry;
+//   - docSlot stores the document: it is the owner's slot, or idSlot if there is no owner;
+//   - targetSlot is where the router is looking for the document in this attempt.
+//
+// A mutation of one document passes checkTargetSlot first. If its document is here, checkArrivingDocument follows.
+// Otherwise a put goes on to checkCreation, and any other mutation to checkMissingDocument. The order of the checks
+// decides which refusal wins, so it is part of the format.
+//
+// None of the checks may refuse a Finish (invariant X3), although slots may have begun to move since its Prepare.
 
 // documentSlot returns the slot that stores a document: the owner's slot, or the id's slot if there is no owner.
 func (c *change) documentSlot(owner snippet.Owner, id string) byte {
@@ -34,10 +46,13 @@ func (c *change) checkOwnerIsHere(owner snippet.Owner) error {
 	if c.sys.shard == nil {
 		return nil
 	}
-	ownerSlot, move := c.documentSlot(owner, ""), uint64(0)
-	if c.atReassignmentLevel() { // while the owner's slot moves, a transaction may have a part in both shards
+	ownerSlot := c.documentSlot(owner, "")
+	var move uint64
+	if c.atReassignmentLevel() {
 		move = c.where.GetMove()
 	}
+	// While the owner's slot moves, the router may send the deletion to the old and the new shard in one transaction.
+	// It marks both parts with the move's number, and each shard deletes the documents that it has.
 	inBothShards := move != 0 && move == c.sys.shard.move() && c.sys.shard.leaving(ownerSlot)
 	if err := c.wrongShard(ownerSlot, move); err != nil && !inBothShards {
 		return err
@@ -56,26 +71,57 @@ func (c *change) targetSlot(id string) byte {
 // checkMissingDocument is called when a command's document isn't in this shard. It returns nil if the document exists
 // nowhere. Otherwise it returns WRONG_SHARD, or REDIRECTED with the id index entry.
 func (c *change) checkMissingDocument(id string) error {
-	// For a released id, checkTargetSlot has checked the slot already.
-	if c.sys.shard == nil || c.wasHere(id, nil) || c.where.GetIdReleased() {
+	if c.sys.shard == nil {
 		return nil
 	}
-	idSlot, targetSlot := command.Slot(c.name, id), c.targetSlot(id)
-	wrong := c.wrongShard(targetSlot, c.where.GetMove())
-	if targetSlot != idSlot && wrong == nil && !c.finishing {
+	// The running command has deleted the document itself. Sending the command to another shard would be wrong, because
+	// the rollback brings the document back here.
+	if c.wasHere(id, nil) {
+		return nil
+	}
+	// The transaction has released the id, so the id index no longer applies, and checkTargetSlot has checked the slot.
+	if c.where.GetIdReleased() {
+		return nil
+	}
+
+	idSlot := command.Slot(c.name, id)
+	targetSlot := c.targetSlot(id)
+	wrongShard := c.wrongShard(targetSlot, c.where.GetMove())
+	if targetSlot != idSlot {
+		// The router is looking in an owner's slot, because the request or an id index entry has named that owner.
+		if wrongShard != nil || c.finishing {
+			return wrongShard
+		}
 		return c.checkNotReassigned(id)
 	}
-	if targetSlot != idSlot || snippet.KeyHasOwner(id) || wrong != nil && !c.sys.shard.leaving(idSlot) {
-		return wrong
+
+	// The router is looking in the id's slot. A key with an owner has no id index entry, so there is nowhere else to
+	// look.
+	if snippet.KeyHasOwner(id) {
+		return wrongShard
 	}
+	// A leaving slot may still have the entry. Any other slot that this shard doesn't serve has nothing to follow.
+	if wrongShard != nil && !c.sys.shard.leaving(idSlot) {
+		return wrongShard
+	}
+	// A command with a scope sees only its owner's documents, so it doesn't follow the id index. Its document can only
+	// be in the owner's slot, and "not found" is certain only in the shard that owns that slot.
 	if !c.scope.IsZero() {
-		return cmp.Or(wrong, c.requireSlot(c.documentSlot(c.scope, id)))
+		return cmp.Or(wrongShard, c.requireSlot(c.documentSlot(c.scope, id)))
 	}
-	s, err := c.idEntry(id)
-	if err != nil || s.Owner.IsZero() || c.finishing { // Finish may have written an entry that Prepare didn't see
-		return cmp.Or(err, wrong)
+	entry, err := c.idEntry(id)
+	if err != nil {
+		return err
 	}
-	return redirect(id, s)
+	// Without an entry, the document exists nowhere, unless the slot is leaving and the new shard has the entry by now.
+	if entry.Owner.IsZero() {
+		return wrongShard
+	}
+	// A Finish may have written an entry that its Prepare didn't see, and must still do what Prepare has reported.
+	if c.finishing {
+		return nil
+	}
+	return redirect(id, entry)
 }
 
 // noteRemoved remembers that the running command has deleted a document. This shard keeps serving the id for the rest
@@ -93,8 +139,12 @@ func (c *change) noteRemoved(d *snippet.Document) {
 // wasHere reports whether slots are leaving this shard and the running command has deleted the document. If owner isn't
 // nil, the document must have had that owner.
 func (c *change) wasHere(id string, owner *snippet.Owner) bool {
-	of, removed := c.removed[target{collection: c.name, id: id}]
-	return removed && (owner == nil || of == *owner) && !empty(c.sys.shard.row.GetLeaving())
+	formerOwner, removed := c.removed[target{collection: c.name, id: id}]
+	if !removed {
+		return false
+	}
+	ownerMatches := owner == nil || formerOwner == *owner
+	return ownerMatches && !empty(c.sys.shard.row.GetLeaving())
 }
 
 // rollbackCheckLevel is the format level from which withoutMoveIfRemoved also applies to a command's first operation.
@@ -105,10 +155,14 @@ const rollbackCheckLevel = 7
 // removed it as expired. The number would tell the slot's new shard that the document isn't here, but the rollback
 // brings it back.
 func (c *change) withoutMoveIfRemoved(id string, err error) error {
-	var r *refusal
-	mayChange := c.operation > 0 || c.sys.level >= rollbackCheckLevel
-	if mayChange && errors.As(err, &r) && r.move != 0 && c.wasHere(id, nil) {
-		r.move, r.current = 0, 0
+	if c.operation == 0 && c.sys.level < rollbackCheckLevel {
+		return err
+	}
+	var refused *refusal
+	saysMovedOn := errors.As(err, &refused) && refused.move != 0
+	if saysMovedOn && c.wasHere(id, nil) {
+		refused.move = 0
+		refused.current = 0
 	}
 	return err
 }
@@ -118,29 +172,59 @@ func (c *change) withoutMoveIfRemoved(id string, err error) error {
 // idempotency key, in the shard where a retry will look for it.
 func (c *change) checkTargetSlot(m *command.Mutation) error {
 	id := m.DocumentID()
-	if id == "" || c.finishing || c.wasHere(id, nil) && !c.where.GetIdReleased() {
+	if id == "" || c.finishing {
 		return nil
 	}
+	// A released id gets a new document, and nothing new is created in a leaving slot. So none of the exceptions for
+	// leaving slots below applies to it.
 	targetSlot := c.targetSlot(id)
-	wrong := c.wrongShard(targetSlot, c.where.GetMove())
-	if wrong == nil || c.where.GetIdReleased() || !c.sys.shard.leaving(targetSlot) || c.coll == nil {
-		return wrong
+	if c.where.GetIdReleased() {
+		return c.wrongShard(targetSlot, c.where.GetMove())
 	}
+	// An earlier operation of the batch has deleted the document here, and the later ones must see that.
+	if c.wasHere(id, nil) {
+		return nil
+	}
+	wrongShard := c.wrongShard(targetSlot, c.where.GetMove())
+	if wrongShard == nil {
+		return nil
+	}
+	mayStillBeHere := c.sys.shard.leaving(targetSlot) && c.coll != nil
+	if !mayStillBeHere {
+		return wrongShard
+	}
+
+	// The slot is leaving, and this shard serves whatever has not moved yet.
+	//
 	// A prepared transaction may be creating the document here. Sending the command on to the new shard could create a
 	// second one.
 	if err := c.checkUnlocked(target{collection: c.name, id: id}); err != nil {
 		return err
 	}
-	idSlot := command.Slot(c.name, id)
 	d, err := c.b.Document(c.coll.ID, id)
-	if err != nil || d != nil && targetSlot == c.documentSlot(d.Owner, id) {
+	if err != nil {
 		return err
 	}
-	s, err := c.idEntry(id)
-	if err != nil || targetSlot == idSlot && (!s.Owner.IsZero() || d != nil && !c.needsStoredRedirect(m, d, s)) {
+	if d != nil && targetSlot == c.documentSlot(d.Owner, id) {
+		return nil // the document is stored in the leaving slot, and has not moved yet
+	}
+	entry, err := c.idEntry(id)
+	if err != nil {
 		return err
 	}
-	return wrong
+	switch {
+	case targetSlot != command.Slot(c.name, id):
+		// The target is an owner's slot, which has no such document here. If it ever had one, the new shard has it now.
+		return wrongShard
+	case !entry.Owner.IsZero():
+		// The id index entry has not moved yet, so this shard can still say where the document is.
+		return nil
+	case d != nil && !c.needsStoredRedirect(m, d, entry):
+		// The id's slot is leaving, but the document is here in its owner's slot. The new shard may have no entry for it
+		// yet, and would answer "not found". See place_retry.go for the exception.
+		return nil
+	}
+	return wrongShard
 }
 
 // checkArrivingDocument refuses to change a document whose slot is still arriving, unless the command targets that
@@ -154,14 +238,16 @@ func (c *change) checkArrivingDocument(d *snippet.Document, owner snippet.Owner)
 	if !contains(c.sys.shard.row.GetArriving(), docSlot) || c.targetSlot(d.ID) == docSlot {
 		return nil
 	}
-	s, err := c.idEntry(d.ID)
-	switch {
-	case err != nil:
+	entry, err := c.idEntry(d.ID)
+	if err != nil {
 		return err
-	case d.Owner.IsZero(): // the document has no owner, so it is in the id's slot
-		return c.idEntryNeeded(d.ID, owner, s)
 	}
-	return redirect(d.ID, &storage.IDEntry{Version: s.Version, Owner: d.Owner})
+	// A redirect can only name an owner, and this document is in the id's slot. So ask for an id index entry instead:
+	// the attempt to write it ends in ALREADY_EXISTS, which sends the router to the id's slot.
+	if d.Owner.IsZero() {
+		return c.idEntryNeeded(d.ID, owner, entry)
+	}
+	return redirect(d.ID, &storage.IDEntry{Version: entry.Version, Owner: d.Owner})
 }
 
 // requireSlot refuses a command unless this shard owns the slot. It is for commands that target another slot than the
@@ -178,73 +264,117 @@ func (c *change) idEntry(id string) (*storage.IDEntry, error) {
 	if snippet.KeyHasOwner(id) {
 		return &storage.IDEntry{}, nil
 	}
-	s, err := c.b.IDEntry(c.coll.ID, id)
-	if s == nil {
-		s = &storage.IDEntry{}
+	entry, err := c.b.IDEntry(c.coll.ID, id)
+	if entry == nil {
+		entry = &storage.IDEntry{}
 	}
-	return s, err
+	return entry, err
 }
 
 // checkCreation refuses to create a document that belongs in another shard, or whose id may be in use in another shard
 // (invariant X1).
 func (c *change) checkCreation(id string, owner snippet.Owner) error {
-	s := c.sys.shard
-	if s == nil {
+	if c.sys.shard == nil {
 		return nil
 	}
+	// A prepared deletion of the owner's documents has fixed its list of ids, and would miss this one.
 	if err := c.checkUnlocked(ownerDeletionLock(c.name, owner)); err != nil {
 		return err
 	}
+	// In an id reassignment, the other steps of the transaction check and write the id index (reassign.go).
 	if c.where.GetIdReleased() {
 		return cmp.Or(c.noteEntryMoved(id, owner), c.raiseRevisionAbove(c.where.GetRevision()))
 	}
+	// The command has deleted this document and puts it again for the same owner. That is a replacement, which a leaving
+	// slot allows, and the id index stays as it is.
 	if c.wasHere(id, &owner) {
 		return nil
 	}
-	idSlot, docSlot, targetSlot := command.Slot(c.name, id), c.documentSlot(owner, id), c.targetSlot(id)
-	current, err := &storage.IDEntry{}, error(nil)
+
+	current := &storage.IDEntry{}
 	if c.coll != nil {
+		var err error
 		if current, err = c.idEntry(id); err != nil {
 			return err
 		}
 	}
-	switch wrong := c.wrongShard(targetSlot, c.where.GetMove()); {
-	case wrong == nil:
-	case targetSlot != idSlot || current.Owner.IsZero() || !s.leaving(idSlot):
-		return wrong
-	case current.Version > c.where.GetFencedVersion():
-		return redirect(id, current)
-	default:
-		// The stale entry must be cleared here before the new shard may create the document.
+	targetSlot := c.targetSlot(id)
+	if wrongShard := c.wrongShard(targetSlot, c.where.GetMove()); wrongShard != nil {
+		// The document can't be created here. But WRONG_SHARD from a leaving slot tells the new shard that nothing of the
+		// id is left here, which is untrue while the id index entry has not moved.
+		entryIsLeaving := targetSlot == command.Slot(c.name, id) && c.hasLeavingEntry(id, current)
+		if !entryIsLeaving {
+			return wrongShard
+		}
+		if current.Version > c.where.GetFencedVersion() {
+			return redirect(id, current) // the entry may lead to a document
+		}
+		// The router has found the entry stale. It must be cleared here before the new shard may create the document.
 		return c.idEntryNeeded(id, snippet.Owner{}, &storage.IDEntry{Version: current.Version})
 	}
-	if targetSlot != docSlot {
-		err = c.requireSlot(docSlot)
+	// The router was looking for an existing document in another slot than the one where the new document belongs.
+	if docSlot := c.documentSlot(owner, id); targetSlot != docSlot {
+		if err := c.requireSlot(docSlot); err != nil {
+			return err
+		}
 	}
-	if err != nil || c.coll == nil {
-		return err
+	// A missing collection has no id index. The command ends in COLLECTION_NEEDED, and its retry is checked in full.
+	if c.coll == nil {
+		return nil
 	}
+	// In an arriving slot, the old shard may have had a document with this id, and revisions must keep rising
+	// (invariant X6).
 	if err := c.raiseRevisionAbove(c.where.GetRevision()); err != nil {
 		return err
 	}
-	version := c.where.GetIdEntryVersion()
-	entrySlot := c.documentSlot(current.Owner, id)
-	switch hasIndexEntry := s.owns(idSlot) || idSlot == docSlot; {
-	case hasIndexEntry && current.Owner.IsZero(): // the id is free
-	case hasIndexEntry && current.Version > c.where.GetFencedVersion() &&
-		entrySlot != targetSlot && !s.owns(entrySlot) && !c.finishing:
-		return redirect(id, current)
-	case hasIndexEntry: // the entry is fenced, or points at this shard, which has no such document: clear it
-		c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: current.Version})
-	case c.finishing ||
-		version > s.moveFence() && (version > current.Version || version == current.Version && current.Owner == owner):
-		// The id's slot is in another shard, and the command carries an entry that isn't fenced here.
-		if version > s.moveFence() { // otherwise the part was prepared before the move, and the mover will find it
-			return c.noteEntryMoved(id, owner)
+	return c.checkIDIsFree(id, owner, current)
+}
+
+// hasLeavingEntry reports whether an id's slot is leaving and its id index entry has not moved yet. current is what
+// this shard has for the id. Such an entry is still read and changed here.
+func (c *change) hasLeavingEntry(id string, current *storage.IDEntry) bool {
+	return !current.Owner.IsZero() && c.sys.shard.leaving(command.Slot(c.name, id))
+}
+
+// checkIDIsFree is the last step of checkCreation: it refuses the creation unless the id index proves that no other
+// shard has a document with the id. current is this shard's entry or fence for the id.
+func (c *change) checkIDIsFree(id string, owner snippet.Owner, current *storage.IDEntry) error {
+	s := c.sys.shard
+	idSlot := command.Slot(c.name, id)
+
+	// This shard serves the id's slot, so it can read the entry itself. The new document needs none, because a lookup
+	// by id comes here and finds the document first.
+	if s.owns(idSlot) || idSlot == c.documentSlot(owner, id) {
+		if !current.Owner.IsZero() {
+			entrySlot := c.documentSlot(current.Owner, id)
+			fenced := current.Version <= c.where.GetFencedVersion()
+			pointsHere := entrySlot == c.targetSlot(id) || s.owns(entrySlot)
+			stale := fenced || pointsHere // the caller has found no document here
+			if !stale && !c.finishing {
+				return redirect(id, current)
+			}
+			// Clear the entry, but keep its version, because versions only rise.
+			c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: current.Version})
 		}
-	default:
+		c.keepEarlyEntry(id, owner, current)
+		return nil
+	}
+
+	// Another shard has the id's slot. The command must carry the version of an entry that points at this owner, as a
+	// fencing token. The latest move has fenced all older versions, and the id may have a fence of its own.
+	version := c.where.GetIdEntryVersion()
+	aboveMoveFence := version > s.moveFence()
+	aboveIDFence := version > current.Version
+	isEntryItself := version == current.Version && current.Owner == owner // it is here while the id's slot moves
+	tokenIsValid := aboveMoveFence && (aboveIDFence || isEntryItself)
+	if !tokenIsValid && !c.finishing {
 		return c.idEntryNeeded(id, owner, current)
 	}
+	if aboveMoveFence {
+		return c.noteEntryMoved(id, owner)
+	}
+	// This is the Finish of a part that was prepared before the move. The mover's scan waits for such parts, so it will
+	// find the document.
 	c.keepEarlyEntry(id, owner, current)
 	return nil
 }
@@ -266,12 +396,16 @@ func (c *change) idEntryNeeded(id string, owner snippet.Owner, current *storage.
 // needCollection notes that a document would create its collection, or set its dimension. With several shards, that
 // must happen in all of them first: see collectionNeeded.
 func (c *change) needCollection(dimension int) {
-	if c.sys.shard != nil && (c.needed == nil || c.needed.GetName() == c.name) {
-		if c.needed == nil {
-			c.neededBy = uint32(c.operation)
-		}
-		c.needed = &command.ResultCollection{Name: c.name, Dimension: uint32(dimension)}
+	if c.sys.shard == nil {
+		return
 	}
+	// A refusal names one collection, the first. A later call for the same collection brings its dimension.
+	if c.needed == nil {
+		c.neededBy = uint32(c.operation)
+	} else if c.needed.GetName() != c.name {
+		return
+	}
+	c.needed = &command.ResultCollection{Name: c.name, Dimension: uint32(dimension)}
 }
 
 // collectionNeeded refuses a command that would otherwise be applied, because a collection must have the same settings
@@ -285,16 +419,16 @@ func (x *execution) collectionNeeded() error {
 }
 
 // redirect refuses a command with the id index entry that points at the slot where the document is, or was.
-func redirect(id string, s *storage.IDEntry) error {
+func redirect(id string, entry *storage.IDEntry) error {
 	return &refusal{
 		outcome:   command.Outcome_REDIRECTED,
 		detail:    fmt.Sprintf("document %q is in another shard", id),
-		idEntries: []*command.IDEntry{idEntryMessage(id, s)},
+		idEntries: []*command.IDEntry{idEntryMessage(id, entry)},
 	}
 }
 
-func idEntryMessage(id string, s *storage.IDEntry) *command.IDEntry {
-	return &command.IDEntry{Id: id, Owner: ownerMessage(s.Owner), Version: s.Version}
+func idEntryMessage(id string, entry *storage.IDEntry) *command.IDEntry {
+	return &command.IDEntry{Id: id, Owner: ownerMessage(entry.Owner), Version: entry.Version}
 }
 
 func ownerMessage(o snippet.Owner) *command.Owner { return &command.Owner{Type: o.Type, Id: o.ID} }
@@ -304,7 +438,11 @@ func ownerMessage(o snippet.Owner) *command.Owner { return &command.Owner{Type: 
 // says that a slot has moved on, the ids of the other documents that have moved on are added.
 func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutation) error {
 	var r *refusal
-	if !errors.As(refused, &r) || r.idEntries == nil && r.move == 0 {
+	if !errors.As(refused, &r) {
+		return refused
+	}
+	reroutesDocument := r.idEntries != nil || r.move != 0
+	if !reroutesDocument {
 		return refused
 	}
 	if x.needed != nil && r.idEntries != nil { // an id index entry needs an existing collection
@@ -316,8 +454,9 @@ func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutatio
 			return err
 		}
 		id := m.DocumentID()
-		named := slices.ContainsFunc(r.idEntries, func(s *command.IDEntry) bool { return s.GetId() == id })
-		if id == "" || c.coll == nil || named || c.where.GetIdReleased() {
+		usesIDIndex := id != "" && c.coll != nil && !c.where.GetIdReleased()
+		listed := slices.ContainsFunc(r.idEntries, func(entry *command.IDEntry) bool { return entry.GetId() == id })
+		if !usesIDIndex || listed {
 			continue
 		}
 		// The router acts on these ids as if the document were not here. But the rollback brings back one that the
@@ -333,19 +472,24 @@ func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutatio
 		if d != nil {
 			continue
 		}
+		// The caller rolls the command back, so whatever these checks write is discarded.
 		if put := m.GetPutDocument(); put != nil {
 			err = c.checkCreation(id, c.ownerFor(put))
 		} else {
 			err = c.checkMissingDocument(id)
 		}
+		if err == nil {
+			continue
+		}
 		var also *refusal
 		switch {
-		case err == nil:
 		case !errors.As(err, &also):
 			return err
-		case also.outcome == r.outcome && also.move != 0:
+		case also.outcome != r.outcome:
+			// A result has one outcome, so this operation is left to a later attempt.
+		case also.move != 0:
 			r.idEntries = append(r.idEntries, &command.IDEntry{Id: id})
-		case also.outcome == r.outcome:
+		default:
 			r.idEntries = append(r.idEntries, also.idEntries...)
 		}
 	}
@@ -373,7 +517,8 @@ func (x *execution) eachIDEntry(
 	}
 	r := &command.Result{Outcome: command.Outcome_DONE}
 	for _, want := range in.GetIdEntries() {
-		id, owner := want.GetId(), ownerOf(want.GetOwner())
+		id := want.GetId()
+		owner := ownerOf(want.GetOwner())
 		if err := cmp.Or(snippet.ValidateID("id", id), snippet.ValidateOwner("owner", owner)); err != nil {
 			return nil, invalid(err)
 		}
@@ -407,20 +552,25 @@ func (x *execution) eachIDEntry(
 func (x *execution) setIDEntry(
 	c *change, want *command.IDEntry, current *storage.IDEntry,
 ) (*command.Result, error) {
-	idSlot, owner := command.Slot(c.name, want.GetId()), ownerOf(want.GetOwner())
-	wrong := x.wrongShard(idSlot, c.where.GetMove())
-	if wrong != nil && (current.Owner.IsZero() || !x.sys.shard.leaving(idSlot)) {
-		return nil, wrong
+	id := want.GetId()
+	owner := ownerOf(want.GetOwner())
+	wrongShard := x.wrongShard(command.Slot(c.name, id), c.where.GetMove())
+	if wrongShard != nil && !c.hasLeavingEntry(id, current) {
+		return nil, wrongShard
 	}
 	r := &command.Result{Outcome: command.Outcome_DONE}
+	replaceable := current.Owner.IsZero() || current.Version <= want.GetVersion()
+	// The entry names the right owner, but that owner's shard has fenced its version and asks for a higher one.
+	needsNewVersion := current.Owner == owner && current.Version <= want.GetAbove()
 	switch {
-	case current.Owner.IsZero() || current.Version <= want.GetVersion(),
-		current.Owner == owner && current.Version <= want.GetAbove():
-		current = c.putIDEntry(want.GetId(), owner, current, max(want.GetVersion(), want.GetAbove()))
+	case replaceable || needsNewVersion:
+		current = c.putIDEntry(id, owner, current, max(want.GetVersion(), want.GetAbove()))
 	case current.Owner != owner:
 		r.Outcome = command.Outcome_REDIRECTED
+	default:
+		// The entry is as wanted, for example because the command is repeated.
 	}
-	r.IdEntries = []*command.IDEntry{idEntryMessage(want.GetId(), current)}
+	r.IdEntries = []*command.IDEntry{idEntryMessage(id, current)}
 	return r, nil
 }
 

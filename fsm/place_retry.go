@@ -19,9 +19,12 @@ const entryMovedLevel = 7
 // staysWithoutIDSlot reports whether a document stays in this shard while the slot of its id leaves. That includes a
 // document in an arriving slot: a move ends separately for each old shard, so this one may own that slot at any time.
 func (c *change) staysWithoutIDSlot(id string, owner snippet.Owner) bool {
-	s, docSlot := c.sys.shard, c.documentSlot(owner, id)
-	return c.sys.level >= entryMovedLevel && s.leaving(command.Slot(c.name, id)) &&
-		(s.owns(docSlot) || contains(s.row.GetArriving(), docSlot))
+	s := c.sys.shard
+	if c.sys.level < entryMovedLevel || !s.leaving(command.Slot(c.name, id)) {
+		return false
+	}
+	docSlot := c.documentSlot(owner, id)
+	return s.owns(docSlot) || contains(s.row.GetArriving(), docSlot)
 }
 
 // noteEntryMoved records that the new shard of an id's slot has the id index entry of a document that stays here. An
@@ -31,20 +34,30 @@ func (c *change) noteEntryMoved(id string, owner snippet.Owner) error {
 		return nil
 	}
 	current, err := c.idEntry(id)
-	if fence := c.sys.shard.moveFence(); err == nil && current.Owner.IsZero() && current.Version < fence {
+	if err != nil {
+		return err
+	}
+	if fence := c.sys.shard.moveFence(); current.Owner.IsZero() && current.Version < fence {
 		c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: fence})
 	}
-	return err
+	return nil
 }
 
 // keepEarlyEntry is called for a creation that needs no id index entry. Another shard may have learned of a move first,
 // and asked for an entry with a version of that move. Without an owner, that entry would look like the fence of
 // noteEntryMoved. So it gets the new document's owner, and moves like any other entry.
 func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage.IDEntry) {
-	s, idSlot := c.sys.shard, command.Slot(c.name, id)
-	early := s.owns(idSlot) && current.Version > s.moveFence()+versionsPerMove ||
-		s.leaving(idSlot) && current.Version > s.moveFence() // the part was prepared before the move
-	if early && c.sys.level >= entryMovedLevel && c.documentSlot(owner, id) != idSlot {
+	s := c.sys.shard
+	idSlot := command.Slot(c.name, id)
+	// A document in the id's slot moves with that slot, so no fence is ever looked for.
+	if c.sys.level < entryMovedLevel || c.documentSlot(owner, id) == idSlot {
+		return
+	}
+	// The version is of a move that this shard doesn't know yet.
+	ofNextMove := s.owns(idSlot) && current.Version > s.moveFence()+versionsPerMove
+	// The same was true at Prepare, and the shard has learned of the move before Finish.
+	ofRunningMove := s.leaving(idSlot) && current.Version > s.moveFence()
+	if ofNextMove || ofRunningMove {
 		c.putIDEntry(id, owner, current, 0)
 	}
 }
@@ -53,8 +66,11 @@ func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage
 // all the same. That concerns only the first operation of a request with an idempotency key, and only if it names no
 // owner, because a retry would otherwise start in the owner's slot.
 func (c *change) needsStoredRedirect(m *command.Mutation, d *snippet.Document, current *storage.IDEntry) bool {
-	first := c.keyed && c.operation == 0 && !c.participant
+	storesRedirect := c.keyed && c.operation == 0 && !c.participant
 	namesOwner := !c.scope.IsZero() || !ownerOf(m.GetPutDocument().GetOwner()).IsZero()
-	return first && !namesOwner && c.staysWithoutIDSlot(d.ID, d.Owner) &&
-		current.Owner.IsZero() && current.Version >= c.sys.shard.moveFence()
+	if !storesRedirect || namesOwner {
+		return false
+	}
+	entryHasMoved := current.Owner.IsZero() && current.Version >= c.sys.shard.moveFence() // see noteEntryMoved
+	return entryHasMoved && c.staysWithoutIDSlot(d.ID, d.Owner)
 }

@@ -39,6 +39,7 @@ func (x *execution) purge(in *command.Purge) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
+		// The row has expired or was replaced since the scan, whose decision therefore doesn't apply to it.
 		if hash := sha256.Sum256(row); row == nil || !bytes.Equal(hash[:], p.GetRowHash()) {
 			continue
 		}
@@ -62,8 +63,11 @@ func (x *execution) purgeIDEntries(in *command.Purge) (deleted uint32, err error
 		return 0, nil
 	}
 	c, err := x.change(&command.Mutation{Collection: in.GetCollection()})
-	if err != nil || c.coll == nil {
+	if err != nil {
 		return 0, err
+	}
+	if c.coll == nil {
+		return 0, nil // the entries were deleted with the collection
 	}
 	for _, want := range in.GetIdEntries() {
 		if err := x.checkUnlocked(target{collection: c.name, id: want.GetId()}); err != nil {
@@ -73,7 +77,8 @@ func (x *execution) purgeIDEntries(in *command.Purge) (deleted uint32, err error
 		if err != nil {
 			return 0, err
 		}
-		if current != nil && current.Version == want.GetVersion() && current.Version <= x.sys.shard.moveFence() {
+		unchangedSinceScan := current != nil && current.Version == want.GetVersion()
+		if unchangedSinceScan && current.Version <= x.sys.shard.moveFence() {
 			c.b.DeleteIDEntry(c.coll.ID, want.GetId())
 			deleted++
 		}
@@ -107,17 +112,22 @@ func withItems(r *command.Result) []*command.Result {
 
 // purgeResult clears fields of a result, but not of its items.
 func purgeResult(r *command.Result, keep byte) {
-	r.Detail, r.IdEntries = "", nil // the texts of refusals quote ids and owners
+	r.Detail = "" // the texts of refusals quote ids and owners
+	r.IdEntries = nil
 	if keep == keepAll {
 		return
 	}
 	if s := r.GetSnippet(); s != nil {
-		s.Content, s.ContentHash = "", nil
+		s.Content = ""
+		s.ContentHash = nil
 	}
 	if d := r.GetDocument(); d != nil {
-		d.Title, d.Metadata = "", nil
+		d.Title = ""
+		d.Metadata = nil
 		if keep != keepNames {
-			d.Collection, d.Id, d.Owner = "", "", nil
+			d.Collection = ""
+			d.Id = ""
+			d.Owner = nil
 		}
 	}
 	if c := r.GetCollection(); c != nil && keep != keepNames {
@@ -154,5 +164,9 @@ func (f *FSM) PurgeFiles(ctx context.Context, step func(string)) error {
 // leaving or arriving slots, or is closed.
 func (f *FSM) SettledMove() (move uint64, settled bool) {
 	s := f.now.Load().sys.shard
-	return s.move(), s == nil || empty(s.row.GetLeaving()) && empty(s.row.GetArriving()) && !s.closed()
+	if s == nil {
+		return 0, true
+	}
+	moving := !empty(s.row.GetLeaving()) || !empty(s.row.GetArriving())
+	return s.move(), !moving && !s.closed()
 }

@@ -17,6 +17,7 @@ const maxPurgedBytes = 1 << 20
 // The result has nil where that shard has no document with the id. A nil Finder reads the view itself.
 type Finder func(ctx context.Context, collection string, wanted []snippet.Document) ([]*snippet.Document, error)
 
+// find looks up documents with f, or in the view itself if f is nil. A collection that is gone has no documents.
 func (v *View) find(
 	ctx context.Context, f Finder, collection string, wanted []snippet.Document,
 ) ([]*snippet.Document, error) {
@@ -86,12 +87,15 @@ func (v *View) storedResults(
 		hash   [sha256.Size]byte
 	}
 	var keys []key
-	read, more := 0, false
+	read := 0
+	more := false
 	err = v.EachIdempotency(ctx, after, func(cursor []byte, hash [sha256.Size]byte, _ int64, index uint64) bool {
-		if more = len(keys) == maxPurgedRows || read == maxScannedPerCall; more {
+		more = len(keys) == maxPurgedRows || read == maxScannedPerCall
+		if more {
 			return false
 		}
-		read, next = read+1, cursor
+		read++
+		next = cursor
 		if index <= newest {
 			keys = append(keys, key{cursor, hash})
 		}
@@ -109,7 +113,8 @@ func (v *View) storedResults(
 		if err != nil {
 			return nil, nil, err
 		}
-		if size += len(row); i > 0 && size > maxPurgedBytes {
+		size += len(row)
+		if i > 0 && size > maxPurgedBytes {
 			return page, keys[i-1].cursor, nil
 		}
 		_, r, err := decodeRow(row)
@@ -130,6 +135,7 @@ func (v *View) decideWhatStays(ctx context.Context, page []storedResult, f Finde
 		*command.Result
 		keep *byte
 	}
+	// Documents may be in other shards, so collect them first, and look up those of each collection together.
 	byCollection := map[string][]part{}
 	for _, s := range page {
 		for i, r := range withItems(s.result) {
@@ -165,22 +171,25 @@ func (v *View) decideWhatStays(ctx context.Context, page []storedResult, f Finde
 // whatStays says how much of a result the document, which may be nil, still has.
 func whatStays(r *command.Result, now *snippet.Document) byte {
 	then := r.GetDocument()
-	switch {
-	case now == nil || now.Owner != ownerOf(then.GetOwner()):
+	// The document was deleted. Its id may have gone to another owner since.
+	if now == nil || now.Owner != ownerOf(then.GetOwner()) {
 		return keepNothing
-	case now.Title == then.GetTitle() && bytes.Equal(now.Metadata, then.GetMetadata()) &&
-		(r.GetSnippet() == nil || now.Revision == then.GetRevision()):
+	}
+	sameHeader := now.Title == then.GetTitle() && bytes.Equal(now.Metadata, then.GetMetadata())
+	// The snippet isn't read, so only an unchanged revision proves that the document still has the result's text.
+	sameText := r.GetSnippet() == nil || now.Revision == then.GetRevision()
+	if sameHeader && sameText {
 		return keepAll
 	}
 	return keepNames
 }
 
 // collectionOfRedirect returns the collection of a stored redirect, or "" if it is gone. A redirect from below
-// command.PurgeLevel doesn't name it, so the collection is the one whose id index has the redirect's entry, or else a
-// later one.
+// command.PurgeLevel doesn't name it. The collection is then the one whose id index has an entry for the id with the
+// redirect's owner or, failing that, an entry that may have replaced it.
 func (v *View) collectionOfRedirect(r *command.Result) (name string, err error) {
-	if name = r.GetCollection().GetName(); name != "" {
-		return name, nil
+	if stored := r.GetCollection().GetName(); stored != "" {
+		return stored, nil
 	}
 	collections, err := v.Collections("", 0)
 	if err != nil {
@@ -192,6 +201,7 @@ func (v *View) collectionOfRedirect(r *command.Result) (name string, err error) 
 		case err != nil:
 			return "", err
 		case now == nil || now.Version < then.GetVersion():
+			// Versions only rise, so this collection never had the redirect's entry.
 		case now.Owner == ownerOf(then.GetOwner()):
 			return c.Name, nil
 		default:
@@ -215,19 +225,25 @@ func (v *View) IDEntriesToPurge(
 	}
 	var entries []*command.IDEntry
 	var wanted []snippet.Document // for each of entries
-	read, last := 0, ""
-	err = v.EachIDEntry(ctx, c.ID, string(after), func(id string, s *storage.IDEntry) bool {
+	read := 0
+	lastID := ""
+	err = v.EachIDEntry(ctx, c.ID, string(after), func(id string, stored *storage.IDEntry) bool {
 		if read == maxPurgedRows {
-			next = []byte(last)
+			next = []byte(lastID)
 			return false
 		}
-		read, last = read+1, id
-		switch entry := (&command.IDEntry{Id: id, Version: s.Version}); {
-		case s.Version > move*versionsPerMove:
-		case s.Owner.IsZero():
+		read++
+		lastID = id
+		entry := &command.IDEntry{Id: id, Version: stored.Version}
+		switch {
+		case stored.Version > move*versionsPerMove:
+			// The move has not fenced this version, so a creation that carries it may be in flight.
+		case stored.Owner.IsZero():
+			// A fence, which the move has made redundant.
 			out.IdEntries = append(out.IdEntries, entry)
 		default:
-			entries, wanted = append(entries, entry), append(wanted, snippet.Document{ID: id, Owner: s.Owner})
+			entries = append(entries, entry)
+			wanted = append(wanted, snippet.Document{ID: id, Owner: stored.Owner})
 		}
 		return true
 	})

@@ -59,7 +59,8 @@ type quotaState struct {
 func (c *change) setQuota(q *command.Quota) {
 	c.coll.Quota = quotaOf(q)
 	if !c.coll.Metered && !c.coll.Quota.IsZero() {
-		c.coll.Metered, c.quota.beganMetering = true, true
+		c.coll.Metered = true
+		c.quota.beganMetering = true
 	}
 }
 
@@ -79,11 +80,16 @@ func (c *change) metered(d *snippet.Document) bool { return c.coll.Metered && !d
 
 // meterStored accounts for a document that a client has created or changed.
 func (c *change) meterStored(d *snippet.Document) error {
-	documents, snippets, bytes := 1, d.SnippetCount, d.HeaderBytes()+c.snippetBytes
-	c.snippetBytes = 0
+	// What the change has added: all of a new document, or the difference to the stored one.
+	documents := 1
+	snippets := d.SnippetCount
+	bytes := d.HeaderBytes() + c.snippetBytes
 	if c.stored != nil {
-		documents, snippets, bytes = 0, max(0, snippets-c.stored.SnippetCount), bytes-c.stored.HeaderBytes()
+		documents = 0
+		snippets = max(0, snippets-c.stored.SnippetCount)
+		bytes -= c.stored.HeaderBytes()
 	}
+	c.snippetBytes = 0
 	c.quota.addedRows += documents + snippets
 	return c.meter(d, documents, bytes)
 }
@@ -115,7 +121,8 @@ func (c *change) meterArrived(d *snippet.Document) error {
 
 // meter adds the change of a document to its owner's usage row, and to the growth of the command.
 func (c *change) meter(d *snippet.Document, documents, bytes int) error {
-	if !c.metered(d) || documents == 0 && bytes == 0 {
+	unchanged := documents == 0 && bytes == 0
+	if !c.metered(d) || unchanged {
 		return nil
 	}
 	key := usageKey{collection: c.name, id: c.coll.ID, owner: d.Owner}
@@ -151,6 +158,10 @@ func (x *execution) checkQuotas() (operation int, err error) {
 	return 0, nil
 }
 
+// fullyCounted reports whether a usage row, which may be nil, covers all documents of its owner.
+func fullyCounted(row *storage.UsageRow) bool { return row != nil && row.CountedTo == "" }
+
+// checkQuota is checkQuotas for one owner.
 func (x *execution) checkQuota(g *growth) (operation int, err error) {
 	coll, err := x.meteredCollection(g)
 	if err != nil || coll == nil {
@@ -164,16 +175,19 @@ func (x *execution) checkQuota(g *growth) (operation int, err error) {
 	// An owner's usage is counted when a quota first needs it. A count that is too long for one command continues in
 	// the next, and until it has ended, writes are refused.
 	row, err := x.b.UsageRow(coll.ID, g.owner)
-	if err == nil && (row == nil || row.CountedTo != "") {
-		g.counted = true
-		row, err = x.countUsage(coll, g.owner)
-	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return 0, err
-	case row == nil || row.CountedTo != "":
+	}
+	if !fullyCounted(row) {
+		g.counted = true
+		if row, err = x.countUsage(coll, g.owner); err != nil {
+			return 0, err
+		}
+	}
+	if !fullyCounted(row) {
 		return max(g.documents.operation, g.bytes.operation), x.usagePending(g)
 	}
+	// The command has run, so the row includes its growth. It doesn't include what prepared parts will add or free.
 	documents, bytes, oldest := x.sys.shard.reservedUsage(g)
 	for _, r := range [...]struct {
 		name         string
@@ -185,9 +199,12 @@ func (x *execution) checkQuota(g *growth) (operation int, err error) {
 		{"documents", limitsDocuments, coll.Quota.Documents, row.Documents, documents, g.documents},
 		{"bytes", limitsBytes, coll.Quota.Bytes, row.Bytes, bytes, g.bytes},
 	} {
-		switch requested := uint64(r.amount); {
-		case !r.limited || r.after+r.added <= r.limit: // it fits even if all prepared parts that add commit
-		case r.after > r.freed && r.after-r.freed > r.limit: // it doesn't fit even if all those that free commit
+		fitsAtWorst := r.after+r.added <= r.limit                       // all parts that add commit, and no others
+		exceedsAtBest := r.after > r.freed && r.after-r.freed > r.limit // all parts that free commit, and no others
+		switch {
+		case !r.limited || fitsAtWorst:
+		case exceedsAtBest:
+			requested := uint64(r.amount)
 			return r.operation, quotaExceeded(g, &command.QuotaViolation{
 				Resource: r.name, Limit: r.limit, Used: r.after - requested, Requested: requested,
 			})
@@ -207,8 +224,14 @@ func (x *execution) checkQuota(g *growth) (operation int, err error) {
 // meteredCollection returns the collection of a growth, or nil if it doesn't exist or has no usage rows.
 func (x *execution) meteredCollection(g *growth) (*snippet.Collection, error) {
 	coll, err := x.b.Collection(g.collection)
-	if err != nil || coll == nil || coll.ID != g.id || !coll.Metered {
+	if err != nil {
 		return nil, err
+	}
+	// The batch may have deleted the collection, and created another one with its name. After a rollback, the
+	// collection or its first quota may be gone.
+	exists := coll != nil && coll.ID == g.id
+	if !exists || !coll.Metered {
+		return nil, nil
 	}
 	return coll, nil
 }
@@ -224,7 +247,8 @@ func quotaExceeded(g *growth, v *command.QuotaViolation) error {
 
 // usagePending refuses a command whose owner couldn't be counted in this log entry.
 func (x *execution) usagePending(g *growth) error {
-	// The rollback takes the quota away again, so a retry would get no further.
+	// The command has set the collection's first quota, and has had the entry's whole limit for counting. The rollback
+	// takes the quota away again, and the partial count with it, so a retry would get no further.
 	if x.quota.beganMetering && x.quota.countedBefore == 0 {
 		return refuse(command.Outcome_LIMIT_EXCEEDED,
 			"the owners of this batch have too many documents to count at once: set the quota in a request of its own")
@@ -255,10 +279,13 @@ func (x *execution) recountUsage() error {
 			continue
 		}
 		coll, err := x.meteredCollection(g)
-		if err == nil && coll != nil {
-			_, err = x.countUsage(coll, g.owner)
-		}
 		if err != nil {
+			return err
+		}
+		if coll == nil {
+			continue
+		}
+		if _, err := x.countUsage(coll, g.owner); err != nil {
 			return err
 		}
 	}

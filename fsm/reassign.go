@@ -27,8 +27,11 @@ func (c *change) claimIDEntry(id string) (*storage.IDEntry, error) {
 	if err := cmp.Or(c.requireShard(), invalid(snippet.ValidateID("id", id))); err != nil {
 		return nil, err
 	}
-	if err := c.claimDocument(c.name, id); err != nil || c.coll == nil {
-		return &storage.IDEntry{}, err
+	if err := c.claimDocument(c.name, id); err != nil {
+		return nil, err
+	}
+	if c.coll == nil {
+		return &storage.IDEntry{}, nil
 	}
 	return c.idEntry(id)
 }
@@ -37,7 +40,7 @@ func (c *change) claimIDEntry(id string) (*storage.IDEntry, error) {
 // slot is leaving, but which has not moved yet, is still changed here.
 func (c *change) checkIDEntrySlot(id string, current *storage.IDEntry) error {
 	targetSlot := c.targetSlot(id)
-	if targetSlot == command.Slot(c.name, id) && !current.Owner.IsZero() && c.sys.shard.leaving(targetSlot) {
+	if targetSlot == command.Slot(c.name, id) && c.hasLeavingEntry(id, current) {
 		return nil
 	}
 	return c.wrongShard(targetSlot, c.where.GetMove())
@@ -61,19 +64,35 @@ func (c *change) releaseID(in *command.ReleaseID) (*command.Result, error) {
 			return nil, refuse(command.Outcome_WRONG_SHARD, "the id %q is still taken here", id)
 		}
 	}
-	if err := c.checkIDEntrySlot(id, current); err != nil || c.coll == nil {
+	if err := c.checkIDEntrySlot(id, current); err != nil {
 		return done(), err
 	}
-	idSlot := command.Slot(c.name, id)
-	switch {
-	case c.targetSlot(id) != idSlot:
+	if c.coll == nil {
+		return done(), nil // without a collection there is no entry to fence or to compare
+	}
+
+	// The step in the old owner's slot.
+	if c.targetSlot(id) != command.Slot(c.name, id) {
 		if current.Owner.IsZero() { // otherwise the entry itself is here, and assignID replaces it
 			c.fence(id, current, in.GetIdEntryVersion())
 		}
-	case c.finishing: // slots may have begun to move since Prepare
-	case current.Owner.IsZero() || c.sys.shard.owns(c.documentSlot(current.Owner, id)):
-		// It points to no other shard.
-	case current.Version != in.GetIdEntryVersion() || uint32(c.documentSlot(current.Owner, id)) != in.GetOwnerSlot():
+		return done(), nil
+	}
+
+	// The step in the id's slot. Prepare has compared the entry, and Finish must not do so again, because slots may
+	// have begun to move in between.
+	if c.finishing {
+		return done(), nil
+	}
+	// An entry matters only if it points at another shard. This shard was found above to have no such document.
+	entrySlot := c.documentSlot(current.Owner, id)
+	if current.Owner.IsZero() || c.sys.shard.owns(entrySlot) {
+		return done(), nil
+	}
+	// The other release covers only the version and the slot that the coordinator saw. Any other entry may lead to a
+	// document that the batch has not deleted. The refusal carries the entry, so that the router can follow it.
+	isExpected := current.Version == in.GetIdEntryVersion() && uint32(entrySlot) == in.GetOwnerSlot()
+	if !isExpected {
 		return nil, &refusal{
 			outcome:   command.Outcome_WRONG_SHARD,
 			detail:    "the signpost is another one",
@@ -88,8 +107,14 @@ func (c *change) releaseID(in *command.ReleaseID) (*command.Result, error) {
 // therefore be wrong, and the earlier steps can't be relied on to refuse first: a refused part holds no locks, so the
 // document may be gone when they run.
 func (c *change) checkReleased(d *snippet.Document, touchedBefore []target) error {
-	if d == nil || !c.where.GetIdReleased() || c.finishing || c.sys.level < command.ReleaseCheckLevel ||
-		slices.Contains(touchedBefore, target{collection: c.name, id: d.ID}) {
+	if d == nil || !c.where.GetIdReleased() {
+		return nil
+	}
+	if c.finishing || c.sys.level < command.ReleaseCheckLevel {
+		return nil
+	}
+	writtenByBatch := slices.Contains(touchedBefore, target{collection: c.name, id: d.ID})
+	if writtenByBatch {
 		return nil
 	}
 	return refuse(command.Outcome_WRONG_SHARD, "the id %q is still taken here", d.ID)
@@ -98,11 +123,13 @@ func (c *change) checkReleased(d *snippet.Document, touchedBefore []target) erro
 // assignID points the id index entry of a released id at the new document's owner. A document in the id's own slot
 // needs no entry, so an old entry is only cleared.
 func (c *change) assignID(in *command.IDEntry) (*command.Result, error) {
-	id, owner := in.GetId(), ownerOf(in.GetOwner())
+	id := in.GetId()
+	owner := ownerOf(in.GetOwner())
 	current, err := c.claimIDEntry(id)
-	if err == nil {
-		err = cmp.Or(invalid(snippet.ValidateOwner("owner", owner)), c.checkIDEntrySlot(id, current), c.requireCollection())
+	if err != nil {
+		return nil, err
 	}
+	err = cmp.Or(invalid(snippet.ValidateOwner("owner", owner)), c.checkIDEntrySlot(id, current), c.requireCollection())
 	if err != nil {
 		return nil, err
 	}
@@ -119,14 +146,26 @@ func (c *change) assignID(in *command.IDEntry) (*command.Result, error) {
 // the entry has been fenced since, the id may now belong to a document in another shard, and "not found" would be
 // wrong. The command gets WRONG_SHARD, and the router reads the id index again.
 func (c *change) checkNotReassigned(id string) error {
+	if !c.atReassignmentLevel() {
+		return nil
+	}
+	// "Not found" is right if the command has deleted the document itself. It is also right for a command with a scope,
+	// which doesn't see the documents of other owners.
 	_, removed := c.removed[target{collection: c.name, id: id}]
-	if removed || !c.atReassignmentLevel() || !c.scope.IsZero() {
+	if removed || !c.scope.IsZero() {
 		return nil
 	}
 	current, err := c.idEntry(id)
-	if err != nil || current.Version <= c.where.GetFencedVersion() ||
-		!current.Owner.IsZero() && c.documentSlot(current.Owner, id) == c.targetSlot(id) {
+	if err != nil {
 		return err
+	}
+	// There is no fence, or the router knows of it and has read the id index since.
+	if current.Version <= c.where.GetFencedVersion() {
+		return nil
+	}
+	// This shard has the entry itself, and it still points at the target slot.
+	if !current.Owner.IsZero() && c.documentSlot(current.Owner, id) == c.targetSlot(id) {
+		return nil
 	}
 	return refuse(command.Outcome_WRONG_SHARD, "another document may have got the id %q", id)
 }

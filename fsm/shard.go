@@ -142,24 +142,18 @@ func loadShard(v *storage.View) (*shard, error) {
 
 // setSlots stores which slots this shard has, and which are leaving or arriving.
 func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
-	if err := snippet.ValidateName("shard", in.GetShard()); err != nil {
-		return nil, invalid(err)
+	if err := validateSlots(in); err != nil {
+		return nil, err
 	}
-	for i, set := range [][]byte{in.GetSlots(), in.GetLeaving(), in.GetArriving()} {
-		if n := len(set); n != slotsBytes && (n != 0 || i == 0) {
-			return nil, refuse(command.Outcome_INVALID, "a set of slots has %d bytes, this one has %d", slotsBytes, n)
-		}
-	}
-	for slot := range 256 {
-		has, slot := contains(in.GetSlots(), byte(slot)), byte(slot)
-		if has && contains(in.GetArriving(), slot) || !has && contains(in.GetLeaving(), slot) {
-			return nil, refuse(command.Outcome_INVALID, "slot %d leaves and isn't here, or arrives and is here", slot)
-		}
-	}
+	// These fields are the state machine's own, or are not stored, whatever the command says.
 	row := proto.CloneOf(in)
-	row.Base, row.Since, row.Open, row.Closed = 0, 0, false, false
+	row.Base = 0
+	row.Since = 0
+	row.Open = false
+	row.Closed = false
 	s := x.sys.shard
-	// The recovery may have lost the entries that said that there are other shards.
+	// A recovered state without slots may have lost the entries that said that there are other shards. It may then have
+	// documents of any slot, so treat it as a closed shard that has them all.
 	if s == nil && len(x.sys.replaces) > 0 {
 		all := bytes.Repeat([]byte{0xFF}, slotsBytes)
 		s = &shard{row: &command.SetSlots{Shard: in.GetShard(), Slots: all, Closed: true}}
@@ -173,12 +167,14 @@ func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
 		case in.GetMove() < s.row.GetMove():
 			return nil, refuse(command.Outcome_INVALID, "move %d began before move %d", in.GetMove(), s.row.GetMove())
 		}
-		row.Base, row.Since = s.row.GetBase(), s.row.GetSince()
+		row.Base = s.row.GetBase()
+		row.Since = s.row.GetSince()
 		if s.closed() && !in.GetOpen() {
 			row.Closed = true
 			s.keepLostSlots(row)
 		}
 	}
+	// A move begins. The mover's scan must wait for the parts that were prepared up to here: see View.Moves.
 	if in.GetMove() != x.sys.shard.move() {
 		row.Since = x.revision
 	}
@@ -186,12 +182,36 @@ func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
 		return nil, err
 	}
 	x.sys.shard = x.sys.shard.withSlots(row)
+	// Nothing arrives any more, so no MoveHere will assemble the chunks that interrupted steps have left behind.
 	if empty(in.GetArriving()) {
 		if err := x.b.DeleteSystemPrefix(stagedPrefix); err != nil {
 			return nil, err
 		}
 	}
 	return done(), x.put(slotsKey, row)
+}
+
+// validateSlots refuses a SetSlots that is malformed or contradicts itself.
+func validateSlots(in *command.SetSlots) error {
+	if err := snippet.ValidateName("shard", in.GetShard()); err != nil {
+		return invalid(err)
+	}
+	for i, set := range [][]byte{in.GetSlots(), in.GetLeaving(), in.GetArriving()} {
+		omitted := i > 0 && len(set) == 0 // only the first set is required
+		if len(set) != slotsBytes && !omitted {
+			return refuse(command.Outcome_INVALID, "a set of slots has %d bytes, this one has %d", slotsBytes, len(set))
+		}
+	}
+	for n := range 256 {
+		slot := byte(n)
+		here := contains(in.GetSlots(), slot)
+		arrivesButIsHere := here && contains(in.GetArriving(), slot)
+		leavesButIsNotHere := !here && contains(in.GetLeaving(), slot)
+		if arrivesButIsHere || leavesButIsNotHere {
+			return refuse(command.Outcome_INVALID, "slot %d leaves and isn't here, or arrives and is here", slot)
+		}
+	}
+	return nil
 }
 
 // A recovered shard has lost the end of its log. Documents that had moved to another shard may therefore be back. Until
@@ -208,7 +228,8 @@ func (x *execution) close(minVersion uint64) error {
 		return nil
 	}
 	row := proto.CloneOf(x.sys.shard.row)
-	row.Closed, row.Version = true, max(row.GetVersion(), minVersion)
+	row.Closed = true
+	row.Version = max(row.GetVersion(), minVersion)
 	x.sys.shard = x.sys.shard.withSlots(row)
 	return x.put(slotsKey, row)
 }
@@ -220,8 +241,9 @@ func (s *shard) keepLostSlots(row *command.SetSlots) {
 		row.Leaving = make([]byte, slotsBytes)
 	}
 	for slot := range 256 {
-		slot, bit := byte(slot), byte(1)<<(slot%8)
-		if contains(s.row.GetSlots(), slot) && !contains(row.GetSlots(), slot) && !contains(row.GetArriving(), slot) {
+		assigned := contains(row.GetSlots(), byte(slot)) || contains(row.GetArriving(), byte(slot))
+		if contains(s.row.GetSlots(), byte(slot)) && !assigned {
+			bit := byte(1) << (slot % 8)
 			row.Slots[slot/8] |= bit
 			row.Leaving[slot/8] |= bit
 		}
@@ -243,6 +265,7 @@ func (s *shard) moveFence() uint64 { return s.move() * versionsPerMove }
 // raiseRevisionAbove makes the running command's revision higher than a revision from another shard, by raising this
 // shard's revision base if necessary.
 func (x *execution) raiseRevisionAbove(revision uint64) error {
+	// A Finish uses the revision that its Prepare has reported, and Prepare has raised the base.
 	if revision < x.revision || x.finishing {
 		return nil
 	}
@@ -259,8 +282,12 @@ func (x *execution) raiseRevisionAbove(revision uint64) error {
 // current revision.
 func (x *execution) wrongShard(slot byte, move uint64) error {
 	s := x.sys.shard
-	if s == nil || x.finishing || s.owns(slot) ||
-		contains(s.row.GetArriving(), slot) && move != 0 && move == s.row.GetMove() {
+	if s == nil || x.finishing || s.owns(slot) {
+		return nil
+	}
+	// The number of an earlier move proves nothing about this one.
+	oldShardHasRefused := move != 0 && move == s.row.GetMove()
+	if contains(s.row.GetArriving(), slot) && oldShardHasRefused {
 		return nil
 	}
 	r := &refusal{
@@ -268,7 +295,8 @@ func (x *execution) wrongShard(slot byte, move uint64) error {
 		detail:  fmt.Sprintf("another shard than %q has slot %d", s.row.GetShard(), slot),
 	}
 	if s.leaving(slot) {
-		r.move, r.current = s.row.GetMove(), x.revision
+		r.move = s.row.GetMove()
+		r.current = x.revision
 	}
 	return r
 }
@@ -323,12 +351,16 @@ func (x *execution) reserve(collection string) error {
 
 // unreserve ends a collection's reservation. A participant in a transaction ends it at Finish, not at Prepare.
 func (x *execution) unreserve(collection string) {
-	of := func(r *command.Reservation) bool { return r.GetCollection() == collection }
-	if x.sys.shard == nil || x.participant && !x.finishing || !slices.ContainsFunc(x.sys.shard.reserved, of) {
+	preparing := x.participant && !x.finishing
+	if x.sys.shard == nil || preparing {
+		return
+	}
+	ofCollection := func(r *command.Reservation) bool { return r.GetCollection() == collection }
+	if !slices.ContainsFunc(x.sys.shard.reserved, ofCollection) {
 		return
 	}
 	next := *x.sys.shard
-	next.reserved = slices.DeleteFunc(slices.Clone(next.reserved), of)
+	next.reserved = slices.DeleteFunc(slices.Clone(next.reserved), ofCollection)
 	x.sys.shard = &next
 	x.b.DeleteSystem(reservedPrefix + collection)
 }
@@ -336,23 +368,32 @@ func (x *execution) unreserve(collection string) {
 // noteSettingsChange notes whether a batch changes a collection's settings. If so, the reservation is for this batch,
 // and must not block the batch's other operations.
 func (x *execution) noteSettingsChange(batch []*command.Mutation) {
-	x.changesSettings = x.atReassignmentLevel() && slices.ContainsFunc(batch, func(m *command.Mutation) bool {
-		return m.GetPutCollection() != nil || m.GetDeleteCollection() != nil
-	})
+	x.changesSettings = x.atReassignmentLevel() && slices.ContainsFunc(batch, changesCollection)
+}
+
+// changesCollection reports whether a mutation creates, configures or deletes its collection.
+func changesCollection(m *command.Mutation) bool {
+	return m.GetPutCollection() != nil || m.GetDeleteCollection() != nil
 }
 
 // checkAvailable refuses a mutation if its collection is reserved for another command, or if the shard is closed.
 func (x *execution) checkAvailable(m *command.Mutation) error {
-	if x.sys.shard == nil || x.finishing ||
-		m.GetPutCollection() != nil || m.GetDeleteCollection() != nil || m.GetDropVectors() != nil {
+	if x.sys.shard == nil || x.finishing {
 		return nil
 	}
-	if x.sys.shard.closed() && m.GetMoveAway() == nil && m.GetMoveHere() == nil {
+	// These are the mutations for which a collection is reserved.
+	if changesCollection(m) || m.GetDropVectors() != nil {
+		return nil
+	}
+	// A closed shard must still move documents, because that is how it gets rid of its duplicates.
+	movesDocuments := m.GetMoveAway() != nil || m.GetMoveHere() != nil
+	if x.sys.shard.closed() && !movesDocuments {
 		return refuse(command.Outcome_WRITE_CONFLICT,
 			"shard %q was recovered, and compares its documents with those of others: retry", x.sys.shard.row.GetShard())
 	}
 	for _, r := range x.sys.shard.reserved {
-		if r.GetCollection() == m.GetCollection() && r.GetUntilMs() > x.proposedMs && !x.changesSettings {
+		inForce := r.GetCollection() == m.GetCollection() && r.GetUntilMs() > x.proposedMs
+		if inForce && !x.changesSettings {
 			return refuse(command.Outcome_WRITE_CONFLICT,
 				"the settings of collection %q are to change: retry", m.GetCollection())
 		}

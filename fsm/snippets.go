@@ -111,7 +111,9 @@ func (c *change) addSnippet(d *snippet.Document, index int, in *command.SnippetI
 	}
 	c.coll.NextSnippet++
 	if len(in.GetVector()) > 0 {
-		s.Model, s.Vector, s.ByEmbedder = in.GetModel(), in.GetVector(), in.GetByEmbedder()
+		s.Model = in.GetModel()
+		s.Vector = in.GetVector()
+		s.ByEmbedder = in.GetByEmbedder()
 		c.accountVector(in)
 		c.countEmbedding(d, false, true)
 	}
@@ -159,10 +161,12 @@ func (c *change) accountVector(in *command.SnippetInput) {
 	}
 }
 
-// recordFirstModel records the model of an embedder's vector as SetVectors does, so that another model is noticed
-// later, unless the stored vectors have a record. Call it before countEmbedding.
+// recordFirstModel records the model of an embedder's vector as SetVectors does, so that a change of the model is
+// noticed later. It keeps a model that is recorded for the stored vectors. Call it before countEmbedding.
 func (c *change) recordFirstModel(model string) {
-	if c.coll.StaleBelow == 0 && (c.coll.Model == "" || c.coll.Embedded == 0) {
+	reembedding := c.coll.StaleBelow != 0
+	recorded := c.coll.Model != "" && c.coll.Embedded != 0
+	if !reembedding && !recorded {
 		c.coll.Model = model
 	}
 }
@@ -170,8 +174,15 @@ func (c *change) recordFirstModel(model string) {
 // isEmbeddersVector reports whether a write only brings back the vector that an embedder has made for a snippet, as
 // after a read with vectors. The stored one stays then, so a collision of the digests gains a client nothing.
 func (c *change) isEmbeddersVector(in *command.SnippetInput, m *storage.SnippetMeta) bool {
-	return c.sys.level >= command.ByEmbedderLevel && m.ByEmbedder && (in.ByEmbedder == nil || in.GetByEmbedder()) &&
-		(in.GetModel() == "" || in.GetModel() == m.Model) && xxhash.Sum64(in.GetVector()) == m.VectorDigest
+	if c.sys.level < command.ByEmbedderLevel || !m.ByEmbedder {
+		return false
+	}
+	claimedByClient := in.ByEmbedder != nil && !in.GetByEmbedder()
+	otherModel := in.GetModel() != "" && in.GetModel() != m.Model
+	if claimedByClient || otherModel {
+		return false
+	}
+	return xxhash.Sum64(in.GetVector()) == m.VectorDigest
 }
 
 // putMeta writes the meta row of a snippet that has changed or moved.
@@ -211,7 +222,8 @@ func (c *change) putSnippet(in *command.PutSnippet) (*command.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	index, outcome := int(in.GetIndex()), command.Outcome_UPDATED
+	index := int(in.GetIndex())
+	outcome := command.Outcome_UPDATED
 	var old *storage.SnippetMeta
 	switch {
 	case index > d.SnippetCount:
@@ -350,7 +362,8 @@ func (c *change) deleteSnippet(in *command.DeleteSnippet) (*command.Result, erro
 	if err != nil {
 		return nil, err
 	}
-	index, last := int(in.GetIndex()), d.SnippetCount-1
+	index := int(in.GetIndex())
+	last := d.SnippetCount - 1
 	if index > last {
 		return nil, refuseSnippet(d, index)
 	}

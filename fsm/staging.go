@@ -69,7 +69,7 @@ func (x *execution) stageChunk(in *command.StageChunk) (*command.Result, error) 
 		list = append(list, d)
 	}
 	switch {
-	case d == nil || in.GetNumber() > d.GetChunks():
+	case d == nil || in.GetNumber() > d.GetChunks(): // earlier chunks are missing, so the router must start over
 		return nil, chunksNeeded()
 	case in.GetNumber() < d.GetChunks(): // repeated, because its result was lost
 		return done(), nil
@@ -98,7 +98,8 @@ func (x *execution) beginStaging(
 			command.MaxStagedBytes)
 	}
 	// Every document counts at least as much as a log entry, which bounds their number.
-	reserved, limit := max(first.GetTotalBytes(), command.MaxEntryBytes), uint64(MaxStagingBytes)
+	reserved := max(first.GetTotalBytes(), command.MaxEntryBytes)
+	limit := uint64(MaxStagingBytes)
 	for _, d := range list {
 		reserved += max(d.GetTotalBytes(), command.MaxEntryBytes)
 		if ownerOf(d.GetOwner()) == x.scope { // the second half is for owners that have nothing staged
@@ -126,6 +127,8 @@ func (c *change) assemble(doc *snippet.Document, in *command.PutDocument) (*comm
 		return nil, err
 	}
 	d := findStaged(list, in.GetStaged().GetId())
+	// This is the router's dry run, or the chunks were discarded. A quota's refusal comes first, because it spares the
+	// router the staging.
 	if d == nil || d.GetChunks() != in.GetStaged().GetCount() {
 		return nil, cmp.Or(c.checkTextBytes(doc, in.GetStaged().GetTextBytes()), chunksNeeded())
 	}
@@ -133,11 +136,11 @@ func (c *change) assemble(doc *snippet.Document, in *command.PutDocument) (*comm
 	for n := range d.GetChunks() {
 		var chunk command.StageChunk
 		found, err := c.get(chunkKey(d.GetId(), n), &chunk)
-		if err == nil && !found {
-			err = fmt.Errorf("fsm: chunk %d of staged document %x is missing: %w", n, d.GetId(), storage.ErrCorrupt)
-		}
 		if err != nil {
 			return nil, err
+		}
+		if !found {
+			return nil, fmt.Errorf("fsm: chunk %d of staged document %x is missing: %w", n, d.GetId(), storage.ErrCorrupt)
 		}
 		whole.Snippets = append(whole.Snippets, chunk.GetSnippets()...)
 	}
@@ -157,27 +160,37 @@ func (c *change) checkTextBytes(d *snippet.Document, textBytes uint64) error {
 		return nil
 	}
 	row, err := c.b.UsageRow(c.coll.ID, d.Owner)
-	if err == nil && (row == nil || row.CountedTo != "") {
-		row, err = c.countUsage(c.coll, d.Owner)
-	}
-	if err != nil || row == nil || row.CountedTo != "" {
+	if err != nil {
 		return err
 	}
-	old := 0
-	if c.stored != nil {
-		if old, err = c.b.DocumentBytes(c.coll, c.stored); err != nil {
+	if !fullyCounted(row) {
+		if row, err = c.countUsage(c.coll, d.Owner); err != nil {
 			return err
 		}
 	}
-	added := uint64(max(0, d.HeaderBytes()+int(min(textBytes, command.MaxStagedBytes))-old))
+	if !fullyCounted(row) {
+		return nil // the usage is unknown, so the put can't be refused early
+	}
+	oldBytes := 0
+	if c.stored != nil {
+		if oldBytes, err = c.b.DocumentBytes(c.coll, c.stored); err != nil {
+			return err
+		}
+	}
 	g := &growth{usageKey: usageKey{collection: c.name, id: c.coll.ID, owner: d.Owner}}
-	switch _, _, prepared := c.sys.shard.reservedUsage(g); {
-	case prepared != nil: // a cross-shard transaction may make room
-	case c.stored == nil && quota.Documents > 0 && row.Documents >= quota.Documents:
+	if _, _, prepared := c.sys.shard.reservedUsage(g); prepared != nil {
+		return nil // a cross-shard transaction may make room
+	}
+	newBytes := d.HeaderBytes() + int(min(textBytes, command.MaxStagedBytes))
+	added := uint64(max(0, newBytes-oldBytes))
+	atDocumentLimit := quota.Documents > 0 && row.Documents >= quota.Documents
+	overByteLimit := quota.Bytes > 0 && row.Bytes+added > quota.Bytes
+	switch {
+	case c.stored == nil && atDocumentLimit:
 		return quotaExceeded(g, &command.QuotaViolation{
 			Resource: "documents", Limit: quota.Documents, Used: row.Documents, Requested: 1,
 		})
-	case added > 0 && quota.Bytes > 0 && row.Bytes+added > quota.Bytes:
+	case added > 0 && overByteLimit:
 		return quotaExceeded(g, &command.QuotaViolation{
 			Resource: "bytes", Limit: quota.Bytes, Used: row.Bytes, Requested: added,
 		})
@@ -210,8 +223,13 @@ func (x *execution) discardStaged(due func(*command.StagedDocument) bool) (more 
 	var kept []*command.StagedDocument
 	var deleted uint64
 	for _, d := range list {
-		if !due(d) || deleted >= command.MaxStagedBytes {
-			kept, more = append(kept, d), more || due(d)
+		if !due(d) {
+			kept = append(kept, d)
+			continue
+		}
+		if deleted >= command.MaxStagedBytes {
+			kept = append(kept, d)
+			more = true
 			continue
 		}
 		for n := range d.GetChunks() {

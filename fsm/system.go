@@ -58,7 +58,8 @@ func loadSystem(v *storage.View) (system, error) {
 	if err := proto.Unmarshal(rows[limitsKey], &limits); err != nil {
 		return sys, fmt.Errorf("fsm: decode row %q: %w: %v", limitsKey, storage.ErrCorrupt, err)
 	}
-	sys.limits, sys.defaultQuota = limits.GetRateLimits(), limits.GetDefaultQuota()
+	sys.limits = limits.GetRateLimits()
+	sys.defaultQuota = limits.GetDefaultQuota()
 	if replaces := rows[replacesKey]; len(replaces) > 0 {
 		sys.replaces = strings.Split(string(replaces), "\n")
 	}
@@ -148,12 +149,13 @@ func (x *execution) initCluster(in *command.InitCluster) (*command.Result, error
 	if x.sys.clusterID != "" && len(replaces) == 0 {
 		return done(), nil
 	}
-	x.sys.clusterID, x.sys.replaces = id, replaces
+	x.sys.clusterID = id
+	x.sys.replaces = replaces
 	x.b.PutSystem(clusterKey, []byte(id))
 	if len(replaces) > 0 {
 		x.b.PutSystem(replacesKey, []byte(strings.Join(replaces, "\n")))
 	}
-	if in.GetEndIndex() != 0 {
+	if in.GetEndIndex() != 0 { // the recovery of one of several shards
 		x.sys.lastRecovery = in
 		if err := x.close(0); err != nil {
 			return nil, err
@@ -219,10 +221,11 @@ func (x *execution) setLimits(in *command.SetLimits) (*command.Result, error) {
 			MaxRateLimits, len(limits))
 	}
 	for i, l := range limits {
-		scope := l.GetScope() == "collection" || l.GetScope() == "token"
-		if !scope || l.GetName() == "" || !(l.GetWritesPerSecond() > 0) || l.GetBurst() < 1 { // NaN is not > 0
-			return nil, refuse(command.Outcome_INVALID,
-				"rate limit %d needs a scope (collection or token), a name, writes per second above 0 and a burst of 1 or more", i)
+		knownScope := l.GetScope() == "collection" || l.GetScope() == "token"
+		admitsWrites := l.GetWritesPerSecond() > 0 && l.GetBurst() >= 1 // NaN is not > 0
+		if !knownScope || l.GetName() == "" || !admitsWrites {
+			return nil, refuse(command.Outcome_INVALID, "rate limit %d needs a scope (collection or token), a name, "+
+				"writes per second above 0 and a burst of 1 or more", i)
 		}
 	}
 	x.sys.limits = limits

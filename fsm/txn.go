@@ -64,7 +64,7 @@ func newPart(in *command.PreparedPart) *part {
 	for _, m := range prepare.GetMutations() {
 		name := m.GetCollection()
 		p.locks[target{collection: name, all: true}] = struct{}{}
-		if m.GetPutCollection() != nil || m.GetDeleteCollection() != nil {
+		if changesCollection(m) {
 			p.locks[target{collection: name}] = struct{}{}
 		}
 		for _, id := range documentsOf(m) {
@@ -146,7 +146,7 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 	}
 	parts := x.sys.shard.parts
 	switch {
-	case c.GetIdempotency() == nil:
+	case c.GetIdempotency() == nil: // a delayed duplicate could prepare the part again after Finish
 		return nil, refuse(command.Outcome_INVALID, "a part of a joint write needs an idempotency key")
 	case x.sys.shard.partIndex(in.GetId()) >= 0:
 		return nil, refuse(command.Outcome_INVALID, "joint write %q has a part here already", in.GetId())
@@ -154,9 +154,12 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 		return nil, refuse(command.Outcome_WRITE_CONFLICT, "%d joint writes are under way: retry", MaxParts)
 	}
 	for _, m := range in.GetMutations() {
+		// Only what has a name can be locked until Finish (invariant X3). A DeleteOwner gets the names of its documents
+		// from expandOwnerDeletions.
 		ids := documentsOf(m)
 		byOwner := m.GetDeleteOwner() != nil && x.atReassignmentLevel()
-		if len(ids) == 0 && m.GetPutCollection() == nil && m.GetDeleteCollection() == nil && !byOwner {
+		lockable := len(ids) > 0 || changesCollection(m) || byOwner
+		if !lockable {
 			return nil, refuse(command.Outcome_INVALID, "a joint write must name what it changes")
 		}
 		for _, id := range ids { // including missing documents, which the mutations don't claim
@@ -166,7 +169,8 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 		}
 	}
 	x.participant = true
-	savepoint, row := x.b.Savepoint(), x.sys.shard.row
+	savepoint := x.b.Savepoint()
+	slotsBefore := x.sys.shard.row
 	r, err := x.runWithOwnLimits(in.GetMutations())
 	if err != nil {
 		return r, err
@@ -180,7 +184,7 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 	}
 	// Running the part raised the shard's revision base, and the result has a revision above the new base. The rollback
 	// undid that write, so repeat it.
-	if x.sys.shard.row != row {
+	if x.sys.shard.row != slotsBefore {
 		if err := x.put(slotsKey, x.sys.shard.row); err != nil {
 			return nil, err
 		}
@@ -219,7 +223,8 @@ func (x *execution) expandOwnerDeletions(p *command.PreparedPart) {
 // entry's work limits, Finish could do more or less than Prepare reported.
 func (x *execution) runWithOwnLimits(mutations []*command.Mutation) (*command.Result, error) {
 	before := x.workBefore
-	x.work, x.workBefore = work{}, work{}
+	x.work = work{}
+	x.workBefore = work{}
 	r, err := x.batch(&command.Batch{Mutations: mutations})
 	x.work.visited += before.visited
 	x.work.ownerDocs += before.ownerDocs
@@ -233,7 +238,8 @@ func (x *execution) finish(in *command.Finish) (*command.Result, error) {
 	if err := x.checkTxn(in.GetId()); err != nil {
 		return nil, err
 	}
-	parts, i := x.sys.shard.parts, x.sys.shard.partIndex(in.GetId())
+	parts := x.sys.shard.parts
+	i := x.sys.shard.partIndex(in.GetId())
 	if i < 0 {
 		return done(), nil
 	}
@@ -254,7 +260,9 @@ func (x *execution) finish(in *command.Finish) (*command.Result, error) {
 	if err := x.dependOn(&command.Position{Shard: commitShard, Index: in.GetCommitRecordIndex()}); err != nil {
 		return nil, err
 	}
-	x.participant, x.finishing = true, true
+	// Run the mutations with the revision, time and scope of their Prepare, so that they do what it has reported.
+	x.participant = true
+	x.finishing = true
 	x.revision = p.GetIndex()
 	x.proposedMs = p.GetCommand().GetProposedMs()
 	x.scope = ownerOf(p.GetCommand().GetScope())
@@ -273,10 +281,15 @@ func (x *execution) commit(in *command.Commit) (*command.Result, error) {
 	if err := x.checkTxn(in.GetId()); err != nil {
 		return nil, err
 	}
-	switch now := x.sys.shard.commitRecord(in.GetId()); {
-	case now.GetAbortIndex() != 0 || in.GetStartIndex() < x.sys.shard.txns.GetSettled():
+	// Resolve may have aborted the transaction. If that abort record is forgotten by now, only the watermark is left of
+	// it (invariant X5).
+	existing := x.sys.shard.commitRecord(in.GetId())
+	aborted := existing.GetAbortIndex() != 0
+	maybeForgotten := in.GetStartIndex() < x.sys.shard.txns.GetSettled()
+	switch {
+	case aborted || maybeForgotten:
 		return nil, refuse(command.Outcome_WRITE_CONFLICT, "joint write %q was dropped: retry", in.GetId())
-	case now != nil:
+	case existing != nil:
 		return nil, refuse(command.Outcome_INVALID, "joint write %q was decided already", in.GetId())
 	}
 	record := &command.CommitRecord{Id: in.GetId(), Ms: x.proposedMs, Coordinator: in.GetCoordinator()}
@@ -294,17 +307,22 @@ func (x *execution) commit(in *command.Commit) (*command.Result, error) {
 			item, err = x.txnOperation(o)
 		}
 		if err != nil {
-			// The client will see this refusal, so number the failed operation as the client does.
-			if refused := (*refusal)(nil); errors.As(err, &refused) && refused.outcome.Kept() {
-				if i = len(items); o.GetSameOperation() && i > 0 {
-					i--
+			// The client will see a final refusal, so number the failed operation as the client does.
+			if isFinalRefusal(err) {
+				failed := len(items)
+				if o.GetSameOperation() && failed > 0 {
+					failed--
 				}
-				return &command.Result{FailedOperation: uint32(i)}, err
+				return &command.Result{FailedOperation: uint32(failed)}, err
 			}
+			// Any other refusal is for the router, which numbers the operations as it has sent them.
 			rest := ownMutations(in.GetOperations()[i+1:])
 			return &command.Result{FailedOperation: uint32(i)}, x.addRemainingIDEntries(err, rest)
 		}
-		complete = complete && item != nil
+		// A participant that has refused one operation has no results for its others. Go on, to find that refusal.
+		if item == nil {
+			complete = false
+		}
 		if o.GetSameOperation() && len(items) > 0 {
 			mergeResult(items[len(items)-1], item)
 		} else {
@@ -317,7 +335,7 @@ func (x *execution) commit(in *command.Commit) (*command.Result, error) {
 			"joint write %q has %d operations, or one without a result", in.GetId(), n)
 	}
 	if i, err := x.checkQuotas(); err != nil {
-		if refused := (*refusal)(nil); errors.As(err, &refused) && refused.outcome.Kept() {
+		if isFinalRefusal(err) {
 			i = clientOperation(in.GetOperations(), i)
 		}
 		return &command.Result{FailedOperation: uint32(i)}, err
@@ -326,6 +344,13 @@ func (x *execution) commit(in *command.Commit) (*command.Result, error) {
 		return nil, err
 	}
 	return &command.Result{Outcome: command.Outcome_DONE, Items: items}, x.putCommitRecord(record)
+}
+
+// isFinalRefusal reports whether an error is a refusal that is stored under the idempotency key, and not one that asks
+// for another attempt.
+func isFinalRefusal(err error) bool {
+	var refused *refusal
+	return errors.As(err, &refused) && refused.outcome.Kept()
 }
 
 // clientOperation returns the index of the client's operation to which operation i of a transaction belongs.
@@ -345,10 +370,11 @@ func mergeResult(all, part *command.Result) {
 	}
 	all.Updated += part.GetUpdated()
 	all.More = all.GetMore() || part.GetMore()
-	if c, more := all.GetCollection(), part.GetCollection(); c != nil {
-		c.Documents += more.GetDocuments()
-		c.Snippets += more.GetSnippets()
-		c.Embedded += more.GetEmbedded()
+	if total := all.GetCollection(); total != nil {
+		share := part.GetCollection()
+		total.Documents += share.GetDocuments()
+		total.Snippets += share.GetSnippets()
+		total.Embedded += share.GetEmbedded()
 	}
 }
 
@@ -386,6 +412,7 @@ func (x *execution) txnOperation(o *command.TxnOperation) (*command.Result, erro
 	if x.needed != nil { // the participant refused without the collection that this batch creates
 		return nil, x.collectionNeeded()
 	}
+	// Repeat the participant's refusal as this command's own, so that it is stored under the client's idempotency key.
 	refused := &refusal{
 		outcome:    r.GetOutcome(),
 		detail:     r.GetDetail(),
@@ -411,11 +438,11 @@ func (x *execution) resolve(id string) (*command.Result, error) {
 	if err := x.checkTxn(id); err != nil {
 		return nil, err
 	}
-	switch d := x.sys.shard.commitRecord(id); {
-	case d == nil:
+	switch record := x.sys.shard.commitRecord(id); {
+	case record == nil:
 		aborted := &command.CommitRecord{Id: id, Ms: x.proposedMs, AbortIndex: x.at.Index}
 		return &command.Result{Outcome: command.Outcome_DELETED}, x.putCommitRecord(aborted)
-	case d.GetAbortIndex() != 0:
+	case record.GetAbortIndex() != 0:
 		return &command.Result{Outcome: command.Outcome_DELETED}, nil
 	}
 	return &command.Result{Outcome: command.Outcome_UPDATED}, nil
@@ -464,7 +491,8 @@ func (x *execution) dependOn(entries ...*command.Position) error {
 
 func (x *execution) putTxnState(txns *command.TxnState) error {
 	next := *x.sys.shard
-	next.txns, x.sys.shard = txns, &next
+	next.txns = txns
+	x.sys.shard = &next
 	return x.put(txnStateKey, txns)
 }
 

@@ -126,7 +126,8 @@ func (c *change) numbered(docs embeddedDocuments, number uint64) (
 	if err != nil || id == "" {
 		return nil, 0, nil, err
 	}
-	if d = docs[id]; d == nil {
+	d = docs[id]
+	if d == nil {
 		if d, err = c.embeddedDocument(id); err != nil {
 			return nil, 0, nil, err
 		}

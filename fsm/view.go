@@ -67,7 +67,8 @@ func (f *FSM) Part(ctx context.Context, collection string, q *snippet.Search) (*
 	}
 	state := &View{View: p.View(), notifier: &f.notifier}
 	// As in View. Otherwise, the next view could be older than this search.
-	if err = f.WaitApplied(ctx, state.Position().Index); err == nil && f.now.Load().sys.shard != nil {
+	err = f.WaitApplied(ctx, state.Position().Index)
+	if err == nil && f.now.Load().sys.shard != nil {
 		state.shard, err = shardAt(state.View, f.now.Load())
 	}
 	if err != nil {
