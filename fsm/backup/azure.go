@@ -51,7 +51,8 @@ func (azureRouter) Do(r *policy.Request) (*http.Response, error) {
 	}
 	location := r.Raw().URL
 	if target.key != "" {
-		location.Path, location.RawPath = location.Path+"/"+target.key, ""
+		location.Path += "/" + target.key
+		location.RawPath = ""
 	}
 	query := location.Query()
 	maps.Copy(query, target.query)
@@ -85,22 +86,28 @@ func openAzure(_ context.Context, name string, query url.Values) (bucket, error)
 		domain:     cmp.Or(take(query, "domain"), os.Getenv("AZURE_STORAGE_DOMAIN"), "blob.core.windows.net"),
 		protocol:   strings.ToLower(cmp.Or(take(query, "protocol"), os.Getenv("AZURE_STORAGE_PROTOCOL"), "https")),
 	}
-	for variable, value := range map[string]*bool{"IS_CDN cdn": &a.cdn, "IS_LOCAL_EMULATOR localemu": &a.emulator} {
-		variable, parameter, _ := strings.Cut(variable, " ")
+	for _, flag := range []struct {
+		parameter, variable string
+		value               *bool
+	}{
+		{"cdn", "AZURE_STORAGE_IS_CDN", &a.cdn},
+		{"localemu", "AZURE_STORAGE_IS_LOCAL_EMULATOR", &a.emulator},
+	} {
 		var err error
-		setting := cmp.Or(take(query, parameter), os.Getenv("AZURE_STORAGE_"+variable), "false")
-		if *value, err = strconv.ParseBool(setting); err != nil {
-			return nil, fmt.Errorf("%s must be true or false", parameter)
+		setting := cmp.Or(take(query, flag.parameter), os.Getenv(flag.variable), "false")
+		if *flag.value, err = strconv.ParseBool(setting); err != nil {
+			return nil, fmt.Errorf("%s must be true or false", flag.parameter)
 		}
 	}
 	account := cmp.Or(take(query, "storage_account"), a.name)
 	if !azureDomains[strings.ToLower(a.domain)] && !a.emulator {
 		return nil, fmt.Errorf("domain is %q, which isn't one of Azure's", a.domain)
 	}
+	// The account becomes part of the host name, so other characters could send the credentials to another domain.
 	if strings.ContainsFunc(account, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) }) {
 		return nil, fmt.Errorf("%q can't be the name of a storage account", account)
 	}
-	for parameter := range query {
+	for parameter := range query { // take has removed the known ones
 		return nil, fmt.Errorf("unknown parameter %q", parameter)
 	}
 	client, err := a.open(account, name)
@@ -115,7 +122,8 @@ func openAzure(_ context.Context, name string, query url.Values) (bucket, error)
 func (a azureAccount) open(account, name string) (*blockblob.Client, error) {
 	options := &blockblob.ClientOptions{}
 	options.PerCallPolicies = []policy.Policy{azureRouter{}}
-	if a.connection != "" && (a.name == "" || a.key == "") && a.sasToken == "" {
+	hasSharedKey := a.name != "" && a.key != ""
+	if !hasSharedKey && a.sasToken == "" && a.connection != "" {
 		return blockblob.NewClientFromConnectionString(a.connection, name, "", options)
 	}
 	if account == "" {
@@ -126,15 +134,18 @@ func (a azureAccount) open(account, name string) (*blockblob.Client, error) {
 	}
 	switch {
 	case a.emulator:
-		location.Host, location.Path = a.domain, account+"/"+name
+		location.Host = a.domain
+		location.Path = account + "/" + name
 	case a.cdn:
 		location.Host = a.domain
 	}
-	if (a.protocol != "https" || a.emulator) && !isLoopback(location.Hostname()) {
+	// Plain HTTP exposes the credentials, and an emulator's domain isn't checked against azureDomains.
+	needsLoopback := a.protocol != "https" || a.emulator
+	if needsLoopback && !isLoopback(location.Hostname()) {
 		return nil, errors.New("http, and localemu, are only for an emulator on this machine")
 	}
 	switch {
-	case a.name != "" && a.key != "":
+	case hasSharedKey:
 		credential, err := blob.NewSharedKeyCredential(a.name, a.key)
 		if err != nil {
 			return nil, err
@@ -151,8 +162,11 @@ func (a azureAccount) open(account, name string) (*blockblob.Client, error) {
 }
 
 func isLoopback(host string) bool {
+	if host == "localhost" || strings.HasSuffix(host, ".localhost") {
+		return true
+	}
 	ip := net.ParseIP(host)
-	return host == "localhost" || strings.HasSuffix(host, ".localhost") || ip != nil && ip.IsLoopback()
+	return ip != nil && ip.IsLoopback()
 }
 
 // azurePage is a response of the operation List Blobs.
@@ -207,7 +221,7 @@ func (b azureBucket) open(ctx context.Context, key string) (io.ReadCloser, error
 
 // azureNotFound reports whether an error means that the object doesn't exist.
 func azureNotFound(err error) bool {
-	response := (*azcore.ResponseError)(nil)
+	var response *azcore.ResponseError
 	return errors.As(err, &response) && response.StatusCode == http.StatusNotFound
 }
 

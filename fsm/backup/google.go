@@ -63,14 +63,15 @@ func openGoogle(ctx context.Context, name string, query url.Values) (bucket, err
 		if err != nil {
 			return nil, fmt.Errorf("STORAGE_EMULATOR_HOST: %w", err)
 		}
-		b.host, anonymous = at.Scheme+"://"+at.Host, true // some have a path, too
+		b.host = at.Scheme + "://" + at.Host // the variable may have a path too, which is dropped
+		anonymous = true
 	} else if os.Getenv("STORAGE_EMULATOR_HOST_GRPC") != "" {
 		return nil, errors.New("set STORAGE_EMULATOR_HOST, too: the bucket is used by HTTP")
 	}
 	anonymous = take(query, "access_id") == "-" || anonymous
-	query.Del("private_key_path") // it would sign URLs
-	query.Del("grpc")             // the JSON API gives the same results
-	for parameter := range query {
+	query.Del("private_key_path")  // it would sign URLs
+	query.Del("grpc")              // the JSON API gives the same results
+	for parameter := range query { // take has removed the known ones
 		return nil, fmt.Errorf("unknown parameter %q", parameter)
 	}
 	if anonymous {
@@ -216,8 +217,11 @@ func (r *googleReader) Read(p []byte) (int, error) {
 	if n > 0 {
 		r.tries = 0
 	}
-	if err == nil || errors.Is(err, io.EOF) || r.ctx.Err() != nil || r.tries == googleTries {
+	if err == nil || errors.Is(err, io.EOF) {
 		return n, err
+	}
+	if r.ctx.Err() != nil || r.tries == googleTries {
+		return n, err // cancelled, or too many attempts in a row have brought no data
 	}
 	r.tries++
 	_ = r.ReadCloser.Close()
@@ -238,12 +242,16 @@ func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
 	to = response.Header.Get("Location")
 
 	chunk := new(bytes.Buffer)
-	for offset, stalled := int64(0), 0; ; {
+	var offset int64 // how many bytes the server has stored
+	stalled := 0     // how many requests have stored nothing
+	for {
 		_, err := io.CopyN(chunk, r, googleChunk-int64(chunk.Len()))
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		end, total := offset+int64(chunk.Len()), "*"
+		// The total size is unknown until the last chunk, where giving it completes the upload.
+		end := offset + int64(chunk.Len())
+		total := "*"
 		if errors.Is(err, io.EOF) {
 			total = strconv.FormatInt(end, 10)
 		}
@@ -257,7 +265,7 @@ func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
 			return err
 		}
 		_ = response.Body.Close()
-		if response.StatusCode != http.StatusPermanentRedirect {
+		if response.StatusCode != http.StatusPermanentRedirect { // in this protocol, 308 means "resume incomplete"
 			return nil
 		}
 		stored := int64(0) // the server may have stored only a prefix of the chunk
@@ -266,13 +274,14 @@ func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
 				return fmt.Errorf("unknown range in the response from Google Cloud Storage: %q",
 					response.Header.Get("Range"))
 			}
-			stored++
+			stored++ // the range includes its last byte
 		}
 		if stored == offset {
 			stalled++
 		}
 		if stored < offset || stored > end || stalled == googleTries {
-			return fmt.Errorf("upload to Google Cloud Storage: it stored %d bytes of %s, but %d were sent", stored, key, end)
+			return fmt.Errorf("upload to Google Cloud Storage: it stored %d bytes of %s, but %d were sent",
+				stored, key, end)
 		}
 		// net/http may still be reading a request's body after the response has arrived, so the next chunk gets a
 		// buffer of its own.

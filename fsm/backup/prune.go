@@ -116,8 +116,10 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 		if !e.pruned.IsZero() {
 			continue
 		}
-		if live = append(live, e); m.BelongsTo(cluster) {
-			own, sharded = append(own, e), sharded || m.Shard != ""
+		live = append(live, e)
+		if m.BelongsTo(cluster) {
+			own = append(own, e)
+			sharded = sharded || m.Shard != ""
 		} else if e.Taken.After(newest[e.ClusterID]) {
 			newest[e.ClusterID] = e.Taken
 		}

@@ -50,11 +50,12 @@ func (k Keep) chooseWithShards(cluster string, all []Backup) retention {
 	for id, list := range in {
 		newest := list[len(list)-1]
 		switch {
-		case !newest.BelongsTo(cluster):
+		case !newest.BelongsTo(cluster): // another cluster shares the store, and prunes for itself
 		case k.None:
 			r.logFrom[id] = math.MaxUint64
 			if slices.Contains(k.Running, id) {
-				r.keys[newest.key], r.logFrom[id] = true, newest.Index
+				r.keys[newest.key] = true
+				r.logFrom[id] = newest.Index
 			}
 		case len(own) == 0: // there is nothing to go by, so the policy applies to this shard alone
 			kept, from := k.choose(entriesOf(list))
@@ -62,15 +63,20 @@ func (k Keep) chooseWithShards(cluster string, all []Backup) retention {
 				r.keys[key] = true
 			}
 			r.logFrom[id] = from
-		case id == cluster:
+		case id == cluster: // applyPolicy has chosen its backups
 			r.keepRange(id, since, time.Time{})
 		default:
+			// Another shard stays restorable for as long as the default shard does. If it is still in use, it also keeps
+			// its newest backup, and its whole log from the first backup that stays.
 			r.logFrom[id] = math.MaxUint64
 			first := r.keepRange(id, since, time.Time{})
 			latest := own[len(own)-1]
-			if slices.Contains(k.Running, id) || newest.Taken.After(latest.Taken) ||
-				slices.Contains(latest.Shards, Shard{newest.Shard, id}) { // it is still a shard of the cluster
-				r.keys[newest.key], r.logFrom[id] = true, min(first, newest.Index)
+			inUse := slices.Contains(k.Running, id) ||
+				newest.Taken.After(latest.Taken) ||
+				slices.Contains(latest.Shards, Shard{newest.Shard, id})
+			if inUse {
+				r.keys[newest.key] = true
+				r.logFrom[id] = min(first, newest.Index)
 			}
 		}
 	}
@@ -93,6 +99,7 @@ func (r *shardRetention) applyPolicy(k Keep, own []*Backup) (since time.Time, lo
 			}
 		}
 	}
+	// Apply each rule to all backups too, to find those without a restore point for which there is nothing better.
 	for _, rule := range k.rules() {
 		for _, e := range rule.choose(entriesOf(own)) {
 			b := own[slices.IndexFunc(own, func(b *Backup) bool { return b.key == e.key })]
@@ -106,8 +113,10 @@ func (r *shardRetention) applyPolicy(k Keep, own []*Backup) (since time.Time, lo
 				continue
 			}
 			r.keepNearest(b)
-			if rule.log && (since.IsZero() || b.Index < logFrom) {
-				since, logFrom = b.Taken, b.Index
+			extendsLog := since.IsZero() || b.Index < logFrom
+			if rule.log && extendsLog {
+				since = b.Taken
+				logFrom = b.Index
 			}
 		}
 	}
@@ -156,8 +165,18 @@ func (r *shardRetention) keepRange(cluster string, from, until time.Time) (first
 	var reached uint64 // the last index of the log that is kept so far
 	for _, b := range r.inventory[cluster] {
 		end, last := b.Until()
-		if b != start && !b.Taken.After(from) || end.Before(from) || !until.IsZero() && b.Taken.After(until) ||
-			b.Index <= reached || r.points[b] == nil {
+		olderThanStart := b != start && !b.Taken.After(from)
+		endsBeforeRange := end.Before(from)
+		beginsAfterRange := !until.IsZero() && b.Taken.After(until)
+		if olderThanStart || endsBeforeRange || beginsAfterRange {
+			continue
+		}
+		// The log that is kept so far leads to this backup's state without it.
+		if b.Index <= reached {
+			continue
+		}
+		// Without a restore point, the backup can't be restored together with the other shards.
+		if r.points[b] == nil {
 			continue
 		}
 		log := b.Log
@@ -170,7 +189,8 @@ func (r *shardRetention) keepRange(cluster string, from, until time.Time) (first
 			r.keys[p.key] = true
 		}
 		r.keepPoint(b)
-		first, reached = min(first, b.Index), last
+		first = min(first, b.Index)
+		reached = last
 	}
 	return first
 }

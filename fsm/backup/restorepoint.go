@@ -59,10 +59,13 @@ func (in inventory) pointAt(shards []Shard, own *Backup, at time.Time) (p *resto
 		if !covered && b != own {
 			return nil, shard.Name
 		}
+		// Blame the backup's own shard only if no other is missing. Its log is archived last, so another shard is the
+		// better explanation.
 		if !covered {
-			missing = shard.Name // its log is archived last, so a missing shard is the better explanation
+			missing = shard.Name
 		}
-		p.backups, p.log = append(p.backups, b), append(p.log, log...)
+		p.backups = append(p.backups, b)
+		p.log = append(p.log, log...)
 	}
 	if missing != "" {
 		return nil, missing
@@ -76,11 +79,14 @@ func (in inventory) pointOf(b *Backup) (*restorePoint, error) {
 	if len(b.Shards) < 2 {
 		return &restorePoint{at: b.Taken, backups: []*Backup{b}}, nil
 	}
+	// The candidates are the times of this backup and of the other shards' later backups, as far as this one's log
+	// reaches. Any time in between only needs more log.
 	until, _ := b.Until()
 	times := []time.Time{b.Taken}
 	for _, shard := range b.Shards {
 		for _, other := range in[shard.Cluster] {
-			if shard.Cluster != b.ClusterID && other.Taken.After(b.Taken) && !other.Taken.After(until) {
+			withinLog := other.Taken.After(b.Taken) && !other.Taken.After(until)
+			if shard.Cluster != b.ClusterID && withinLog {
 				times = append(times, other.Taken)
 			}
 		}
@@ -90,6 +96,7 @@ func (in inventory) pointOf(b *Backup) (*restorePoint, error) {
 	var least time.Duration
 	var missing string
 	for _, at := range times {
+		// From here on, this backup's own shard alone would replay more than all shards do for the best point.
 		if best != nil && at.Sub(b.Taken) >= least {
 			break
 		}
@@ -103,7 +110,8 @@ func (in inventory) pointOf(b *Backup) (*restorePoint, error) {
 			replayed += at.Sub(one.Taken)
 		}
 		if best == nil || replayed < least {
-			best, least = p, replayed
+			best = p
+			least = replayed
 		}
 	}
 	if best == nil {
@@ -116,6 +124,7 @@ func (in inventory) pointOf(b *Backup) (*restorePoint, error) {
 // the point of a default shard's backup, if it belongs to one: only the default shard knows the shards for sure.
 func (in inventory) points() map[*Backup]*restorePoint {
 	points := map[*Backup]*restorePoint{}
+	// The default shard's backups come first, and the second round has only those that are still without a point.
 	for _, ofDefault := range []bool{true, false} {
 		for _, list := range in {
 			for _, b := range list {
@@ -127,8 +136,12 @@ func (in inventory) points() map[*Backup]*restorePoint {
 					continue
 				}
 				points[b] = p
+				if !ofDefault {
+					continue
+				}
+				// A backup that belongs to several points gets the earliest.
 				for _, one := range p.backups {
-					if ofDefault && (points[one] == nil || p.at.Before(points[one].at)) {
+					if points[one] == nil || p.at.Before(points[one].at) {
 						points[one] = p
 					}
 				}

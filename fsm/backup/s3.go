@@ -95,7 +95,9 @@ func (b *s3Bucket) list(ctx context.Context, prefix string) ([]object, error) {
 			return nil, err
 		}
 		for _, o := range page.Contents {
-			all = append(all, object{key: aws.ToString(o.Key), size: aws.ToInt64(o.Size), modified: aws.ToTime(o.LastModified)})
+			all = append(all, object{
+				key: aws.ToString(o.Key), size: aws.ToInt64(o.Size), modified: aws.ToTime(o.LastModified),
+			})
 		}
 	}
 	return all, nil
@@ -120,7 +122,7 @@ func notFound(err error) bool {
 			return true
 		}
 	}
-	response := (*awshttp.ResponseError)(nil)
+	var response *awshttp.ResponseError
 	return errors.As(err, &response) && response.HTTPStatusCode() == http.StatusNotFound
 }
 
@@ -157,7 +159,9 @@ func (b *s3Bucket) uploads(ctx context.Context, prefix string) ([]upload, error)
 			return nil, err
 		}
 		for _, u := range page.Uploads {
-			all = append(all, upload{key: aws.ToString(u.Key), id: aws.ToString(u.UploadId), started: aws.ToTime(u.Initiated)})
+			all = append(all, upload{
+				key: aws.ToString(u.Key), id: aws.ToString(u.UploadId), started: aws.ToTime(u.Initiated),
+			})
 		}
 	}
 	return all, nil
