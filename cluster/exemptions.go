@@ -43,7 +43,7 @@ func mayGrow(m *command.Mutation) bool {
 		*command.Mutation_DeleteSnippet, *command.Mutation_DeleteOwner, *command.Mutation_MoveAway:
 		return false
 	case *command.Mutation_PutCollection:
-		return m.GetPlace() == nil // else it copies the collection from another shard: all must have it
+		return m.GetPlace() == nil // with a Place it is the router's, and every shard must have the collection
 	}
 	return true
 }

@@ -90,7 +90,8 @@ func (s *fencingState) lineage() contract.Lineage {
 	if l := s.winningLineage.Load(); l != nil {
 		return *l
 	}
-	own, older := s.identity.clusterID(), s.state.Replaces()
+	own := s.identity.clusterID()
+	older := s.state.Replaces()
 	if own == "" || len(older) == 0 {
 		return nil
 	}
@@ -121,24 +122,45 @@ func (s *fencingState) shownLineage() contract.Lineage {
 // replaced.
 func (s *fencingState) compareCluster(other wire.Identity) (next *successor, notify bool) {
 	self := s.clusterIdentity()
-	own, theirs := contract.Lineage(self.Lineage), contract.Lineage(other.Lineage)
+	own := contract.Lineage(self.Lineage)
+	theirs := contract.Lineage(other.Lineage)
 	winner := successor{Lineage: theirs, Node: other.NodeID, HTTPAddr: other.HTTPAddr}
-	switch {
-	case s.successor.Load() != nil:
-	case bootstrap.Replaces(other, self) && other.RecoveredMs != 0 && self.LedMs < 0:
+	if s.successor.Load() != nil {
+		return nil, false // this node is fenced already
+	}
+
+	// The other cluster was recovered from this one, and this node can't show a leader since before the recovery.
+	if bootstrap.Replaces(other, self) {
+		lineageIsFinal := other.RecoveredMs == 0
+		knowsLeader := self.LedMs >= 0
+		if lineageIsFinal || knowsLeader {
+			return &winner, false
+		}
 		// This node knows no leader now, but other members may know that there has been one all along.
 		recoveredAt := time.Now().Add(-time.Duration(other.RecoveredMs) * time.Millisecond)
 		s.challenger.Store(&challenger{successor: winner, recoveredAt: recoveredAt})
-	case bootstrap.Replaces(other, self):
-		return &winner, false
-	case theirs.Replaces(self.ClusterID):
+		return nil, false
+	}
+	// The other cluster was recovered from this one, which has had a leader all along. So the other is only a copy.
+	if theirs.Replaces(self.ClusterID) {
 		lineage := theirs.WithNewest(self.ClusterID)
 		s.winningLineage.Store(&lineage)
-	case !own.Replaces(other.ClusterID), theirs.Replaces(other.ClusterID):
-	case !bootstrap.Replaces(self, other):
+		return nil, false
+	}
+
+	// There is no conflict if this cluster wasn't recovered from the other, or if the other node knows already that its
+	// cluster was replaced.
+	if !own.Replaces(other.ClusterID) || theirs.Replaces(other.ClusterID) {
+		return nil, false
+	}
+	// This cluster was recovered from the other, which has had a leader all along. So this one is the copy.
+	if !bootstrap.Replaces(self, other) {
 		winner.Lineage = own.WithNewest(other.ClusterID)
 		return &winner, false
-	case other.LedMs >= 0:
+	}
+	// The old cluster has a leader, but has been without one since the recovery, so it loses. A node that knows no
+	// leader proves nothing, because other members may know more.
+	if other.LedMs >= 0 {
 		s.replacedOld.Store(true)
 		return nil, true
 	}
@@ -159,6 +181,7 @@ func (s *fencingState) challenged() error {
 	if c == nil {
 		return nil
 	}
+	// This node has learned that its cluster has had a leader since before the recovery, so the challenger is a copy.
 	if s.uptime.duration() > time.Since(c.recoveredAt) {
 		s.challenger.CompareAndSwap(c, nil)
 		return nil
@@ -167,7 +190,8 @@ func (s *fencingState) challenged() error {
 }
 
 func (s *fencingState) replacedBy(next *successor) error {
-	own, other := s.identity.clusterID(), next.Lineage[0]
+	own := s.identity.clusterID()
+	other := next.Lineage[0]
 	why := fmt.Sprintf("a recovery replaced cluster %s with %s", own, other)
 	if slices.Contains(s.state.Replaces(), other) {
 		why = fmt.Sprintf("cluster %s, of whose data this node has a copy, has had a leader all the time", other)

@@ -35,7 +35,8 @@ func formerMembersOf(state StateMachine) (all []formerMember) {
 // askFormerMembers fetches the identities of the old members if this node has the address of one. If their cluster is
 // in use, this node is fenced when it returns.
 func (g *Group) askFormerMembers(ctx context.Context) {
-	self, members := g.roster.self, g.identity.record().FormerMembers
+	self := g.roster.self
+	members := g.identity.record().FormerMembers
 	url := strings.TrimRight(self.HTTPAddr, "/")
 	hasAddress := func(m formerMember) bool { return m.RaftAddr == self.RaftAddr || m.HTTPAddr == url }
 	if g.parts.Discover == nil || g.fencing.replaced() != nil || !slices.ContainsFunc(members, hasAddress) {
@@ -50,7 +51,7 @@ func (g *Group) askFormerMembers(ctx context.Context) {
 		}
 		wait.Go(func() {
 			_, _ = g.identify(ctx, m.HTTPAddr) // after a disaster, most of them are gone
-			if g.fencing.replaced() != nil {
+			if g.fencing.replaced() != nil {   // one response has decided it, so don't wait for the others
 				cancel()
 			}
 		})

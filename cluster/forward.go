@@ -34,7 +34,9 @@ type forwarder struct {
 
 func (g *Group) newForwarder() *forwarder {
 	f := &forwarder{replica: g.replica, endpoint: g.endpoint, fencing: g.fencing, proposals: g.proposals}
-	f.outbox.Ctx, f.outbox.Run, f.outbox.Deliver = g.tasks.ctx, g.tasks.run, f.deliver
+	f.outbox.Ctx = g.tasks.ctx
+	f.outbox.Run = g.tasks.run
+	f.outbox.Deliver = f.deliver
 	return f
 }
 
@@ -66,21 +68,27 @@ func (f *forwarder) propose(
 		default:
 			result, err = f.outbox.Send(ctx, w, encoded, c.ConflictKey())
 		}
+		if err == nil || ctx.Err() != nil {
+			break
+		}
+		// Try again only if this node has learned of another leader meanwhile.
 		next, _ := f.replica.leader()
-		if err == nil || next == "" || next == leader || ctx.Err() != nil {
+		if next == "" || next == leader {
 			break
 		}
 		var notLeader *contract.NotLeaderError
 		refused := errors.Is(err, contract.ErrNoLeader) || errors.As(err, &notLeader)
 		unknown := contract.Outcome(err) == contract.OutcomeUnknown
-		if !refused && !(unknown && c.GetIdempotency() != nil) {
+		safeToRepeat := refused || (unknown && c.GetIdempotency() != nil)
+		if !safeToRepeat {
 			break
 		}
 		maybeApplied = maybeApplied || unknown
 	}
 	// After an attempt with an unknown outcome, only a result that the state machine stores under the idempotency key
 	// is conclusive. Any other result says nothing about the earlier attempt.
-	if maybeApplied && (err != nil || !result.GetOutcome().Kept()) {
+	conclusive := err == nil && result.GetOutcome().Kept()
+	if maybeApplied && !conclusive {
 		return nil, &contract.OutcomeUnknownError{Cause: err}
 	}
 	return result, err
@@ -91,7 +99,7 @@ func (f *forwarder) proposeLocally(
 	ctx context.Context, w contract.Write, c *command.Command, encoded []byte,
 ) (*command.Result, error) {
 	pr, err := f.proposals.prepareFor(fair.OwnerOf(ctx), w, c, encoded)
-	if pr == nil {
+	if pr == nil { // refused, or only an admission check
 		return nil, err
 	}
 	if err := f.proposals.enqueue(pr); err != nil {
@@ -119,7 +127,7 @@ func (f *forwarder) deliver(ctx context.Context, body []byte) ([]byte, error) {
 func (f *forwarder) cancelOnNewLeader(ctx context.Context, cancel context.CancelFunc, leader string) (stop func()) {
 	// Nearly every request ends before the first poll, so the polling goroutine rarely starts.
 	watch := time.AfterFunc(leaderPollInterval, func() {
-		var since time.Time
+		var since time.Time // when this node first saw another leader; zero while it sees none
 		for contract.Pause(ctx, leaderPollInterval) {
 			switch now, _ := f.replica.leader(); {
 			case now == "" || now == leader:
@@ -155,7 +163,8 @@ func (f *forwarder) onPropose(ctx context.Context, body []byte) ([]byte, error) 
 // command behind its owner's long queue would hold up the other owners' commands.
 func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) error {
 	sender := fair.OwnerOf(ctx)
-	now, last := time.Now(), time.Duration(0)
+	now := time.Now()
+	var longestWait time.Duration
 	pending := make([]*proposal, len(list)) // nil: refused, or only an admission check
 	var queue []*proposal
 	for i := range list {
@@ -164,7 +173,7 @@ func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) erro
 			r.Err = f.proposals.check(r.Command, r.Encoded)
 		}
 		if r.Err == nil {
-			last = max(last, r.Left)
+			longestWait = max(longestWait, r.Left)
 			pending[i], r.Err = f.proposals.prepareFor(sender, r.Write, r.Command, r.Encoded)
 		}
 		if pending[i] != nil {
@@ -175,7 +184,7 @@ func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) erro
 	if err := f.proposals.enqueue(queue...); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithDeadline(ctx, now.Add(last))
+	ctx, cancel := context.WithDeadline(ctx, now.Add(longestWait))
 	defer cancel()
 	for i, pr := range slices.Backward(pending) { // in reverse, so that this goroutine wakes up only once
 		if pr != nil {

@@ -57,12 +57,15 @@ func (t *transport) InstallSnapshot(
 func (t *transport) awaitStall(
 	ctx context.Context, id raft.ServerID, target raft.ServerAddress, sent *countingReader,
 ) error {
-	last, moved := sent.count.Load(), time.Now()
+	last := sent.count.Load()
+	progressedAt := time.Now()
 	for contract.Pause(ctx, t.o.InstallStallTimeout/60) {
+		// After the last byte the follower restores the snapshot, which may take long and counts as progress.
 		if now := sent.count.Load(); now != last || t.o.Restoring(ctx, id, target) {
-			last, moved = now, time.Now()
+			last = now
+			progressedAt = time.Now()
 		}
-		if time.Since(moved) > t.o.InstallStallTimeout {
+		if time.Since(progressedAt) > t.o.InstallStallTimeout {
 			return fmt.Errorf("cluster: node %s has got %d bytes of the snapshot, and no more for %v", id, last,
 				t.o.InstallStallTimeout)
 		}

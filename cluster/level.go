@@ -59,8 +59,9 @@ func (r *roster) knownLevel(ctx context.Context, members []raft.Server) (level u
 		}
 		if p.Level < level {
 			row, _ := r.row(string(m.ID))
-			level, why = p.Level, refused("node %s runs snipdb %s, which knows format levels up to %d: install %s", m.ID,
-				row.Version, p.Level, r.self.Version)
+			level = p.Level
+			why = refused("node %s runs snipdb %s, which knows format levels up to %d: install %s",
+				m.ID, row.Version, p.Level, r.self.Version)
 		}
 	}
 	return level, why

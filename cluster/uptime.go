@@ -28,7 +28,7 @@ func (t *leaderUptime) observe(known time.Duration) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now.Sub(t.last) > t.gap {
+	if now.Sub(t.last) > t.gap { // as far as this node knows, the cluster was without a leader
 		t.since = now
 	}
 	t.last = now

@@ -59,28 +59,33 @@ func (g *Gate) Run(ctx context.Context) {
 // poll reads the state of the disk, the memory and the storage. It calls the options' functions without the lock,
 // because they may take a while.
 func (g *Gate) poll(now time.Time) {
-	pressure, pressureDetail := 0.0, ""
+	var pressure float64
+	var pressureDetail string
 	if g.group.Pressure != nil {
 		pressure, pressureDetail = g.group.Pressure()
 	}
-	// This comes before the free space: what is flushed in between is then counted twice
-	// instead of not at all.
+	// Read the unflushed bytes before the free space. A flush in between is then counted twice, which is safe. In the
+	// other order it would not be counted at all.
 	var unflushed uint64
 	if g.group.Unflushed != nil {
 		unflushed = g.group.Unflushed()
 	}
 	g.pollDisk(unflushed)
-	memoryLow, detail := false, ""
+	var memoryLow bool
+	var memoryDetail string
 	if g.o.MemoryLow != nil {
-		memoryLow, detail = g.o.MemoryLow()
+		memoryLow, memoryDetail = g.o.MemoryLow()
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.pressure, g.pressureDetail = pressure, pressureDetail
-	g.memoryLow, g.memoryDetail = memoryLow, detail
-	if d := now.Sub(g.polledAt); d > 0 {
-		keep := max(0, 1-d.Seconds()/drainWindow.Seconds())
-		g.rate = g.rate*keep + float64(g.ended)/d.Seconds()*(1-keep)
+	g.pressure = pressure
+	g.pressureDetail = pressureDetail
+	g.memoryLow = memoryLow
+	g.memoryDetail = memoryDetail
+	// The rate of finished writes is an exponential moving average over about drainWindow.
+	if elapsed := now.Sub(g.polledAt); elapsed > 0 {
+		keep := max(0, 1-elapsed.Seconds()/drainWindow.Seconds())
+		g.rate = g.rate*keep + float64(g.ended)/elapsed.Seconds()*(1-keep)
 		g.ended = 0
 		g.polledAt = now
 	}

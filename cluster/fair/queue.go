@@ -29,7 +29,8 @@ func (l *flowList[T]) push(f *flow[T]) {
 
 func (l *flowList[T]) pop() *flow[T] {
 	f := l.first
-	l.first, f.next = f.next, nil
+	l.first = f.next
+	f.next = nil
 	return f
 }
 
@@ -65,10 +66,12 @@ func (q *Queue[T]) Pop() (item T, ok bool) {
 		return item, false
 	}
 	f := q.turns.pop()
-	item, f.items[0] = f.items[0], item // zeroed for the garbage collector
+	item = f.items[0]
+	clear(f.items[:1]) // for the garbage collector
+	f.items = f.items[1:]
 	q.size--
-	if f.items = f.items[1:]; len(f.items) > 0 {
-		q.turns.push(f)
+	if len(f.items) > 0 {
+		q.turns.push(f) // the owner's next item waits until all other owners have had a turn
 	} else {
 		delete(q.flows, f.owner)
 	}
@@ -80,18 +83,24 @@ func (q *Queue[T]) Pop() (item T, ok bool) {
 // call, and comes first in the next one.
 func (q *Queue[T]) Fill(take func(item T) (accepted, full bool)) {
 	var declined flowList[T]
-	for accepted, full := false, false; !full && q.turns.first != nil; {
-		if accepted, full = take(q.turns.first.items[0]); accepted {
+	for q.turns.first != nil {
+		accepted, full := take(q.turns.first.items[0])
+		if accepted {
 			q.Pop()
 		} else {
 			declined.push(q.turns.pop())
+		}
+		if full {
+			break
 		}
 	}
 	if declined.first == nil {
 		return
 	}
+	// Put the declined owners in front of the others, so that a large item isn't starved by small ones.
 	if q.turns.first != nil {
-		declined.last.next, declined.last = q.turns.first, q.turns.last
+		declined.last.next = q.turns.first
+		declined.last = q.turns.last
 	}
 	q.turns = declined
 }
@@ -99,20 +108,23 @@ func (q *Queue[T]) Fill(take func(item T) (accepted, full bool)) {
 // DropFor makes room in a full queue for an item of o, by longest queue drop: it removes the newest item of the owner
 // who has most. It removes nothing if o would then have more than that owner, and the new item is the one to refuse.
 func (q *Queue[T]) DropFor(o Owner) (item T, ok bool) {
-	most := 1
+	most := 1 // the length of o's queue with the new item, which another queue must exceed
 	if own := q.flows[o]; own != nil {
 		most += len(own.items)
 	}
 	var longest *flow[T]
 	for f := q.turns.first; f != nil; f = f.next {
 		if len(f.items) > most {
-			longest, most = f, len(f.items)
+			longest = f
+			most = len(f.items)
 		}
 	}
 	if longest == nil {
 		return item, false
 	}
-	item, longest.items[most-1] = longest.items[most-1], item
+	// The flow has at least two items, so it doesn't become empty.
+	item = longest.items[most-1]
+	clear(longest.items[most-1:]) // for the garbage collector
 	longest.items = longest.items[:most-1]
 	q.size--
 	return item, true

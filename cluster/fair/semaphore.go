@@ -26,14 +26,14 @@ type Limits struct {
 	// Capacity is how many units there are. An owner who is alone may hold all.
 	Capacity int64
 	// Reserve is how many units beyond Capacity go to owners who hold little. It is for units that a client can hold
-	// for long, where the first place in the queue is of no use. If it is at most Capacity, an owner who is alone gets
-	// none of it.
+	// for a long time, so that even the first waiter might wait for minutes. If it is at most Capacity, an owner who is
+	// alone gets none of it.
 	Reserve int64
 	// Waiters bounds the queue; 0 means that the callers are bounded otherwise.
 	Waiters int
 }
 
-// Admits reports whether there are n more units for an owner who has held of the used ones.
+// Admits reports whether an owner may take n more units. used is what all owners hold, and held is this owner's share.
 //
 // The reserve is shared by a dynamic threshold (Choudhury and Hahne): an owner may hold half as much as is left, so
 // that some always remains for the next owner. An owner who holds nothing may take what is left.
@@ -42,7 +42,10 @@ func (l Limits) Admits(used, held, n int64) bool {
 		return true
 	}
 	left := l.Capacity + l.Reserve - used
-	return held == 0 && n <= left || held+n <= left/2
+	if held == 0 && n <= left {
+		return true
+	}
+	return held+n <= left/2
 }
 
 // Semaphore is a weighted semaphore with max-min fairness. Free units go to the waiting owner who holds least,
@@ -114,7 +117,7 @@ func (s *Semaphore) Acquire(ctx context.Context, o Owner, n int64) error {
 	case <-ctx.Done():
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if w.queue != nil {
+		if w.queue != nil { // otherwise the wait has ended meanwhile, and that result stands
 			s.endWaitLocked(w, ctx.Err())
 			s.grantLocked() // w may have held up smaller requests
 		}
@@ -127,7 +130,8 @@ func (s *Semaphore) Release(o Owner, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if q := s.queues[o]; q != nil {
-		// It has just had its turn, so an owner who arrived meanwhile doesn't wait for a second one.
+		// Move the owner behind those who hold the same. It has just been served, and an owner who arrived meanwhile
+		// should not wait while it is served again.
 		s.turns++
 		q.turn = s.turns
 	}
@@ -162,8 +166,13 @@ func (s *Semaphore) Load() (held int64, waiting int) {
 
 func (s *Semaphore) tryLocked(o Owner, n int64) bool {
 	held := s.held[o]
+	// A waiting owner who holds no more than o comes first, unless the request is small enough to backfill.
+	behindWaiter := len(s.next) > 0 && s.next[0].held <= held
 	backfills := held+n <= s.limits.Reserve/backfillOwners
-	if len(s.next) > 0 && s.next[0].held <= held && !backfills || !s.limits.Admits(s.used, held, n) {
+	if behindWaiter && !backfills {
+		return false
+	}
+	if !s.limits.Admits(s.used, held, n) {
 		return false
 	}
 	s.addLocked(o, n)
@@ -190,6 +199,7 @@ func (s *Semaphore) grantLocked() {
 	for len(s.next) > 0 {
 		q := s.next[0]
 		w := q.waiters.Front().Value.(*waiter)
+		// Stop at the first request that doesn't fit. Serving smaller ones behind it could starve it.
 		if !s.limits.Admits(s.used, q.held, w.n) {
 			return
 		}
@@ -209,7 +219,8 @@ func (s *Semaphore) enqueueLocked(o Owner, n int64) *waiter {
 		heap.Push(&s.next, q)
 	}
 	w := &waiter{n: n, since: time.Now(), queue: q, done: make(chan struct{})}
-	w.inOwn, w.inAll = q.waiters.PushBack(w), s.waiters.PushBack(w)
+	w.inOwn = q.waiters.PushBack(w)
+	w.inAll = s.waiters.PushBack(w)
 	return w
 }
 
@@ -221,7 +232,8 @@ func (s *Semaphore) endWaitLocked(w *waiter, err error) {
 		heap.Remove(&s.next, q.index)
 		delete(s.queues, q.owner)
 	}
-	w.queue, w.err = nil, err
+	w.queue = nil
+	w.err = err
 	close(w.done)
 }
 
@@ -235,7 +247,8 @@ func (s *Semaphore) dropForLocked(o Owner) bool {
 	var longest *ownerQueue
 	for _, q := range s.next {
 		if q.waiters.Len() > most {
-			longest, most = q, q.waiters.Len()
+			longest = q
+			most = q.waiters.Len()
 		}
 	}
 	if longest != nil {
@@ -251,12 +264,16 @@ func (h queueHeap) Len() int { return len(h) }
 
 func (h queueHeap) Less(i, j int) bool {
 	a, b := h[i], h[j]
-	return a.held < b.held || a.held == b.held && a.turn < b.turn
+	if a.held != b.held {
+		return a.held < b.held
+	}
+	return a.turn < b.turn
 }
 
 func (h queueHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
+	h[i].index = i
+	h[j].index = j
 }
 
 func (h *queueHeap) Push(x any) {

@@ -21,9 +21,12 @@ func (f *Files) Seal() (last uint64, err error) {
 	f.sealed = f.removed + uint32(len(f.files))
 	if f.end > 0 {
 		err = f.beginFile()
-	} else { // the last file has no frame, but may have been used before
+	} else {
+		// The last file has no frame yet, so the log can continue in it. But it may be a reused file that still has old
+		// entries, so truncate it.
 		f.sealed--
-		f.size, f.unsynced = 0, true
+		f.size = 0
+		f.unsynced = true
 		err = errors.Join(f.files[len(f.files)-1].Truncate(0), f.sync())
 	}
 	failpoint.Hit(failpoint.PurgeSealed)

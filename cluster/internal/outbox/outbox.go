@@ -92,9 +92,11 @@ func (o *Outbox) Send(
 	case <-o.Ctx.Done():
 		why = contract.ErrShutdown
 	}
+	// A command that hasn't been sent never will be, so it is certainly not applied.
 	if l.state.CompareAndSwap(waiting, abandoned) {
 		return nil, why
 	}
+	// It was sent. Unless its result has just arrived, the outcome is unknown.
 	select {
 	case <-l.done:
 		return l.result, l.err
@@ -120,7 +122,7 @@ func (o *Outbox) enqueue(l *queuedCommand) error {
 		close(dropped.done)
 	}
 	o.queue.Push(l.owner, l)
-	if o.requests < maxRequests && o.queue.Len() >= o.inFlight {
+	if o.requests < maxRequests && o.queue.Len() >= o.inFlight { // see maxRequests
 		o.requests++
 		o.Run(o.send)
 	}
@@ -163,10 +165,14 @@ func (o *Outbox) take(completed int) (batch []*queuedCommand) {
 	entries := map[fair.Owner]int{} // counts the commands that can't share an entry with those before them
 	o.queue.Fill(func(l *queuedCommand) (accepted, full bool) {
 		_, conflict := keys[l.key]
-		ownEntry := l.encoded != nil && (l.key == command.Whole || conflict && l.key != 0)
-		if len(batch) > 0 && size+len(l.encoded) > maxRequestBytes || ownEntry && entries[l.owner] == maxOwnerEntries {
+		sameDocument := conflict && l.key != 0
+		ownEntry := l.encoded != nil && (l.key == command.Whole || sameDocument)
+		tooLarge := len(batch) > 0 && size+len(l.encoded) > maxRequestBytes
+		tooManyEntries := ownEntry && entries[l.owner] == maxOwnerEntries
+		if tooLarge || tooManyEntries {
 			return false, false // the commands of other owners may still fit
 		}
+		// An abandoned command is accepted too, which removes it from the queue, but it isn't sent.
 		if l.state.CompareAndSwap(waiting, sent) {
 			batch = append(batch, l)
 			size += len(l.encoded)
@@ -187,7 +193,8 @@ func (o *Outbox) take(completed int) (batch []*queuedCommand) {
 // exchange sends a batch and sets the result of each command. A returned error applies to the whole batch.
 func (o *Outbox) exchange(ctx context.Context, batch []*queuedCommand) error {
 	heads := make([]head, len(batch))
-	entries := make([][]byte, 0, 2*len(batch)) // per command its framing and its bytes, apart to save a copy
+	// Each command has two parts, its framing and its bytes. Joining them here would cost a copy.
+	entries := make([][]byte, 0, 2*len(batch))
 	var deadline time.Time
 	for i, l := range batch {
 		// The receiver's deadline is a little earlier than the client's. That way the client gets the receiver's
@@ -197,7 +204,8 @@ func (o *Outbox) exchange(ctx context.Context, batch []*queuedCommand) error {
 		heads[i] = head{Write: l.write, LeftMs: left.Milliseconds()}
 		if l.encoded != nil {
 			begin := command.BeginCommand(nil, len(l.encoded))
-			entries, heads[i].Bytes = append(entries, begin, l.encoded), len(begin)+len(l.encoded)
+			entries = append(entries, begin, l.encoded)
+			heads[i].Bytes = len(begin) + len(l.encoded)
 		}
 		if l.deadline.After(deadline) {
 			deadline = l.deadline

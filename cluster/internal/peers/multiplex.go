@@ -118,7 +118,8 @@ func (m *Multiplexer) work(f func()) bool {
 	end := func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if m.working--; m.closing && m.working == 0 {
+		m.working--
+		if m.closing && m.working == 0 {
 			m.setIdle()
 		}
 	}
@@ -126,6 +127,7 @@ func (m *Multiplexer) work(f func()) bool {
 		defer end()
 		f()
 	}
+	// Hand the job to an idle worker if there is one. Otherwise start a worker, because a job never waits for another.
 	select {
 	case m.jobs <- job:
 		return true
@@ -203,11 +205,12 @@ func (m *Multiplexer) call(ctx context.Context, addr, node, route string, body [
 		}
 		deadline, _ := ctx.Deadline()
 		head := binary.BigEndian.AppendUint32(nil, uint32(max(1, time.Until(deadline).Milliseconds())))
-		head = append(append(head, byte(len(route))), route...)
+		head = append(head, byte(len(route)))
+		head = append(head, route...)
 		conn.out.send(id, frameRequest, head, body)
 		select {
-		case a := <-done:
-			return a.body, a.err
+		case response := <-done:
+			return response.body, response.err
 		case <-ctx.Done():
 			conn.end(id, reply{})
 			conn.out.send(id, frameCancel)
@@ -359,8 +362,13 @@ func (m *Multiplexer) serve(w http.ResponseWriter, r *http.Request) {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Time{})
 	node := Caller(r.Context())
+	// Serve on a goroutine of the Multiplexer, so that Close waits for it.
 	ended := make(chan struct{})
-	if m.run(func() { defer close(ended); m.serveConn(conn, buffered.Reader, node) }) {
+	started := m.run(func() {
+		defer close(ended)
+		m.serveConn(conn, buffered.Reader, node)
+	})
+	if started {
 		<-ended
 	}
 }
@@ -465,7 +473,8 @@ func (f *frameWriter) send(id uint64, kind byte, parts ...[]byte) {
 	}
 }
 
-// write sends the buffered frames until none are left.
+// write sends the buffered frames until none are left. It uses double buffering: send fills one buffer while the other
+// is written.
 func (f *frameWriter) write() {
 	var next []byte
 	for {
@@ -485,7 +494,8 @@ func (f *frameWriter) write() {
 				return
 			}
 		}
-		if next = out; cap(next) > maxRequestBytes {
+		next = out
+		if cap(next) > maxRequestBytes { // don't reuse a buffer that a large frame has grown
 			next = nil
 		}
 	}

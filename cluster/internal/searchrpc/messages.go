@@ -1,6 +1,10 @@
 // Package searchrpc has the messages with which a coordinator runs the steps of a distributed search on a node of
 // another shard, and their protobuf encoding. The files in testdata/search pin the format.
 //
+// messages.go has the messages as Go types, and proto.go converts them to and from searchpb/search.proto. A new search
+// option goes into searchToProto and searchFromProto, and a new field of a document into hitToProto and hitFromProto.
+// A filter travels as its JSON source, so a new filter operator needs no change here.
+//
 // Invariant: a node never runs a search with an option left out. The decoder refuses an option that this release
 // doesn't know. That ends in contract.ErrOldRelease, which tells the client to retry after the upgrade.
 package searchrpc

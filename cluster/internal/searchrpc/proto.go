@@ -44,7 +44,8 @@ func DecodeRequest(body []byte) (*Request, error) {
 		// The coordinator has checked the search. So whatever is invalid here, such as a mode or an operator of a
 		// filter, is newer than this release. The long lists have no such values, and are not checked again.
 		options := r.Query.Search
-		options.Owners, options.IDs = nil, nil
+		options.Owners = nil
+		options.IDs = nil
 		err = cmp.Or(options.Normalize(), checkLevel(r.Query.Consistency.Level))
 	}
 	if err != nil {
@@ -385,6 +386,8 @@ const (
 	hasWritten
 )
 
+// candidateListToProto stores candidates by column. A column of an optional value has elements only for the candidates
+// whose bit in Present is set.
 func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
 	n := len(list)
 	if n == 0 {
@@ -401,7 +404,10 @@ func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
 	}
 	for i := range list {
 		c := &list[i]
-		m.Numbers[i], m.Ids[i], m.Indexes[i], m.Scores[i] = c.Number, c.ID, int64(c.Index), c.Score
+		m.Numbers[i] = c.Number
+		m.Ids[i] = c.ID
+		m.Indexes[i] = int64(c.Index)
+		m.Scores[i] = c.Score
 		if c.Traits != 0 {
 			if m.Traits == nil {
 				m.Traits = make([]byte, n)
@@ -442,6 +448,9 @@ func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
 
 // columnsMatch reports whether each column of a list has as many elements as it should.
 func columnsMatch(m *searchpb.CandidateList) bool {
+	if m == nil {
+		return true
+	}
 	count := func(bit byte) (n int) {
 		for _, present := range m.Present {
 			if present&bit != 0 {
@@ -450,13 +459,17 @@ func columnsMatch(m *searchpb.CandidateList) bool {
 		}
 		return n
 	}
-	n := len(m.GetPresent())
-	return m == nil || len(m.Numbers) == n && len(m.Ids) == n && len(m.Indexes) == n && len(m.Scores) == n &&
-		(len(m.Traits) == 0 || len(m.Traits) == n) &&
-		len(m.TextScores) == count(hasTextScore) && len(m.Similarities) == count(hasSimilarity) &&
-		len(m.Vectors) == count(hasVector) && len(m.Hits) == count(hasHit) &&
-		len(m.Relevances) == count(hasRelevance) && len(m.CreatedMs) == count(hasCreated) &&
+	n := len(m.Present)
+	requiredMatch := len(m.Numbers) == n && len(m.Ids) == n && len(m.Indexes) == n && len(m.Scores) == n
+	traitsMatch := len(m.Traits) == 0 || len(m.Traits) == n // left out if all are 0
+	optionalMatch := len(m.TextScores) == count(hasTextScore) &&
+		len(m.Similarities) == count(hasSimilarity) &&
+		len(m.Vectors) == count(hasVector) &&
+		len(m.Hits) == count(hasHit) &&
+		len(m.Relevances) == count(hasRelevance) &&
+		len(m.CreatedMs) == count(hasCreated) &&
 		len(m.WrittenMs) == count(hasWritten)
+	return requiredMatch && traitsMatch && optionalMatch
 }
 
 // candidateListFromProto requires columnsMatch(m).
@@ -465,11 +478,20 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 		return nil
 	}
 	list := make([]rank.Candidate, len(m.Present))
-	textScores, similarities, vectors, hits := m.TextScores, m.Similarities, m.Vectors, m.Hits
-	relevances, times, written := m.Relevances, m.CreatedMs, m.WrittenMs
+	// What is left of each optional column. A candidate that has the value takes the first element.
+	textScores := m.TextScores
+	similarities := m.Similarities
+	vectors := m.Vectors
+	hits := m.Hits
+	relevances := m.Relevances
+	created := m.CreatedMs
+	written := m.WrittenMs
 	for i, present := range m.Present {
 		c := &list[i]
-		c.Number, c.ID, c.Index, c.Score = m.Numbers[i], m.Ids[i], int(m.Indexes[i]), m.Scores[i]
+		c.Number = m.Numbers[i]
+		c.ID = m.Ids[i]
+		c.Index = int(m.Indexes[i])
+		c.Score = m.Scores[i]
 		if len(m.Traits) > 0 {
 			c.Traits = rank.Traits(m.Traits[i])
 		}
@@ -489,7 +511,7 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 			c.Relevance, relevances = relevances[0], relevances[1:]
 		}
 		if present&hasCreated != 0 {
-			c.CreatedMs, times = times[0], times[1:]
+			c.CreatedMs, created = created[0], created[1:]
 		}
 		if present&hasWritten != 0 {
 			c.WrittenMs, written = written[0], written[1:]

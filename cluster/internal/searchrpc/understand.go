@@ -9,7 +9,9 @@ import (
 // This file has the parts of the search RPC that find the speakers and dates of a query.
 
 func addClues(m *searchpb.Counts, c rank.Clues) {
-	m.FirstCreatedMs, m.LastCreatedMs, m.YearMs = c.FirstMs, c.LastMs, c.YearMs
+	m.FirstCreatedMs = c.FirstMs
+	m.LastCreatedMs = c.LastMs
+	m.YearMs = c.YearMs
 	for term, snippets := range c.Turns {
 		m.Turns = append(m.Turns, &searchpb.Term{Term: []byte(term), Snippets: int64(snippets)})
 	}
@@ -27,7 +29,8 @@ func cluesFromProto(m *searchpb.Counts) rank.Clues {
 }
 
 func understoodToProto(u snippet.Understood) *searchpb.Understood {
-	if len(u.Speakers) == 0 && u.WithoutNames == "" && !u.OnlyTurns && !u.Around.Bounded() {
+	foundSpeakers := len(u.Speakers) > 0 || u.WithoutNames != "" || u.OnlyTurns
+	if !foundSpeakers && !u.Around.Bounded() {
 		return nil
 	}
 	return &searchpb.Understood{
