@@ -19,7 +19,7 @@ func (c *change) createCollection() error {
 	if err != nil {
 		return err
 	}
-	if n >= c.f.rules.maxColls && !c.finishing {
+	if n >= c.f.rules.maxColls && !c.sharding.finishing {
 		return refuse(command.Outcome_LIMIT_EXCEEDED, "a cluster has at most %d collections: delete one first",
 			c.f.rules.maxColls)
 	}
@@ -115,7 +115,7 @@ func (c *change) changesNothing(in *command.PutCollection) bool {
 
 // lacksCollection reports whether this shard is a participant that doesn't have the collection. It may have joined so
 // recently that the collection wasn't copied yet, so the commit-record shard decides whether the collection exists.
-func (c *change) lacksCollection() bool { return c.participant && c.coll == nil }
+func (c *change) lacksCollection() bool { return c.sharding.participant && c.coll == nil }
 
 // configure changes the given settings. Dimension and metric can't change while vectors are
 // stored. A new analyzer means that all texts are indexed again, so the command must ask for
@@ -229,7 +229,7 @@ func (c *change) deleteCollection() (*command.Result, error) {
 	if _, err := c.countCreated(-1); err != nil {
 		return nil, err
 	}
-	c.collectionDeleted = c.atReassignmentLevel()
+	c.sharding.collectionDeleted = c.atReassignmentLevel()
 	c.topics = append(c.topics, feed.Deleted(c.name))
 	return r, c.b.DeleteCollection(c.coll)
 }
@@ -274,8 +274,8 @@ func (c *change) deleteOwner(owner snippet.Owner) (*command.Result, error) {
 		}
 		deleted++
 	}
-	if c.participant {
-		c.byOwner = append(c.byOwner, ids[:deleted])
+	if c.sharding.participant {
+		c.sharding.byOwner = append(c.sharding.byOwner, ids[:deleted])
 	}
 	return c.documentsDeleted(deleted, more)
 }
@@ -335,7 +335,7 @@ func (c *change) readNamed(id string) (*snippet.Document, error) {
 	// The router names a document in every shard to which it may move. It can't have done so for a move that it
 	// doesn't know yet.
 	routerIsStale := c.where.GetMove() < c.sys.shard.move()
-	if d == nil && routerIsStale && !c.finishing {
+	if d == nil && routerIsStale && !c.sharding.finishing {
 		return nil, refuse(command.Outcome_WRONG_SHARD,
 			"document %s may have moved to another shard", snippet.QuoteDocument(id))
 	}

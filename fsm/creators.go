@@ -51,7 +51,7 @@ func (c *change) recordCreator() error {
 	if err != nil {
 		return err
 	}
-	if n > uint64(c.f.rules.maxOwnerColls) && !c.finishing {
+	if n > uint64(c.f.rules.maxOwnerColls) && !c.sharding.finishing {
 		return refuse(command.Outcome_LIMIT_EXCEEDED,
 			"one owner may create %d collections, and %s %q has created %d: use one of them, or have an administrator "+
 				"create collection %q or delete another", c.f.rules.maxOwnerColls, c.scope.Type, c.scope.ID, n-1, c.name)
@@ -73,7 +73,7 @@ func (c *change) applyDefaultQuota(in *command.PutCollection) error {
 	// even if the default has changed in between.
 	isDefaultShard := c.sys.catalog != nil || c.sys.defaultQuota != nil
 	routerIsStale := isDefaultShard && quotaOf(in.GetDefaultQuota()) != quotaOf(c.sys.defaultQuota)
-	if routerIsStale && !c.finishing {
+	if routerIsStale && !c.sharding.finishing {
 		return refuse(command.Outcome_WRONG_SHARD, "the default quota has changed")
 	}
 	c.setQuota(in.GetDefaultQuota())

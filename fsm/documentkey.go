@@ -21,7 +21,7 @@ func (x *execution) validateKey(key string) error {
 // names an owner that its key lacks. A mutation that names no owner at all is the same for both kinds. A missing
 // collection counts as one with global ids, which is what a put would create.
 func (c *change) checkKeys(m *command.Mutation) error {
-	if c.finishing {
+	if c.sharding.finishing {
 		return nil
 	}
 	perOwner := c.coll != nil && c.coll.IDsPerOwner

@@ -49,19 +49,28 @@ type execution struct {
 	touching   []target
 	quota      quotaState
 	single     bool // the command is one mutation, not a batch or a transaction
+	operation  int  // the operation of the batch that is running
+	sharding   shardingState
+}
 
-	// The remaining fields are used only with several shards.
-	keyed             bool                      // the command has an idempotency key
-	removed           map[target]snippet.Owner  // the documents that the command has deleted
-	byOwner           [][]string                // in a participant: the ids that each DeleteOwner found
-	collectionDeleted bool                      // the command has deleted the collection
-	participant       bool                      // the command is a Prepare or a Finish
-	finishing         bool                      // the command is a Finish, which must not be refused
-	needed            *command.ResultCollection // the collection that all shards need first, or nil
-	neededBy          uint32                    // the operation of the batch that needs that collection
-	operation         int                       // the operation of the batch that is running
-	changesSettings   bool                      // the command changes its collection's settings
-	blockedCollection string                    // the collection to reserve after a refusal, or ""
+// shardingState is what a command has to remember for the protocols between shards. It has no effect in a cluster
+// without shards.
+type shardingState struct {
+	// For transactions (txn.go).
+	participant       bool       // the command is a Prepare or a Finish
+	finishing         bool       // the command is a Finish, which must not be refused
+	byOwner           [][]string // in a participant: the ids that each DeleteOwner found
+	collectionDeleted bool       // the command has deleted the collection
+
+	// For routing (place.go).
+	keyed    bool                      // the command has an idempotency key
+	removed  map[target]snippet.Owner  // the documents that the command has deleted
+	needed   *command.ResultCollection // the collection that all shards need first, or nil
+	neededBy uint32                    // the operation of the batch that needs that collection
+
+	// For the reservations of collections (shard.go).
+	changesSettings   bool   // the command changes its collection's settings
+	blockedCollection string // the collection to reserve after a refusal, or ""
 }
 
 // refusal is the error of a command that the state machine refuses. It becomes a
@@ -151,16 +160,16 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 		proposedMs: c.GetProposedMs(),
 		revision:   e.sys.shard.revision(e.at.Index),
 		scope:      ownerOf(c.GetScope()),
-		keyed:      c.GetIdempotency() != nil,
 		workBefore: e.work,
 		quota:      quotaState{countedBefore: e.countedRows},
+		sharding:   shardingState{keyed: c.GetIdempotency() != nil},
 	}
 	savepoint := e.b.Savepoint()
 	shard := e.sys.shard // copy on write, so the pointer is its savepoint
 	r, err := x.command(c)
 	// COLLECTION_NEEDED comes last, so that the router creates no collection for a command that is refused anyway.
-	if err == nil && x.needed != nil {
-		r = &command.Result{FailedOperation: x.neededBy}
+	if err == nil && x.sharding.needed != nil {
+		r = &command.Result{FailedOperation: x.sharding.neededBy}
 		err = x.collectionNeeded()
 	}
 	var refused *refusal
@@ -175,8 +184,8 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 		if err := x.recountUsage(); err != nil {
 			return nil, err
 		}
-		if x.blockedCollection != "" && shard != nil {
-			if err := x.reserve(x.blockedCollection); err != nil {
+		if x.sharding.blockedCollection != "" && shard != nil {
+			if err := x.reserve(x.sharding.blockedCollection); err != nil {
 				return nil, err
 			}
 		}
@@ -273,7 +282,7 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 // batch runs the mutations of an atomic batch. Each sees the effects of those before.
 func (x *execution) batch(op *command.Batch) (*command.Result, error) {
 	most := snippet.MaxBatch
-	if x.participant && x.atReassignmentLevel() {
+	if x.sharding.participant && x.atReassignmentLevel() {
 		most *= maxStepsPerOperation
 	}
 	if n := len(op.GetMutations()); n == 0 || n > most {
@@ -291,7 +300,7 @@ func (x *execution) batch(op *command.Batch) (*command.Result, error) {
 		item.Term = x.at.Term
 		items[i] = item
 	}
-	if !x.finishing {
+	if !x.sharding.finishing {
 		if i, err := x.checkQuotas(); err != nil {
 			return &command.Result{FailedOperation: uint32(i)}, err
 		}
@@ -303,7 +312,7 @@ func (x *execution) batch(op *command.Batch) (*command.Result, error) {
 // same entry changed t: both changes would have the entry's index as their revision,
 // so a client could miss one. Mutations of one batch count as one change.
 func (x *execution) claim(t target) error {
-	if _, taken := x.touched[t]; taken && !x.finishing {
+	if _, taken := x.touched[t]; taken && !x.sharding.finishing {
 		return refuse(command.Outcome_WRITE_CONFLICT, "another command of the same log entry changes %s: retry", t)
 	}
 	if err := x.checkUnlocked(t); err != nil {
@@ -322,7 +331,7 @@ func (x *execution) claimDocument(collection, id string) error {
 // claimCollection claims a collection with all its documents.
 func (x *execution) claimCollection(name string) error {
 	if err := cmp.Or(x.claim(target{collection: name, all: true}), x.claim(target{collection: name})); err != nil {
-		x.blockedCollection = name
+		x.sharding.blockedCollection = name
 		return err
 	}
 	x.unreserve(name)

@@ -91,7 +91,7 @@ func (c *change) isStillMovable(d *snippet.Document, m *command.MovedID) bool {
 		return false
 	}
 	// Prepare has checked the rest, and the slots may have changed since (invariant X3).
-	if c.finishing {
+	if c.sharding.finishing {
 		return true
 	}
 	// An expired document doesn't move, because its id may be in use again in the new shard. The leader will delete it

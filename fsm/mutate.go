@@ -110,7 +110,7 @@ func (x *execution) checkScope(owner snippet.Owner) error {
 // requireCollection refuses if the collection doesn't exist.
 func (c *change) requireCollection() error {
 	// Only the commit-record shard can tell whether the collection exists.
-	if c.coll == nil && c.participant && !c.finishing && !c.collectionDeleted {
+	if c.coll == nil && c.sharding.participant && !c.sharding.finishing && !c.sharding.collectionDeleted {
 		c.needCollection(0)
 		return c.collectionNeeded()
 	}

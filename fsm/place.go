@@ -89,7 +89,7 @@ func (c *change) checkMissingDocument(id string) error {
 	wrongShard := c.wrongShard(targetSlot, c.where.GetMove())
 	if targetSlot != idSlot {
 		// The router is looking in an owner's slot, because the request or an id index entry has named that owner.
-		if wrongShard != nil || c.finishing {
+		if wrongShard != nil || c.sharding.finishing {
 			return wrongShard
 		}
 		return c.checkNotReassigned(id)
@@ -118,7 +118,7 @@ func (c *change) checkMissingDocument(id string) error {
 		return wrongShard
 	}
 	// A Finish may have written an entry that its Prepare didn't see, and must still do what Prepare has reported.
-	if c.finishing {
+	if c.sharding.finishing {
 		return nil
 	}
 	return redirect(id, entry)
@@ -130,16 +130,16 @@ func (c *change) noteRemoved(d *snippet.Document) {
 	if c.sys.shard == nil {
 		return
 	}
-	if c.removed == nil {
-		c.removed = map[target]snippet.Owner{}
+	if c.sharding.removed == nil {
+		c.sharding.removed = map[target]snippet.Owner{}
 	}
-	c.removed[target{collection: c.name, id: d.ID}] = d.Owner
+	c.sharding.removed[target{collection: c.name, id: d.ID}] = d.Owner
 }
 
 // wasHere reports whether slots are leaving this shard and the running command has deleted the document. If owner isn't
 // nil, the document must have had that owner.
 func (c *change) wasHere(id string, owner *snippet.Owner) bool {
-	formerOwner, removed := c.removed[target{collection: c.name, id: id}]
+	formerOwner, removed := c.sharding.removed[target{collection: c.name, id: id}]
 	if !removed {
 		return false
 	}
@@ -172,7 +172,7 @@ func (c *change) withoutMoveIfRemoved(id string, err error) error {
 // idempotency key, in the shard where a retry will look for it.
 func (c *change) checkTargetSlot(m *command.Mutation) error {
 	id := m.DocumentID()
-	if id == "" || c.finishing {
+	if id == "" || c.sharding.finishing {
 		return nil
 	}
 	// A released id gets a new document, and nothing new is created in a leaving slot. So none of the exceptions for
@@ -253,7 +253,7 @@ func (c *change) checkArrivingDocument(d *snippet.Document, owner snippet.Owner)
 // requireSlot refuses a command unless this shard owns the slot. It is for commands that target another slot than the
 // one that stores the document.
 func (c *change) requireSlot(docSlot byte) error {
-	if c.finishing || c.sys.shard.owns(docSlot) {
+	if c.sharding.finishing || c.sys.shard.owns(docSlot) {
 		return nil
 	}
 	return refuse(command.Outcome_WRONG_SHARD, "another shard than %q has slot %d", c.sys.shard.row.GetShard(), docSlot)
@@ -350,7 +350,7 @@ func (c *change) checkIDIsFree(id string, owner snippet.Owner, current *storage.
 			fenced := current.Version <= c.where.GetFencedVersion()
 			pointsHere := entrySlot == c.targetSlot(id) || s.owns(entrySlot)
 			stale := fenced || pointsHere // the caller has found no document here
-			if !stale && !c.finishing {
+			if !stale && !c.sharding.finishing {
 				return redirect(id, current)
 			}
 			// Clear the entry, but keep its version, because versions only rise.
@@ -367,7 +367,7 @@ func (c *change) checkIDIsFree(id string, owner snippet.Owner, current *storage.
 	aboveIDFence := version > current.Version
 	isEntryItself := version == current.Version && current.Owner == owner // it is here while the id's slot moves
 	tokenIsValid := aboveMoveFence && (aboveIDFence || isEntryItself)
-	if !tokenIsValid && !c.finishing {
+	if !tokenIsValid && !c.sharding.finishing {
 		return c.idEntryNeeded(id, owner, current)
 	}
 	if aboveMoveFence {
@@ -400,12 +400,12 @@ func (c *change) needCollection(dimension int) {
 		return
 	}
 	// A refusal names one collection, the first. A later call for the same collection brings its dimension.
-	if c.needed == nil {
-		c.neededBy = uint32(c.operation)
-	} else if c.needed.GetName() != c.name {
+	if c.sharding.needed == nil {
+		c.sharding.neededBy = uint32(c.operation)
+	} else if c.sharding.needed.GetName() != c.name {
 		return
 	}
-	c.needed = &command.ResultCollection{Name: c.name, Dimension: uint32(dimension)}
+	c.sharding.needed = &command.ResultCollection{Name: c.name, Dimension: uint32(dimension)}
 }
 
 // collectionNeeded refuses a command that would otherwise be applied, because a collection must have the same settings
@@ -413,8 +413,8 @@ func (c *change) needCollection(dimension int) {
 func (x *execution) collectionNeeded() error {
 	return &refusal{
 		outcome:    command.Outcome_COLLECTION_NEEDED,
-		detail:     fmt.Sprintf("collection %q must be the same in all shards", x.needed.GetName()),
-		collection: x.needed,
+		detail:     fmt.Sprintf("collection %q must be the same in all shards", x.sharding.needed.GetName()),
+		collection: x.sharding.needed,
 	}
 }
 
@@ -445,7 +445,7 @@ func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutatio
 	if !reroutesDocument {
 		return refused
 	}
-	if x.needed != nil && r.idEntries != nil { // an id index entry needs an existing collection
+	if x.sharding.needed != nil && r.idEntries != nil { // an id index entry needs an existing collection
 		return x.collectionNeeded()
 	}
 	for _, m := range rest {
@@ -462,7 +462,7 @@ func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutatio
 		// The router acts on these ids as if the document were not here. But the rollback brings back one that the
 		// batch has deleted, and a prepared part may be creating one.
 		t := target{collection: c.name, id: id}
-		if _, removed := x.removed[t]; removed || x.sys.shard.lockHolder(t) != nil {
+		if _, removed := x.sharding.removed[t]; removed || x.sys.shard.lockHolder(t) != nil {
 			continue
 		}
 		d, err := c.b.Document(c.coll.ID, id)

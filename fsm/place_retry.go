@@ -66,7 +66,7 @@ func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage
 // all the same. That concerns only the first operation of a request with an idempotency key, and only if it names no
 // owner, because a retry would otherwise start in the owner's slot.
 func (c *change) needsStoredRedirect(m *command.Mutation, d *snippet.Document, current *storage.IDEntry) bool {
-	storesRedirect := c.keyed && c.operation == 0 && !c.participant
+	storesRedirect := c.sharding.keyed && c.operation == 0 && !c.sharding.participant
 	namesOwner := !c.scope.IsZero() || !ownerOf(m.GetPutDocument().GetOwner()).IsZero()
 	if !storesRedirect || namesOwner {
 		return false

@@ -81,7 +81,7 @@ func (c *change) releaseID(in *command.ReleaseID) (*command.Result, error) {
 
 	// The step in the id's slot. Prepare has compared the entry, and Finish must not do so again, because slots may
 	// have begun to move in between.
-	if c.finishing {
+	if c.sharding.finishing {
 		return done(), nil
 	}
 	// An entry matters only if it points at another shard. This shard was found above to have no such document.
@@ -110,7 +110,7 @@ func (c *change) checkReleased(d *snippet.Document, touchedBefore []target) erro
 	if d == nil || !c.where.GetIdReleased() {
 		return nil
 	}
-	if c.finishing || c.sys.level < command.ReleaseCheckLevel {
+	if c.sharding.finishing || c.sys.level < command.ReleaseCheckLevel {
 		return nil
 	}
 	writtenByBatch := slices.Contains(touchedBefore, target{collection: c.name, id: d.ID})
@@ -151,7 +151,7 @@ func (c *change) checkNotReassigned(id string) error {
 	}
 	// "Not found" is right if the command has deleted the document itself. It is also right for a command with a scope,
 	// which doesn't see the documents of other owners.
-	_, removed := c.removed[target{collection: c.name, id: id}]
+	_, removed := c.sharding.removed[target{collection: c.name, id: id}]
 	if removed || !c.scope.IsZero() {
 		return nil
 	}

@@ -266,7 +266,7 @@ func (s *shard) moveFence() uint64 { return s.move() * versionsPerMove }
 // shard's revision base if necessary.
 func (x *execution) raiseRevisionAbove(revision uint64) error {
 	// A Finish uses the revision that its Prepare has reported, and Prepare has raised the base.
-	if revision < x.revision || x.finishing {
+	if revision < x.revision || x.sharding.finishing {
 		return nil
 	}
 	row := proto.CloneOf(x.sys.shard.row)
@@ -282,7 +282,7 @@ func (x *execution) raiseRevisionAbove(revision uint64) error {
 // current revision.
 func (x *execution) wrongShard(slot byte, move uint64) error {
 	s := x.sys.shard
-	if s == nil || x.finishing || s.owns(slot) {
+	if s == nil || x.sharding.finishing || s.owns(slot) {
 		return nil
 	}
 	// The number of an earlier move proves nothing about this one.
@@ -351,7 +351,7 @@ func (x *execution) reserve(collection string) error {
 
 // unreserve ends a collection's reservation. A participant in a transaction ends it at Finish, not at Prepare.
 func (x *execution) unreserve(collection string) {
-	preparing := x.participant && !x.finishing
+	preparing := x.sharding.participant && !x.sharding.finishing
 	if x.sys.shard == nil || preparing {
 		return
 	}
@@ -368,7 +368,7 @@ func (x *execution) unreserve(collection string) {
 // noteSettingsChange notes whether a batch changes a collection's settings. If so, the reservation is for this batch,
 // and must not block the batch's other operations.
 func (x *execution) noteSettingsChange(batch []*command.Mutation) {
-	x.changesSettings = x.atReassignmentLevel() && slices.ContainsFunc(batch, changesCollection)
+	x.sharding.changesSettings = x.atReassignmentLevel() && slices.ContainsFunc(batch, changesCollection)
 }
 
 // changesCollection reports whether a mutation creates, configures or deletes its collection.
@@ -378,7 +378,7 @@ func changesCollection(m *command.Mutation) bool {
 
 // checkAvailable refuses a mutation if its collection is reserved for another command, or if the shard is closed.
 func (x *execution) checkAvailable(m *command.Mutation) error {
-	if x.sys.shard == nil || x.finishing {
+	if x.sys.shard == nil || x.sharding.finishing {
 		return nil
 	}
 	// These are the mutations for which a collection is reserved.
@@ -393,7 +393,7 @@ func (x *execution) checkAvailable(m *command.Mutation) error {
 	}
 	for _, r := range x.sys.shard.reserved {
 		inForce := r.GetCollection() == m.GetCollection() && r.GetUntilMs() > x.proposedMs
-		if inForce && !x.changesSettings {
+		if inForce && !x.sharding.changesSettings {
 			return refuse(command.Outcome_WRITE_CONFLICT,
 				"the settings of collection %q are to change: retry", m.GetCollection())
 		}

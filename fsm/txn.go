@@ -106,7 +106,7 @@ func documentsOf(m *command.Mutation) []string {
 // have committed already, so the command must not run on the state from before it.
 func (x *execution) checkUnlocked(t target) error {
 	p := x.sys.shard.lockHolder(t)
-	if p == nil || x.finishing {
+	if p == nil || x.sharding.finishing {
 		return nil
 	}
 	return &refusal{
@@ -168,15 +168,15 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 			}
 		}
 	}
-	x.participant = true
+	x.sharding.participant = true
 	savepoint := x.b.Savepoint()
 	slotsBefore := x.sys.shard.row
 	r, err := x.runWithOwnLimits(in.GetMutations())
 	if err != nil {
 		return r, err
 	}
-	if x.needed != nil {
-		return &command.Result{FailedOperation: x.neededBy}, x.collectionNeeded()
+	if x.sharding.needed != nil {
+		return &command.Result{FailedOperation: x.sharding.neededBy}, x.collectionNeeded()
 	}
 	x.b.Rollback(savepoint)
 	if err := x.recountUsage(); err != nil {
@@ -203,14 +203,14 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 // expandOwnerDeletions replaces each DeleteOwner in a part by a DeleteDocuments with the ids that it found. This locks
 // those documents, and makes Finish delete exactly the ones that Prepare reported.
 func (x *execution) expandOwnerDeletions(p *command.PreparedPart) {
-	if len(x.byOwner) == 0 {
+	if len(x.sharding.byOwner) == 0 {
 		return
 	}
 	p.Command = proto.CloneOf(p.GetCommand())
 	mutations := p.GetCommand().GetPrepare().GetMutations()
 	for i, m := range mutations {
 		if m.GetDeleteOwner() != nil {
-			named := &command.DeleteDocuments{Ids: x.byOwner[len(p.GetByOwner())]}
+			named := &command.DeleteDocuments{Ids: x.sharding.byOwner[len(p.GetByOwner())]}
 			mutations[i] = &command.Mutation{
 				Collection: m.GetCollection(), Op: &command.Mutation_DeleteDocuments{DeleteDocuments: named},
 			}
@@ -261,8 +261,8 @@ func (x *execution) finish(in *command.Finish) (*command.Result, error) {
 		return nil, err
 	}
 	// Run the mutations with the revision, time and scope of their Prepare, so that they do what it has reported.
-	x.participant = true
-	x.finishing = true
+	x.sharding.participant = true
+	x.sharding.finishing = true
 	x.revision = p.GetIndex()
 	x.proposedMs = p.GetCommand().GetProposedMs()
 	x.scope = ownerOf(p.GetCommand().GetScope())
@@ -409,7 +409,7 @@ func (x *execution) txnOperation(o *command.TxnOperation) (*command.Result, erro
 	if r == nil || r.GetOutcome().Applied() {
 		return r, nil
 	}
-	if x.needed != nil { // the participant refused without the collection that this batch creates
+	if x.sharding.needed != nil { // the participant refused without the collection that this batch creates
 		return nil, x.collectionNeeded()
 	}
 	// Repeat the participant's refusal as this command's own, so that it is stored under the client's idempotency key.

@@ -63,7 +63,7 @@ func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 		return nil, invalid(err)
 	}
 	if err := c.checkUnlocked(target{collection: c.name, all: true}); err != nil {
-		c.blockedCollection = c.name
+		c.sharding.blockedCollection = c.name
 		return nil, err
 	}
 	c.unreserve(c.name)
