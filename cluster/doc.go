@@ -10,6 +10,10 @@
 //     consistency asked for;
 //   - AddMember, RemoveMember, PromoteMember and TransferLeadership change the membership.
 //
-// All of them work on any node, because a node that doesn't lead asks the leader. What their
-// errors mean for the caller is in package contract, how it all works in DESIGN.md.
+// All of them work on any node, because a node that doesn't lead asks the leader. Package contract
+// says what their errors mean for the caller.
+//
+// Begin with group.go, which has these methods and puts the parts together. "The parts" in DESIGN.md
+// says which file has which job. A new command may need a line in exemptions.go, which lists those
+// that are admitted under overload, or while disk space or memory is low.
 package cluster

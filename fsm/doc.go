@@ -11,5 +11,63 @@
 // (command.Result), not an error. An error means that this node would diverge from the others if
 // it went on, so it ends the process.
 //
-// DESIGN.md has the invariants, the rows in storage, and the reasons.
+// DESIGN.md has the invariants, the rows in storage, and the reasons. cluster/shards/PROTOCOLS.md
+// specifies what a shard does in the protocols between shards.
+//
+// # Files
+//
+// Four types nest while the log is applied, each embedding the one before: pending (the entries of
+// one storage batch), entry, execution (one command) and change (one mutation).
+//
+//	fsm.go, view.go, waiters.go   the FSM, and what readers get from it
+//	apply.go, execute.go          entries and commands; the switch over all commands
+//	mutate.go                     the switch over all mutations; conditions and scopes
+//	exactlyonce.go                idempotency keys
+//	format.go, system.go          the constants of the format; members, tokens, limits, the level
+//	collection.go, creators.go    collections, and changes of many documents; owners' collections
+//	document.go, documentkey.go   documents; ids per owner
+//	snippets.go, vectors.go       snippets; the vectors of embedders
+//	staging.go                    puts that are larger than a log entry
+//	quota.go, feed.go, expiry.go  quotas; the change feed; finding expired documents
+//	purge.go, purge_scan.go       removing what stored results and the id index say of deleted data
+//	snapshot.go, offline.go       snapshots and backups; replaying the log of a stopped node
+//	metrics.go                    metrics
+//
+// Only with several shards:
+//
+//	shard.go, catalog.go          this shard's slots and reservations; the catalog
+//	place.go, place_retry.go      whether a command has reached the right shard; the id index
+//	txn.go, reassign.go           two-phase commit; giving an id to a document in another shard
+//	moves.go, move.go             a slot's migration: the scan that builds its steps; applying them
+//	pointintime.go                what a restore of all shards to one time needs
+//
+// # A new field of a document
+//
+// The field is part of snippet.Document, which package storage stores, and of the commands, which
+// needs a new format level (see package command). In this package:
+//
+//   - document.go: validateDocument checks it, putDocument and patchDocument set it, and
+//     documentResult returns it. Below the new level, they must do exactly what they did before.
+//   - A migration copies a document field by field, and silently loses one that is left out:
+//     pass.document in moves.go sends it, and moveDocument in move.go stores it.
+//   - If it holds users' content, purgeResult (purge.go) must clear it from stored results, and
+//     whatStays (purge_scan.go) must compare it. It counts against quotas through
+//     snippet.Document.HeaderBytes.
+//
+// RenewedMs and ExpiresMs are examples to search for.
+//
+// # A new step in a slot's migration
+//
+// Package cluster/shards drives a migration: it calls View.Moves in the old shard, and runs the
+// steps that it gets. Moves scans in phases: id index entries, documents, idempotency keys.
+//
+//   - moves.go: add a constant for the phase. A phase that scans collections goes before keyPass,
+//     and gets a branch in pass.scanCollection. Its steps either fill MoveAway and MoveHere, which
+//     are one transaction, or yield commands for the new shard in Stage, as pass.keys does.
+//   - move.go applies them. A new command needs a case in execution.command (execute.go), and a
+//     new mutation one in execution.mutate (mutate.go). Package command lists what else they need.
+//   - txn.go: documentsOf must return the ids that the old shard's part changes, so that they are
+//     locked until Finish.
+//   - shard.go: setSlots runs when a migration begins and ends, and checkAvailable says which
+//     mutations a closed shard accepts.
 package fsm

@@ -1,5 +1,3 @@
-// Package command has the commands of the replicated log, their results, and the encoding of a
-// log entry.
 package command
 
 import (

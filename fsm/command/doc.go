@@ -1,0 +1,30 @@
+// Package command has the commands of the replicated log, their results, and the encoding of a log entry. It is a leaf
+// without cgo. Package fsm decides what the commands do.
+//
+//	command.proto   all commands and results; `make proto` generates command.pb.go from it
+//	codec.go        encoding and decoding an entry; which outcomes are applied, stored, or for the router
+//	level.go        the format level of each field, and the levels at which behaviour has changed
+//	known.go        finding unknown or too new fields in encoded bytes
+//	key.go          which commands may share a log entry
+//	documentkey.go  the owner and the document keys that a mutation names
+//	slot.go         the hash slots of ids and owners
+//
+// # Changing a command
+//
+// Nodes of the previous release stop at a field that they don't know, so every new field or command needs the next
+// format level. DESIGN.md has the rules. Add it to command.proto and to newFields in level.go, raise
+// storage.FormatLevel, and use it in the golden commands of that level in codec_test.go.
+//
+// A new field of a document goes into PutDocument, into PatchDocument if a patch may change it, and into ResultDocument
+// if a write returns it. A migration sends a PutDocument inside MovedDocument, so it needs no field of its own there,
+// unless only the state machine may set the value, as with updated_ms.
+//
+// A new step in a slot's migration is a field of MoveAway and MoveHere, or a command like MoveKeys. Each shard has its
+// own format level, so the mover must check that of the new shard before it sends either.
+//
+// A new command is alone in its log entry unless ConflictKey (key.go) says otherwise, and is refused while disk space
+// is low unless cluster/exemptions.go lists it. A new mutation of one document belongs in Mutation.DocumentID (key.go)
+// and Mutation.ClientKeys (documentkey.go).
+//
+// The comment of package fsm lists the places that apply all of these.
+package command
