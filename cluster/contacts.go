@@ -8,9 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// forgetSilence is when a silent node is forgotten that this node no longer calls, because it lost
-// the leadership or the other one was removed. It is longer than any pause between two calls of a
-// leader.
+// forgetSilence is how long after the last failed call a silent node is forgotten. Calls stop when this node loses the
+// leadership or the other node is removed. It is longer than any pause between two calls of a leader.
 const forgetSilence = 30 * time.Second
 
 // contacts logs when a node has not answered Raft's calls for a while, and when it answers again.

@@ -71,7 +71,8 @@ func (g *Group) newJoinWatch() *joinWatch {
 	}
 	for _, url := range g.o.Join {
 		// Skip this node's own address: its API may not be up yet, and its identity is known.
-		if url = strings.TrimRight(url, "/"); url != strings.TrimRight(g.roster.self.HTTPAddr, "/") {
+		url = strings.TrimRight(url, "/")
+		if url != strings.TrimRight(g.roster.self.HTTPAddr, "/") {
 			w.urls = append(w.urls, url)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // leaderLog lets a leader sync its log while the followers write the same entries to theirs (Raft
-// dissertation, 10.2.1). One after the other would take twice as long.
+// dissertation, 10.2.1). Doing one after the other would take twice as long.
 //
 // The library counts the leader as soon as StoreLogs returns, so it may regard an entry as committed
 // that is not durable here yet. Nobody must see that, because after a power failure a majority might
@@ -45,7 +45,9 @@ func (l leaderLog) DeleteRange(first, last uint64) error {
 		}
 		// Sending another snapshot is faster than sending a log that is larger.
 		most := l.EntriesIn(uint64(sent.Size))
-		if last = min(last, max(sent.Index, newest-most+1)-1); first > last {
+		keepFrom := max(sent.Index, newest-most+1)
+		last = min(last, keepFrom-1)
+		if first > last {
 			return nil
 		}
 	}

@@ -43,7 +43,7 @@ type proposal struct {
 	key     command.ConflictKey
 	ms      int64 // the command's timestamp, in Unix milliseconds
 	queued  time.Time
-	size    int64 // what the gate holds for it; 0: it passed the gate
+	size    int64 // what the gate holds for it; 0: it bypassed the gate
 	// deadline is when a forwarded command expires in the queue. It is zero for local commands, which are abandoned
 	// when the context of await ends.
 	deadline time.Time
@@ -219,7 +219,7 @@ func (p *proposals) await(ctx context.Context, pr *proposal) (*command.Result, e
 		return nil, fmt.Errorf("cluster: %w: %w", contract.ErrExpired, ctx.Err())
 	}
 	select {
-	case <-pr.done: // if outcome and deadline come together, the outcome counts
+	case <-pr.done: // if the result arrives together with the deadline, prefer the result
 		return pr.result, pr.err
 	default:
 		return nil, &contract.OutcomeUnknownError{Cause: ctx.Err()}
@@ -363,7 +363,7 @@ func (p *proposals) work() {
 	}
 }
 
-// newEntry joins the commands of a batch, and lets go of their memory.
+// newEntry joins the commands of a batch, and frees their memory.
 func newEntry(batch []*proposal) []byte {
 	size := 0
 	for _, pr := range batch {
@@ -473,6 +473,6 @@ func (p *proposals) watchTransfer(ctx context.Context) {
 				"restart the process", limit))
 			return
 		}
-		_, _ = p.tick(ctx, p.replica.term()) // it is refused too while the flag is up
+		_, _ = p.tick(ctx, p.replica.term()) // it is refused too while the flag is set
 	}
 }

@@ -78,7 +78,7 @@ func (q *quorum) ask(others []raft.Server, term uint64) (result <-chan error) {
 			q.askers[s.ID] = a
 		}
 		a.wanted = q.round
-		if !a.busy { // a busy one reads wanted after its call
+		if !a.busy { // a busy asker reads wanted after its call
 			a.busy = true
 			q.tasks.run(func(ctx context.Context) { q.talk(ctx, s, a) })
 		}

@@ -251,7 +251,7 @@ func (g *reads) onReadIndex(ctx context.Context, _ *empty) (*readIndexResponse, 
 }
 
 // record keeps a successful round until its index is applied. If there are too many, it drops one in
-// the middle: the oldest is applied first, and the newest is worth most.
+// the middle: the oldest is applied first, and the newest is the freshest.
 func (g *reads) record(r *round) {
 	g.mu.Lock()
 	if len(g.ended) >= maxEnded {

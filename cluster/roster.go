@@ -102,7 +102,8 @@ func (r *roster) leader() contract.LeaderInfo {
 	info := contract.LeaderInfo{ID: id, Term: r.replica.term()}
 	if id == r.self.ID {
 		// The id remains for a moment after the role is lost.
-		if info.Self = r.replica.leads(); !info.Self {
+		info.Self = r.replica.leads()
+		if !info.Self {
 			info.ID = ""
 			return info
 		}

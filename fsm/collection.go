@@ -137,7 +137,8 @@ func (c *change) configure(op *command.PutCollection) error {
 				c.coll.Dimension, d, c.coll.Embedded)
 		default:
 			return refuse(command.Outcome_COLLECTION_CONFLICT,
-				"the dimension is %d and can't become %d while %d vectors are stored", c.coll.Dimension, d, c.coll.Embedded)
+				"the dimension is %d and can't become %d while %d vectors are stored",
+				c.coll.Dimension, d, c.coll.Embedded)
 		}
 	}
 	if op.Metric != nil {

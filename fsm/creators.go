@@ -54,7 +54,8 @@ func (c *change) recordCreator() error {
 	if n > uint64(c.f.rules.maxOwnerColls) && !c.sharding.finishing {
 		return refuse(command.Outcome_LIMIT_EXCEEDED,
 			"one owner may create %d collections, and %s %q has created %d: use one of them, or have an administrator "+
-				"create collection %q or delete another", c.f.rules.maxOwnerColls, c.scope.Type, c.scope.ID, n-1, c.name)
+				"create collection %q or delete another",
+			c.f.rules.maxOwnerColls, c.scope.Type, c.scope.ID, n-1, c.name)
 	}
 	return nil
 }

@@ -167,7 +167,11 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	if err := c.wrongShard(c.documentSlot(owner, in.GetId()), c.sys.shard.move()); err != nil {
 		return false, err
 	}
-	if err := cmp.Or(c.claimDocument(c.name, in.GetId()), c.checkUnlocked(ownerDeletionLock(c.name, owner))); err != nil {
+	if err := c.claimDocument(c.name, in.GetId()); err != nil {
+		return false, err
+	}
+	// A prepared deletion of the owner's documents has fixed its list of ids, and would miss this one.
+	if err := c.checkUnlocked(ownerDeletionLock(c.name, owner)); err != nil {
 		return false, err
 	}
 	existing, err := c.b.Document(c.coll.ID, in.GetId())
@@ -318,7 +322,7 @@ func (x *execution) moveKeys(in *command.MoveKeys) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Each key of an entry needs its own sequence number. The entry's own keys count up from 0, so these count down.
+		// Each key of an entry needs a unique sequence number. The entry's own count up from 0, so these count down.
 		x.movedKeys++
 		sequence := math.MaxUint32 - x.movedKeys
 		if err := x.b.PutIdempotency(hash, k.GetExpiresMs(), x.at.Index, sequence, row); err != nil {

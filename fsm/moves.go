@@ -53,8 +53,8 @@ func (v *View) Moves(
 		return nil, nil, err
 	}
 	p := &pass{View: v, ctx: ctx, to: to, maxBytes: maxBytes, level: level, phase: idEntryPass}
-	// A cursor is the phase (1 byte) and the name of a collection. If that collection is unfinished, a zero byte and the
-	// last id follow. The cursor of keyPass has another format: see keys.
+	// A cursor is the phase (1 byte) and the name of a collection. If that collection is unfinished, a zero byte and
+	// the last id follow. The cursor of keyPass has another format: see keys.
 	var collection string
 	if len(after) > 0 {
 		name, id, _ := bytes.Cut(after[1:], []byte{0})
@@ -95,6 +95,8 @@ func (v *View) Moves(
 
 // The phases of a scan. Id index entries move first, because moving a document away can leave an entry behind that must
 // stay. Idempotency keys move last, because this shard stores results until its documents have moved.
+//
+// The numbers occur only in the cursor, which is never stored, so a new phase may go anywhere.
 const (
 	idEntryPass = iota
 	documentPass
@@ -313,8 +315,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 			if moved, large, err = p.document(c, d); err != nil {
 				return false, err
 			}
-			// The call's first document always moves. A large one fills a call, so it waits for the next if it isn't the
-			// first.
+			// The call's first document always moves. A large one fills a call, so it must be the first.
 			movedBytes := proto.Size(moved)
 			fits := !large && size+movedBytes <= p.maxBytes
 			if size > 0 && !fits {

@@ -220,8 +220,8 @@ func (c *change) checkTargetSlot(m *command.Mutation) error {
 		// The id index entry has not moved yet, so this shard can still say where the document is.
 		return nil
 	case d != nil && !c.needsStoredRedirect(m, d, entry):
-		// The id's slot is leaving, but the document is here in its owner's slot. The new shard may have no entry for it
-		// yet, and would answer "not found". See place_retry.go for the exception.
+		// The id's slot is leaving, but the document is here in its owner's slot. The new shard may have no entry for
+		// it yet, and would answer "not found". See place_retry.go for the exception.
 		return nil
 	}
 	return wrongShard
@@ -285,8 +285,8 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 	if c.where.GetIdReleased() {
 		return cmp.Or(c.noteEntryMoved(id, owner), c.raiseRevisionAbove(c.where.GetRevision()))
 	}
-	// The command has deleted this document and puts it again for the same owner. That is a replacement, which a leaving
-	// slot allows, and the id index stays as it is.
+	// The command has deleted this document and puts it again for the same owner. That is a replacement, which a
+	// leaving slot allows, and the id index stays as it is.
 	if c.wasHere(id, &owner) {
 		return nil
 	}
@@ -300,8 +300,8 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 	}
 	targetSlot := c.targetSlot(id)
 	if wrongShard := c.wrongShard(targetSlot, c.where.GetMove()); wrongShard != nil {
-		// The document can't be created here. But WRONG_SHARD from a leaving slot tells the new shard that nothing of the
-		// id is left here, which is untrue while the id index entry has not moved.
+		// The document can't be created here. But WRONG_SHARD from a leaving slot tells the new shard that nothing of
+		// the id is left here, which is untrue while the id index entry has not moved.
 		entryIsLeaving := targetSlot == command.Slot(c.name, id) && c.hasLeavingEntry(id, current)
 		if !entryIsLeaving {
 			return wrongShard

@@ -389,7 +389,8 @@ func (x *execution) checkAvailable(m *command.Mutation) error {
 	movesDocuments := m.GetMoveAway() != nil || m.GetMoveHere() != nil
 	if x.sys.shard.closed() && !movesDocuments {
 		return refuse(command.Outcome_WRITE_CONFLICT,
-			"shard %q was recovered, and compares its documents with those of others: retry", x.sys.shard.row.GetShard())
+			"shard %q was recovered, and compares its documents with those of others: retry",
+			x.sys.shard.row.GetShard())
 	}
 	for _, r := range x.sys.shard.reserved {
 		inForce := r.GetCollection() == m.GetCollection() && r.GetUntilMs() > x.proposedMs

@@ -140,7 +140,8 @@ func (c *change) assemble(doc *snippet.Document, in *command.PutDocument) (*comm
 			return nil, err
 		}
 		if !found {
-			return nil, fmt.Errorf("fsm: chunk %d of staged document %x is missing: %w", n, d.GetId(), storage.ErrCorrupt)
+			return nil, fmt.Errorf("fsm: chunk %d of staged document %x is missing: %w",
+				n, d.GetId(), storage.ErrCorrupt)
 		}
 		whole.Snippets = append(whole.Snippets, chunk.GetSnippets()...)
 	}

@@ -268,7 +268,8 @@ func (x *execution) finish(in *command.Finish) (*command.Result, error) {
 	x.scope = ownerOf(p.GetCommand().GetScope())
 	if _, err := x.runWithOwnLimits(p.GetCommand().GetPrepare().GetMutations()); err != nil {
 		// Not %w: the caller would treat a wrapped refusal as an ordinary result, and this node would keep running.
-		return nil, fmt.Errorf("X3 violated: the prepared part of transaction %q can't be finished: %v", in.GetId(), err)
+		return nil, fmt.Errorf("X3 violated: the prepared part of transaction %q can't be finished: %v",
+			in.GetId(), err)
 	}
 	failpoint.Hit(failpoint.PartFinish)
 	return done(), nil

@@ -50,7 +50,7 @@ func (g *Gate) pollDisk(unflushed uint64) {
 	}
 	free, total, err := g.o.DiskFree()
 	if err != nil {
-		return // the last answer still counts
+		return // keep the last reading
 	}
 	mark := g.o.Mark(total)
 	left := free - min(free, unflushed)

@@ -87,7 +87,7 @@ type Gate struct {
 	// The writes in flight.
 	commands int
 	bytes    int64
-	owners   map[fair.Owner]load // the same for each owner who has any
+	owners   map[fair.Owner]load // the same, for each owner with writes in flight
 	// rate is how many writes end per second, a moving average.
 	rate           float64
 	ended          int // since polledAt
@@ -212,7 +212,8 @@ func (g *Gate) refuses(
 		if !withReserve(int64(o.MaxCommands)).Admits(int64(g.commands), own.commands, 1) {
 			return all("%d writes are in flight, the limit is %d", g.commands, o.MaxCommands)
 		}
-		if !withReserve(maxBytes).Admits(g.bytes, own.bytes, size) && g.commands > 0 { // a large one passes alone
+		// An oversized write is admitted if it is alone.
+		if !withReserve(maxBytes).Admits(g.bytes, own.bytes, size) && g.commands > 0 {
 			return all("%d bytes of writes are in flight, the limit is %d", g.bytes, maxBytes)
 		}
 	case contract.ApplyLag:

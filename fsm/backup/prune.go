@@ -26,7 +26,7 @@ type Keep struct {
 	Running []string `yaml:"-"`
 }
 
-// rule keeps the first backup of each of so many periods; 0: every one counts.
+// rule keeps the first backup of each of count periods. With a period of 0, it keeps count backups.
 type rule struct {
 	count  int
 	period time.Duration
@@ -208,13 +208,14 @@ func (s *Store) pruneLog(ctx context.Context, cluster string, from uint64, kept 
 	}
 	var remove []string
 	var thinned uint64
-	stays := false // an earlier part does
+	stays := false // whether an earlier part stays, so that removing a later one leaves a gap
 	for _, p := range log {
 		if p.Last > from || kept[p.key] {
 			stays = true
 			continue
 		}
-		if remove = append(remove, p.key); stays {
+		remove = append(remove, p.key)
+		if stays {
 			thinned = max(thinned, p.Last)
 		}
 	}

@@ -86,7 +86,8 @@ func (s *shape) check(b []byte, level uint32) error {
 		if f := s.fields[number]; f.level == 0 || f.level > level || f.wire != wire {
 			return fmt.Errorf("field %d: %w", number, ErrUnknown)
 		}
-		if n = protowire.ConsumeFieldValue(number, wire, b); n < 0 {
+		n = protowire.ConsumeFieldValue(number, wire, b)
+		if n < 0 {
 			return fmt.Errorf("%w: %v", ErrMalformed, protowire.ParseError(n))
 		}
 		if sub := s.fields[number].sub; sub != nil {

@@ -279,7 +279,8 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 func (s *Store) unpin(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pins[id]--; s.pins[id] > 0 {
+	s.pins[id]--
+	if s.pins[id] > 0 {
 		return
 	}
 	delete(s.pins, id)
