@@ -32,7 +32,7 @@ func TestBackupNode(t *testing.T) {
 	}
 }
 
-// testdata/status-previous.json is how the previous release sends this status: each field under two names.
+// testdata/status-previous.json is how the previous release sends this status.
 func TestStatusIsCompatibleWithThePreviousRelease(t *testing.T) {
 	want := wire.NodeStatus{
 		ID: "n1", RaftAddr: "r", HTTPAddr: "h", Role: "leader", Voter: true, Reachable: true, AppliedIndex: 1<<60 + 1,

@@ -319,8 +319,7 @@ type Search struct {
 	AroundSinceMs   *int64                 `protobuf:"varint,27,opt,name=around_since_ms,json=aroundSinceMs,proto3,oneof" json:"around_since_ms,omitempty"`
 	AroundBeforeMs  *int64                 `protobuf:"varint,28,opt,name=around_before_ms,json=aroundBeforeMs,proto3,oneof" json:"around_before_ms,omitempty"`
 	BaselineCosine  float64                `protobuf:"fixed64,29,opt,name=baseline_cosine,json=baselineCosine,proto3" json:"baseline_cosine,omitempty"`
-	// A coordinator searches again without these if a shard refuses them. They ask for Counts.turns and the fields after
-	// it, for CandidateList.traits and for Response.understood.
+	// These ask for Counts.turns and the fields after it, for CandidateList.traits and for Response.understood.
 	Understand         bool   `protobuf:"varint,40,opt,name=understand,proto3" json:"understand,omitempty"`
 	OnlyUnderstand     bool   `protobuf:"varint,41,opt,name=only_understand,json=onlyUnderstand,proto3" json:"only_understand,omitempty"`
 	VectorWithoutNames bool   `protobuf:"varint,42,opt,name=vector_without_names,json=vectorWithoutNames,proto3" json:"vector_without_names,omitempty"`
