@@ -8,6 +8,7 @@
 //	key.go          which commands may share a log entry
 //	documentkey.go  the owner and the document keys that a mutation names
 //	slot.go         the hash slots of ids and owners
+//	shards.go       the structs that packages fsm and cluster/shards exchange, such as a migration's step
 //
 // # Changing a command
 //
@@ -20,7 +21,8 @@
 // unless only the state machine may set the value, as with updated_ms.
 //
 // A new step in a slot's migration is a field of MoveAway and MoveHere, or a command like MoveKeys. Each shard has its
-// own format level, so the mover must check that of the new shard before it sends either.
+// own format level, so a migration waits until both shards have the one that its steps need. For a new step, and for
+// a new field of a document, raise migrationLevel in cluster/shards/migrate_level.go.
 //
 // A new command is alone in its log entry unless ConflictKey (key.go) says otherwise, and is refused while disk space
 // is low unless cluster/exemptions.go lists it. A new mutation of one document belongs in Mutation.DocumentID (key.go)
