@@ -360,9 +360,34 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 		return err
 	}
 	p := write.NewProposal(b, m)
+	result, err := im.submit(ctx, waits, p)
+	if err != nil {
+		return err
+	}
+	if err := apierr.Refusal(result, false); err != nil {
+		return err
+	}
+	line.result.Status = appliedStatus[result.GetOutcome()]
+	line.result.Revision = result.GetDocument().GetRevision()
+	line.result.VectorReport = p.Vectors
+	return nil
+}
+
+// submit proposes the command of a line. It waits out overload and write conflicts for up to settings.ImportRetry, and
+// rate limits for any length of time.
+func (im *importRun) submit(ctx, waits context.Context, p *write.Proposal) (*command.Result, error) {
 	s := im.x.s
-	giveUp := time.Now().Add(s.opts.ImportRetry)
-	for attempt := 0; ; attempt++ {
+	retryUntil := time.Now().Add(s.opts.ImportRetry)
+	whileBusy := func(attempt int, result *command.Result, err error) (time.Duration, bool) {
+		retryAfter, busy := write.Busy(result, err)
+		if !busy || time.Now().After(retryUntil) {
+			return 0, false
+		}
+		s.metrics.importRetry.Inc()
+		longest := min(max(write.Backoff(attempt), retryAfter), write.MaxBackoff)
+		return rand.N(longest), true
+	}
+	attempts := write.Retry(waits, whileBusy, func() (*command.Result, error) {
 		var result *command.Result
 		err := transport.WaitTurn(waits, im.turn, func() (err error) {
 			// Acquire takes a free place even if waits has ended.
@@ -372,36 +397,15 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 			result, err = im.propose(ctx, p)
 			return err
 		})
-		var overload *contract.OverloadError
-		switch {
-		case errors.Is(err, transport.ErrGaveUp):
-			return gaveUp(waits)
-		case err == nil:
-			if !result.GetOutcome().Kept() && time.Now().Before(giveUp) {
-				break // it asks to be repeated
-			}
-			if err := apierr.Refusal(result, false); err != nil {
-				return err
-			}
-			line.result.Status = appliedStatus[result.GetOutcome()]
-			line.result.Revision = result.GetDocument().GetRevision()
-			line.result.VectorReport = p.Vectors
-			return nil
-		case !errors.As(err, &overload) || time.Now().After(giveUp):
-			return err
-		}
-		s.metrics.importRetry.Inc()
-		backoff := write.Backoff(attempt)
-		if overload != nil {
-			backoff = min(max(backoff, overload.RetryAfter), write.MaxBackoff)
-		}
-		if !contract.Pause(waits, rand.N(backoff)) {
-			return gaveUp(waits)
-		}
+		return result, err
+	})
+	if attempts.Interrupted || errors.Is(attempts.Err, transport.ErrGaveUp) {
+		return nil, gaveUp(waits)
 	}
+	return attempts.Result, attempts.Err
 }
 
-// propose is one attempt. It gives back the line's place in Server.imported.
+// propose is one attempt. It gives back the line's place in service.imported.
 func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.Result, error) {
 	defer im.x.s.imported.Release(fair.OwnerOf(ctx), 1)
 	ctx, cancel := context.WithTimeout(ctx, im.x.timeout)

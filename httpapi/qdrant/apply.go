@@ -23,22 +23,26 @@ const (
 	batchPoints = snippet.MaxBatch / 2
 )
 
-// apply proposes one command until its outcome is known. propose must build the same command each time. Qdrant's clients
-// send no idempotency key, so the command gets a random one, with which it is applied once.
+// apply proposes one command until its outcome is known. propose must build the same command each time. Qdrant's
+// clients send no idempotency key, so the command gets a random one, with which it is applied once.
 func (r *Request) apply(ctx context.Context, propose func() (*command.Result, error)) error {
 	key := "qdrant/" + rand.Text()
 	hash := sha256.Sum256([]byte(key))
 	r.Write.Idempotency = &command.Idempotency{Key: key, RequestHash: hash[:], RequestId: r.Write.ID}
-	unknown := false
-	err := r.retry(ctx, func() error {
+	attempts := write.Retry(ctx, r.retryPolicy(), func() (*command.Result, error) {
+		// A builder collects the vectors of its mutations, so each attempt needs a new one.
 		r.Write.Build = r.Write.NewBuilder(ctx)
-		_, err := propose()
-		unknown = unknown || err != nil && contract.Outcome(err) == contract.OutcomeUnknown
-		return err
+		return propose()
 	})
-	r.changed = r.changed || err == nil
+	err := attempts.Err
+	if err == nil {
+		r.changed = true
+		return nil
+	}
 	// Only a result of the state machine, which it keeps under the key, says what became of an earlier attempt.
-	if _, refused := errors.AsType[*apierr.Error](err); err != nil && unknown && (!refused || transient(err)) {
+	_, refused := errors.AsType[*apierr.Error](err)
+	conclusive := refused && !transient(err)
+	if attempts.MaybeApplied && !conclusive {
 		return &contract.OutcomeUnknownError{
 			Cause: err, Detail: "this node can't tell whether the write will be applied; repeat the request",
 		}

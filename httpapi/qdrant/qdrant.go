@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
@@ -109,34 +110,40 @@ func (r *Request) flush() error {
 // view calls read with a view. It starts over after an election, unless a part of the response has been sent.
 func (r *Request) view(ctx context.Context, read func(View) error) error {
 	start := len(r.out)
-	return r.retry(ctx, func() error {
+	attempts := write.Retry(ctx, r.retryPolicy(), func() (*command.Result, error) {
 		r.out = r.out[:start]
 		v, err := r.Open(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		defer v.Close()
-		return read(v)
+		return nil, read(v)
 	})
+	return attempts.Err
 }
 
-// retry repeats an attempt while it fails for a reason that passes. Qdrant's clients know one address, and don't retry.
-func (r *Request) retry(ctx context.Context, attempt func() error) error {
-	for until := time.Now().Add(electionWait); ; {
-		err := attempt()
-		if err == nil || r.sent {
-			return err
+// retryPolicy repeats a read or a write for up to electionWait while its error is transient. Qdrant's clients know one
+// address, and don't retry.
+func (r *Request) retryPolicy() write.RetryPolicy {
+	retryUntil := time.Now().Add(electionWait)
+	return func(_ int, _ *command.Result, err error) (time.Duration, bool) {
+		if err == nil {
+			return 0, false
+		}
+		if r.sent {
+			// The client has the beginning of the response, which another attempt would send again.
+			return 0, false
 		}
 		pause := retryPause
-		if overload, ok := errors.AsType[*contract.OverloadError](err); ok && r.changed {
+		overload, overloaded := errors.AsType[*contract.OverloadError](err)
+		switch {
+		case overloaded && r.changed:
 			// A write that has been admitted is slowed down instead of being left half done.
 			pause = max(pause, overload.RetryAfter)
-		} else if !transient(err) || time.Now().After(until) {
-			return err
+		case !transient(err), time.Now().After(retryUntil):
+			return 0, false
 		}
-		if !contract.Pause(ctx, pause+rand.N(retryPause)) {
-			return err
-		}
+		return pause + rand.N(retryPause), true
 	}
 }
 

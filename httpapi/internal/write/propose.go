@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -191,12 +190,3 @@ func (w *Writer) LastWrite() uint64 {
 	}
 	return w.written.Load()
 }
-
-// Backoff returns the longest pause after the attempt with that number, counted from 0, while the node is overloaded.
-func Backoff(attempt int) time.Duration { return min(minBackoff<<min(attempt, 8), MaxBackoff) }
-
-// minBackoff and MaxBackoff bound the results of Backoff.
-const (
-	minBackoff = 50 * time.Millisecond
-	MaxBackoff = 5 * time.Second
-)

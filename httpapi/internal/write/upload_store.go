@@ -260,25 +260,25 @@ func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error)
 // submit proposes a command. Until the request's deadline, it waits out overload, rate limits and write conflicts.
 func (u *upload) submit(ctx context.Context, p *Proposal) (*command.Result, error) {
 	o := u.o
-	for attempt := 0; ; attempt++ {
+	untilDeadline := func(attempt int, result *command.Result, err error) (time.Duration, bool) {
+		retryAfter, busy := Busy(result, err)
+		if !busy {
+			return 0, false
+		}
+		pause := max(rand.N(Backoff(attempt)), retryAfter)
+		// A pause beyond the deadline would only delay the refusal.
+		deadline, _ := ctx.Deadline()
+		return pause, time.Until(deadline) > pause
+	}
+	attempts := Retry(ctx, untilDeadline, func() (*command.Result, error) {
 		result, err := o.Submit(ctx, p)
 		o.w.opts.Metrics.Failed(err)
-		overload, overloaded := errors.AsType[*contract.OverloadError](err)
-		conflict := err == nil && !result.GetOutcome().Kept()
-		if conflict || overloaded && contract.Outcome(err) == contract.OutcomeNotApplied {
-			pause := rand.N(Backoff(attempt))
-			if overloaded {
-				pause = max(pause, overload.RetryAfter)
-			}
-			if deadline, _ := ctx.Deadline(); time.Until(deadline) > pause && contract.Pause(ctx, pause) {
-				continue
-			}
-		}
-		if err == nil {
-			o.Index, o.Term = result.GetIndex(), result.GetTerm()
-		}
 		return result, err
+	})
+	if attempts.Err == nil {
+		o.Index, o.Term = attempts.Result.GetIndex(), attempts.Result.GetTerm()
 	}
+	return attempts.Result, attempts.Err
 }
 
 // stepKey returns the idempotency key of the next step; nil if the request has none. The first step has the request's
