@@ -60,6 +60,11 @@ type Backend interface {
 	Tokens() []*command.Token
 }
 
+// formatLeveler is a Backend that knows the format level of this node's shard.
+type formatLeveler interface {
+	FormatLevel() uint32
+}
+
 // Embedders are the models that make vectors of texts.
 type Embedders interface {
 	Names() []string

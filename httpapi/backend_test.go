@@ -31,6 +31,9 @@ type backend struct {
 	// leads is the node that this one reads and proposes at; nil: itself.
 	leads *backend
 
+	// level, if not 0, is the format level that the node reports. The state machine stays at the newest.
+	level uint32
+
 	// onPropose runs before a proposal; its error becomes the proposal's.
 	onPropose func(ctx context.Context, c *command.Command) error
 	// onAdmit answers AdmitWrite; nil admits everything.
@@ -112,6 +115,9 @@ func (b *backend) ProposeFor(ctx context.Context, w contract.Write, c *command.C
 func (b *backend) DefaultQuota() *command.Quota { return b.state.DefaultQuota() }
 
 func (b *backend) FormatLevel() uint32 {
+	if b.level != 0 {
+		return b.level
+	}
 	level, _ := b.state.Level()
 	return level
 }

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/julep"
@@ -216,30 +214,6 @@ func TestManyOwnersWithOneID(t *testing.T) {
 	}
 	if n.namesIn(t, "GET", memories+"/docs?id=q&id="+id+"&id=p", "") != "q/ q/ann q/bob "+all+" p/ p/ann p/bob" {
 		t.Error("the multi-get has other documents")
-	}
-}
-
-// Below the format level for staging, a large file is stored by a put and several appends, all of which must reach the
-// same owner's document.
-func TestOwnersUploadTheSameLargeFile(t *testing.T) {
-	n, appends := startMemories(t), 0
-	n.onPropose = func(_ context.Context, c *command.Command) error {
-		if c.GetMutation().GetAppendSnippets() != nil {
-			appends++
-		}
-		if proto.Size(c) > command.MaxEntryBytes {
-			return fmt.Errorf("%w: %w", contract.ErrTooLarge, command.ErrLevel)
-		}
-		return nil
-	}
-	for _, owner := range []string{ofAnn, ofBob} {
-		var result wire.FileResult
-		n.want(t, 200, &result, "POST", memories+"/files?name=p.txt&"+owner, longText(25_000))
-		var doc wire.Document
-		n.want(t, 200, &doc, "GET", memories+"/docs/"+result.IDs[0]+"?"+owner, "")
-		if result.Failed != 0 || doc.SnippetCount != result.Snippets || appends == 0 {
-			t.Errorf("the document has %d snippets after %+v", doc.SnippetCount, result)
-		}
 	}
 }
 

@@ -123,22 +123,30 @@ func TestAReturningVectorMeetsTheCollectionAsItIsThen(t *testing.T) {
 	check("an ordinary write", "client")
 }
 
-func TestAVectorComesBackDuringAnUpgrade(t *testing.T) {
+func TestAMarkedVectorIsRefusedBelowItsFormatLevel(t *testing.T) {
 	n := startNode(t, func(o *settings) { o.Embedders = unlimitedModels{} })
+	n.want(t, 201, nil, "PUT", notes, `{"embedder":"a"}`)
+	n.want(t, 201, nil, "PUT", notes+"/docs/d", exportedLine(`"vector":[1,0,0],"model":"a","embedded_by":"embedder"`))
+	n.level = command.ByEmbedderLevel - 1
 	n.onPropose = func(_ context.Context, c *command.Command) error {
 		if _, err := command.Encode(c, command.ByEmbedderLevel-1); err != nil {
 			return &contract.NotAppliedError{Cause: err}
 		}
 		return nil
 	}
-	for _, tt := range [][3]string{{"a", "embedder", "none"}, {"", "embedder", "client"}, {"a", "client", "client"}} {
-		n.want(t, 201, nil, "PUT", notes, fmt.Sprintf(`{"embedder":%q}`, tt[0]))
-		n.want(t, 201, nil, "PUT", notes+"/docs/d",
-			exportedLine(`"vector":[1,0,0],"model":"a","embedded_by":"`+tt[1]+`"`))
-		if got := n.vectorOf(t); got != tt[2] {
-			t.Errorf("%v: the vector is %s", tt, got)
+	for _, whose := range []string{"embedder", "client"} {
+		line := exportedLine(`"vector":[1,0,0],"model":"a","embedded_by":"` + whose + `"`)
+		p := n.want(t, 503, nil, "PUT", notes+"/docs/d", line).problem(t)
+		if p.Outcome != "not_applied" || !strings.Contains(p.Detail, "finish the upgrade") {
+			t.Errorf("a vector of the %s: %+v", whose, p)
 		}
-		n.want(t, 204, nil, "DELETE", notes, "")
+	}
+	if got := n.vectorOf(t); got != "" {
+		t.Errorf("a read has the mark %s, so a client can't write it back", got)
+	}
+	n.level = command.ByEmbedderLevel
+	if got := n.vectorOf(t); got != "embedder" {
+		t.Errorf("after the refusals, the vector is %s", got)
 	}
 }
 

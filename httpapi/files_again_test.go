@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -253,6 +255,37 @@ func TestAnUploadSaysThatALongTextIsAMixture(t *testing.T) {
 		if !strings.Contains(string(a.body), "two versions") {
 			t.Errorf("%v: %s", fault, a.body)
 		}
+	}
+}
+
+func TestALargeUploadBelowTheLevelForStagingChangesNothing(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=a.txt", "old")
+	n.upload(t, "name=b.md", twoParts("old", "old"))
+	n.level = command.StagingLevel - 1
+	n.onPropose = func(_ context.Context, c *command.Command) error {
+		if proto.Size(c) > command.MaxEntryBytes {
+			return fmt.Errorf("%w: %w", contract.ErrTooLarge, command.ErrLevel)
+		}
+		return nil
+	}
+	before, _ := n.AppliedPosition()
+	for name, text := range map[string]string{
+		"a.txt": longText(25_000),
+		"b.md":  twoParts(strings.Repeat("new ", 60), "new"), // its second document would fit
+	} {
+		p := n.want(t, 413, nil, "POST", filesPath+"?sync=true&name="+name, text).problem(t)
+		if p.Outcome != "not_applied" || !strings.Contains(p.Detail, "upload the file again") {
+			t.Errorf("%s: %+v", name, p)
+		}
+		if after, _ := n.AppliedPosition(); after != before {
+			t.Errorf("%s: the log has grown from %d to %d entries", name, before, after)
+		}
+	}
+	large := `{"id":"large","content":[` + strings.Repeat(`"`+strings.Repeat("x", 900<<10)+`",`, 3) + `"x"],"title":""}`
+	got := n.upload(t, "name=c.ndjson", large+"\n"+`{"id":"small","content":["x"]}`)
+	if !slices.Equal(got.IDs, []string{"small"}) || got.Failed != 1 || got.Failures[0].Code != wire.CodeDocumentTooLarge {
+		t.Errorf("a file with a large and a small document: %+v", got)
 	}
 }
 

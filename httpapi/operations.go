@@ -47,6 +47,7 @@ func (s *service) connectOperations() {
 		DefaultEmbedder: o.DefaultEmbedder,
 		Parser:          o.Parser,
 		Sharded:         s.sharded,
+		BelowLevel:      s.belowLevel,
 		MaxTimeout:      o.MaxTimeout,
 		Memory:          s.memory,
 		Metrics:         writeMetrics{s},

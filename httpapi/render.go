@@ -85,12 +85,14 @@ func (c *call) renderSnippet(s *snippet.Snippet) wire.Snippet {
 	return out
 }
 
-// embeddedBy says who has made a snippet's vector. A vector without a model needs no mark, because it is never taken
-// for an embedder's. None has one during an upgrade, when the client may write it back to a node that refuses it.
+// embeddedBy says who has made a snippet's vector, or returns "" for no mark.
 func (s *service) embeddedBy(stored *snippet.Snippet) string {
-	b, ok := s.backend.(interface{ FormatLevel() uint32 })
 	switch {
-	case !stored.Embedded || stored.Model == "" || ok && b.FormatLevel() < command.ByEmbedderLevel:
+	case !stored.Embedded || stored.Model == "":
+		// A vector without a model needs no mark, because it is never taken for an embedder's.
+		return ""
+	case s.belowLevel(command.ByEmbedderLevel):
+		// Clients write back what they have read, and at this level the shard would refuse a write with the mark.
 		return ""
 	case stored.ByEmbedder:
 		return wire.EmbeddedByEmbedder

@@ -53,5 +53,12 @@ func (s *service) forwardsTo() (leader contract.LeaderInfo, forwards bool) {
 	return leader, !leader.Self
 }
 
+// belowLevel reports whether this node's shard has not reached a format level yet. A backend that doesn't tell its
+// level is taken to have the newest.
+func (s *service) belowLevel(level uint32) bool {
+	b, ok := s.backend.(formatLeveler)
+	return ok && b.FormatLevel() < level
+}
+
 // sharded reports whether the cluster has several shards.
 func (s *service) sharded() bool { return s.opts.Shards != nil && s.opts.Shards() }

@@ -88,7 +88,8 @@ var sentinels = []struct {
 		"this node is alone in its cluster, and the nodes at its join addresses belong to another one; ask one of those. " +
 			"Its operator must correct --join, or empty its data directory and restart it"},
 	{contract.ErrToken, wire.CodeUnauthorized, "the token was revoked or has expired, or the cluster now needs one"},
-	// Before ErrLevel: until an upgrade is finished, a large document gets the response that clients know.
+	// Below command.StagingLevel, the error of a large put is both ErrTooLarge and ErrLevel. ErrTooLarge comes first,
+	// because clients respond to its 413 by writing the document in parts.
 	{contract.ErrTooLarge, wire.CodeDocumentTooLarge,
 		"a batch has at most 2 MiB as stored, and so has any other write but the put of one document, " +
 			"which may have 64 MiB once all nodes are upgraded. Write less at once, put a large document on its own, " +

@@ -111,9 +111,9 @@ func (w *Writer) hasClientVectors(p *Proposal, embedder string) bool {
 	return slices.ContainsFunc(p.vectors.slots, func(v vectorSlot) bool { return !w.isEmbedders(&v, coll) })
 }
 
-// resolveProvenance marks the embedders' vectors in the command or leaves them out, and fills p.Vectors. Without
-// mayMark, the command stays below command.ByEmbedderLevel. It may be called again for the same proposal.
-func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark bool) error {
+// resolveProvenance marks the embedders' vectors in the command or leaves them out, and fills p.Vectors. It may be
+// called again for the same proposal. A shard below command.ByEmbedderLevel refuses a command with marks.
+func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 	p.Vectors = wire.VectorReport{}
 	if err := o.findTitles(ctx, p); err != nil {
 		return err
@@ -127,9 +127,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark 
 		}
 		v.dropped, v.snippet.Model, v.snippet.ByEmbedder = false, v.model, nil
 		if v.embeddedBy == wire.EmbeddedByClient {
-			if mayMark {
-				v.snippet.ByEmbedder = new(false)
-			}
+			v.snippet.ByEmbedder = new(false)
 			continue
 		}
 		if states == nil {
@@ -144,7 +142,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark 
 			}
 		}
 		// An owner's claim is never believed, because it would make any data free of quota.
-		believed := mayMark && o.Scope.IsZero() && !v.edited()
+		believed := o.Scope.IsZero() && !v.edited()
 		switch coll := &states[v.changes]; {
 		case !o.w.isEmbedders(v, coll):
 			if coll.Embedder != "" {
@@ -217,13 +215,6 @@ func (o *Operation) storedTitle(ctx context.Context, collection string, key snip
 		return "", err
 	}
 	return d.Title, nil
-}
-
-// marksVectors reports whether a command needs command.ByEmbedderLevel.
-func (p *Proposal) marksVectors() bool {
-	return slices.ContainsFunc(p.vectors.slots, func(v vectorSlot) bool {
-		return v.snippet != nil && v.snippet.ByEmbedder != nil
-	})
 }
 
 // collectionStates returns the embedder and the stored vectors of a collection before each change that a command makes

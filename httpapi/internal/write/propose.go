@@ -78,8 +78,7 @@ func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, 
 // Submit sends a command through the log, limited to the documents that the request may
 // touch. If the collection's metric changes while the vectors are prepared, it prepares and
 // proposes them once more. Likewise, it makes the documents' keys again if the collection
-// has the other kind of ids than this node assumed. During an upgrade it repeats a command without the
-// marks on its vectors.
+// has the other kind of ids than this node assumed.
 //
 // Unlike Propose, it returns a refusal as a result, and leaves the receipt alone, so it may be called concurrently.
 func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, error) {
@@ -99,9 +98,9 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	state := contract.Consistency{Level: contract.Local}
-	for metricRetried, idsRetried, mayMark := false, false, true; ; {
+	for metricRetried, idsRetried := false, false; ; {
 		setKeys(p.command, perOwner)
-		if err := o.resolveProvenance(ctx, p, mayMark); err != nil {
+		if err := o.resolveProvenance(ctx, p); err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
 		}
 		if err := w.prepareVectors(ctx, p, state); err != nil {
@@ -120,9 +119,6 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 			metricRetried, state = true, contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
 		case err == nil && outcome == command.Outcome_IDS_CONFLICT && !idsRetried:
 			idsRetried, perOwner = true, !perOwner
-		case errors.Is(err, command.ErrLevel) && contract.Outcome(err) == contract.OutcomeNotApplied &&
-			p.marksVectors():
-			mayMark = false
 		default:
 			return result, err
 		}

@@ -198,7 +198,7 @@ func (u *upload) nothingStored() error {
 	first := u.result.Failures[0]
 	what := fmt.Sprintf("no document of the file %.200q was stored (%d refused); %s: %s",
 		u.file.Name, u.result.Failed, cmp.Or(first.ID, fmt.Sprint("number ", first.Number)), first.Detail)
-	if u.applied > 0 { // the beginning of a large document: see putAndAppend
+	if u.applied > 0 { // storeContinued could not delete all that it had created of a refused text
 		return &contract.OutcomeUnknownError{Cause: errors.New(what), Detail: what}
 	}
 	return &apierr.Error{Code: first.Code, Detail: what, Quota: u.firstQuota}

@@ -101,12 +101,17 @@ func (u *upload) storeItems(ctx context.Context) error {
 
 // storeContinued stores the documents of one long text, last to first: see importer.Document.IsContinuedIn.
 func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) error {
-	if err := u.checkRoom(ctx, docs); isDocumentFault(err) {
+	err := u.checkLevel(docs)
+	if err == nil {
+		err = u.checkRoom(ctx, docs)
+	}
+	if isDocumentFault(err) {
 		for _, doc := range docs {
 			u.refused(doc, err)
 		}
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	var created []*command.FoundDocument
@@ -154,11 +159,28 @@ func mixture(id string) string {
 		"two versions", id)
 }
 
-// putWhole stores one document of any size. Without an error, the result is nil if that took several steps.
+// errNeedsStaging refuses a document that is larger than a log entry in a shard below command.StagingLevel. It is one
+// of the documentFaults, so the file's other documents are stored.
+var errNeedsStaging = apierr.New(wire.CodeDocumentTooLarge, "",
+	"a document above 2 MiB needs format level %d, which the cluster reaches once all of its nodes are up and run "+
+		"this release; start or upgrade the others (see snipctl status), and upload the file again", command.StagingLevel)
+
+// checkLevel refuses a long text whose large documents the cluster can't store yet. The shard would refuse them too,
+// but only after the text's last document, which may be small, has replaced the end of the stored version. With several
+// shards, the level of this node's shard stands for the others.
+func (u *upload) checkLevel(docs []*importer.Document) error {
+	large := func(doc *importer.Document) bool { return doc.Bytes > command.MaxEntryBytes }
+	if u.o.w.opts.BelowLevel(command.StagingLevel) && slices.ContainsFunc(docs, large) {
+		return errNeedsStaging
+	}
+	return nil
+}
+
+// putWhole stores one document of any size, in one step.
 func (u *upload) putWhole(ctx context.Context, doc *importer.Document) (*command.Result, error) {
 	result, err := u.put(ctx, doc.Whole())
 	if errors.Is(err, contract.ErrTooLarge) && errors.Is(err, command.ErrLevel) {
-		return nil, u.putAndAppend(ctx, doc)
+		return nil, errNeedsStaging
 	}
 	return result, err
 }
@@ -297,7 +319,7 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 	h.Write(u.o.Idempotency.GetRequestHash())
 	for _, m := range mutationsOf(cmd) {
 		fmt.Fprintf(h, "%q", string(m.DocumentKey()))
-		for _, s := range slices.Concat(m.GetPutDocument().GetSnippets(), m.GetAppendSnippets().GetSnippets()) {
+		for _, s := range m.GetPutDocument().GetSnippets() {
 			h.Write(s.GetContentHash())
 		}
 	}

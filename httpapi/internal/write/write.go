@@ -77,6 +77,8 @@ type Options struct {
 	Parser *parser.Pool
 	// Sharded reports whether the cluster has several shards.
 	Sharded func() bool
+	// BelowLevel reports whether this node's shard has not reached a format level yet.
+	BelowLevel func(level uint32) bool
 	// MaxTimeout bounds the splitting of one text.
 	MaxTimeout time.Duration
 	Memory     Memory
