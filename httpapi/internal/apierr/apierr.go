@@ -66,8 +66,8 @@ func BadParameter(name string, err error) error {
 	return New(wire.CodeInvalidParameter, name, "%s", Translate(err).Detail)
 }
 
-// sentinels are the errors without fields. What they wrap, or are wrapped in, is not
-// shown: it may name paths or addresses. The first match counts.
+// sentinels are the errors without fields. Clients get only the text in this table, because that of the error may name
+// paths or addresses. The first match counts, so an error comes before those that it wraps.
 var sentinels = []struct {
 	is     error
 	code   wire.Code
@@ -100,7 +100,8 @@ var sentinels = []struct {
 		"an upgrade is in progress: another node runs an older release, which doesn't support this request; " +
 			"try again when that node has been upgraded"},
 	{contract.ErrShutdown, wire.CodeNotReady, "this node is stopping; ask another node"},
-	{contract.ErrTooStale, wire.CodeTooStale, "this node's state is older than max_staleness, and did not catch up in time"},
+	{contract.ErrTooStale, wire.CodeTooStale,
+		"this node's state is older than max_staleness, and did not catch up in time"},
 	{contract.ErrBehind, wire.CodeBehind,
 		"this node did not reach the state that the read needs before the deadline; ask another node, " +
 			"or read what this one has with consistency=local"},
@@ -140,7 +141,7 @@ func Translate(err error) *Error {
 		switch e.Reason {
 		case contract.RateLimited:
 			code = wire.CodeRateLimited
-		case contract.TxnLocked:
+		case contract.TxnLocked: // the transaction that has the lock waits for a shard, so this node isn't overloaded
 			code = wire.CodeNoLeader
 		}
 		return &Error{Code: code, Reason: string(e.Reason), Detail: e.Detail, RetryAfter: e.RetryAfter}
@@ -173,7 +174,8 @@ func Translate(err error) *Error {
 // TranslateWrite translates the error of a write that may have reached the log, and returns its outcome:
 // unknown, unless the error states that nothing was applied.
 func TranslateWrite(err error) (e *Error, outcome string) {
-	e, outcome = Translate(err), contract.Outcome(err)
+	e = Translate(err)
+	outcome = contract.Outcome(err)
 	if outcome == contract.OutcomeUnknown && e.Code != wire.CodeOutcomeUnknown {
 		e = Translate(&contract.OutcomeUnknownError{Cause: err})
 	}

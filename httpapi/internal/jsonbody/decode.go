@@ -43,11 +43,11 @@ func decodeContent(d *jsontext.Decoder, content *wire.Content) error {
 	case '[':
 		return json.UnmarshalDecode(d, (*[]string)(content))
 	}
-	return errors.ErrUnsupported // UnmarshalJSON goes on
+	return errors.ErrUnsupported // the decoder falls back on Content.UnmarshalJSON
 }
 
 // Decode decodes a body that must be one JSON object: no unknown field, no
-// wrong type, nothing behind it. The error is an apierr.Error that names the
+// wrong type, nothing after it. The error is an apierr.Error that names the
 // field at fault, if there is one.
 func Decode(body []byte, into any) error {
 	body = bytes.TrimPrefix(body, []byte("\uFEFF")) // files from Windows begin with it

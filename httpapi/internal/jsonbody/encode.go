@@ -52,16 +52,22 @@ func AppendText(b []byte, text string) []byte {
 	}
 }
 
-// plainLength returns how many bytes come before the first one that JSON escapes. It looks at eight at a time: the
-// high bit of each byte in found is set if that byte is a control character, a quote or a backslash. Bytes after the
-// first such one may be wrong.
+// plainLength returns how many bytes come before the first one that JSON escapes. It tests eight at a time in one word
+// (SWAR): the high bit of each byte in found is set if that byte is a control character, a quote or a backslash. A
+// borrow may set wrong bits, but only after the first such byte.
 func plainLength(text string) int {
 	const each = 0x0101010101010101
 	i := 0
 	for ; i+8 <= len(text); i += 8 {
 		w := binary.LittleEndian.Uint64([]byte(text[i:]))
-		found := (w - ' '*each) | (w ^ '"'*each - each) | (w ^ '\\'*each - each)
-		if found &= ^w & (0x80 * each); found != 0 {
+		// A subtraction sets the high bit of each byte that underflows. The XOR turns the wanted byte into 0 first.
+		control := w - ' '*each
+		quote := (w ^ '"'*each) - each
+		backslash := (w ^ '\\'*each) - each
+		// Bytes outside ASCII have their high bit set anyway, and need no escape.
+		ascii := ^w & (0x80 * each)
+		found := (control | quote | backslash) & ascii
+		if found != 0 {
 			return i + bits.TrailingZeros64(found)/8
 		}
 	}

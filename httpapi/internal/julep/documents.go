@@ -127,7 +127,7 @@ func WriteDoc(w Response, d *snippet.Document, withVectors bool) error {
 	return nil
 }
 
-// Find is l.Document for a path that can't name an owner. With ids per owner, it finds the document of
+// Find is Lookup.Document for a path that can't name an owner. With ids per owner, it finds the document of
 // any owner, provided that only one has the id. That holds for the ids that Create generates.
 func Find(
 	ctx context.Context, v query.View, l query.Lookup, id string,
@@ -232,7 +232,7 @@ func DeleteMany(
 	for more {
 		var ids []string
 		ids, more, err = o.DeleteFound(ctx, snippet.ListQuery{Owner: o.Scope, Filter: filter}, requestHash)
-		if err != nil && len(deleted) > 0 {
+		if err != nil && len(deleted) > 0 { // earlier rounds were applied, so the request must not say not_applied
 			return nil, &contract.OutcomeUnknownError{
 				Cause:  err,
 				Detail: fmt.Sprintf("%d documents are deleted, and some may be left; repeat the request", len(deleted)),

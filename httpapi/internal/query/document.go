@@ -40,7 +40,12 @@ func (l Lookup) Key(coll *snippet.Collection, id string) snippet.Key {
 
 // Missing reports whether the document counts as absent for the request.
 func (l Lookup) Missing(d *snippet.Document) bool {
-	return d == nil || !l.Owner.IsZero() && d.Owner != l.Owner || d.ExpiredAt(l.NowMs)
+	if d == nil {
+		return true
+	}
+	ofAnotherOwner := !l.Owner.IsZero() && d.Owner != l.Owner
+	// An expired document is stored until the leader removes it.
+	return ofAnotherOwner || d.ExpiredAt(l.NowMs)
 }
 
 // Document returns the document with an id, or an error with wire.CodeNotFound.
@@ -64,7 +69,8 @@ func DocumentsFrom(
 	ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery, offset int,
 ) ([]snippet.Document, error) {
 	var found []snippet.Document
-	for limit := q.Limit; ; {
+	limit := q.Limit
+	for {
 		q.Limit = min(offset+limit-len(found), snippet.MaxPage)
 		page, err := Documents(ctx, v, coll, q)
 		if err != nil {

@@ -44,8 +44,10 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		return nil, apierr.Field("ids", "is empty: leave it out to search all documents")
 	}
 	q.IDs = in.IDs
-	q.UpdatedSince, q.UpdatedBefore = timeBound(in.UpdatedSince), timeBound(in.UpdatedBefore)
-	q.CreatedSince, q.CreatedBefore = timeBound(in.CreatedSince), timeBound(in.CreatedBefore)
+	q.UpdatedSince = timeBound(in.UpdatedSince)
+	q.UpdatedBefore = timeBound(in.UpdatedBefore)
+	q.CreatedSince = timeBound(in.CreatedSince)
+	q.CreatedBefore = timeBound(in.CreatedBefore)
 	if q.RecencyMs, err = halfLifeMs(in.Recency); err != nil {
 		return nil, err
 	}
@@ -57,7 +59,7 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 	}
 	if in.Limit != nil {
 		q.Limit = *in.Limit
-		if q.Limit == 0 { // to Normalize, 0 is the default
+		if q.Limit == 0 { // Normalize would take 0 for an absent limit, and set the default
 			return nil, apierr.Field("limit", "must be 1 to %d, it is 0", snippet.MaxHits)
 		}
 	}
@@ -76,9 +78,12 @@ func halfLifeMs(text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	duration, factor := text, int64(1)
+	duration := text
+	factor := int64(1)
 	if days, ok := strings.CutSuffix(text, "d"); ok && strings.Trim(days, "0123456789.") == "" {
-		duration, factor = days+"h", 24
+		// time.ParseDuration knows no days, so the number is parsed as hours and multiplied.
+		duration = days + "h"
+		factor = 24
 	}
 	d, err := time.ParseDuration(duration)
 	if err != nil || d < time.Millisecond {
@@ -104,7 +109,8 @@ func searchVector(in *wire.SearchInput) (snippet.Vector, error) {
 	if in.Vector != nil && in.VectorBase64 != "" {
 		return nil, apierr.Field("vector_base64", "is another form of vector; send one of the two")
 	}
-	field, v := "vector", snippet.VectorOf(in.Vector)
+	field := "vector"
+	v := snippet.VectorOf(in.Vector)
 	var err error
 	if in.VectorBase64 != "" {
 		field = "vector_base64"

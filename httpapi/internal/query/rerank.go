@@ -34,11 +34,12 @@ type Reranker interface {
 }
 
 // wantsRerank reports whether a search is to be reranked. coll may be nil. The collection's setting applies only to
-// searches that can be reranked, but a search that asks for it in vain is an error.
+// searches that can be reranked. A search that asks for reranking itself gets an error if that is impossible.
 func (s *Searcher) wantsRerank(q *snippet.Search, coll *snippet.Collection) (bool, error) {
 	switch {
 	case q.Rerank == nil:
-		return coll != nil && coll.Rerank && q.Text != "" && q.Diversity == 0, nil
+		possible := q.Text != "" && q.Diversity == 0
+		return possible && coll != nil && coll.Rerank, nil
 	case !*q.Rerank:
 		return false, nil
 	case q.Text == "":
@@ -52,13 +53,14 @@ func (s *Searcher) wantsRerank(q *snippet.Search, coll *snippet.Collection) (boo
 }
 
 // firstStage returns the search whose hits rerank needs for the page that q asks for. That is q itself if the page
-// begins behind the reranked hits.
+// begins after the reranked hits.
 func firstStage(q *snippet.Search) *snippet.Search {
 	if q.Offset >= RerankDepth {
 		return q
 	}
 	first := *q
-	first.Offset, first.Limit = 0, max(RerankDepth, q.Offset+q.Limit)
+	first.Offset = 0
+	first.Limit = max(RerankDepth, q.Offset+q.Limit)
 	return &first
 }
 
@@ -105,7 +107,8 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 		// A hit that the reranker can't read keeps its rank. A multilingual embedder may have had reason to put it
 		// there.
 		if model.CanRead(textOf(&h, "")) {
-			ranks, readable = append(ranks, rank), append(readable, h)
+			ranks = append(ranks, rank)
+			readable = append(readable, h)
 			texts = append(texts, model.Readable(textOf(&h, previous[rank])))
 		}
 	}
@@ -131,14 +134,16 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 func mixScores(hits []snippet.Hit, logits []float32) {
 	scores := make([]float64, len(hits))
 	for i := range hits {
-		h, logit := &hits[i], float64(logits[i])
+		h := &hits[i]
+		logit := float64(logits[i])
 		scores[i] = h.Score
 		ratio := 1.0
 		if best := scores[0]; best > 0 {
 			ratio = max(h.Score/best, minScoreRatio)
 		}
+		// Score holds the mix only for the sort. The conversion prevents a fused multiply-add, which rounds differently.
 		h.Score = logit + float64(firstStageWeight*math.Log(ratio))
-		h.RerankScore = new(1 / (1 + math.Exp(-logit)))
+		h.RerankScore = new(1 / (1 + math.Exp(-logit))) // the sigmoid maps the logit to 0..1
 	}
 	slices.SortStableFunc(hits, func(a, b snippet.Hit) int { return cmp.Compare(b.Score, a.Score) })
 	for i := range hits {

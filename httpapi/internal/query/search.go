@@ -62,7 +62,8 @@ type Result struct {
 // Search searches the collection of the request. It fills in the defaults of q.
 func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Result, error) {
 	start := time.Now()
-	if r.Scope.IsZero() && len(q.Owners) == 1 { // an application's search for one of its users
+	if r.Scope.IsZero() && len(q.Owners) == 1 {
+		// An application searches for one of its users, so the search waits in the node's queues as that owner.
 		ctx = fair.WithOwner(ctx, fair.DocumentOwner(q.Owners[0].Type, q.Owners[0].ID))
 	}
 	if err := validate(r.Scope, q); err != nil {
@@ -90,8 +91,9 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	if reranked {
 		first = firstStage(q)
 	}
+	embedded := !ownVector && len(q.Vector) > 0
 	var result Result
-	if !ownVector && len(q.Vector) > 0 && warning == "" {
+	if embedded && warning == "" { // with a warning, the model can't read the query itself
 		result, err = s.findReadable(ctx, r, coll, first)
 	} else {
 		result, err = s.find(ctx, r, first)
@@ -100,7 +102,7 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 		return result, err
 	}
 	result.Found.Warn(warning)
-	if w, ok := s.Embedders.(warner); ok && !ownVector && len(q.Vector) > 0 {
+	if w, ok := s.Embedders.(warner); ok && embedded {
 		result.Found.Warn(w.Warning(ctx, coll))
 	}
 	if reranked {
@@ -132,7 +134,8 @@ func validate(scope snippet.Owner, q *snippet.Search) error {
 		q.Owners = []snippet.Owner{scope}
 	}
 	check := *q
-	if q.Text != "" && (q.Mode == snippet.ByVector || q.Mode == snippet.Hybrid) {
+	needsVector := q.Mode == snippet.ByVector || q.Mode == snippet.Hybrid
+	if needsVector && q.Text != "" {
 		check.Mode = snippet.ByText // an embedder may still add the vector
 	}
 	return check.Normalize()
@@ -161,7 +164,7 @@ func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) 
 	return coll, err
 }
 
-// warner is implemented by Embedders that may have to say something about the vectors of a collection.
+// warner is implemented by Embedders that may have a warning about the vectors of a collection.
 type warner interface {
 	Warning(ctx context.Context, c *snippet.Collection) string
 }
@@ -172,7 +175,9 @@ type warner interface {
 func (s *Searcher) embedText(
 	ctx context.Context, r Request, coll *snippet.Collection, q *snippet.Search,
 ) (warning string, err error) {
-	if coll == nil || coll.Embedder == "" || q.Text == "" || len(q.Vector) > 0 || q.Mode == snippet.ByText {
+	hasEmbedder := coll != nil && coll.Embedder != ""
+	lacksVector := len(q.Vector) == 0 && q.Mode != snippet.ByText
+	if !hasEmbedder || !lacksVector || q.Text == "" {
 		return "", nil
 	}
 	if coll.Analyzer == snippet.AnalyzerNone { // its text is not indexed
@@ -196,6 +201,7 @@ func (s *Searcher) embedText(
 	if err == nil {
 		return "", nil
 	}
+	// The embedder has failed. A hybrid search can fall back on its words, but a search by vector can't.
 	if q.Mode == snippet.ByVector {
 		return "", &apierr.Error{Code: wire.CodeEmbedderFailed, Detail: err.Error()}
 	}

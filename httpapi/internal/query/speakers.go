@@ -16,7 +16,9 @@ func (s *Searcher) findSpeakers(ctx context.Context, r Request, q *snippet.Searc
 		return snippet.Understood{}, nil
 	}
 	ask := *q
-	ask.Mode, ask.OnlyUnderstand, ask.RecencyMs = snippet.ByText, true, 0
+	ask.Mode = snippet.ByText // there is no vector yet
+	ask.OnlyUnderstand = true
+	ask.RecencyMs = 0
 	if err := ask.Normalize(); err != nil {
 		return snippet.Understood{}, err
 	}
@@ -33,15 +35,22 @@ func (s *Searcher) embedQuery(
 	ctx context.Context, coll *snippet.Collection, q *snippet.Search, named snippet.Understood,
 ) (err error) {
 	q.VectorByEmbedder = true
+	if named.WithoutNames == "" { // the text names no speaker
+		q.Vector, err = s.Embedders.Query(ctx, coll, q.Text)
+		return err
+	}
 	var whole snippet.Vector
-	if named.WithoutNames == "" || !named.OnlyTurns {
-		if whole, err = s.Embedders.Query(ctx, coll, q.Text); err != nil || named.WithoutNames == "" {
-			q.Vector = whole
+	if !named.OnlyTurns {
+		whole, err = s.Embedders.Query(ctx, coll, q.Text)
+		if err != nil {
 			return err
 		}
 	}
-	if q.Vector, err = s.Embedders.Query(ctx, coll, named.WithoutNames); err == nil {
-		q.VectorWithoutNames, q.WholeVector = true, whole
+	q.Vector, err = s.Embedders.Query(ctx, coll, named.WithoutNames)
+	if err != nil {
+		return err
 	}
-	return err
+	q.VectorWithoutNames = true
+	q.WholeVector = whole
+	return nil
 }

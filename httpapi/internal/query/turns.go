@@ -20,14 +20,15 @@ const (
 )
 
 // previousTurns returns, for each hit that is a turn, the end of the snippet before it. The other entries are empty.
-// After an error, some more are.
+// After an error, so are the entries of the turns that were not read.
 func (s *Searcher) previousTurns(ctx context.Context, r Request, hits []snippet.Hit) ([]string, error) {
 	previous := make([]string, len(hits))
 	var turns []int
 	var keys []snippet.Key
 	for i := range hits {
 		if h := &hits[i]; h.Index > 0 && text.IsTurn(h.Content) {
-			turns, keys = append(turns, i), append(keys, h.Document.Key())
+			turns = append(turns, i)
+			keys = append(keys, h.Document.Key())
 		}
 	}
 	if len(turns) == 0 {
@@ -60,12 +61,22 @@ func (s *Searcher) previousTurns(ctx context.Context, r Request, hits []snippet.
 // result is empty if the hit is no longer in its place, or its id now belongs to another owner.
 func previousTurn(ctx context.Context, v View, coll *snippet.Collection, h *snippet.Hit) (string, error) {
 	doc, err := Document(v, coll.ID, h.Document.Key())
-	if err != nil || doc == nil || doc.Owner != h.Document.Owner || h.Index >= doc.SnippetCount {
+	if err != nil {
 		return "", err
 	}
+	if doc == nil || doc.Owner != h.Document.Owner {
+		return "", nil
+	}
+	if h.Index >= doc.SnippetCount {
+		return "", nil
+	}
+	// The hit is read too, to see whether it is still in its place.
 	pair, err := v.Snippets(ctx, coll.ID, doc, h.Index-1, 2, false)
-	if err != nil || len(pair) < 2 || pair[1].Content != h.Content {
+	if err != nil {
 		return "", err
+	}
+	if len(pair) < 2 || pair[1].Content != h.Content {
+		return "", nil
 	}
 	runes := []rune(strings.TrimSpace(pair[0].Content))
 	return string(runes[max(len(runes)-previousTurnRunes, 0):]), nil

@@ -56,8 +56,8 @@ func searchWordsInstead(coll *snippet.Collection, q *snippet.Search) (warning st
 }
 
 // findReadable is find for a search whose vector the collection's model has made. It leaves out the hits that the model
-// can't read and that only their vectors have found. Such a vector was stored by an older release. It is the model's
-// own, which for some models is near every query.
+// can't read and that only their vectors have found. Older releases stored the model's output for such a text, which
+// for some models is near every query.
 //
 // Storage knows no vocabulary, so the hits are filtered here. They are read from the first one on, so that pages fit
 // together.
@@ -67,18 +67,26 @@ func (s *Searcher) findReadable(
 	if _, ok := s.Embedders.(vocabularies); !ok {
 		return s.find(ctx, r, q)
 	}
-	end, deeper := q.Offset+q.Limit, *q
-	for deeper.Offset, deeper.Limit = 0, end; ; deeper.Limit = min(4*deeper.Limit, snippet.MaxHits) {
+	isSpurious := func(h snippet.Hit) bool {
+		onlyByVector := h.TextScore == nil
+		suspect := h.Relevance != nil && *h.Relevance >= suspectRelevance
+		return onlyByVector && suspect && !s.canRead(coll, textOf(&h, ""))
+	}
+	end := q.Offset + q.Limit
+	deeper := *q
+	deeper.Offset = 0
+	deeper.Limit = end
+	for {
 		result, err := s.find(ctx, r, &deeper)
 		if err != nil || result.Found == nil {
 			return result, err
 		}
 		found := len(result.Found.Hits)
-		hits := slices.DeleteFunc(result.Found.Hits, func(h snippet.Hit) bool {
-			return h.TextScore == nil && h.Relevance != nil && *h.Relevance >= suspectRelevance &&
-				!s.canRead(coll, textOf(&h, ""))
-		})
-		if len(hits) < end && found == deeper.Limit && found < snippet.MaxHits {
+		hits := slices.DeleteFunc(result.Found.Hits, isSpurious)
+		mayFindMore := found == deeper.Limit && found < snippet.MaxHits
+		if len(hits) < end && mayFindMore {
+			// Too few are left to fill the page, so the search is repeated with a higher limit.
+			deeper.Limit = min(4*deeper.Limit, snippet.MaxHits)
 			continue
 		}
 		if len(hits) < found {

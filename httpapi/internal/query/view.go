@@ -1,6 +1,17 @@
 // Package query has the operations that read: the wait for a consistency level, and a search with its settings,
 // embedding and reranking. It knows nothing of HTTP, so every API of the server can use it. Its errors are translated
 // by package apierr.
+//
+//   - view.go: the wait for a consistency level, and listings. document.go: documents by id.
+//   - input.go: NewSearch turns the body of a search into a snippet.Search.
+//   - search.go: Searcher.Search has the steps of a search in order. speakers.go makes the query's vector, and
+//     unreadable.go handles texts that the model can't read. rerank.go and turns.go rerank the hits.
+//   - embed.go: vectors of texts, for Julep's API.
+//
+// A new filter operator needs no change here. NewSearch passes the filter's JSON to snippet.ParseFilter, and the
+// backend evaluates it. Nor does a new field of a document, because documents pass through as snippet.Document. Only if
+// a search can select or rank by the field does it need a field in wire.SearchInput, which NewSearch copies. Package
+// httpapi lists the other places for both.
 package query
 
 import (
@@ -75,25 +86,30 @@ func Documents(ctx context.Context, v View, coll *snippet.Collection, q snippet.
 	return page, err
 }
 
-// CountPages counts documents by listing them. It stops in the middle of the request's time; then exact is false.
+// CountPages counts documents by listing them. It stops after half of the request's remaining time, or at too many
+// groups; then exact is false.
 func CountPages(ctx context.Context, v View, coll *snippet.Collection, query snippet.ListQuery, field string) (
 	count *snippet.Count, exact bool, err error,
 ) {
 	count = &snippet.Count{}
-	query.Order, query.Limit = snippet.ByID, snippet.MaxPage
-	for until := HalfTime(ctx); time.Now().Before(until); {
+	query.Order = snippet.ByID
+	query.Limit = snippet.MaxPage
+	until := HalfTime(ctx)
+	for time.Now().Before(until) {
 		page, err := Documents(ctx, v, coll, query)
 		if err != nil {
 			return nil, false, err
 		}
 		for i := range page.Documents {
-			if count.Add(page.Documents[i].Metadata, field); count.TooManyGroups() {
+			count.Add(page.Documents[i].Metadata, field)
+			if count.TooManyGroups() {
 				return count, false, nil
 			}
 		}
-		if query.Cursor = page.NextCursor; query.Cursor == "" {
+		if page.NextCursor == "" {
 			return count, true, nil
 		}
+		query.Cursor = page.NextCursor
 	}
 	return count, false, nil
 }

@@ -27,20 +27,23 @@ func (o *Operation) AwaitVectors(ctx context.Context) bool {
 	defer cancel()
 	pause := time.NewTicker(vectorPollInterval)
 	defer pause.Stop()
-	for waiting := o.texts; ; {
-		var hasEmbedder bool
-		var err error
-		if waiting, hasEmbedder, err = o.unembedded(ctx, waiting); err == nil && len(waiting) == 0 {
+	waiting := o.texts
+	for {
+		left, hasEmbedder, err := o.unembedded(ctx, waiting)
+		switch {
+		case err != nil:
+			return false // the write itself has succeeded, so this is no error of the request
+		case len(left) == 0:
 			return true // o.Index now covers the vectors, for the client's next read on another node
+		case !hasEmbedder:
+			return false // nobody is going to make the vectors
 		}
-		if err == nil && hasEmbedder {
-			select {
-			case <-pause.C:
-				continue
-			case <-ctx.Done():
-			}
+		waiting = left
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+			return false
 		}
-		return false
 	}
 }
 
@@ -55,7 +58,7 @@ func (o *Operation) unembedded(
 	}
 	defer v.Close()
 	coll, err := v.Collection(o.Collection)
-	if err != nil || coll == nil {
+	if err != nil || coll == nil { // the texts of a deleted collection are gone, so none is left to wait for
 		return nil, false, err
 	}
 	for _, texts := range all {
@@ -76,7 +79,7 @@ func (o *Operation) unembedded(
 // writtenTexts are the texts that one mutation has written to a document.
 type writtenTexts struct {
 	key snippet.Key
-	// hashes has the content hashes of the texts. They were written to consecutive snippets, of which from is the first.
+	// hashes has the content hashes of the texts. They were written to consecutive snippets, beginning at index from.
 	hashes [][]byte
 	from   int
 	// retitled stands for all texts of the document, which are embedded together with its title.
@@ -86,10 +89,15 @@ type writtenTexts struct {
 // embedded reports whether each of the texts has its vector or is gone.
 func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32) (bool, error) {
 	doc, err := query.Document(v, coll, w.key)
-	if err != nil || doc == nil || doc.EmbeddedCount == doc.SnippetCount {
-		return true, err
+	if err != nil {
+		return false, err
 	}
-	if w.retitled || doc.EmbeddedCount == 0 && len(w.hashes) == doc.SnippetCount {
+	// The document's counts settle the usual cases, without a read of its snippets.
+	if doc == nil || doc.EmbeddedCount == doc.SnippetCount {
+		return true, nil
+	}
+	allPending := doc.EmbeddedCount == 0 && len(w.hashes) == doc.SnippetCount
+	if w.retitled || allPending {
 		return false, nil
 	}
 	snippets, err := v.Snippets(ctx, coll, doc, min(w.from, doc.SnippetCount), len(w.hashes), false)
@@ -118,7 +126,7 @@ func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
 		}
 	}
 	for i, m := range mutationsOf(c) {
-		r := result
+		r := result // a batch has an item for each mutation
 		if i < len(result.GetItems()) {
 			r = result.GetItems()[i]
 		}

@@ -124,11 +124,14 @@ func (b *Builder) ownerCondition(o *OperationBody) (*command.Owner, error) {
 		return nil, nil
 	}
 	owner, err := b.Owner(o.Owner)
-	if err == nil {
-		err = apierr.AllowOwner(b.scope, OwnerOf(owner))
-	}
-	if err != nil || o.Op == wire.OpPutDoc || !b.scope.IsZero() {
+	if err != nil {
 		return nil, err
+	}
+	if err := apierr.AllowOwner(b.scope, OwnerOf(owner)); err != nil {
+		return nil, err
+	}
+	if o.Op == wire.OpPutDoc || !b.scope.IsZero() {
+		return nil, nil
 	}
 	return owner, nil
 }
@@ -147,7 +150,8 @@ func (b *Builder) checkOperation(o *OperationBody) error {
 			return err
 		}
 	}
-	if kind.unconditional && (o.IfAbsent || o.IfRevision != 0) {
+	hasCondition := o.IfAbsent || o.IfRevision != 0
+	if kind.unconditional && hasCondition {
 		return b.wrong("if_revision", "and if_absent are not fields of %s", o.Op)
 	}
 	for _, f := range o.optionalFields() {
@@ -159,7 +163,7 @@ func (b *Builder) checkOperation(o *OperationBody) error {
 			return b.wrong(f.name, "is not a field of %s", o.Op)
 		}
 	}
-	if o.Index != nil && (*o.Index < 0 || *o.Index >= snippet.MaxSnippets) {
+	if o.Index != nil && !isSnippetIndex(*o.Index) {
 		return b.wrong("index", "must be a number from 0 to %d", snippet.MaxSnippets-1)
 	}
 	if o.IfAbsent && o.IfRevision != 0 {
@@ -168,6 +172,10 @@ func (b *Builder) checkOperation(o *OperationBody) error {
 	return nil
 }
 
+// isSnippetIndex reports whether a document can have a snippet with that index.
+func isSnippetIndex(index int) bool { return index >= 0 && index < snippet.MaxSnippets }
+
+// buildOperation builds the mutation of an operation that checkOperation has accepted, so its fields are not nil.
 func (b *Builder) buildOperation(o *OperationBody) (*command.Mutation, error) {
 	switch o.Op {
 	case wire.OpPutDoc:

@@ -20,28 +20,45 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 		return nil
 	}
 	mutations := mutationsOf(p.command)
-	creates := func(m *command.Mutation) bool {
-		put, condition := m.GetPutCollection(), m.GetCondition()
-		return m.GetPutDocument() != nil && condition.GetIfRevision() == 0 && !condition.GetIfPresent() ||
-			put != nil && put.Embedder == nil && put.Dimension == nil && !put.GetReindex()
-	}
-	if !slices.ContainsFunc(mutations, creates) {
+	if !slices.ContainsFunc(mutations, takesDefaultEmbedder) {
 		return nil
 	}
-	if mutations[0].GetPutCollection().GetIdsPerOwner() && !creates(mutations[0]) {
-		return nil // a collection that is created before this batch would have global ids
+	if mutations[0].GetPutCollection().GetIdsPerOwner() && !takesDefaultEmbedder(mutations[0]) {
+		// The batch creates the collection itself, with ids per owner and its own choice of vectors. If createCollection
+		// came first, the collection would have global ids.
+		return nil
 	}
-	if exists, err := o.w.hasCollection(ctx, p.collection); err != nil || exists {
+	exists, err := o.w.hasCollection(ctx, p.collection)
+	if err != nil {
 		return err
+	}
+	if exists {
+		return nil
 	}
 	dimension := proto.Uint32(uint32(o.w.opts.Embedders.Dimensions(name)))
 	for _, m := range mutations {
-		if put := m.GetPutCollection(); put != nil && creates(m) {
-			put.Embedder, put.Dimension = &name, dimension
+		if put := m.GetPutCollection(); put != nil && takesDefaultEmbedder(m) {
+			put.Embedder = &name
+			put.Dimension = dimension
 			return nil
 		}
 	}
+	// The put of a document would create the collection without an embedder, so it is created by a command of its own.
 	return o.createCollection(ctx, p, &command.PutCollection{Embedder: &name, Dimension: dimension})
+}
+
+// takesDefaultEmbedder reports whether a mutation may create its collection without saying where its vectors come from.
+func takesDefaultEmbedder(m *command.Mutation) bool {
+	if m.GetPutDocument() != nil {
+		condition := m.GetCondition()
+		needsStoredDocument := condition.GetIfRevision() != 0 || condition.GetIfPresent()
+		return !needsStoredDocument
+	}
+	put := m.GetPutCollection()
+	if put == nil || put.GetReindex() {
+		return false
+	}
+	return put.Embedder == nil && put.Dimension == nil
 }
 
 // createCollection creates the collection of a proposal, unless it exists.
@@ -63,8 +80,12 @@ func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *comm
 	}
 	defer close(done)
 	defer o.w.creating.Delete(p.collection)
-	if exists, err := o.w.hasCollection(ctx, p.collection); err != nil || exists {
+	exists, err := o.w.hasCollection(ctx, p.collection)
+	if err != nil {
 		return err
+	}
+	if exists { // usually the write that this one has waited for has created it
+		return nil
 	}
 	first := &command.Mutation{
 		Collection: p.collection,
@@ -74,7 +95,7 @@ func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *comm
 	// With the scope, the collection counts against the owner's limit and gets the default quota. If it exists by now,
 	// the refusal doesn't matter.
 	op := &command.Command_Mutation{Mutation: first}
-	_, err := o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
+	_, err = o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
 	return err
 }
 

@@ -39,7 +39,8 @@ func (b *Builder) SetOwner(in *wire.DocumentInput, owner *wire.Owner) error {
 // assumeIDs returns whether to build a command for a collection with ids per owner. The local state is enough for that:
 // if it is behind, or can't be read, the state machine answers IDS_CONFLICT.
 func (w *Writer) assumeIDs(ctx context.Context, p *Proposal) (perOwner bool, err error) {
-	mutations, scope := mutationsOf(p.command), OwnerOf(p.command.GetScope())
+	mutations := mutationsOf(p.command)
+	scope := OwnerOf(p.command.GetScope())
 	namesOwner := func(m *command.Mutation) bool { return !m.NamedOwner(scope).IsZero() }
 	if !slices.ContainsFunc(mutations, namesOwner) {
 		return false, nil // the keys are the ids in both kinds of collections
@@ -58,6 +59,8 @@ func (w *Writer) assumeIDs(ctx context.Context, p *Proposal) (perOwner bool, err
 func setKeys(c *command.Command, perOwner bool) {
 	scope := OwnerOf(c.GetScope())
 	for _, m := range mutationsOf(c) {
+		// A batch can change the kind of ids for its later operations. After a deletion, a put creates the collection
+		// again, with global ids.
 		if put := m.GetPutCollection(); put != nil && put.IdsPerOwner != nil {
 			perOwner = put.GetIdsPerOwner()
 		} else if m.GetDeleteCollection() != nil {
@@ -68,7 +71,8 @@ func setKeys(c *command.Command, perOwner bool) {
 			owner = m.NamedOwner(scope)
 		}
 		for key := range m.ClientKeys() {
-			*key = string(snippet.KeyOf(snippet.Key(*key).ID(), owner))
+			id := snippet.Key(*key).ID() // without the owner that an earlier call may have added
+			*key = string(snippet.KeyOf(id, owner))
 		}
 	}
 }

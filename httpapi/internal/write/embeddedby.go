@@ -48,7 +48,8 @@ var localModel = regexp.MustCompile(`@sha256:[0-9a-f]{16}$`)
 
 // noteProvenance validates embedded_by, and records it for the vector that was added last, if the snippet has one.
 func (b *Builder) noteProvenance(path string, in *wire.SnippetInput, s *command.SnippetInput, hasVector bool) error {
-	switch field := path + "embedded_by"; {
+	field := path + "embedded_by"
+	switch {
 	case !slices.Contains([]string{"", wire.EmbeddedByEmbedder, wire.EmbeddedByClient}, in.EmbeddedBy):
 		return b.wrong(field, "must be embedder or client, not %.40q", in.EmbeddedBy)
 	case in.EmbeddedBy != "" && !hasVector:
@@ -90,7 +91,11 @@ func (w *Writer) mayJoin(coll *snippet.Collection, v *vectorSlot) bool {
 	if !w.hasModel(coll, v) || coll.StaleBelow > 0 {
 		return false
 	}
-	return coll.Embedded == 0 || coll.Model == v.model || w.opts.Embedders.CheckModel(coll.Embedder, coll.Model) == nil
+	if coll.Embedded == 0 || coll.Model == v.model {
+		return true
+	}
+	// Two names can stand for the same model. This node has the embedder, or hasModel would have compared the names.
+	return w.opts.Embedders.CheckModel(coll.Embedder, coll.Model) == nil
 }
 
 // mayKeepFormerSettings reports whether a collection's vectors may be unlike those that hasModel accepts. If that is
@@ -118,14 +123,18 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 	if err := o.findTitles(ctx, p); err != nil {
 		return err
 	}
+	// These are read when the first vector needs them, because most writes have no such vector.
 	var states []snippet.Collection
-	var isFormer []bool // for each of the states
+	var mayKeepFormer []bool // for each of the states
 	for i := range p.vectors.slots {
 		v := &p.vectors.slots[i]
 		if v.embeddedBy == "" && !v.inferred() {
-			continue
+			continue // the request says nothing about this vector
 		}
-		v.dropped, v.snippet.Model, v.snippet.ByEmbedder = false, v.model, nil
+		// Undo what an earlier call has decided.
+		v.dropped = false
+		v.snippet.Model = v.model
+		v.snippet.ByEmbedder = nil
 		if v.embeddedBy == wire.EmbeddedByClient {
 			v.snippet.ByEmbedder = new(false)
 			continue
@@ -138,20 +147,33 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 			}
 			states = collectionStates(now, p.command)
 			for _, coll := range states {
-				isFormer = append(isFormer, o.w.mayKeepFormerSettings(ctx, p.collection, coll))
+				mayKeepFormer = append(mayKeepFormer, o.w.mayKeepFormerSettings(ctx, p.collection, coll))
 			}
+		}
+		coll := &states[v.changes]
+		hasEmbedder := coll.Embedder != ""
+		if !o.w.isEmbedders(v, coll) {
+			// An unmarked export names another model than the embedder's. It may be a client's own, so the vector stays.
+			if hasEmbedder {
+				p.Vectors.OtherModel++
+			}
+			continue
 		}
 		// An owner's claim is never believed, because it would make any data free of quota.
 		believed := o.Scope.IsZero() && !v.edited()
-		switch coll := &states[v.changes]; {
-		case !o.w.isEmbedders(v, coll):
-			if coll.Embedder != "" {
-				p.Vectors.OtherModel++
+		switch {
+		case !hasEmbedder:
+			// Nobody could make the vector again, so it is kept either way: as the embedder's, or else as a client's.
+			if believed {
+				v.snippet.ByEmbedder = new(true)
 			}
-		case believed && (coll.Embedder == "" || !isFormer[v.changes] && o.w.mayJoin(coll, v)):
+		case believed && !mayKeepFormer[v.changes] && o.w.mayJoin(coll, v):
 			v.snippet.ByEmbedder = new(true)
-		case coll.Embedder != "": // without one, nobody could make the vector again, so it is kept as a client's
-			v.dropped, v.snippet.Model, v.snippet.Vector = true, "", nil
+		default:
+			// The snippet is stored without a vector, and the collection's embedder makes one.
+			v.dropped = true
+			v.snippet.Model = ""
+			v.snippet.Vector = nil
 			p.Vectors.Reembedded++
 		}
 	}
@@ -170,13 +192,14 @@ func (o *Operation) findTitles(ctx context.Context, p *Proposal) (err error) {
 	if len(slots) == 0 || !o.Scope.IsZero() { // an owner's claim isn't believed anyway
 		return nil
 	}
-	titles := map[snippet.Key]string{}
+	titles := map[snippet.Key]string{} // as they are after the mutations so far
 	for _, m := range mutationsOf(p.command) {
 		key := m.DocumentKey()
 		snippets := m.GetAppendSnippets().GetSnippets()
 		switch op := m.GetOp().(type) {
 		case *command.Mutation_PutDocument:
-			titles[key], snippets = op.PutDocument.GetTitle(), op.PutDocument.GetSnippets()
+			titles[key] = op.PutDocument.GetTitle()
+			snippets = op.PutDocument.GetSnippets()
 		case *command.Mutation_PatchDocument:
 			if op.PatchDocument.Title != nil {
 				titles[key] = op.PatchDocument.GetTitle()
@@ -230,7 +253,7 @@ func collectionStates(now *snippet.Collection, c *command.Command) []snippet.Col
 		case m.GetDeleteCollection() != nil:
 			coll = snippet.Collection{}
 		case put == nil:
-			continue
+			continue // a mutation of documents adds no state, as it adds nothing to vectors.changes
 		case put.Embedder != nil:
 			coll.Embedder = put.GetEmbedder()
 		}

@@ -2,7 +2,6 @@ package write
 
 import (
 	"context"
-	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -25,8 +24,9 @@ func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error 
 	for _, m := range mutationsOf(p.command) {
 		put := m.GetPutCollection()
 		if m.GetDeleteCollection() != nil || put.GetReembed() {
-			return nil
+			return nil // the stored vectors are deleted or replaced, so any embedder will do from here on
 		}
+		// With if_absent, the put can only create a collection, which has no vectors.
 		if put.GetEmbedder() != "" && !m.GetCondition().GetIfAbsent() {
 			if err := o.checkEmbedder(ctx, p, put); err != nil {
 				return err
@@ -45,25 +45,38 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	}
 	defer v.Close()
 	coll, err := v.Collection(p.collection)
-	if err != nil || coll == nil || coll.StaleBelow > 0 { // vectors that are being replaced don't count
+	if err != nil {
 		return err
 	}
-	inferred := slices.ContainsFunc(p.vectors.changes, func(c collectionChange) bool { return c.inferred == put })
+	if coll == nil || coll.StaleBelow > 0 {
+		// A new collection has no vectors, and those that are being replaced don't count.
+		return nil
+	}
+
+	// First the dimension. The Builder has checked it only against the embedder, but a collection that keeps the former
+	// settings of its model may get vectors of another length than a new one. So the embedder is asked about the
+	// collection as it would be after the change.
 	changed := *coll
 	changed.Embedder = put.GetEmbedder()
-	if !inferred {
+	clientSentDimension := !p.vectors.infersDimension(put)
+	if clientSentDimension {
 		changed.Dimension = int(put.GetDimension())
 	}
 	dimension, checkModel, err := modelFor(ctx, o.w.opts.Embedders, &changed)
-	if err != nil || dimension == 0 {
+	if err != nil {
 		return err
 	}
-	if !inferred && changed.Dimension != dimension {
+	if dimension == 0 {
+		return nil // this node lacks the embedder, so it has nothing to compare with
+	}
+	if clientSentDimension && changed.Dimension != dimension {
 		return apierr.New(wire.CodeCollectionConflict, "dimension",
 			"the vectors of the embedder %q have %d numbers in this collection; leave dimension out",
 			changed.Embedder, dimension)
 	}
 	put.Dimension = new(uint32(dimension)) // the state machine refuses it if vectors of another one are stored
+
+	// Then the model. Another embedder must have the one that has made the stored vectors.
 	if changed.Embedder == coll.Embedder {
 		return nil
 	}
@@ -115,7 +128,8 @@ func storedModel(ctx context.Context, v query.View, coll *snippet.Collection) (s
 			return "", err
 		}
 		for _, s := range snippets {
-			if s.Embedded && s.Model != "" && (s.ByEmbedder || coll.Embedder != "") {
+			modelCounts := s.ByEmbedder || coll.Embedder != ""
+			if s.Embedded && s.Model != "" && modelCounts {
 				return s.Model, nil
 			}
 		}

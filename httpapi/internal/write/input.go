@@ -92,7 +92,7 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 		return nil, apierr.New(wire.CodeDocumentTooLarge, "", "with this node's memory, one write has at most %d MiB "+
 			"of text; append the rest, or raise --memory-limit", b.maxTextBytes>>20)
 	}
-	for i := first; i < len(b.vectors.slots); i++ {
+	for i := first; i < len(b.vectors.slots); i++ { // the vectors of this document; a batch has others before them
 		b.vectors.slots[i].exported = in.CreatedAt != nil
 	}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutDocument{PutDocument: doc}}, nil
@@ -119,7 +119,7 @@ func (b *Builder) optionalTime(field string, t time.Time) (ms int64, err error) 
 	return t.UnixMilli(), nil
 }
 
-// Owner checks an owner. An empty one would be anybody.
+// Owner checks an owner. It refuses an empty one, which further down would stand for any owner.
 func (b *Builder) Owner(in *wire.Owner) (*command.Owner, error) {
 	owner := snippet.Owner{Type: in.Type, ID: in.ID}
 	if owner.IsZero() {
@@ -190,8 +190,7 @@ func (b *Builder) snippet(
 	return s, b.noteProvenance(path, in, s, has)
 }
 
-// content checks a text. An empty one can't be embedded or found; as a rule the
-// field was forgotten.
+// content checks a text. An empty one can't be embedded or found, and usually means that the client forgot the field.
 func (b *Builder) content(field, text string) error {
 	if text == "" {
 		return b.wrong(field, "must not be empty")
@@ -278,9 +277,14 @@ func (b *Builder) PutCollection(in *wire.CollectionInput) (*command.Mutation, er
 		if err != nil {
 			return nil, err
 		}
-		if in.Dimension == nil {
-			put.Dimension, change.inferred = proto.Uint32(uint32(dimension)), put
-		} else if *in.Dimension != dimension && *in.Dimension != formerDimensions(b.embedders, *in.Embedder) {
+		switch {
+		case in.Dimension == nil:
+			put.Dimension = proto.Uint32(uint32(dimension))
+			change.inferred = put
+		case *in.Dimension == dimension:
+		case *in.Dimension == formerDimensions(b.embedders, *in.Embedder):
+			// The collection is to be embedded with the model's former settings, like the one that it was exported from.
+		default:
 			return nil, b.wrong("dimension",
 				"is %d, and the vectors of the embedder %q have %d numbers; leave dimension out",
 				*in.Dimension, *in.Embedder, dimension)
@@ -341,7 +345,7 @@ func (b *Builder) PatchDocument(id string, in *wire.DocumentPatch) (*command.Mut
 		return nil, err
 	}
 	if !in.ExpiresAt.IsZero() {
-		var ms int64
+		var ms int64 // 0 removes the expiry
 		if !in.ExpiresAt.Never {
 			if ms, err = b.optionalTime("expires_at", in.ExpiresAt.Time.Time); err != nil {
 				return nil, err
@@ -396,15 +400,14 @@ func (b *Builder) DeleteSnippet(id string, index int) *command.Mutation {
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_DeleteSnippet{DeleteSnippet: del}}
 }
 
-// EmbeddingBody is wire.EmbeddingInput with an index that can be missing: a
-// forgotten one must not be 0.
+// EmbeddingBody is wire.EmbeddingInput with a pointer for the index, so that a missing index isn't read as 0.
 type EmbeddingBody struct {
 	Index        *int        `json:"index"`
 	Vector       wire.Floats `json:"vector,omitempty"`
 	VectorBase64 string      `json:"vector_base64,omitempty"`
 }
 
-// EmbeddingsBody is wire.EmbeddingsInput with them.
+// EmbeddingsBody is wire.EmbeddingsInput with items of the type EmbeddingBody.
 type EmbeddingsBody struct {
 	Model      string          `json:"model"`
 	Embeddings []EmbeddingBody `json:"embeddings"`
@@ -422,7 +425,7 @@ func (b *Builder) PutEmbeddings(id, model string, in []EmbeddingBody) (*command.
 	seen := make(map[int]bool, len(in))
 	for i := range in {
 		path := fmt.Sprintf("embeddings[%d].", i)
-		if in[i].Index == nil || *in[i].Index < 0 || *in[i].Index >= snippet.MaxSnippets {
+		if in[i].Index == nil || !isSnippetIndex(*in[i].Index) {
 			return nil, b.wrong(path+"index", "must be a number from 0 to %d", snippet.MaxSnippets-1)
 		}
 		index := *in[i].Index

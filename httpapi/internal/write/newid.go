@@ -36,8 +36,10 @@ func newIDInSlot(collection, routingKey string) (string, error) {
 		return id.String(), nil
 	}
 	slot := command.Slot(collection, routingKey)
+	// The last four bytes of a UUIDv7 are random. They are counted up until the id hashes to the slot, which takes 256
+	// tries on average. hashed is what command.Slot would hash, and is updated in place to save allocations.
 	hashed := []byte(collection + "\x00" + id.String())
-	for command.SlotOf(hashed) != slot { // 256 tries on average
+	for command.SlotOf(hashed) != slot {
 		binary.BigEndian.PutUint32(id[12:], binary.BigEndian.Uint32(id[12:])+1)
 		hex.Encode(hashed[len(hashed)-8:], id[12:])
 	}

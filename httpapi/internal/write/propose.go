@@ -63,6 +63,7 @@ func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, 
 	if err != nil {
 		return nil, err
 	}
+	// A refusal has a position and may be a replay too, so the receipt is filled before the outcome is looked at.
 	o.Index, o.Term = result.GetIndex(), result.GetTerm()
 	if o.Wait {
 		o.texts = textsOf(p.command, result)
@@ -75,10 +76,11 @@ func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, 
 	return result, nil
 }
 
-// Submit sends a command through the log, limited to the documents that the request may
-// touch. If the collection's metric changes while the vectors are prepared, it prepares and
-// proposes them once more. Likewise, it makes the documents' keys again if the collection
-// has the other kind of ids than this node assumed.
+// Submit sends a command through the log, limited to the documents that the request may touch.
+//
+// It completes the command from this node's state, which may be behind, and the state machine checks two of these
+// assumptions. If the collection has another metric, Submit prepares the vectors again. If it has the other kind of
+// ids, Submit makes the documents' keys again. Each happens at most once.
 //
 // Unlike Propose, it returns a refusal as a result, and leaves the receipt alone, so it may be called concurrently.
 func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, error) {
@@ -98,7 +100,8 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	state := contract.Consistency{Level: contract.Local}
-	for metricRetried, idsRetried := false, false; ; {
+	var metricRetried, idsRetried bool
+	for {
 		setKeys(p.command, perOwner)
 		if err := o.resolveProvenance(ctx, p); err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
@@ -114,13 +117,19 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 		w.noteWritten(result.GetIndex())
 		restorePurged(result, p.command)
 		w.opts.Metrics.Proposed(err)
-		switch outcome := result.GetOutcome(); {
-		case err == nil && outcome == command.Outcome_METRIC_CONFLICT && !metricRetried:
-			metricRetried, state = true, contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
-		case err == nil && outcome == command.Outcome_IDS_CONFLICT && !idsRetried:
-			idsRetried, perOwner = true, !perOwner
-		default:
+		if err != nil {
 			return result, err
+		}
+		switch outcome := result.GetOutcome(); {
+		case outcome == command.Outcome_METRIC_CONFLICT && !metricRetried:
+			metricRetried = true
+			// The state at the refusal's index has the metric that this node didn't know.
+			state = contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
+		case outcome == command.Outcome_IDS_CONFLICT && !idsRetried:
+			idsRetried = true
+			perOwner = !perOwner
+		default:
+			return result, nil
 		}
 	}
 }

@@ -24,27 +24,33 @@ func restorePurged(r *command.Result, c *command.Command) {
 	}
 }
 
+// restoreFromMutation fills the empty fields of one mutation's result with what the mutation has written.
 func restoreFromMutation(r *command.Result, m *command.Mutation, scope *command.Owner) {
 	if c := r.GetCollection(); c != nil {
 		c.Name = m.GetCollection()
 	}
 	if s := r.GetSnippet(); s != nil && len(s.GetContentHash()) == 0 {
 		s.Content = cmp.Or(m.GetPutSnippet().GetSnippet().GetContent(), m.GetPatchSnippet().GetContent())
-		if hash := sha256.Sum256([]byte(s.Content)); s.Content != "" {
+		if s.Content != "" { // a patch may have changed only the vector
+			hash := sha256.Sum256([]byte(s.Content))
 			s.ContentHash = hash[:]
 		}
 	}
-	d, put := r.GetDocument(), m.GetPutDocument()
+	d := r.GetDocument()
 	if d == nil {
 		return
 	}
+	put := m.GetPutDocument()
 	if d.Key() == "" {
-		d.Collection, d.Id, d.Owner = m.GetCollection(), string(m.DocumentKey()), cmp.Or(put.GetOwner(), scope)
-		if o := d.Key().Owner(); !o.IsZero() {
-			d.Owner = &command.Owner{Type: o.Type, Id: o.ID}
+		d.Collection = m.GetCollection()
+		d.Id = string(m.DocumentKey())
+		d.Owner = cmp.Or(put.GetOwner(), scope)
+		if owner := d.Key().Owner(); !owner.IsZero() { // with ids per owner, the key names the owner
+			d.Owner = &command.Owner{Type: owner.Type, Id: owner.ID}
 		}
 	}
 	if d.Title == "" && len(d.Metadata) == 0 {
-		d.Title, d.Metadata = cmp.Or(put.GetTitle(), m.GetPatchDocument().GetTitle()), put.GetMetadata()
+		d.Title = cmp.Or(put.GetTitle(), m.GetPatchDocument().GetTitle())
+		d.Metadata = put.GetMetadata()
 	}
 }

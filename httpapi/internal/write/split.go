@@ -124,7 +124,8 @@ func (o *Operation) NewBuilder(ctx context.Context) *Builder {
 func (s *splitter) split(
 	ctx context.Context, in *wire.DocumentInput, text string,
 ) (out []wire.SnippetInput, err error) {
-	if s.bytes += len(text); s.bytes > maxSplitBytes {
+	s.bytes += len(text)
+	if s.bytes > maxSplitBytes {
 		return nil, apierr.New(wire.CodeLimitExceeded, "", // not 413, after which clients would write it in parts
 			"one write splits at most %d MiB of text; send a longer text as a file, to POST …/files?name=",
 			maxSplitBytes>>20)

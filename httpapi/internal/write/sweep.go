@@ -97,8 +97,9 @@ func (o *Operation) findDocuments(
 	// Identical requests belong to the same sweep.
 	sweep := sha256.Sum256(fmt.Appendf(nil, "%d %q %x", coll.ID, q.Owner, requestHash))
 	found.end = o.w.sweeps.take(sweep, time.Now())
-	q.Order, q.Cursor = snippet.ByUpdated, found.end.cursor
-	resumed := q.Cursor != "" && !found.end.secondPass
+	q.Order = snippet.ByUpdated
+	q.Cursor = found.end.cursor
+	needsSecondPass := q.Cursor != "" && !found.end.secondPass
 	until := query.HalfTime(ctx)
 	for {
 		q.Limit = snippet.MaxOwnerDelete - len(found.documents)
@@ -112,12 +113,18 @@ func (o *Operation) findDocuments(
 			}
 		}
 		q.Cursor = page.NextCursor
-		if q.Cursor == "" && resumed && len(found.documents) == 0 {
-			resumed, found.end.secondPass = false, true // start the second pass
+		atEnd := q.Cursor == ""
+		// The second pass begins only in a request that has found nothing. Documents that it had found would still be
+		// unchanged in this view, so the second pass would find them again.
+		if atEnd && needsSecondPass && len(found.documents) == 0 {
+			needsSecondPass = false
+			found.end.secondPass = true
 			continue
 		}
-		found.end.cursor, found.more = q.Cursor, q.Cursor != "" || resumed
-		if q.Cursor == "" || len(found.documents) == snippet.MaxOwnerDelete || time.Now().After(until) {
+		found.end.cursor = q.Cursor
+		found.more = !atEnd || needsSecondPass
+		full := len(found.documents) == snippet.MaxOwnerDelete
+		if atEnd || full || time.Now().After(until) {
 			return found, nil
 		}
 	}
@@ -183,8 +190,8 @@ func (o *Operation) findAndDelete(
 	}}, found, nil
 }
 
-// DeleteFound is DeleteByFilter that returns the ids of the deleted documents.
-// more: there may be others.
+// DeleteFound is like DeleteByFilter, but returns the ids of the deleted documents. more is true if further documents
+// may match.
 func (o *Operation) DeleteFound(
 	ctx context.Context, q snippet.ListQuery, requestHash []byte,
 ) (ids []string, more bool, err error) {

@@ -163,7 +163,8 @@ func mixture(id string) string {
 // of the documentFaults, so the file's other documents are stored.
 var errNeedsStaging = apierr.New(wire.CodeDocumentTooLarge, "",
 	"a document above 2 MiB needs format level %d, which the cluster reaches once all of its nodes are up and run "+
-		"this release; start or upgrade the others (see snipctl status), and upload the file again", command.StagingLevel)
+		"this release; start or upgrade the others (see snipctl status), and upload the file again",
+	command.StagingLevel)
 
 // checkLevel refuses a long text whose large documents the cluster can't store yet. The shard would refuse them too,
 // but only after the text's last document, which may be small, has replaced the end of the stored version. With several

@@ -2,6 +2,7 @@ package write
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -42,14 +43,20 @@ type collectionChange struct {
 	inferred *command.PutCollection
 }
 
-// prepare puts the vectors into the command, for a collection that is nil if it
-// does not exist yet. Then it will be made with the defaults, and the first vector
-// determines its dimension, so it must not be in another format. With mayRefuse,
-// a wrong dimension is an error here; without, it is left to the state machine.
+// infersDimension reports whether the Builder has taken a put's dimension from its embedder, because the client has
+// sent none.
+func (v *vectors) infersDimension(put *command.PutCollection) bool {
+	return slices.ContainsFunc(v.changes, func(c collectionChange) bool { return c.inferred == put })
+}
+
+// prepare puts the vectors into the command. coll is nil if the collection doesn't exist yet; it then gets the default
+// metric. With mayRefuse, a wrong dimension is an error here. Without, it is left to the state machine.
 func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
-	metric, dimension := snippet.Cosine, 0
+	metric := snippet.Cosine
+	var dimension int
 	if coll != nil {
-		metric, dimension = coll.Metric, coll.Dimension
+		metric = coll.Metric
+		dimension = coll.Dimension
 	}
 	metrics := v.metricsFrom(metric)
 	for _, slot := range v.slots {
@@ -58,6 +65,8 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 		}
 		got := slot.raw.Dimension()
 		if dimension == 0 {
+			// The first vector sets the collection's dimension. Bytes in another format than float32 would set a wrong
+			// one, and every correct vector would be refused afterwards.
 			if other := slot.raw.OtherFormat(); slot.packed && mayRefuse && other != "" {
 				return &apierr.Error{
 					Code:      wire.CodeInvalidVector,
@@ -71,7 +80,8 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 			}
 			dimension = got
 		}
-		if mayRefuse && slot.changes == 0 && got != dimension { // after a change it is another collection
+		// After a batch has changed or deleted its collection, the stored dimension may not apply any more.
+		if mayRefuse && slot.changes == 0 && got != dimension {
 			return &apierr.Error{
 				Code:      wire.CodeDimensionMismatch,
 				Field:     slot.field,

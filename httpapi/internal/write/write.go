@@ -1,6 +1,23 @@
 // Package write has the operations that change data. An Operation validates its input, builds a command, sends it
 // through the log, and returns the result. The package knows nothing of HTTP, so every API of the server can use it.
 // Its errors are translated by package apierr.
+//
+// A write passes these files in order:
+//
+//   - write.go: Writer.Begin makes the request's Operation.
+//   - input.go, batch.go: the Builder validates the structs of package wire and turns them into mutations. split.go
+//     cuts long texts into snippets, and newid.go makes the ids of new documents.
+//   - propose.go: Submit completes the command with what depends on the collection, and proposes it. The steps are in
+//     defaultembedder.go, embedderchange.go, documentkey.go, embeddedby.go, vectors.go and quota.go.
+//   - purged.go completes a replayed result, and await.go waits for the vectors of the written texts.
+//
+// Two kinds of writes take several commands: changes by filter (sweep.go) and uploaded files (upload*.go). retry.go has
+// the retry loop of uploads, imports and Qdrant's API.
+//
+// A new field of a document goes from package wire into its command in Builder.PutDocument and Builder.PatchDocument,
+// which serve single writes, batches, imports and uploads alike. If a purge removes it from stored results,
+// restoreFromMutation puts it back. If it counts towards quotas, upload_quota.go must predict its size. Package httpapi
+// lists the other places. A new filter operator needs no change here, because filters arrive parsed.
 package write
 
 import (
