@@ -58,7 +58,8 @@ func (r *Request) applyPuts(ctx context.Context, puts []wire.Operation, removeVe
 		if removeVectors && put.Doc.Snippets[0].Vector == nil {
 			// A put keeps the vector of a text that stays the same, so an earlier one removes the text.
 			empty := put
-			empty.Doc, put.IfRevision = &wire.DocumentInput{Owner: put.Doc.Owner}, 0
+			empty.Doc = &wire.DocumentInput{Owner: put.Doc.Owner}
+			put.IfRevision = 0 // the first put checks the revision, and changes it
 			operations = append(operations, write.OperationBody{Operation: empty})
 		}
 		operations = append(operations, write.OperationBody{Operation: put})
@@ -69,7 +70,10 @@ func (r *Request) applyPuts(ctx context.Context, puts []wire.Operation, removeVe
 
 // withOutcome makes the error of a request say what it means for the data.
 func (r *Request) withOutcome(err error) error {
-	if _, unknown := errors.AsType[*contract.OutcomeUnknownError](err); unknown || r.Write == nil {
+	if r.Write == nil { // a read has no outcome
+		return err
+	}
+	if _, unknown := errors.AsType[*contract.OutcomeUnknownError](err); unknown {
 		return err
 	}
 	if !r.changed {

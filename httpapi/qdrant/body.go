@@ -44,7 +44,8 @@ func (o others) refuse(at string, tuning ...string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(o)) {
 		feature, known := features[name]
-		if !absent(o[name]) && (!known || string(o[name]) != "[]") && !slices.Contains(tuning, name) {
+		unused := absent(o[name]) || known && string(o[name]) == "[]"
+		if !unused && !slices.Contains(tuning, name) {
 			return unserved(at+name, cmp.Or(feature, "a field of this name"))
 		}
 	}
@@ -56,6 +57,7 @@ func unserved(field, feature string) error {
 	return apierr.New(wire.CodeInvalidField, field, "%.200s: snipdb doesn't serve %s", field, feature)
 }
 
+// absent reports whether a value is missing or null.
 func absent(v jsontext.Value) bool { return len(v) == 0 || v.Kind() == 'n' }
 
 // decode decodes the body. rest is the field of into that gets the other members.
@@ -96,7 +98,8 @@ func members(object jsontext.Value, yield func(name string, value jsontext.Value
 	if object.Kind() != '{' {
 		return
 	}
-	for d := open(object); d.PeekKind() == '"'; {
+	d := open(object)
+	for d.PeekKind() == '"' {
 		name, _ := d.ReadToken()
 		if !yield(name.String(), next(d, object)) {
 			return
@@ -120,7 +123,8 @@ func elements(array jsontext.Value) (all []jsontext.Value) {
 	if array.Kind() != '[' {
 		return nil
 	}
-	for d := open(array); d.PeekKind() != ']' && d.PeekKind() != 0; {
+	d := open(array)
+	for d.PeekKind() != ']' && d.PeekKind() != 0 { // the kind is 0 after an error
 		all = append(all, next(d, array))
 	}
 	return all

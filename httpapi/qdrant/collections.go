@@ -1,7 +1,6 @@
 package qdrant
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -42,13 +41,15 @@ func (r *Request) ListCollections(ctx context.Context) error {
 	}
 	return r.view(ctx, func(v View) error {
 		names := []map[string]string{}
-		for after := ""; ; {
+		after := ""
+		for {
 			page, err := v.Collections(after, snippet.MaxPage)
 			if err != nil {
 				return err
 			}
 			for _, coll := range page {
-				if after = coll.Name; len(r.Allowed) == 0 || slices.Contains(r.Allowed, coll.Name) {
+				after = coll.Name
+				if len(r.Allowed) == 0 || slices.Contains(r.Allowed, coll.Name) {
 					names = append(names, map[string]string{"name": coll.Name})
 				}
 			}
@@ -71,7 +72,10 @@ func (r *Request) collection(ctx context.Context) (coll *snippet.Collection, err
 // CollectionExists reports whether the collection exists.
 func (r *Request) CollectionExists(ctx context.Context) error {
 	coll, err := r.collection(ctx)
-	return cmp.Or(err, r.value(map[string]bool{"exists": coll != nil}))
+	if err != nil {
+		return err
+	}
+	return r.value(map[string]bool{"exists": coll != nil})
 }
 
 // GetCollection describes the collection. The settings of indexes are constants, which clients insist on.
@@ -120,7 +124,8 @@ func (r *Request) CreateCollection(ctx context.Context) error {
 	if err := r.decode(&in, &in.Rest, collectionTuning...); err != nil {
 		return err
 	}
-	if delete(in.Sparse, droppedSparse); len(in.Sparse) > 0 {
+	delete(in.Sparse, droppedSparse)
+	if len(in.Sparse) > 0 {
 		return unserved("sparse_vectors", "sparse vectors")
 	}
 	if in.Sharding != "" && in.Sharding != "auto" {
@@ -153,27 +158,37 @@ func (r *Request) CreateCollection(ctx context.Context) error {
 
 // parseVectors returns the settings of a collection with these vectors: {"size", "distance"}, or one name with that.
 func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
-	name, count := "", 1
-	if member(vectors, "size").Kind() != '0' {
-		count = 0
+	name := ""
+	if named := member(vectors, "size").Kind() != '0'; named {
+		// The settings are one level down, under the vector's name.
+		count := 0
 		members(vectors, func(key string, value jsontext.Value) bool {
-			name, vectors, count = key, value, count+1
+			name = key
+			vectors = value
+			count++
 			return true
 		})
-	}
-	if count != 1 {
-		return nil, unserved("vectors", "collections with several dense vectors, or with none")
+		if count != 1 {
+			return nil, unserved("vectors", "collections with several dense vectors, or with none")
+		}
 	}
 	size, _ := keyword(member(vectors, "size")).(int64)
 	distance, _ := textOf(member(vectors, "distance"))
 	rest := others{}
 	members(vectors, func(key string, value jsontext.Value) bool {
-		if key != "size" && key != "distance" && (key != "datatype" || string(value) == `"uint8"`) {
+		switch {
+		case key == "size", key == "distance":
+		case key == "datatype" && string(value) != `"uint8"`:
+			// Vectors are stored as float32, which also serves a client that asks for float16.
+		default:
 			rest[key] = value
 		}
 		return true
 	})
-	if err := cmp.Or(rest.refuse("vectors.", vectorTuning...), snippet.ValidateVectorName("vectors", name)); err != nil {
+	if err := rest.refuse("vectors.", vectorTuning...); err != nil {
+		return nil, err
+	}
+	if err := snippet.ValidateVectorName("vectors", name); err != nil {
 		return nil, err
 	}
 	if size < 1 || size > snippet.MaxDimension {
@@ -198,15 +213,17 @@ func (r *Request) UpdateCollection(ctx context.Context) error {
 		return err
 	}
 	r.text("true")
-	return r.read(ctx, func(*reader) error { return nil })
+	return r.read(ctx, func(*reader) error { return nil }) // fails if the collection doesn't exist
 }
 
 // DeleteCollection deletes a collection of points. The result says whether there was one.
 func (r *Request) DeleteCollection(ctx context.Context) error {
 	coll, err := r.collection(ctx)
-	if err != nil || coll == nil {
-		r.text("false")
+	if err != nil {
 		return err
+	}
+	if coll == nil {
+		return r.value(false)
 	}
 	if err := checkWritable(coll); err != nil {
 		return err
@@ -214,7 +231,7 @@ func (r *Request) DeleteCollection(ctx context.Context) error {
 	err = r.apply(ctx, func() (*command.Result, error) {
 		return r.Write.Propose(ctx, r.Write.Build.DeleteCollection(), snippet.Owner{})
 	})
-	if hasCode(err, wire.CodeNotFound) {
+	if hasCode(err, wire.CodeNotFound) { // another request has deleted it since the read
 		return r.value(false)
 	}
 	r.text("true")
@@ -234,7 +251,8 @@ func (r *Request) CreateIndex(ctx context.Context) error {
 	}
 	_, err := parsePath("field_name", in.Name)
 	members(in.Schema, func(name string, value jsontext.Value) bool {
-		if served, limited := textIndexSettings[name]; limited && !absent(value) && !slices.Contains(served, string(value)) {
+		served, limited := textIndexSettings[name]
+		if limited && !absent(value) && !slices.Contains(served, string(value)) {
 			err = unserved("field_schema."+name, "this setting for text indexes")
 		}
 		return err == nil
@@ -242,7 +260,7 @@ func (r *Request) CreateIndex(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.DeleteIndex(ctx)
+	return r.DeleteIndex(ctx) // both only check that the collection exists, and have the same response
 }
 
 // textIndexSettings has the settings of a text index that change what matches, with their values that are accepted.

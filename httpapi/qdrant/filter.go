@@ -1,7 +1,6 @@
 package qdrant
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -94,57 +93,84 @@ func (f *filter) selection(points bool) (selection, error) {
 	return s, nil
 }
 
+// compiler turns one filter into a condition.
 type compiler struct {
-	points     bool
-	conditions int
+	points     bool // the collection is one of points, so a payload is a document's metadata
+	conditions int  // how many it has compiled
 }
 
 // compile compiles a filter, all of whose clauses must hold. at is its place in the body.
 func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
-	if c.conditions++; c.conditions > maxConditions || depth > maxFilterDepth {
+	c.conditions++
+	if c.conditions > maxConditions || depth > maxFilterDepth {
 		return condition{}, apierr.Field("filter", "may have %d conditions in %d levels", maxConditions, maxFilterDepth)
 	}
 	if f == nil { // it must not count as an empty filter, which matches everything
 		return condition{}, apierr.Field(at, "is no condition")
 	}
-	err := f.Rest.refuse(at + ".")
-	each := func(name string, filters []*filter) (compiled []condition) {
-		for i := 0; i < len(filters) && err == nil; i++ {
-			var one condition
-			one, err = c.compile(fmt.Sprintf("%s.%s[%d]", at, name, i), filters[i], depth+1)
-			compiled = append(compiled, one)
-		}
-		return compiled
+	if err := f.Rest.refuse(at + "."); err != nil {
+		return condition{}, err
 	}
-	clauses := each("must", f.Must)
-	for _, one := range each("must_not", f.MustNot) {
+	clauses, err := c.compileEach(at+".must", f.Must, depth)
+	if err != nil {
+		return condition{}, err
+	}
+	mustNot, err := c.compileEach(at+".must_not", f.MustNot, depth)
+	if err != nil {
+		return condition{}, err
+	}
+	for _, one := range mustNot {
 		clauses = append(clauses, not(one))
 	}
-	if len(f.Should) > 0 {
-		clauses = append(clauses, anyOf(each("should", f.Should)))
+	if len(f.Should) > 0 { // an empty list is no clause, whereas anyOf(nil) would match nothing
+		should, err := c.compileEach(at+".should", f.Should, depth)
+		if err != nil {
+			return condition{}, err
+		}
+		clauses = append(clauses, anyOf(should))
 	}
 	if f.HasID != nil {
 		clauses = append(clauses, hasID(f.HasID))
 	}
-	onPath := func(name, text string, of func(path) condition) {
-		key, wrong := parsePath(at+"."+name, text)
-		if err = cmp.Or(err, wrong); err == nil {
-			clauses = append(clauses, of(key))
-		}
-	}
 	if f.IsEmpty != nil {
-		onPath("is_empty.key", f.IsEmpty.Key, isEmpty)
+		key, err := parsePath(at+".is_empty.key", f.IsEmpty.Key)
+		if err != nil {
+			return condition{}, err
+		}
+		clauses = append(clauses, isEmpty(key))
 	}
 	if f.IsNull != nil {
-		onPath("is_null.key", f.IsNull.Key, isNull)
+		key, err := parsePath(at+".is_null.key", f.IsNull.Key)
+		if err != nil {
+			return condition{}, err
+		}
+		clauses = append(clauses, isNull(key))
 	}
 	if f.Key != nil || f.Match != nil || f.Range != nil {
-		test, wrong := f.valueTest(at)
-		if err = cmp.Or(err, wrong); err == nil {
-			onPath("key", *f.Key, func(key path) condition { return c.anyValue(key, test) })
+		test, err := f.valueTest(at)
+		if err != nil {
+			return condition{}, err
 		}
+		key, err := parsePath(at+".key", *f.Key)
+		if err != nil {
+			return condition{}, err
+		}
+		clauses = append(clauses, c.anyValue(key, test))
 	}
-	return allOf(clauses), err
+	return allOf(clauses), nil
+}
+
+// compileEach compiles the list at a place in the body. depth is that of the filter which has the list.
+func (c *compiler) compileEach(at string, filters []*filter, depth int) ([]condition, error) {
+	var compiled []condition
+	for i, f := range filters {
+		one, err := c.compile(fmt.Sprintf("%s[%d]", at, i), f, depth+1)
+		if err != nil {
+			return nil, err
+		}
+		compiled = append(compiled, one)
+	}
+	return compiled, nil
 }
 
 // valueTest returns the test of the values at f.Key.
@@ -175,7 +201,8 @@ func (c *compiler) anyValue(key path, test valueTest) condition {
 // if there is none. same is true if they find no others; they enter arrays even where the path doesn't.
 func (c *compiler) metadataField(key path) (field string, same bool) {
 	if !c.points {
-		// Nested paths are left out, because the metadata may also have the key "a.b", which hides the b in a.
+		// Here the document's metadata is the payload's member "metadata". Nested paths are left out, because the
+		// metadata may also have the key "a.b", which hides the b in a.
 		if len(key) != 2 || key[0].name != "metadata" || key[1].array {
 			return "", false
 		}
@@ -183,19 +210,24 @@ func (c *compiler) metadataField(key path) (field string, same bool) {
 	}
 	var names []string
 	for i, s := range key {
-		switch {
-		case s.array && (i == len(key)-1 || key[i+1].array): // snipdb doesn't enter arrays in arrays
-			return "", false
-		case s.array:
-		case s.name == "" || s.name[0] == '$' || strings.Contains(s.name, "."):
-			return "", false
-		default:
-			names = append(names, s.name)
+		if s.array {
+			// snipdb enters an array without a step for it, but it doesn't enter arrays in arrays. A final step is
+			// such a case too, because anyElement enters the array that it leads to.
+			last := i == len(key)-1
+			if last || key[i+1].array {
+				return "", false
+			}
+			continue
 		}
+		if s.name == "" || s.name[0] == '$' || strings.Contains(s.name, ".") {
+			return "", false // in snipdb's filters, $ begins an operator and a dot separates names
+		}
+		names = append(names, s.name)
 	}
 	return strings.Join(names, "."), len(key) == 1
 }
 
+// allOf is the condition that all conditions hold.
 func allOf(conditions []condition) condition {
 	if len(conditions) == 1 {
 		return conditions[0]
@@ -204,17 +236,24 @@ func allOf(conditions []condition) condition {
 		return !slices.ContainsFunc(conditions, func(c condition) bool { return !c.holds(p) })
 	}}
 	supersets, subsets := pushdowns(conditions)
-	if out.superset = join("$and", supersets); len(subsets) == len(conditions) {
+	// Leaving a condition out of a conjunction keeps more documents. A superset may do that, but a subset may not.
+	out.superset = join("$and", supersets)
+	if len(subsets) == len(conditions) {
 		out.subset = join("$and", subsets)
 	}
+	// Each list of ids has all points that match, so the shortest is the cheapest to read.
 	for _, c := range conditions {
-		if c.documents != nil && (out.documents == nil || len(c.documents) < len(out.documents)) {
+		if c.documents == nil {
+			continue
+		}
+		if out.documents == nil || len(c.documents) < len(out.documents) {
 			out.documents = c.documents
 		}
 	}
 	return out
 }
 
+// anyOf is the condition that at least one of the conditions holds.
 func anyOf(conditions []condition) condition {
 	if len(conditions) == 1 {
 		return conditions[0]
@@ -223,7 +262,9 @@ func anyOf(conditions []condition) condition {
 		return slices.ContainsFunc(conditions, func(c condition) bool { return c.holds(p) })
 	}}
 	supersets, subsets := pushdowns(conditions)
-	if out.subset = join("$or", subsets); len(supersets) == len(conditions) {
+	// Leaving a condition out of a disjunction keeps fewer documents. A subset may do that, but a superset may not.
+	out.subset = join("$or", subsets)
+	if len(supersets) == len(conditions) {
 		out.superset = join("$or", supersets)
 	}
 	return out
@@ -264,9 +305,11 @@ func join(operator string, parts []pushdown) pushdown {
 }
 
 func hasID(ids []pointID) condition {
-	set, documents := make(map[pointID]bool, len(ids)), make([]string, len(ids))
+	set := make(map[pointID]bool, len(ids))
+	documents := make([]string, len(ids))
 	for i, id := range ids {
-		set[id], documents[i] = true, id.document
+		set[id] = true
+		documents[i] = id.document
 	}
 	return condition{holds: func(p *point) bool { return set[p.id] }, documents: documents}
 }

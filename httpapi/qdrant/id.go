@@ -44,16 +44,22 @@ func (id *pointID) UnmarshalJSON(raw []byte) error {
 
 // number returns the id if it is a number.
 func (id pointID) number() (n uint64, ok bool) {
-	if len(id.document) != 21 || id.document[0] != '#' || id.index != 0 {
+	const length = 1 + 20 // see numberID
+	if len(id.document) != length || id.document[0] != '#' || id.index != 0 {
 		return 0, false
 	}
 	n, err := strconv.ParseUint(id.document[1:], 10, 64)
 	return n, err == nil
 }
 
+// isUUID reports whether the id is a UUID in its canonical form: with hyphens, and in lower case. UnmarshalJSON turns
+// every other spelling into that one, so a client could not name a document that is stored under another.
 func (id pointID) isUUID() bool {
-	return len(id.document) == 36 && id.index == 0 && uuid.Validate(id.document) == nil &&
-		id.document == strings.ToLower(id.document)
+	const canonicalLength = 36
+	if id.index != 0 || len(id.document) != canonicalLength {
+		return false
+	}
+	return uuid.Validate(id.document) == nil && id.document == strings.ToLower(id.document)
 }
 
 // String returns the id for an error about a collection of points.

@@ -70,25 +70,32 @@ func keyword(v jsontext.Value) any {
 	return nil
 }
 
+// oneOf is the test that a value equals one of some keywords.
 func oneOf(at string, values []jsontext.Value) (valueTest, error) {
-	set, keywords, exact := make(map[any]bool, len(values)), make([]any, len(values)), true
+	set := make(map[any]bool, len(values))
+	keywords := make([]any, len(values))
+	exact := true
 	for i, v := range values {
 		k := keyword(v)
 		switch k := k.(type) {
 		case nil:
 			return valueTest{}, apierr.Field(at, "has %.80s, which is no string, integer or boolean; use range", v)
 		case int64:
-			exact = false // to snipdb, 1 is 1.0
+			exact = false // snipdb's $in also accepts 1.0 for 1
 		case string:
-			exact = exact && !strings.Contains(k, ":") // and a time equals its other spellings
+			if strings.Contains(k, ":") {
+				exact = false // it may be a time, for which $in also accepts other spellings
+			}
 		}
-		set[k], keywords[i] = true, k
+		set[k] = true
+		keywords[i] = k
 	}
 	passes := func(v jsontext.Value) bool { return set[keyword(v)] }
 	return valueTest{passes: passes, operators: pushdown{"$in": keywords}, exact: exact}, nil
 }
 
-// wordTest is the test that a text has all words of a query, or else any of them. A query without words matches nothing.
+// wordTest is the test that a text has all words of a query, or else any of them. A query without words matches
+// nothing.
 func wordTest(query string, all bool) valueTest {
 	want := words(query)
 	test := valueTest{passes: func(v jsontext.Value) bool {
@@ -99,17 +106,21 @@ func wordTest(query string, all bool) valueTest {
 				found++
 			}
 		}
-		return found > 0 && (!all || found == len(want))
+		if found == 0 {
+			return false
+		}
+		return !all || found == len(want)
 	}}
 	if all && len(want) > 0 {
+		// A matching text contains every word, so any of them will do. The longest is likely to exclude the most.
 		longest := slices.MaxFunc(want, func(a, b string) int { return len(a) - len(b) })
 		test.operators = pushdown{"$ilike": "%" + longest + "%"}
 	}
 	return test
 }
 
-// words is Qdrant's default tokenizer: runs of letters and digits, whatever their case. It folds the case as $ilike does.
-// The result is sorted, and has each word once.
+// words is Qdrant's default tokenizer: runs of letters and digits, whatever their case. It folds the case as $ilike
+// does. The result is sorted, and has each word once.
 func words(text string) []string {
 	all := strings.FieldsFunc(text, func(r rune) bool {
 		return !unicode.In(r, unicode.Letter, unicode.Number, unicode.Other_Alphabetic)
@@ -149,7 +160,9 @@ func (b *bounds) test(at string) (valueTest, error) {
 	if !ok {
 		return valueTest{}, apierr.Field(at, "needs bounds that are all numbers, or all times as in 2026-01-31T12:00:00Z")
 	}
-	// snipdb compares a date with any text by bytes, and every spelling of a time begins with its local date.
+	// snipdb compares a date with any text by bytes, and every spelling of a time begins with its local date. That may
+	// differ from the date in UTC, so the range is wider by some days. Without a bound it covers all texts that begin
+	// with a digit, because ":" follows "9". The same goes for a bound whose year might not keep its four digits.
 	between := []string{"0", ":"}
 	if low != nil && low.Year() > 0 && low.Year() < 9999 {
 		between[0] = low.UTC().AddDate(0, 0, -2).Format(time.DateOnly)
@@ -174,12 +187,23 @@ func within[T any](b *bounds, parse func(jsontext.Value) (T, bool), compare func
 		ok = ok && parsed
 		return &x
 	}
-	gt, gte, lt, lte := bound(b.GT), bound(b.GTE), bound(b.LT), bound(b.LTE)
-	return func(v jsontext.Value) bool {
-		x, ok := parse(v)
-		return ok && (gt == nil || compare(x, *gt) > 0) && (gte == nil || compare(x, *gte) >= 0) &&
-			(lt == nil || compare(x, *lt) < 0) && (lte == nil || compare(x, *lte) <= 0)
-	}, cmp.Or(gt, gte), cmp.Or(lt, lte), ok
+	gt := bound(b.GT)
+	gte := bound(b.GTE)
+	lt := bound(b.LT)
+	lte := bound(b.LTE)
+	passes = func(v jsontext.Value) bool {
+		x, parsed := parse(v)
+		switch {
+		case !parsed,
+			gt != nil && compare(x, *gt) <= 0,
+			gte != nil && compare(x, *gte) < 0,
+			lt != nil && compare(x, *lt) >= 0,
+			lte != nil && compare(x, *lte) > 0:
+			return false
+		}
+		return true
+	}
+	return passes, cmp.Or(gt, gte), cmp.Or(lt, lte), ok
 }
 
 func parseNumber(v jsontext.Value) (float64, bool) {

@@ -21,8 +21,11 @@ type path []step
 type step struct {
 	name  string
 	array bool
-	index int // -1: each element
+	index int // or eachElement
 }
+
+// eachElement is the index of the step [].
+const eachElement = -1
 
 // These bound the steps of a path and the paths of a projection, which take far more memory than their text.
 const maxSteps, maxPaths = 2 * snippet.MaxMetadataDepth, 1_000
@@ -32,27 +35,35 @@ var (
 	indexSyntax = regexp.MustCompile(`^\[[0-9]{0,9}\]`)
 )
 
+// parsePath parses names that are joined by dots, each with any number of brackets after it.
 func parsePath(field, text string) (p path, err error) {
-	for rest, ok := text, true; ok && len(p) < maxSteps; rest, ok = strings.CutPrefix(rest, ".") {
+	rest := text
+	for len(p) < maxSteps {
 		name := nameSyntax.FindString(rest)
 		if name == "" {
 			break
 		}
-		p, rest = append(p, step{name: strings.Trim(name, `"`)}), rest[len(name):]
+		p = append(p, step{name: strings.Trim(name, `"`)})
+		rest = rest[len(name):]
 		for len(p) < maxSteps {
 			brackets := indexSyntax.FindString(rest)
 			if brackets == "" {
 				break
 			}
 			index, err := strconv.Atoi(strings.Trim(brackets, "[]"))
-			if err != nil {
-				index = -1
+			if err != nil { // the brackets are empty
+				index = eachElement
 			}
-			p, rest = append(p, step{array: true, index: index}), rest[len(brackets):]
+			p = append(p, step{array: true, index: index})
+			rest = rest[len(brackets):]
 		}
 		if rest == "" {
 			return p, nil
 		}
+		if rest[0] != '.' {
+			break
+		}
+		rest = rest[1:]
 	}
 	return nil, apierr.Field(field,
 		`is %.100q, which is no path of at most %d steps, such as a.b, a[].b or a."b.c"`, text, maxSteps)
@@ -69,7 +80,8 @@ func (p path) any(v jsontext.Value, test func(jsontext.Value) bool) bool {
 		return p[1:].any(member(v, p[0].name), test)
 	}
 	for i, element := range elements(v) {
-		if (p[0].index < 0 || p[0].index == i) && p[1:].any(element, test) {
+		selected := p[0].index == eachElement || p[0].index == i
+		if selected && p[1:].any(element, test) {
 			return true
 		}
 	}
@@ -125,7 +137,7 @@ func (p *projection) apply(b []byte, v jsontext.Value, include bool) []byte {
 		b = append(b, '{')
 		members(v, func(name string, value jsontext.Value) bool {
 			below := p.next[step{name: name}]
-			if below == nil && include || below != nil && below.whole && !include {
+			if below.omits(include) {
 				return true
 			}
 			b = append(jsonbody.AppendText(appendComma(b), name), ':')
@@ -138,8 +150,8 @@ func (p *projection) apply(b []byte, v jsontext.Value, include bool) []byte {
 		})
 		return append(b, '}')
 	case '[':
-		below := p.next[step{array: true, index: -1}]
-		if below == nil && include || below != nil && below.whole && !include {
+		below := p.next[step{array: true, index: eachElement}]
+		if below.omits(include) {
 			return append(b, "[]"...)
 		}
 		if below != nil && !below.whole {
@@ -151,6 +163,14 @@ func (p *projection) apply(b []byte, v jsontext.Value, include bool) []byte {
 		}
 	}
 	return append(b, v...)
+}
+
+// omits reports whether apply leaves out the whole value at this node of the trie. p is nil if no path leads there.
+func (p *projection) omits(include bool) bool {
+	if include {
+		return p == nil
+	}
+	return p != nil && p.whole
 }
 
 // appendComma appends a comma, unless an object or an array has just been opened.

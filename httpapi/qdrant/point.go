@@ -89,7 +89,8 @@ func (r *reader) selected(ctx context.Context, s selection, from pointID, expect
 				yield(nil, err)
 				return
 			}
-			index, end := 0, r.pointsIn(d)
+			index := 0
+			end := r.pointsIn(d)
 			if d.Key().ID() == from.document {
 				index = from.index
 			}
@@ -180,7 +181,10 @@ func (r *reader) documents(
 			if page.NextCursor == "" {
 				return
 			}
-			q.After, q.Cursor, q.Limit = "", page.NextCursor, min(4*q.Limit, snippet.MaxPage)
+			q.After = ""
+			q.Cursor = page.NextCursor
+			// The caller needs more documents than it expected, so the pages grow.
+			q.Limit = min(4*q.Limit, snippet.MaxPage)
 		}
 	}
 }

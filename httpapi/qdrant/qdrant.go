@@ -1,6 +1,22 @@
 // Package qdrant serves the part of Qdrant's REST API that applications use, as a translation onto the operations of
 // httpapi. A point is a document with one snippet, and its payload is the document's metadata. Package httpapi has the
 // routes and checks the requests; other programs have no use for this package. Users read deploy/manual/QDRANT.md.
+//
+//   - qdrant.go: the Request, its response, and its retries. body.go: decoding, which refuses unserved features.
+//   - collections.go: the handlers of collections and indexes.
+//   - read.go, search.go: the handlers that read points. rank.go finds the nearest ones, and render.go writes them.
+//   - upsert.go, update.go: the handlers that write points. apply.go proposes their commands.
+//   - id.go, point.go: how ids and points map to documents and snippets.
+//   - filter.go, match.go, path.go: Qdrant's filters, which this package evaluates itself.
+//
+// A new operator of snipdb's own filters needs no change here, but match.go may use it to push a condition down to the
+// indexes (valueTest.operators). A new condition of Qdrant's is a field of filter, match or bounds, with a clause in
+// compiler.compile or in their method test. Take its name out of features, and add it to QDRANT.md and to
+// tests/test_differential.py.
+//
+// A new field of a document must be copied in rewrite.add. A point is changed by putting its whole document again, so
+// the field would be lost otherwise. In a collection that wasn't made for points, reader.newPoint chooses the fields
+// that the payload shows.
 package qdrant
 
 import (

@@ -52,7 +52,8 @@ func (r *reader) first(ctx context.Context, s *search, n int) (hits []hit, err e
 		if err != nil {
 			return nil, err
 		}
-		if hits = append(hits, hit{id: p.id, similarity: scoreOf(r.coll.Metric, 1)}); len(hits) == n {
+		hits = append(hits, hit{id: p.id, similarity: scoreOf(r.coll.Metric, 1)})
+		if len(hits) == n {
 			break
 		}
 	}
@@ -62,32 +63,40 @@ func (r *reader) first(ctx context.Context, s *search, n int) (hits []hit, err e
 // nearest returns the n nearest selected points. It searches with the pushed-down filter, and asks for more hits while
 // the whole filter leaves too few. Where snipdb's search can't tell, it scans.
 func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]hit, error) {
-	if n == 0 || s.documents != nil && len(s.documents) == 0 {
+	emptyIDList := s.documents != nil && len(s.documents) == 0 // snipdb's search would take it for no condition
+	if n == 0 || emptyIDList {
 		return nil, nil
 	}
-	if errors.Is(s.vector.Validate(), snippet.ErrVectorZero) {
+	if errors.Is(s.vector.Validate(), snippet.ErrVectorZero) { // snipdb's search refuses such a vector
 		return rd.scan(ctx, s, n)
 	}
 	where := query.Request{Collection: r.Collection, Scope: r.Scope}
 	where.Consistency.Level = contract.Linearizable
-	where.Consistency.Reached, _ = rd.view.AppliedPosition()
+	where.Consistency.Reached, _ = rd.view.AppliedPosition() // the view has waited already
 	for limit := min(n, snippet.MaxHits); ; limit = min(limit*overfetch, snippet.MaxHits) {
 		q := &snippet.Search{
 			Mode: snippet.ByVector, Vector: s.vector, Filter: s.filter, Limit: limit,
 			Approximate: true, Exact: s.exact, WithEmbeddings: s.with.vector || s.mmr != nil,
 		}
-		if len(s.documents) <= snippet.MaxSearchIDs {
+		if len(s.documents) <= snippet.MaxSearchIDs { // a longer list is left to keep
 			q.IDs = s.documents
 		}
 		result, err := r.Searcher.Search(ctx, where, q)
-		if err != nil || result.Found == nil {
-			return nil, cmp.Or(err, r.noCollection())
+		if err != nil {
+			return nil, err
+		}
+		if result.Found == nil {
+			return nil, r.noCollection()
 		}
 		hits, complete := rd.keep(ctx, s, result.Found.Hits, n)
-		if err := ctx.Err(); err != nil || complete || len(result.Found.Hits) < limit {
-			return hits, err
+		if err := ctx.Err(); err != nil { // keep may have stopped early
+			return nil, err
 		}
-		if limit == snippet.MaxHits {
+		exhausted := len(result.Found.Hits) < limit
+		if complete || exhausted {
+			return hits, nil
+		}
+		if limit == snippet.MaxHits { // no search returns more
 			return rd.scan(ctx, s, n)
 		}
 	}
@@ -103,14 +112,15 @@ func (r *reader) keep(ctx context.Context, s *search, found []snippet.Hit, n int
 			continue
 		}
 		similarity := finite(*h.Similarity)
-		if similarity <= s.above {
+		if similarity <= s.above { // the hits are sorted, so the later ones miss the threshold too
 			return hits, true
 		}
 		p := r.newPoint(&h.Document, &snippet.Snippet{Index: h.Index, Content: h.Content, Embedded: true, Vector: h.Vector})
 		if !s.holds(p) {
 			continue
 		}
-		if hits = append(hits, hit{p.id, similarity, p}); len(hits) == n {
+		hits = append(hits, hit{p.id, similarity, p})
+		if len(hits) == n {
 			return hits, true
 		}
 	}
@@ -132,7 +142,7 @@ func (r *reader) scan(ctx context.Context, s *search, n int) (hits []hit, err er
 		if err != nil {
 			return nil, err
 		}
-		if len(p.vector) != len(s.vector) {
+		if len(p.vector) != len(s.vector) { // the point has no vector
 			continue
 		}
 		if x := similarity(r.coll.Metric, s.vector, p.vector); x > s.above {
@@ -141,7 +151,7 @@ func (r *reader) scan(ctx context.Context, s *search, n int) (hits []hit, err er
 		if allEqual && len(hits) == n {
 			break
 		}
-		if len(hits) == 2*n {
+		if len(hits) == 2*n { // this bounds the memory, with one sort for every n hits
 			hits = best()
 		}
 	}
@@ -196,7 +206,10 @@ type mmr struct {
 }
 
 func (m *mmr) validate() error {
-	if m != nil && m.Diversity != nil && (*m.Diversity < 0 || *m.Diversity > 1) {
+	if m == nil || m.Diversity == nil {
+		return nil
+	}
+	if *m.Diversity < 0 || *m.Diversity > 1 {
 		return apierr.Field("query.mmr.diversity", "must be 0 to 1, it is %v", *m.Diversity)
 	}
 	return nil
@@ -216,7 +229,13 @@ func (r *reader) diversify(ctx context.Context, candidates []hit, m *mmr, n int)
 		return nil, err
 	}
 	hits = slices.DeleteFunc(hits, func(h hit) bool { return h.point.vector == nil }) // changed in another shard
-	diversity, n := *cmp.Or(m.Diversity, new(0.5)), min(n, len(hits))
+	diversity := 0.5
+	if m.Diversity != nil {
+		diversity = *m.Diversity
+	}
+	n = min(n, len(hits))
+	// The picks are swapped to the front of hits, as in a selection sort. nearest has each candidate's similarity to the
+	// most similar pick, so a round compares the candidates only with the latest pick.
 	nearest := slices.Repeat([]float32{-math.MaxFloat32}, len(hits))
 	scaled := func(similarity float32) float64 {
 		if x := float64(similarity); r.coll.Metric == snippet.Euclidean {
@@ -225,12 +244,14 @@ func (r *reader) diversify(ctx context.Context, candidates []hit, m *mmr, n int)
 		return float64(similarity)
 	}
 	for picked := 1; picked < n && ctx.Err() == nil; picked++ {
-		best, highest := picked, math.Inf(-1)
+		best := picked
+		highest := math.Inf(-1)
 		for i := picked; i < len(hits); i++ {
 			nearest[i] = max(nearest[i], similarity(r.coll.Metric, hits[i].point.vector, hits[picked-1].point.vector))
 			worth := float64((1-diversity)*scaled(hits[i].similarity)) - float64(diversity*scaled(nearest[i]))
 			if worth > highest {
-				best, highest = i, worth
+				best = i
+				highest = worth
 			}
 		}
 		hits[picked], hits[best] = hits[best], hits[picked]

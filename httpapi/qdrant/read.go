@@ -34,8 +34,9 @@ func (r *Request) Retrieve(ctx context.Context) error {
 		return apierr.Field("ids", "is missing")
 	}
 	seen := map[pointID]bool{}
-	ids := slices.DeleteFunc(in.IDs, func(id pointID) (repeated bool) {
-		repeated, seen[id] = seen[id], true
+	ids := slices.DeleteFunc(in.IDs, func(id pointID) bool {
+		repeated := seen[id]
+		seen[id] = true
 		return repeated
 	})
 	return r.read(ctx, func(rd *reader) error {
@@ -46,13 +47,17 @@ func (r *Request) Retrieve(ctx context.Context) error {
 		return r.writePoints(ctx, rd, with, func(write func(*point, []byte) error) error {
 			for some := range slices.Chunk(ids, pointsAtOnce) {
 				found, err := rd.byID(ctx, some)
-				for _, id := range some {
-					if p := found[id]; p != nil && err == nil {
-						err = write(p, nil)
-					}
-				}
 				if err != nil {
 					return err
+				}
+				for _, id := range some {
+					p := found[id]
+					if p == nil {
+						continue
+					}
+					if err := write(p, nil); err != nil {
+						return err
+					}
 				}
 			}
 			return nil
@@ -78,21 +83,26 @@ func (r *Request) Scroll(ctx context.Context) error {
 	}
 	return r.read(ctx, func(rd *reader) error {
 		with, err := in.parse(rd.coll, true)
-		s, wrong := in.Filter.selection(rd.coll.Points)
-		if err := cmp.Or(err, wrong); err != nil {
+		if err != nil {
 			return err
 		}
-		next, left := []byte("null"), limit
+		s, err := in.Filter.selection(rd.coll.Points)
+		if err != nil {
+			return err
+		}
+		next := []byte("null")
+		left := limit
 		r.text(`{"points":`)
 		err = r.writePoints(ctx, rd, with, func(write func(*point, []byte) error) error {
 			for p, err := range rd.selected(ctx, s, *cmp.Or(in.Offset, &pointID{}), limit+1) {
 				if err != nil {
 					return err
 				}
-				if left--; left < 0 {
+				if left == 0 { // Qdrant's offset is the id of the next page's first point
 					next = p.id.appendJSON(nil, rd.coll.Points)
 					break
 				}
+				left--
 				if err := write(p, nil); err != nil {
 					return err
 				}
@@ -135,11 +145,16 @@ func (r *Request) count(ctx context.Context, rd *reader, f *filter) (n int, err 
 		}
 		return n, nil
 	}
+	// Without a filter, the collection's totals have the answer, unless the request sees only one owner's documents.
 	if r.Scope.IsZero() {
-		switch total, err := rd.view.Total(rd.coll); {
-		case err != nil || total == nil:
-			return 0, cmp.Or(err, r.noCollection())
-		case total.Expiring > 0: // the totals include documents that have expired
+		total, err := rd.view.Total(rd.coll)
+		switch {
+		case err != nil:
+			return 0, err
+		case total == nil:
+			return 0, r.noCollection()
+		case total.Expiring > 0:
+			// The totals may include documents that have expired, so the documents are counted below.
 		case total.Points:
 			return int(total.Documents), nil
 		default:
@@ -167,8 +182,11 @@ func (r *Request) Facet(ctx context.Context) error {
 		return err
 	}
 	limit, err := limitOf("limit", in.Limit)
-	key, wrong := parsePath("key", in.Key)
-	if err := cmp.Or(err, wrong); err != nil {
+	if err != nil {
+		return err
+	}
+	key, err := parsePath("key", in.Key)
+	if err != nil {
 		return err
 	}
 	return r.read(ctx, func(rd *reader) error {
@@ -193,19 +211,23 @@ func (r *Request) Facet(ctx context.Context) error {
 
 // countValues returns, for each keyword at a path, the number of selected points that have it.
 func (r *reader) countValues(ctx context.Context, s selection, key path) (map[any]int, error) {
-	counts, bytes := map[any]int{}, 0
+	counts := map[any]int{}
+	var bytes int
 	for p, err := range r.selected(ctx, s, pointID{}, snippet.MaxPage) {
 		if err != nil {
 			return nil, err
 		}
-		seen := map[any]bool{nil: true}
+		seen := map[any]bool{} // a point counts once for each value, however often it has it
 		key.anyElement(p.payload, func(v jsontext.Value) bool {
-			if k := keyword(v); !seen[k] {
-				if seen[k], counts[k] = true, counts[k]+1; counts[k] == 1 {
+			k := keyword(v)
+			if k != nil && !seen[k] {
+				seen[k] = true
+				counts[k]++
+				if counts[k] == 1 {
 					bytes += len(v) + facetValueBytes
 				}
 			}
-			return false
+			return false // go on to the next value
 		})
 		if bytes > maxFacetBytes {
 			return nil, apierr.Field("key", "has too many different values to count: add a filter")
@@ -216,10 +238,12 @@ func (r *reader) countValues(ctx context.Context, s selection, key path) (map[an
 
 // compareKeywords orders booleans before integers before strings, and those of one type by value.
 func compareKeywords(a, b any) int {
-	x, isInteger := a.(int64)
-	y, _ := b.(int64)
-	if order := cmp.Compare(fmt.Sprintf("%T", a), fmt.Sprintf("%T", b)); order != 0 || isInteger {
-		return cmp.Or(order, cmp.Compare(x, y))
+	// The names of the types sort in that order: bool, int64, string.
+	if order := cmp.Compare(fmt.Sprintf("%T", a), fmt.Sprintf("%T", b)); order != 0 {
+		return order
+	}
+	if x, isInteger := a.(int64); isInteger {
+		return cmp.Compare(x, b.(int64))
 	}
 	return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b))
 }

@@ -34,7 +34,11 @@ func (w *withParts) parse(coll *snippet.Collection, payload bool) (out parts, er
 		vector = w.Vectors
 	}
 	var names []string
-	if out.vector = vector.Kind() == 't'; !out.vector && vector.Kind() != 'f' && !absent(vector) {
+	switch {
+	case absent(vector), vector.Kind() == 'f':
+	case vector.Kind() == 't':
+		out.vector = true
+	default:
 		if json.Unmarshal(vector, &names) != nil {
 			return out, apierr.Field("with_vector", "must be a boolean or a list of names")
 		}
@@ -48,18 +52,23 @@ func (w *withParts) parse(coll *snippet.Collection, payload bool) (out parts, er
 
 	paths := w.Payload
 	switch kind := paths.Kind(); {
-	case absent(paths) || kind == 't' || kind == 'f':
-		out.payload = kind == 't' || kind != 'f' && payload
+	case absent(paths):
+		out.payload = payload
+		return out, nil
+	case kind == 't', kind == 'f':
+		out.payload = kind == 't'
 		return out, nil
 	case kind == '[':
 		out.include = true
 	case !absent(member(paths, "include")):
-		out.include, paths = true, member(paths, "include")
+		out.include = true
+		paths = member(paths, "include")
 	default:
 		paths = member(paths, "exclude")
 	}
 	if absent(paths) || json.Unmarshal(paths, &names) != nil {
-		return out, apierr.Field("with_payload", `must be a boolean, a list of paths, or {"include"} or {"exclude"} with one`)
+		return out, apierr.Field("with_payload",
+			`must be a boolean, a list of paths, or {"include"} or {"exclude"} with one`)
 	}
 	out.payload = true
 	out.paths, err = newProjection("with_payload", names)

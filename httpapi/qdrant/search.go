@@ -54,8 +54,11 @@ func (q *queryInput) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	q.given = kind != 'n'
 	if kind != '{' {
 		raw, err := d.ReadValue()
-		if err != nil || kind == '[' || kind == 'n' {
-			return cmp.Or(err, parseDense(raw, &q.vector))
+		if err != nil {
+			return err
+		}
+		if kind == '[' || kind == 'n' {
+			return parseDense(raw, &q.vector)
 		}
 		q.unserved = unserved("query", "queries by the id of a point")
 		return nil
@@ -68,7 +71,11 @@ func (q *queryInput) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 		Rest    others     `json:",embed"`
 	}
 	err := json.UnmarshalDecode(d, &in)
-	if q.vector, q.name, q.mmr = in.Nearest.vector, in.Name, in.MMR; q.vector == nil {
+	q.name = in.Name
+	q.mmr = in.MMR
+	// A query has {"nearest": …}, and the older search {"name": …, "vector": …}.
+	q.vector = in.Nearest.vector
+	if q.vector == nil {
 		q.vector = in.Vector.vector
 	}
 	q.unserved = cmp.Or(in.Rest.refuse("query."), in.Nearest.unserved, in.Vector.unserved)
@@ -135,17 +142,23 @@ type search struct {
 	with  parts
 }
 
+// parse checks the body of a query, or else that of a search.
 func (in *searchInput) parse(coll *snippet.Collection, isQuery bool) (*search, error) {
-	field, q, name := "query", &in.Query, in.Using
+	field := "query"
+	q := &in.Query
+	name := in.Using
 	if !isQuery {
-		field, q, name = "vector", &in.Vector, in.Vector.name
+		field = "vector"
+		q = &in.Vector
+		name = in.Vector.name
 	}
-	err := cmp.Or(in.Rest.refuse(""), q.unserved, q.mmr.validate(),
-		in.Params.Rest.refuse("params.", "hnsw_ef", "quantization", "indexed_only", "acorn"))
-	switch {
-	case err != nil:
+	if err := in.refuseUnserved(q); err != nil {
 		return nil, err
-	case q.vector == nil && (q.given || !isQuery || in.Vector.given):
+	}
+	// A query without a vector only filters. One that has its vector in the field of the older form is a mistake.
+	onlyFilters := isQuery && !q.given && !in.Vector.given
+	switch {
+	case q.vector == nil && !onlyFilters:
 		return nil, apierr.Field(field, "needs a vector")
 	case q.vector != nil && name != coll.VectorName:
 		return nil, noVector("using", name, coll)
@@ -160,6 +173,7 @@ func (in *searchInput) parse(coll *snippet.Collection, isQuery bool) (*search, e
 		}
 		s.vector = snippet.VectorOf(q.vector)
 	}
+	var err error
 	if s.limit, err = limitOf("limit", cmp.Or(in.Limit, in.Top)); err != nil {
 		return nil, err
 	}
@@ -168,6 +182,20 @@ func (in *searchInput) parse(coll *snippet.Collection, isQuery bool) (*search, e
 	}
 	s.selection, err = in.Filter.selection(coll.Points)
 	return s, err
+}
+
+// refuseUnserved returns an error for the first feature or value of the body that isn't served. q is its query.
+func (in *searchInput) refuseUnserved(q *queryInput) error {
+	if err := in.Rest.refuse(""); err != nil {
+		return err
+	}
+	if q.unserved != nil {
+		return q.unserved
+	}
+	if err := q.mmr.validate(); err != nil {
+		return err
+	}
+	return in.Params.Rest.refuse("params.", "hnsw_ef", "quantization", "indexed_only", "acorn")
 }
 
 // scoreOf converts between snipdb's similarity and Qdrant's score, which for Euclid is the distance.
@@ -222,7 +250,10 @@ func parseDense(raw jsontext.Value, into *wire.Floats) error {
 
 // checkDimension has Qdrant's words, because applications look for them.
 func checkDimension(field string, v wire.Floats, coll *snippet.Collection) error {
-	if len(v) == coll.Dimension || coll.Dimension == 0 && len(v) > 0 {
+	if len(v) == coll.Dimension {
+		return nil
+	}
+	if coll.Dimension == 0 { // a collection of snipdb's own that has no vector yet
 		return nil
 	}
 	return apierr.New(wire.CodeDimensionMismatch, field,

@@ -40,15 +40,19 @@ func (r *Request) sweep(ctx context.Context, f *filter, page pageChange) error {
 	if err != nil {
 		return err
 	}
-	for from, size := (pointID{}), batchPoints; ; {
-		var next *pointID
+	var from pointID
+	size := batchPoints
+	for {
+		var next *pointID // the first point of the next page, if there is one
 		n := 0
 		err := r.read(ctx, func(rd *reader) error {
 			if err := checkWritable(rd.coll); err != nil {
 				return err
 			}
+			// read calls this function again after an election.
 			page.reset()
-			next, n = nil, 0
+			next = nil
+			n = 0
 			bytes := 0
 			for p, err := range rd.selected(ctx, s, from, size+1) {
 				if err != nil {
@@ -62,14 +66,19 @@ func (r *Request) sweep(ctx context.Context, f *filter, page pageChange) error {
 				if err != nil {
 					return err
 				}
-				n, bytes = n+1, bytes+added
+				n++
+				bytes += added
 			}
 			return nil
 		})
-		if err != nil || n == 0 {
+		if err != nil {
 			return err
 		}
-		switch done, err := page.commit(ctx, r); {
+		if n == 0 {
+			return nil
+		}
+		done, err := page.commit(ctx, r)
+		switch {
 		case err != nil:
 			return err
 		case !done: // a smaller page is less likely to meet another write
@@ -77,7 +86,8 @@ func (r *Request) sweep(ctx context.Context, f *filter, page pageChange) error {
 		case next == nil:
 			return nil
 		default:
-			from, size = *next, min(2*size, batchPoints)
+			from = *next
+			size = min(2*size, batchPoints)
 		}
 	}
 }
@@ -160,7 +170,8 @@ func (w *rewrite) add(ctx context.Context, rd *reader, p *point) (int, error) {
 	for _, s := range snippets {
 		in := wire.SnippetInput{Content: s.Content}
 		if s.Embedded && !s.ByEmbedder { // an embedder's vector stays while its text does
-			in.Vector, in.Model = s.Vector.Floats(), s.Model
+			in.Vector = s.Vector.Floats()
+			in.Model = s.Model
 		}
 		d.Snippets = append(d.Snippets, in)
 	}
@@ -178,7 +189,7 @@ func (w *rewrite) add(ctx context.Context, rd *reader, p *point) (int, error) {
 func (w *rewrite) commit(ctx context.Context, r *Request) (done bool, err error) {
 	err = r.applyPuts(ctx, w.puts, w.setsVectors)
 	if hasCode(err, wire.CodeRevisionMismatch) || hasCode(err, wire.CodeNotFound) {
-		return false, nil
+		return false, nil // a point was changed or deleted since the read, and none of the puts was applied
 	}
 	for _, op := range w.puts {
 		delete(w.missing, pointID{document: op.ID})
@@ -243,10 +254,15 @@ func (r *Request) SetPayload(ctx context.Context) error {
 	}
 	return r.changePayloads(ctx, s, func(old jsontext.Value) []byte {
 		merged := map[string]jsontext.Value{}
-		members(old, func(name string, value jsontext.Value) bool { merged[name] = value; return true })
+		members(old, func(name string, value jsontext.Value) bool {
+			merged[name] = value
+			return true
+		})
 		members(payload, func(name string, value jsontext.Value) bool {
-			if merged[name] = value; absent(value) {
+			if absent(value) {
 				delete(merged, name)
+			} else {
+				merged[name] = value
 			}
 			return true
 		})
@@ -305,7 +321,8 @@ func (r *Request) UpdateVectors(ctx context.Context) error {
 	if err := r.decode(&in, &in.Rest); err != nil {
 		return err
 	}
-	vectors, ids := map[pointID]wire.Floats{}, make([]pointID, len(in.Points))
+	vectors := map[pointID]wire.Floats{}
+	ids := make([]pointID, len(in.Points))
 	err := r.read(ctx, func(rd *reader) error {
 		for i, p := range in.Points {
 			if p.ID.document == "" {
@@ -315,7 +332,8 @@ func (r *Request) UpdateVectors(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if ids[i] = p.ID; len(p.Vector) > 0 { // otherwise it has only the sparse vector that is dropped
+			ids[i] = p.ID
+			if len(p.Vector) > 0 { // otherwise it has only the sparse vector that is dropped
 				vectors[p.ID] = vector
 			}
 		}
@@ -326,7 +344,8 @@ func (r *Request) UpdateVectors(ctx context.Context) error {
 	}
 	edit := func(p *point, d *wire.DocumentInput) error {
 		if vector, given := vectors[p.id]; given {
-			d.Snippets[0].Vector, d.Snippets[0].Model = vector, ""
+			d.Snippets[0].Vector = vector
+			d.Snippets[0].Model = "" // it named the model of the old vector
 		}
 		return nil
 	}

@@ -69,7 +69,7 @@ func (v vectorInput) dense(field string, coll *snippet.Collection) (wire.Floats,
 	if v == nil {
 		return nil, apierr.Field(field, "is missing; send {} for a point without a vector")
 	}
-	for name, values := range v {
+	for name, values := range v { // there is at most one: see add
 		if name != coll.VectorName {
 			return nil, noVector(field, name, coll)
 		}
@@ -101,34 +101,44 @@ func (b *batchInput) points() ([]pointInput, error) {
 	}
 	points := make([]pointInput, len(b.IDs))
 	for i, id := range b.IDs {
-		if points[i] = (pointInput{ID: id, Vector: vectorInput{}}); b.Payloads != nil {
+		points[i] = pointInput{ID: id, Vector: vectorInput{}}
+		if b.Payloads != nil {
 			points[i].Payload = b.Payloads[i]
 		}
 	}
 	var err error
-	column := func(name string, vectors jsontext.Value) bool {
-		var n int
-		if vectors.Kind() == '[' {
-			for d := open(vectors); n <= len(points) && d.PeekKind() != ']' && err == nil; n++ {
-				if n < len(points) {
-					err = points[n].Vector.add(name, next(d, vectors))
-				}
-			}
-		}
-		if err == nil && n != len(points) {
-			err = fmt.Errorf("it needs one vector for each of the %d ids", len(points))
-		}
-		return err == nil
-	}
 	if b.Vectors.Kind() == '{' {
-		members(b.Vectors, column)
+		members(b.Vectors, func(name string, vectors jsontext.Value) bool {
+			err = addColumn(points, name, vectors)
+			return err == nil
+		})
 	} else {
-		column("", b.Vectors)
+		err = addColumn(points, "", b.Vectors)
 	}
 	if err != nil {
 		return nil, apierr.Field("batch.vectors", "can't be used: %v", err)
 	}
 	return points, nil
+}
+
+// addColumn gives each point its vector with that name from a list. It reads no more vectors than there are points,
+// however long the list is.
+func addColumn(points []pointInput, name string, vectors jsontext.Value) error {
+	var n int
+	var surplus bool
+	if vectors.Kind() == '[' {
+		d := open(vectors)
+		for ; n < len(points) && d.PeekKind() != ']'; n++ {
+			if err := points[n].Vector.add(name, next(d, vectors)); err != nil {
+				return err
+			}
+		}
+		surplus = d.PeekKind() != ']'
+	}
+	if n < len(points) || surplus {
+		return fmt.Errorf("it needs one vector for each of the %d ids", len(points))
+	}
+	return nil
 }
 
 // Upsert creates or replaces points. It checks all of them first, and then writes as many commands as they need.
@@ -153,7 +163,11 @@ func (r *Request) Upsert(ctx context.Context) error {
 		return err
 	}
 	var coll *snippet.Collection
-	if err := r.read(ctx, func(rd *reader) error { coll = rd.coll; return checkWritable(coll) }); err != nil {
+	err = r.read(ctx, func(rd *reader) error {
+		coll = rd.coll
+		return checkWritable(coll)
+	})
+	if err != nil {
 		return err
 	}
 	puts := make([]wire.Operation, len(in.Points))
@@ -181,12 +195,18 @@ func (p *pointInput) put(at string, coll *snippet.Collection) (op wire.Operation
 		return op, apierr.Field(at+"id", "must be an unsigned integer or a UUID")
 	}
 	vector, err := p.Vector.dense(at+"vector", coll)
-	metadata, wrong := checkPayload(at+"payload", p.Payload)
-	op.Op, op.ID = wire.OpPutDoc, p.ID.document
-	op.Doc = &wire.DocumentInput{
-		Metadata: metadata, Snippets: []wire.SnippetInput{{Content: textIn(metadata), Vector: vector}},
+	if err != nil {
+		return op, err
 	}
-	return op, cmp.Or(err, wrong)
+	metadata, err := checkPayload(at+"payload", p.Payload)
+	if err != nil {
+		return op, err
+	}
+	doc := &wire.DocumentInput{
+		Metadata: metadata,
+		Snippets: []wire.SnippetInput{{Content: textIn(metadata), Vector: vector}},
+	}
+	return wire.Operation{Op: wire.OpPutDoc, ID: p.ID.document, Doc: doc}, nil
 }
 
 // checkPayload returns a payload as metadata.
