@@ -63,7 +63,9 @@ func Main() int {
 type parseFunc func(j job, data []byte, send func(Item) error) (message, error)
 
 func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
-	in, out := bufio.NewReader(stdin), bufio.NewWriter(stdout)
+	// gob reads no further than the job only from a reader that is buffered already. The input follows in the same one.
+	in := bufio.NewReader(stdin)
+	out := bufio.NewWriter(stdout)
 	var j job
 	if err := gob.NewDecoder(in).Decode(&j); err != nil {
 		return fmt.Errorf("read the job: %w", err)
@@ -112,7 +114,7 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 	return message{Notes: notesOf(file, j.Options.InFolder)}, nil
 }
 
-// itemOf divides a document into the parts that are written one by one.
+// itemOf returns the item of a document, or its problem if it exceeds a limit.
 func itemOf(doc wire.DocumentInput) Item {
 	divided, err := importer.Item{Doc: doc}.Divide()
 	if err == nil && divided.Bytes > maxDocument {

@@ -5,6 +5,10 @@
 // memory. So each job gets a new process of the node's own program, which calls Main. The parent sends a job, the child
 // sends the documents, and the parent kills the child when it has them, or when the time is up. The limits protect the
 // node's availability; they are no sandbox for malicious code.
+//
+// pool.go is the parent's side, and memory.go its watch on the children's memory. child.go is the child's side, with
+// the messages between the two, and limits_linux.go sets the child's resource limits. advice.go rewrites the importer's
+// messages for clients of the API.
 package parser
 
 import (
@@ -126,7 +130,10 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 	if total < baseMemory+int64(len(data)) { // the child could not even read its input
 		return message{}, &MemoryError{Free: total}
 	}
-	j.Size, j.Timeout, j.Memory, j.Heap = len(data), p.options.Timeout, max(memory, MinMemory), memory/2
+	j.Size = len(data)
+	j.Timeout = p.options.Timeout
+	j.Memory = max(memory, MinMemory)
+	j.Heap = memory / 2
 	// A killed child can't remove its temporary files. Few formats need any, so a job also runs without the directory.
 	temp := os.TempDir()
 	if dir, err := os.MkdirTemp("", "snipdb-parser-"); err == nil {
@@ -144,7 +151,7 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 	var watching sync.WaitGroup
 	watching.Go(func() { p.usage.watch(limited, c, total, stop) })
 	last, err := c.exchange(j, data, each)
-	stopped := context.Cause(limited)
+	stopped := context.Cause(limited) // before cancel, which would set a cause of its own
 	cancel()
 	watching.Wait()
 	_ = c.cmd.Wait() // the child was killed, unless it has ended by itself
@@ -153,6 +160,7 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 		return message{}, &InputError{Reason: last.Problem, Limit: last.Limit}
 	case !errors.Is(err, errChildLost):
 		return last, err
+	// The child has ended early. It was killed for one of three reasons, or else it has crashed.
 	case ctx.Err() != nil:
 		return message{}, ctx.Err()
 	case errors.Is(stopped, ErrNoMemory):
@@ -180,7 +188,8 @@ func start(ctx context.Context, command []string, temp string) (c *child, err er
 	// The node's environment may have secrets. One thread for Go code leaves the other cores to the node, and one malloc
 	// arena keeps glibc from reserving 64 MiB of the child's address space for each thread.
 	c.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + temp, "GOMAXPROCS=1", "MALLOC_ARENA_MAX=1"}
-	c.cmd.Stderr, c.cmd.WaitDelay = &c.stderr, time.Second
+	c.cmd.Stderr = &c.stderr
+	c.cmd.WaitDelay = time.Second // Wait must not hang on a pipe that a descendant keeps open
 	killAsGroup(c.cmd)
 	if c.stdin, err = c.cmd.StdinPipe(); err != nil {
 		return nil, err

@@ -42,12 +42,17 @@ func ReadBody(
 		buf.Grow(int(length) + bytes.MinRead)
 	}
 	source := http.MaxBytesReader(w, r.Body, limit)
+	// One byte beyond the reservation shows whether a body of unknown length needs more memory.
 	_, err = buf.ReadFrom(io.LimitReader(source, reserve+1))
 	if err == nil && int64(buf.Len()) > reserve { // longer than usual
 		var freeRest func()
-		if freeRest, err = reserveMemory(limit - reserve); err == nil {
+		freeRest, err = reserveMemory(limit - reserve)
+		if err == nil {
 			freeFirst := free
-			free = func() { freeFirst(); freeRest() }
+			free = func() {
+				freeFirst()
+				freeRest()
+			}
 			_, err = buf.ReadFrom(source)
 		}
 	}

@@ -19,7 +19,7 @@ func SetDeadlines(w http.ResponseWriter, r *http.Request, timeout time.Duration)
 
 // WriteWithin bounds the time of what is written until done is called. In HTTP/1 a
 // deadline that has passed only matters to the next write; in HTTP/2 it ends the
-// request at once, so it must not stand while nothing is written.
+// request at once, so it must be cleared while nothing is written.
 func WriteWithin(w http.ResponseWriter, r *http.Request, d time.Duration) (done func()) {
 	control := http.NewResponseController(w)
 	_ = control.SetWriteDeadline(time.Now().Add(d))

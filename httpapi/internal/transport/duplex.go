@@ -9,39 +9,38 @@ import (
 	"time"
 )
 
-// StreamReader gives the client a new deadline for each read. At the end of
-// the body the deadline is taken away, because net/http would take it for the
-// end of the request while the last lines are still in flight.
+// StreamReader reads the body of an import, and gives the client a new deadline for each read. It clears the deadline
+// at the end of the body. Otherwise net/http would cancel the request when it passes, while the last lines are still in
+// flight.
 //
-// A read that fails makes net/http cancel the request and forget the body. So
-// a read that waits is left waiting when an import ends early, until all is
-// answered, and what the import does has a context of its own (Detach).
+// A failed read makes net/http cancel the request and drop the body. So if an import ends early, a blocked read is not
+// interrupted until all results are written, and the import runs in a context of its own (Detach).
 type StreamReader struct {
 	request *http.Request
-	// sent has the same body, and there it is still packed.
+	// sent is the request as net/http has it, whose body may still be compressed.
 	sent    *http.Request
 	control *http.ResponseController
 	idle    time.Duration
 	stopped func() bool
 	// gone is called when the client goes away after its whole body was read.
 	gone func()
-	// mu makes "not stopped, so a new deadline" one step: otherwise a reader
-	// could overwrite the deadline by which its wait is to end.
+	// mu guards answered, and makes it one step to check for the end and set a new deadline. Otherwise a reader could
+	// overwrite the deadline with which Finish interrupts it.
 	mu sync.Mutex
-	// answered says that the last response is written, or the client gone.
+	// answered is set when the last result is written, or the client is gone.
 	answered bool
-	// over says that there is no more to read: the body has ended, or a read has
-	// failed. Only who reads, or who waited for the reader, looks at it.
+	// over is set when there is no more to read: the body has ended, or a read has failed. Only the reading goroutine
+	// uses it.
 	over bool
 	// first is what Ask has read.
 	first []byte
 }
 
-// Detach returns the context of an import. The request's own ends at the
-// first failed read, and then the responses of the lines under way would be lost,
-// and their proposals cut off. Until the end of the body its reader sees that a
-// client is gone, and who writes to it; only behind that does the
-// request's context say so.
+// Detach returns the context of an import, and the reader of its body. The request's own context ends at the first
+// failed read, which would cancel the proposals of the lines in flight and lose their results.
+//
+// While the body lasts, a failed read or write shows that the client is gone. After its end, only the request's context
+// shows that, so from then on it cancels the import's.
 func Detach(
 	r, sent *http.Request, control *http.ResponseController, idle time.Duration, stopped func() bool,
 ) (context.Context, context.CancelFunc, *StreamReader) {
@@ -56,9 +55,8 @@ func Detach(
 	}
 }
 
-// Ask reads the first byte of a body that the client holds back until it is
-// asked for (RFC 9110 section 10.1.1): the server asks when the body is read,
-// and after the response has begun it would be too late. An error comes again.
+// Ask reads the first byte of the body if the client waits for "100 Continue" (RFC 9110 section 10.1.1). net/http sends
+// that at the first read, but not once the response has begun. An error is ignored, because the next read repeats it.
 func (d *StreamReader) Ask(expect string) {
 	if expect == "" {
 		return
@@ -83,20 +81,20 @@ func (d *StreamReader) Read(p []byte) (int, error) {
 	d.mu.Unlock()
 	n, err := d.request.Body.Read(p)
 	d.rest()
-	known := d.over
+	wasOver := d.over
 	d.over = err != nil
 	if !errors.Is(err, io.EOF) {
 		return n, err
 	}
-	if !known {
+	if !wasOver {
 		_ = d.control.SetReadDeadline(time.Time{})
 		context.AfterFunc(d.request.Context(), d.gone)
 	}
 	return n, err
 }
 
-// rest takes the deadline away in HTTP/2, where it would close the body while nobody
-// reads, because the lines wait for the node.
+// rest clears the deadline after a read in HTTP/2. There it would close the body even while nobody reads, which happens
+// whenever the lines wait for the node.
 func (d *StreamReader) rest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -105,9 +103,8 @@ func (d *StreamReader) rest() {
 	}
 }
 
-// Discard reads on behind the end of an import whose body has not ended, while
-// the last responses are written: a client that sends everything before it reads
-// would never come to them. What is left after the responses is for Linger.
+// Discard reads and drops the body of an import that has ended early, while the last results are written. Otherwise a
+// client that sends everything before it reads would never get to them. Linger reads what is left afterwards.
 func (d *StreamReader) Discard() {
 	for read := int64(0); read < lingerBytes && !d.over && d.expect(); {
 		n, err := io.CopyN(io.Discard, d.sent.Body, lingerPiece)
@@ -116,7 +113,7 @@ func (d *StreamReader) Discard() {
 	}
 }
 
-// expect gives the next read of Discard its time, unless all is answered.
+// expect sets the deadline for the next read of Discard. It returns false once all results are written.
 func (d *StreamReader) expect() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -126,8 +123,8 @@ func (d *StreamReader) expect() bool {
 	return !d.answered
 }
 
-// Finish ends the reading, which must be stopped already: soon if all is
-// answered, and at once if the client is gone.
+// Finish interrupts a blocked read by its deadline: soon if all results are written (answered), and at once if the
+// client is gone. The import must have stopped already.
 func (d *StreamReader) Finish(answered bool) {
 	deadline := time.Unix(1, 0)
 	if answered {

@@ -20,7 +20,7 @@ import (
 // therefore gets one of a reserve beyond the limit, which an owner who is alone can't use.
 //
 // A request that has waited longer than wait is refused, but at most one for each
-// request that is served: a refusal costs a good part of what a small write costs,
+// request that is served: a refusal costs a large part of what a small write costs,
 // and under overload that time is taken from the writes that are served. After
 // holdFactor times wait it is refused in any case.
 type Gate struct {
@@ -40,10 +40,10 @@ type Gate struct {
 	// limit is how many requests may be served now. It is lower than places while
 	// these are held longer than target (adaptLocked).
 	limit int
-	// mean is the moving average of the time that a place is held, and crowd that
-	// of how many requests were served when these came in.
-	mean  time.Duration
-	crowd float64
+	// avgHeld is the moving average of the time for which a request holds its place.
+	avgHeld time.Duration
+	// avgInFlight is the moving average of concurrent requests, as each request has found them at its start.
+	avgInFlight float64
 }
 
 // holdFactor times wait is the longest that a request stays in the queue.
@@ -95,19 +95,21 @@ func (g *Gate) Enter(ctx context.Context) (leave func(), err error) {
 		}
 	}
 	g.inFlight.Inc()
-	start, crowd := time.Now(), int(g.served.Add(1))
+	start := time.Now()
+	inFlight := int(g.served.Add(1))
 	return func() {
 		g.inFlight.Dec()
 		g.served.Add(-1)
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		before := g.limit
-		if g.learnLocked(time.Since(start), crowd); g.limit != before {
+		g.learnLocked(time.Since(start), inFlight)
+		if g.limit != before {
 			g.semaphore.SetCapacity(int64(g.limit))
 		}
 		g.semaphore.Release(owner, 1)
 		if g.queued.Load() > 0 {
-			g.semaphore.Shed(g.wait)
+			g.semaphore.Shed(g.wait) // the one refusal that each served request allows
 		}
 	}, nil
 }
@@ -133,30 +135,30 @@ func (g *Gate) await(ctx context.Context, owner fair.Owner) error {
 	return g.refuse("none became free in time")
 }
 
-// learnLocked notes how long a place was held.
-func (g *Gate) learnLocked(held time.Duration, crowd int) {
-	const weight = 16 // of the past
-	g.mean += (held - g.mean) / weight
-	g.crowd += (float64(crowd) - g.crowd) / weight
+// learnLocked adds a finished request to the exponential moving averages, and adapts the limit.
+func (g *Gate) learnLocked(held time.Duration, inFlight int) {
+	const smoothing = 16 // each request moves an average by a sixteenth of its distance
+	g.avgHeld += (held - g.avgHeld) / smoothing
+	g.avgInFlight += (float64(inFlight) - g.avgInFlight) / smoothing
 	g.adaptLocked()
 }
 
 // adaptLocked sets the limit to the number of requests that can be served within target. By Little's law,
-// with crowd concurrent requests of mean duration, crowd/mean requests end per second. (With served instead
-// of crowd the limit would oscillate, because served drops before the slow requests end.)
+// avgInFlight/avgHeld requests end per second. (With served instead of avgInFlight the limit would oscillate, because
+// served drops before the slow requests end.)
 //
 // A thousand small writes take a quarter of a second. A thousand documents with vectors take seconds and a
 // lot of memory, and with fewer at a time the throughput is the same.
 func (g *Gate) adaptLocked() {
 	g.limit = g.places
-	if g.target == 0 || g.mean <= g.target/2 { // using the target itself makes the limit oscillate
+	if g.target == 0 || g.avgHeld <= g.target/2 { // using the target itself makes the limit oscillate
 		return
 	}
-	fit := g.crowd * float64(g.target) / float64(g.mean)
+	fit := g.avgInFlight * float64(g.target) / float64(g.avgHeld)
 	g.limit = min(g.places, max(int(fit), leastPlaces))
 }
 
-// refuse returns the refusal. Requests end at a rate of limit/mean, which gives the time until the
+// refuse returns the refusal. Requests end at a rate of limit/avgHeld, which gives the time until the
 // queue is empty.
 func (g *Gate) refuse(why string) error {
 	g.refused.Inc()
@@ -165,7 +167,7 @@ func (g *Gate) refuse(why string) error {
 	defer g.mu.Unlock()
 	return &contract.OverloadError{
 		Reason:     contract.Concurrency,
-		RetryAfter: g.mean * ahead / time.Duration(g.limit),
+		RetryAfter: g.avgHeld * ahead / time.Duration(g.limit),
 		Detail:     "all places for requests of class " + g.class + " are taken, and " + why,
 	}
 }

@@ -111,7 +111,7 @@ func TestRetryAfterDependsOnTheQueue(t *testing.T) {
 	for range 4 {
 		mustEnter(t, g)
 	}
-	g.mean = 8 * time.Second // four requests of 8 s each: one ends every 2 s
+	g.avgHeld = 8 * time.Second // four requests of 8 s each: one ends every 2 s
 	_, err := g.Enter(context.Background())
 	var overload *contract.OverloadError
 	if !errors.As(err, &overload) || overload.RetryAfter != 8*time.Second {
@@ -134,7 +134,7 @@ func TestGateLimitAdapts(t *testing.T) {
 		{900, 90 * time.Millisecond, 1000},
 		{5, 40 * time.Millisecond, 1000},
 	} {
-		g.crowd, g.mean = float64(c.served), c.mean
+		g.avgInFlight, g.avgHeld = float64(c.served), c.mean
 		g.adaptLocked()
 		if g.limit != c.want {
 			t.Errorf("%d requests of %v each: limit %d, want %d", c.served, c.mean, g.limit, c.want)

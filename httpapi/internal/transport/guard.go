@@ -45,7 +45,7 @@ func (g *Guard) Admit(w contract.Write, charge bool) error {
 	if !g.accepts(w) {
 		return contract.ErrToken
 	}
-	if w.Operations == 0 {
+	if w.Operations == 0 { // a command that the node adds to a client's write, or repeats, is not charged
 		return nil
 	}
 	return g.rates.admit(g.state.Limits(), w, charge)

@@ -21,8 +21,8 @@ import (
 // than bytes.
 const GzipFrom = 64 << 10
 
-// Unpack decompresses the body for the rest of the server: limits, the hash of an
-// idempotent request and the leader are about the plain body. It returns the request to go on with.
+// Unpack returns the request with a body that is decompressed as it is read. So limits and the idempotency hash apply
+// to the plain body.
 func Unpack(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	coding := strings.ToLower(r.Header.Get("Content-Encoding"))
 	if coding == "" || coding == "identity" || r.ContentLength == 0 {
@@ -35,7 +35,8 @@ func Unpack(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	}
 	// A copy, because net/http still needs the body of its own request.
 	r = r.WithContext(r.Context())
-	r.Body, r.ContentLength = &gzipBody{packed: r.Body}, -1
+	r.Body = &gzipBody{packed: r.Body}
+	r.ContentLength = -1 // the plain length is unknown
 	return r, nil
 }
 

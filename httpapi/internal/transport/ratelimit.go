@@ -21,13 +21,12 @@ import (
 const (
 	ScopeCollection = "collection"
 	ScopeToken      = "token"
-	// EachOne is the name of the rule for those that have no rule of their own. Each of
-	// them has its own allowance.
+	// EachOne names the default rule, for the collections or tokens without a rule of their own. Each of them has its
+	// own token bucket.
 	EachOne = "*"
 )
 
-// maxLimiters bounds the allowances in memory. Full ones go first: they are the same as
-// new ones.
+// maxLimiters bounds the token buckets in memory. Full ones are evicted first, because a new one is full too.
 const maxLimiters = 10_000
 
 // RateLimits enforces the replicated rate limits on the leader, with a token bucket for each collection and each API
@@ -96,7 +95,7 @@ func reserve(limiter *rate.Limiter, now time.Time, operations int) {
 	}
 }
 
-// timeFor returns how long the limiter needs for the missing allowances.
+// timeFor returns how long a token bucket takes to refill by missing.
 func timeFor(limiter *rate.Limiter, missing float64) time.Duration {
 	if missing <= 0 {
 		return 0
@@ -129,9 +128,9 @@ func OverRate(err error) time.Duration {
 	return max(overload.RetryAfter, time.Microsecond)
 }
 
-// update applies new rules, or none. All allowances start over then, which is rare.
+// update applies the rules if they have changed, which is rare. All token buckets are full again then.
 func (r *RateLimits) update(rules []*command.RateLimit) {
-	if slices.Equal(r.rules, rules) {
+	if slices.Equal(r.rules, rules) { // the usual case, in which comparing the pointers is enough
 		return
 	}
 	same := slices.EqualFunc(r.rules, rules, func(a, b *command.RateLimit) bool { return proto.Equal(a, b) })

@@ -1,6 +1,12 @@
 // Package transport moves requests and responses over HTTP, and decides whether the node takes a request now. It has
 // the connections, compression, the limits on concurrency, memory and rates, and the checks against cross-site
 // requests. It knows nothing of routes or of what a request means.
+//
+//   - server.go, longheader.go, deadline.go: connections, their headers and their deadlines.
+//   - body.go, gzip.go, linger.go: reading a body, compression, and draining a body that wasn't read.
+//   - duplex.go: the body of an import, which is read while the response is written.
+//   - gate.go, memory.go, ratelimit.go: the limits on concurrency, memory and rates. metrics.go counts their refusals.
+//   - guard.go: the leader's check of tokens and rate limits. site.go: cross-site requests.
 package transport
 
 import (
@@ -44,7 +50,7 @@ type Options struct {
 	// TLS returns the configuration for a new connection; nil: the server speaks plain HTTP.
 	TLS func() *tls.Config
 	// MaxConnections bounds the open connections; more wait in the kernel's queue. The last ReservedConnections
-	// of them are for those whom the others' clients would lock out: see AdmitReserved.
+	// of them are kept for operators, and for owners whom other clients would lock out: see AdmitReserved.
 	MaxConnections, ReservedConnections int
 	// MaxTimeout is the longest deadline of a request.
 	MaxTimeout time.Duration
@@ -157,8 +163,8 @@ func OnReservedConnection(r *http.Request) bool {
 }
 
 // AdmitReserved admits a client's request on a reserved connection if its owner has few of them, and returns the
-// function to call when it ends. Whose a connection is shows only in its requests, so that is how other owners get in
-// when one has taken all ordinary connections.
+// function to call when it ends. This lets other owners in when one has taken all ordinary connections. It checks
+// requests and not connections, because only a request says who its owner is.
 func (s *Server) AdmitReserved(owner fair.Owner) (leave func(), err error) {
 	if owner != "" && s.reserved.TryAcquire(owner, 1) {
 		return func() { s.reserved.Release(owner, 1) }, nil

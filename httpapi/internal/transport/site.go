@@ -53,8 +53,7 @@ func NewSites(hostNames, allowedOrigins []string) (*Sites, error) {
 // ParseOrigin checks the origin of a web page, and returns it as browsers write it.
 func ParseOrigin(text string) (string, error) {
 	u, err := url.Parse(strings.ToLower(text))
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil ||
-		strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || strings.Contains(u.Host, "*") {
+	if err != nil || !isOrigin(u) {
 		return "", fmt.Errorf(
 			"%q is not an origin; write scheme, host and port of the site, for example https://app.example.com", text)
 	}
@@ -65,6 +64,14 @@ func ParseOrigin(text string) (string, error) {
 		host = strings.TrimSuffix(host, ":443")
 	}
 	return u.Scheme + "://" + host, nil
+}
+
+// isOrigin reports whether a URL names one web site, with nothing but its scheme, host and port.
+func isOrigin(u *url.URL) bool {
+	web := u.Scheme == "http" || u.Scheme == "https"
+	oneHost := u.Hostname() != "" && !strings.Contains(u.Host, "*")
+	namesPage := strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != ""
+	return web && oneHost && u.User == nil && !namesPage
 }
 
 // plainName returns a host name in lower case, without the final dot.
@@ -115,7 +122,7 @@ func (s *Sites) known(r *http.Request) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
-	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
+	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil { // an IP address can't be rebound
 		return true
 	}
 	name := plainName(host)
