@@ -27,7 +27,7 @@ func newGates(o settings, m *metrics) map[class]*transport.Gate {
 	add(classAdmin, o.AdminConcurrency, o.AdminConcurrency)
 	// One change can wake all consumers at once, so all of them may wait, and not in the queue of other reads.
 	add(classFeed, o.ReadConcurrency, o.MaxConnections)
-	// Applications send hundreds of texts at once, each in a request. They wait for the model, without a place of reads.
+	// Applications send hundreds of texts at once, each in a request. They wait for the model in a class of their own.
 	add(classEmbed, max(o.MaxConnections/4, 1), o.ReadConcurrency)
 	// All writes may wait. They have a connection already, and refused clients would
 	// only retry sooner.
@@ -36,8 +36,8 @@ func newGates(o settings, m *metrics) map[class]*transport.Gate {
 	return gates
 }
 
-// checkConnection notes a request on a reserved connection, unless it is an operator's or a probe. Whatever becomes of
-// the request, the connection is free afterwards.
+// checkConnection notes a request on a reserved connection, unless it is an operator's or a probe. The connection is
+// closed after such a request, whether it succeeds or not.
 func (x *exchange) checkConnection() error {
 	if x.route.Class != classAdmin && x.route.Class != classHealth && transport.OnReservedConnection(x.g.Request) {
 		x.reserved = true

@@ -106,8 +106,8 @@ func (x *exchange) awaitTokens() error {
 		return query.Waited(newest, err)
 	}
 	v.Close()
-	if far, ok := x.s.backend.(interface{ RefreshTokens(context.Context) error }); ok { // tokens live in another shard
-		if err := far.RefreshTokens(ctx); err != nil {
+	if refresher, ok := x.s.backend.(tokenRefresher); ok { // the view covers only the tokens of this node's shard
+		if err := refresher.RefreshTokens(ctx); err != nil {
 			return query.Waited(newest, err)
 		}
 	}
@@ -214,7 +214,7 @@ func (c *call) tokenID() string {
 	if id == "" {
 		return "." // no rule has that name, so the rule for "*" applies
 	}
-	// Cut, it is still longer than any rule's name.
+	// Even when truncated, the id is longer than any rule's name.
 	return id[:min(len(id), maxKeyBytes+1)]
 }
 

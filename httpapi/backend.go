@@ -13,8 +13,9 @@ import (
 
 // Backend is what the data routes need of a node. It may also have these methods:
 //
-//	DefaultQuota() *command.Quota // the quota of the collections that owners create, or nil
-//	FormatLevel() uint32          // that of this node's shard
+//	DefaultQuota() *command.Quota        // the quota of the collections that owners create, or nil
+//	FormatLevel() uint32                 // the format level of this node's shard
+//	RefreshTokens(context.Context) error // fetches the newest tokens from the shard that stores them
 type Backend interface {
 	// ProposeFor sends a client's command through the log, whichever node leads, and returns its
 	// result, which may be a refusal (not found, conflict). The errors are those of package contract;
@@ -58,6 +59,17 @@ type Backend interface {
 	Limits() []*command.RateLimit
 	// Tokens returns the replicated tokens, sorted by id. Nobody changes them.
 	Tokens() []*command.Token
+}
+
+// defaultQuotaSource is a Backend that knows the quota of the collections that owners create. The result is nil if
+// there is none.
+type defaultQuotaSource interface {
+	DefaultQuota() *command.Quota
+}
+
+// tokenRefresher is a Backend whose tokens may be a copy of those in another shard. RefreshTokens updates the copy.
+type tokenRefresher interface {
+	RefreshTokens(context.Context) error
 }
 
 // formatLeveler is a Backend that knows the format level of this node's shard.
@@ -107,6 +119,17 @@ type View interface {
 	// Usage returns a page of what the owners store in a collection.
 	Usage(ctx context.Context, c *snippet.Collection, q snippet.UsageQuery) (*snippet.UsagePage, error)
 	Close()
+}
+
+// shardTotaler is a View that can span several shards. Total returns a collection with the counts of all shards, or nil
+// if it has just been deleted.
+type shardTotaler interface {
+	Total(*snippet.Collection) (*snippet.Collection, error)
+}
+
+// shardCounter is a View that can span several shards. DataShards returns how many of them store documents.
+type shardCounter interface {
+	DataShards() int
 }
 
 // Admin is what the routes of the cluster need of a node.

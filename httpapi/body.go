@@ -34,13 +34,14 @@ func (x *exchange) readBody() error {
 	if err != nil {
 		return err
 	}
-	if len(got.Bytes) == 0 {
+	if len(got.Bytes) == 0 { // a body of unknown length has turned out to be empty
 		if err := x.missingBody(); err != nil {
 			got.Free()
 			return err
 		}
 	}
-	x.body, x.freeBody = got.Bytes, got.Free
+	x.body = got.Bytes
+	x.freeBody = got.Free
 	return nil
 }
 
@@ -60,13 +61,15 @@ func (x *exchange) checkContentType() error {
 		return x.checkFileType()
 	}
 	types := x.route.Body.Types
-	if len(types) == 0 || x.route.Body.Optional && x.g.Request.ContentLength == 0 {
+	omitted := x.route.Body.Optional && x.g.Request.ContentLength == 0
+	if len(types) == 0 || omitted {
 		return nil
 	}
 	text := x.g.GetHeader("Content-Type")
 	media, params, err := mime.ParseMediaType(text)
 	charset := strings.ToLower(params["charset"])
-	if err != nil || !slices.Contains(types, media) || charset != "" && charset != "utf-8" {
+	isUTF8 := charset == "" || charset == "utf-8"
+	if err != nil || !slices.Contains(types, media) || !isUTF8 {
 		return apierr.New(wire.CodeUnsupportedType, "Content-Type",
 			"the Content-Type is %.100q; this route takes %s", text, strings.Join(types, " or "))
 	}

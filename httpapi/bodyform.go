@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -56,10 +55,11 @@ func (x *exchange) readInput() (err error) {
 	if x.route.BodyForm == nil {
 		return nil
 	}
-	if x.body, err = x.route.BodyForm.translate(&x.call); x.body == nil && x.freeBody != nil {
+	x.body, err = x.route.BodyForm.translate(&x.call)
+	if x.body == nil && x.freeBody != nil {
 		// An export may go on for hours, and must not keep memory that the bodies of writes need.
 		x.freeBody()
-		x.freeBody = func() {}
+		x.freeBody = func() {} // nil would mean that the body has not been read
 	}
 	return err
 }
@@ -77,7 +77,9 @@ func (b *body) hasTooManyTokens(text []byte) bool {
 	}
 	d := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimPrefix(text, []byte("\uFEFF"))),
 		jsontext.AllowDuplicateNames(true))
-	for tokens, inSnippets := 0, false; tokens <= maxTokens; {
+	var tokens int
+	var inSnippets bool
+	for tokens <= maxTokens {
 		token, err := d.ReadToken()
 		if err != nil { // the end, or an error that decoding reports
 			return false
@@ -85,7 +87,10 @@ func (b *body) hasTooManyTokens(text []byte) bool {
 		if b.Vectors && d.StackDepth() == 1 && token.Kind() == '"' {
 			inSnippets = strings.EqualFold(token.String(), "snippets")
 		}
-		if (!inSnippets || token.Kind() != '0') && (b.Depth == 0 || d.StackDepth() <= b.Depth) {
+		// A valid body may have any number of these tokens: see body.Vectors and body.Depth.
+		vectorValue := inSnippets && token.Kind() == '0'
+		belowDepth := b.Depth != 0 && d.StackDepth() > b.Depth
+		if !vectorValue && !belowDepth {
 			tokens++
 		}
 	}
@@ -94,11 +99,15 @@ func (b *body) hasTooManyTokens(text []byte) bool {
 
 func translateSelection(c *call) ([]byte, error) {
 	var in wire.SelectionInput
+	// The body is decoded twice, because in can't tell "ids": null from a body without ids.
 	var fields struct {
 		IDs    json.RawMessage `json:"ids"`
 		Filter json.RawMessage `json:"filter"`
 	}
-	if err := cmp.Or(c.decode(&in), c.decode(&fields)); err != nil {
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	if err := c.decode(&fields); err != nil {
 		return nil, err
 	}
 	if fields.IDs != nil {

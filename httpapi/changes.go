@@ -61,7 +61,8 @@ func (x *exchange) feedRequest() (in *feed.Request, err error) {
 // fitMaxWait reconciles max_wait with the request's timeout. A timeout that the client has chosen bounds the whole
 // request, so the wait leaves a tenth of it for the response. Otherwise, the wait is added to the default timeout.
 func (x *exchange) fitMaxWait(chosen bool) {
-	if x.query.maxWait = min(x.query.maxWait, x.s.opts.MaxTimeout); chosen {
+	x.query.maxWait = min(x.query.maxWait, x.s.opts.MaxTimeout)
+	if chosen {
 		x.query.maxWait = min(x.query.maxWait, x.timeout*9/10)
 	} else {
 		x.timeout += x.query.maxWait
@@ -86,12 +87,16 @@ func (x *exchange) nextChanges(in *feed.Request, waited, last bool) (*reply, err
 			return nil, err
 		}
 	}
-	switch {
-	case !page.Empty() || page.More:
-	case !last:
+	if !page.Empty() || page.More {
+		return x.writeChanges(in, page)
+	}
+	if !last {
 		in.Cursor = &page.End
 		return nil, nil
-	case x.query.maxWait > 0 && !x.s.isStopping() && x.params.Get(wire.ParamConsistency) != string(contract.Local):
+	}
+	waitedInFull := x.query.maxWait > 0 && !x.s.isStopping()
+	acceptsStale := x.params.Get(wire.ParamConsistency) == string(contract.Local)
+	if waitedInFull && !acceptsStale {
 		// A node that is cut off from its leader must not report "no changes" for ever, or no consumer would fail over.
 		if err := x.s.backend.Ready(); err != nil && !errors.Is(err, contract.ErrNoVote) {
 			return nil, err
@@ -157,10 +162,14 @@ func (x *exchange) awaitChange(ctx context.Context, in *feed.Request) error {
 func (c *call) writeChanges(in *feed.Request, page *feed.Page) (*reply, error) {
 	w := newContentWriter(c, nil, &snippet.Collection{Name: in.Collection}, wire.TypeJSON)
 	w.text(`{"changes":[`)
-	cursor, more, written := page.End, page.More, 0
+	cursor := page.End
+	more := page.More
+	var written int
 parts:
 	for p, part := range page.Parts {
-		w.snippets, w.coll.ID = part.Reader, part.From.Collection
+		// Each part is from one shard, which has its own view and its own id for the collection.
+		w.snippets = part.Reader
+		w.coll.ID = part.From.Collection
 		for i := range part.Changes {
 			w.comma(written)
 			written++
@@ -168,7 +177,8 @@ parts:
 				return nil, err
 			}
 			if w.size() >= contentPageBytes {
-				cursor, more = page.CursorPast(p, i), true
+				cursor = page.CursorPast(p, i)
+				more = true
 				break parts
 			}
 		}

@@ -137,7 +137,8 @@ func getCollection(c *call, v View) (*reply, error) {
 	switch {
 	case rendered.Indexing != nil: // the progress changes without a new revision
 		return &reply{status: http.StatusOK, body: rendered}, nil
-	case rendered.Embedding == nil && c.notModified(coll.Revision): // the same, but If-Match needs the ETag
+	// An embedder's progress does too, so there is no 304 with one. The ETag stays, because If-Match needs it.
+	case rendered.Embedding == nil && c.notModified(coll.Revision):
 		return &reply{status: http.StatusNotModified, etag: coll.Revision}, nil
 	}
 	return &reply{status: http.StatusOK, body: rendered, etag: coll.Revision}, nil

@@ -100,9 +100,7 @@ func (c *call) countedCollection(v View) (*snippet.Collection, error) {
 // withShardTotals adds the counts of the other shards, if the view spans several. It returns nil if the collection
 // has just been deleted.
 func withShardTotals(v View, coll *snippet.Collection) (*snippet.Collection, error) {
-	if all, ok := v.(interface {
-		Total(*snippet.Collection) (*snippet.Collection, error)
-	}); ok {
+	if all, ok := v.(shardTotaler); ok {
 		return all.Total(coll)
 	}
 	return coll, nil

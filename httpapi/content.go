@@ -213,7 +213,8 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if q.After = string(after); !coll.IDsPerOwner {
+	q.After = string(after)
+	if !coll.IDsPerOwner {
 		q.After = after.ID()
 	}
 	_ = http.NewResponseController(c.g.Writer).SetReadDeadline(time.Time{}) // it would end the request

@@ -32,8 +32,8 @@ func (x *exchange) checkFileType() error {
 // defaultTimeout returns the timeout of a request that names none. A file or a large document gets the longest, and so
 // do the APIs of other products, whose requests have no pages.
 func (x *exchange) defaultTimeout() time.Duration {
-	if x.route.Body.File || x.route.API != apiOwn ||
-		x.route.Body.Max > maxCommandBody && x.g.Request.ContentLength > snippet.MaxCommandBytes {
+	largeDocument := x.route.Body.Max > maxCommandBody && x.g.Request.ContentLength > snippet.MaxCommandBytes
+	if x.route.Body.File || largeDocument || x.route.API != apiOwn {
 		return x.s.opts.MaxTimeout
 	}
 	return x.s.opts.DefaultTimeout

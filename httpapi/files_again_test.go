@@ -284,7 +284,8 @@ func TestALargeUploadBelowTheLevelForStagingChangesNothing(t *testing.T) {
 	}
 	large := `{"id":"large","content":[` + strings.Repeat(`"`+strings.Repeat("x", 900<<10)+`",`, 3) + `"x"],"title":""}`
 	got := n.upload(t, "name=c.ndjson", large+"\n"+`{"id":"small","content":["x"]}`)
-	if !slices.Equal(got.IDs, []string{"small"}) || got.Failed != 1 || got.Failures[0].Code != wire.CodeDocumentTooLarge {
+	refused := got.Failed == 1 && got.Failures[0].Code == wire.CodeDocumentTooLarge
+	if !refused || !slices.Equal(got.IDs, []string{"small"}) {
 		t.Errorf("a file with a large and a small document: %+v", got)
 	}
 }

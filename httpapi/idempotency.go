@@ -15,11 +15,13 @@ import (
 // checkKey parses the Idempotency-Key.
 func (x *exchange) checkKey() error {
 	values := x.g.Request.Header[http.CanonicalHeaderKey(wire.HeaderIdempotencyKey)]
-	if len(values) == 0 || x.route.Kind != byProposal && x.route.Kind != bySteps {
+	takesKey := x.route.Kind == byProposal || x.route.Kind == bySteps
+	if len(values) == 0 || !takesKey {
 		return nil
 	}
 	x.key = values[0]
-	if len(values) > 1 || x.key == "" || len(x.key) > maxKeyBytes || !visible(x.key) {
+	wellFormed := x.key != "" && len(x.key) <= maxKeyBytes && visible(x.key)
+	if len(values) > 1 || !wellFormed {
 		return apierr.Param(wire.HeaderIdempotencyKey, "must have 1 to %d visible ASCII characters", maxKeyBytes)
 	}
 	return nil
@@ -47,10 +49,15 @@ func (c *call) scopedKey() string {
 // its computation must never change. A body form has the hash of its query form.
 func (c *call) requestHash() []byte {
 	r := c.g.Request
-	method, target, query, media := r.Method, r.URL.EscapedPath(), r.URL.Query(), c.mediaType()
+	method := r.Method
+	target := r.URL.EscapedPath()
+	query := r.URL.Query()
+	media := c.mediaType()
 	if form := c.route.BodyForm; form != nil {
-		method, target, query = form.method, path.Join(path.Dir(target), form.segment), maps.Clone(c.params)
-		if len(c.body) == 0 {
+		method = form.method
+		target = path.Join(path.Dir(target), form.segment)
+		query = maps.Clone(c.params) // with the ids and the filter of the body
+		if len(c.body) == 0 {        // the query form has no body then, and so no Content-Type
 			media = ""
 		}
 	}

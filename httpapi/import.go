@@ -27,12 +27,11 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The import: lines of NDJSON come in, lines of NDJSON go out, at the same time
-// on one connection. Each line is a command of its own (the group commit below
-// joins them), so there is nothing to undo and nothing to remember. At most
-// settings.ImportWindow lines are between the reader and the writer; when the
-// client does not read its responses, the writer stands still, then the window
-// is full, then nothing is read any more, and TCP holds the client back.
+// An import reads lines of NDJSON and writes their results at the same time, on one connection. Each line is a command
+// of its own, which the group commit combines with others, so there is nothing to undo and nothing to remember.
+//
+// At most settings.ImportWindow lines are between the reader and the writer. That gives backpressure: if the client
+// doesn't read its results, the writer blocks, the window fills, the reader stops, and TCP holds the client back.
 
 // importBuffer is the reader's buffer; lines may be longer.
 const importBuffer = 64 << 10
@@ -42,7 +41,7 @@ type importLine struct {
 	number int
 	size   int64 // of its text
 	in     wire.DocumentInput
-	// wrong is why the line is no document.
+	// wrong is the error from decoding the line.
 	wrong error
 	// placed is closed when before is set.
 	placed chan struct{}
@@ -52,9 +51,8 @@ type importLine struct {
 	// must be applied in their order.
 	before *importLine
 	result wire.ImportResult
-	// stops is set when the import ends with this line: when the result is the
-	// node's trouble and not the line's, because the lines behind it would fare
-	// no better, and with stop_on_error.
+	// stops is set if the import ends with this line. That happens after any error with stop_on_error, and otherwise
+	// after an error of the node, which the following lines would meet too.
 	stops bool
 	done  chan struct{}
 }
@@ -62,16 +60,14 @@ type importLine struct {
 // importRun is one import.
 type importRun struct {
 	x *exchange
-	// queue holds the lines in their order. Who puts one there has a place of
-	// slots, which is the window, so that it never waits.
+	// queue holds the lines in their order, and slots is the window. The sender holds a window slot, so it never blocks.
 	queue chan *importLine
 	slots chan struct{}
 	// memory bounds the bytes of the lines in the window.
 	memory *semaphore.Weighted
 	// turn lets one line at a time wait for a rate limit: see transport.WaitTurn.
 	turn *semaphore.Weighted
-	// giveUp ends the waits of lines that are not proposed yet, with the error
-	// that they would meet.
+	// giveUp ends the waits of the lines that are not proposed yet. Its cause is the error that they would have got.
 	giveUp context.CancelCauseFunc
 	// reading lasts until end is called; no line is started after that. The first
 	// call says why: io.EOF after a whole body, nil if a line or the server ended
@@ -128,8 +124,8 @@ func (x *exchange) importsPerOwner() bool {
 	return coll != nil && coll.IDsPerOwner
 }
 
-// admitStream refuses an import that would begin with a wait. What is refused
-// later holds the client back (see apply): by then it has sent half of its lines.
+// admitStream refuses an import that would have to wait from its first line on. A later overload only slows the import
+// down (see submit), because by then the client has sent a part of its lines.
 func (x *exchange) admitStream() error {
 	ctx, cancel := context.WithTimeout(x.ctx(), x.timeout)
 	defer cancel()
@@ -175,7 +171,8 @@ func (im *importRun) run() error {
 	ctx, cancel, body := transport.Detach(im.x.g.Request, im.x.sent, control, im.x.s.opts.ImportIdle, im.stopped)
 	defer cancel()
 	waits, giveUp := context.WithCancelCause(ctx)
-	im.body, im.giveUp = body, giveUp
+	im.body = body
+	im.giveUp = giveUp
 	im.reading, im.end = context.WithCancelCause(ctx)
 	im.body.Ask(im.x.g.GetHeader("Expect"))
 	lines := bufio.NewReaderSize(im.body, importBuffer)
@@ -186,7 +183,7 @@ func (im *importRun) run() error {
 	im.x.g.Writer.Flush()
 	written()
 
-	// What is proposed when the server stops is waited for, by its Shutdown.
+	// When the server stops, no further line is proposed. Shutdown waits for those that have been.
 	unwatch := context.AfterFunc(im.x.s.running, func() {
 		giveUp(contract.ErrShutdown)
 		im.end(nil)
@@ -210,8 +207,8 @@ func (im *importRun) run() error {
 // stopped says whether no more lines are started.
 func (im *importRun) stopped() bool { return im.reading.Err() != nil }
 
-// start puts a line into the window, waiting until there is room, and sets a
-// worker on it. It returns false if the import ended instead.
+// start waits for room in the window, queues a line, and starts a goroutine that applies it. It returns false if the
+// import has ended instead.
 func (im *importRun) start(ctx, waits context.Context, number int, text []byte) bool {
 	line := &importLine{
 		number: number,
@@ -231,7 +228,7 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte) 
 	im.workers.Go(func() {
 		defer im.memory.Release(line.size)
 		defer close(line.done)
-		// Lines are decoded side by side, and find their places one after the other.
+		// Lines are decoded concurrently, but placed in their order, which keeps the order of lines with the same key.
 		line.wrong = im.safely(func() error { return jsonbody.Decode(text, &line.in) })
 		if ahead != nil {
 			<-ahead.placed
@@ -242,7 +239,7 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte) 
 	return true
 }
 
-// place puts the line behind the one before it with the same key.
+// place links the line to the previous line with the same key, if that is still in flight.
 func (im *importRun) place(line *importLine) {
 	defer close(line.placed)
 	if line.wrong != nil {
@@ -258,8 +255,8 @@ func (im *importRun) place(line *importLine) {
 	im.inFlight[line.key] = line
 }
 
-// safely turns a panic into an error: no handler is above the goroutines of an
-// import, so it would end the process.
+// safely turns a panic into an error. Nothing else recovers in the goroutines of an import, so a panic would end the
+// process.
 func (im *importRun) safely(do func() error) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -297,8 +294,10 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 		delete(im.inFlight, line.key)
 	}
 	im.mu.Unlock()
-	// The window may wait for the client; it needs no more than the result.
-	line.in, line.key, line.before = wire.DocumentInput{}, "", nil
+	// The line stays in the window until the client reads its result, so the rest of its memory is released.
+	line.in = wire.DocumentInput{}
+	line.key = ""
+	line.before = nil
 	line.result.Line = line.number
 	if len(id) <= snippet.MaxIDBytes {
 		line.result.ID = id
@@ -308,13 +307,17 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 		return
 	}
 	e, outcome := apierr.TranslateWrite(err)
-	line.result.Status, line.result.Code, line.result.Detail = e.Code.Info().Status, string(e.Code), e.Detail
-	line.result.Outcome, line.result.Quota = outcome, e.Quota
-	if nodesTrouble(&line.result) {
-		line.stops = true
+	line.result.Status = e.Code.Info().Status
+	line.result.Code = string(e.Code)
+	line.result.Detail = e.Detail
+	line.result.Outcome = outcome
+	line.result.Quota = e.Quota
+	nodeFault := isNodeFault(&line.result)
+	line.stops = nodeFault || im.x.query.stopOnError
+	if nodeFault {
 		im.giveUp(err)
 	}
-	if line.stops = line.stops || im.x.query.stopOnError; line.stops {
+	if line.stops {
 		im.end(nil)
 	}
 	kind := "refused"
@@ -324,8 +327,8 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 	im.x.s.metrics.importLines.WithLabelValues(kind).Inc()
 }
 
-// gaveUp is the error of a line whose wait ended before it was proposed: the
-// trouble that ended it, if it is one that every line meets.
+// gaveUp returns the error of a line whose wait ended before it was proposed. If the node is unavailable, that is the
+// error which ended the wait. Any other cause, such as the unknown outcome of another line, doesn't apply to this one.
 func gaveUp(waits context.Context) error {
 	cause := context.Cause(waits)
 	if apierr.Translate(cause).Code.Info().Status == http.StatusServiceUnavailable {
@@ -413,9 +416,8 @@ func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.R
 	return im.x.write.Submit(ctx, p)
 }
 
-// read cuts the body into lines and starts each, until the import is stopped
-// or something else ends the reading, which is returned: io.EOF is the end of
-// a whole body. Blank lines count, and are skipped.
+// read cuts the body into lines and starts each. It returns io.EOF at the end of the body, nil if the import was
+// stopped, or else the error of the read. Blank lines are skipped, but have a number.
 func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error {
 	for number := 1; ; number++ {
 		text, err := wire.ReadLine(body, maxImportLine)

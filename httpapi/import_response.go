@@ -15,15 +15,13 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// errStalled is why an import ends whose client sends and does not read.
+// errStalled ends an import whose client sends lines without reading their results.
 var errStalled = errors.New("httpapi: the answers of an import are not read")
 
-// importResponseWriter writes the lines of an import's response to the client. One that
-// reads nothing before it has sent everything, as Python's requests does, ends
-// up in a deadlock when the buffers on the way are full. So when a write has
-// waited for settings.ImportStall, stalled is called, which ends the import. The
-// write still has time: what the client sends is thrown away then, until it
-// comes to read the responses, and the last line says why.
+// importResponseWriter writes the lines of an import's response. A client that sends everything before it reads, as
+// Python's requests does, deadlocks once the connection's buffers are full. So when a write has blocked for
+// settings.ImportStall, stalled is called, which ends the import. The write goes on waiting, while the rest of the
+// body is discarded. The client then gets to read the results, whose last line says why the import ended.
 type importResponseWriter struct {
 	c       *call
 	stalled func()
@@ -41,8 +39,7 @@ func (w importResponseWriter) Write(p []byte) (int, error) {
 	return n, http.NewResponseController(w.c.g.Writer).Flush()
 }
 
-// write sends the results in the order of the lines, and the last line, which
-// says why the import ended and up to where it is answered.
+// write sends the results in the order of the lines. A last line says why the import ended, and where to resume.
 func (im *importRun) write(ctx context.Context) error {
 	out := bufio.NewWriterSize(importResponseWriter{&im.x.call, func() { im.end(errStalled) }}, importBuffer)
 	flush := out.Flush
@@ -56,7 +53,7 @@ func (im *importRun) write(ctx context.Context) error {
 	full := false
 	for {
 		if len(im.queue) == 0 {
-			_ = flush() // before a wait for the client; the error comes again with the next line
+			_ = flush() // the client may wait for these results; bufio repeats an error at the next write
 		}
 		line := im.next()
 		if line == nil {
@@ -67,17 +64,21 @@ func (im *importRun) write(ctx context.Context) error {
 		}
 		sum.add(&line.result)
 		if line.stops && last.Code == "" {
-			last.Status, last.Code = line.result.Status, line.result.Code
+			last.Status = line.result.Status
+			last.Code = line.result.Code
 			last.Detail = fmt.Sprintf("the import ended at line %d: %s", line.number, line.result.Detail)
 		}
-		if im.x.query.errorsOnly && (line.result.Code == "" || full) {
+		applied := line.result.Code == ""
+		if im.x.query.errorsOnly && (applied || full) {
 			continue
 		}
 		text, err := jsonbody.Encode(&line.result)
 		if err != nil {
 			return err
 		}
-		if full = im.x.query.errorsOnly && len(text) > out.Available(); full {
+		if im.x.query.errorsOnly && len(text) > out.Available() {
+			// The write would flush the buffer before the body has ended. Further errors are only counted.
+			full = true
 			continue
 		}
 		if _, err := out.Write(text); err != nil {
@@ -97,7 +98,7 @@ func (im *importRun) write(ctx context.Context) error {
 	return nil
 }
 
-// next waits for the next line; nil: there is none any more.
+// next waits for the next line. It returns nil after the last one.
 func (im *importRun) next() *importLine {
 	select {
 	case line := <-im.queue:
@@ -105,7 +106,8 @@ func (im *importRun) next() *importLine {
 		return line
 	case <-im.reading.Done():
 	}
-	im.mu.Lock() // after that, no line comes
+	// Reading has ended. Once this holds the lock, enqueue adds no more lines, so an empty queue stays empty.
+	im.mu.Lock()
 	defer im.mu.Unlock()
 	select {
 	case line := <-im.queue:
@@ -135,7 +137,7 @@ func (im *importRun) await(ctx context.Context, line *importLine, flush func() e
 }
 
 // explainEnd says in the last line why the import ended before its body did.
-// Nothing is read any more when it is called.
+// Reading must have ended.
 func (im *importRun) explainEnd(last *wire.ImportResult) {
 	readErr := context.Cause(im.reading)
 	if last.Code != "" || errors.Is(readErr, io.EOF) {
@@ -158,21 +160,23 @@ func (im *importRun) explainEnd(last *wire.ImportResult) {
 	default:
 		e.Detail = fmt.Sprintf("the body broke off, or nothing came for %v", o.ImportIdle)
 	}
-	last.Status, last.Code, last.Detail = e.Code.Info().Status, string(e.Code), e.Detail
+	last.Status = e.Code.Info().Status
+	last.Code = string(e.Code)
+	last.Detail = e.Detail
 }
 
 // importSum counts the results of an import for its last line.
 type importSum struct {
 	stopOnError bool
 	last        wire.ImportResult
-	// stands is set when LastLine moves no more.
-	stands bool
+	// frozen is set once LastLine must not advance any more.
+	frozen bool
 }
 
 // add counts the next result. Revision is the newest that the import has made.
-// LastLine goes up to the first line that is to be sent again, or that ends the
-// import by a fault of its own. Lines behind it may have been applied as well;
-// whoever resumes there loses nothing.
+//
+// LastLine stops before the first line that must be sent again, or at a line whose own fault ends the import. Later
+// lines may have been applied as well, but a client that resumes after LastLine loses nothing.
 func (s *importSum) add(r *wire.ImportResult) {
 	refused := r.Code != ""
 	if refused {
@@ -182,16 +186,17 @@ func (s *importSum) add(r *wire.ImportResult) {
 		s.last.Add(r.VectorReport)
 		s.last.Revision = max(s.last.Revision, r.Revision)
 	}
-	if s.stands || nodesTrouble(r) {
-		s.stands = true
+	if s.frozen || isNodeFault(r) {
+		s.frozen = true
 		return
 	}
-	s.last.LastLine, s.stands = r.Line, refused && s.stopOnError
+	s.last.LastLine = r.Line
+	s.frozen = refused && s.stopOnError
 }
 
-// nodesTrouble says whether a line failed for no fault of its own, so that it
-// is to be sent again. The Go client resumes at the same lines.
-func nodesTrouble(r *wire.ImportResult) bool {
+// isNodeFault reports whether a line failed through no fault of its own, and so must be sent again. The Go client
+// resumes at the same lines.
+func isNodeFault(r *wire.ImportResult) bool {
 	return r.Status >= http.StatusInternalServerError ||
 		r.Status == http.StatusTooManyRequests ||
 		r.Status == http.StatusUnauthorized || // the token was revoked meanwhile

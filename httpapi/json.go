@@ -10,7 +10,7 @@ import (
 )
 
 // appendDocument appends a document without its snippets, and without the closing brace. Documents and
-// snippets are most of what is answered, and encoding/json takes several times as long.
+// snippets are most of the bytes in responses, and encoding/json takes several times as long.
 func appendDocument(b []byte, d *wire.Document) []byte {
 	b = jsonbody.AppendText(append(b, `{"collection":`...), d.Collection)
 	b = jsonbody.AppendText(append(b, `,"id":`...), d.ID)
@@ -104,7 +104,7 @@ func appendHit(b []byte, h *wire.Hit) []byte {
 	return append(appendVector(b, h.Vector, h.VectorBase64), '}')
 }
 
-// appendOwner appends the field "owner" behind another field, unless there is no owner.
+// appendOwner appends the field "owner" after another field, unless there is no owner.
 func appendOwner(b []byte, o *wire.Owner) []byte {
 	if o == nil {
 		return b
@@ -113,7 +113,7 @@ func appendOwner(b []byte, o *wire.Owner) []byte {
 	return append(jsonbody.AppendText(append(b, `,"id":`...), o.ID), '}')
 }
 
-// appendVector appends the field of whichever form a vector has, behind another field.
+// appendVector appends the field of whichever form a vector has, after another field.
 func appendVector(b []byte, numbers wire.Floats, base64 string) []byte {
 	if len(numbers) > 0 {
 		b = numbers.AppendJSON(append(b, `,"vector":`...))

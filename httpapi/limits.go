@@ -25,7 +25,7 @@ func getLimits(c *call, _ View) (*reply, error) {
 
 // defaultQuota returns the quota of the collections that owners create, or nil.
 func (s *service) defaultQuota() *command.Quota {
-	if b, ok := s.backend.(interface{ DefaultQuota() *command.Quota }); ok {
+	if b, ok := s.backend.(defaultQuotaSource); ok {
 		return b.DefaultQuota()
 	}
 	return nil

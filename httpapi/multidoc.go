@@ -150,7 +150,10 @@ func patchDocuments(c *call) (*reply, error) {
 
 // selects reports whether a request has any condition that selects documents.
 func (c *call) selects(q snippet.ListQuery) bool {
-	return q.Filter != nil || q.UpdatedSince != nil || q.UpdatedBefore != nil || c.params.Has(wire.ParamOwnerType)
+	byTime := q.UpdatedSince != nil || q.UpdatedBefore != nil
+	// q.Owner can't tell, because a token for one owner sets it without any parameter.
+	byOwner := c.params.Has(wire.ParamOwnerType)
+	return q.Filter != nil || byTime || byOwner
 }
 
 // countDocuments counts the documents that match a filter and, with group_by, how many of them have each value of a
@@ -168,7 +171,9 @@ func countDocuments(c *call, v View) (*reply, error) {
 	if c.params.Has(wire.ParamGroupBy) && field == "" {
 		return nil, apierr.Param(wire.ParamGroupBy, "must be a field of the metadata")
 	}
-	if field == "" && !c.selects(q) && c.scope.IsZero() && coll.Expiring == 0 {
+	// The collection's own count is the answer, unless it may include documents that have expired.
+	wholeCollection := !c.selects(q) && c.scope.IsZero()
+	if wholeCollection && field == "" && coll.Expiring == 0 {
 		return &reply{status: http.StatusOK, body: wire.CountResult{Documents: int(coll.Documents), Exact: true}}, nil
 	}
 	exact := true

@@ -39,12 +39,24 @@ func parseIDsCursor(cursor string, ids []string) (p idsPlace, err error) {
 	text, after, _ := strings.Cut(text, ":")
 	p.after = snippet.Key(after)
 	p.next, err = strconv.Atoi(text)
-	if err != nil || p.next < 0 || p.next > len(ids) ||
-		p.after != "" && (p.next == len(ids) || p.after.ID() != ids[p.next] ||
-			snippet.ValidateDocumentKey(wire.ParamCursor, after) != nil) {
+	if err != nil || !p.isIn(ids) {
 		return p, apierr.Param(wire.ParamCursor, "is of another list of ids")
 	}
 	return p, nil
+}
+
+// isIn reports whether a place from a client's cursor can be one in the response for these ids.
+func (p idsPlace) isIn(ids []string) bool {
+	if p.next < 0 || p.next > len(ids) {
+		return false
+	}
+	if p.after == "" {
+		return true
+	}
+	if p.next == len(ids) || p.after.ID() != ids[p.next] {
+		return false
+	}
+	return snippet.ValidateDocumentKey(wire.ParamCursor, string(p.after)) == nil
 }
 
 // writeAllOwners writes a page of the documents that have the ids, in the order of the ids and then by owner. It
@@ -61,7 +73,7 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 	// A listing is sorted by id, so it can be put into the request's order only if it is complete. Otherwise this page
 	// covers fewer ids, and at last only a part of the documents with one id.
 	count := len(ids) - from.next
-	if from.after != "" {
+	if from.after != "" { // the listing would skip all ids that sort before this key, so it covers only the key's own id
 		count = 1
 	}
 	var page *snippet.ListPage

@@ -83,7 +83,8 @@ func (c *call) beginWrite() {
 func (c *call) takeReceipt() {
 	r := &c.write.Receipt
 	c.begun = c.begun || r.Begun
-	c.index, c.term = r.Index, r.Term
+	c.index = r.Index
+	c.term = r.Term
 	if r.Replayed {
 		c.g.Writer.Header().Set(wire.HeaderReplayed, "true")
 	}

@@ -67,7 +67,7 @@ type Options struct {
 	Shards func() bool
 
 	// WriteConcurrency bounds the writes that are served at once. Nearly all of their
-	// time is waiting for the log. Default 1,024: more only wait longer.
+	// time is waiting for the log. The default is 1,024; more would only wait longer.
 	WriteConcurrency int
 	// BodyMemory bounds the bytes of request bodies in memory. Default 256 MiB.
 	BodyMemory int64

@@ -21,7 +21,7 @@ import (
 // maxMetadataFilters bounds the filters of one listing.
 const maxMetadataFilters = 16
 
-// parsedQuery has the parameters that are no text. An absent one has its default, or its zero value.
+// parsedQuery has the parameters that need parsing. An absent one has its default, or its zero value.
 type parsedQuery struct {
 	timeout       time.Duration
 	maxStaleness  time.Duration
@@ -140,7 +140,7 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.partial, err = parseWord(name, text, flagWords)
 	case wire.ParamForce:
 		q.force, err = parseWord(name, text, flagWords)
-	case "include_embeddings": // Julep's, as the next one
+	case "include_embeddings": // a parameter of Julep's API, like the next one
 		q.julepVectors, err = parseWord(name, text, flagWords)
 	case "offset":
 		q.offset, err = parseNumber(name, text, 0, math.MaxInt32)
@@ -327,7 +327,7 @@ func (c *call) listQuery() (snippet.ListQuery, error) {
 	q.Limit = c.query.limit
 	q.Order = snippet.ByID
 	if q.UpdatedSince != nil || q.UpdatedBefore != nil {
-		q.Order = snippet.ByUpdated // reads nothing but that time
+		q.Order = snippet.ByUpdated // then the scan covers only that period
 	}
 	if c.params.Has(wire.ParamOrder) {
 		q.Order = snippet.Order(c.params.Get(wire.ParamOrder))

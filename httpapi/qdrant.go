@@ -34,7 +34,9 @@ func qdrantRoutes() []route {
 	}
 	write := func(method, path string, b body, handler func(*request, context.Context) error) route {
 		r := read(method, path, b, handler)
-		r.Kind, r.Class, r.Role = bySteps, classWrite, roleWrite
+		r.Kind = bySteps
+		r.Class = classWrite
+		r.Role = roleWrite
 		return r
 	}
 	const coll = "/collections/:collection"

@@ -26,7 +26,8 @@ func getUsage(c *call, v View) (*reply, error) {
 	}
 	if after != "" {
 		var ok bool
-		if q.After, _, ok = snippet.CutOwner([]byte(after)); !ok || !owner.IsZero() {
+		q.After, _, ok = snippet.CutOwner([]byte(after))
+		if !ok || !owner.IsZero() { // the usage of one owner has no second page
 			return nil, errCursor
 		}
 	}

@@ -34,14 +34,16 @@ func (x *exchange) respond(rep *reply) {
 	if rep.location != "" {
 		h.Set("Location", rep.location)
 	}
-	content, contentType := rep.raw, rep.contentType
+	content := rep.raw
+	contentType := rep.contentType
 	if rep.body != nil {
 		encoded, err := jsonbody.Encode(rep.body)
 		if err != nil {
 			x.fail(err)
 			return
 		}
-		content, contentType = encoded, wire.TypeJSON
+		content = encoded
+		contentType = wire.TypeJSON
 	}
 	x.send(rep.status, contentType, content)
 }
@@ -79,7 +81,9 @@ func (x *exchange) fail(err error) {
 	if x.route.Creates && e.Code == wire.CodeAlreadyExists {
 		p.Status = http.StatusConflict // the client set no condition that could have failed
 	}
-	status, contentType, body := p.Status, wire.TypeJSON, any(p)
+	status := p.Status
+	contentType := wire.TypeJSON
+	var body any = p
 	switch x.route.API {
 	case apiQdrant:
 		status, body = qdrant.Failure(e, status)
@@ -99,10 +103,11 @@ func (x *exchange) fail(err error) {
 // "" if the request could not have changed any.
 func (x *exchange) translate(err error) (e *apierr.Error, outcome string) {
 	e = apierr.Translate(err)
+	meantToWrite := x.route.writes() || x.route.unrouted() && isWrite(x.g.Request.Method)
 	switch {
 	case x.begun:
 		e, outcome = apierr.TranslateWrite(err)
-	case x.route.writes() || x.route.unrouted() && isWrite(x.g.Request.Method):
+	case meantToWrite: // no command can have reached the log (invariant H1)
 		outcome = contract.OutcomeNotApplied
 	case e.Code == wire.CodeOutcomeUnknown:
 		outcome = contract.OutcomeUnknown
@@ -138,7 +143,7 @@ func (c *call) setHeaders() {
 	if !c.route.writes() {
 		h.Add("Vary", "Accept-Encoding")
 	}
-	if c.index == 0 {
+	if c.index == 0 { // the request has no result and no view, so the response names the node's position
 		c.index, c.term = c.s.backend.AppliedPosition()
 	}
 	h.Set(wire.HeaderNode, c.s.backend.NodeID())
@@ -168,7 +173,8 @@ func (x *exchange) finish() {
 		}
 	}
 	x.audit()
-	m, class := x.s.metrics, string(x.route.Class)
+	m := x.s.metrics
+	class := string(x.route.Class)
 	if x.received > 0 {
 		m.received.WithLabelValues(class).Add(float64(x.received))
 	}

@@ -137,7 +137,7 @@ func listSnippets(c *call, v View) (*reply, error) {
 	return &reply{status: http.StatusOK, body: page, etag: doc.Revision}, nil
 }
 
-// The kinds of cursors made here. Documents have a cursor of the storage's.
+// The kinds of cursors made here. The cursors of documents come from package storage.
 const (
 	snippetCursor    = "s1"
 	collectionCursor = "c1"

@@ -6,9 +6,11 @@ import "github.com/snipdb/snipdb/storage/snippet"
 // the counts of all shards.
 func suggestsApproximate(v View, c *snippet.Collection) bool {
 	shards := 1
-	if all, ok := v.(interface{ DataShards() int }); ok {
+	if all, ok := v.(shardCounter); ok {
 		shards = max(all.DataShards(), 1)
 	}
-	return !c.Approximate && c.Metric == snippet.Cosine && c.Dimension >= snippet.MinApproximateDimension &&
-		c.Embedded/uint64(shards) >= snippet.MinApproximateVectors
+	eligible := c.Metric == snippet.Cosine && c.Dimension >= snippet.MinApproximateDimension
+	// Each shard searches only its own vectors, so their number is what counts.
+	large := c.Embedded/uint64(shards) >= snippet.MinApproximateVectors
+	return !c.Approximate && eligible && large
 }

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// tokenIDLength is enough that no two ids are the same.
+	// tokenIDLength is long enough that random ids don't collide.
 	tokenIDLength = 16
-	// secretBytes can't be guessed.
+	// secretBytes is long enough that a secret can't be guessed.
 	secretBytes = 32
 	// maxTokenCollections bounds the collections of one token.
 	maxTokenCollections = 100

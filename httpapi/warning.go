@@ -15,7 +15,11 @@ func (c *call) warnIfNoEmbedder(waited bool) {
 	}
 	defer v.Close()
 	coll, err := v.Collection(c.collection)
-	if err == nil && coll != nil && coll.Embedder == "" && (waited || coll.Dimension == 0) {
+	if err != nil || coll == nil || coll.Embedder != "" {
+		return
+	}
+	hasClientVectors := coll.Dimension != 0
+	if waited || !hasClientVectors {
 		c.g.Writer.Header().Set(wire.HeaderWarning, wire.NoEmbedderWarning(c.collection, c.s.opts.DefaultEmbedder))
 	}
 }

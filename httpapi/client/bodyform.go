@@ -21,11 +21,15 @@ var bodyForms = map[string]string{
 // bodyForm returns the request with its ids and its filter in the body, or nil if they can stay in the query. The
 // server treats both forms as the same request, also under one idempotency key.
 func (r *request) bodyForm() *request {
-	if !r.query.Has(wire.ParamID) && !r.query.Has(wire.ParamFilter) || len(r.query.Encode()) <= maxQueryBytes {
+	movable := r.query.Has(wire.ParamID) || r.query.Has(wire.ParamFilter)
+	if !movable || len(r.query.Encode()) <= maxQueryBytes {
 		return nil
 	}
 	cut := strings.LastIndexByte(r.path, '/') + 1
-	segment := bodyForms[r.method+" "+r.path[cut:]]
+	segment, hasBodyForm := bodyForms[r.method+" "+r.path[cut:]]
+	if !hasBodyForm {
+		return nil
+	}
 	// The members are joined as they are, because cursors and idempotency hashes depend on their bytes.
 	var members []string
 	if r.query.Has(wire.ParamID) {
@@ -41,15 +45,15 @@ func (r *request) bodyForm() *request {
 		}
 		members = append(members, `"filter":`+filter)
 	}
-	if len(r.body) > len("{}") {
+	if len(r.body) > len("{}") { // a patch has members of its own
 		members = append(members, string(r.body[1:len(r.body)-1]))
 	}
-	if segment == "" {
-		return nil
-	}
 	form := *r
-	form.method, form.path, form.query = http.MethodPost, r.path[:cut]+segment, url.Values{}
-	form.body, form.contentType = []byte("{"+strings.Join(members, ",")+"}"), wire.TypeJSON
+	form.method = http.MethodPost
+	form.path = r.path[:cut] + segment
+	form.body = []byte("{" + strings.Join(members, ",") + "}")
+	form.contentType = wire.TypeJSON
+	form.query = url.Values{}
 	for name, values := range r.query {
 		if name != wire.ParamID && name != wire.ParamFilter {
 			form.query[name] = values
@@ -60,5 +64,9 @@ func (r *request) bodyForm() *request {
 
 // lacksRoute reports whether a node has refused a request because its release doesn't have the route.
 func (f *failure) lacksRoute() bool {
-	return f != nil && (f.err.Problem.Code == wire.CodeRouteNotFound || f.err.Problem.Code == wire.CodeMethodNotAllowed)
+	if f == nil {
+		return false
+	}
+	code := f.err.Problem.Code
+	return code == wire.CodeRouteNotFound || code == wire.CodeMethodNotAllowed
 }

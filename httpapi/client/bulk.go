@@ -164,8 +164,8 @@ func (b *BulkWriter) queue(ctx context.Context, lane chan<- bulkDoc, d bulkDoc) 
 	}
 }
 
-// collect makes requests of the documents of a lane. Each has what came while the last one was
-// sent.
+// collect makes requests of the documents of a lane. Each has the documents that arrived while the
+// previous one was sent.
 func (b *BulkWriter) collect(lane <-chan bulkDoc, requests chan<- bulkRequest) {
 	defer close(requests)
 	var next bulkRequest

@@ -81,8 +81,8 @@ func (r *request) fail(endpoint string) *Error {
 	return &Error{Method: r.method, Path: r.path, read: r.kind == kindRead, Endpoint: endpoint}
 }
 
-// answer is a response whose body has been read. Of a failure it has no body, and without a
-// response no header either.
+// answer is a response whose body has been read. After a failure it has no body, and if there was no
+// response, no header either.
 type answer struct {
 	status int
 	header http.Header

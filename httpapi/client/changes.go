@@ -81,16 +81,23 @@ func (c *Client) Changes(
 ) iter.Seq2[FeedEvent, error] {
 	return func(yield func(FeedEvent, error) bool) {
 		q := ChangesQuery{Cursor: o.Cursor, Owner: o.Owner, Limit: o.PageSize}
-		for responded := false; ; {
+		responded := false
+		for {
 			page, _, err := c.ListChanges(ctx, coll, q, opts...)
 			switch {
 			case err == nil:
-				if !yieldPage(page, q.Cursor, yield) || !page.More && !o.Follow {
+				if !yieldPage(page, q.Cursor, yield) {
 					return
 				}
-				responded, q.Cursor = true, page.Cursor
+				caughtUp := !page.More
+				if caughtUp && !o.Follow {
+					return
+				}
+				responded = true
+				q.Cursor = page.Cursor
 				// Only a consumer that has caught up waits, so that it gets its CaughtUp event without delay.
-				if q.MaxWait = 0; !page.More {
+				q.MaxWait = 0
+				if caughtUp {
 					q.MaxWait = followWait
 				}
 				continue
@@ -98,10 +105,15 @@ func (c *Client) Changes(
 				yield(FeedEvent{}, ctx.Err())
 				return
 			case IsCursorExpired(err) && q.Cursor != "":
-				responded, q.Cursor, q.MaxWait = true, "", 0
+				// Start over. Without a cursor, the next page begins with a Reset event.
+				responded = true
+				q.Cursor = ""
+				q.MaxWait = 0
 			case IsWrongCluster(err):
 				// The cluster was restored from a backup, and the session is reset. The cursor decides what follows.
-			case !o.Follow || !responded || !gaveUp(err):
+			case o.Follow && responded && gaveUp(err):
+				// A node has responded before, so this is an outage and not a wrong address. Follow waits it out.
+			default:
 				yield(FeedEvent{}, err)
 				return
 			}

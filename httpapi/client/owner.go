@@ -10,7 +10,8 @@ import (
 )
 
 // OwnedBy limits a call to the documents of an owner. A call by id then addresses that owner's document, as do the
-// operations of a Batch that name no owner. nil has no effect, so the Owner of a hit or a change can be passed as it is.
+// operations of a Batch that name no owner. nil has no effect, so the Owner of a hit or a change can be passed as it
+// is.
 //
 // In a collection with ids per owner, a call by id without an owner addresses the ownerless document, unless the token
 // is for one owner. In other collections the option is not needed, and a document of another owner is not found.
@@ -61,7 +62,9 @@ func (cfg *callConfig) moveOwnerToBody(body any) (_ any, err error) {
 	case wire.BatchInput:
 		in.Operations = slices.Clone(in.Operations)
 		for i := range in.Operations {
-			if op := &in.Operations[i]; op.ID != "" && op.Owner == nil && (op.Doc == nil || op.Doc.Owner == nil) {
+			op := &in.Operations[i]
+			namesOwner := op.Owner != nil || op.Doc != nil && op.Doc.Owner != nil
+			if op.ID != "" && !namesOwner { // an operation without an id is about the collection
 				op.Owner = cfg.owner
 			}
 		}

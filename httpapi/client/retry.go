@@ -34,7 +34,7 @@ type trial struct {
 	// delay.
 	tried map[*endpoint]bool
 	hops  int
-	// delays counts them.
+	// delays counts the delays so far, for the exponential backoff.
 	delays int
 	// untrusted are the nodes with which TLS can't succeed.
 	untrusted map[*endpoint]bool

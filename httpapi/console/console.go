@@ -40,7 +40,8 @@ func Serve(w http.ResponseWriter, r *http.Request) bool {
 	}
 	name, ok := strings.CutPrefix(r.URL.Path, prefix)
 	if r.URL.Path == "/" {
-		name, ok = "index.html", acceptsHTML(r)
+		name = "index.html"
+		ok = acceptsHTML(r)
 	}
 	if !ok {
 		return false
