@@ -48,7 +48,7 @@ type DB struct {
 	vectors *vectorcache.Cache
 	filters *docindex.Indexes
 	hitRows *rowcache.Cache
-	// searchPermits is that of Shared.
+	// searchPermits bounds the searches that rank at once. It comes from Shared, and may be nil.
 	searchPermits SearchQueue
 	// batches keeps the buffers of destroyed batches for reuse.
 	batches sync.Pool

@@ -58,7 +58,7 @@ func (s session) selectSnippets(
 		return s.selectByReading(ctx, coll, selector, exhaustive)
 	}
 	defer m.Close()
-	if m.Undecided() > fewDocuments && !exhaustive { // too many to read, unless the search insists
+	if m.Undecided() > fewDocuments && !exhaustive { // each undecided document would have to be read
 		return nil, nil
 	}
 	if err := s.decide(ctx, coll, selector, m); err != nil {

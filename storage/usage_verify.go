@@ -41,7 +41,7 @@ func (r *verifier) usageRow(c *snippet.Collection, o snippet.Owner, value []byte
 	if err != nil {
 		return err
 	}
-	if *counted != *stored || stored.Documents == 0 { // S9 allows no row without a document
+	if *counted != *stored || stored.Documents == 0 { // putUsageRow deletes a row without documents
 		r.problem("collection %q: %s %q has %d documents with %d bytes, the usage row says %d with %d",
 			c.Name, o.Type, o.ID, counted.Documents, counted.Bytes, stored.Documents, stored.Bytes)
 	}

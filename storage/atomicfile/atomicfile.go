@@ -21,13 +21,15 @@ type Options struct {
 	// a random name, which a crash leaves behind. Otherwise the name is the path plus ".tmp", and the next Write
 	// replaces what a crash has left.
 	Shared bool
-	// BeforeRename and AfterRename are for the caller's failpoints, and may be nil. An error ends the Write.
+	// BeforeRename and AfterRename are for the caller's failpoints, and may be nil. An error of BeforeRename ends the
+	// Write, and leaves the old file in place.
 	BeforeRename func() error
 	AfterRename  func()
 }
 
 // Write creates or replaces the file at path. Readers see the old content or the new one, also after a power cut. Once
-// Write has returned nil, a power cut can't bring the old content back. After an error, the file may have either.
+// Write has returned nil, a power cut can't bring the old content back, except where SyncDir does nothing. After an
+// error, the file may have either. Calls for one path must not overlap, unless all of them set Options.Shared.
 func Write(path string, content io.Reader, o Options) error {
 	temporary := path + ".tmp"
 	if o.Shared {

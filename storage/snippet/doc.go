@@ -32,7 +32,8 @@
 //  4. fields.go: add the method lookup, for the stored field index. It may return nil, or too many documents.
 //  5. filter.go: add the node to the type switch in Filter.Fields. The compiler doesn't check this one.
 //  6. Test it in TestFiltersMatchMetadata, and add it to the random filters of storage/internal/docindex.
-//  7. Describe it in deploy/manual/SEARCH.md, httpapi/openapi.json and the TypeScript client's src/index.d.ts.
+//  7. Describe it in deploy/manual/SEARCH.md, httpapi/openapi.json and the TypeScript client's src/index.d.ts,
+//     from which npm run build makes the copy in cjs.
 //
 // Nodes send filters to each other as JSON, and each parses them again. So a node of an older release refuses the new
 // operator. Qdrant's filters have an evaluator of their own (httpapi/qdrant/match.go).

@@ -99,7 +99,7 @@ func Terms(metadata []byte) iter.Seq2[[]byte, Term] {
 			if !w.value(path, raw) {
 				return
 			}
-			// A path is split at every dot, so none leads into a field whose own name has one.
+			// A filter can name a top-level field with a dot, but nothing below it: nested paths are split at every dot.
 			if !hasDot(name) && !w.children(path, raw) {
 				return
 			}

@@ -53,7 +53,7 @@ func (v *Vocabulary) otherForms(word, inflection string) string {
 		stem = newStemmer().stemHash(word)
 	}
 	union := make([]byte, 0, 256)
-	// The vocabulary has only words, so it can't rule out an inflection that is none.
+	// Leave out an inflection that no snippet has. The vocabulary can't tell that for a term that isn't a word.
 	if _, found := v.words.find(inflection); found || wordLength(inflection) == 0 {
 		union = append(append(union, unionSeparator...), inflection...)
 	}

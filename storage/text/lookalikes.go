@@ -15,8 +15,8 @@ import (
 const (
 	// maxNameTexts is how many snippets are read to see whether a word occurs in lower case.
 	maxNameTexts = 16
-	// From longNameLetters on, dropping a letter of a name or changing its ending rarely gives another name. From
-	// veryLongNameLetters on, that holds for any edit after the first letter.
+	// From longNameLetters on, dropping a letter within a name rarely gives another name, and neither does inflecting
+	// it (AddForms). From veryLongNameLetters on, that holds for any edit after the first letter.
 	longNameLetters, veryLongNameLetters = 8, 10
 )
 
@@ -37,6 +37,7 @@ func isAnotherName(typed, candidate string, storedAsName bool) bool {
 		at++
 	}
 	sameLength := len(word) == len(stored)
+	// The words are one edit apart, so a second letter that differs means that the two are swapped.
 	swapped := sameLength && at+1 < len(word) && word[at+1] != stored[at+1]
 	switch {
 	case len(stored) >= veryLongNameLetters:
@@ -44,7 +45,9 @@ func isAnotherName(typed, candidate string, storedAsName bool) bool {
 	case at == len(word) || at == len(stored): // one has an extra letter at the end
 		return true // Julia, Julian
 	case swapped:
-		return at+2 == len(word) && slices.Contains(word[at:], 'a') // Christian, Christina
+		// A swap is nearly always a typo. But many women's names end in a, so swapping an a into or out of the last
+		// place may give another name: Christian, Christina. The price is that "Marai" isn't corrected to Maria.
+		return at+2 == len(word) && slices.Contains(word[at:], 'a')
 	case word[len(word)-1] != stored[len(stored)-1]:
 		return true // Mario, Maria
 	case sameLength: // one letter is replaced

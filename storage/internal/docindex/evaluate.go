@@ -77,7 +77,7 @@ func and(operands []*predicate) *predicate {
 	return &predicate{Condition: &snippet.Condition{Op: snippet.OpAnd}, operands: operands}
 }
 
-// few reports whether testing so many rows one by one costs less than reading a posting for every row.
+// few reports whether testing so many rows one by one costs less than reading a posting for each row of the snapshot.
 func (s *Snapshot) few(rows int) bool { return rows*rowCost < int(s.rows) }
 
 // keepPeriods keeps the rows whose times the selector accepts.
