@@ -59,7 +59,7 @@ type Candidates struct {
 	Snippets, Embedded int64
 	// Highest is as in Facts.
 	Highest float64
-	// Perfect is neither set nor used by a search. It remains because nodes of the last release send it.
+	// Perfect is neither set nor used by a search. It remains because the name is released.
 	Perfect float64
 	// Exact means that no hit was missed.
 	Exact bool
@@ -83,7 +83,7 @@ type Candidate struct {
 	// Relevance is set only if Source.Relevance may be called, and CreatedMs only for a search that prefers a time.
 	Relevance float64
 	CreatedMs int64
-	// WrittenMs is set only for a search with RecencyMs (writtenSource). The last release doesn't send it.
+	// WrittenMs is set only for a search with RecencyMs (writtenSource).
 	WrittenMs int64
 	// Traits other than BeginsNamedSection are set only if the search's Understanding ranks.
 	Traits Traits
@@ -466,9 +466,7 @@ func (c *coordinator) traits(hit Scored) (Traits, error) { return c.hits[hit.Num
 
 func (c *coordinator) Created(hit Scored) (int64, error) { return c.hits[hit.Number].CreatedMs, nil }
 
-func (c *coordinator) Written(hit Scored) (int64, error) {
-	return cmp.Or(c.hits[hit.Number].WrittenMs, c.hits[hit.Number].CreatedMs), nil
-}
+func (c *coordinator) Written(hit Scored) (int64, error) { return c.hits[hit.Number].WrittenMs, nil }
 
 func (c *coordinator) Newest() (*int64, error) { return c.totals.NewestMs, nil }
 
