@@ -11,9 +11,9 @@ import (
 // vector scan skip all other snippets.
 //
 // That is quick if the collection's filter index is in memory and can decide on nearly all documents. Otherwise it may
-// take a scan of all documents, so the search first tries post-filtering: it reads the documents of its best hits, which
-// is enough for a filter that keeps many of them. If it isn't, the filter is resolved after all. Both ways give the same
-// hits.
+// take a scan of all documents, so the search first tries post-filtering: it reads the documents of its best hits,
+// which is enough for a filter that keeps many of them. If it isn't, the filter is resolved after all. Both ways give
+// the same hits.
 
 // maxPostFiltered is the number of documents that post-filtering reads before it gives up.
 const maxPostFiltered = 1_000
@@ -48,7 +48,9 @@ func (x *searcher) resolve(exhaustive bool) error {
 	if !x.unresolved() {
 		return nil
 	}
-	if exhaustive && x.permit == nil { // typos and speakers need the filter before the search ranks
+	// Typos and speakers need the filter before the search ranks, so before it has a permit. Resolving it may take a
+	// scan of all documents, which must queue like any other heavy work.
+	if exhaustive && x.permit == nil {
 		if err := x.acquirePermit(); err != nil {
 			return err
 		}
@@ -59,8 +61,8 @@ func (x *searcher) resolve(exhaustive bool) error {
 	return err
 }
 
-// keeps reports whether the filter keeps a snippet. While the filter is unresolved, it reads the snippet's document, and
-// after maxPostFiltered documents it resolves the filter.
+// keeps reports whether the filter keeps a snippet. While the filter is unresolved, it reads the snippet's document,
+// and after maxPostFiltered documents it resolves the filter.
 func (x *searcher) keeps(number uint64) (bool, error) {
 	if !x.filtered() {
 		return true, nil
@@ -73,6 +75,7 @@ func (x *searcher) keeps(number uint64) (bool, error) {
 	if x.selected != nil {
 		return x.selected.has(number), nil
 	}
+	// Post-filter. All snippets of a document share one verdict.
 	d, err := x.document(number)
 	if err != nil || d == nil {
 		return false, err
@@ -103,11 +106,12 @@ func (x *searcher) warning() (string, error) {
 			continue
 		}
 		checked = append(checked, field.Name)
-		found, err := x.view.Select(x.ctx, x.coll.ID, &snippet.Selector{Owners: x.q.Owners, Filter: field.Exists}, false)
+		hasField := &snippet.Selector{Owners: x.q.Owners, Filter: field.Exists}
+		found, err := x.view.Select(x.ctx, x.coll.ID, hasField, false)
 		if err != nil {
 			return "", err
 		}
-		if found != nil && found.Documents == 0 {
+		if found != nil && found.Documents == 0 { // nil means that it would take a scan
 			return fmt.Sprintf("no document has the metadata field %q that the filter names", field.Name), nil
 		}
 	}

@@ -38,14 +38,18 @@ func (x *searcher) rankingScore(quantized, exact float64) float64 {
 
 // scoreStored returns the ranking score and the exact score of a stored vector.
 func (x *searcher) scoreStored(v snippet.Vector) (score, exact float64) {
-	if exact = x.query.Similarity(v); x.quantized {
+	exact = x.query.Similarity(v)
+	if x.quantized {
+		// Quantize as the cache does, so that the order is the same with and without it.
 		score, _ = x.query.Quantized(v)
 	}
 	return x.rankingScore(score, exact), exact
 }
 
+// remember keeps the scores of a stored vector, so that it needn't be read again for the fusion or for its hit.
 func (x *searcher) remember(number uint64, score, exact float64) {
-	if x.similarities[number] = exact; x.fusionScores != nil {
+	x.similarities[number] = exact
+	if x.fusionScores != nil {
 		x.fusionScores[number] = score
 	}
 }
@@ -53,8 +57,11 @@ func (x *searcher) remember(number uint64, score, exact float64) {
 // scoreMatch returns the ranking score of a cached vector. It reads the stored vector if the search ranks by exact
 // scores, or if the bounds don't tell whether the vector reaches min_similarity.
 func (x *searcher) scoreMatch(m vector.Match) (float64, error) {
-	exact := 2*m.Score - m.Bound // the lower bound, which is as good if it reaches min_similarity
-	if undecided := exact < x.minSimilarity() && m.Bound >= x.minSimilarity(); undecided || !x.quantized {
+	// A search that ranks by quantized scores only compares the exact score with min_similarity. The lower bound can
+	// stand in for it, unless that limit lies between the two bounds.
+	exact := 2*m.Score - m.Bound
+	undecided := exact < x.minSimilarity() && m.Bound >= x.minSimilarity()
+	if undecided || !x.quantized {
 		var ok bool
 		var err error
 		if exact, ok, err = x.similarity(m.Number); err != nil || !ok {
@@ -96,7 +103,10 @@ func (x *searcher) scoreTextHits(hits []rank.Scored) ([]rank.Scored, error) {
 // needsAllScores reports whether the fusion depends on the score of a vector that isn't among the nearest. Otherwise it
 // only matters whether a snippet has a vector.
 func (x *searcher) needsAllScores() bool {
-	return x.q.MinSimilarity != nil || x.q.Fusion == snippet.DBSF || x.q.PrefersTime() || x.approximated
+	return x.q.MinSimilarity != nil || // a text hit is dropped if its vector is below the limit
+		x.q.Fusion == snippet.DBSF || // it normalizes any score, not only those of the list
+		x.q.PrefersTime() || // the boost applies to a hit's closeness by vector
+		x.approximated // a text hit may be among the nearest vectors, and missing from their list
 }
 
 // scoreCached sets the fusion scores of those of some snippets that have a vector.
@@ -120,17 +130,22 @@ func (x *searcher) fusionScore(number uint64) (score float64, ok bool, err error
 	}
 	switch {
 	case x.needsAllScores() && x.cached != nil:
-		if err = x.scoreCached(number); x.cacheFailed(err) {
-			return x.fusionScore(number)
+		err = x.scoreCached(number)
+		if x.cacheFailed(err) {
+			return x.fusionScore(number) // x.cached is nil by now, so this reads the stored vector
 		}
 	case x.needsAllScores():
 		var v snippet.Vector
-		if v, err = x.vectorOf(number); v != nil {
+		v, err = x.vectorOf(number)
+		if v != nil {
 			score, exact := x.scoreStored(v)
 			x.remember(number, score, exact)
 		}
 	default:
-		if ok, err = x.hasVector(number); ok {
+		// The snippet isn't among the nearest, so its share by vector is 0 whatever its score. But one without a vector
+		// gets its share by text instead, so the two must be told apart.
+		ok, err = x.hasVector(number)
+		if ok {
 			x.fusionScores[number] = noScore
 		}
 	}
@@ -140,6 +155,7 @@ func (x *searcher) fusionScore(number uint64) (score float64, ok bool, err error
 
 // hasVector reports whether a snippet of the view has a vector.
 func (x *searcher) hasVector(number uint64) (bool, error) {
+	// Reading the vector is the last resort. The counts, the cache or the document nearly always know.
 	if x.counts.Embedded >= x.counts.Snippets {
 		return true, nil
 	}
@@ -148,8 +164,11 @@ func (x *searcher) hasVector(number uint64) (bool, error) {
 		return ok, nil
 	}
 	d, err := x.document(number)
-	if err != nil || d == nil || d.EmbeddedCount == d.SnippetCount {
-		return d != nil, err
+	if err != nil || d == nil {
+		return false, err
+	}
+	if d.EmbeddedCount == d.SnippetCount {
+		return true, nil
 	}
 	v, err := x.vectorOf(number)
 	return v != nil, err

@@ -12,7 +12,7 @@ import (
 // foundDocument is a document and what a search knows about it.
 type foundDocument struct {
 	*snippet.Document
-	// indexes are those of its snippets by number. It is nil until it is needed.
+	// indexes maps the numbers of its snippets to their indexes. It is nil until place needs it.
 	indexes map[uint64]int
 }
 
@@ -119,18 +119,20 @@ func (x *searcher) hit(hit rank.Scored) (*snippet.Hit, error) {
 	return shown, nil
 }
 
-// place returns the index of a snippet in its document. written is the index that its text has.
+// place returns the index of a snippet in its document. written is the index that is stored with its text, which is out
+// of date if an edit of the document has moved the snippet since.
 func (x *searcher) place(d *foundDocument, number uint64, written int) (int, error) {
 	if !d.Moved {
 		return written, nil
 	}
 	if d.indexes == nil {
+		// Often only other snippets have moved. One read shows that, and saves reading the numbers of all.
 		if written < d.SnippetCount {
 			there, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, written, written+1)
 			if err != nil {
 				return 0, err
 			}
-			if there[0] == number { // others have moved
+			if there[0] == number {
 				return written, nil
 			}
 		}

@@ -5,12 +5,12 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// relevance returns the relevance of a hit: how well it matches, but no more than rank.MixUpRelevance if it has a
-// similar name in place of one of the query's that wasn't corrected to it.
+// relevance returns the relevance of a hit. That is how well it matches, but capped if the hit has a similar name in
+// place of one of the query's, such as Kirsten for Kristen: models hardly tell such names apart.
 func (x *searcher) relevance(number uint64) (float64, error) {
 	relevance, err := x.matchRelevance(number)
 	if err != nil || relevance <= rank.MixUpRelevance {
-		return relevance, err
+		return relevance, err // no cap would lower it, so the text needn't be read
 	}
 	if x.queryNames == nil {
 		x.queryNames = new(text.NamesIn(string(x.coll.Analyzer), x.q.Text))
@@ -22,10 +22,16 @@ func (x *searcher) relevance(number uint64) (float64, error) {
 	if err != nil || !x.queryNames.MixedUpIn(content) {
 		return relevance, err
 	}
-	title, err := x.title(number) // which may have the query's name
-	if content = title + "\n" + content; err != nil || !x.queryNames.MixedUpIn(content) {
+	// It is no mix-up if the title has the query's name. The title costs another read, so it is checked second.
+	title, err := x.title(number)
+	if err != nil {
 		return relevance, err
 	}
+	content = title + "\n" + content
+	if !x.queryNames.MixedUpIn(content) {
+		return relevance, nil
+	}
+	// If typo correction has turned the query's name into the hit's, the user may have meant this hit.
 	if x.parsed != "" && !text.NamesIn(string(x.coll.Analyzer), x.parsed).MixedUpIn(content) {
 		return min(relevance, rank.CorrectedNameRelevance), nil
 	}

@@ -12,27 +12,59 @@ func (x *searcher) within(created snippet.Period, fn func(w *searcher) error) er
 	if !created.Bounded() {
 		return fn(x)
 	}
-	w, q := *x, *x.q
+	narrowed := *x
+	q := *x.q
+	narrowed.q = &q
 	if q.RecencyMs > 0 {
-		w.written, created = created, snippet.Period{}
+		// Recency also counts renewals, which the query's own bounds on the time of creation can't express.
+		narrowed.written = created
+	} else {
+		// Intersect the period with the query's own.
+		q.CreatedSince = later(q.CreatedSince, created.Since)
+		q.CreatedBefore = earlier(q.CreatedBefore, created.Before)
 	}
-	if created.Since != nil && (q.CreatedSince == nil || *created.Since > *q.CreatedSince) {
-		q.CreatedSince = created.Since
-	}
-	if created.Before != nil && (q.CreatedBefore == nil || *created.Before < *q.CreatedBefore) {
-		q.CreatedBefore = created.Before
-	}
-	w.q, w.selected, w.verdicts = &q, nil, nil
+	// The filter is narrower, so what x knows about its own doesn't apply.
+	narrowed.selected = nil
+	narrowed.verdicts = nil
+
+	// The narrowed searcher will set its selection on the vector search and on the text index, and x must not see that.
+	// The vector search is copied. The text index is shared, so its filter is put back afterwards.
 	if x.cached != nil {
-		w.cached = new(*x.cached)
+		narrowed.cached = new(*x.cached)
 	}
 	if x.index != nil {
-		only, filter := x.index.Only, x.index.Filter
-		defer func() { x.index.Only, x.index.Filter = only, filter }()
+		only := x.index.Only
+		filter := x.index.Filter
+		defer func() {
+			x.index.Only = only
+			x.index.Filter = filter
+		}()
 	}
-	err := fn(&w)
-	x.approximated = x.approximated || w.approximated
+	err := fn(&narrowed)
+	x.approximated = x.approximated || narrowed.approximated
 	return err
+}
+
+// earlier returns the earlier of two times. A nil one doesn't count.
+func earlier(a, b *int64) *int64 {
+	if a == nil {
+		return b
+	}
+	if b != nil && *b < *a {
+		return b
+	}
+	return a
+}
+
+// later returns the later of two times. A nil one doesn't count.
+func later(a, b *int64) *int64 {
+	if a == nil {
+		return b
+	}
+	if b != nil && *b > *a {
+		return b
+	}
+	return a
 }
 
 // newest returns when the newest document of the searched owners was written, or nil if they have none. Documents
@@ -40,15 +72,15 @@ func (x *searcher) within(created snippet.Period, fn func(w *searcher) error) er
 func (x *searcher) newest() (newestMs *int64, err error) {
 	owners := x.q.Owners
 	if len(owners) == 0 {
-		owners = []snippet.Owner{{}}
+		owners = []snippet.Owner{{}} // the zero owner stands for the whole collection
 	}
 	for _, owner := range owners {
 		ms, ok, err := x.newestOf(owner)
 		if err != nil {
 			return nil, err
 		}
-		if ok && (newestMs == nil || ms > *newestMs) {
-			newestMs = &ms
+		if ok {
+			newestMs = later(newestMs, &ms)
 		}
 	}
 	return newestMs, nil

@@ -7,14 +7,18 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// ranked is a searcher as package rank sees it.
+// ranked adapts a searcher to rank.Source, which documents the methods.
 type ranked struct{ x *searcher }
 
 func (r ranked) Near(want int) (best []rank.Scored, all bool, err error) { return r.x.nearest(want) }
 
 func (r ranked) Match(want int, near []rank.Scored) (best []rank.Scored, all bool, err error) {
 	best, all, err = r.x.matching(want, near)
-	if err == nil && r.x.q.Mode == snippet.Hybrid && (r.x.q.Fusion != snippet.RRF || r.x.needsAllScores()) {
+	if err != nil || r.x.q.Mode != snippet.Hybrid {
+		return best, all, err
+	}
+	// Reciprocal rank fusion uses only the ranks in the two lists, so by itself it needs no vector scores of text hits.
+	if r.x.q.Fusion != snippet.RRF || r.x.needsAllScores() {
 		best, err = r.x.scoreTextHits(best)
 	}
 	return best, all, err
@@ -49,11 +53,12 @@ func (r ranked) Vector(hit rank.Scored) (snippet.Vector, error) {
 		return nil, err
 	}
 	row, err := r.x.view.Vector(r.x.coll.ID, d.Owner, hit.Number)
-	return slices.Clone(row), err
+	return slices.Clone(row), err // the row is valid until the next one is read
 }
 
-// Places reads as little as it can, because it is called for every hybrid search: nothing but the first few hits if
-// their documents have one snippet each, and not even these if all documents have.
+// Places reads as little as it can, because it is called for every hybrid search. Only a document with several snippets
+// has neighbours. So it reads nothing if the collection has no such document, and only the first few hits if none of
+// these is in one.
 func (r ranked) Places(hits []rank.Scored, few int) ([]rank.Place, error) {
 	if r.x.words.OneSnippetEach(r.x.view.Index()) {
 		return nil, nil
@@ -103,7 +108,7 @@ func (r ranked) Created(hit rank.Scored) (int64, error) {
 func (r ranked) Newest() (*int64, error) { return r.x.newest() }
 
 func (r ranked) Within(created snippet.Period, want int) (hits []rank.Scored, all bool, err error) {
-	all = true
+	all = true // if the period has no documents
 	err = r.x.within(created, func(w *searcher) error {
 		found, err := w.mayFind()
 		if found && err == nil {

@@ -10,13 +10,17 @@ import (
 const stopWordsDiscount = 0.25
 
 // inexactNameDiscount keeps the relevance by text below that of a good match if only a correction or a plural matches a
-// name. Kirsten may be no typo of Kristen, and then the query's other words match what is said about somebody else.
+// name. Kirsten may not be a typo of Kristen, and then the query's other words match what is said about somebody else.
 const inexactNameDiscount = 0.7
 
 // matchRelevance returns the higher of a hit's relevances by text and by vector, as far as the mode uses them.
 func (x *searcher) matchRelevance(number uint64) (relevance float64, err error) {
-	if relevance, err = x.textRelevance(number); err != nil || x.q.Mode == snippet.ByText {
+	relevance, err = x.textRelevance(number)
+	if err != nil {
 		return relevance, err
+	}
+	if x.q.Mode == snippet.ByText { // its vector, if it has one, only says how similar the hits are
+		return relevance, nil
 	}
 	cosine, ok, err := x.cosine(number)
 	if err != nil || !ok {
@@ -36,10 +40,12 @@ func (x *searcher) textRelevance(number uint64) (float64, error) {
 		return 0, nil
 	}
 	snippets := int64(x.index.Snippets)
+	// In a sharded search, the score comes from the statistics of all shards, so it is judged by these too.
 	if x.index.Global != nil {
 		snippets = int64(x.index.Global.Snippets)
 	}
 	relevance := rank.TextRelevance(score, x.index.Expected, snippets)
+	// A hit from the day that the query names rarely has the words of that date, so its time of creation counts instead.
 	if x.understanding.DateWords != "" {
 		hit := rank.Scored{Number: number}
 		traits, err := x.traitsOf(hit)
@@ -70,6 +76,7 @@ func (x *searcher) cosine(number uint64) (cosine float64, ok bool, err error) {
 	if x.query == nil || x.coll.Metric == snippet.Cosine {
 		return x.similarity(number)
 	}
+	// With another metric the similarity is no cosine, so the stored vector is needed.
 	v, err := x.vectorOf(number)
 	if err != nil || v == nil {
 		return 0, false, err

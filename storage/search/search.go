@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// searchTries is how often a search starts again with a newer view, because what is
-// in memory no longer fits its view. It rarely takes more than two.
+// searchTries is how often a search starts again with a newer view, because the text index or the vector cache can't
+// serve its view any more. It rarely takes more than two.
 const searchTries = 50
 
 // vectorCacheTries is how often a search waits for its vectors to be loaded before it reads them from the database
@@ -32,9 +32,13 @@ func Begin(ctx context.Context, from Sources, coll string, q *snippet.Search) (S
 			return Search{}, err
 		}
 		x, err := tryBegin(ctx, from, coll, q, staleVectors >= vectorCacheTries)
-		if errors.Is(err, vectorcache.ErrStale) {
+		switch {
+		case errors.Is(err, vectorcache.ErrStale):
+			// The vectors were loaded from a newer state than the view, often because this search asked for them.
 			staleVectors++
-		} else if !errors.Is(err, textindex.ErrStale) {
+		case errors.Is(err, textindex.ErrStale):
+			// The text index has moved on since the view was opened. The next view will match it.
+		default:
 			return Search{x}, err
 		}
 	}
@@ -50,7 +54,10 @@ func (s Search) View() View { return s.x.view }
 // Close closes the view.
 func (s Search) Close() { s.x.close() }
 
+// tryBegin is one attempt of Begin. With uncached, the search doesn't use the vector cache.
 func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search, uncached bool) (*searcher, error) {
+	// The view and the state of the text index can't be taken atomically. So this works like a seqlock: they match if
+	// the index has counted no swap between here and the end of prepare (invariant W2).
 	swaps := from.Text.Swaps()
 	v, err := from.Database.View()
 	if err != nil {
@@ -66,8 +73,10 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 		textScores:   textScores{},
 	}
 	x.uncached = uncached
-	if x.coll, err = v.Collection(coll); err == nil && x.coll != nil {
-		if err = x.prepare(); err == nil && from.Text.Swaps() != swaps {
+	x.coll, err = v.Collection(coll)
+	if err == nil && x.coll != nil {
+		err = x.prepare()
+		if err == nil && from.Text.Swaps() != swaps {
 			err = textindex.ErrStale
 		}
 	}
@@ -86,11 +95,14 @@ type searcher struct {
 	coll    *snippet.Collection // nil: there is no such collection
 	q       *snippet.Search
 
-	// words is the collection's text index, whose counts and known owners follow.
-	words  *textindex.Search
+	// words is the collection's text index. Every search has it, because it also counts snippets and vectors.
+	words *textindex.Search
+	// counts are those of the searched owners together.
 	counts textindex.Counts
-	known  []snippet.Owner
+	// known are the searched owners that have ever had a document. It is nil if the whole collection is searched.
+	known []snippet.Owner
 
+	// index and textQuery are nil in a search by vector.
 	index      *text.Index
 	textQuery  *text.Query
 	textScores textScores
@@ -101,7 +113,8 @@ type searcher struct {
 
 	vectorSide
 
-	// understanding is what the text names. If the ranking depends on that, traits has those of the hits so far.
+	// understanding has the speakers and dates that the text names. If the ranking depends on them, traits caches the
+	// traits of hits by snippet number.
 	understanding rank.Understanding
 	traits        map[uint64]rank.Traits
 
@@ -113,14 +126,14 @@ type searcher struct {
 	expired bool
 	// written, if it is bounded, is a further condition of the filter: see within.
 	written snippet.Period
-	// verdicts say for each document that keeps has read whether the filter keeps it.
+	// verdicts cache, by document id, whether the filter keeps a document. Only post-filtering fills them.
 	verdicts map[string]bool
 	// selected are the snippets that the filter keeps. It is nil without a filter, and while the filter isn't resolved:
 	// then keeps reads documents.
 	selected *Selection
 	// queryNames is nil until relevance needs them.
 	queryNames *text.Names
-	// merged: the lists of hits will be merged with those of other databases.
+	// merged: the lists of hits will be merged with those of other shards.
 	merged bool
 	// permit is set while the search ranks. The copies that within makes share it.
 	permit *permit
@@ -133,8 +146,10 @@ func (x *searcher) close() {
 	x.view.Close()
 }
 
-// prepare reads the counts and takes what is in memory.
+// prepare reads the counts, and takes the states of the text index and the vector cache that belong to the view.
 func (x *searcher) prepare() error {
+	// Expired documents stay stored until they are deleted. Only while there are some does a search need a filter to
+	// hide them.
 	if x.coll.Expiring > 0 {
 		var err error
 		if x.expired, err = x.view.HasExpired(x.ctx, x.coll.ID, x.q.NowMs); err != nil {
@@ -145,7 +160,9 @@ func (x *searcher) prepare() error {
 	if err != nil {
 		return err
 	}
-	x.words, x.counts, x.known = words, words.Counts, words.Known
+	x.words = words
+	x.counts = words.Counts
+	x.known = words.Known
 	if x.q.Mode != snippet.ByVector {
 		if err := x.prepareText(words); err != nil {
 			return err
@@ -166,7 +183,9 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	if x.understand(clues, x.counts.Snippets); x.q.OnlyUnderstand {
+	x.understand(clues, x.counts.Snippets)
+	if x.q.OnlyUnderstand {
+		// The API asks for the speakers first, so that it can embed the query without their names.
 		return &snippet.SearchResult{Understood: x.understanding.Understood}, nil
 	}
 	corrections, err := x.parseCorrected()
@@ -174,13 +193,17 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 		return nil, err
 	}
 	result, err := x.run()
-	if err == nil && len(result.Hits) == 0 && x.q.Offset == 0 {
-		result.Warning, err = x.warning()
-	}
 	if err != nil {
 		return nil, err
 	}
-	result.Corrections, result.Understood = corrections, x.understanding.Understood
+	// An empty later page only means that the hits have run out, which needs no explanation.
+	if len(result.Hits) == 0 && x.q.Offset == 0 {
+		if result.Warning, err = x.warning(); err != nil {
+			return nil, err
+		}
+	}
+	result.Corrections = corrections
+	result.Understood = x.understanding.Understood
 	if x.outdated {
 		result.Warn(snippet.WarningOutdatedIndex)
 	}
@@ -207,7 +230,7 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	result.Exact = x.exactly()
+	result.Exact = x.exactly() // only the ranking shows whether it took a shortcut
 	page := hits[min(x.q.Offset, len(hits)):min(end, len(hits))]
 	result.Hits = make([]snippet.Hit, 0, len(page))
 	for _, hit := range page {
@@ -222,5 +245,6 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 
 // exactly reports whether no hit was missed.
 func (x *searcher) exactly() bool {
-	return !x.approximated && !x.outdated && (x.index == nil || !x.index.Partial)
+	phrasesUnverified := x.index != nil && x.index.Partial
+	return !x.approximated && !x.outdated && !phrasesUnverified
 }

@@ -13,20 +13,30 @@ func (x *searcher) beginsNamedSection(number uint64, t Text) (bool, error) {
 	if path == nil || !x.textQuery.NamesHeading(x.index.Analyzer, path) {
 		return false, nil
 	}
-	path = bytes.Clone(path)
+	path = bytes.Clone(path) // it points into t, which the next read overwrites
 	d, err := x.documentByID(string(t.DocumentID))
-	// The text score counts the title already, and a snippet that is a whole document is no section.
-	if err != nil || d.Title == string(path) || d.SnippetCount == 1 {
+	if err != nil {
 		return false, err
 	}
-	index, err := x.place(d, number, t.Index)
-	if err != nil || index == 0 {
-		return err == nil, err
+	// The text score counts the title already, and a snippet that is a whole document is not a section.
+	if d.Title == string(path) || d.SnippetCount == 1 {
+		return false, nil
 	}
+	index, err := x.place(d, number, t.Index)
+	if err != nil {
+		return false, err
+	}
+	if index == 0 {
+		return true, nil
+	}
+	// All snippets of a section begin with its heading path, so the first is the one whose predecessor has another.
 	numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, index-1, index)
 	if err != nil {
 		return false, err
 	}
 	previous, err := x.text(numbers[0])
-	return err == nil && !bytes.Equal(text.HeadingPath(previous.Content), path), err
+	if err != nil {
+		return false, err
+	}
+	return !bytes.Equal(text.HeadingPath(previous.Content), path), nil
 }

@@ -22,12 +22,14 @@ type Part = ShardSearch
 // BeginPart begins a search by calling begin, with a context that outlives ctx once begin has returned. The caller
 // closes the search.
 func BeginPart(ctx context.Context, begin func(context.Context) (Search, error)) (*ShardSearch, error) {
+	// The steps of a search arrive in separate requests, so it can't keep the context of the first. That of the
+	// current step cancels it only while the step runs.
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
 	s, err := begin(own)
 	if err != nil {
 		cancel()
-		return nil, cmp.Or(ctx.Err(), err)
+		return nil, cmp.Or(ctx.Err(), err) // err would say "canceled" even for a deadline
 	}
 	return &ShardSearch{s.x, cancel}, nil
 }
@@ -41,10 +43,10 @@ func (p *ShardSearch) Close() {
 // View returns the state. It is closed with the search.
 func (p *ShardSearch) View() View { return p.x.view }
 
-// step does one step of the search. If its context ends meanwhile, the search does, too.
+// step runs one step of the search. If ctx ends meanwhile, that cancels the whole search.
 func (p *ShardSearch) step(ctx context.Context, do func(x *searcher) error) error {
 	if p.x.coll == nil {
-		return nil
+		return nil // a shard that doesn't have the collection contributes nothing
 	}
 	defer context.AfterFunc(ctx, p.cancel)()
 	if err := do(p.x); err != nil {
@@ -66,13 +68,14 @@ func (p *ShardSearch) Search(ctx context.Context) (result *snippet.SearchResult,
 func (p *ShardSearch) Count(ctx context.Context, corrected string) (*rank.Counts, error) {
 	counts := &rank.Counts{}
 	err := p.step(ctx, func(x *searcher) (err error) {
-		counts.Snippets, counts.Embedded = x.counts.Snippets, x.counts.Embedded
+		counts.Snippets = x.counts.Snippets
+		counts.Embedded = x.counts.Embedded
 		if x.q.RecencyMs > 0 {
 			if counts.NewestMs, err = x.newest(); err != nil {
 				return err
 			}
 		}
-		if corrected == "" {
+		if corrected == "" { // the coordinator keeps the clues of the first round
 			if counts.Clues, err = x.clues(); err != nil {
 				return err
 			}
@@ -95,9 +98,13 @@ func (p *ShardSearch) List(
 			return err
 		}
 		defer x.permit.release()
+		// The summed clues make each shard understand the same speakers and dates as the coordinator.
 		x.understand(all.Clues, all.Snippets)
 		return x.within(created, func(w *searcher) error {
-			return w.lists(lists, all, match, near, w.q.HasTwoVectors() && !created.Bounded())
+			// A list within a period only adds candidates for the boost by time. It isn't fused, so it doesn't need the
+			// second vector.
+			twoVectors := w.q.HasTwoVectors() && !created.Bounded()
+			return w.lists(lists, all, match, near, twoVectors)
 		})
 	})
 	return lists, err
@@ -119,9 +126,14 @@ func (p *ShardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.
 	return shown, err
 }
 
+// lists fills in the best match hits by text, and the best near hits by each vector. all are the counts of all shards.
 func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near int, twoVectors bool) error {
-	*lists = rank.Candidates{Exact: true, Snippets: x.counts.Snippets, Embedded: x.counts.Embedded}
-	lists.Outdated, lists.Exact = x.outdated, x.exactly()
+	*lists = rank.Candidates{
+		Snippets: x.counts.Snippets,
+		Embedded: x.counts.Embedded,
+		Outdated: x.outdated,
+		Exact:    x.exactly(),
+	}
 	x.merged = true
 	if x.index != nil && x.textQuery == nil { // usually Count has parsed it
 		if err := x.parse(x.q.Text); err != nil {
@@ -129,12 +141,14 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 		}
 	}
 	found, err := x.mayFind()
-	if err == nil && !found {
-		lists.Warning, err = x.warning()
-	}
-	if err != nil || !found {
+	if err != nil {
 		return err
 	}
+	if !found {
+		lists.Warning, err = x.warning()
+		return err
+	}
+	// The vectors come first, so that the text search can score their hits in the same pass.
 	var nearest, whole, matching []rank.Scored
 	if near > 0 {
 		if nearest, _, err = x.nearest(near); err != nil {
@@ -172,61 +186,69 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 	return err
 }
 
-// fullLists is up to how many hits a list has them in full. Nearly all that are shown are then there already.
+// fullLists is the length up to which a list includes its hits in full, which saves the coordinator the round of Fetch.
 const fullLists = 32
 
 // candidates returns what the coordinator must know of hits to merge them with those of other shards.
 func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 	list := make([]rank.Candidate, len(hits))
+	full := len(hits) <= fullLists
 	for i, hit := range hits {
-		l := &list[i]
-		l.Number, l.Score = hit.Number, hit.Score
+		candidate := &list[i]
+		candidate.Number = hit.Number
+		candidate.Score = hit.Score
 		var err error
-		full := len(hits) <= fullLists
-		if !full || x.q.Mode == snippet.Hybrid { // a full hit has all that readSortKey reads but the section
-			if err = x.readSortKey(l); err != nil {
+		// A full hit has the sort key too, except for whether it begins a section, which a hybrid search needs.
+		if !full || x.q.Mode == snippet.Hybrid {
+			if err = x.readSortKey(candidate); err != nil {
 				return nil, err
 			}
 		}
 		if full {
-			if l.Hit, err = x.hit(hit); err != nil {
+			if candidate.Hit, err = x.hit(hit); err != nil {
 				return nil, err
 			}
-			l.ID, l.Index, l.Text = l.Hit.Document.ID, l.Hit.Index, l.Hit.TextScore
+			candidate.ID = candidate.Hit.Document.ID
+			candidate.Index = candidate.Hit.Index
+			candidate.Text = candidate.Hit.TextScore
 		}
 		if score, ok, err := x.fusionScore(hit.Number); err != nil {
 			return nil, err
 		} else if ok {
-			l.Similarity = &score
+			candidate.Similarity = &score
 		}
+
+		// The coordinator can't read the snippet, so the candidate carries whatever the ranking may ask of a
+		// rank.Source. Each of these may cost a read, and is sent only if this search needs it.
 		if x.understanding.Ranks() {
 			traitsOf := x.allTraitsOf
-			if x.q.Mode == snippet.ByText && i >= rank.StatementDepth { // without fusion, merging moves no hit up
+			// Statements count only among the best hits. Without a fusion, merging the shards' lists moves no hit up.
+			if x.q.Mode == snippet.ByText && i >= rank.StatementDepth {
 				traitsOf = x.traitsOf
 			}
 			traits, err := traitsOf(hit)
 			if err != nil {
 				return nil, err
 			}
-			l.Traits |= traits
+			candidate.Traits |= traits
 		}
-		if x.q.MinRelevance > 0 || x.understanding.NeedsRelevance(l.Traits) {
-			if l.Relevance, err = x.relevance(hit.Number); err != nil {
+		if x.q.MinRelevance > 0 || x.understanding.NeedsRelevance(candidate.Traits) {
+			if candidate.Relevance, err = x.relevance(hit.Number); err != nil {
 				return nil, err
 			}
 		}
 		if x.q.PrefersTime() {
-			if l.CreatedMs, err = (ranked{x}).Created(hit); err != nil {
+			if candidate.CreatedMs, err = (ranked{x}).Created(hit); err != nil {
 				return nil, err
 			}
 		}
 		if x.q.RecencyMs > 0 {
-			if l.WrittenMs, err = (ranked{x}).Written(hit); err != nil {
+			if candidate.WrittenMs, err = (ranked{x}).Written(hit); err != nil {
 				return nil, err
 			}
 		}
 		if x.q.Diversity > 0 {
-			if l.Vector, err = (ranked{x}).Vector(hit); err != nil {
+			if candidate.Vector, err = (ranked{x}).Vector(hit); err != nil {
 				return nil, err
 			}
 		}
@@ -235,49 +257,57 @@ func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 }
 
 // readSortKey reads only what the rank of a hit may depend on.
-func (x *searcher) readSortKey(l *rank.Candidate) error {
-	t, err := x.text(l.Number)
+func (x *searcher) readSortKey(candidate *rank.Candidate) error {
+	t, err := x.text(candidate.Number)
 	if err != nil {
 		return err
 	}
-	l.ID, l.Index = string(t.DocumentID), t.Index
-	if score, ok := x.textScores.of(l.Number); ok {
-		l.Text = &score
+	candidate.ID = string(t.DocumentID)
+	candidate.Index = t.Index // placeAll corrects it where that matters
+	if score, ok := x.textScores.of(candidate.Number); ok {
+		candidate.Text = &score
 	}
 	if x.q.Mode != snippet.Hybrid {
 		return nil
 	}
-	begins, err := x.beginsNamedSection(l.Number, t)
+	begins, err := x.beginsNamedSection(candidate.Number, t)
 	if begins {
-		l.Traits |= rank.BeginsNamedSection
+		candidate.Traits |= rank.BeginsNamedSection
 	}
 	return err
 }
 
-// placeAll corrects the indexes of hits in the same document. Its snippets may have moved since their texts were
-// written. A search that prefers a time has several lists, so it corrects the indexes of all hits.
+// placeAll corrects the indexes of candidates, whose snippets may have moved since their texts were written. That costs
+// a read of the document, and an index is only compared with others of the same document, to break a tie or to find
+// neighbours. So a document's only candidate is left as it is.
 func (x *searcher) placeAll(sides ...[]rank.Candidate) error {
-	first, several := map[string]uint64{}, map[string]bool{}
+	firstNumber := map[string]uint64{} // by document id
+	hasSeveral := map[string]bool{}
 	for _, side := range sides {
-		for _, l := range side {
-			if number, seen := first[l.ID]; !seen {
-				first[l.ID] = l.Number
-			} else if number != l.Number {
-				several[l.ID] = true
+		for _, candidate := range side {
+			if number, seen := firstNumber[candidate.ID]; !seen {
+				firstNumber[candidate.ID] = candidate.Number
+			} else if number != candidate.Number { // the same snippet may be on several sides
+				hasSeveral[candidate.ID] = true
 			}
 		}
 	}
 	for _, side := range sides {
 		for i := range side {
-			l := &side[i]
-			if l.Hit != nil || !several[l.ID] && !x.q.PrefersTime() {
+			candidate := &side[i]
+			if candidate.Hit != nil {
+				continue // a full hit has the right index
+			}
+			// A search that prefers a time asks for further lists, which may have another hit of the document.
+			mayBeCompared := hasSeveral[candidate.ID] || x.q.PrefersTime()
+			if !mayBeCompared {
 				continue
 			}
-			d, err := x.documentByID(l.ID)
+			d, err := x.documentByID(candidate.ID)
 			if err != nil {
 				return err
 			}
-			if l.Index, err = x.place(d, l.Number, l.Index); err != nil {
+			if candidate.Index, err = x.place(d, candidate.Number, candidate.Index); err != nil {
 				return err
 			}
 		}

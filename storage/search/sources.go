@@ -1,6 +1,3 @@
-// Package search executes queries: it ranks the snippets of one view of a database by text, by vector or by both,
-// applies the filter, and reads the hits. It knows no keys or column families: all that it gets of the database is a
-// View.
 package search
 
 import (
@@ -65,7 +62,8 @@ type View interface {
 
 // DatedView is a View that can tell which documents are dated in the future.
 type DatedView interface {
-	// NewestAt is Newest without the times that are after nowMs and after the owner's last write. 0 leaves none out.
+	// NewestAt is Newest without the documents that are dated in the future: after both nowMs and the owner's last
+	// write. With nowMs 0, it leaves none out.
 	NewestAt(ctx context.Context, coll uint32, owner snippet.Owner, nowMs int64) (ms int64, ok bool, err error)
 }
 

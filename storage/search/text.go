@@ -23,7 +23,9 @@ func (x *searcher) prepareText(words *textindex.Search) error {
 		return err
 	}
 	x.index = words.Text(x.ctx, a, x.view.Index())
-	x.index.Text, x.index.Title = x.content, x.title
+	// The index has no word positions, so it reads texts and titles to verify a phrase.
+	x.index.Text = x.content
+	x.index.Title = x.title
 	x.outdated = words.Outdated()
 	return nil
 }
@@ -47,7 +49,9 @@ func (x *searcher) unknownWords() ([]text.UnknownWord, error) {
 		return nil, nil
 	}
 	if x.filtered() {
-		triedQuickly := false // most searches have no typo, and resolve their filter later
+		// A correction must come from a snippet that the filter keeps. Most searches have no typo, so the filter is
+		// resolved only when the first correction is checked.
+		triedQuickly := false
 		x.index.Keeps = func(number uint64) (bool, error) {
 			if !triedQuickly {
 				triedQuickly = true
@@ -61,7 +65,8 @@ func (x *searcher) unknownWords() ([]text.UnknownWord, error) {
 	return x.index.UnknownWords(x.ctx, x.q.Text)
 }
 
-// parseCorrected corrects and parses the text of a search in this database alone.
+// parseCorrected corrects and parses the text of a search that involves no other shard. With several shards, the
+// coordinator corrects it, because a word that this shard lacks may be in another.
 func (x *searcher) parseCorrected() ([]snippet.Correction, error) {
 	if x.index == nil {
 		return nil, nil
@@ -75,15 +80,15 @@ func (x *searcher) parseCorrected() ([]snippet.Correction, error) {
 
 // countText is the text's part of rank.Shard.Count.
 func (x *searcher) countText(counts *rank.Counts, corrected string) (err error) {
-	if corrected == "" {
-		counts.Unknown, err = x.unknownWords()
+	if corrected == "" { // the first round
+		if counts.Unknown, err = x.unknownWords(); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = x.parse(cmp.Or(corrected, x.q.Text))
+	if err = x.parse(cmp.Or(corrected, x.q.Text)); err != nil {
+		return err
 	}
-	if err == nil {
-		counts.Text, err = x.index.Count(x.ctx, x.textQuery)
-	}
+	counts.Text, err = x.index.Count(x.ctx, x.textQuery)
 	return err
 }
 
@@ -93,7 +98,7 @@ func (x *searcher) content(number uint64) (string, error) {
 	return string(t.Content), err
 }
 
-// title reads the title of a snippet's document for a phrase.
+// title reads the title of a snippet's document, which must exist.
 func (x *searcher) title(number uint64) (string, error) {
 	t, err := x.text(number)
 	if err != nil {
@@ -109,8 +114,8 @@ func (x *searcher) title(number uint64) (string, error) {
 	return d.Title, nil
 }
 
-// matching returns the best want hits for the text, or all if there are fewer; then all is
-// true. x.textScores gets their scores, and those of near, the hits of the vector.
+// matching returns the best want hits for the text, or all if there are fewer; then all is true. It records their
+// scores in x.textScores, and also the text scores of near, the hits by vector, which the fusion needs.
 func (x *searcher) matching(want int, near []rank.Scored) (best []rank.Scored, all bool, err error) {
 	if len(x.textQuery.Clauses) == 0 || x.counts.Snippets <= 0 {
 		return nil, true, nil
@@ -121,7 +126,9 @@ func (x *searcher) matching(want int, near []rank.Scored) (best []rank.Scored, a
 	var hits []rank.Scored
 	var cut, done bool
 	if x.unresolved() {
-		if hits, done, err = x.postFiltered(want); err == nil && !done {
+		// Resolving the filter may take a scan of all documents, so try post-filtering first (filter.go).
+		hits, done, err = x.postFiltered(want)
+		if err == nil && !done {
 			err = x.resolve(true)
 		}
 	}
@@ -148,8 +155,10 @@ func (x *searcher) postFiltered(want int) (kept []rank.Scored, done bool, err er
 	all := len(hits) < depth
 	for len(hits) > 0 && len(kept) < want {
 		tied := hits[:rank.Tied(hits)]
-		// How ties are ordered depends on how many of them the filter keeps (sorted), so all of them must be known.
-		if hits = hits[len(tied):]; cut && len(hits) == 0 {
+		hits = hits[len(tied):]
+		// The order of tied hits depends on how many of them the filter keeps (see sorted). If the list lacks some, the
+		// order could differ from that with a resolved filter, so give up.
+		if cut && len(hits) == 0 {
 			return nil, false, nil
 		}
 		for _, hit := range tied {
@@ -169,12 +178,14 @@ func (x *searcher) postFiltered(want int) (kept []rank.Scored, done bool, err er
 func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) {
 	if x.selected != nil {
 		if x.selected.empty() {
-			return nil, false, nil
+			return nil, false, nil // the index would take a nil selection for no filter at all
 		}
-		x.index.Only, x.index.Filter = x.selected.Sorted, x.selected.Set
+		x.index.Only = x.selected.Sorted
+		x.index.Filter = x.selected.Set
 	}
 	x.textQuery.MarkDate(x.index.Analyzer, x.understanding.DateWords)
 	top := rank.NewTop(want)
+	// The index skips snippets that can't be among the best, except for those whose scores were asked for.
 	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))
 	err = x.index.Search(x.ctx, x.textQuery, want, func(hits []text.Hit) {
 		for _, hit := range hits {
@@ -189,17 +200,17 @@ func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) 
 	return hits, cut, err
 }
 
-// textScores are the scores that the text gives to some snippets. Those that were asked for, and not found so far, have
-// NaN.
+// textScores are the BM25 scores of some snippets, by number. NaN marks a requested snippet without a match yet.
 type textScores map[uint64]float64
 
-// ask wants the score of a snippet, which may be offered later.
+// ask requests the score of a snippet, which a later search of the text index may offer.
 func (t textScores) ask(number uint64) {
 	if _, ok := t[number]; !ok {
 		t[number] = math.NaN()
 	}
 }
 
+// offer records the score of a snippet if it was requested.
 func (t textScores) offer(number uint64, score float64) {
 	if _, ok := t[number]; ok {
 		t[number] = score
@@ -208,7 +219,8 @@ func (t textScores) offer(number uint64, score float64) {
 
 // of returns the score of a snippet; ok is false if it has none.
 func (t textScores) of(number uint64) (score float64, ok bool) {
-	if score, ok = t[number]; !ok || math.IsNaN(score) {
+	score, ok = t[number]
+	if !ok || math.IsNaN(score) {
 		return 0, false
 	}
 	return score, true

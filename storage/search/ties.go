@@ -16,19 +16,25 @@ func (x *searcher) first(top *rank.Top, want int) ([]rank.Scored, error) {
 
 // firstOf is first for a sorted list. cut says that the list doesn't have all hits with the score of the last.
 func (x *searcher) firstOf(hits []rank.Scored, cut bool, want int) ([]rank.Scored, error) {
-	return x.sorted(hits, cut, want, x.merged || x.q.Mode != snippet.Hybrid || x.q.Fusion == snippet.RRF)
+	// Ordering ties costs a read for each. A fusion by scores gives the same result in any order, but reciprocal rank
+	// fusion doesn't, and a coordinator needs sorted lists to merge them.
+	fusedByScores := x.q.Mode == snippet.Hybrid && x.q.Fusion != snippet.RRF
+	return x.sorted(hits, cut, want, x.merged || !fusedByScores)
 }
 
-// sorted is firstOf. Hits with equal scores are sorted by document id and index, unless there are more than
-// rank.MaxTied, or cut says so of the last: these stay sorted by age. If their order doesn't matter, only those are
-// sorted of which some are among the first want and some aren't.
-func (x *searcher) sorted(hits []rank.Scored, cut bool, want int, order bool) ([]rank.Scored, error) {
+// sorted implements firstOf. It sorts each run of hits with equal scores by document id and index, which unlike snippet
+// numbers don't depend on the shard. A run of more than rank.MaxTied hits stays sorted by age; cut says that the last
+// run is that long. Without orderAll, only the run that straddles want is sorted, because that decides which hits stay.
+func (x *searcher) sorted(hits []rank.Scored, cut bool, want int, orderAll bool) ([]rank.Scored, error) {
 	var first []rank.Scored
 	for len(hits) > 0 && len(first) < want {
 		tied := hits[:rank.Tied(hits)]
 		hits = hits[len(tied):]
-		matters := len(tied) > 1 && (order || len(first)+len(tied) > want)
-		if matters && len(tied) <= rank.MaxTied && !(cut && len(hits) == 0) {
+		straddles := len(first)+len(tied) > want
+		orderMatters := len(tied) > 1 && (orderAll || straddles)
+		incomplete := cut && len(hits) == 0
+		tooLong := len(tied) > rank.MaxTied || incomplete
+		if orderMatters && !tooLong {
 			if err := x.sortByID(tied); err != nil {
 				return nil, err
 			}
@@ -65,9 +71,12 @@ func (x *searcher) sortByID(hits []rank.Scored) error {
 		list[i] = located{hit, string(t.DocumentID), t.Index}
 	}
 	slices.SortFunc(list, func(a, b located) int { return cmp.Compare(a.id, b.id) })
-	// Snippets may have moved within their document, so their indexes are read if they matter.
+	// Snippets may have moved within their document. Finding out costs a read, so it is done only for a document with
+	// several of the hits, which the sort has made adjacent.
 	for i := range list {
-		if (i == 0 || list[i-1].id != list[i].id) && (i+1 == len(list) || list[i+1].id != list[i].id) {
+		sameAsPrevious := i > 0 && list[i-1].id == list[i].id
+		sameAsNext := i+1 < len(list) && list[i+1].id == list[i].id
+		if !sameAsPrevious && !sameAsNext {
 			continue
 		}
 		d, err := x.documentByID(list[i].id)
@@ -78,7 +87,9 @@ func (x *searcher) sortByID(hits []rank.Scored) error {
 			return err
 		}
 	}
-	slices.SortFunc(list, func(a, b located) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.index, b.index)) })
+	slices.SortFunc(list, func(a, b located) int {
+		return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.index, b.index))
+	})
 	for i := range list {
 		hits[i] = list[i].Scored
 	}

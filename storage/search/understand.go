@@ -26,12 +26,19 @@ func (x *searcher) understand(clues rank.Clues, snippets int64) {
 	}
 }
 
-// keptWith returns how many of the snippets that the filter keeps have a term. Resolving the filter may take a scan of
-// all documents, so the term of all turns, which nearly every search asks for, is counted without it.
+// keptWith returns how many of the snippets that the filter keeps have a term.
 func (x *searcher) keptWith(term string) (int, error) {
 	n, err := x.index.DocFreq(x.ctx, term, nil)
-	if err != nil || n == 0 || !x.filtered() || term == speaker.AnyTurn {
+	if err != nil {
 		return n, err
+	}
+	if n == 0 || !x.filtered() {
+		return n, nil
+	}
+	// Resolving the filter may take a scan of all documents. Nearly every search asks for the term that marks all
+	// turns, so that one is counted without the filter.
+	if term == speaker.AnyTurn {
+		return n, nil
 	}
 	if err := x.resolve(true); err != nil {
 		return 0, err
@@ -56,18 +63,16 @@ func (x *searcher) created(p snippet.Period) (firstMs, lastMs *int64, err error)
 	}
 	owners := x.known
 	if owners == nil {
-		owners = []snippet.Owner{{}}
+		owners = []snippet.Owner{{}} // the zero owner stands for the whole collection
 	}
 	for _, owner := range owners {
 		first, last, ok, err := view.Created(x.ctx, x.coll.ID, owner, p)
 		if err != nil {
 			return nil, nil, err
 		}
-		if ok && (firstMs == nil || first < *firstMs) {
-			firstMs = &first
-		}
-		if ok && (lastMs == nil || last > *lastMs) {
-			lastMs = &last
+		if ok {
+			firstMs = earlier(firstMs, &first)
+			lastMs = later(lastMs, &last)
 		}
 	}
 	return firstMs, lastMs, nil
@@ -110,24 +115,28 @@ func (x *searcher) nearestWhole(want int) ([]rank.Scored, error) {
 	if x.query == nil {
 		return nil, nil
 	}
-	w := *x
-	w.query = vector.NewQuery(x.coll.Metric, x.q.WholeVector)
-	w.similarities, w.fusionScores = map[uint64]float64{}, make(map[uint64]float64, want)
+	// A copy of the searcher does the scan, so that the scores by the two vectors don't mix.
+	whole := *x
+	whole.query = vector.NewQuery(x.coll.Metric, x.q.WholeVector)
+	whole.similarities = map[uint64]float64{}
+	whole.fusionScores = make(map[uint64]float64, want)
 	if x.cached != nil {
-		w.cached = new(*x.cached)
-		w.cached.Query = w.query
+		whole.cached = new(*x.cached)
+		whole.cached.Query = whole.query
 	}
-	best, _, err := w.nearest(want)
+	best, _, err := whole.nearest(want)
 	if err != nil {
 		return nil, err
 	}
-	x.selected, x.approximated = w.selected, w.approximated
+	x.selected = whole.selected // the scan may have resolved the filter
+	x.approximated = whole.approximated
+	// The ranking also asks for the scores of these hits by the first vector, as it does for the hits by text.
 	return x.scoreTextHits(best)
 }
 
-// factRelevance returns the relevance by vector of a hit in a search with two vectors, given that by Vector. For a
-// snippet that is no turn, it is the mean of both: with the name, any fact about that person seems relevant, and
-// without it, the right fact hardly does.
+// factRelevance returns the relevance by vector of a hit in a search with two vectors. withoutNames is its relevance by
+// the vector without the speakers' names, which is the answer for a turn. Any other snippet gets the mean of both
+// vectors: with the name, any fact about that person seems relevant, and without it, even the right fact hardly does.
 func (x *searcher) factRelevance(number uint64, withoutNames float64) (float64, error) {
 	traits, err := x.traitsOf(rank.Scored{Number: number})
 	if err != nil || traits.IsTurn() {

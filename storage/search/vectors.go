@@ -17,8 +17,8 @@ import (
 type vectorSide struct {
 	// query is nil if the search or the collection has no vector.
 	query *vector.Query
-	// cached searches the cached vectors, whose owners are in owners. It is nil if the cache has no room for them, and
-	// in a search by text.
+	// cached searches the cached vectors. It is nil if the cache has no room for them, and in a search by text. owners
+	// translates the owner numbers of its matches.
 	cached *vector.Search
 	owners []snippet.Owner
 	// uncached: the search doesn't use the cache (vectorCacheTries).
@@ -55,23 +55,25 @@ func (x *searcher) prepareVectors() error {
 	}
 	if x.q.Mode == snippet.Hybrid {
 		x.quantized = x.coll.Metric == snippet.Cosine && x.coll.Dimension >= minQuantizedDimension
-		x.fusionScores, x.textScores = make(map[uint64]float64, fusedHits), make(textScores, fusedHits)
+		x.fusionScores = make(map[uint64]float64, fusedHits)
+		x.textScores = make(textScores, fusedHits)
 	}
 	if x.uncached {
 		return nil
 	}
-	x.approximate = (x.q.Approximate || x.coll.Approximate) && !x.q.Exact && x.known == nil &&
-		vectorcache.CanApproximate(x.coll)
+	allowed := (x.q.Approximate || x.coll.Approximate) && !x.q.Exact
+	wholeCollection := x.known == nil // the approximate index can't be limited to the rows of some owners
+	x.approximate = allowed && wholeCollection && vectorcache.CanApproximate(x.coll)
 	request := vectorcache.Request{Collection: x.coll, Owners: x.known, Vectors: x.counts.Embedded,
 		OwnerCount: int64(len(x.known)), Index: x.view.Index(), Approximate: x.approximate}
-	if x.known == nil {
+	if wholeCollection {
 		request.OwnerCount = x.counts.Owners()
 	}
 	snapshot, err := x.sources.Vectors.Get(x.ctx, request)
 	if err != nil {
 		return fmt.Errorf("storage: load vectors: %w", err)
 	}
-	if snapshot != nil {
+	if snapshot != nil { // otherwise the cache has no room, and the search reads the stored vectors
 		x.owners = snapshot.Owners
 		x.cached = &vector.Search{Query: x.query, Scopes: snapshot.Scopes, MinBound: x.minSimilarity(),
 			ByScore: x.quantized}
@@ -101,7 +103,7 @@ func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
 	// A search that begins with post-filtering stays exact, or its order would change when the filter is resolved.
 	x.approximate = x.approximate && !x.unresolved()
 	switch {
-	case x.query == nil:
+	case x.query == nil: // the collection has no vectors
 	case x.cached == nil:
 		best, err = x.nearestUncached(want)
 	case !x.approximate:
@@ -120,25 +122,27 @@ func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
 // filteredCache returns x.cached, restricted to the current selection.
 func (x *searcher) filteredCache() *vector.Search {
 	if s := x.selected; s != nil {
-		x.cached.Filter, x.cached.Only = s.Set, s.Sorted
+		x.cached.Filter = s.Set
+		x.cached.Only = s.Sorted
 		if s.Set == nil && s.Sorted == nil {
-			x.cached.Only = []uint64{}
+			x.cached.Only = []uint64{} // nothing is selected, whereas nil would let everything match
 		}
 	}
 	return x.cached
 }
 
-// nearestExact scans the cached vectors, and returns the best want hits. If before is not nil, it returns those that
-// may follow these hits.
+// nearestExact scans the cached vectors, and returns the best want hits. before has the hits of the earlier tiers of an
+// approximate search, if any; the result then continues that list.
 func (x *searcher) nearestExact(want int, before []rank.Scored) ([]rank.Scored, error) {
-	// The scan returns more matches than are wanted, because their bounds overlap, or to show that none is tied.
+	// The scan ranks by upper bounds, which overlap, so it must return several times as many matches as are wanted. If
+	// it ranks by the final, quantized scores, a few more suffice to show that none is tied with the last.
 	depth := 4*(len(before)+want) + 24
 	if x.quantized {
 		depth = want + 8
 	}
 	for ; ; depth *= 8 {
 		if x.unresolved() {
-			depth = max(depth, maxPostFiltered)
+			depth = max(depth, maxPostFiltered) // post-filtering will drop some of the matches
 		}
 		matches, err := x.filteredCache().Best(x.ctx, depth)
 		if err != nil {
@@ -148,6 +152,7 @@ func (x *searcher) nearestExact(want int, before []rank.Scored) ([]rank.Scored, 
 		if err != nil {
 			return nil, err
 		}
+		// Unless the bounds rule out all further matches, or there are none, scan again for more.
 		if done || len(matches) < depth {
 			return x.first(top, want)
 		}
@@ -168,15 +173,20 @@ func (x *searcher) nearestInTiers(want int) (hits []rank.Scored, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !ok {
+		if !ok { // an exact scan is the better choice, and it needs no tiers
 			rest, err := x.nearestExact(want-len(hits), hits)
 			return append(hits, rest...), err
 		}
 		x.approximated = true
+		// The matches come in the order of their quantized scores, but rescore stops early by their bounds.
 		slices.SortStableFunc(matches, func(a, b vector.Match) int { return cmp.Compare(b.Bound, a.Bound) })
 		tier, err := x.bestOf(matches, min(want, end)-len(hits), hits)
-		if hits = append(hits, tier...); err != nil || len(matches) < k {
+		hits = append(hits, tier...)
+		if err != nil {
 			return hits, err
+		}
+		if len(matches) < k { // the index has no more
+			break
 		}
 	}
 	return hits, nil
@@ -205,18 +215,21 @@ func (x *searcher) bestOf(matches []vector.Match, want int, before []rank.Scored
 	return x.first(top, want)
 }
 
-// rescore determines the scores of sorted matches, as far as they can be among the best want hits after those before.
-// done says that no later match could be.
+// rescore computes the ranking scores of sorted matches, and keeps the best want that may follow the hits in before.
+// It stops at the first match whose bound is too low for that, and then done is true: later matches have lower bounds.
 func (x *searcher) rescore(matches []vector.Match, want int, before []rank.Scored) (
 	top *rank.Top, done bool, err error,
 ) {
 	top = rank.NewTop(want)
-	ceiling, taken := math.Inf(1), make(map[uint64]bool, len(before))
+	// A hit above the last one of the earlier tiers was missed by them. It is dropped, so that the scores stay sorted.
+	ceiling := math.Inf(1)
+	taken := make(map[uint64]bool, len(before))
 	for _, hit := range before {
-		ceiling, taken[hit.Number] = hit.Score, true
+		ceiling = hit.Score
+		taken[hit.Number] = true
 	}
 	for _, m := range matches {
-		highest := m.Bound
+		highest := m.Bound // that rankingScore can return
 		if x.quantized {
 			highest = max(m.Score, x.minSimilarity())
 		}
@@ -226,9 +239,11 @@ func (x *searcher) rescore(matches []vector.Match, want int, before []rank.Score
 		if err := x.ctx.Err(); err != nil { // if very many vectors are tied, all of them are read
 			return nil, false, err
 		}
-		if ok, err := x.keeps(m.Number); err != nil {
+		kept, err := x.keeps(m.Number)
+		if err != nil {
 			return nil, false, err
-		} else if !ok || taken[m.Number] {
+		}
+		if !kept || taken[m.Number] {
 			continue
 		}
 		score, err := x.scoreMatch(m)
@@ -246,6 +261,7 @@ func (x *searcher) rescore(matches []vector.Match, want int, before []rank.Score
 func (x *searcher) nearestUncached(want int) ([]rank.Scored, error) {
 	maxVectors := maxStoredBytes / (4 * int64(x.coll.Dimension))
 	if x.counts.Embedded > maxVectors {
+		// A scan is out of the question, but the filter may keep few enough snippets to read them one by one.
 		if err := x.resolve(true); err != nil {
 			return nil, err
 		}
@@ -294,7 +310,7 @@ func (x *searcher) scanStored(top *rank.Top) error {
 		return err
 	}
 	defer end()
-	owners := []*snippet.Owner{nil}
+	owners := []*snippet.Owner{nil} // nil stands for the whole collection
 	if x.known != nil {
 		owners = nil
 		for i := range x.known {
@@ -317,6 +333,7 @@ func (x *searcher) scanStored(top *rank.Top) error {
 // offerStored offers a stored vector to top, if the filter keeps its snippet.
 func (x *searcher) offerStored(top *rank.Top, number uint64, v snippet.Vector) error {
 	score, exact := x.scoreStored(v)
+	// The score is tested first, because post-filtering reads the snippet's document.
 	if score == noScore || score < top.Floor() {
 		return nil
 	}
@@ -330,6 +347,7 @@ func (x *searcher) offerStored(top *rank.Top, number uint64, v snippet.Vector) e
 
 // vectorOf reads the stored vector of a snippet, or returns nil. It is valid until the next read.
 func (x *searcher) vectorOf(number uint64) (snippet.Vector, error) {
+	// Vectors are stored by owner. If neither the cache nor the query tells the owner, the document has to be read.
 	if x.cached != nil {
 		owner, ok := x.cached.Owner(number)
 		if !ok {

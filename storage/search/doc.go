@@ -1,0 +1,26 @@
+// Package search executes queries: it finds the best snippets of one view of a database by text, by vector or by both,
+// applies the filter, and reads the hits. Package rank fuses and orders what it finds. It knows no keys or column
+// families: all that it gets of the database is a View.
+//
+//	sources.go     what a search needs of the database
+//	search.go      Begin, and the steps of a search in one shard
+//	shard.go       the same steps as one shard's part of a distributed search (rank.Shard)
+//	permits.go     the queue in which searches wait for CPU time
+//	filter.go      pre-filtering and post-filtering
+//	selection.go   the snippets that a filter keeps
+//	text.go        the best hits by text, and typos
+//	vectors.go     the best hits by vector: exact, approximate, or without the cache
+//	fusion.go      the vector scores that a hybrid search fuses
+//	ties.go        the order of hits with equal scores
+//	ranked.go      the searcher as a rank.Source
+//	period.go      searches within a period, for the boost by time
+//	understand.go  the speakers and dates that a query names
+//	sections.go    the headings that a query names
+//	relevance.go   the relevance of a hit; mixups.go caps it for similar names
+//	hits.go        reading the texts and documents of hits
+//
+// Nothing here knows the operators of a filter: View.Select and snippet.Selector.Matches evaluate them. Nor does a new
+// field of a document need a change here, because a hit has the whole snippet.Document. But whatever the order of hits
+// depends on must reach package rank in two ways: from ranked.go for one shard, and for several in the rank.Candidate
+// that shard.go fills and cluster/internal/searchrpc encodes.
+package search
