@@ -33,7 +33,8 @@ type Place struct {
 // addContext adds to the scores of sorted hits those of their neighbours, boosts the sections that the query names,
 // scales the scores so that the best is 1, and sorts the hits again.
 func (r *Ranking) addContext(hits []Scored) error {
-	sources, targets := above(hits, contextSources), above(hits, contextTargets)
+	sources := above(hits, contextSources)
+	targets := above(hits, contextTargets)
 	if r.Understanding.speaker != "" {
 		targets = above(hits, speakerTargets)
 	}
@@ -41,15 +42,19 @@ func (r *Ranking) addContext(hits []Scored) error {
 	if err != nil || len(places) == 0 {
 		return err
 	}
+	// A hit passes on the score that it had before it gained. Otherwise gains would cascade along a document.
 	given := slices.Clone(hits[:sources])
 	for i, place := range places {
 		if place.Document == "" {
-			continue
+			continue // the Source has left it out, because it has no neighbour among the sources
 		}
-		sum, before := 0.0, 0.0
+		var sum float64    // of the neighbours' scores
+		var before float64 // the score of the snippet just before this one
 		for k, source := range places[:sources] {
 			apart := source.Index - place.Index
-			if k != i && -contextReach <= apart && apart <= contextReach && source.Document == place.Document {
+			inReach := -contextReach <= apart && apart <= contextReach
+			isNeighbour := k != i && inReach && source.Document == place.Document
+			if isNeighbour {
 				sum += given[k].Score
 				if apart == -1 {
 					before = given[k].Score
@@ -62,11 +67,12 @@ func (r *Ranking) addContext(hits []Scored) error {
 			if err != nil {
 				return err
 			}
-			if traits&BySpeaker != 0 {
+			if traits&BySpeaker != 0 { // a reply; it has gained contextWeight of the question already
 				hits[i].Score += float64((replyWeight - contextWeight) * before)
 			}
 		}
-		// A Source may leave out the places in other documents than those of the best hits, so these never gain.
+		// Only sections in the documents of the sources are boosted. A Source may or may not report the places in other
+		// documents, and the result must be the same either way.
 		inDocument := func(source Place) bool { return source.Document == place.Document }
 		if place.BeginsNamedSection && slices.ContainsFunc(places[:sources], inDocument) {
 			hits[i].Score *= sectionBoost
@@ -77,8 +83,8 @@ func (r *Ranking) addContext(hits []Scored) error {
 	return nil
 }
 
-// above returns how many of the first n sorted hits have a higher score than all later hits. The order of equal scores
-// depends on the shards, so a selection must have all of them or none.
+// above returns the length of the longest prefix of sorted hits that has at most n hits and doesn't split a tie. The
+// order of equal scores depends on the shards, so a selection must have all of them or none.
 func above(hits []Scored, n int) int {
 	if len(hits) <= n {
 		return len(hits)

@@ -123,13 +123,16 @@ type coordinator struct {
 }
 
 func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, error) {
+	// Similarities need no global statistics, so a search by vector skips this round, unless it needs the time of the
+	// newest document.
 	if c.q.Mode != snippet.ByVector || c.q.RecencyMs > 0 {
 		if err := c.count(); err != nil {
 			return nil, err
 		}
 	}
-	var u Understanding
-	if u, c.q = Understand(c.q, c.totals.Clues, c.totals.Snippets); c.q.OnlyUnderstand {
+	u, q := Understand(c.q, c.totals.Clues, c.totals.Snippets)
+	c.q = q
+	if q.OnlyUnderstand {
 		return &snippet.SearchResult{Understood: u.Understood}, nil
 	}
 	ranking := Ranking{Source: c, Search: c.q, Metric: metric, Understanding: u, Traits: c.traits,
@@ -150,6 +153,7 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 			warned++
 		}
 	}
+	// A warning says that no document has a field of the filter. That holds for the collection only if all shards warn.
 	if warned == len(c.shards) && c.q.Offset == 0 {
 		result.Warning = c.lists[0].Warning
 	}
@@ -171,12 +175,17 @@ func (c *coordinator) scatter(fn func(i int, shard Shard) error) error {
 			wait.Go(func() { errs[i] = fn(i, shard) })
 		}
 		wait.Wait()
-		if err := errors.Join(errs...); err != nil || c.validate == nil {
+		if err := errors.Join(errs...); err != nil {
 			return err
 		}
-		if retry, err := c.validate(); err != nil {
+		if c.validate == nil {
+			return nil
+		}
+		retry, err := c.validate()
+		if err != nil {
 			return err
-		} else if !retry {
+		}
+		if !retry {
 			c.validate = nil // all later steps use the same states
 			return nil
 		}
@@ -186,23 +195,22 @@ func (c *coordinator) scatter(fn func(i int, shard Shard) error) error {
 // count sums up the statistics of all shards.
 func (c *coordinator) count() error {
 	counts, err := c.countAll("")
-	if err == nil {
-		for _, n := range counts {
-			c.totals.Clues.add(n.Clues)
-		}
-		counts, err = c.correct(counts)
-	}
 	if err != nil {
+		return err
+	}
+	// Only the first round has clues, so they are added before a correction replaces the counts.
+	for _, n := range counts {
+		c.totals.Clues.add(n.Clues)
+	}
+	if counts, err = c.correct(counts); err != nil {
 		return err
 	}
 	for _, n := range counts {
 		c.totals.Snippets += n.Snippets
 		c.totals.Embedded += n.Embedded
-		if n.NewestMs != nil && (c.totals.NewestMs == nil || *n.NewestMs > *c.totals.NewestMs) {
-			c.totals.NewestMs = n.NewestMs
-		}
+		c.totals.NewestMs = later(c.totals.NewestMs, n.NewestMs)
 		switch {
-		case n.Text == nil:
+		case n.Text == nil: // the search has no text, or the shard doesn't have the collection
 		case c.totals.Text == nil:
 			c.totals.Text = n.Text
 		default:
@@ -217,32 +225,35 @@ func (c *coordinator) count() error {
 // shard that may have more among the best is asked again.
 func (c *coordinator) list(want int) error {
 	if c.depth == want {
-		return nil
+		return nil // one request gets all sides, so Match finds the lists that Near has asked for
 	}
-	c.depth, c.lists = want, make([]*Candidates, len(c.shards))
+	c.depth = want
+	c.lists = make([]*Candidates, len(c.shards))
 	share := float64(want) / float64(len(c.shards))
-	depths := slices.Repeat([]int{min(want, 1+int(share+float64(3*math.Sqrt(share))))}, len(c.shards))
+	firstDepth := min(want, 1+int(share+float64(3*math.Sqrt(share))))
+	depths := slices.Repeat([]int{firstDepth}, len(c.shards))
 	full := make([][len(sides)]bool, len(c.shards)) // whether a shard's lists reached their limit
 	for limits := depths; slices.Max(limits) > 0; {
 		err := c.scatter(func(i int, shard Shard) error {
-			if limits[i] == 0 {
+			if limits[i] == 0 { // its lists from an earlier pass are long enough
 				return nil
 			}
-			match, near := limits[i], limits[i]
-			if c.q.Mode == snippet.ByVector {
-				match = 0
+			var match, near int
+			if c.q.Mode != snippet.ByVector {
+				match = limits[i]
 			}
-			if c.q.Mode == snippet.ByText {
-				near = 0
+			if c.q.Mode != snippet.ByText {
+				near = limits[i]
 			}
 			list, err := shard.List(c.ctx, &c.totals, match, near, c.created)
-			if err == nil {
-				c.lists[i] = list
-				for s, side := range sides {
-					full[i][s] = len(side(list)) == limits[i]
-				}
+			if err != nil {
+				return err
 			}
-			return err
+			c.lists[i] = list
+			for s, side := range sides { // noted here, because dropOlder may shorten the lists
+				full[i][s] = len(side(list)) == limits[i]
+			}
+			return nil
 		})
 		if err != nil {
 			return err
@@ -272,7 +283,9 @@ func (c *coordinator) gather(depths []int, full [][len(sides)]bool) (limits []in
 	for s, side := range sides {
 		_, taken := c.merge(c.depth, side)
 		for i, list := range c.lists {
-			if full[i][s] && taken[i] == len(side(list)) && taken[i] < c.depth {
+			usedUp := full[i][s] && taken[i] == len(side(list))
+			if usedUp && taken[i] < c.depth {
+				// A list of c.depth is enough, unless dropOlder removes some of it. Doubling ensures progress then.
 				limits[i] = max(c.depth, 2*depths[i])
 			}
 		}
@@ -294,38 +307,35 @@ var sides = [...]func(*Candidates) []Candidate{near, match, whole}
 // and its id reused in another, between the times at which the two shards pinned their states. Only the hits of the
 // document that was updated last are kept.
 func (c *coordinator) dropOlder() error {
-	type document struct {
-		shard int
-		hit   *Candidate
-	}
-	newest, twice := map[string]document{}, false
+	newest := map[string]shardHit{} // by document id
+	anyReused := false
 	for i, list := range c.lists {
 		for _, side := range [][]Candidate{list.Whole, list.Near, list.Match} {
 			for k := range side {
-				this := document{i, &side[k]}
+				this := shardHit{i, &side[k]}
 				other, seen := newest[this.hit.ID]
-				if seen && other.shard != i {
-					twice = true
-					for _, d := range []document{this, other} {
-						if d.hit.Hit != nil {
-							continue
-						}
-						wanted := []Scored{{Number: d.hit.Number, Score: d.hit.Score}}
-						fetched, err := c.shards[d.shard].Fetch(c.ctx, wanted)
-						if err != nil {
-							return err
-						}
-						d.hit.Hit = &fetched[0]
-					}
-					seen = this.hit.Hit.Document.UpdatedMs <= other.hit.Hit.Document.UpdatedMs
-				}
 				if !seen {
+					newest[this.hit.ID] = this
+					continue
+				}
+				if other.shard == i {
+					continue // another hit of the same document
+				}
+				anyReused = true
+				// Only a full hit has the time of the update. This is rare, so the two are fetched one by one.
+				if err := c.fetchOne(this); err != nil {
+					return err
+				}
+				if err := c.fetchOne(other); err != nil {
+					return err
+				}
+				if this.hit.Hit.Document.UpdatedMs > other.hit.Hit.Document.UpdatedMs {
 					newest[this.hit.ID] = this
 				}
 			}
 		}
 	}
-	if !twice {
+	if !anyReused {
 		return nil
 	}
 	for i, list := range c.lists {
@@ -333,12 +343,32 @@ func (c *coordinator) dropOlder() error {
 			if newest[hit.ID].shard == i {
 				return false
 			}
-			delete(c.hits, c.number(i, &hit))
+			delete(c.hits, c.number(i, &hit)) // an earlier, shorter list may have added it
 			return true
 		}
-		list.Near, list.Match = slices.DeleteFunc(list.Near, older), slices.DeleteFunc(list.Match, older)
+		list.Near = slices.DeleteFunc(list.Near, older)
+		list.Match = slices.DeleteFunc(list.Match, older)
 		list.Whole = slices.DeleteFunc(list.Whole, older)
 	}
+	return nil
+}
+
+// shardHit is a candidate, and the index of the shard that it is from.
+type shardHit struct {
+	shard int
+	hit   *Candidate
+}
+
+// fetchOne sets Candidate.Hit, unless the shard's list has included it.
+func (c *coordinator) fetchOne(h shardHit) error {
+	if h.hit.Hit != nil {
+		return nil
+	}
+	fetched, err := c.shards[h.shard].Fetch(c.ctx, []Scored{{Number: h.hit.Number, Score: h.hit.Score}})
+	if err != nil {
+		return err
+	}
+	h.hit.Hit = &fetched[0]
 	return nil
 }
 
@@ -356,8 +386,13 @@ func (c *coordinator) merge(want int, side func(*Candidates) []Candidate) (best 
 		var next *Candidate
 		shard := 0
 		for i, list := range c.lists {
-			if hits := side(list)[taken[i]:]; len(hits) > 0 && (next == nil || hits[0].before(next)) {
-				next, shard = &hits[0], i
+			rest := side(list)[taken[i]:]
+			if len(rest) == 0 {
+				continue
+			}
+			if next == nil || rest[0].before(next) {
+				next = &rest[0]
+				shard = i
 			}
 		}
 		if next == nil {
@@ -369,8 +404,12 @@ func (c *coordinator) merge(want int, side func(*Candidates) []Candidate) (best 
 	return best, taken
 }
 
+// before reports whether a candidate ranks above another.
 func (l *Candidate) before(other *Candidate) bool {
-	return l.Score > other.Score || l.Score == other.Score && l.compare(other) < 0
+	if l.Score != other.Score {
+		return l.Score > other.Score
+	}
+	return l.compare(other) < 0
 }
 
 // compare sorts hits with equal scores by document and index.
@@ -401,6 +440,8 @@ func (c *coordinator) Match(want int, _ []Scored) (best []Scored, all bool, err 
 	}
 	best, _ = c.merge(want, match)
 	all = len(best) < want
+	// As in a single database, min_similarity removes hits from the best want, and no later ones move up. So the shards
+	// leave that to the coordinator.
 	if c.q.Mode == snippet.Hybrid && c.q.MinSimilarity != nil {
 		best = slices.DeleteFunc(best, func(hit Scored) bool {
 			similarity := c.hits[hit.Number].Similarity
@@ -452,8 +493,8 @@ func (c *coordinator) Vector(hit Scored) (snippet.Vector, error) {
 func (c *coordinator) Places(hits []Scored, _ int) ([]Place, error) {
 	places := make([]Place, len(hits))
 	for i, hit := range hits {
-		l := c.hits[hit.Number]
-		places[i] = Place{l.ID, l.Index, l.Traits&BeginsNamedSection != 0}
+		candidate := c.hits[hit.Number]
+		places[i] = Place{candidate.ID, candidate.Index, candidate.Traits&BeginsNamedSection != 0}
 	}
 	return places, nil
 }
@@ -471,12 +512,13 @@ func (c *coordinator) Written(hit Scored) (int64, error) { return c.hits[hit.Num
 func (c *coordinator) Newest() (*int64, error) { return c.totals.NewestMs, nil }
 
 func (c *coordinator) Within(created snippet.Period, want int) (hits []Scored, all bool, err error) {
-	w := &coordinator{ctx: c.ctx, q: c.q, shards: c.shards, totals: c.totals, created: created,
+	// A second coordinator asks the same open searches, so that its lists don't replace those of c.
+	inPeriod := &coordinator{ctx: c.ctx, q: c.q, shards: c.shards, totals: c.totals, created: created,
 		hits: map[uint64]*Candidate{}}
-	if hits, all, err = BothSides(w, c.q.Mode, want); err != nil {
+	if hits, all, err = BothSides(inPeriod, c.q.Mode, want); err != nil {
 		return nil, false, err
 	}
-	for _, list := range w.lists {
+	for _, list := range inPeriod.lists {
 		c.missed = c.missed || !list.Exact
 	}
 	// If a document's id has been reused in another shard (dropOlder), the document that is ranked already stays.
@@ -486,11 +528,11 @@ func (c *coordinator) Within(created snippet.Period, want int) (hits []Scored, a
 		shardOf[hit.ID] = number % count
 	}
 	hits = slices.DeleteFunc(hits, func(hit Scored) bool {
-		shard, known := shardOf[w.hits[hit.Number].ID]
+		shard, known := shardOf[inPeriod.hits[hit.Number].ID]
 		return known && shard != hit.Number%count
 	})
 	for _, hit := range hits {
-		c.hits[hit.Number] = w.hits[hit.Number]
+		c.hits[hit.Number] = inPeriod.hits[hit.Number]
 	}
 	return hits, all, nil
 }
@@ -498,11 +540,12 @@ func (c *coordinator) Within(created snippet.Period, want int) (hits []Scored, a
 // fetch returns the hits of a page in full, in the same order.
 func (c *coordinator) fetch(page []Scored) ([]snippet.Hit, error) {
 	count := uint64(len(c.shards))
-	wanted, missing := make([][]Scored, count), false
+	wanted := make([][]Scored, count) // by shard, with the shard's own numbers
+	missing := false
 	for _, hit := range page {
 		if c.hits[hit.Number].Hit == nil {
-			of := &wanted[hit.Number%count]
-			*of = append(*of, Scored{Number: hit.Number / count, Score: hit.Score})
+			shard := hit.Number % count
+			wanted[shard] = append(wanted[shard], Scored{Number: hit.Number / count, Score: hit.Score})
 			missing = true
 		}
 	}
@@ -522,11 +565,13 @@ func (c *coordinator) fetch(page []Scored) ([]snippet.Hit, error) {
 	for i, hit := range page {
 		if full := c.hits[hit.Number].Hit; full != nil {
 			all[i] = *full
-			all[i].Score = hit.Score
+			all[i].Score = hit.Score // the shard only knew the score in its own list
 			continue
 		}
-		list := &fetched[hit.Number%count]
-		all[i], *list = (*list)[0], (*list)[1:]
+		// Each shard has returned its hits in the order of the page.
+		shard := hit.Number % count
+		all[i] = fetched[shard][0]
+		fetched[shard] = fetched[shard][1:]
 	}
 	return all, nil
 }

@@ -18,7 +18,7 @@
 //	         anisotropy = 0.5 / distance of the last hit, within 1 and 2.5;
 //	                      it falls to 1 as the best margin goes from 0.5 to 0.25
 //
-// The vector is that of the query without the names of speakers, if the server has made it. Snippets that are no turns
+// The vector is that of the query without the names of speakers, if the server has made it. Snippets that aren't turns
 // of a conversation get their scores from a second fusion, with the vector of the whole query (speakers.go).
 //
 // Context (context.go). The best 20 hits pass on a part of their scores to the two snippets before and after them:
@@ -39,7 +39,7 @@
 //	score ·= 1/8 for the turns of others
 //
 // The exception is a statement among the two turns that match best, not counting the speaker's weak ones
-// (statements.go). It stays ahead of the weak hits that are less relevant. It keeps its score if it addresses or names
+// (statements.go). It ranks above weak hits of lower relevance. It keeps its full score if it addresses or names
 // the speaker, and had twice the score of any turn of theirs before context and time.
 //
 // The last two steps also apply to a search by text, and time to one by vector. The fusions rrf and dbsf keep their
@@ -50,5 +50,17 @@
 // asks for them. If more hits are wanted than these lists have, another round with ten times as many follows
 // (ranking.go).
 //
-// A hit's relevance is no term of its score. It depends only on the query, that snippet and its time (relevance.go).
+// A hit's relevance isn't part of its score. It depends only on the query, that snippet and its time (relevance.go).
+//
+// # Files
+//
+//	ranking.go      Source, and Ranking.Best, which runs the steps above
+//	rank.go         top-k, the fusions, and maximal marginal relevance
+//	context.go      neighbours and named sections
+//	time.go         the boost by time, and the extra candidates that it needs
+//	understand.go   the speakers and dates of a query, and the Traits of a snippet
+//	speakers.go     demoting the turns of others; the second fusion, for facts
+//	statements.go   the turns of others that are spared; subject.go recognizes them
+//	relevance.go    relevance, and the limit on it
+//	distributed.go  the coordinator of several shards, which is a Source; typos.go corrects its query
 package rank

@@ -26,7 +26,7 @@ func compare(a, b Scored) int {
 	return 0
 }
 
-// worse reports whether b comes before a.
+// worse reports whether a ranks below b.
 func worse(a, b *Scored) bool {
 	return a.Score < b.Score || a.Score == b.Score && a.Number > b.Number
 }
@@ -40,8 +40,8 @@ type Top struct {
 	want int
 	// hits becomes a heap as soon as it has want elements. The worst is the first.
 	hits []Scored
-	// tied have the score of the worst and didn't fit: up to MaxTied, and one more if
-	// there are others.
+	// tied are the hits that didn't fit, but have the score of the worst. At most MaxTied+1 are kept, which is enough
+	// to tell that there are too many.
 	tied []Scored
 }
 
@@ -62,7 +62,7 @@ func (t *Top) Add(hit Scored) {
 	case len(t.hits) < t.want:
 		t.hits = append(t.hits, hit)
 		if len(t.hits) == t.want {
-			for i := t.want/2 - 1; i >= 0; i-- {
+			for i := t.want/2 - 1; i >= 0; i-- { // heapify
 				t.sink(i)
 			}
 		}
@@ -71,7 +71,7 @@ func (t *Top) Add(hit Scored) {
 		t.hits[0] = hit
 		t.sink(0)
 		if dropped.Score < t.hits[0].Score {
-			t.tied = t.tied[:0]
+			t.tied = t.tied[:0] // the floor has risen above them
 		} else {
 			t.tie(dropped)
 		}
@@ -173,8 +173,11 @@ func (s *Side) weighVector(distance func(score float64) float64, embedded float6
 		s.Margin = func(float64) float64 { return 0 }
 		return
 	}
-	nearest, last := distance(s.Best[0].Score), distance(s.Best[len(s.Best)-1].Score)
-	least := max(nearest, (last-nearest)/maxVectorMargin) // counts as the distance of the best hit
+	nearest := distance(s.Best[0].Score)
+	last := distance(s.Best[len(s.Best)-1].Score)
+	// The distance of an exact match is 0, and can't be the divisor. So the divisors are shifted to begin at least,
+	// which keeps the best margin within maxVectorMargin.
+	least := max(nearest, (last-nearest)/maxVectorMargin)
 	s.Margin = func(score float64) float64 {
 		// An approximate search may have missed a vector that is nearer than its best.
 		if d := max(distance(score), nearest); d < last {
@@ -188,8 +191,8 @@ func (s *Side) weighVector(distance func(score float64) float64, embedded float6
 
 // Some models, such as e5, have an anisotropic embedding space: all cosines are high, and even a paraphrase keeps a
 // distance of 0.1 from the query. Ratios of distances then understate how far the best hit stands out, and the text
-// gets too much weight. Clients don't say which model made their vectors, so that is told from the list: in many
-// dimensions, its last hit is otherwise at least usualLastDistance away.
+// gets too much weight. Clients don't say which model made their vectors, so this is inferred from the list: with
+// other models of many dimensions, its last hit is at least usualLastDistance away.
 //
 // If the best hit's margin is below clearMargin, the model knows little about the query, and more trust does harm.
 const (
@@ -220,6 +223,7 @@ const rankConstant = 60
 //	relative  see relative
 //	dbsf      the sum of weight·(score − mean + 3σ)/(6σ), within 0 and 1
 func Fuse(how snippet.Fusion, text, vector Side, weight float64) []Scored {
+	// The candidates are the union of both lists. at has their indexes in fused.
 	fused := make([]Scored, 0, len(text.Best)+len(vector.Best))
 	at := make(map[uint64]int, cap(fused))
 	for _, side := range []Side{text, vector} {
@@ -271,12 +275,12 @@ func part(weight float64, list int) float64 {
 func relative(hits []Scored, text, vector Side, weight float64) {
 	byText, byVector := text.shares(), vector.shares()
 	for i := range hits {
-		t, _ := byText(hits[i].Number)
-		v, ok := byVector(hits[i].Number)
-		if !ok {
-			v = t
+		textShare, _ := byText(hits[i].Number)
+		vectorShare, embedded := byVector(hits[i].Number)
+		if !embedded { // so that a new note is found before it is embedded
+			vectorShare = textShare
 		}
-		hits[i].Score = float64((1-weight)*text.Trust*t) + float64(weight*vector.Trust*v)
+		hits[i].Score = float64((1-weight)*text.Trust*textShare) + float64(weight*vector.Trust*vectorShare)
 	}
 	scaleToOne(hits)
 }
@@ -290,7 +294,7 @@ func (s *Side) shares() func(number uint64) (float64, bool) {
 	}
 	return func(number uint64) (float64, bool) {
 		score, ok := s.Score(number)
-		if !ok || sum == 0 {
+		if !ok || sum == 0 { // the sum is 0 if no hit stands out from the last
 			return 0, ok
 		}
 		margin := s.Margin(score)
@@ -328,7 +332,7 @@ func deviation(list []Scored) func(float64) float64 {
 // The similarity is the cosine of two vectors, or 0 if one is missing.
 func Diversify(hits []Scored, vectors []snippet.Vector, relevance func(Scored) float64, diversity float64) []Scored {
 	units := make([][]float64, len(hits))
-	nearest := make([]float64, len(hits))
+	nearest := make([]float64, len(hits)) // each hit's highest similarity to a chosen one
 	for i, v := range vectors {
 		units[i] = unit(v)
 		nearest[i] = math.Inf(-1)
@@ -336,7 +340,8 @@ func Diversify(hits []Scored, vectors []snippet.Vector, relevance func(Scored) f
 	taken := make([]bool, len(hits))
 	var chosen []Scored
 	for len(chosen) < len(hits) {
-		best, most := -1, math.Inf(-1)
+		best := -1
+		bestWorth := math.Inf(-1)
 		for i, hit := range hits {
 			if taken[i] {
 				continue
@@ -345,8 +350,9 @@ func Diversify(hits []Scored, vectors []snippet.Vector, relevance func(Scored) f
 			if len(chosen) > 0 {
 				worth -= float64(diversity * nearest[i])
 			}
-			if worth > most {
-				best, most = i, worth
+			if worth > bestWorth {
+				best = i
+				bestWorth = worth
 			}
 		}
 		taken[best] = true
@@ -395,6 +401,7 @@ func unit(v snippet.Vector) []float64 {
 	return values
 }
 
+// product returns the dot product of two unit vectors, or 0 if one of them is missing.
 func product(a, b []float64) float64 {
 	if len(a) != len(b) {
 		return 0

@@ -27,8 +27,8 @@ type Source interface {
 	// the first few hits, or that is the only hit in its document. It may return nil if that leaves none.
 	Places(hits []Scored, few int) ([]Place, error)
 
-	// Relevance returns the relevance of a hit. It is only called for a search with MinRelevance, and as far as
-	// Understanding.NeedsRelevance says.
+	// Relevance returns the relevance of a hit. It is only called for a search with MinRelevance, or if
+	// Understanding.NeedsRelevance says so.
 	Relevance(hit Scored) (float64, error)
 
 	// The methods below are only called for a search that prefers a time.
@@ -51,7 +51,7 @@ type Facts struct {
 	Highest float64
 }
 
-// fusedDepth is how many hits of each side a hybrid search joins at first.
+// fusedDepth is how many hits of each side a hybrid search fuses in its first round.
 const fusedDepth = 100
 
 // diverseBlock is how many hits at a time are reordered for diversity.
@@ -77,6 +77,7 @@ type Ranking struct {
 // neither repeat nor skip a hit.
 func (r *Ranking) Best(want int) ([]Scored, error) {
 	if r.Search.Diversity > 0 {
+		// Round up to whole blocks, because the order within a partial block would depend on want.
 		want = (want + diverseBlock - 1) / diverseBlock * diverseBlock
 	}
 	for depth := want; ; depth *= 4 {
@@ -103,6 +104,7 @@ func (r *Ranking) Best(want int) ([]Scored, error) {
 func (r *Ranking) find(want int) (hits []Scored, all bool, err error) {
 	switch {
 	case r.Search.Mode == snippet.Hybrid || r.Search.PrefersTime() || r.Understanding.Ranks():
+		// These compute new scores from the whole set of candidates.
 		return r.inRounds(want)
 	case r.Search.MinRelevance > 0:
 		return r.relevantOfOneSide(want)
@@ -122,8 +124,8 @@ func (r *Ranking) oneSide(want int) (hits []Scored, all bool, err error) {
 func (r *Ranking) relevantOfOneSide(want int) (hits []Scored, all bool, err error) {
 	depth := want
 	if r.Search.Mode == snippet.ByVector && r.Metric != snippet.Cosine {
-		// If vectors differ in length, a relevant hit may follow an irrelevant one. Then it matters where the list
-		// ends.
+		// Relevance goes by the cosine. With another metric and vectors of different lengths, a relevant hit may follow
+		// an irrelevant one. Then it matters where the list ends, so that must not depend on want.
 		depth = fusedDepth
 	}
 	for ; ; depth *= 10 {
@@ -135,8 +137,12 @@ func (r *Ranking) relevantOfOneSide(want int) (hits []Scored, all bool, err erro
 		if err != nil {
 			return nil, false, err
 		}
-		if hits, all, err = r.relevant(list, want); err != nil || last || len(hits) >= want {
-			return hits, all && last, err
+		hits, all, err = r.relevant(list, want)
+		if err != nil {
+			return nil, false, err
+		}
+		if last || len(hits) >= want {
+			return hits, all && last, nil
 		}
 	}
 }
@@ -159,6 +165,7 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 		if err != nil {
 			return nil, false, err
 		}
+		// The hits of earlier rounds keep the ranks that they got there.
 		fresh := slices.DeleteFunc(c.hits, func(hit Scored) bool { return seen[hit.Number] })
 		kept, all, err := r.relevant(fresh, want-len(hits))
 		if err != nil {
@@ -169,7 +176,7 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 			hits = append(hits, hit)
 		}
 		if c.last || len(hits) >= want {
-			all = all && c.last && len(hits) <= want
+			all = all && c.last && len(hits) <= want // First cuts off the rest
 			hits, err = r.First(hits, want)
 			return hits, all, err
 		}
@@ -210,6 +217,7 @@ func (r *Ranking) round(depth int) (c round, err error) {
 			return c, err
 		}
 	}
+	// The vectors have come first, so that the text search can score their hits in the same pass.
 	match, allMatch, err := r.Match(depth, append(slices.Clip(near), whole...))
 	if err != nil {
 		return c, err
@@ -225,8 +233,11 @@ func (r *Ranking) round(depth int) (c round, err error) {
 		return c, err
 	}
 
-	facts, floor := r.Facts(), 0.0
-	if len(match) > 0 && !allMatch { // else the other snippets have none of the words
+	// Margins count from the end of the list. If the list has all matches, the other snippets have none of the words,
+	// so it ends at 0.
+	facts := r.Facts()
+	var floor float64
+	if len(match) > 0 && !allMatch {
 		floor = match[len(match)-1].Score
 	}
 	byText := Side{Best: match, Score: r.TextScore}
@@ -237,6 +248,7 @@ func (r *Ranking) round(depth int) (c round, err error) {
 			return c, err
 		}
 	}
+	// Statements are judged by their own scores, so this comes before the context is added.
 	if c.statements, err = r.findStatements(c.hits); err != nil {
 		return c, err
 	}
@@ -253,10 +265,13 @@ func (r *Ranking) fusesRelative() bool {
 
 // vectorSide returns the side of a fusion for the hits by vector.
 func (r *Ranking) vectorSide(best []Scored, score func(number uint64) (float64, bool)) Side {
-	side, facts, distance := Side{Best: best, Score: score}, r.Facts(), r.distance()
+	side := Side{Best: best, Score: score}
+	facts := r.Facts()
+	distance := r.distance()
 	side.weighVector(distance, float64(facts.Embedded)/float64(facts.Snippets))
 	if len(best) > 0 {
-		margin, last := side.Margin(best[0].Score), distance(best[len(best)-1].Score)
+		margin := side.Margin(best[0].Score)
+		last := distance(best[len(best)-1].Score)
 		side.Trust *= anisotropy(margin, last, r.Search.Vector.Dimension())
 	}
 	return side
@@ -291,7 +306,9 @@ func (r *Ranking) diversify(hits []Scored) ([]Scored, error) {
 			}
 		}
 		relevance := func(hit Scored) float64 { return hit.Score }
-		if r.Search.Mode != snippet.ByVector || r.Metric != snippet.Cosine || r.Search.PrefersTime() {
+		// Diversify subtracts cosines from the scores, so other scores are scaled to a like range first.
+		scoresAreCosines := r.Search.Mode == snippet.ByVector && r.Metric == snippet.Cosine && !r.Search.PrefersTime()
+		if !scoresAreCosines {
 			relevance = Relative(block)
 		}
 		all = append(all, Diversify(block, vectors, relevance, r.Search.Diversity)...)

@@ -13,7 +13,7 @@ import (
 // doubtful match, and a hybrid search takes the higher of the two.
 
 // halfRelevantCosine is the cosine that has the relevance 0.5. Most sentence embedding models give unrelated texts a
-// cosine of up to about 0.3, and a question and its answer one of 0.5 or more. Those of the others are scaled to that.
+// cosine of up to about 0.3, and a question and its answer one of 0.5 or more. The baseline rescales other models.
 const halfRelevantCosine = 0.4
 
 // VectorRelevance returns the relevance of a hit from the cosine of its vector and the query's. It is an S-curve from 0
@@ -34,15 +34,21 @@ func CosineRelevance(q *snippet.Search, cosine float64) float64 {
 	return VectorRelevance(cosine, q.BaselineCosine)
 }
 
+// sCurve rescales a cosine so that the baseline is 0, and maps it to 0 to 1, with the value 0.5 at half.
 func sCurve(cosine, baseline, half float64) float64 {
 	cosine = min(max((cosine-baseline)/(1-baseline), 0), 1)
-	near, far := cosine/half, (1-cosine)/(1-half)
+	near := cosine / half
+	far := (1 - cosine) / (1 - half)
 	return near * near / (float64(near*near) + float64(far*far))
 }
 
-// MixUpRelevance is the highest relevance of a hit that has a similar name in place of one of the query's: it is weak.
-// CorrectedNameRelevance applies if the query's name was corrected to the hit's. That hit may be related.
-const MixUpRelevance, CorrectedNameRelevance = 0.45, 0.6
+// The highest relevance of a hit that has a similar name in place of one of the query's.
+const (
+	// MixUpRelevance makes it a weak hit.
+	MixUpRelevance = 0.45
+	// CorrectedNameRelevance applies if the query's name was corrected to the hit's. That hit may be related.
+	CorrectedNameRelevance = 0.6
+)
 
 // shortQueryWords is the length of a query, in rare words, that a good hit is expected to contain in full.
 const shortQueryWords = 3
@@ -64,8 +70,9 @@ func TextRelevance(score, highest float64, snippets int64) float64 {
 	return odds / (1 + odds)
 }
 
-// DatedRelevance is TextRelevance for a query with a date, whose words are ofDate of highest. The date counts as one
-// rare word instead, which a hit has as far as it was created in that period.
+// DatedRelevance is TextRelevance for a query with a date. ofDate is the part of highest that the date's words account
+// for. They are replaced by one rare word, which a hit matches in full if it was created in that period, and in part
+// if it was created near it.
 func DatedRelevance(score, highest, ofDate float64, snippets int64, period snippet.Period, createdMs int64) float64 {
 	word := highestIDF(snippets)
 	score += float64(word * nearness(period, createdMs))
@@ -114,13 +121,15 @@ func (r *Ranking) relevant(hits []Scored, want int) (kept []Scored, all bool, er
 }
 
 // exhausted reports whether a longer list of one side would add no hit that reaches MinRelevance: the list has all
-// hits, or its last hit is below that limit. A hit that is capped for its name says nothing about those after it.
+// hits, or its last hit is below that limit.
 func (r *Ranking) exhausted(list []Scored, all bool) (bool, error) {
 	if all || r.Search.MinRelevance == 0 || len(list) == 0 {
 		return all, nil
 	}
 	relevance, err := r.Relevance(list[len(list)-1])
-	return relevance < r.Search.MinRelevance && relevance != MixUpRelevance && relevance != CorrectedNameRelevance, err
+	// A hit that is capped for its name says nothing about those after it.
+	capped := relevance == MixUpRelevance || relevance == CorrectedNameRelevance
+	return relevance < r.Search.MinRelevance && !capped, err
 }
 
 // exhaustedInPeriod is exhausted for the hits by text from the period of the query's dates, which reach MinRelevance
@@ -140,6 +149,7 @@ func (r *Ranking) exhaustedInPeriod(found []Scored, all bool, depth int) (bool, 
 			anyRelevant = true
 			continue
 		}
+		// This hit is below the limit even with the full credit for the date, so all later ones are too.
 		if dated, err := r.isDatedByCreation(found[i]); err != nil || dated {
 			return true, err
 		}

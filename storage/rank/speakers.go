@@ -6,7 +6,7 @@ import (
 )
 
 // otherSpeakerWeight is the factor for the turns of others if the query names one speaker, who has nearly always said
-// the answer. They are demoted instead of the speaker's being boosted, so that snippets that are no turns keep their
+// the answer. Demoting them, rather than boosting the speaker's turns, lets snippets that aren't turns keep their
 // ranks among the speaker's turns. Between 1/4 and 1/8, the ranking is about as good.
 const otherSpeakerWeight = 1.0 / 8
 
@@ -18,7 +18,8 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 		want = len(hits)
 	}
 	if !r.Search.PrefersTime() && !r.fusesRelative() {
-		for i := range hits { // as the relative fusion and preferTime do
+		// The relative fusion and preferTime square their scores. Do the same, so that the demotion is equally strong.
+		for i := range hits {
 			hits[i].Score *= hits[i].Score
 		}
 	}
@@ -27,9 +28,11 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 		return err
 	}
 	talks := conversations{ranking: r, unread: hits, ids: map[string]bool{}}
-	kept, lowestKept := 0, 0.0
+	var kept int           // how many hits have kept their scores
+	var lowestKept float64 // the score of the last of these
 	for i, hit := range hits {
 		if kept >= want && hit.Score < lowestKept {
+			// It can't be among the wanted hits, whoever said it. So it is demoted without a read.
 			hits[i].Score *= otherSpeakerWeight
 			continue
 		}
@@ -45,7 +48,8 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 		}
 		switch score, isStatement := stated[hit.Number]; {
 		case !other:
-			kept, lowestKept = kept+1, hit.Score
+			kept++
+			lowestKept = hit.Score
 		case isStatement:
 			hits[i].Score = score
 		default:
@@ -87,9 +91,9 @@ func (c *conversations) have(hit Scored) (bool, error) {
 	return c.ids[wanted], nil
 }
 
-// fuseFacts gives the fused hits that are no turns the scores that they get with the whole query's vector, and adds
-// those that only that vector finds. whole are its hits. Without the name, the vector would be as near to the same fact
-// about somebody else, and nearer to many turns.
+// fuseFacts scores the facts, which are the snippets that aren't turns, by a second fusion with the vector of the whole
+// query, and adds those that only this vector finds. whole are its hits. Without the name, the vector would be as near
+// to the same fact about somebody else, and nearer to many turns.
 func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Scored, error) {
 	similarities := make(map[uint64]float64, len(whole))
 	for _, hit := range whole {
@@ -99,9 +103,12 @@ func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Score
 		if similarity, listed := similarities[number]; listed {
 			return similarity, true
 		}
+		// It isn't among the nearest, so it gets no share by vector. Whether it has a vector at all is the same for
+		// both queries.
 		_, embedded := r.Similarity(number)
 		return math.Inf(-1), embedded
 	})
+	// Take the facts from the second fusion, and the turns from the first.
 	var merged []Scored
 	facts := map[uint64]bool{}
 	for _, hit := range Fuse(r.Search.Fusion, byText, byWhole, *r.Search.Alpha) {
@@ -110,7 +117,8 @@ func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Score
 			return nil, err
 		}
 		if !traits.IsTurn() {
-			merged, facts[hit.Number] = append(merged, hit), true
+			merged = append(merged, hit)
+			facts[hit.Number] = true
 		}
 	}
 	for _, hit := range hits {
@@ -119,7 +127,7 @@ func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Score
 			return nil, err
 		}
 		if !traits.IsTurn() {
-			hit.Score = 0
+			hit.Score = 0 // if only the first vector has found this fact, it stays a candidate, but comes last
 		}
 		if !facts[hit.Number] {
 			merged = append(merged, hit)

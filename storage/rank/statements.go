@@ -13,11 +13,14 @@ const (
 	passingShare = 0.01
 )
 
-// StatementDepth is among how many of the best hits such a statement is looked for.
+// StatementDepth is how many of the best hits are searched for such a statement.
 const StatementDepth = 20
 
 // The relevance below which a hit is weak, and that from which it is a good match.
-const weakRelevance, goodRelevance = 0.5, 0.7
+const (
+	weakRelevance = 0.5
+	goodRelevance = 0.7
+)
 
 // findStatements returns the statements among the best turns, and whether each is far ahead of the preferred speaker's
 // turns. hits are sorted by their own scores, without context or time.
@@ -29,8 +32,11 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 	if !r.fusesRelative() { // the scores will be squared
 		factor = math.Sqrt(farAhead)
 	}
-	statements, turns, lowest := map[uint64]bool{}, 0, 0.0
+	statements := map[uint64]bool{}
+	var turns int      // how many of the hits so far count as turns
+	var lowest float64 // the score of the last of these
 	for _, hit := range hits[:above(hits, StatementDepth)] {
+		// Hits that are tied with the last turn are looked at too, because their order depends on the shards.
 		if turns >= statementTurns && hit.Score < lowest {
 			break
 		}
@@ -39,7 +45,8 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 			return nil, err
 		}
 		counts := traits.IsTurn()
-		if traits&BySpeaker != 0 { // it may match by nothing but its label
+		if traits&BySpeaker != 0 {
+			// Each turn of the speaker matches the query by its label. A weak one must not take a statement's place.
 			relevance, err := r.Relevance(hit)
 			if err != nil {
 				return nil, err
@@ -47,12 +54,14 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 			counts = relevance >= weakRelevance
 		}
 		if counts {
-			turns, lowest = turns+1, hit.Score
+			turns++
+			lowest = hit.Score
 		}
 		if traits&Statement != 0 {
 			statements[hit.Number] = false
 		}
 		if traits&ToSpeaker != 0 {
+			// It is far ahead if no turn of the speaker comes within the factor of its score.
 			rival, err := firstScore(hits, hit.Score/factor, func(other Scored) (bool, error) {
 				traits, err := r.Traits(other)
 				return traits&BySpeaker != 0, err
@@ -75,13 +84,16 @@ func (r *Ranking) statementScores(hits []Scored, statements map[uint64]bool) (ma
 		if !ok {
 			continue
 		}
-		if scores[hit.Number] = hit.Score; isFarAhead {
+		if isFarAhead {
+			scores[hit.Number] = hit.Score
 			continue
 		}
 		own, err := r.Relevance(hit)
 		if err != nil {
 			return nil, err
 		}
+		// Find the best weak hit of lower relevance that the demoted statement would fall behind. The turns of others
+		// don't count, because they are demoted too.
 		weak, err := firstScore(hits, hit.Score*otherSpeakerWeight, func(other Scored) (bool, error) {
 			if traits, err := r.Traits(other); err != nil || traits&ByOther != 0 {
 				return false, err
@@ -92,9 +104,7 @@ func (r *Ranking) statementScores(hits []Scored, statements map[uint64]bool) (ma
 		if err != nil {
 			return nil, err
 		}
-		if weak == 0 {
-			delete(scores, hit.Number)
-		} else {
+		if weak != 0 { // stay just above it; without such a hit, the statement is demoted like any turn
 			scores[hit.Number] = min(hit.Score, weak+float64(passingShare*(hit.Score-weak)))
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// subject has the words that say what a query is about: those that are no stop words, speakers or dates.
+// subject has the words that say what a query is about: all but stop words, speakers and dates.
 type subject []string
 
 // stemBytes is how much of two words must be equal. Truncation is crude stemming, but needs no analyzer.
@@ -37,24 +37,29 @@ func (s subject) wordsIn(content string) (n int) {
 }
 
 // statementIn returns the traits Statement and ToSpeaker of somebody else's turn, given the preferred speaker's name.
-// The first sentence with most of the subject's words decides, and none with as many may be a question. Whoever says
-// "I" and doesn't address the other talks about themselves. An assistant says "I" too, but is rarely the subject.
+// The first sentence with most of the subject's words decides.
 func (s subject) statementIn(turn speaker.Turn, name string) Traits {
-	best, most, asks := "", -1, false
+	var best string
+	mostWords := -1
+	asks := false // whether a sentence with mostWords is a question
 	for sentence := range speaker.Sentences(turn.Said) {
 		switch n := s.wordsIn(sentence); {
-		case n > most:
-			best, most, asks = sentence, n, speaker.Asks(sentence)
-		case n == most:
+		case n > mostWords:
+			best = sentence
+			mostWords = n
+			asks = speaker.Asks(sentence)
+		case n == mostWords:
 			asks = asks || speaker.Asks(sentence)
 		}
 	}
 	switch {
-	case asks:
+	case asks: // the turn asks about the subject, and doesn't tell
 		return 0
 	case speaker.Concerns(best, name):
 		return Statement | ToSpeaker
 	case turn.HasRole() || !speaker.HasFirstPerson(turn.Said):
+		// Somebody who says "I" without addressing the speaker talks about themselves. An assistant says "I" too, but
+		// is rarely the subject.
 		return Statement
 	}
 	return 0

@@ -22,12 +22,14 @@ const (
 	dateFloor = 0.02
 	// Outside the period, the boost halves with each length of the period, but within these limits. People tell of an
 	// event some days later, and the bounds of a short period are rarely exact.
-	minAroundHalfLife, maxAroundHalfLife = time.Hour, 7 * 24 * time.Hour
+	minAroundHalfLife = time.Hour
+	maxAroundHalfLife = 7 * 24 * time.Hour
 	// boostedHalfLives is the number of half-lives after which little of a boost is left.
 	boostedHalfLives = 4
 	// maxRecentPeriods bounds the additional searches for the newest hits. Each covers at most 1/narrowing of the time
 	// that the hits of the one before span.
-	maxRecentPeriods, narrowing = 5, 8
+	maxRecentPeriods = 5
+	narrowing        = 8
 )
 
 // Future stands for the time of a document that is dated in the future. Such a document counts as new as the newest of
@@ -81,8 +83,10 @@ func nearness(p snippet.Period, ms int64) float64 {
 
 // preferTime returns the candidates of a round with boosted scores from 0 to 1, sorted.
 func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
-	hits, fused := c.hits, len(c.hits)
-	if !c.complete { // a boost may lift a hit that is beyond the depth of both rankings
+	hits := c.hits
+	fused := len(hits) // addPreferred appends behind these
+	if !c.complete {
+		// A boost may lift a hit that is beyond the depth of both rankings.
 		var err error
 		if hits, err = r.addPreferred(c, depth); err != nil {
 			return nil, err
@@ -92,7 +96,9 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 	if err != nil || len(hits) == 0 {
 		return nil, err
 	}
-	least, closeness := slices.Min(boosts), r.closeness(hits)
+	// Boosts count relative to the lowest, so a boost that all candidates share changes nothing.
+	least := slices.Min(boosts)
+	closeness := r.closeness(hits)
 	floor := 0.0
 	if len(r.Understanding.dates) > 0 {
 		floor = dateFloor
@@ -125,6 +131,7 @@ func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Ages count from the newest candidate that isn't dated in the future.
 	newest := int64(math.MinInt64)
 	for _, ms := range times {
 		if ms != Future {
@@ -146,8 +153,9 @@ func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
 			if err != nil {
 				return nil, err
 			}
-			// The date may be the subject of the question, so the hit counts as written then.
-			if traits&AboutDate != 0 && (traits&OnlyDate == 0 || !answered) {
+			// The date may be the subject of the question, so a hit that names it counts as written then.
+			aboutSomethingElse := traits&OnlyDate != 0 && answered
+			if traits&AboutDate != 0 && !aboutSomethingElse {
 				createdMs = *r.Search.Around.Since
 			}
 		}
@@ -162,13 +170,17 @@ func (r *Ranking) isAnswered(hits []Scored) (bool, error) {
 	if len(r.Understanding.dates) == 0 || len(hits) == 0 {
 		return false, nil
 	}
-	for _, hit := range hits[:Tied(hits)] {
+	for _, hit := range hits[:Tied(hits)] { // which of tied hits comes first depends on the shards
 		traits, err := r.Traits(hit)
 		if err != nil {
 			return false, err
 		}
-		if relevance, err := r.Relevance(hit); err != nil || relevance >= goodRelevance && traits&OnlyDate == 0 {
-			return true, err
+		relevance, err := r.Relevance(hit)
+		if err != nil {
+			return false, err
+		}
+		if relevance >= goodRelevance && traits&OnlyDate == 0 {
+			return true, nil
 		}
 	}
 	return false, nil
@@ -196,11 +208,15 @@ func (r *Ranking) addPreferred(c *round, depth int) ([]Scored, error) {
 	found := hits
 	if r.Search.Around.Bounded() {
 		inPeriod, all, err := add(r.Search.Around)
-		if err == nil && c.last && len(r.Understanding.dates) > 0 {
-			c.last, err = r.exhaustedInPeriod(inPeriod, all, depth)
-		}
 		if err != nil {
 			return nil, err
+		}
+		// A date in the query makes the hits from its period relevant with lower scores. So there may be more relevant
+		// ones, although the round's own lists have ended below the limit.
+		if c.last && len(r.Understanding.dates) > 0 {
+			if c.last, err = r.exhaustedInPeriod(inPeriod, all, depth); err != nil {
+				return nil, err
+			}
 		}
 	}
 	if r.Search.RecencyMs == 0 {
@@ -211,21 +227,29 @@ func (r *Ranking) addPreferred(c *round, depth int) ([]Scored, error) {
 		return hits, err
 	}
 	// Search ever shorter periods that end at the newest document, until the hits of one fit into a list.
-	for i, all := 0, false; i < maxRecentPeriods && !all && len(found) > 0; i++ {
+	for range maxRecentPeriods {
+		if len(found) == 0 {
+			break
+		}
 		times, err := r.times(found)
 		if err != nil {
 			return nil, err
 		}
 		oldest := slices.Min(times)
-		if oldest == *newest {
+		if oldest == *newest { // no shorter period would find other hits
 			break
 		}
 		length := boostedHalfLives * r.Search.RecencyMs
 		if oldest < *newest { // otherwise all hits so far are dated in the future
 			length = min(length, (*newest-oldest)/narrowing)
 		}
-		if found, all, err = add(snippet.Period{Since: new(*newest - length), Before: new(*newest + 1)}); err != nil {
+		var all bool
+		found, all, err = add(snippet.Period{Since: new(*newest - length), Before: new(*newest + 1)})
+		if err != nil {
 			return nil, err
+		}
+		if all {
+			break
 		}
 	}
 	return hits, nil
@@ -235,7 +259,8 @@ func (r *Ranking) addPreferred(c *round, depth int) ([]Scored, error) {
 func BothSides(s Source, mode snippet.Mode, want int) (hits []Scored, all bool, err error) {
 	all = true
 	if mode != snippet.ByText {
-		if hits, all, err = s.Near(want); err != nil || mode == snippet.ByVector {
+		hits, all, err = s.Near(want)
+		if err != nil || mode == snippet.ByVector {
 			return hits, all, err
 		}
 	}
@@ -262,20 +287,27 @@ func (r *Ranking) times(hits []Scored) (times []int64, err error) {
 func (r *Ranking) closeness(hits []Scored) []float64 {
 	// margin is added to distances, so that an exact match doesn't make all other hits infinitely worse.
 	const margin = 0.1
-	byText, byVector := r.Search.Mode != snippet.ByVector, r.Search.Mode != snippet.ByText
-	texts, distances := make([]float64, len(hits)), make([]float64, len(hits))
-	bestText, nearest, distance := 0.0, math.Inf(1), r.distance()
+	distance := r.distance()
+	texts := make([]float64, len(hits))
+	distances := make([]float64, len(hits)) // NaN for a hit without a vector
+	var bestText float64
+	nearest := math.Inf(1)
 	for i, hit := range hits {
-		distances[i] = math.NaN()
-		similarity, embedded := hit.Score, byVector
-		switch {
-		case byText && byVector:
+		var similarity float64
+		var embedded bool
+		switch r.Search.Mode {
+		case snippet.ByText:
+			texts[i] = hit.Score
+		case snippet.ByVector:
+			similarity = hit.Score
+			embedded = true
+		default: // the hit's score is the fused one
 			texts[i], _ = r.TextScore(hit.Number)
 			similarity, embedded = r.Similarity(hit.Number)
-		case byText:
-			texts[i] = hit.Score
 		}
-		if bestText = max(bestText, texts[i]); embedded {
+		bestText = max(bestText, texts[i])
+		distances[i] = math.NaN()
+		if embedded {
 			distances[i] = distance(similarity)
 			nearest = min(nearest, distances[i])
 		}

@@ -25,12 +25,14 @@ func (c *coordinator) correct(counts []*Counts) ([]*Counts, error) {
 		switch {
 		case n.Text == nil: // the shard doesn't have the collection
 		case first:
-			unknown, first = n.Unknown, false
+			unknown = n.Unknown
+			first = false
 		default:
 			unknown = text.UnknownToBoth(unknown, n.Unknown)
 		}
 	}
-	if c.corrections = Corrections(unknown); len(c.corrections) == 0 {
+	c.corrections = Corrections(unknown)
+	if len(c.corrections) == 0 {
 		return counts, nil
 	}
 	return c.countAll(text.Correct(c.q.Text, unknown))

@@ -41,15 +41,20 @@ func FindClues(q *snippet.Search, docFreq func(term string) (int, error), create
 	if c.Turns, err = speaker.Count(q.Text, docFreq); err != nil {
 		return c, err
 	}
+	// A time in the search's options overrides a date in its text. OnlyUnderstand asks for the speakers alone.
 	hasOwnTime := q.Around.Bounded() || q.CreatedSince != nil || q.CreatedBefore != nil
 	if hasOwnTime || q.OnlyUnderstand {
 		return c, nil
 	}
 	list := dates.When(q.Text)
-	if len(list) > 0 {
-		c.FirstMs, c.LastMs, err = created(snippet.Period{})
+	if len(list) == 0 {
+		return c, nil
 	}
-	if err == nil && c.LastMs != nil && list[len(list)-1].Year == 0 {
+	if c.FirstMs, c.LastMs, err = created(snippet.Period{}); err != nil {
+		return c, err
+	}
+	lacksYear := list[len(list)-1].Year == 0 // the last date decides the years of those before it
+	if lacksYear && c.LastMs != nil {
 		c.YearMs, err = findYear(list, notAfterNow(q, addYears(*c.LastMs, 1)), created)
 	}
 	return c, err
@@ -95,15 +100,31 @@ func (c *Clues) add(other Clues) {
 	for term, n := range other.Turns {
 		c.Turns[term] += n
 	}
-	if other.FirstMs != nil && (c.FirstMs == nil || *other.FirstMs < *c.FirstMs) {
-		c.FirstMs = other.FirstMs
+	c.FirstMs = earlier(c.FirstMs, other.FirstMs)
+	c.LastMs = later(c.LastMs, other.LastMs)
+	c.YearMs = later(c.YearMs, other.YearMs)
+}
+
+// earlier returns the earlier of two times. A nil one doesn't count.
+func earlier(a, b *int64) *int64 {
+	if a == nil {
+		return b
 	}
-	if other.LastMs != nil && (c.LastMs == nil || *other.LastMs > *c.LastMs) {
-		c.LastMs = other.LastMs
+	if b != nil && *b < *a {
+		return b
 	}
-	if other.YearMs != nil && (c.YearMs == nil || *other.YearMs > *c.YearMs) {
-		c.YearMs = other.YearMs
+	return a
+}
+
+// later returns the later of two times. A nil one doesn't count.
+func later(a, b *int64) *int64 {
+	if a == nil {
+		return b
 	}
+	if b != nil && *b > *a {
+		return b
+	}
+	return a
 }
 
 // Understanding is what the text of a search says besides its words.
@@ -125,14 +146,18 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	u := Understanding{twoVectors: q.HasTwoVectors()}
 	speakers, rest := speaker.Named(q.Text, c.Turns, snippets)
 	if len(speakers) > 0 {
-		if u.Speakers = speakers; len(speakers) == 1 && !speaker.IsAboutAsker(q.Text) {
-			u.speaker, u.subject = speakers[0], subjectOf(rest, "")
+		u.Speakers = speakers
+		// With several names, or with "I" as in "What did I tell Ana?", it is open who has said the answer.
+		if len(speakers) == 1 && !speaker.IsAboutAsker(q.Text) {
+			u.speaker = speakers[0]
+			u.subject = subjectOf(rest, "")
 		}
 		if text.HasContentWord(rest) { // otherwise the question is about the speaker: "Who is Ana?"
-			u.WithoutNames, u.OnlyTurns = rest, int64(c.Turns[speaker.AnyTurn]) == snippets
+			u.WithoutNames = rest
+			u.OnlyTurns = int64(c.Turns[speaker.AnyTurn]) == snippets
 		}
 	}
-	if c.FirstMs == nil || c.LastMs == nil {
+	if c.FirstMs == nil || c.LastMs == nil { // FindClues has found no date that applies, or no document
 		return u, q
 	}
 	latest := notAfterNow(q, *c.LastMs)
@@ -141,15 +166,20 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	}
 	list := dates.When(q.Text)
 	from, to := dates.Span(list, time.UnixMilli(latest))
-	since, before := from.UnixMilli(), to.UnixMilli()
+	since := from.UnixMilli()
+	before := to.UnixMilli()
 	period := snippet.Period{Since: &since, Before: &before}
 	// If nothing was written then, the date is the subject of the question. If everything was, it decides nothing.
 	slack := aroundHalfLifeMs(period)
-	if before+slack <= *c.FirstMs || since-slack > *c.LastMs || since <= *c.FirstMs && *c.LastMs < before {
+	outsideAll := before+slack <= *c.FirstMs || since-slack > *c.LastMs
+	spansAll := since <= *c.FirstMs && *c.LastMs < before
+	if outsideAll || spansAll {
 		return u, q
 	}
 	around := *q
-	u.dates, u.Around, around.Around = list, period, period
+	around.Around = period
+	u.Around = period
+	u.dates = list
 	u.DateWords = dates.Words(q.Text)
 	u.subject = subjectOf(rest, u.DateWords)
 	return u, &around
@@ -186,20 +216,31 @@ func (u *Understanding) Ranks() bool { return u.speaker != "" || len(u.dates) > 
 
 // NeedsRelevance reports whether the ranking may ask for the relevance of a hit with some traits.
 func (u *Understanding) NeedsRelevance(t Traits) bool {
-	return len(u.dates) > 0 || u.speaker != "" && (t&ByOther == 0 || t&Statement != 0)
+	if len(u.dates) > 0 {
+		return true // see isAnswered
+	}
+	// A statement is compared with the hits that keep their scores. The remaining turns of others are just demoted.
+	justDemoted := t&ByOther != 0 && t&Statement == 0
+	return u.speaker != "" && !justDemoted
 }
 
 // TraitsOf returns the traits of a snippet, except for those of StatementOf.
 func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
 	if dates.AnyIn(content, u.dates) || dates.AnyIn(title, u.dates) {
-		if traits = AboutDate; len(u.subject) > 0 && u.subject.wordsIn(content)+u.subject.wordsIn(title) == 0 {
+		traits = AboutDate
+		// A query without a subject asks about the date itself.
+		if len(u.subject) > 0 && u.subject.wordsIn(content)+u.subject.wordsIn(title) == 0 {
 			traits |= OnlyDate
 		}
 	}
 	turn, isTurn := speaker.Cut(content)
+	if !isTurn {
+		return traits
+	}
+	// The snippet begins with a label, but notes and FAQs do so too. The surer signs of a turn are tested first.
+	hasTurnOfSpeaker := u.speaker != "" && (turn.By(u.speaker) || turn.FollowedBy(u.speaker))
 	switch {
-	case !isTurn:
-	case u.speaker != "" && (turn.By(u.speaker) || turn.FollowedBy(u.speaker)):
+	case hasTurnOfSpeaker:
 		traits |= BySpeaker
 	case turn.Spoken() && !turn.IsQA(), slices.ContainsFunc(u.Speakers, turn.By):
 		traits |= ByOther
