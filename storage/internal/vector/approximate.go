@@ -18,8 +18,8 @@ import (
 
 // Effort says how hard an approximate search tries.
 type Effort struct {
-	// deviations is by how many standard deviations of its error an estimate may be below the k-th best score, for its
-	// vector to be a candidate.
+	// deviations is the width of the confidence interval: a vector is a candidate if its estimate is at most so many
+	// standard errors below the k-th best score.
 	deviations float32
 	// margin is the share of the index's margin that the search uses (prober.threshold).
 	margin float32
@@ -61,13 +61,21 @@ func selective(selected, rows int) bool {
 // A vector is a candidate if the upper end of its estimate's confidence interval reaches the k-th best score so far.
 // Candidates are rescored with their int8 rows.
 func (s *Search) Approximate(ctx context.Context, k int, effort Effort) (matches []Match, ok bool, err error) {
+	// An index covers one whole set, so it can't serve a search among owners.
 	if len(s.Scopes) != 1 || s.Scopes[0].Index == nil || s.Scopes[0].Spans != nil {
 		return nil, false, nil
 	}
-	scope, selected := &s.Scopes[0], s.selected()
-	few := selected <= maxExact || !scope.Index.flat && selective(gatherCost*selected, scope.Rows)
+	scope := &s.Scopes[0]
+	selected := s.selected()
+	if selected <= maxExact {
+		return nil, false, nil
+	}
+	// Without flat codes, the quickest search with a selective filter compares the int8 rows of the selected snippets.
+	if !scope.Index.flat && selective(gatherCost*selected, scope.Rows) {
+		return nil, false, nil
+	}
 	// The index lacks the rows that were deleted before they were indexed, which an older view may still see.
-	if few || scope.index < scope.Index.logIndex {
+	if scope.index < scope.Index.logIndex {
 		return nil, false, nil
 	}
 	p := probers.Get().(*prober)
@@ -75,6 +83,7 @@ func (s *Search) Approximate(ctx context.Context, k int, effort Effort) (matches
 	if !p.begin(s, k, effort) {
 		return nil, false, nil
 	}
+	// The rows that were added since the index was last extended are scanned directly.
 	for span := range scope.spans(scope.Index.end) {
 		p.sc.scanSpan(scope, span)
 	}
@@ -82,6 +91,7 @@ func (s *Search) Approximate(ctx context.Context, k int, effort Effort) (matches
 		return nil, false, err
 	}
 	floor := p.floor()
+	// If even the worst of the kept matches may be among the k nearest, so may some that didn't fit.
 	if p.sc.best.full() && p.sc.best.floor() >= floor {
 		return nil, false, nil
 	}
@@ -132,15 +142,19 @@ var probers = sync.Pool{New: func() any { return new(prober) }}
 
 // begin prepares the search. It returns false if the filter is too wide for the kernel.
 func (p *prober) begin(s *Search, k int, effort Effort) bool {
-	p.scope, p.effort = &s.Scopes[0], effort
+	p.scope = &s.Scopes[0]
+	p.effort = effort
+	// nearest has the k best, which set the floor. best also has room for those whose exact scores may be as high.
 	p.sc = newScanner(s, 4*k+24)
-	p.sc.best.byScore, p.sc.nearest.depth = true, k
+	p.sc.best.byScore = true
+	p.sc.nearest.depth = k
 	p.sc.enter(p.scope)
 	p.rescored = resized(p.rescored, int(p.scope.end)/8+1)
 	p.use(p.scope.Index.codebook)
 
 	filter := s.Filter
 	if filter == nil && s.Only != nil {
+		// The kernel only tests bitmaps. Give up if this one would have more words than the set has rows.
 		first, last := s.Only[0], s.Only[len(s.Only)-1]
 		if (last-first)/64 > uint64(p.scope.Rows) {
 			return false
@@ -151,12 +165,15 @@ func (p *prober) begin(s *Search, k int, effort Effort) bool {
 		}
 	}
 	if filter != nil {
-		if p.filterBase, p.filter = filter.Words(); 64*len(p.filter) > math.MaxUint32 {
+		p.filterBase, p.filter = filter.Words()
+		if 64*len(p.filter) > math.MaxUint32 { // the entries have only the low 32 bits of their snippet numbers
 			return false
 		}
-		p.probe.filter_base, p.probe.filter_bits = C.uint32_t(p.filterBase), C.uint32_t(64*len(p.filter))
+		p.probe.filter_base = C.uint32_t(p.filterBase)
+		p.probe.filter_bits = C.uint32_t(64 * len(p.filter))
 	}
 
+	// Centre and rotate the query, as the indexed vectors were.
 	clear(p.x)
 	p.base = 0
 	for i, value := range s.Query.values {
@@ -170,13 +187,22 @@ func (p *prober) begin(s *Search, k int, effort Effort) bool {
 }
 
 func (p *prober) release() {
+	// The next search needs a clear bitmap. Clearing only the marked rows doesn't cost more in a larger set.
 	for _, row := range p.marked {
 		p.rescored[row/8] = 0
 	}
 	p.sc.release()
-	p.sc, p.scope, p.codebook, p.filter = nil, nil, nil, nil
-	p.candidates, p.marked = p.candidates[:0], p.marked[:0]
-	p.scanned, p.probed = 0, 0
+
+	// The pool must not keep a set or an index alive.
+	p.sc = nil
+	p.scope = nil
+	p.codebook = nil
+	p.filter = nil
+
+	p.candidates = p.candidates[:0]
+	p.marked = p.marked[:0]
+	p.scanned = 0
+	p.probed = 0
 	probers.Put(p)
 }
 
@@ -184,7 +210,8 @@ func (p *prober) release() {
 func (p *prober) rankLists() {
 	p.prepare()
 	p.estimateCentroids()
-	p.order, p.refined = p.order[:0], 0
+	p.order = p.order[:0]
+	p.refined = 0
 	for id := range p.scope.Index.lists {
 		if p.scope.Index.lists[id].entries > 0 {
 			p.order = append(p.order, int32(id))
@@ -193,7 +220,8 @@ func (p *prober) rankLists() {
 	p.sortLists(p.order)
 }
 
-// refineLists makes the scores and the order of the lists exact well beyond those that are probed next, [from, to).
+// refineLists ranks the lists that are probed next, [from, to), by the int8 rows of their centroids. It goes well
+// beyond to, because the bit codes may have put a good list much too far back.
 func (p *prober) refineLists(from, to int) {
 	const minRefined = 256
 	if p.refined >= min(5*to/2, len(p.order)) {
@@ -213,7 +241,8 @@ func (p *prober) refineLists(from, to int) {
 func (p *prober) sortLists(ids []int32) {
 	const buckets = 1024
 	// The scores are within ± the norm of the query.
-	scale, scores := buckets/2/p.norm, p.scores
+	scale := buckets / 2 / p.norm
+	scores := p.scores
 	bucket := func(id int32) int { return min(max(int(buckets/2-float32(scores[id]*scale)), 0), buckets-1) }
 	var starts [buckets + 1]uint16
 	for _, id := range ids {
@@ -240,7 +269,7 @@ func (p *prober) floor() float64 {
 	return last.Score - 5*(last.Bound-last.Score)/math.Sqrt(float64(len(p.sc.search.Query.values)))
 }
 
-// run finds the nearest of the indexed vectors, of which so many pass the filter.
+// run finds the nearest of the indexed vectors. selected is how many of them pass the filter.
 func (p *prober) run(ctx context.Context, selected int) (err error) {
 	done := false
 	if !p.scope.Index.flat || !selective(selected, p.scope.Rows) {
@@ -252,6 +281,7 @@ func (p *prober) run(ctx context.Context, selected int) (err error) {
 	if err != nil {
 		return err
 	}
+	// So far only the likeliest candidates were rescored. The floor they have set rules out most of the others.
 	floor := float32(p.floor() - p.base)
 	for _, c := range p.candidates {
 		if c.upper >= floor {
@@ -271,21 +301,28 @@ func (p *prober) threshold(floor float64, margin float32) float32 {
 // probeLists finds the candidates in the lists whose centroids reach the threshold. It gives up, with done false, if
 // scanning the selected flat codes is less work.
 func (p *prober) probeLists(ctx context.Context, selected int) (done bool, err error) {
-	// Between two rounds, the likely candidates are rescored, which raises the floor.
-	for p.rankLists(); !done && p.probed < len(p.order); {
+	p.rankLists()
+	// Each round probes half as many lists as all rounds before it. Between two rounds, the likely candidates are
+	// rescored, which raises the floor.
+	for !done && p.probed < len(p.order) {
 		threshold := p.threshold(p.floor(), p.effort.margin*p.margin)
 		// In the first rounds, the floor is still too low to tell how much is left.
-		if p.scope.Index.flat && p.scanned > selected/8 && p.entriesLeft(threshold) > selected {
+		floorSettled := p.scanned > selected/8
+		if p.scope.Index.flat && floorSettled && p.entriesLeft(threshold) > selected {
 			return false, nil
 		}
-		from, end := len(p.candidates), min(p.probed+1+p.probed/2, len(p.order))
-		for p.refineLists(p.probed, end); p.probed < end; p.probed++ {
-			if done = p.probed >= minProbed && p.scores[p.order[p.probed]] < threshold; done {
+		firstCandidate := len(p.candidates)
+		end := min(p.probed+1+p.probed/2, len(p.order))
+		p.refineLists(p.probed, end)
+		for ; p.probed < end; p.probed++ {
+			// The lists are sorted, so the first one below the threshold ends the search.
+			done = p.probed >= minProbed && p.scores[p.order[p.probed]] < threshold
+			if done {
 				break
 			}
 			p.scanList(p.probed)
 		}
-		if err := p.rescoreLikely(ctx, from); err != nil {
+		if err := p.rescoreLikely(ctx, firstCandidate); err != nil {
 			return false, err
 		}
 	}
@@ -304,14 +341,18 @@ func (p *prober) entriesLeft(threshold float32) (entries int) {
 
 // scanList appends the candidates of the list at an index of p.order.
 func (p *prober) scanList(at int) {
-	lists, id := p.scope.Index.lists, p.order[at]
-	list, next := &lists[id], &lists[p.order[min(at+1, len(p.order)-1)]]
+	lists := p.scope.Index.lists
+	id := p.order[at]
+	list := &lists[id]
+	next := &lists[p.order[min(at+1, len(p.order)-1)]] // which the kernel prefetches
 	// The error of an estimate is the entry's factor times two independent parts. Binary quantization adds the norm of
 	// the query's part that is orthogonal to the centroid, times √(1 − 2/π). Rounding adds step/√12 for each table.
-	along, step := p.scores[id], float32(p.probe.step)
+	along := p.scores[id]
+	step := float32(p.probe.step)
 	variance := float32(max(p.square-float32(along*along), 0)*(1-2/math.Pi)) + float32(step*step/12*float32(p.dim/4))
 	p.probe.spread = C.float(p.effort.deviations * float32(math.Sqrt(float64(variance))))
-	p.probe.centroid, p.probe.floor = C.float(along), C.float(p.floor()-p.base)
+	p.probe.centroid = C.float(along)
+	p.probe.floor = C.float(p.floor() - p.base)
 	p.found = resized(p.found, list.entries)
 	n := C.snip_fast_scan(level, (*C.uint8_t)(&list.blocks[0]), C.int(list.entries), (*C.uint8_t)(&next.blocks[0]),
 		C.int(p.dim), (*C.uint8_t)(&p.tables[0]), &p.probe, (*C.uint64_t)(unsafe.SliceData(p.filter)), &p.found[0])
@@ -319,7 +360,7 @@ func (p *prober) scanList(at int) {
 	p.addCandidates(p.found[:n])
 }
 
-// addCandidates keeps the visible ones of what a kernel has found.
+// addCandidates keeps those of a kernel's candidates that the view sees.
 func (p *prober) addCandidates(found []C.snip_candidate) {
 	for _, f := range found {
 		if p.scope.sees(Row(f.row)) {
@@ -372,7 +413,8 @@ func (p *prober) rescoreLikely(ctx context.Context, from int) error {
 // selectBest moves the n candidates with the highest estimates to the front, by quickselect.
 func selectBest(list []candidate, n int) {
 	for len(list) > 1 {
-		pivot, i, j := list[len(list)/2].estimate, 0, len(list)-1
+		pivot := list[len(list)/2].estimate
+		i, j := 0, len(list)-1
 		for i <= j {
 			for cmp.Less(pivot, list[i].estimate) {
 				i++
@@ -382,14 +424,16 @@ func selectBest(list []candidate, n int) {
 			}
 			if i <= j {
 				list[i], list[j] = list[j], list[i]
-				i, j = i+1, j-1
+				i++
+				j--
 			}
 		}
 		switch {
 		case n <= j:
 			list = list[:j+1]
 		case n > i:
-			list, n = list[i:], n-i
+			list = list[i:]
+			n -= i
 		default:
 			return
 		}

@@ -39,22 +39,34 @@ func (a *Assignments) Encode() []byte {
 	return data
 }
 
-// DecodeAssignments is the inverse of Encode, for a view that has so many vectors. It fails if the data is damaged, or
-// knows less than half of these vectors: then the centroids were trained on others.
+// DecodeAssignments is the inverse of Encode. vectors is the number of vectors in the view. It fails if the data is
+// damaged, or has less than half of these vectors: then the centroids were trained on others.
 func DecodeAssignments(data []byte, v *View, vectors int) (*Assignments, error) {
-	head, end := make([]uint64, 7), len(data)-8
-	if end < len(assignmentsMagic)+8*len(head) || string(data[:len(assignmentsMagic)]) != assignmentsMagic ||
-		binary.LittleEndian.Uint64(data[end:]) != xxhash.Sum64(data[:end]) {
+	head := make([]uint64, 7)
+	end := len(data) - 8 // where the checksum begins
+	if end < len(assignmentsMagic)+8*len(head) || string(data[:len(assignmentsMagic)]) != assignmentsMagic {
+		return nil, errAssignments
+	}
+	if binary.LittleEndian.Uint64(data[end:]) != xxhash.Sum64(data[:end]) {
 		return nil, errAssignments
 	}
 	data = data[len(assignmentsMagic):end]
 	data = data[copy(memoryOf(head), data):]
-	if head[0] != uint64(v.set.dim) || head[1] == 0 || head[1] > maxLists || head[2] > uint64(len(data)) {
+	if head[0] != uint64(v.set.dim) {
 		return nil, errAssignments
 	}
-	lists, n := int(head[1]), head[2]
+	// These two counts size the allocations below, so they are bounded first.
+	if head[1] == 0 || head[1] > maxLists {
+		return nil, errAssignments
+	}
+	if head[2] > uint64(len(data)) {
+		return nil, errAssignments
+	}
+	lists := int(head[1])
+	n := head[2]
 	b := newCodebook(v.set.dim, lists, int(head[3]))
-	b.radius, b.margin = math.Float32frombits(uint32(head[5])), math.Float32frombits(uint32(head[6]))
+	b.radius = math.Float32frombits(uint32(head[5]))
+	b.margin = math.Float32frombits(uint32(head[6]))
 	b.codes = invertedList{make([]uint8, listBytes(lists, b.dim)), lists}
 	a := &Assignments{book: b, added: int(head[4]),
 		numbers: make([]uint64, n), digests: make([]uint64, n), lists: make([]assignment, n)}

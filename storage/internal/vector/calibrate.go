@@ -25,8 +25,8 @@ const (
 	minMargin = 2.2
 )
 
-// calibrate sets the margin in the codebook of a new index, whose view has so many vectors. assigned has the lists of
-// each row.
+// calibrate sets the margin in the codebook of a new index. vectors is the number of vectors in its view, and assigned
+// has the lists of each row.
 func (x *Index) calibrate(
 	ctx context.Context, v *View, vectors int, assigned []assignment, stored StoredVectors,
 ) error {
@@ -53,9 +53,13 @@ func (x *Index) calibrate(
 	}
 	x.margin = float32(minMargin / math.Sqrt(float64(x.dim)))
 	for _, margins := range needed {
-		if slices.Sort(margins); len(margins) > 0 {
-			x.margin = max(x.margin, margins[len(margins)-1-int(maxMissed*float64(len(margins)))])
+		if len(margins) == 0 {
+			continue
 		}
+		// Take the quantile: the least margin that is enough for all but maxMissed of the hits.
+		slices.Sort(margins)
+		missed := int(maxMissed * float64(len(margins)))
+		x.margin = max(x.margin, margins[len(margins)-1-missed])
 	}
 	return nil
 }
@@ -66,17 +70,19 @@ func (s *Search) neededMargins(ctx context.Context, self Row, assigned []assignm
 	p := probers.Get().(*prober)
 	defer p.release()
 	p.begin(s, calibrationHits*calibrationStride, Effort{deviations: 2, margin: 1})
-	p.markRescored(self) // so it is no hit
+	p.markRescored(self) // so that the query doesn't find itself
 	if err := p.run(ctx, p.scope.Rows); err != nil || !p.sc.nearest.full() {
 		return err
 	}
 	p.rankLists()
 	p.refineLists(0, len(p.order))
-	nearest, always := p.sc.nearest.sorted(), p.order[:min(minProbed, len(p.order))]
+	nearest := p.sc.nearest.sorted()
+	always := p.order[:min(minProbed, len(p.order))] // the lists that are probed with any margin
 	for kind, stride := range []int{1, calibrationStride} {
 		threshold := p.threshold(nearest[calibrationHits*stride-1].Score, 0)
 		for hit := range calibrationHits {
 			margin := float32(math.MaxFloat32)
+			// The hit is found if either of its two lists is probed. An assignment has their ids plus one.
 			for _, id := range assigned[p.scope.find(nearest[(hit+1)*stride-1].Number)] {
 				if slices.Contains(always, int32(id)-1) {
 					margin = 0

@@ -58,10 +58,12 @@ func (x *Index) addSegment(s flatSegment) {
 	x.bytes += int64(len(s.codes) + cap(s.words)*int(unsafe.Sizeof(flatWord{})))
 }
 
-// reserveCodes adds segments for some rows, from one on. The result returns the memory for a row's code.
+// reserveCodes adds segments for some rows, none of which is before from. The function that it returns gives the memory
+// for a row's code: codes are stored in the order of snippet numbers, but computed in the order of rows.
 func (x *Index) reserveCodes(v *View, from Row, rows []Row) func(Row) []uint8 {
 	slices.SortFunc(rows, func(a, b Row) int { return cmp.Compare(v.number(a), v.number(b)) })
-	first, size := len(x.segments), codeBytes(x.dim)
+	first := len(x.segments)
+	size := codeBytes(x.dim)
 	for some := range slices.Chunk(rows, segmentCodes) {
 		x.addSegment(newSegment(v, some))
 	}
@@ -96,11 +98,13 @@ func (p *prober) scanFlat(ctx context.Context) error {
 	for _, segment := range p.scope.Index.segments {
 		for words := segment.words; len(words) > 0; batch = min(3*batch, maxBatch) {
 			var ids []int32
-			if ids, words = p.selectCodes(words, batch); len(ids) == 0 {
+			ids, words = p.selectCodes(words, batch)
+			if len(ids) == 0 {
 				break
 			}
 			from := len(p.candidates)
-			probe.floor, p.found = C.float(p.floor()-p.base), resized(p.found, len(ids))
+			probe.floor = C.float(p.floor() - p.base)
+			p.found = resized(p.found, len(ids))
 			n := C.snip_flat_scan(level, (*C.uint8_t)(&segment.codes[0]), (*C.int32_t)(&ids[0]), C.int(len(ids)),
 				C.int(p.dim), (*C.int8_t)(&p.flatQuery[0]), &probe, &p.found[0])
 			p.addCandidates(p.found[:n])
@@ -114,17 +118,22 @@ func (p *prober) scanFlat(ctx context.Context) error {
 
 // selectCodes returns the ids of the codes that pass the filter, until it has enough, and the words that it has left.
 func (p *prober) selectCodes(words []flatWord, enough int) (ids []int32, rest []flatWord) {
-	p.scratch = resized(p.scratch, enough+64)
-	ids, n, filter, base := p.scratch, 0, p.filter, p.filterBase/64
+	p.scratch = resized(p.scratch, enough+64) // the last word may add up to 64
+	ids = p.scratch
+	filter := p.filter
+	base := p.filterBase / 64
+	n := 0
 	for ; len(words) > 0 && n < enough; words = words[1:] {
 		word := words[0]
 		passing := word.present
+		// For a word before the filter's range, the difference wraps around, so one comparison tests both ends.
 		if at := word.index - base; at < uint64(len(filter)) {
 			passing &= filter[at]
 		} else if filter != nil {
 			continue
 		}
 		for ; passing != 0; passing &= passing - 1 {
+			// A code's offset from word.first is the number of present bits below its own.
 			rank := bits.TrailingZeros64(passing)
 			if word.present != math.MaxUint64 {
 				rank = bits.OnesCount64(word.present & (1<<rank - 1))

@@ -31,8 +31,8 @@ import (
 
 // Index is an inverted file (IVF) over the first rows of a set, for the metric cosine. Spherical k-means divides the
 // vectors into lists. Each vector is in the list of its nearest centroid and in a second one, chosen as in SOAR (Sun
-// and others, NeurIPS 2023). An entry has the binary quantization of the vector's residual (binary.h). Beside the lists,
-// there is a flat index for searches with a selective filter (flat.go).
+// and others, NeurIPS 2023). An entry has the binary quantization of the vector's residual (binary.h). Beside the
+// lists, there is a flat index for searches with a selective filter (flat.go).
 //
 // An Index never changes. It has the rows that were visible when they were indexed, so a search checks each candidate
 // against its view, and scans the newer rows directly.
@@ -104,7 +104,9 @@ func listBytes(entries, dim int) int {
 
 // IndexBytes returns the most memory that building the index of some vectors takes.
 func IndexBytes(vectors, dimension int, flat bool) int64 {
-	dim, lists := padded(dimension), listCount(vectors)
+	dim := padded(dimension)
+	lists := listCount(vectors)
+	// Each vector is in two lists, and each list ends with a partly filled block.
 	entries := listBytes(2*vectors, dim) + lists*blockBytes(dim)
 	training := vectors*int(unsafe.Sizeof(assignment{})) + lists*dim*4
 	if flat {
@@ -120,17 +122,18 @@ func codebookBytes(lists, dim int) int64 {
 // Bytes returns the memory of the index.
 func (x *Index) Bytes() int64 { return x.bytes }
 
-// Outdated reports whether a set that has so many vectors by now should get a newly trained index. Those that were
-// added don't make up for those that are gone: they may be of another model, which needs other centroids and another
-// margin.
+// Outdated reports whether the index should be trained again, given the current number of vectors in its set. Added
+// vectors don't make up for deleted ones: they may be of another model, which needs other centroids and another margin.
 func (x *Index) Outdated(vectors int) bool {
-	return x.trainedOn+x.added >= retrainFactor*x.trainedOn || (vectors-x.added)*retrainFactor <= x.trainedOn
+	grown := x.trainedOn+x.added >= retrainFactor*x.trainedOn
+	mostlyGone := (vectors-x.added)*retrainFactor <= x.trainedOn
+	return grown || mostlyGone
 }
 
 // Behind returns about how many rows of a view are not indexed.
 func (x *Index) Behind(v *View) int { return max(int(v.end)-int(x.end), 0) }
 
-// BuildIndex trains, builds and calibrates the index of a view that has so many vectors, with or without flat codes.
+// BuildIndex trains, builds and calibrates the index of a view with the given number of vectors.
 // stored may read a later state than the view. The error is ErrDamaged, stored's or ctx's.
 func BuildIndex(ctx context.Context, v *View, vectors int, flat bool, stored StoredVectors) (*Index, error) {
 	book, err := train(ctx, v, vectors)
@@ -142,7 +145,7 @@ func BuildIndex(ctx context.Context, v *View, vectors int, flat bool, stored Sto
 	if err != nil {
 		return nil, err
 	}
-	x.added = 0
+	x.added = 0 // extend has counted the very vectors that the codebook was trained on
 	if err := x.calibrate(ctx, v, vectors, assigned, stored); err != nil {
 		return nil, err
 	}
@@ -160,7 +163,8 @@ func (x *Index) Extend(ctx context.Context, v *View) (*Index, error) {
 	return x.extend(ctx, v, make([]assignment, x.Behind(v)))
 }
 
-// Assignments are the lists of the vectors in an index, apart from the rows that the vectors have.
+// Assignments say in which lists of an index each vector is. They identify a vector by its number and digest, because
+// its row changes when the set is loaded again.
 type Assignments struct {
 	book    *codebook
 	added   int
@@ -176,14 +180,17 @@ func (x *Index) Assignments(v *View) *Assignments {
 		for entry := range list.entries {
 			block := (*C.snip_block)(unsafe.Pointer(&list.blocks[entry/C.SNIP_BLOCK*blockBytes(x.dim)]))
 			a := &byRow[block.rows[entry%C.SNIP_BLOCK]]
-			a[0], a[1] = uint16(id+1), a[0]
+			// A row is in up to two lists, so keep the one that was found before.
+			a[1] = a[0]
+			a[0] = uint16(id + 1)
 		}
 	}
 	all := &Assignments{book: x.codebook, added: x.added}
 	for row, a := range byRow {
 		if a != (assignment{}) && v.sees(Row(row)) {
 			c, i := v.at(Row(row))
-			all.numbers, all.digests = append(all.numbers, c.numbers[i]), append(all.digests, c.digests[i])
+			all.numbers = append(all.numbers, c.numbers[i])
+			all.digests = append(all.digests, c.digests[i])
 			all.lists = append(all.lists, a)
 		}
 	}
@@ -210,7 +217,9 @@ type assignment [2]uint16
 // extend is Extend. assigned has an element for each new row, which is zero unless the row's lists are known.
 func (x *Index) extend(ctx context.Context, v *View, assigned []assignment) (*Index, error) {
 	next := *x
-	next.lists, next.end, next.logIndex = slices.Clone(x.lists), max(x.end, v.end), v.index
+	next.lists = slices.Clone(x.lists) // searches still use x, whose lists must keep their lengths
+	next.end = max(x.end, v.end)
+	next.logIndex = v.index
 	w := newWorkspace(x.codebook)
 	// The first pass assigns the rows, so that each list is allocated once.
 	err := w.eachRow(ctx, v, x.end, func(row Row) bool { return assigned[row-x.end] == assignment{} }, func(row Row) {
@@ -220,7 +229,7 @@ func (x *Index) extend(ctx context.Context, v *View, assigned []assignment) (*In
 	if err != nil {
 		return nil, err
 	}
-	growth := make([]int, len(x.lists)+1)
+	growth := make([]int, len(x.lists)+1) // by list id plus one, as in an assignment
 	for _, a := range assigned {
 		growth[a[0]]++
 		growth[a[1]]++
@@ -230,6 +239,7 @@ func (x *Index) extend(ctx context.Context, v *View, assigned []assignment) (*In
 	if x.flat {
 		codeOf = next.reserveCodes(v, x.end, slices.Collect(v.rows(x.end)))
 	}
+	// The second pass encodes the rows.
 	err = w.eachRow(ctx, v, x.end, func(Row) bool { return true }, func(row Row) {
 		if x.flat {
 			w.encodeFlat(codeOf(row), row)
@@ -256,6 +266,7 @@ func (x *Index) reserve(growth []int) {
 		if listBytes(need, x.dim) <= len(list.blocks) {
 			continue
 		}
+		// Growing by at least an eighth keeps each extension from copying the list again.
 		blocks := slices.Grow([]uint8(nil), listBytes(max(need, list.entries+list.entries/8), x.dim))
 		blocks = blocks[:cap(blocks)] // the allocator has rounded the size up
 		// Lists are probed in random order, so with small pages most of them would miss the TLB.
@@ -275,8 +286,10 @@ func newCodebook(dim, lists, trainedOn int) *codebook {
 
 // train runs spherical k-means on samples of a view.
 func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
-	dim, lists := v.set.dim, listCount(vectors)
+	dim := v.set.dim
+	lists := listCount(vectors)
 	b := newCodebook(dim, lists, vectors)
+	// The seed is fixed, so the same rows give the same index.
 	random := rand.New(rand.NewPCG(1, 1))
 	for i := range b.signs {
 		b.signs[i] = float32(2*random.IntN(2) - 1)
@@ -291,10 +304,13 @@ func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
 	if err != nil {
 		return nil, err
 	}
+	b.mean = mean
 	// The vectors have unit length. The lower limit is for vectors that are all the same.
-	b.mean, b.radius = mean, float32(math.Sqrt(float64(max(1-squaredNorm(mean), 1e-4))))
+	b.radius = float32(math.Sqrt(float64(max(1-squaredNorm(mean), 1e-4))))
 
-	sums, seeds := make([]float32, lists*dim), 0
+	// The first centroids are random vectors of the set.
+	sums := make([]float32, lists*dim)
+	seeds := 0
 	err = w.eachRow(ctx, v, 0, sample(random, lists, vectors), func(Row) {
 		copy(sums[seeds*dim:], w.x[:dim])
 		seeds++
@@ -320,11 +336,13 @@ func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
 	return b, nil
 }
 
-// sample selects exactly n of so many vectors, if it is asked about each (Knuth's algorithm S).
+// sample returns a predicate that selects exactly n of the given number of vectors, if it is called once for each. This
+// is selection sampling (Knuth's algorithm S).
 func sample(random *rand.Rand, n, vectors int) func(Row) bool {
 	return func(Row) bool {
 		selected := n > 0 && random.IntN(max(vectors, 1)) < n
-		if vectors--; selected {
+		vectors--
+		if selected {
 			n--
 		}
 		return selected
@@ -376,8 +394,10 @@ func newWorkspace(b *codebook) *workspace {
 // use sizes the workspace for a codebook.
 func (w *workspace) use(b *codebook) {
 	w.codebook = b
-	w.x, w.tables, w.quantized = resized(w.x, 2*b.dim), resized(w.tables, 16*b.dim), resized(w.quantized, b.dim)
-	w.scores = resized(w.scores, len(b.scales)+C.SNIP_BLOCK)
+	w.x = resized(w.x, 2*b.dim)
+	w.tables = resized(w.tables, 16*b.dim)
+	w.quantized = resized(w.quantized, b.dim)
+	w.scores = resized(w.scores, len(b.scales)+C.SNIP_BLOCK) // the kernel writes whole blocks
 }
 
 // resized returns a slice of a length, with any contents, in the memory of another if that is large enough.
@@ -385,7 +405,7 @@ func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
 
 func floats(x []float32) *C.float { return (*C.float)(&x[0]) }
 
-// eachQuantized calls fn for the visible rows, from one on, that are wanted. w.x has the row's vector meanwhile.
+// eachQuantized calls fn for each visible and wanted row, starting at from. During the call, w.x has the row's vector.
 func (w *workspace) eachQuantized(ctx context.Context, v *View, from Row, wanted func(Row) bool, fn func(Row)) error {
 	for span := range v.spans(from) {
 		if err := ctx.Err(); err != nil {
@@ -397,11 +417,12 @@ func (w *workspace) eachQuantized(ctx context.Context, v *View, from Row, wanted
 				continue
 			}
 			c, i := v.at(row)
-			if bytes == nil {
+			if bytes == nil { // a spilled chunk is read only if one of its rows is wanted
 				if w.buffer == nil && c.resident() == nil {
 					w.buffer = make([]int8, ChunkRows*w.dim)
 				}
-				if bytes = c.Read(w.buffer); bytes == nil {
+				bytes = c.Read(w.buffer)
+				if bytes == nil {
 					return ErrDamaged
 				}
 			}
@@ -482,21 +503,27 @@ func (w *workspace) nearestCentroids() (nearest int) {
 // minimizes |r'|² + λ·<r',r>²/|r|².
 func (w *workspace) assign() assignment {
 	nearest := w.nearestCentroids()
-	first, t := int(w.ids[nearest]), w.dots[nearest]
+	first := int(w.ids[nearest])
+	// The vector is t·centroid + r.
+	t := w.dots[nearest]
 	residual := max(squaredNorm(w.x[:w.dim])-float32(t*t), 1e-12) // |r|²
+	// Make the first centroid the query of the int8 kernel, to compare it with the other shortlisted ones.
 	for i, value := range w.centroids[first*w.dim : (first+1)*w.dim] {
 		w.quantized[i] = int16(value)
 	}
 	w.scale = C.float(w.scales[first])
 	cosines := w.scores[:len(w.ids)] // of the first centroid and the others
 	w.centroidDots(w.ids, cosines)
-	a, least := assignment{uint16(first + 1)}, float32(math.MaxFloat32)
+	a := assignment{uint16(first + 1)}
+	least := float32(math.MaxFloat32)
 	for i, id := range w.ids {
 		along := w.dots[i]
 		overlap := residual - float32(along*(along-float32(t*cosines[i]))) // <r',r>
+		// |r'|² is |x|² − along², and |x|² is the same for all lists, so it is left out.
 		loss := soarLambda*overlap*overlap/residual - float32(along*along)
 		if i != nearest && along > 0 && loss < least {
-			a[1], least = uint16(id+1), loss
+			a[1] = uint16(id + 1)
+			least = loss
 		}
 	}
 	return a

@@ -88,7 +88,8 @@ func (c *Chunk) mapped(extent *fileExtent) *mappedChunk {
 func (c *Chunk) releasePages() {
 	extent := c.inFile.Load()
 	if m := extent.mapped.Load(); m != nil && m.mapping != nil {
-		from, to := extent.at&^int64(os.Getpagesize()-1), extent.at+int64(len(c.params)*c.dim)
+		from := extent.at &^ int64(os.Getpagesize()-1) // madvise needs the start of a page
+		to := extent.at + int64(len(c.params)*c.dim)
 		_ = unix.Madvise(m.bytes[from:to], unix.MADV_DONTNEED) // only a hint
 		runtime.KeepAlive(m)
 	}
@@ -101,14 +102,16 @@ func (c *Chunk) readRow(i int, to []int8) (ok bool) {
 	if m == nil {
 		return false
 	}
-	row, at := memoryOf(to), extent.at+int64(i*c.dim)
+	row := memoryOf(to)
+	at := extent.at + int64(i*c.dim)
 	if m.mapping != nil {
 		ok = m.read(row, at)
 	} else {
 		_, err := extent.file.ReadAt(row, at)
 		ok = err == nil
 	}
-	if ok = ok && crc32.Checksum(row, castagnoli) == m.sums[i]; !ok {
+	ok = ok && crc32.Checksum(row, castagnoli) == m.sums[i]
+	if !ok {
 		extent.file.damaged.Store(true)
 	}
 	return ok

@@ -54,10 +54,12 @@ func NewQuery(metric snippet.Metric, v snippet.Vector) *Query {
 // quantize sets the values for the int8 kernels. largest is the highest absolute value.
 func (q *Query) quantize(largest float64) {
 	dim := padded(len(q.values))
-	// The kernels add up to every eighth product in 32 bits.
+	// The kernels sum up to dim/8 products in each 32-bit lane, which must not overflow.
 	limit := min(math.MaxInt16, math.MaxInt32/(127*(dim/8)))
-	quantized, scale := make([]int16, dim), largest/float64(limit)
-	q.quantized, q.scale = quantized, scale
+	quantized := make([]int16, dim)
+	scale := largest / float64(limit)
+	q.quantized = quantized
+	q.scale = scale
 	if largest == 0 {
 		return
 	}
@@ -70,7 +72,7 @@ func (q *Query) quantize(largest float64) {
 		lost := x - float64(rounded*scale)
 		square += float64(lost * lost)
 	}
-	q.error = math.Sqrt(square) * (1 + 1e-6)
+	q.error = math.Sqrt(square) * (1 + 1e-6) // rounded up, because the bounds of scores rely on it
 }
 
 func (q *Query) euclidean() C.int {
@@ -103,7 +105,8 @@ func (q *Query) Similarity(v snippet.Vector) float64 {
 // Quantized returns Match.Score and Match.Bound of a stored vector, exactly as a Set that has the vector gives them.
 func (q *Query) Quantized(v snippet.Vector) (score, bound float64) {
 	bytes := make([]int8, len(q.quantized))
-	row, params := quantize(bytes, v[:4*len(q.values)]), q.params(math.Inf(-1), math.Inf(-1))
+	row := quantize(bytes, v[:4*len(q.values)])
+	params := q.params(math.Inf(-1), math.Inf(-1))
 	var m C.snip_match
 	C.snip_scan(level, (*C.int8_t)(&bytes[0]), &row, 1, C.int(len(bytes)), (*C.int16_t)(&q.quantized[0]), &params, &m)
 	return float64(m.score), float64(m.bound)

@@ -101,7 +101,8 @@ func (s *Search) passes(number uint64) bool {
 func (s *Search) Best(ctx context.Context, depth int) ([]Match, error) {
 	sc := newScanner(s, depth)
 	defer sc.release()
-	rows, selected := 0, s.selected()
+	selected := s.selected()
+	rows := 0
 	for i := range s.Scopes {
 		rows += s.Scopes[i].Rows
 	}
@@ -114,6 +115,7 @@ func (s *Search) Best(ctx context.Context, depth int) ([]Match, error) {
 		sc.scanNumbers(ctx, slices.Values(s.Only))
 	case min(rows, selected) < parallelRows:
 		for scope, span := range s.spans {
+			// Spans of owners may be single rows, so the context is checked only before a long one.
 			if span.To-span.From >= minRunRows && ctx.Err() != nil {
 				break
 			}
@@ -141,7 +143,8 @@ func (s *Search) spans(yield func(*Scope, Span) bool) {
 		}
 		for _, spans := range scope.Spans {
 			for _, span := range spans {
-				if span.To = min(span.To, scope.end); span.From < span.To && !yield(scope, span) {
+				span.To = min(span.To, scope.end) // an owner's spans include the rows that are newer than the view
+				if span.From < span.To && !yield(scope, span) {
 					return
 				}
 			}
@@ -149,7 +152,7 @@ func (s *Search) spans(yield func(*Scope, Span) bool) {
 	}
 }
 
-// Matches returns the matches of those of some snippets that have a vector, whatever the filter and MinBound are.
+// Matches returns a match for each of the given snippets that has a vector, whatever the filter and MinBound are.
 func (s *Search) Matches(ctx context.Context, numbers []uint64) ([]Match, error) {
 	sc := newScanner(s, len(numbers)+1)
 	defer sc.release()
@@ -185,7 +188,8 @@ type scanner struct {
 	// The kernels drop the rows that are below minBound or minScore.
 	minBound, minScore float64
 	best               topMatches
-	// nearest, if its depth is not 0, gets the same matches as best.
+	// nearest gets the same matches as best, and keeps fewer. Only an approximate search uses it; otherwise its depth
+	// is 0.
 	nearest topMatches
 
 	// scope is that of the rows in the batch.
@@ -209,28 +213,38 @@ var scanners = sync.Pool{New: func() any { return new(scanner) }}
 
 func newScanner(s *Search, depth int) *scanner {
 	sc := scanners.Get().(*scanner)
-	sc.search, sc.minBound, sc.minScore = s, s.MinBound, math.Inf(-1)
+	sc.search = s
+	sc.minBound = s.MinBound
+	sc.minScore = math.Inf(-1)
 	sc.best = topMatches{depth: depth, byScore: s.ByScore, matches: sc.best.matches[:0]}
 	sc.nearest = topMatches{byScore: true, matches: sc.nearest.matches[:0]}
 	return sc
 }
 
 func (sc *scanner) release() {
+	// The pool must not keep a set alive.
 	clear(sc.addresses[:])
-	sc.search, sc.scope, sc.batched, sc.damaged = nil, nil, 0, false
+	sc.search = nil
+	sc.scope = nil
+
+	sc.batched = 0
+	sc.damaged = false
 	scanners.Put(sc)
 }
 
 // scanInParallel scans all rows of the search on all CPUs.
 func (sc *scanner) scanInParallel(ctx context.Context) {
 	const taskRows = 4 * ChunkRows
-	// Each worker walks all spans, and scans those of the tasks that it claims.
+	// A task is the spans that begin within a range of taskRows rows. Each worker walks all spans, and scans those of
+	// the tasks that it claims. So a worker that gets little CPU time claims few, and doesn't hold up the search.
 	var claimed atomic.Int64
 	work := func(worker *scanner) {
-		task, rows := claimed.Add(1)-1, int64(0)
+		task := claimed.Add(1) - 1
+		var rows int64 // in the spans so far
 		for scope, span := range sc.search.spans {
-			if rows/taskRows > task {
-				if task = claimed.Add(1) - 1; ctx.Err() != nil {
+			if rows/taskRows > task { // that task is done
+				task = claimed.Add(1) - 1
+				if ctx.Err() != nil {
 					return
 				}
 			}
@@ -275,7 +289,8 @@ func (sc *scanner) scanNumbers(ctx context.Context, numbers iter.Seq[uint64]) {
 		n := 0
 		for number := range numbers {
 			batch[n] = number
-			if n++; n < len(batch) {
+			n++
+			if n < len(batch) {
 				continue
 			}
 			if ctx.Err() != nil {
@@ -292,8 +307,13 @@ func (sc *scanner) scanNumbers(ctx context.Context, numbers iter.Seq[uint64]) {
 func (sc *scanner) scanSpan(scope *Scope, span Span) {
 	sc.enter(scope)
 	c, from := scope.at(span.From)
-	s, n := sc.search, int(span.To-span.From)
-	if bytes := c.resident(); bytes != nil && n >= minRunRows && (s.broad || !s.filtered()) {
+	s := sc.search
+	n := int(span.To - span.From)
+	bytes := c.resident()
+	// The scan kernel is the quickest, but it compares every row, and needs them in memory. Otherwise the rows that
+	// pass the filter are queued for the gather kernel.
+	mostRowsPass := s.broad || !s.filtered()
+	if bytes != nil && n >= minRunRows && mostRowsPass {
 		params := sc.params()
 		found := C.snip_scan(level, (*C.int8_t)(&bytes[from*c.dim]), &c.params[from], C.int(n), C.int(c.dim),
 			(*C.int16_t)(&s.Query.quantized[0]), &params, &sc.found[0])
@@ -320,7 +340,7 @@ func (sc *scanner) scanSpan(scope *Scope, span Span) {
 // enter makes a scope the one that rows are from.
 func (sc *scanner) enter(scope *Scope) {
 	if sc.scope != scope {
-		sc.gather()
+		sc.gather() // the queued rows are of the previous scope
 		sc.scope = scope
 	}
 }
@@ -337,11 +357,17 @@ func (sc *scanner) addFrom(c *Chunk, row Row) {
 	bytes := c.bytes.Load()
 	if bytes != nil {
 		bytes = (*int8)(unsafe.Add(unsafe.Pointer(bytes), i*c.dim))
-	} else if bytes = sc.copySpilled(c, row); bytes == nil {
-		return
+	} else {
+		bytes = sc.copySpilled(c, row)
+		if bytes == nil {
+			return
+		}
 	}
-	sc.batch[sc.batched], sc.addresses[sc.batched] = row, C.snip_address{bytes: (*C.int8_t)(bytes), row: &c.params[i]}
-	if sc.batched++; sc.batched == batchRows {
+	at := sc.batched
+	sc.batch[at] = row
+	sc.addresses[at] = C.snip_address{bytes: (*C.int8_t)(bytes), row: &c.params[i]}
+	sc.batched++
+	if sc.batched == batchRows {
 		sc.gather()
 	}
 }
@@ -367,7 +393,8 @@ func (sc *scanner) gather() {
 	if sc.batched == 0 {
 		return
 	}
-	q, params := sc.search.Query, sc.params()
+	q := sc.search.Query
+	params := sc.params()
 	found := C.snip_gather(level, C.uintptr_t(uintptr(unsafe.Pointer(&sc.addresses))), C.int(sc.batched),
 		C.int(len(q.quantized)), (*C.int16_t)(&q.quantized[0]), &params, &sc.found[0])
 	sc.batched = 0
@@ -378,7 +405,8 @@ func (sc *scanner) gather() {
 
 // finish compares the queued rows. The error is ErrDamaged or ctx's.
 func (sc *scanner) finish(ctx context.Context) error {
-	if sc.gather(); sc.damaged {
+	sc.gather()
+	if sc.damaged {
 		return ErrDamaged
 	}
 	return ctx.Err()
@@ -397,7 +425,8 @@ func (sc *scanner) offer(row Row, found C.snip_match) {
 	m := Match{Score: float64(found.score), Bound: float64(found.bound)}
 	if sc.best.key(&m) >= sc.best.floor() && sc.scope.sees(row) {
 		c, i := sc.scope.at(row)
-		m.Number, m.Owner = c.numbers[i], sc.scope.FirstOwner+c.states[i].owner
+		m.Number = c.numbers[i]
+		m.Owner = sc.scope.FirstOwner + c.states[i].owner
 		if sc.nearest.depth > 0 {
 			if !sc.search.passes(m.Number) { // the fast scan has tested only the low 32 bits of the number
 				return
@@ -440,7 +469,8 @@ func (t *topMatches) worse(a, b *Match) bool {
 
 func (t *topMatches) add(m Match) {
 	if !t.full() {
-		if t.matches = append(t.matches, m); t.full() {
+		t.matches = append(t.matches, m)
+		if t.full() { // heapify
 			for i := t.depth/2 - 1; i >= 0; i-- {
 				t.sink(i, t.matches[i])
 			}

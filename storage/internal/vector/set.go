@@ -154,11 +154,13 @@ func (s *Set) appendRow(number uint64, owner uint32, digest uint64, fill func(by
 		s.size += int64(rows) * BytesPerVector(s.dim)
 	}
 	i := c.Len()
-	c.numbers[i], c.digests[i] = number, digest
-	c.states[i].owner, c.states[i].previous = owner, noRow
+	c.numbers[i] = number
+	c.digests[i] = digest
+	c.states[i].owner = owner
+	c.states[i].previous = noRow
 	c.states[i].deleted.Store(never)
 	c.params[i] = fill(c.Read(nil)[i*s.dim : (i+1)*s.dim])
-	c.used.Store(int32(i + 1))
+	c.used.Store(int32(i + 1)) // last, because searches read the chunk without a lock
 	s.rows++
 	return RowAt(len(chunks)-1, i)
 }

@@ -38,7 +38,8 @@ type File struct {
 // Damaged reports whether a chunk could not be read.
 func (f *File) Damaged() bool { return f.damaged.Load() }
 
-// Discard frees the disk space of a file at once, although it may still be mapped. Searches that need it get ErrDamaged.
+// Discard frees the disk space of a file at once, although it may still be mapped. Searches that need it get
+// ErrDamaged.
 func (f *File) Discard() error { return errors.Join(f.Truncate(0), f.Close()) }
 
 // fileExtent is where the quantized values of a chunk are in a spill file.
@@ -116,7 +117,8 @@ func (s *Set) AddSpilled(f *File, at int64) (end int64, err error) {
 
 // Claim says that the database has the vector in a row that AddSpilled has loaded, and gives the row an owner.
 func (c *Chunk) Claim(i int, owner uint32) {
-	c.states[i].owner, c.states[i].previous = owner, noRow
+	c.states[i].owner = owner
+	c.states[i].previous = noRow
 	c.states[i].deleted.Store(never)
 }
 
@@ -156,13 +158,13 @@ func (s *Set) Unwritten() []*Chunk {
 	return chunks
 }
 
-// MarkWritten records that so many more chunks are in the spill file.
+// MarkWritten records that a number of further chunks are in the spill file.
 func (s *Set) MarkWritten(more int) { s.written += more }
 
 // ForgetFile records that the spill file is gone. All chunks must be resident.
 func (s *Set) ForgetFile() { s.written = 0 }
 
-// Spill frees at least so many bytes of quantized values that are also in the spill file, or all of these.
+// Spill frees at least want bytes of quantized values that are also in the spill file, or all if there are fewer.
 func (s *Set) Spill(want int64) {
 	chunks := s.Chunks()
 	for ; want > 0 && s.spilled < s.written; s.spilled++ {

@@ -32,11 +32,12 @@ func (t lookupTable) find(s *Set, chunks []*Chunk, number uint64) (slot uint64, 
 		return 0, noRow
 	}
 	for slot = t.home(number); ; slot = (slot + lookupRun + 1) & uint64(len(t)-1) { // an odd step reaches all slots
-		if row = Row(t[slot].Load() - 1); row == noRow {
+		row = Row(t[slot].Load() - 1) // a free slot wraps around to noRow
+		if row == noRow {
 			return slot, noRow
 		}
 		chunk, i := row.Split()
-		if chunk >= len(chunks) {
+		if chunk >= len(chunks) { // the writer has added a chunk since the caller got its list
 			chunks = s.Chunks()
 		}
 		if chunks[chunk].numbers[i] == number {
@@ -47,7 +48,8 @@ func (t lookupTable) find(s *Set, chunks []*Chunk, number uint64) (slot uint64, 
 
 // BuildLookup concludes the loading of a set, by building the table that finds rows by snippet number.
 func (s *Set) BuildLookup() {
-	table, chunks := make(lookupTable, 1<<bits.Len(uint(s.rows+s.rows/2+1))), s.Chunks()
+	table := make(lookupTable, 1<<bits.Len(uint(s.rows+s.rows/2+1)))
+	chunks := s.Chunks()
 	s.deleted = 0
 	for chunk, c := range chunks {
 		for i := range c.Len() {
@@ -56,7 +58,7 @@ func (s *Set) BuildLookup() {
 				s.deleted++
 				c.hasDeleted.Store(true)
 			}
-			if deleted > 0 { // otherwise no view sees it
+			if deleted > 0 { // 0 is a row from the spill file that wasn't claimed, which no view sees
 				slot, _ := table.find(s, chunks, c.numbers[i])
 				table[slot].Store(uint32(RowAt(chunk, i)) + 1)
 			}
@@ -69,14 +71,15 @@ func (s *Set) BuildLookup() {
 // call to call.
 func (s *Set) Put(index, number uint64, owner uint32, v snippet.Vector) Row {
 	if 3*(s.rows+1) > 2*len(s.lookup) {
-		s.BuildLookup()
+		s.BuildLookup() // a larger table; the views keep the one that they have
 	}
 	slot, previous := s.lookup.find(s, s.Chunks(), number)
 	s.deleteRow(index, previous)
 	row := s.Append(number, owner, v)
 	chunk, i := row.Split()
 	state := &s.Chunks()[chunk].states[i]
-	state.added, state.previous = index, previous
+	state.added = index
+	state.previous = previous
 	s.lookup[slot].Store(uint32(row) + 1)
 	return row
 }
@@ -112,6 +115,7 @@ type View struct {
 // View returns the set as of a log index. The set must have all changes up to that index.
 func (s *Set) View(index uint64) View {
 	v := View{set: s, index: index, chunks: s.Chunks(), lookup: s.lookup}
+	// Rows are appended in log order, so those that the view doesn't see yet are all at the end.
 	for len(v.chunks) > 0 && v.chunks[len(v.chunks)-1].states[0].added > index {
 		v.chunks = v.chunks[:len(v.chunks)-1]
 	}
@@ -140,6 +144,7 @@ func (v *View) number(row Row) uint64 { return v.chunks[row/ChunkRows].numbers[r
 // find returns the visible row of a snippet, or noRow.
 func (v *View) find(number uint64) Row {
 	_, row := v.lookup.find(v.set, v.chunks, number)
+	// The table has the newest row. If that is newer than the view, follow the chain of the snippet's earlier rows.
 	for row != noRow && row >= v.end {
 		chunk, i := row.Split()
 		row = v.set.Chunks()[chunk].states[i].previous
@@ -154,7 +159,8 @@ func (v *View) find(number uint64) Row {
 // earlier iteration, so the CPU overlaps their cache misses.
 func (v *View) findAll(numbers []uint64, rows []Row) {
 	for i, number := range numbers {
-		if rows[i] = noRow; len(v.lookup) > 0 {
+		rows[i] = noRow
+		if len(v.lookup) > 0 {
 			rows[i] = Row(v.lookup[v.lookup.home(number)].Load() - 1)
 		}
 	}
@@ -166,7 +172,11 @@ func (v *View) findAll(numbers []uint64, rows []Row) {
 		}
 	}
 	for i, number := range numbers {
-		if rows[i] != noRow && (found[i] != number || !v.sees(rows[i])) {
+		if rows[i] == noRow {
+			continue // the first slot is free, so the number isn't in the table
+		}
+		// The slot may have another number, or a row that the view doesn't see. Only then is the full lookup needed.
+		if found[i] != number || !v.sees(rows[i]) {
 			rows[i] = v.find(number)
 		}
 	}
