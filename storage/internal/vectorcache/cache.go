@@ -135,12 +135,13 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 		if err := c.createIfFirst(change.Collection, change.Vector); err != nil {
 			return err
 		}
+		// The vector may be in two sets: that of the collection, and that of its owner.
 		for _, key := range []setKey{{coll: change.Collection, all: true}, {coll: change.Collection, owner: change.Owner}} {
 			if load := c.loads[key]; load != nil {
 				load.miss(index, change)
 			}
 			if set := c.sets[key]; set != nil {
-				if set.indexWanted && set.changedAt != index {
+				if set.indexWanted && set.changedAt != index { // the set's first change in this commit
 					indexed = append(indexed, set)
 				}
 				c.apply(set, index, change)
@@ -163,6 +164,9 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 	return nil
 }
 
+// cachedOrLoading reports whether a set is in the cache, or on its way there.
+func (c *Cache) cachedOrLoading(key setKey) bool { return c.sets[key] != nil || c.loads[key] != nil }
+
 // createIfFirst makes an empty set for a collection that gets its first vector, so that it needn't be loaded.
 func (c *Cache) createIfFirst(coll uint32, v snippet.Vector) error {
 	if c.seen[coll] {
@@ -170,9 +174,11 @@ func (c *Cache) createIfFirst(coll uint32, v snippet.Vector) error {
 	}
 	c.seen[coll] = true
 	key := setKey{coll: coll, all: true}
-	if v == nil || c.loads[key] != nil || c.sets[key] != nil {
+	if v == nil || c.cachedOrLoading(key) {
 		return nil
 	}
+	// The commit isn't written yet, so the database shows the state before it. If that has vectors, an empty set would
+	// lack them (V1).
 	if some, err := c.db.HasVectors(coll); some || err != nil {
 		return err
 	}
@@ -250,7 +256,7 @@ func (c *Cache) Get(ctx context.Context, r Request) (*Snapshot, error) {
 			if load.err != nil {
 				return nil, load.err
 			}
-		case <-load.slow:
+		case <-load.slow: // writing a spill file may take minutes, so the search reads the stored vectors instead
 			c.diskSearches.Add(1)
 			return nil, nil
 		case <-ctx.Done():
@@ -266,12 +272,14 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	defer c.mu.Unlock()
 	all := setKey{coll: r.Collection.ID, all: true}
 	if whole := c.use(all, r.Collection.Dimension); whole != nil {
-		if whole.loadedAt > r.Index {
+		if whole.loadedAt > r.Index { // the set doesn't know what was visible before it was loaded (V1)
 			return nil, nil, ErrStale
 		}
 		return c.snapshotOf(whole, r), nil, nil
 	}
-	snapshot, missing := &Snapshot{}, []setKey(nil)
+	// The whole collection isn't cached, but a search among owners can do with a set for each of them.
+	snapshot := &Snapshot{}
+	var missing []setKey
 	if r.Owners == nil {
 		missing = []setKey{all}
 	}
@@ -299,7 +307,8 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	for _, key := range missing {
 		load := c.loads[key]
 		if load == nil {
-			if load = c.startLoadIfRoom(key, r.Collection, need); load == nil {
+			load = c.startLoadIfRoom(key, r.Collection, need)
+			if load == nil {
 				return nil, nil, nil
 			}
 			need = 0 // the first load has reserved the memory of all
@@ -308,6 +317,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 		loads = append(loads, load)
 	}
 	c.loadWaits++
+	// A load reads a newer view than the search has, so the search starts again afterwards.
 	return nil, loads, ErrStale
 }
 
@@ -345,7 +355,7 @@ func (c *Cache) use(key setKey, dimension int) *cachedSet {
 	c.lru.MoveToFront(set.element)
 	c.reloadIfNeeded(set)
 	c.pageIn(set)
-	return c.sets[key]
+	return c.sets[key] // nil if reloadIfNeeded has removed it
 }
 
 // Stats are the statistics of a cache.

@@ -9,6 +9,7 @@
 //	eviction.go  which vectors are resident
 //	index.go     keeping the approximate index up to date
 //	indexfile.go storing that index
+//	purge.go     removing deleted vectors from these files
 package vectorcache
 
 import (

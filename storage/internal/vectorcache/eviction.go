@@ -33,9 +33,10 @@ func (c *Cache) shrink() {
 	c.evictDownTo(c.opts.LimitBytes, c.now())
 }
 
-// admit makes room for some bytes. It fails if recently searched sets take the room.
+// admit makes room for some bytes, at the expense of idle sets. It fails if recently searched sets take the room.
 func (c *Cache) admit(bytes int64) bool {
-	target, idle := c.loadLimit()-bytes, c.now().Add(-minResidency)
+	target := c.loadLimit() - bytes
+	idle := c.now().Add(-minResidency)
 	c.spillDownTo(target, idle)
 	c.evictDownTo(target, idle)
 	return c.used <= target
@@ -80,9 +81,13 @@ func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64
 		}
 	}
 	need = bytesIfSpilled(coll, need)
-	if !key.all || need > c.loadLimit() || c.now().Before(c.retrySpillAt) {
+	if !key.all { // only whole collections have spill files
 		return nil
 	}
+	if need > c.loadLimit() || c.now().Before(c.retrySpillAt) {
+		return nil
+	}
+	// Even recently searched sets spill rows for this one. That only slows their searches down.
 	c.spillDownTo(c.loadLimit()-need, c.now())
 	if !c.admit(need) {
 		return nil
@@ -108,17 +113,20 @@ func (c *Cache) pageIn(set *cachedSet) {
 		defer c.mu.Unlock()
 		for c.ctx.Err() == nil && c.mayPageIn(set) {
 			chunk, _ := set.NextSpilled()
-			c.mu.Unlock()
+			c.mu.Unlock() // commits and searches must not wait for the disk
 			bytes := chunk.Read(nil)
 			c.mu.Lock()
-			if next, _ := set.NextSpilled(); bytes != nil && next == chunk && c.sets[set.setKey] == set {
+			// Meanwhile, the set may have been evicted, or have spilled further chunks.
+			next, _ := set.NextSpilled()
+			stillWanted := next == chunk && c.sets[set.setKey] == set
+			if bytes != nil && stillWanted {
 				set.MakeResident(bytes)
 				c.account(set)
 			}
 		}
 		close(set.pagingIn)
 		set.pagingIn = nil
-		c.reloadIfNeeded(set)
+		c.reloadIfNeeded(set) // a read may have found the file damaged
 	})
 }
 
@@ -132,8 +140,11 @@ func (c *Cache) mayPageIn(set *cachedSet) bool {
 		return true
 	}
 	// Others give way only to a recently searched set that then fits as a whole.
-	return !set.searched.Before(c.now().Add(-minResidency)) && set.bytes+set.SpilledBytes() <= c.loadLimit() &&
-		c.admit(bytes)
+	if idle := set.searched.Before(c.now().Add(-minResidency)); idle {
+		return false
+	}
+	fitsWhole := set.bytes+set.SpilledBytes() <= c.loadLimit()
+	return fitsWhole && c.admit(bytes)
 }
 
 // wasteful reports whether so many rows of a set are deleted that it is worth loading the set again.
@@ -155,9 +166,15 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 	if damaged {
 		c.remove(set)
 	}
-	if need := int64(set.Len()) * vector.BytesPerVector(set.dimension); need <= c.loadLimit() && c.admit(need) {
+	need := int64(set.Len()) * vector.BytesPerVector(set.dimension)
+	if need <= c.loadLimit() && c.admit(need) {
 		c.startLoad(set.setKey, need, false)
-	} else if (set.purged || set.Deleted() > set.Len()/2) && c.sets[set.setKey] == set {
+		return
+	}
+	// There is no room for both sets. Unless the old one is still worth keeping, it goes, and the next search loads the
+	// new one. It may be gone already, because it was damaged or because admit has evicted it.
+	worthKeeping := !set.purged && set.Deleted() <= set.Len()/2
+	if !worthKeeping && c.sets[set.setKey] == set {
 		c.remove(set)
 	}
 }
@@ -169,11 +186,14 @@ func (c *Cache) NotResident(colls []snippet.Collection) map[string]uint64 {
 	defer c.mu.Unlock()
 	missing := map[string]uint64{}
 	for i := range colls {
-		coll, key := &colls[i], setKey{coll: colls[i].ID, all: true}
+		coll := &colls[i]
+		key := setKey{coll: coll.ID, all: true}
+		// Vectors that are being loaded or paged in don't count, because they aren't missing for lack of memory.
+		leftOnDisk := !c.cachedOrLoading(key) && c.warming == 0
 		switch set := c.sets[key]; {
 		case set != nil && set.pagingIn == nil && set.SpilledBytes() > 0:
 			missing[coll.Name] = uint64(set.SpilledBytes() + c.missingIndexBytes(coll, set))
-		case set == nil && c.loads[key] == nil && c.warming == 0 && coll.Embedded > 0:
+		case leftOnDisk && coll.Embedded > 0:
 			missing[coll.Name] = coll.Embedded*uint64(vector.BytesPerVector(coll.Dimension)) +
 				uint64(c.missingIndexBytes(coll, nil))
 		}

@@ -55,8 +55,13 @@ func (s *cachedSet) newest() *vector.View { return new(s.View(max(s.loadedAt, s.
 
 // mayIndex reports whether work on the index of a set may begin.
 func (c *Cache) mayIndex(set *cachedSet) bool {
-	return set.indexWanted && set.stopIndexing == nil && c.sets[set.setKey] == set && c.ctx.Err() == nil &&
-		!set.file.damaged() && !c.now().Before(set.retryIndexAt)
+	if !set.indexWanted || set.stopIndexing != nil { // one build or extension runs at a time
+		return false
+	}
+	if c.sets[set.setKey] != set || c.ctx.Err() != nil { // the set was evicted, or the cache is closed
+		return false
+	}
+	return !set.file.damaged() && !c.now().Before(set.retryIndexAt)
 }
 
 // indexSize returns the memory for building the index of a set. The index has flat codes, unless they would leave no
@@ -75,9 +80,11 @@ func (c *Cache) mayFit(set *cachedSet, indexBytes int64) bool {
 // missingIndexBytes returns how much more memory the whole index of a collection would take, if it is searched
 // approximately. set is nil if it isn't cached.
 func (c *Cache) missingIndexBytes(coll *snippet.Collection, set *cachedSet) int64 {
-	wanted, has := coll.Approximate && CanApproximate(coll), int64(0)
+	wanted := coll.Approximate && CanApproximate(coll)
+	var has int64
 	if set != nil {
-		wanted, has = wanted || set.indexWanted, set.indexBytes()
+		wanted = wanted || set.indexWanted // a search may ask for it without the collection's setting
+		has = set.indexBytes()
 	}
 	if !wanted || coll.Embedded < uint64(c.opts.ApproximateFrom) {
 		return 0
@@ -85,23 +92,27 @@ func (c *Cache) missingIndexBytes(coll *snippet.Collection, set *cachedSet) int6
 	return max(vector.IndexBytes(int(coll.Embedded), coll.Dimension, true)-has, 0)
 }
 
-// maintainIndex starts what the index of a set needs, if anything. Other vectors give way to a new index only if a
-// search asks for it. The caller holds c.mu.
+// maintainIndex starts a build or an extension of a set's index, if one is due. searched says that a search asks for
+// the index. The caller holds c.mu.
 func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 	if !c.mayIndex(set) {
 		return
 	}
-	index, view, vectors := set.index, set.newest(), set.vectors()
+	// The builds below run without c.mu, so they use these copies, and never the set.
+	index := set.index
+	view := set.newest()
+	vectors := set.vectors()
 	outdated := index == nil || index.Outdated(vectors) || set.trainedAfter != c.purges
 	need, flat := c.indexSize(set)
 	switch {
-	case outdated && vectors < c.opts.ApproximateFrom:
+	case outdated && vectors < c.opts.ApproximateFrom: // too few vectors for an index to pay off
 		set.index = nil
 		c.account(set)
-	case outdated && (c.used+need <= c.loadLimit() || searched && c.makeRoomForIndex(set, need)):
-		coll, owners := set.coll, set.owners
+	case outdated && c.findRoomForIndex(set, need, searched):
+		coll := set.coll
+		owners := set.owners
 		c.startIndexing(set, need, c.purges, func(ctx context.Context) (*vector.Index, error) {
-			if index == nil {
+			if index == nil { // otherwise the file has the outdated centroids that this build replaces
 				if stored := c.readIndexFile(coll, view, vectors); stored != nil {
 					return stored.Rebuild(ctx, view, flat)
 				}
@@ -146,10 +157,16 @@ func (c *Cache) buildIndex(
 	})
 }
 
-// makeRoomForIndex frees memory for building the index of a set that is being searched. It takes that of idle sets, and
-// then spills the set's own rows, of which an approximate search needs few.
-func (c *Cache) makeRoomForIndex(set *cachedSet, need int64) bool {
-	if set.bytes-set.SpillableBytes()+need > c.loadLimit() {
+// findRoomForIndex reports whether there is memory for building the index of a set. Other vectors give way only if a
+// search asks for the index: first idle sets, and then the set's own rows, of which an approximate search needs few.
+func (c *Cache) findRoomForIndex(set *cachedSet, need int64, searched bool) bool {
+	if c.used+need <= c.loadLimit() {
+		return true
+	}
+	if !searched {
+		return false
+	}
+	if set.bytes-set.SpillableBytes()+need > c.loadLimit() { // evicting all others wouldn't help
 		return false
 	}
 	if c.admit(need) {
@@ -168,14 +185,22 @@ func (c *Cache) makeRoomForIndex(set *cachedSet, need int64) bool {
 func (c *Cache) inheritIndex(set, old *cachedSet) {
 	set.indexWanted = old.indexWanted
 	need, flat := c.indexSize(set)
-	if old.index == nil || old.index.Outdated(set.vectors()) || !old.Takes(set.dimension) || !c.mayIndex(set) ||
-		c.used+need > c.loadLimit() {
+	// If this gives up, maintainIndex builds the index when a search next asks for it.
+	reusable := old.index != nil && !old.index.Outdated(set.vectors()) && old.Takes(set.dimension)
+	if !reusable {
 		return
 	}
-	oldIndex, oldView, view := old.index, old.newest(), set.newest()
+	if !c.mayIndex(set) || c.used+need > c.loadLimit() {
+		return
+	}
+	oldIndex := old.index
+	oldView := old.newest()
+	view := set.newest()
 	c.startIndexing(set, need, old.trainedAfter, func(ctx context.Context) (*vector.Index, error) {
 		assignments := oldIndex.Assignments(oldView)
-		oldIndex, oldView = nil, nil // their memory no longer counts as used
+		// The old set no longer counts in c.used, so don't keep it alive during the rebuild.
+		oldIndex = nil
+		oldView = nil
 		return assignments.Rebuild(ctx, view, flat)
 	})
 }
@@ -195,16 +220,22 @@ func (c *Cache) startIndexing(
 		c.used -= reserved
 		set.stopIndexing = nil
 		if c.sets[set.setKey] != set {
-			return
+			return // the set was evicted or replaced meanwhile
 		}
 		if err != nil && ctx.Err() == nil {
 			c.opts.Log.Warn("can't build the approximate index, so searches are exact for now", "err", err)
 			set.retryIndexAt = c.now().Add(minResidency)
 		}
-		set.index, set.trainedAfter = index, trainedAfter  // nil after an error
-		set.indexStored = set.indexStored && reserved == 0 // only an extension reserves nothing
+		set.index = index // nil after an error
+		set.trainedAfter = trainedAfter
+		// An extension, which alone reserves nothing, keeps the centroids that the index file has.
+		isExtension := reserved == 0
+		set.indexStored = set.indexStored && isExtension
 		c.account(set)
-		if c.shrink(); set.index != nil {
+		c.shrink()
+		// Rows were added during the build, so an extension may be due. But if shrink has just dropped the index,
+		// building it again would never end.
+		if set.index != nil {
 			c.maintainIndex(set, false)
 		}
 	})

@@ -11,8 +11,9 @@ import (
 )
 
 // What is expensive about an approximate index is also in an index file: the centroids, the calibration, and the lists
-// of each vector (vector.Assignments). Vectors are matched by number and digest, so the file may be of any age. Its name
-// is like a spill file's, so it counts against the same disk space, and whatever removes all spill files removes it.
+// of each vector (vector.Assignments). Vectors are matched by number and digest, so the file may be of any age. Its
+// name is like a spill file's, so it counts against the same disk space, and whatever removes all spill files removes
+// it too.
 
 // An index file is written again when one in rewriteShare vectors has changed, and rewriteAfter after any change. If
 // there is no index to write by then, it is removed, so that deleted vectors don't stay in it.
@@ -67,15 +68,20 @@ func (c *Cache) writeIndexFiles() error {
 		}
 	}
 	for key, set := range c.sets {
-		if !room || set.index == nil || set.trainedAfter != c.purges {
+		storable := set.index != nil && set.trainedAfter == c.purges // see indexState.trainedAfter
+		if !room || !storable {
 			continue
 		}
 		_, overdue := due[key.coll]
 		changes := c.unstored[key.coll]
-		if overdue || !set.indexStored || c.files[c.indexPath(key.coll)] == 0 ||
-			changes != nil && changes.count >= set.vectors()/rewriteShare {
-			index, view := set.index, set.newest()
-			due[key.coll], set.indexStored = func() *vector.Assignments { return index.Assignments(view) }, true
+		hasFile := set.indexStored && c.files[c.indexPath(key.coll)] != 0
+		manyChanges := changes != nil && changes.count >= set.vectors()/rewriteShare
+		if overdue || !hasFile || manyChanges {
+			// Collecting the assignments walks the whole index, so it waits until c.mu is released.
+			index := set.index
+			view := set.newest()
+			due[key.coll] = func() *vector.Assignments { return index.Assignments(view) }
+			set.indexStored = true
 		}
 	}
 	for coll := range due {

@@ -60,10 +60,12 @@ func (l *load) miss(index uint64, change Change) {
 	if l.abandoned {
 		return
 	}
-	change.Vector = slices.Clone(change.Vector)
+	change.Vector = slices.Clone(change.Vector) // the caller reuses its memory
 	l.missed = append(l.missed, missedChange{change, index})
-	if l.missedBytes += len(change.Vector); l.spilled && l.missedBytes > maxMissedBytes {
-		l.abandoned, l.missed = true, nil // the next search begins again
+	l.missedBytes += len(change.Vector)
+	if l.spilled && l.missedBytes > maxMissedBytes {
+		l.abandoned = true // the next search begins again
+		l.missed = nil
 	}
 }
 
@@ -78,13 +80,18 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 		defer c.mu.Unlock()
 		delete(c.loads, key)
 		c.used -= bytes
-		if errors.Is(err, errPurged) {
+		if errors.Is(err, errPurged) { // no failure: the searches that wait start again, with a new load
 			err = nil
 		}
 		if spilled && err != nil { // until the next try, searches read the stored vectors
-			c.retrySpillAt, err = c.now().Add(minResidency), nil
+			c.retrySpillAt = c.now().Add(minResidency)
+			err = nil
 		}
-		if load.err = cmp.Or(err, c.ctx.Err()); load.err == nil && read != nil {
+		if err == nil {
+			err = c.ctx.Err() // a closed cache must not get a set
+		}
+		load.err = err
+		if err == nil && read != nil {
 			c.install(key, load, read, at)
 		}
 		close(load.done)
@@ -97,12 +104,13 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	if load.abandoned {
 		return
 	}
-	set, old := &cachedSet{setKey: key, ownedSet: read, loadedAt: at, searched: load.searched}, c.sets[key]
+	set := &cachedSet{setKey: key, ownedSet: read, loadedAt: at, searched: load.searched}
+	old := c.sets[key]
 	if old != nil {
 		set.searched = old.searched
 		c.remove(old)
 	}
-	if set.searched.IsZero() {
+	if set.searched.IsZero() { // no search has asked for it, so it is the first to give way
 		set.element = c.lru.PushBack(set)
 	} else {
 		set.element = c.lru.PushFront(set)
@@ -116,6 +124,7 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 		return
 	}
 	for _, missed := range load.missed {
+		// The load's view has the changes up to at. And apply removes the set if it meets another dimension.
 		if missed.index > at && c.sets[key] == set {
 			c.apply(set, missed.index, missed.Change)
 		}
@@ -153,7 +162,7 @@ func (c *Cache) warmOne(coll *snippet.Collection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	load := c.loads[key]
-	if load == nil && c.sets[key] == nil && c.ctx.Err() == nil {
+	if !c.cachedOrLoading(key) && c.ctx.Err() == nil {
 		switch {
 		case c.used+bytes <= c.loadLimit():
 			load = c.startLoad(key, bytes, false)
@@ -200,7 +209,7 @@ func (c *Cache) read(key setKey, load *load) (*ownedSet, uint64, error) {
 	if key.all {
 		set, err = c.readWithFile(v, key.coll, load)
 	}
-	if !key.all || errors.Is(err, errFileUseless) {
+	if !key.all || errors.Is(err, errFileUseless) { // the sets of single owners have no files
 		set, err = c.readDatabase(v, key, load)
 	}
 	if err != nil {
@@ -214,9 +223,14 @@ func (c *Cache) read(key setKey, load *load) (*ownedSet, uint64, error) {
 func (c *Cache) readDatabase(v View, key setKey, load *load) (_ *ownedSet, err error) {
 	all := newOwnedSet(0)
 	if load.spilled {
-		for next := new(Key); err == nil && next != nil; {
-			if all, next, err = addVectors(c.ctx, all, v.VectorsFrom(key.coll, *next), writeBytes); err == nil {
-				err = c.spill(all, key.coll, load)
+		// The set doesn't fit into the memory, so each piece goes to the spill file before the next one is read.
+		next := new(Key)
+		for next != nil {
+			if all, next, err = addVectors(c.ctx, all, v.VectorsFrom(key.coll, *next), writeBytes); err != nil {
+				return nil, err
+			}
+			if err = c.spill(all, key.coll, load); err != nil {
+				return nil, err
 			}
 		}
 	} else {
@@ -224,17 +238,17 @@ func (c *Cache) readDatabase(v View, key setKey, load *load) (_ *ownedSet, err e
 		if !key.all {
 			owner = &key.owner
 		}
-		var scans []Scan[snippet.Vector]
-		var parts []*ownedSet
-		if scans, err = v.Vectors(key.coll, owner, load.bytes >= splitBytes); err == nil {
-			parts, err = inParallel(c.ctx, scans, readVectors)
+		scans, err := v.Vectors(key.coll, owner, load.bytes >= splitBytes)
+		if err != nil {
+			return nil, err
 		}
-		if err == nil {
-			all, err = joined(parts)
+		parts, err := inParallel(c.ctx, scans, readVectors)
+		if err != nil {
+			return nil, err
 		}
-	}
-	if err != nil {
-		return nil, err
+		if all, err = joined(parts); err != nil {
+			return nil, err
+		}
 	}
 	c.fromDatabase.Add(uint64(all.Len()))
 	return all, nil

@@ -37,7 +37,7 @@ func newOwnedSet(dimension int) *ownedSet {
 
 func (s *ownedSet) memory() int64 { return s.Bytes() + int64(len(s.owners)+1)*bytesPerOwner }
 
-// rowsOf returns the rows of an owner, whom it adds if necessary.
+// rowsOf returns the rows of an owner. It adds the owner if necessary.
 func (s *ownedSet) rowsOf(o snippet.Owner) *ownerRows {
 	if s.lastRows == nil || s.lastOwner != o {
 		rows := s.of[o]
@@ -46,12 +46,14 @@ func (s *ownedSet) rowsOf(o snippet.Owner) *ownerRows {
 			s.owners = append(s.owners, o)
 			s.of[o] = rows
 		}
-		s.lastOwner, s.lastRows = o, rows
+		s.lastOwner = o
+		s.lastRows = rows
 	}
 	return s.lastRows
 }
 
 func (r *ownerRows) add(row vector.Row) {
+	// A span is consecutive rows of one chunk, so a new chunk or another owner's row in between ends it.
 	if _, i := row.Split(); i == 0 || r.open.To != row {
 		r.close()
 		r.open.From = row
@@ -72,7 +74,8 @@ func (s *ownedSet) spansOf(owners []snippet.Owner) (spans [][]vector.Span, count
 	open := make([]vector.Span, 0, len(owners))
 	for _, o := range owners {
 		if rows := s.of[o]; rows != nil {
-			spans, open = append(spans, rows.closed), append(open, rows.open)
+			spans = append(spans, rows.closed)
+			open = append(open, rows.open) // a copy, because commits change it while the search runs
 			count += rows.count
 		}
 	}
@@ -81,7 +84,8 @@ func (s *ownedSet) spansOf(owners []snippet.Owner) (spans [][]vector.Span, count
 
 // join moves the vectors of another set to the end of this one, while both are being loaded.
 func (s *ownedSet) join(other *ownedSet) {
-	firstRow, firstOwner := vector.RowAt(len(s.Chunks()), 0), uint32(len(s.owners))
+	firstRow := vector.RowAt(len(s.Chunks()), 0)
+	firstOwner := uint32(len(s.owners))
 	moved := func(span vector.Span) vector.Span {
 		return vector.Span{From: span.From + firstRow, To: span.To + firstRow}
 	}

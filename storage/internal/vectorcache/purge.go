@@ -15,13 +15,16 @@ func (c *Cache) Purge() error {
 	defer c.mu.Unlock()
 	c.purges++
 	for key, load := range c.loads {
-		if key.all {
-			load.abandoned, load.purged = true, true
+		if key.all { // only whole collections have files
+			load.abandoned = true
+			load.purged = true
 		}
 	}
 	var stale []*cachedSet
 	for key, set := range c.sets {
-		if key.all && (set.Deleted() > 0 || set.file.File != nil) {
+		// A set with deleted rows would write them to its next file. One that has a file is about to lose it.
+		needsReload := set.Deleted() > 0 || set.file.File != nil
+		if key.all && needsReload {
 			set.purged = true
 			stale = append(stale, set)
 		}

@@ -41,7 +41,7 @@ const (
 	writeBytes    = 16 << 20
 	// minWriteRows is the number of new rows from which they are written.
 	minWriteRows = 1024
-	// diskShare limits all files together to the disk's spare space divided by it.
+	// All files together may take 1/diskShare of the disk's spare space.
 	diskShare = 2
 )
 
@@ -77,7 +77,7 @@ func openSpillFile(path string) (*fileContents, error) {
 	for {
 		end, err := s.AddSpilled(s.file.File, s.file.end)
 		if err != nil {
-			break
+			break // the end of the file, or of its intact part
 		}
 		s.file.end = end
 	}
@@ -133,7 +133,10 @@ func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err 
 			if at, found := s.find(key.Number, sum); found {
 				chunk, row := s.rowIn(at)
 				chunk.Claim(row, rows.number)
-			} else if missing = append(missing, key); len(missing) > s.Len() {
+				continue
+			}
+			missing = append(missing, key)
+			if len(missing) > s.Len() { // readWithFile would give up anyway, so don't collect more
 				return nil, errFileUseless
 			}
 		}
@@ -194,16 +197,19 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 		return nil, err
 	}
 	claimed := s.groupByOwner()
-	if len(missing) >= claimed {
+	if len(missing) >= claimed { // they would be read one by one, which is slower than a scan of all
 		return nil, errFileUseless
 	}
-	if all = s.ownedSet; wasteful(s.Len()-claimed, s.Len()) {
+	all = s.ownedSet
+	// Without compaction, reloadIfNeeded would find the set wasteful, and load it from the same file again.
+	if wasteful(s.Len()-claimed, s.Len()) {
 		if all, err = s.compact(c, coll, load); err != nil {
 			return nil, err
 		}
 	}
 	c.fromFile.Add(uint64(claimed))
 	c.fromDatabase.Add(uint64(len(missing)))
+	// The missing vectors are read in batches, so that a set that doesn't fit can spill each before the next.
 	for some := range slices.Chunk(missing, 64*minWriteRows) {
 		parts, err := inParallel(c.ctx, slices.Collect(slices.Chunk(some, minWriteRows)),
 			func(ctx context.Context, list []Key) (*ownedSet, error) {
@@ -287,10 +293,15 @@ func (c *Cache) writeSome() error {
 		return c.loads[setKey{coll: coll, all: true}] == nil // a running load may write the file again
 	})
 	for key, set := range c.sets {
-		if !room || !key.all || set.purged || c.loads[key] != nil {
+		if !room || !key.all {
 			continue
 		}
-		chunks, rows := set.Unwritten(), 0
+		// A purged set has deleted vectors, which must not reach the disk. And a running load uses the file itself.
+		if set.purged || c.loads[key] != nil {
+			continue
+		}
+		chunks := set.Unwritten()
+		rows := 0
 		for _, chunk := range chunks {
 			rows += chunk.Len()
 		}
@@ -322,12 +333,13 @@ func (c *Cache) writeSome() error {
 // it removes them. The caller holds c.fileMu.
 func (c *Cache) diskHasRoom() (bool, error) {
 	spare, err := c.opts.SpareBytes()
-	taken := int64(0)
+	var taken int64
 	for _, size := range c.files {
 		taken += size
 	}
 	full := c.opts.OutOfSpace() // spare doesn't reflect quotas
-	if err == nil && (full || taken > spare) {
+	databaseNeedsSpace := full || taken > spare
+	if err == nil && databaseNeedsSpace {
 		err = c.removeFiles()
 	}
 	return !full && !c.filesDisabled && taken+writeBytes < spare/diskShare, err
@@ -340,7 +352,8 @@ var errNoRoom = errors.New("vectorcache: no room on the disk for vectors that do
 func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
 	for chunks := set.Unwritten(); load.spilled && len(chunks) > 0; chunks = set.Unwritten() {
 		load.markSlow.Do(func() { close(load.slow) })
-		left, written := int64(writeBytes), 0
+		left := int64(writeBytes)
+		var written int
 		c.fileMu.Lock()
 		room, err := c.diskHasRoom()
 		if err == nil && !room {
@@ -382,7 +395,8 @@ func (c *Cache) append(
 ) (written int, err error) {
 	path := c.spillPath(coll)
 	if f.File == nil {
-		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) { // searches may still read it
+		// An old file is unlinked and not truncated, because searches may still read it.
+		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return 0, err
 		}
 		file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o640)
@@ -393,7 +407,8 @@ func (c *Cache) append(
 		if _, err := file.WriteAt(head, 0); err != nil {
 			return 0, errors.Join(err, file.Close())
 		}
-		f.File, f.end = &vector.File{File: file}, int64(len(head))
+		f.File = &vector.File{File: file}
+		f.end = int64(len(head))
 	}
 	for _, chunk := range chunks {
 		if *left <= 0 || c.ctx.Err() != nil {
@@ -449,10 +464,10 @@ func (c *Cache) removeFile(path string) error {
 	return nil
 }
 
-// MakeRoom removes the files of a database that is to be opened if the disk has less left than they take: opening it
-// needs space.
+// MakeRoom removes the files in a database's directory if they take more than the disk's spare space. It is called
+// before the database is opened, which needs space.
 func MakeRoom(dir string, spareBytes func() (int64, error)) {
-	taken := int64(0)
+	var taken int64
 	paths := spillPaths(dir)
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil {
@@ -480,7 +495,8 @@ func (c *Cache) sweep(colls []snippet.Collection) {
 	defer c.fileMu.Unlock()
 	keep := map[string]bool{}
 	for i := range colls {
-		keep[c.spillPath(colls[i].ID)], keep[c.indexPath(colls[i].ID)] = true, true
+		keep[c.spillPath(colls[i].ID)] = true
+		keep[c.indexPath(colls[i].ID)] = true
 	}
 	for _, path := range spillPaths(c.opts.Dir) {
 		if info, err := os.Stat(path); err == nil && keep[path] {
