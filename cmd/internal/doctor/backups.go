@@ -30,7 +30,8 @@ type BackupNode struct {
 // metric returns the value of a metric of backups, whatever its labels are.
 func (n BackupNode) metric(name string) float64 {
 	for key, value := range n.Metrics {
-		if key, _, _ = strings.Cut(key, "{"); key == "snipdb_backup_"+name {
+		withoutLabels, _, _ := strings.Cut(key, "{")
+		if withoutLabels == "snipdb_backup_"+name {
 			return value
 		}
 	}
@@ -46,7 +47,7 @@ func (n BackupNode) age(name string) time.Duration {
 // have a schedule. A cluster in which no node has one may be backed up on request, and is not judged for that.
 func Backups(nodes []BackupNode) (checks []Check) {
 	scheduled := slices.ContainsFunc(nodes, func(n BackupNode) bool { return n.metric("scheduled") == 1 })
-	var lastCheck BackupNode
+	var lastCheck BackupNode // the node that has checked the backups most recently, whose result counts
 	for _, n := range nodes {
 		if n.metric("checked_timestamp_seconds") > lastCheck.metric("checked_timestamp_seconds") {
 			lastCheck = n
@@ -72,8 +73,13 @@ const configureAdvice = "Give the node the same backup section as the others, an
 
 // scheduleCheck judges the node whose turn it is to make the backups.
 func scheduleCheck(n BackupNode) Check {
-	const name, newest, log = "backups", "newest_timestamp_seconds", "log_timestamp_seconds"
-	where, advice := "cluster", "The log of node "+n.ID+" says why. Check that it can write to the store."
+	const (
+		name   = "backups"
+		newest = "newest_timestamp_seconds"
+		log    = "log_timestamp_seconds"
+	)
+	advice := "The log of node " + n.ID + " says why. Check that it can write to the store."
+	where := "cluster"
 	if n.Shard != "" {
 		where = "shard " + n.Shard
 	}
@@ -94,7 +100,10 @@ func scheduleCheck(n BackupNode) Check {
 // IDIndex judges the last check of the id index on the node that rebuilds the index. It returns nothing if there is
 // nothing to do.
 func IDIndex(c *wire.IDIndexCheck) []Check {
-	const name, where = "id index", "cluster"
+	const (
+		name  = "id index"
+		where = "cluster"
+	)
 	switch {
 	case c.Status == wire.VerifyFailed:
 		return []Check{newCheck(name, where, Fail, strings.Join(c.Problems[:min(1, len(c.Problems))], ""),

@@ -1,6 +1,10 @@
 // Package doctor checks what an operator should look at first: the disk under a data
 // directory, the limits of the machine, and the state of a cluster's nodes. It changes
 // nothing.
+//
+// doctor.go judges the nodes' status, clocks and metrics; backups.go the backups and the id
+// index; collections.go the settings of collections; and local.go the machine that snipctl
+// runs on.
 package doctor
 
 import (
@@ -45,7 +49,7 @@ func newCheck(name, where string, verdict Verdict, found, advice string) Check {
 	return Check{Name: name, Where: where, Verdict: verdict, Found: found, Advice: advice}
 }
 
-// The limits of the verdicts. Beyond each, something else begins to suffer.
+// The thresholds of the verdicts.
 const (
 	// A write waits for an fsync on a majority of nodes. With 10 ms, a single client gets 100
 	// writes a second. With 100 ms, a slow write comes close to the election timeout.
@@ -62,7 +66,7 @@ const (
 	// for nodes that don't report their low-water mark.
 	diskWarn = 5 << 30
 	diskFail = 1 << 30
-	// diskSpare is how many times its low-water mark a node should have left.
+	// A node should have diskSpare times its low-water mark left.
 	diskSpare = 2
 
 	// Clocks set document timestamps and expire idempotency keys. With several shards, a restore keeps cross-shard
