@@ -223,7 +223,9 @@ func (r *Ranking) round(depth int) (c round, err error) {
 		return c, err
 	}
 	c.complete = allNear && allMatch
-	if c.last, err = r.exhausted(near, allNear); c.last {
+	// The round is the last one if all its lists are exhausted.
+	c.last, err = r.exhausted(near, allNear)
+	if c.last {
 		c.last, err = r.exhausted(match, allMatch)
 	}
 	if c.last && r.Understanding.twoVectors {

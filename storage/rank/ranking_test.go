@@ -1,6 +1,7 @@
 package rank
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -210,5 +211,32 @@ func TestTheOrderDoesNotDependOnHowManyHitsAreWanted(t *testing.T) {
 				t.Errorf("%+v: the first %d hits differ", q, want)
 			}
 		}
+	}
+}
+
+// failsOnce is a Source whose next call of Relevance returns err.
+type failsOnce struct {
+	fakeSource
+	err error
+}
+
+func (s *failsOnce) Relevance(hit Scored) (float64, error) {
+	if err := s.err; err != nil {
+		s.err = nil
+		return 0, err
+	}
+	return s.fakeSource.Relevance(hit)
+}
+
+// A hit that can't be read says nothing about whether relevant hits follow it.
+func TestAFailedReadAtTheEndOfAListFailsTheSearch(t *testing.T) {
+	q := snippet.Search{Text: "noise", Vector: snippet.VectorOf([]float32{1}), MinRelevance: 0.5}
+	if err := q.Normalize(); err != nil {
+		t.Fatal(err)
+	}
+	errRead := errors.New("the read has failed")
+	r := Ranking{Source: &failsOnce{withNoise(0.9), errRead}, Search: &q, Metric: snippet.Cosine}
+	if hits, err := r.Best(150); !errors.Is(err, errRead) {
+		t.Errorf("%d of 200 relevant hits, and the error %v; want %v", len(hits), err, errRead)
 	}
 }

@@ -127,9 +127,12 @@ func (r *Ranking) exhausted(list []Scored, all bool) (bool, error) {
 		return all, nil
 	}
 	relevance, err := r.Relevance(list[len(list)-1])
+	if err != nil {
+		return false, err
+	}
 	// A hit that is capped for its name says nothing about those after it.
 	capped := relevance == MixUpRelevance || relevance == CorrectedNameRelevance
-	return relevance < r.Search.MinRelevance && !capped, err
+	return relevance < r.Search.MinRelevance && !capped, nil
 }
 
 // exhaustedInPeriod is exhausted for the hits by text from the period of the query's dates, which reach MinRelevance
