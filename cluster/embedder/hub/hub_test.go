@@ -259,8 +259,11 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	stopped := httptest.NewServer(http.NotFoundHandler())
-	stopped.Close()
+	// It drops every connection. The port of a closed server would be free for the servers that start below.
+	dropping := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		panic(http.ErrAbortHandler)
+	}))
+	defer dropping.Close()
 	for _, test := range []struct {
 		model, name string
 		change      func(o *Options)
@@ -274,7 +277,7 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 		{model, "broken", nil, "status 502"},
 		{model, "unchecked", nil, "can't be checked"},
 		{model, "../../file", nil, "not the name of a file"},
-		{model, "config.json", func(o *Options) { o.Endpoint = stopped.URL }, "Check the network"},
+		{model, "config.json", func(o *Options) { o.Endpoint = dropping.URL }, "Check the network"},
 		{model, "config.json", func(o *Options) { o.Endpoint = "mirror" }, "HF_ENDPOINT: it must be a URL"},
 		{model, "config.json", func(o *Options) { o.Cache = file }, "Set HF_HOME"},
 		{model, "config.json", func(o *Options) { o.Cache = "" }, "set HF_HOME"},
