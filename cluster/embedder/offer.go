@@ -30,7 +30,8 @@ func (e *Embedders) Offered(requested string) (name string, dimensions int, err 
 	return m.name, m.Dimensions, nil
 }
 
-// offeredByModel returns the first offered embedder, in the order of their names, whose model has a name; or nil.
+// offeredByModel returns the offered embedder that runs the requested model, or nil. If several do, it returns the
+// first by name.
 func (e *Embedders) offeredByModel(requested string) *model {
 	for _, name := range e.Names() {
 		m := e.models[name]

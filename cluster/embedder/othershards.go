@@ -68,7 +68,8 @@ func (t *term) askOtherShards(cluster Cluster, m *model, c *snippet.Collection, 
 	if err == nil {
 		p.others.fitUntil = time.Now().Add(otherShardsValidity)
 	}
-	// A conflict may end without any write to this shard, and so without a poll. Keep asking while texts wait.
+	// Another shard may drop its conflicting vectors without any write to this shard, and only such a write would
+	// cause a poll. So keep asking while texts wait.
 	textsWait := p.others.wanted && !p.deleted
 	p.others.asking = err != nil && textsWait
 	t.pollAgain()

@@ -151,7 +151,7 @@ func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, er
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	entryBytes := 4*m.Dimensions + len(text) // this entry stands in for the size of all others
+	entryBytes := 4*m.Dimensions + len(text) // an estimate for all entries, based on this one
 	if len(m.cache)*entryBytes > cacheBytes {
 		clear(m.cache)
 	}

@@ -105,7 +105,8 @@ func readEncoder(ctx context.Context, source *hub.Source, k kernel, mayIgnore bo
 		return nil, err
 	}
 
-	// Apply the settings in two stages, and copy the encoder in between: the copy is the one that Former describes.
+	// First apply only the settings that the releases before format level 7 knew, and keep a copy for Former. Then
+	// apply the rest.
 	mostTokens := e.maxTokens // load has capped the highest limit at the model's positions
 	e.maxTokens = min(formerLimit, mostTokens)
 	e.queryTokens = e.maxTokens

@@ -121,8 +121,8 @@ func readModernBERT(n *network, c *config, p *packer) {
 	n.model.window_rope_base = C.float(*c.LocalBase)
 	for i := 0; i < c.Layers && p.err == nil; i++ {
 		name := fmt.Sprintf("layers.%d.", i)
-		// The forward pass normalizes after each block, and ModernBERT before. So each block gets the normalization of
-		// the block that follows it.
+		// ModernBERT normalizes before each block (pre-norm), but the forward pass does so after each block. So each
+		// block is given the normalization of the block that follows it.
 		nextNorm := fmt.Sprintf("layers.%d.attn_norm", i+1)
 		if i == c.Layers-1 {
 			nextNorm = "final_norm"

@@ -27,7 +27,7 @@ type settings struct {
 		TruncateDim int `json:"truncate_dim"`
 	}
 	tokenizer tokenizerSettings
-	// unchecked has the errors of the files that couldn't be fetched, and without which the model runs.
+	// unchecked has the errors of failed downloads of files that the model can run without.
 	unchecked error
 }
 

@@ -112,7 +112,7 @@ func (s *Source) fetch(ctx context.Context, client *http.Client, name string, si
 		return err
 	}
 	if done > 0 && done == size {
-		return nil // an earlier attempt has got all bytes, but ended before the rename
+		return nil // an earlier attempt downloaded everything, but ended before the rename
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

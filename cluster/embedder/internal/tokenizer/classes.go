@@ -15,7 +15,7 @@ func (d *Definition) AsRoberta(prefixSpace bool) {
 // because they were converted by different versions of that library.
 func (d *Definition) AsXLMRoberta(prefixSpace bool) {
 	if d.Model.UnknownID == nil {
-		return // it is not Unigram
+		return // it is not Unigram, or it lacks unk_id and New refuses it
 	}
 	steps := []*normalizerDefinition{d.Normalizer}
 	if d.Normalizer != nil {
