@@ -71,7 +71,7 @@ func runShards(t *testing.T, o Options, n int) {
 	}
 	r := &shardRun{tb: t, network: newClusterNetwork(t), random: rand.New(rand.NewPCG(o.Seed, 2)), overlap: 8}
 	if o.Duration < time.Minute {
-		r.overlap = 2 // with more, the first round alone takes minutes
+		r.overlap = 2 // with 8, the first round alone can take two minutes
 	}
 	r.cluster = proctest.Start(t, proctest.Options{
 		Args:     smallLimits(o),

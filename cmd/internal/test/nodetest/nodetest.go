@@ -37,7 +37,7 @@ func LoadConfig(t *testing.T, yaml string, environ []string, args ...string) (*n
 	return config, flags, config.Load(flags, file, environ)
 }
 
-// version is what a program reports that was built without one.
+// version is what a program reports if it was built without a version.
 const version = "unknown"
 
 // Run runs a node until the context ends or the node fails.

@@ -53,9 +53,9 @@ func withSequenceNumbers(reads, ops []*Op) (out []*Op) {
 		r.Index = math.MaxUint64
 		if r.Seen != nil {
 			seen := *r.Seen
-			// The revision is an index in some shard's log, so it must be replaced too. The checker of queues wants the
-			// number of the last write, and the others accept any revision that no write exceeds. Found relaxes them as
-			// for a search, so that no write needs to have produced that revision.
+			// The revision is an index in some shard's log, so it must be replaced too. CheckQueues wants the sequence
+			// number of the last write. CheckPrefix accepts the highest revision if Found is set: it then treats the
+			// read as a search, whose revision no write needs to have produced.
 			seen.Found = true
 			seen.Revision = last[r.Key]
 			if r.Kind != KindQueueRead {
