@@ -2,7 +2,9 @@ package crashmatrix
 
 import (
 	"fmt"
+	"net/http"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -23,7 +25,7 @@ const diskBytes = 512 << 20
 // another, which it otherwise does for programs that forget to sync.
 var diskOptions = []string{"noauto_da_alloc", "commit=600"}
 
-// powerCuts are the rows. Without a point, all nodes lose power at once, under load.
+// powerCuts are the rows. In the two named all-at-once, all nodes lose power together, under load.
 var powerCuts = []row{
 	{point: failpoint.LogStoreUnsynced, within: 60, drive: leaderUnderLoad},
 	{point: failpoint.LogStoreUnsynced, within: 60, drive: aloneUnderLoad},
@@ -38,7 +40,11 @@ var powerCuts = []row{
 	{point: failpoint.LogDeleteAfter, drive: install},
 	{drive: drive{name: "all-at-once", nodes: 3, args: wholeLog}, quick: true},
 	{drive: drive{name: "all-at-once-with-snapshots", nodes: 3, args: smallLog}},
+	{drive: removedShard, quick: true},
 }
+
+// removedShard is the row of cutRemovedShard.
+var removedShard = drive{name: "removed-shard", nodes: 1}
 
 var powerTable = table{"power-cut", "SNIPDB_POWER_CUT", powerCuts}
 
@@ -57,6 +63,10 @@ func cutPower(t *testing.T, s settings, r *result) {
 	c := newCrash(t, s, r)
 	defer c.keep(s)
 	c.disks = map[string]*proctest.Disk{}
+	if r.drive.name == removedShard.name {
+		c.cutRemovedShard() // it has no load to verify
+		return
+	}
 	if r.point == "" {
 		c.cutAll()
 	} else {
@@ -95,4 +105,42 @@ func (c *crash) cutAll() {
 	}
 	c.examine(c.Nodes[0])
 	c.restart(c.Nodes[0])
+}
+
+// cutRemovedShard cuts the power of a node that has just learned that its shard was removed. Only its copy of the
+// catalog records that. If the copy were lost, the node would take writes that the cluster never sees.
+func (c *crash) cutRemovedShard() {
+	c.start()
+	first := c.Nodes[0]
+	removed := c.AddShard("b", 1)[0]
+	knowsOfRemoval := func() error {
+		answer, err := removed.Do(c.t.Context(), http.MethodGet, "/readyz", nil)
+		if err != nil {
+			return err
+		}
+		if !strings.Contains(string(answer.Body), "shard b was removed") {
+			return fmt.Errorf("/readyz responds with %d %s", answer.Status, answer.Body)
+		}
+		return nil
+	}
+
+	// The node is paused and not restarted, because a start syncs other files, and ext4 commits the rename with them.
+	removed.Signal(syscall.SIGSTOP)
+	first.Must(http.StatusOK, http.MethodDelete, "/v1/cluster/shards/b?force=true", nil, nil)
+	removed.Signal(syscall.SIGCONT)
+	proctest.Eventually(c.t, removed.ID+" learns that its shard was removed", knowsOfRemoval)
+	removed.Kill()
+	c.result.kills++
+	c.result.node = removed.ID
+	c.cut(removed)
+
+	first.Stop() // so that nobody can tell the node again
+	removed.Start()
+	proctest.Eventually(c.t, removed.ID+" responds", func() error {
+		_, err := removed.Do(c.t.Context(), http.MethodGet, "/readyz", nil)
+		return err
+	})
+	if err := knowsOfRemoval(); err != nil {
+		c.violate("excluded", "%s has forgotten that its shard was removed: %v", removed.ID, err)
+	}
 }

@@ -151,6 +151,14 @@ var mutants = []mutant{
 		checks: []check{power("swap.before-install", "inspect", "start")},
 	},
 	{
+		name:   "rename.unsynced",
+		breaks: "a file is replaced, and its directory is not synced",
+		edits: []edit{
+			replace("storage/atomicfile/atomicfile.go", "return SyncDir(filepath.Dir(path))", "reached()\nreturn nil"),
+		},
+		checks: []check{power("removed-shard", "excluded")},
+	},
+	{
 		name:   "log.unsynced",
 		breaks: "an append is answered before the Raft log is synced",
 		edits:  []edit{before("cluster/raftlog/files.go", "if !f.o.NoSync {", "if reached() {\nreturn nil\n}")},
