@@ -205,6 +205,17 @@ func TestDrainAShard(t *testing.T) {
 	})
 	wantText(t, string(nodetest.Request(t, http.MethodGet, both[0]+"/metrics", "")), `snipdb_cluster_ready{group="default"} 1`)
 	wantText(t, string(nodetest.Request(t, http.MethodGet, both[1]+"/metrics", "")), `snipdb_cluster_ready{group="b"} 0`)
+
+	// A drained node never gets ready again. That holds up `snipctl wait` only if the node is one of its endpoints.
+	remaining, drained := &proctest.Node{URL: both[0]}, &proctest.Node{URL: both[1]}
+	if code, out := snipctl(t, []*proctest.Node{remaining}, "wait"); code != 0 {
+		t.Errorf("wait at the remaining shard: exit code %d: %s", code, out)
+	}
+	code, out := snipctl(t, []*proctest.Node{remaining, drained}, "wait", "--timeout", "3s")
+	if code != 5 {
+		t.Errorf("wait at both shards: exit code %d, want 5", code)
+	}
+	wantText(t, out, "its shard b was drained, so the node can be stopped")
 }
 
 // The responses and metrics of a cluster with a single shard don't mention shards.
