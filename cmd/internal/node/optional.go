@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+
+	"github.com/snipdb/snipdb/cluster/embedder"
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/fsm/snapshot"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A released interface can't get another method, so its users look up newer methods by a type assertion, and go without
+// the feature if one is missing. This file asserts at compile time that the node's parts have those methods. It repeats
+// the interfaces that aren't exported; TestOptionalMethodsAreAssertedAtCompileTime keeps the copies equal. Types that
+// the node can't name have their assertions in their own packages.
+
+// What httpapi looks for in its Backend.
+var _ interface {
+	RefreshTokens(ctx context.Context) error
+	DefaultQuota() *command.Quota
+	FormatLevel() uint32
+} = (*backend)(nil)
+
+// What httpapi/internal/query looks for in the Embedders.
+var _ interface {
+	Warning(ctx context.Context, c *snippet.Collection) string
+	CanRead(embedder, text string) bool
+} = (*embedder.Embedders)(nil)
+
+// What httpapi/internal/write looks for in the Embedders.
+var _ interface {
+	FormerDimensions(name string) int
+	KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error)
+	ModelFor(ctx context.Context, c *snippet.Collection) (dimensions int, check func(stored string) error, err error)
+} = (*embedder.Embedders)(nil)
+
+// What httpapi/internal/query looks for in the Reranker. Only a model in the process has a known vocabulary.
+var _ interface {
+	CanRead(text string) bool
+	Readable(text string) string
+} = (*bert.CrossEncoder)(nil)
+
+// What cluster looks for in the reader of a snapshot.
+var _ interface{ SnapshotIndex() uint64 } = (*snapshot.Reader)(nil)
+
+// What cluster/shards looks for in its State, and in the views and searches that it keeps between two RPCs.
+var (
+	_ interface{ DefaultQuota() *command.Quota } = shardState{}
+
+	_ shards.View        = view{}
+	_ shards.LocalSearch = localSearch{}
+)
