@@ -3,6 +3,7 @@ package shards
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -191,8 +192,11 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 	remote.mu.Lock()
 	defer remote.mu.Unlock()
 	out, err := remote.call(ctx, &readRequest{Collection: v.collection, List: in})
-	if err != nil || out.List == nil {
-		return &listResponse{}, err
+	if err != nil {
+		return nil, err
+	}
+	if out.List == nil {
+		return nil, fmt.Errorf("shards: the response of shard %s has no list", shard)
 	}
 	return out.List, nil
 }
