@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file has the methods of Shards that tell of the cluster and its members, and those with which an operator
+// This file has the methods of Shards that describe the cluster and its members, and those with which an operator
 // changes or checks it.
 
 // Name returns the name of this node's shard.

@@ -44,7 +44,7 @@
 // leader starts again. To move a new kind of data, change these places:
 //
 //   - fsm/command: add the command or field to command.proto, and to newFields in level.go with a new format level.
-//     A step is a MigrationStep (shards.go): its Stage is applied by the target alone, and Here and Away form a
+//     A step is a command.MigrationStep: its Stage is applied by the target alone, and Here and Away form a
 //     transaction.
 //   - fsm/moves.go: add a pass that reads the data. fsm/move.go applies it. A new command is dispatched in
 //     fsm/execute.go, and a new mutation in fsm/mutate.go. Check what a prepared part locks (documentsOf in

@@ -97,7 +97,7 @@ func (r *pageReader) read(ctx context.Context) (*feed.Page, error) {
 		// Each shard gets its share of the limit, so that a busy one doesn't hold up the others.
 		shards := len(from.Positions) - i
 		share := (left + shards - 1) / shards
-		// firstCursor has made a new consumer begin in all shards but the first.
+		// A new consumer has a position in all shards but the first, which begins with this read: see firstCursor.
 		begin := r.in.Cursor == nil && p.Collection == 0
 		part, err := r.readShard(ctx, p, begin, share)
 		if err == nil {

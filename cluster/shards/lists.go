@@ -100,6 +100,7 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		q.Limit = max(1, in.Limit-len(out.Documents))
 		// The page must end after From, or the client's cursor would not advance.
 		advanced := follows(*out.End)
+		// Documents that were listed already have used up part of the limit, so scan on to fill the page.
 		shortened := len(fresh) < read && len(out.Documents) < in.Limit
 		if advanced && !shortened {
 			break
