@@ -25,7 +25,7 @@ CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
 
 # The last released version: the newest tag, or this commit as long as there is no tag. A cluster must be able to
 # upgrade from it, and its golden files must not change.
-LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),f7ad437)
+LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),5a00bf7)
 
 # In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
 # other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.
@@ -281,8 +281,7 @@ test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both a
 last-release:
 	@echo $(LAST_RELEASE)
 
-# The golden files say what released versions read and write. No later release may change them. The
-# positional ones were for nodes that no longer fit into a cluster with this version.
+# The golden files say what released versions read and write. No later release may change them.
 GOLDEN = 'cluster/*/testdata/search/*' fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
 
 release: ## test and tag a release: VERSION=v0.1.0
@@ -290,7 +289,7 @@ release: ## test and tag a release: VERSION=v0.1.0
 	@[ -z "$$(git status --porcelain)" ] || { echo "commit your changes first"; exit 1; }
 	@! grep -i 'no version is tagged yet' README.md deploy/manual/UPGRADE.md || \
 		{ echo "correct these lines first"; exit 1; }
-	git diff --exit-code --find-renames=100% --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN) ':!*.positional'
+	git diff --exit-code --find-renames=100% --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN)
 	.ci/run
 	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
 	@echo "now: git push origin $(VERSION)"

@@ -14,7 +14,11 @@ import (
 
 // The releases before the last one. Their clients and their data keep working, but their nodes don't fit into a cluster
 // with these sources.
-const firstRelease, secondRelease = "bb483d4", "8bf4aba"
+const (
+	firstRelease  = "bb483d4"
+	secondRelease = "8bf4aba"
+	thirdRelease  = "f7ad437"
+)
 
 // startRelease starts a cluster of one node that runs the given server. Nodes that are added run these sources.
 func startRelease(t *testing.T, server string) *proctest.Cluster {

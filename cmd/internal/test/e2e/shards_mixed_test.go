@@ -87,9 +87,6 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 			for _, n := range []*proctest.Node{old, current} {
 				got := search(n)
 				gotBody, wantBody := comparableBody(got), comparableBody(want)
-				if old.Binary != "" && strings.Contains(body, "äpfle") { // the last release counts a correction in full
-					gotBody, wantBody = without(gotBody, "relevance"), without(wantBody, "relevance")
-				}
 				if got.Status != want.Status || !reflect.DeepEqual(gotBody, wantBody) {
 					t.Errorf("%s, at %s: %s\ngot  %d %.1500s\nwant %d %.1500s",
 						when, n.ID, body, got.Status, got.Body, want.Status, want.Body)
@@ -109,9 +106,9 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	wantOwnerFeaturesWork(t, current, old)
 }
 
-// A shard that has skipped a release can't be searched or backed up together with one of these sources. Such requests
-// fail, rather than leave a shard out, until its node is upgraded.
-func TestAShardThatIsTwoReleasesBehindFailsClearly(t *testing.T) {
+// A shard of the second release lacks the routes to be searched or backed up together with one of these sources. Such
+// requests fail, rather than leave a shard out, until its node is upgraded.
+func TestAShardThatIsSeveralReleasesBehindFailsClearly(t *testing.T) {
 	skipIfShort(t)
 	server := proctest.Release(t, secondRelease)
 	t.Parallel()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage"
 )
 
 // This file checks ids per owner, quotas, the change feed and purges on data that an earlier release has written.
@@ -180,7 +181,11 @@ func wantOwnerFeaturesWork(t *testing.T, nodes ...*proctest.Node) {
 // neither a feed nor a usage yet. `make upgrade` also runs this with the first release, which takes minutes to compile.
 func TestUpgradeOfAKilledNode(t *testing.T) {
 	skipIfShort(t)
-	servers := map[string]string{"last": proctest.Released(t), secondRelease: proctest.Release(t, secondRelease)}
+	servers := map[string]string{
+		"last":        proctest.Released(t),
+		thirdRelease:  proctest.Release(t, thirdRelease),
+		secondRelease: proctest.Release(t, secondRelease),
+	}
 	t.Parallel()
 	for release, old := range servers {
 		t.Run(release, func(t *testing.T) {
@@ -191,6 +196,8 @@ func TestUpgradeOfAKilledNode(t *testing.T) {
 			n.Start()
 			n.WaitReady()
 			wantOwnerFeaturesWork(t, n)
+			proctest.Eventually(t, "the level has risen", func() error { return hasLevel(n, storage.FormatLevel) })
+			putLargeDocument(n, http.StatusCreated)
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/cmd/internal/test/workload"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage"
 )
@@ -46,6 +48,11 @@ var nextRelease = []struct{ file, old, new string }{
 	{"fsm/exactlyonce.go", "// once runs a command", "var firstNewRow sync.Once\n\n$0"},
 	{"fsm/exactlyonce.go", `"fmt"`, "$0\n\t\"sync\""},
 	{"fsm/format.go", "if len(row) < 2 || row[0] != rowVersion", `if len(row) > 2 && row[0] == 'N' {
+		row = row[2+row[1]:]
+	}
+	$0`},
+	// A slot migration copies these rows to a shard that may have the old level, so it sends the old form.
+	{"fsm/moves.go", "if !storedResultIs(row, isMovedOn) {", `if len(row) > 2 && row[0] == 'N' {
 		row = row[2+row[1]:]
 	}
 	$0`},
@@ -140,7 +147,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 	skipIfShort(t)
 	old, next := proctest.Released(t), proctest.Binary(t, "snipdb")
 	t.Parallel()
-	upgrade(t, old, next, "")
+	upgradeOneShardAndTwo(t, old, next, "")
 }
 
 // The invented release changes the format level, which a real one may not.
@@ -148,99 +155,254 @@ func TestUpgradeToAnInventedRelease(t *testing.T) {
 	skipIfShort(t)
 	old, next := proctest.Binary(t, "snipdb"), buildNext(t)
 	t.Parallel()
-	upgrade(t, old, next, "new row from the next release")
+	upgradeOneShardAndTwo(t, old, next, "new row from the next release")
 }
 
-// upgrade replaces the old server by the next one, node by node and once back again, while clients write. Snapshots are
-// small, so that the releases also send them to each other. In the end, the log of each node must contain newRow.
-func upgrade(t *testing.T, old, next, newRow string) {
-	_, before := versionOf(t, old)
-	nextVersion, after := versionOf(t, next)
-	c := proctest.Start(t, proctest.Options{
-		Args: []string{"--snapshot-log-bytes", "64KiB", "--trailing-log-bytes", "16KiB", "--tick-interval", "1s"},
+// upgradeOneShardAndTwo runs both, because the workload's checkers that compare log indexes need a single shard.
+func upgradeOneShardAndTwo(t *testing.T, old, next, newRow string) {
+	t.Run("one shard", func(t *testing.T) {
+		t.Parallel()
+		startUpgrade(t, old, next, false).run(newRow)
+	})
+	t.Run("two shards", func(t *testing.T) {
+		t.Parallel()
+		startUpgrade(t, old, next, true).run(newRow)
+	})
+}
+
+// rollingUpgrade is a cluster under load whose nodes go from the old server to the next one.
+type rollingUpgrade struct {
+	t         *testing.T
+	old, next string // the paths of the two servers
+	cluster   *proctest.Cluster
+	nodes     []*proctest.Node // the three nodes of the shard "default", and then b1
+	b1        *proctest.Node   // the only node of the shard "b"; nil with one shard
+	load      *workload.Workload
+}
+
+// startUpgrade starts a cluster of the old server, and its clients. Nodes that are added later run that server too.
+func startUpgrade(t *testing.T, old, next string, sharded bool) *rollingUpgrade {
+	args := []string{"--tick-interval", "1s"}
+	clients := workload.Options{Rate: 100, Mix: workload.Everything, Shards: true}
+	if !sharded {
+		// With so short a log, the releases send each other snapshots. It would slow a slot migration down too much.
+		args = append(args, "--snapshot-log-bytes", "64KiB", "--trailing-log-bytes", "16KiB")
+		clients = workload.Options{Rate: 300, Mix: workload.OnceHeavy}
+	}
+	u := &rollingUpgrade{t: t, old: old, next: next}
+	u.cluster = proctest.Start(t, proctest.Options{
+		Args: args,
 		NodeArgs: func(n *proctest.Node) []string {
 			n.Binary = old
 			return nil
 		},
 	})
-	writeOldCollection(c.Nodes[0])
-	load := workload.New(t, c.Nodes, workload.Options{Rate: 300, Mix: workload.OnceHeavy})
-	load.Start()
-	replace := func(n *proctest.Node, binary string) {
-		t.Helper()
-		n.Stop()
-		load.WaitWrites(50)
-		n.Binary = binary
-		n.Start()
-		n.WaitReady()
-		load.WaitWrites(50)
+	if sharded {
+		u.b1 = u.cluster.AddShard("b", 1)[0]
 	}
-	replace(c.Nodes[0], next)
-	replace(c.Nodes[0], old)
-	replace(c.Nodes[0], next)
-	replace(c.Nodes[1], next)
-	for _, n := range c.Nodes {
-		if status, err := n.Status(); err != nil || status.FormatLevel != before {
-			t.Fatalf("%s: one node has the old release, so the format level must be %d: %+v, %v", n.ID, before, status, err)
+	u.nodes = slices.Clone(u.cluster.Nodes)
+	writeOldCollection(u.nodes[0])
+	u.load = workload.New(t, u.nodes, clients)
+	u.load.Start()
+	return u
+}
+
+// run upgrades node by node. While the releases are mixed, a single shard takes a node back, and several shards move
+// slots. In the end, the log of each node must contain newRow.
+func (u *rollingUpgrade) run(newRow string) {
+	t := u.t
+	_, levelBefore := versionOf(t, u.old)
+	nextVersion, levelAfter := versionOf(t, u.next)
+	n1, n2, n3 := u.nodes[0], u.nodes[1], u.nodes[2]
+
+	u.replace(n1, u.next)
+	u.replace(n2, u.next)
+	if u.b1 == nil {
+		u.replace(n1, u.old)
+		u.replace(n1, u.next)
+	} else {
+		u.replace(u.b1, u.next)
+		u.useMixedShards(n3)
+	}
+	for _, n := range []*proctest.Node{n1, n2, n3} {
+		if err := hasLevel(n, levelBefore); err != nil {
+			t.Fatalf("%s still runs the old release, but %v", n3.ID, err)
 		}
 	}
-	wantUsageOfARecount(t, c.Nodes[0])
-	if before < command.StagingLevel {
-		putLargeDocument(c.Nodes[0], http.StatusRequestEntityTooLarge)
-		c.Nodes[0].Must(http.StatusNotFound, http.MethodGet, largeDocument+"?consistency=linearizable", nil, nil)
-	}
-	replace(c.Nodes[2], next)
-	for _, n := range c.Nodes {
+	wantUsageOfARecount(t, n1)
+	putLargeDocument(n1, http.StatusCreated)
+
+	u.replace(n3, u.next)
+	for _, n := range u.nodes {
 		proctest.Eventually(t, n.ID+" has the new format", func() error {
-			if status, err := n.Status(); err != nil || status.FormatLevel != after {
-				return fmt.Errorf("status %+v, %v", status, err)
-			}
 			if !strings.Contains(n.Log(), newRow) {
 				return errors.New("it has written no row of the new form")
 			}
-			return nil
+			return hasLevel(n, levelAfter)
 		})
 	}
-	load.Finish(30 * time.Second)
-	for _, v := range load.Verify(c.Nodes...).Violations {
+	u.load.Finish(30 * time.Second)
+	for _, v := range u.load.Verify(u.nodes...).Violations {
 		t.Error(v)
 	}
-	putLargeDocument(c.Nodes[2], http.StatusCreated)
-	wantOwnerFeaturesWork(t, c.Nodes...)
-	(&feedMirror{collection: "/v1/collections/" + workload.Registers}).catchUp(t, c.Nodes[1])
+	putLargeDocument(n3, http.StatusOK)
+	wantOwnerFeaturesWork(t, u.nodes...)
+	(&feedMirror{collection: "/v1/collections/" + workload.Registers}).catchUp(t, n2)
 	var report wire.Consistency
-	c.Nodes[0].Must(http.StatusOK, http.MethodPost, "/v1/cluster/consistency", nil, &report)
+	n1.Must(http.StatusOK, http.MethodPost, "/v1/cluster/consistency", nil, &report)
 	if report.Verdict != wire.StateAgreed {
 		t.Errorf("the nodes have different states: %+v", report)
 	}
-	if before == after {
+
+	n2.Stop()
+	n2.Binary = u.old
+	n2.Start()
+	if levelAfter == levelBefore {
+		// Without a new level, a node can go back even after the upgrade has finished.
+		n2.WaitReady()
+		wantUsageOfARecount(t, n2)
 		return
 	}
-
-	back, joining := c.Nodes[1], c.AddNode("n4")
-	back.Stop()
-	back.Binary = old
-	for _, n := range []*proctest.Node{back, joining} {
-		n.Start()
-		proctest.Eventually(t, n.ID+" says which release to install", func() error {
-			if !strings.Contains(n.Log(), "install "+nextVersion) {
-				return errors.New("it doesn't")
-			}
-			return nil
-		})
+	joining := u.cluster.AddNode("n4")
+	joining.Start()
+	for _, n := range []*proctest.Node{n2, joining} {
+		n.WaitLog("install " + nextVersion)
 	}
-	if back.Wait() == nil {
+	if n2.Wait() == nil {
 		t.Error("the old release ended without an error")
 	}
 }
 
-const largeDocument = "/v1/collections/large/docs/book"
+// replace restarts a node with another server.
+func (u *rollingUpgrade) replace(n *proctest.Node, server string) {
+	u.t.Helper()
+	n.Stop()
+	if u.b1 == nil { // the node misses so many writes that it needs a snapshot
+		u.load.WaitWrites(50)
+	}
+	n.Binary = server
+	n.Start()
+	n.WaitReady()
+	u.load.WaitWrites(50)
+}
 
-// putLargeDocument writes a document that is larger than a log entry, which needs command.StagingLevel.
+// useMixedShards backs up and moves slots while b1 runs the next server, and the shard "default" both. oldNode is a
+// node of that shard with the old server.
+//
+// A shard's leader moves its slots. The shards b and c have one node each, so it is certain which release is the source
+// and which the target. The shard "default" takes part in both migrations too, with followers of the other release.
+func (u *rollingUpgrade) useMixedShards(oldNode *proctest.Node) {
+	t := u.t
+	since := u.load.History.Now()
+	u.writeAndSearchAllShards(oldNode, u.b1)
+	for _, coordinator := range []*proctest.Node{oldNode, u.b1} {
+		u.backUpBothShards(coordinator)
+	}
+
+	c1 := u.cluster.AddShard("c", 1)[0]
+	slotsWithC := u.slotsOfB()
+	if slotsWithC >= 128 || u.b1.Metric(movedDocuments) == 0 {
+		t.Fatalf("the next release has moved nothing to the old one: %+v", shardsOf(t, u.b1))
+	}
+	u.writeAndSearchAllShards(c1, u.b1)
+
+	u.b1.Must(http.StatusNoContent, http.MethodPost, "/v1/cluster/shards/c/drain", nil, nil)
+	for _, n := range u.nodes {
+		waitShard(t, n, "c", wire.ShardDrained)
+	}
+	if u.slotsOfB() <= slotsWithC || c1.Metric(movedDocuments) == 0 {
+		t.Fatalf("the old release has moved nothing to the next one: %+v", shardsOf(t, u.b1))
+	}
+	c1.Stop()
+	u.writeAndSearchAllShards(oldNode, u.b1)
+
+	// The checkers prove nothing about calls that the clients have not made.
+	for _, kind := range []string{workload.KindPairWrite, workload.KindPairRead, workload.KindSearch} {
+		u.waitForCalls(kind, since)
+	}
+}
+
+const movedDocuments = "snipdb_shards_moved_documents_total"
+
+func (u *rollingUpgrade) slotsOfB() int {
+	shards := shardsOf(u.t, u.b1)
+	return shards[slices.IndexFunc(shards, func(s wire.ShardStatus) bool { return s.Name == "b" })].Slots
+}
+
+// writeAndSearchAllShards has each of two nodes coordinate a batch that spans all shards, and the other one a search
+// for its documents. The workload's searches name an owner, so each of them goes to a single shard.
+func (u *rollingUpgrade) writeAndSearchAllShards(first, second *proctest.Node) {
+	t := u.t
+	t.Helper()
+	const collection, documents = "spread", 32
+	for _, nodes := range [][2]*proctest.Node{{first, second}, {second, first}} {
+		writer, reader := nodes[0], nodes[1]
+		word := fmt.Sprint("word", u.load.History.Now())
+		var batch []wire.Operation
+		for i := range documents {
+			doc := &wire.DocumentInput{Snippets: []wire.SnippetInput{{Content: word}}}
+			batch = append(batch, wire.Operation{Op: wire.OpPutDoc, ID: fmt.Sprint("d", i), Doc: doc})
+		}
+		if _, _, err := u.load.Admin.Batch(t.Context(), collection, batch, client.OnEndpoint(writer.URL)); err != nil {
+			t.Fatalf("a batch at %s: %v", writer.ID, err)
+		}
+		found, _, err := u.load.Admin.Search(t.Context(), collection, wire.SearchInput{Text: word, Limit: new(100)},
+			client.OnEndpoint(reader.URL), client.WithConsistency(client.Linearizable()))
+		if err != nil {
+			t.Fatalf("a search at %s: %v", reader.ID, err)
+		}
+		if len(found.Hits) != documents {
+			t.Errorf("%s finds %d of the %d documents from %s", reader.ID, len(found.Hits), documents, writer.ID)
+		}
+	}
+}
+
+// backUpBothShards has a node coordinate a backup, and verifies that both shards can be restored from it.
+func (u *rollingUpgrade) backUpBothShards(coordinator *proctest.Node) {
+	t := u.t
+	t.Helper()
+	store := filepath.Join(t.TempDir(), "store")
+	made := backupTask(t, []*proctest.Node{coordinator}, store, "create").Backups
+	if len(made) != 2 || made[0].Shard == made[1].Shard || made[0].Set != made[1].Set {
+		t.Fatalf("%s has made the backups %+v", coordinator.ID, made)
+	}
+	backupTask(t, []*proctest.Node{u.b1}, store, "verify")
+}
+
+// waitForCalls waits until several calls of a kind have begun after a time of the history, and have succeeded.
+func (u *rollingUpgrade) waitForCalls(kind string, since int64) {
+	u.t.Helper()
+	const enough = 10
+	proctest.Eventually(u.t, "the clients make calls of the kind "+kind, func() error {
+		succeeded := 0
+		for _, o := range u.load.History.Ops() {
+			if o.Kind == kind && o.Call > since && o.Outcome == workload.OK {
+				succeeded++
+			}
+		}
+		if succeeded < enough {
+			return fmt.Errorf("%d have succeeded", succeeded)
+		}
+		return nil
+	})
+}
+
+func hasLevel(n *proctest.Node, level uint32) error {
+	status, err := n.Status()
+	if err != nil {
+		return err
+	}
+	if status.FormatLevel != level {
+		return fmt.Errorf("%s has format level %d; want %d", n.ID, status.FormatLevel, level)
+	}
+	return nil
+}
+
+// putLargeDocument writes a document that is larger than a log entry, and is therefore staged in chunks.
 func putLargeDocument(n *proctest.Node, wantStatus int) {
 	var doc wire.DocumentInput
 	for range 160 {
 		doc.Snippets = append(doc.Snippets, wire.SnippetInput{Content: strings.Repeat("word ", 3200)})
 	}
-	n.Must(wantStatus, http.MethodPut, largeDocument, doc, nil)
+	n.Must(wantStatus, http.MethodPut, "/v1/collections/large/docs/book", doc, nil)
 }
