@@ -117,7 +117,9 @@ func (c *change) checkMissingDocument(id string) error {
 	if entry.Owner.IsZero() {
 		return wrongShard
 	}
-	// A Finish may have written an entry that its Prepare didn't see, and must still do what Prepare has reported.
+	// A Finish may meet an entry that its Prepare didn't. Suppose that the part creates the document and deletes it
+	// twice, with MissingOk. If the shard has reached entryMovedLevel since Prepare, the creation may write an entry
+	// (keepEarlyEntry) that it didn't write then. The document exists nowhere, and a redirect would violate X3.
 	if c.sharding.finishing {
 		return nil
 	}
@@ -175,9 +177,9 @@ func (c *change) checkTargetSlot(m *command.Mutation) error {
 	if id == "" || c.sharding.finishing {
 		return nil
 	}
+	targetSlot := c.targetSlot(id)
 	// A released id gets a new document, and nothing new is created in a leaving slot. So none of the exceptions for
 	// leaving slots below applies to it.
-	targetSlot := c.targetSlot(id)
 	if c.where.GetIdReleased() {
 		return c.wrongShard(targetSlot, c.where.GetMove())
 	}

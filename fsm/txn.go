@@ -428,7 +428,12 @@ func (x *execution) txnOperation(o *command.TxnOperation) (*command.Result, erro
 		// New documents get revisions above this one, also those that addRemainingIDEntries adds for this shard.
 		refused.current = max(refused.current, x.revision)
 	case refused.current == r.GetIndex():
-		refused.current = x.at.Index // an earlier operation of the batch made that revision
+		// An earlier operation of the batch made that revision, and it was rolled back. The HTTP API hides such a
+		// revision, and recognizes it by being equal to the result's index, so replace it with this entry's.
+		//
+		// This misses a participant whose revision base isn't 0, and the client then sees a revision that never
+		// existed. The result is stored, so changing the comparison needs a new format level.
+		refused.current = x.at.Index
 	}
 	return nil, refused
 }
