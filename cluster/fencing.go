@@ -158,7 +158,7 @@ func (s *fencingState) compareCluster(other wire.Identity) (next *successor, not
 		winner.Lineage = own.WithNewest(other.ClusterID)
 		return &winner, false
 	}
-	// The old cluster has a leader, but has been without one since the recovery, so it loses. A node that knows no
+	// The old cluster has a leader now, but can't show one since before the recovery, so it loses. A node that knows no
 	// leader proves nothing, because other members may know more.
 	if other.LedMs >= 0 {
 		s.replacedOld.Store(true)

@@ -3,8 +3,8 @@ package command
 import "iter"
 
 // Packages fsm and cluster/shards exchange the structs in this file, and may not import each other. Each of the two
-// defines a type of its own on them. Those types are released, and apidiff takes an alias in their place for an
-// incompatible change.
+// declares its own type with the struct as the underlying type. These can't be aliases, because they are released and
+// apidiff would report an incompatible change.
 
 // TxnPart is a participant's part of a cross-shard transaction, between Prepare and Finish.
 type TxnPart struct {
@@ -21,8 +21,7 @@ type MigrationStep struct {
 	// reads the source's view, which must still be open.
 	Stage iter.Seq2[*Command, error]
 	// Here, in the target, and Away, in the source, form a cross-shard transaction whose commit record is in the
-	// target.
-	// They are nil if the step consists of Stage alone.
+	// target. They are nil if the step consists of Stage alone.
 	Here, Away *Mutation
 	// Documents and Bytes count what the step moves.
 	Documents, Bytes int
