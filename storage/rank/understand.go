@@ -100,31 +100,9 @@ func (c *Clues) add(other Clues) {
 	for term, n := range other.Turns {
 		c.Turns[term] += n
 	}
-	c.FirstMs = earlier(c.FirstMs, other.FirstMs)
-	c.LastMs = later(c.LastMs, other.LastMs)
-	c.YearMs = later(c.YearMs, other.YearMs)
-}
-
-// earlier returns the earlier of two times. A nil one doesn't count.
-func earlier(a, b *int64) *int64 {
-	if a == nil {
-		return b
-	}
-	if b != nil && *b < *a {
-		return b
-	}
-	return a
-}
-
-// later returns the later of two times. A nil one doesn't count.
-func later(a, b *int64) *int64 {
-	if a == nil {
-		return b
-	}
-	if b != nil && *b > *a {
-		return b
-	}
-	return a
+	c.FirstMs = dates.Earlier(c.FirstMs, other.FirstMs)
+	c.LastMs = dates.Later(c.LastMs, other.LastMs)
+	c.YearMs = dates.Later(c.YearMs, other.YearMs)
 }
 
 // Understanding is what the text of a search says besides its words.

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"github.com/snipdb/snipdb/storage/internal/dates"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -20,8 +21,8 @@ func (x *searcher) within(created snippet.Period, fn func(w *searcher) error) er
 		narrowed.written = created
 	} else {
 		// Intersect the period with the query's own.
-		q.CreatedSince = later(q.CreatedSince, created.Since)
-		q.CreatedBefore = earlier(q.CreatedBefore, created.Before)
+		q.CreatedSince = dates.Later(q.CreatedSince, created.Since)
+		q.CreatedBefore = dates.Earlier(q.CreatedBefore, created.Before)
 	}
 	// The filter is narrower, so what x knows about its own doesn't apply.
 	narrowed.selected = nil
@@ -45,28 +46,6 @@ func (x *searcher) within(created snippet.Period, fn func(w *searcher) error) er
 	return err
 }
 
-// earlier returns the earlier of two times. A nil one doesn't count.
-func earlier(a, b *int64) *int64 {
-	if a == nil {
-		return b
-	}
-	if b != nil && *b < *a {
-		return b
-	}
-	return a
-}
-
-// later returns the later of two times. A nil one doesn't count.
-func later(a, b *int64) *int64 {
-	if a == nil {
-		return b
-	}
-	if b != nil && *b > *a {
-		return b
-	}
-	return a
-}
-
 // newest returns when the newest document of the searched owners was written, or nil if they have none. Documents
 // that are dated in the future don't count.
 func (x *searcher) newest() (newestMs *int64, err error) {
@@ -80,7 +59,7 @@ func (x *searcher) newest() (newestMs *int64, err error) {
 			return nil, err
 		}
 		if ok {
-			newestMs = later(newestMs, &ms)
+			newestMs = dates.Later(newestMs, &ms)
 		}
 	}
 	return newestMs, nil

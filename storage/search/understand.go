@@ -3,6 +3,7 @@ package search
 import (
 	"context"
 
+	"github.com/snipdb/snipdb/storage/internal/dates"
 	"github.com/snipdb/snipdb/storage/internal/speaker"
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/rank"
@@ -71,8 +72,8 @@ func (x *searcher) created(p snippet.Period) (firstMs, lastMs *int64, err error)
 			return nil, nil, err
 		}
 		if ok {
-			firstMs = earlier(firstMs, &first)
-			lastMs = later(lastMs, &last)
+			firstMs = dates.Earlier(firstMs, &first)
+			lastMs = dates.Later(lastMs, &last)
 		}
 	}
 	return firstMs, lastMs, nil

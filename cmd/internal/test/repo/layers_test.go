@@ -60,7 +60,7 @@ var mayImport = map[string][]string{
 	"storage/internal/docindex":    {"storage/snippet", "storage/internal/bitset"},
 	"storage/internal/rowcache":    {},
 	"storage/search": {
-		"storage/internal/searchqueue",
+		"storage/internal/searchqueue", "storage/internal/dates",
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
 		"storage/internal/vectorcache", "storage/internal/bitset", "storage/internal/speaker",
 	},
