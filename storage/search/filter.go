@@ -36,8 +36,12 @@ func (x *searcher) unresolved() bool { return x.selected == nil && x.filtered() 
 
 // mayFind resolves the filter if that is quick, and returns false if it is then known to keep no snippet.
 func (x *searcher) mayFind() (bool, error) {
+	if !x.filtered() {
+		return true, nil
+	}
+	// If the searched owners have no snippets, any filter keeps none, so it needn't be resolved.
 	if x.counts.Snippets <= 0 {
-		return !x.filtered(), nil
+		return false, nil
 	}
 	err := x.resolve(false)
 	return x.selected == nil || !x.selected.empty(), err
