@@ -508,6 +508,7 @@ func (c *coordinator) traits(hit Scored) (Traits, error) { return c.hits[hit.Num
 
 func (c *coordinator) Created(hit Scored) (int64, error) { return c.hits[hit.Number].CreatedMs, nil }
 
+// Written returns 0 in a search without RecencyMs, whose boost doesn't depend on the age of a hit.
 func (c *coordinator) Written(hit Scored) (int64, error) { return c.hits[hit.Number].WrittenMs, nil }
 
 func (c *coordinator) Newest() (*int64, error) { return c.totals.NewestMs, nil }

@@ -175,8 +175,8 @@ func (s *Side) weighVector(distance func(score float64) float64, embedded float6
 	}
 	nearest := distance(s.Best[0].Score)
 	last := distance(s.Best[len(s.Best)-1].Score)
-	// The distance of an exact match is 0, and can't be the divisor. So the divisors are shifted to begin at least,
-	// which keeps the best margin within maxVectorMargin.
+	// A margin is divided by the hit's distance, which is 0 for an exact match. So all divisors are raised by the same
+	// amount, until the best hit's margin is at most maxVectorMargin. least is the divisor of that hit.
 	least := max(nearest, (last-nearest)/maxVectorMargin)
 	s.Margin = func(score float64) float64 {
 		// An approximate search may have missed a vector that is nearer than its best.

@@ -308,7 +308,7 @@ func (r *Ranking) diversify(hits []Scored) ([]Scored, error) {
 			}
 		}
 		relevance := func(hit Scored) float64 { return hit.Score }
-		// Diversify subtracts cosines from the scores, so other scores are scaled to a like range first.
+		// Diversify subtracts cosines from the scores, so other scores are scaled to a similar range first.
 		scoresAreCosines := r.Search.Mode == snippet.ByVector && r.Metric == snippet.Cosine && !r.Search.PrefersTime()
 		if !scoresAreCosines {
 			relevance = Relative(block)

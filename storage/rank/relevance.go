@@ -79,7 +79,7 @@ func DatedRelevance(score, highest, ofDate float64, snippets int64, period snipp
 	return TextRelevance(score, highest-ofDate+float64(word*text.Saturation), snippets)
 }
 
-// highestIDF is about the IDF of a word that none of so many snippets has.
+// highestIDF is about the IDF of a word that no snippet has, given the number of snippets.
 func highestIDF(snippets int64) float64 { return portable.Log(1 + 2*float64(max(snippets, 1))) }
 
 // distance returns a function that converts a similarity by the collection's metric to a distance from the query's

@@ -170,7 +170,7 @@ func (r *Ranking) isAnswered(hits []Scored) (bool, error) {
 	if len(r.Understanding.dates) == 0 || len(hits) == 0 {
 		return false, nil
 	}
-	for _, hit := range hits[:Tied(hits)] { // which of tied hits comes first depends on the shards
+	for _, hit := range hits[:Tied(hits)] { // all that are tied for best, because their order depends on the shards
 		traits, err := r.Traits(hit)
 		if err != nil {
 			return false, err

@@ -118,14 +118,14 @@ type Understanding struct {
 	twoVectors bool
 }
 
-// Understand returns what the text of a search names among so many snippets, and the search to run: q, or a copy that
-// has the period as Around.
+// Understand returns what the text of a search names, and the search to run: q, or a copy that has the period as
+// Around. snippets is the number of searched snippets.
 func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *snippet.Search) {
 	u := Understanding{twoVectors: q.HasTwoVectors()}
 	speakers, rest := speaker.Named(q.Text, c.Turns, snippets)
 	if len(speakers) > 0 {
 		u.Speakers = speakers
-		// With several names, or with "I" as in "What did I tell Ana?", it is open who has said the answer.
+		// With several names, or with "I" as in "What did I tell Ana?", the answer may be in anybody's turn.
 		if len(speakers) == 1 && !speaker.IsAboutAsker(q.Text) {
 			u.speaker = speakers[0]
 			u.subject = subjectOf(rest, "")

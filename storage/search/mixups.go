@@ -22,7 +22,7 @@ func (x *searcher) relevance(number uint64) (float64, error) {
 	if err != nil || !x.queryNames.MixedUpIn(content) {
 		return relevance, err
 	}
-	// It is no mix-up if the title has the query's name. The title costs another read, so it is checked second.
+	// It isn't a mix-up if the title has the query's name. The title costs another read, so it is checked second.
 	title, err := x.title(number)
 	if err != nil {
 		return relevance, err

@@ -2,7 +2,7 @@ package search
 
 import "github.com/snipdb/snipdb/storage/internal/searchqueue"
 
-// defaultPermits bounds the searches of the process whose Sources have no Permits.
+// defaultPermits is the queue that all searches of the process share if their Sources have no Permits.
 var defaultPermits = searchqueue.Ranking.New(nil)
 
 // permit is a search's right to rank (searchqueue.Ranking).

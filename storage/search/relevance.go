@@ -76,7 +76,7 @@ func (x *searcher) cosine(number uint64) (cosine float64, ok bool, err error) {
 	if x.query == nil || x.coll.Metric == snippet.Cosine {
 		return x.similarity(number)
 	}
-	// With another metric the similarity is no cosine, so the stored vector is needed.
+	// With another metric the similarity isn't a cosine, so the stored vector is needed.
 	v, err := x.vectorOf(number)
 	if err != nil || v == nil {
 		return 0, false, err

@@ -37,7 +37,7 @@ func Begin(ctx context.Context, from Sources, coll string, q *snippet.Search) (S
 			// The vectors were loaded from a newer state than the view, often because this search asked for them.
 			staleVectors++
 		case errors.Is(err, textindex.ErrStale):
-			// The text index has moved on since the view was opened. The next view will match it.
+			// The text index has changed since the view was opened, so try again with a newer view.
 		default:
 			return Search{x}, err
 		}

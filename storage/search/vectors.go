@@ -216,7 +216,7 @@ func (x *searcher) bestOf(matches []vector.Match, want int, before []rank.Scored
 }
 
 // rescore computes the ranking scores of sorted matches, and keeps the best want that may follow the hits in before.
-// It stops at the first match whose bound is too low for that, and then done is true: later matches have lower bounds.
+// It stops at the first match that can't score high enough, and then done is true: no later match can either.
 func (x *searcher) rescore(matches []vector.Match, want int, before []rank.Scored) (
 	top *rank.Top, done bool, err error,
 ) {
@@ -229,7 +229,7 @@ func (x *searcher) rescore(matches []vector.Match, want int, before []rank.Score
 		taken[hit.Number] = true
 	}
 	for _, m := range matches {
-		highest := m.Bound // that rankingScore can return
+		highest := m.Bound // the most that rankingScore can return for this match
 		if x.quantized {
 			highest = max(m.Score, x.minSimilarity())
 		}

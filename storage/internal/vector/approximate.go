@@ -18,7 +18,7 @@ import (
 
 // Effort says how hard an approximate search tries.
 type Effort struct {
-	// deviations is the width of the confidence interval: a vector is a candidate if its estimate is at most so many
+	// deviations is the width of the confidence interval: a vector is a candidate if its estimate is at most this many
 	// standard errors below the k-th best score.
 	deviations float32
 	// margin is the share of the index's margin that the search uses (prober.threshold).
@@ -187,7 +187,7 @@ func (p *prober) begin(s *Search, k int, effort Effort) bool {
 }
 
 func (p *prober) release() {
-	// The next search needs a clear bitmap. Clearing only the marked rows doesn't cost more in a larger set.
+	// The next search needs a clear bitmap. Only the marked rows are cleared, because the set may be large.
 	for _, row := range p.marked {
 		p.rescored[row/8] = 0
 	}

@@ -233,8 +233,8 @@ func (c *Cache) startIndexing(
 		set.indexStored = set.indexStored && isExtension
 		c.account(set)
 		c.shrink()
-		// Rows were added during the build, so an extension may be due. But if shrink has just dropped the index,
-		// building it again would never end.
+		// If rows were added during the build, an extension may be due. There is nothing to extend if the build has
+		// failed, or if shrink has just dropped the index.
 		if set.index != nil {
 			c.maintainIndex(set, false)
 		}

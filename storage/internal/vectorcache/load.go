@@ -80,7 +80,7 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 		defer c.mu.Unlock()
 		delete(c.loads, key)
 		c.used -= bytes
-		if errors.Is(err, errPurged) { // no failure: the searches that wait start again, with a new load
+		if errors.Is(err, errPurged) { // not a failure: the waiting searches start again, with a new load
 			err = nil
 		}
 		if spilled && err != nil { // until the next try, searches read the stored vectors
