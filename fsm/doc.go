@@ -43,31 +43,31 @@
 //
 // # A new field of a document
 //
-// The field is part of snippet.Document, which package storage stores, and of the commands, which
-// needs a new format level (see package command). In this package:
-//
 //   - document.go: validateDocument checks it, putDocument and patchDocument set it, and
 //     documentResult returns it. Below the new level, they must do exactly what they did before.
 //   - A migration copies a document field by field, and silently loses one that is left out:
 //     pass.document in moves.go sends it, and moveDocument in move.go stores it.
 //   - If it holds users' content, purgeResult (purge.go) must clear it from stored results, and
-//     whatStays (purge_scan.go) must compare it. It counts against quotas through
-//     snippet.Document.HeaderBytes.
-//
-// RenewedMs and ExpiresMs are examples to search for.
+//     whatStays (purge_scan.go) must compare it.
 //
 // # A new step in a slot's migration
 //
-// Package cluster/shards drives a migration: it calls View.Moves in the old shard, and runs the
-// steps that it gets. Moves scans in phases: id index entries, documents, idempotency keys.
+// View.Moves scans the old shard in phases: id index entries, documents, idempotency keys. Rows
+// that follow from the documents need no step: moveDocument builds an owner's usage and the change
+// feed again. For other rows, the phase of the id index entries is the example to follow.
 //
 //   - moves.go: add a constant for the phase. A phase that scans collections goes before keyPass,
-//     and gets a branch in pass.scanCollection. Its steps either fill MoveAway and MoveHere, which
-//     are one transaction, or yield commands for the new shard in Stage, as pass.keys does.
-//   - move.go applies them. A new command needs a case in execution.command (execute.go), and a
-//     new mutation one in execution.mutate (mutate.go). Package command lists what else they need.
-//   - txn.go: documentsOf must return the ids that the old shard's part changes, so that they are
-//     locked until Finish.
+//     and gets a branch in pass.scanCollection. View.Moves must return its steps. An owner's row
+//     is in the slot of command.OwnerKey.
+//   - move.go: moveAway deletes the row, and must refuse if it has changed since the scan. moveHere
+//     stores it, unless a recovered shard sends an older one. A new command needs a case in
+//     execution.command (execute.go), and a new mutation one in execution.mutate (mutate.go).
+//   - The scan runs once, so a row that is created behind it is lost. Every write of such a row
+//     must call wrongShard (shard.go) if the row isn't here, as checkOwnerIsHere (place.go) does.
+//     execution.mutate checks the slot only for mutations of one document.
+//   - txn.go: newPart must lock the row until Finish, and its writes must call checkUnlocked.
+//     documentsOf returns the ids that get a lock.
+//   - If the row goes with its owner's documents, delete it in deleteOwner (collection.go).
 //   - shard.go: setSlots runs when a migration begins and ends, and checkAvailable says which
 //     mutations a closed shard accepts.
 package fsm

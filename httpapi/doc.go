@@ -9,25 +9,26 @@
 //
 // # A new field of a document
 //
-//  1. Add it to the structs of package wire.
-//  2. Validate it and put it into the command, in package internal/write. Imports and uploads take the same path.
-//  3. Return it. renderDocument and renderResultDocument in render.go fill wire.Document, after a read and after a
+//  1. Return it. renderDocument and renderResultDocument in render.go fill wire.Document, after a read and after a
 //     write, and search.go fills wire.Hit. Reads and searches don't use encoding/json, so also add the field to
-//     appendDocument and appendHit in json.go, and to their test.
-//  4. Export it, in exportLine (content.go), or an export and import would lose it. isOlderSnipctl shows how to keep it
-//     from a client that would refuse its own export. Package importer lists the fields of an export in
-//     fields.isNative.
-//  5. Copy it where package qdrant rewrites a document. Package internal/julep has Julep's fixed set of fields.
-//  6. Update openapi.json: go test ./httpapi -run OpenAPI -update.
-//  7. Add it to the clients. The Go client uses package wire, and needs no change. Python has _data.py and
-//     _collection.py in clients/python/src/snipdb. TypeScript has index.d.ts and collection.js in
-//     clients/typescript/src, from which build.sh generates cjs. The console shows documents in console/document.js.
+//     appendDocument and appendHit in json.go, and to the document in json_test.go.
+//  2. Export it, in exportLine (content.go), or an export and import would lose it. isOlderSnipctl only tells apart the
+//     releases before and after renewed_at, and a snipctl that doesn't know a field can't import its own export.
+//     Package importer lists the fields of an export in fields.isNative.
+//  3. Add it to the clients. The Go client uses package wire, and needs no change. The other two put a whole document
+//     again when an update changes its text, and lose a field that they don't copy.
+//     In clients/python/src/snipdb, see _data.py, and in _collection.py the sets of field names, put, _input, and the
+//     copies in _change and _line. In clients/typescript/src, see index.d.ts and the copy in #change (collection.js);
+//     build.sh then generates cjs. The console has console/api.js and document.js.
+//  4. Describe it in deploy/manual: CONCEPTS.md, API.md, and the table of format levels in UPGRADE.md.
+//
+// Package internal/julep has Julep's fixed set of fields, and needs no change.
 //
 // # A new filter operator
 //
-// Filters pass through the API as JSON, and snippet.ParseFilter parses them, so the server's handlers and the Go and
-// Python clients need no change. These places list operators: the description of the search in openapi.json, which is
-// written by hand; the types in clients/typescript/src/index.d.ts; and the menu in console/filter.js. The packages
-// clients/python-langchain, python-langgraph and python-llamaindex translate their frameworks' operators into ours, as
-// does package qdrant. Add what can be wrong with the operator to testdata/wrong-requests.txt.
+// The handlers and the Go and Python clients need no change. These places list operators: the description of the search
+// in openapi.json, which is written by hand; the types in clients/typescript/src/index.d.ts, from which build.sh
+// generates cjs; and the menu in console/filter.js. The packages clients/python-langchain, python-langgraph and
+// python-llamaindex translate their frameworks' operators into ours. Add what can be wrong with the operator to
+// testdata/wrong-requests.txt.
 package httpapi

@@ -67,31 +67,24 @@
 //	vectorrows.go  the database as internal/vectorcache sees it
 //	filterrows.go  the database as internal/docindex sees it
 //
-// # A new filter operator
-//
-// Nothing changes here, because select.go and fields.go work on any filter. Package snippet lists the places.
-//
 // # A new field of a document
 //
-// Document.RenewedMs is an example to follow. A new field needs a new format level (level.go, fsm/command/DESIGN.md),
-// and must stay zero below it, so that nodes of both releases store the same bytes. In this folder:
+// Document.RenewedMs is an example to follow. The field must stay zero below its format level (level.go), so that nodes
+// of both releases store the same bytes.
 //
-//  1. Add it to snippet.Document, with the JSON option omitzero: nodes send documents to each other as JSON.
-//  2. Add it to DocumentRecord in record.proto, and copy it in DocumentRecord.set and decodeDocument (record.go). The
-//     state checksum, snapshots and backups then cover it.
-//  3. Record its bytes in a golden file of the new level (keys_test.go), and in the table of DESIGN.md if it has rows
+//  1. Add it to DocumentRecord in record.proto, run `make proto`, and copy it in DocumentRecord.set and decodeDocument
+//     (record.go). The state checksum then covers it.
+//  2. Record its bytes in a golden file of the new level (keys_test.go), and in the table of DESIGN.md if it has rows
 //     of its own.
-//  4. Only if documents are listed or selected by it: give its listing a kind in keys.go, and keep the rows in
+//  3. Only if documents are listed or selected by it: give its listing a kind in keys.go, and keep the rows in
 //     PutDocument and DeleteDocument (batch_docs.go). Read them in list.go, with cursor.go, or in candidateIDs
-//     (select.go). The packages snippet and internal/docindex say what a selector needs there.
+//     (select.go).
 //
-// These other packages copy a document field by field, and silently drop a field that they don't know:
+// # A new step in a slot's migration
 //
-//   - fsm/command has it in the command PutDocument, with its format level, and perhaps in a write's result.
-//   - fsm sets it when a document is written, and carries it in both directions of a slot migration.
-//   - cluster/internal/searchrpc and searchpb carry it in the hits of a search across shards.
-//   - httpapi parses it (internal/write) and renders it, with its form in httpapi/wire and openapi.json. An export must
-//     have it too, or an import loses it.
+// A new kind of row needs a key in keys.go, a line in the table of DESIGN.md, and a scan in moving.go that can go on
+// from a cursor, like View.EachIDEntry. Make it a kind of listing: Batch.DeleteCollection and the state checksum then
+// cover it.
 package storage
 
 import _ "github.com/snipdb/snipdb/storage/requires-gcc-and-rocksdb-7.8" // says so if they are missing

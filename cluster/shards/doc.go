@@ -28,7 +28,7 @@
 //   - router: takes a client's write to its shards (propose*.go, plan*.go).
 //   - migrator: starts migrations and moves the data (migrate*.go).
 //
-// # Adding a step to a slot's migration
+// # A new step in a slot's migration
 //
 // A migration goes through these stages:
 //
@@ -41,27 +41,26 @@
 //  4. The source reports the end of its scan with a poll, and completeMigration gives the slots to their targets.
 //
 // Work that is done once before or after the scan belongs in migrator.migrate. It must be safe to repeat, because a new
-// leader starts again. To move a new kind of data, change these places:
+// leader starts again. Package fsm reads and applies a new kind of data. In this package:
 //
-//   - fsm/command: add the command or field to command.proto, and to newFields in level.go with a new format level.
-//     A step is a command.MigrationStep: its Stage is applied by the target alone, and Here and Away form a
-//     transaction.
-//   - fsm/moves.go: add a pass that reads the data. fsm/move.go applies it. A new command is dispatched in
-//     fsm/execute.go, and a new mutation in fsm/mutate.go. Check what a prepared part locks (documentsOf in
-//     fsm/txn.go), and what a closed shard accepts (checkAvailable in fsm/shard.go).
-//   - This package: raise migrationLevel (migrate_level.go) if data would be lost without the step. migrator.transfer
-//     counts what the target had already, and transactions.reportLosses recognizes a migration's mutations.
-//   - cluster/exemptions.go says which commands a shard admits while its disk is nearly full.
+//   - Raise migrationLevel (migrate_level.go) to the step's format level. Each shard has its own level, and a migration
+//     waits until the source and the targets have this one.
+//   - migrator.transfer must count the rows that the target had already. A recovered shard may serve again after the
+//     first steps without any (duplicatesGone), even if later passes still have duplicates to remove.
+//   - transactions.reportLosses recognizes a migration's mutations.
+//   - While a slot moves, its data is in two shards. router.planMany (plan.go) routes the mutations that name no single
+//     document. It may turn an owner's deletion into one of ids (deleteOwnerByIDs), which deletes only documents.
 //   - Migration has no failpoints of its own. Its transactions pass the Txn and Part points of
 //     storage/failpoint/points.go, which cmd/internal/test/e2e/shards_test.go arms. A new point needs a constant
 //     and a row in the table of points.go.
 //   - Describe the step under "Slot moves" in PROTOCOLS.md. TestShardsAnswerAsOne compares shards with a single state
 //     machine while slots move, and migrate_faults_test.go makes the network fail during a migration.
 //
-// # Adding a field
+// # A new field of a document
 //
-// A migration copies a document field by field: see MovedDocument in fsm/command/command.proto, which fsm/moves.go
-// fills and fsm/move.go stores. Reads send a snippet.Document between nodes as JSON, and searches as protobuf
-// (cluster/internal/searchrpc, which also carries a search's options and filter). A new setting of a collection must be
-// added to settingsOf, or a joining shard won't get it.
+// Raise migrationLevel to the field's format level, because a target below it can't store the field.
+//
+// # A new setting of a collection
+//
+// Add it to settingsOf, or a joining shard won't get it.
 package shards

@@ -11,7 +11,8 @@
 //
 // The packages ingest, mcpserver, bench and doctor in cmd/internal do the work of import, mcp, bench and doctor.
 //
-// A new field of a document reaches JSON input and output through package wire. To give it a flag and a row in the
-// table, see docFlags, documentInput and documentFields in document.go. Filters go to the nodes as they are, so a new
-// filter operator needs no change here.
+// # A new field of a document
+//
+// It reaches JSON input and output through package wire. To give it a flag and a row in the table, see docFlags,
+// documentInput and documentFields in document.go. The command that patches a document has flags of its own.
 package main

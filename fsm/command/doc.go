@@ -10,23 +10,26 @@
 //	slot.go         the hash slots of ids and owners
 //	shards.go       the structs that packages fsm and cluster/shards exchange, such as a migration's step
 //
-// # Changing a command
+// # A new command, or a new field of one
 //
-// Nodes of the previous release stop at a field that they don't know, so every new field or command needs the next
-// format level. DESIGN.md has the rules. Add it to command.proto and to newFields in level.go, raise
-// storage.FormatLevel, and use it in the golden commands of that level in codec_test.go.
-//
-// A new field of a document goes into PutDocument, into PatchDocument if a patch may change it, and into ResultDocument
-// if a write returns it. A migration sends a PutDocument inside MovedDocument, so it needs no field of its own there,
-// unless only the state machine may set the value, as with updated_ms.
-//
-// A new step in a slot's migration is a field of MoveAway and MoveHere, or a command like MoveKeys. Each shard has its
-// own format level, so a migration waits until both shards have the one that its steps need. For a new step, and for
-// a new field of a document, raise migrationLevel in cluster/shards/migrate_level.go.
+// Nodes of the previous release stop at a field that they don't know, so every new field or command needs a format
+// level that no release has yet. DESIGN.md has the rules, and says when to raise storage.FormatLevel. Add it to
+// command.proto and to newFields in level.go, use it in the golden commands of that level in codec_test.go, and run
+// `make proto` and `make golden LEVEL=N`.
 //
 // A new command is alone in its log entry unless ConflictKey (key.go) says otherwise, and is refused while disk space
 // is low unless cluster/exemptions.go lists it. A new mutation of one document belongs in Mutation.DocumentID (key.go)
 // and Mutation.ClientKeys (documentkey.go).
 //
-// The comment of package fsm lists the places that apply all of these.
+// # A new field of a document
+//
+// It goes into PutDocument, into PatchDocument if a patch may change it, and into ResultDocument if a write returns it.
+// A migration sends a PutDocument inside MovedDocument, so it needs no field of its own there, unless only the state
+// machine may set the value, as with updated_ms.
+//
+// # A new step in a slot's migration
+//
+// A step is a MigrationStep (shards.go). Data that moves is a field of MoveAway and MoveHere, which are one
+// transaction. Data that is only copied is a command in Stage, like MoveKeys: the target applies it alone, and the
+// source keeps its rows.
 package command

@@ -9,14 +9,17 @@
 //   - id.go, point.go: how ids and points map to documents and snippets.
 //   - filter.go, match.go, path.go: Qdrant's filters, which this package evaluates itself.
 //
-// A new operator of snipdb's own filters needs no change here, but match.go may use it to push a condition down to the
-// indexes (valueTest.operators). A new condition of Qdrant's is a field of filter, match or bounds, with a clause in
+// # A new filter operator
+//
+// One of snipdb's own needs no change here, but match.go may use it to push a condition down to the indexes
+// (valueTest.operators). A new condition of Qdrant's is a field of filter, match or bounds, with a clause in
 // compiler.compile or in their method test. Take its name out of features, and add it to QDRANT.md and to
 // tests/test_differential.py.
 //
-// A new field of a document must be copied in rewrite.add. A point is changed by putting its whole document again, so
-// the field would be lost otherwise. In a collection that wasn't made for points, reader.newPoint chooses the fields
-// that the payload shows.
+// # A new field of a document
+//
+// Copy it in rewrite.add. A point is changed by putting its whole document again, so the field would be lost otherwise.
+// In a collection that wasn't made for points, reader.newPoint chooses the fields that the payload shows.
 package qdrant
 
 import (

@@ -8,11 +8,11 @@
 // The comments of the structs and their fields become the descriptions in openapi.json, so write them for users of the
 // API. After a change, run: go test ./httpapi -run OpenAPI -update.
 //
-// A new field of a document goes into DocumentInput (a put, and a line of an export or import) and Document (a read).
-// It also goes into DocumentPatch if a patch can change it, and into Hit if searches return it. The server encodes
-// Document and Hit by hand, so a tag alone doesn't put the field into responses: package httpapi lists the other
-// places, with those in the Python and TypeScript clients. A new filter operator needs no change here, because filters
-// are raw JSON.
+// # A new field of a document
+//
+// It goes into DocumentInput (a put, and a line of an export or import) and Document (a read). It also goes into
+// DocumentPatch if a patch can change it, and into Hit if searches return it. A tag alone doesn't put the field into
+// responses: see package httpapi.
 package wire
 
 import (

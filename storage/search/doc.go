@@ -19,8 +19,11 @@
 //	relevance.go   the relevance of a hit; mixups.go caps it for similar names
 //	hits.go        reading the texts and documents of hits
 //
-// Nothing here knows the operators of a filter: View.Select and snippet.Selector.Matches evaluate them. Nor does a new
-// field of a document need a change here, because a hit has the whole snippet.Document. But whatever the order of hits
-// depends on must reach package rank in two ways: from ranked.go for one shard, and for several in the rank.Candidate
-// that shard.go fills and cluster/internal/searchrpc encodes.
+// Nothing here knows the operators of a filter: View.Select and snippet.Selector.Matches evaluate them.
+//
+// # A new field of a document
+//
+// A hit has the whole snippet.Document. But whatever the order of hits depends on must reach package rank in two ways:
+// from ranked.go for one shard, and for several in the rank.Candidate that shard.go fills and
+// cluster/internal/searchrpc encodes.
 package search

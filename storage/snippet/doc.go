@@ -24,7 +24,7 @@
 // # A new filter operator
 //
 // A filter is evaluated in three ways, which must agree. An operator that can be written with existing nodes, as $nin
-// is, needs only the first step and the last two.
+// is, needs only the first step and the last two. So does a test for a prefix, which is a LIKE pattern.
 //
 //  1. filter.go: parse it in filterParser.compare, and name it in operatorList.
 //  2. match.go: add a type of node, with the methods holds, which defines what the operator means, and constant.
@@ -32,15 +32,14 @@
 //  4. fields.go: add the method lookup, for the stored field index. It may return nil, or too many documents.
 //  5. filter.go: add the node to the type switch in Filter.Fields. The compiler doesn't check this one.
 //  6. Test it in TestFiltersMatchMetadata, and add it to the random filters of storage/internal/docindex.
-//  7. Describe it in deploy/manual/SEARCH.md, httpapi/openapi.json and the TypeScript client's src/index.d.ts,
-//     from which npm run build makes the copy in cjs.
+//  7. Describe it in deploy/manual/SEARCH.md.
 //
-// Nodes send filters to each other as JSON, and each parses them again. So a node of an older release refuses the new
-// operator. Qdrant's filters have an evaluator of their own (httpapi/qdrant/match.go).
+// Nodes send filters to each other as JSON, and each parses them again. So an operator needs no format level, and a
+// node of an older release refuses it.
 //
 // # A new field of a document
 //
-// Add it to Document. Package storage lists the places that store it, and the other packages that must carry it. If
-// queries select by it, add it to Selector and Selector.Matches, and to Search and ListQuery with their Selector
-// methods. If it counts toward a quota, add it to Document.HeaderBytes.
+// Add it to Document, with the JSON option omitzero: nodes send documents to each other as JSON. Its limit goes into
+// limits.go, and its check into validate.go. If it counts toward a quota, add it to Document.HeaderBytes. If queries
+// select by it, add it to Selector and Selector.Matches, and to Search and ListQuery with their Selector methods.
 package snippet

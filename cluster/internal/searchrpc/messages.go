@@ -2,11 +2,14 @@
 // another shard, and their protobuf encoding. The files in testdata/search pin the format.
 //
 // messages.go has the messages as Go types, and proto.go converts them to and from searchpb/search.proto. A new search
-// option goes into searchToProto and searchFromProto, and a new field of a document into hitToProto and hitFromProto.
-// A filter travels as its JSON source, so a new filter operator needs no change here.
+// option goes into searchToProto and searchFromProto. A filter travels as its JSON source.
 //
 // Invariant: a node never runs a search with an option left out. The decoder refuses an option that this release
 // doesn't know. That ends in contract.ErrOldRelease, which tells the client to retry after the upgrade.
+//
+// # A new field of a document
+//
+// Add it to search.proto, hitToProto and hitFromProto. TestProtobufCarriesEveryField fails until then.
 package searchrpc
 
 import (

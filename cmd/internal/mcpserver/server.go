@@ -6,8 +6,10 @@
 //   - arguments.go converts what a model sends to a tool's input.
 //   - owners.go finds the memory that an id and an owner name.
 //
-// A model sees only those fields of a document that foundMemory and readOutput have, and sets those of rememberInput.
-// Filters go to the nodes as they are, so a new filter operator needs no change here.
+// # A new field of a document
+//
+// A model sees only those fields that foundMemory and readOutput have, and sets those of rememberInput. remember.go
+// copies them into a put, and into a patch if the text is known already.
 package mcpserver
 
 import (

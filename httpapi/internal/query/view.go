@@ -8,10 +8,9 @@
 //     unreadable.go handles texts that the model can't read. rerank.go and turns.go rerank the hits.
 //   - embed.go: vectors of texts, for Julep's API.
 //
-// A new filter operator needs no change here. NewSearch passes the filter's JSON to snippet.ParseFilter, and the
-// backend evaluates it. Nor does a new field of a document, because documents pass through as snippet.Document. Only if
-// a search can select or rank by the field does it need a field in wire.SearchInput, which NewSearch copies. Package
-// httpapi lists the other places for both.
+// # A new field of a document
+//
+// Only if a search can select or rank by the field does it need a field in wire.SearchInput, which NewSearch copies.
 package query
 
 import (

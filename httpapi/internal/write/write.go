@@ -14,10 +14,12 @@
 // Two kinds of writes take several commands: changes by filter (sweep.go) and uploaded files (upload*.go). retry.go has
 // the retry loop of uploads, imports and Qdrant's API.
 //
-// A new field of a document goes from package wire into its command in Builder.PutDocument and Builder.PatchDocument,
-// which serve single writes, batches, imports and uploads alike. If a purge removes it from stored results,
-// restoreFromMutation puts it back. If it counts towards quotas, upload_quota.go must predict its size. Package httpapi
-// lists the other places. A new filter operator needs no change here, because filters arrive parsed.
+// # A new field of a document
+//
+// Builder.PutDocument and Builder.PatchDocument validate it and put it into the command, for single writes, batches,
+// imports and uploads alike. PatchDocument refuses a patch without any of the fields that it lists. If a purge removes
+// the field from stored results, restoreFromMutation puts it back. If it counts toward a quota, upload.peakGrowth must
+// predict its size.
 package write
 
 import (

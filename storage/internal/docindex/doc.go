@@ -26,15 +26,15 @@
 //	frequent.go  the bitmaps that frequent values keep
 //	matches.go   what a query gets: snippet numbers, a page of ids, or counts
 //
-// # Where to make a change
+// # A new filter operator
 //
-// A new filter operator usually needs no change here. Package snippet translates each operator into a
-// snippet.Condition, and lists the places for a new one. Add it to the random filters in select_test.go, where
-// TestSnapshotsEqualAScan compares the index with snippet.Selector.Matches. Only a new snippet.Op needs code: in
-// compile, test and evaluate (evaluate.go), and in combineFrequent (frequent.go).
+// Add it to the random filters in select_test.go, where TestSnapshotsEqualAScan compares the index with
+// snippet.Selector.Matches. Only a new snippet.Op needs code: in Snapshot.compile, Snapshot.test and Snapshot.evaluate
+// (evaluate.go), and in combineFrequent (frequent.go).
 //
-// A new field of a document matters here only if a snippet.Selector tests it or a listing is ordered by it. RenewedMs
-// is an example to follow:
+// # A new field of a document
+//
+// It matters here only if a snippet.Selector tests it or a listing is ordered by it. RenewedMs is an example to follow:
 //
 //   - index.go: a slice in columns, which appendRow fills and bytesPerRow counts.
 //   - changes.go: a comparison in sameInIndex. Without it, a change of that field alone never reaches the index.
