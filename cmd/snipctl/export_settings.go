@@ -42,8 +42,8 @@ func (a *app) exportSettings(c *wire.Collection, file string) error {
 	return nil
 }
 
-// needsSettingsFile reports whether a collection with the default settings might not hold an export of c, which may be
-// nil. The import must then create the collection from a file of settings.
+// needsSettingsFile reports whether an export of c might not fit into a collection with the default settings. The
+// import must then create the collection from a file of settings. c may be nil.
 func needsSettingsFile(c *wire.Collection) bool {
 	if c == nil {
 		return false

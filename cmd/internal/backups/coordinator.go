@@ -115,7 +115,7 @@ func (b *Runner) coordinate(
 		return nil, err
 	}
 	// Steps 2 and 3 are repeated if a request has joined meanwhile, and while a shard's log ends before the restore
-	// point. A shard whose clock is behind needs as long to reach that point as the clocks may differ.
+	// point. A shard whose clock is behind reaches that point late, by at most the permitted clock skew.
 	deadline := time.Now().Add(shards.ClockSkew + clockNoise)
 	for {
 		b.mu.Lock()

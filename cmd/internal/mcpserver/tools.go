@@ -228,6 +228,7 @@ func (m *memories) forget(ctx context.Context, cl *client.Client, in forgetInput
 	if err != nil {
 		return nil, err
 	}
+	// A deletion reports only a count, so first look up which of the ids exist.
 	docs, err := m.documents(ctx, cl, owner, withCommaLists(in.IDs))
 	if client.IsNotFound(err) { // there is no collection
 		return out, nil
@@ -235,7 +236,6 @@ func (m *memories) forget(ctx context.Context, cl *client.Client, in forgetInput
 	if err != nil {
 		return out, err
 	}
-	// A deletion reports only a count, so the ids that exist were looked up first.
 	if len(docs) == 0 {
 		return out, nil
 	}

@@ -107,6 +107,8 @@ func (w wantedEmbedders) problems(embedders []wire.Embedder) (problems []string)
 			note("its embedder %s has the model %s, but on other nodes it has %s; all nodes need the same",
 				name, e.Model, usual.Model)
 		case e.Dimensions != usual.Dimensions:
+			// This takes a model server, because a local model's fingerprint covers its dimensions. A node reports both
+			// as it has loaded them, whatever its shard's format level and its collections' former settings.
 			note("its embedder %s has %d dimensions, but on other nodes it has %d",
 				name, e.Dimensions, usual.Dimensions)
 		}

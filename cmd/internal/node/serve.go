@@ -3,9 +3,11 @@
 //
 //   - config.go and settings.go declare, read and validate the settings; embedders.go and reranker.go have those of
 //     the models.
-//   - serve.go starts and stops the node. parts.go, shards.go, certs.go, discover.go and parser.go build its parts.
+//   - serve.go starts and stops the node. parts.go, shards.go, certs.go, discover.go, parser.go and searchqueue.go
+//     build its parts.
 //   - backend.go is the node as package httpapi sees it, and local.go is the node's own shard as package shards sees
-//     it. A method that one of these packages needs from another is passed on there.
+//     it. A method that one of these packages needs from another is passed on there. optional.go asserts that the
+//     parts have the methods that their users look up by a type assertion.
 //   - models.go loads the models that run in the process, revisions.go pins their commits, and embedders_check.go
 //     reports nodes whose embedders differ.
 //   - memory.go and malloc_linux.go keep the process within its memory limit, reclaim.go frees the disk space of
