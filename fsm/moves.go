@@ -96,7 +96,8 @@ func (v *View) Moves(
 // The phases of a scan. Id index entries move first, because moving a document away can leave an entry behind that must
 // stay. Idempotency keys move last, because this shard stores results until its documents have moved.
 //
-// The numbers occur only in the cursor, which is never stored, so a new phase may go anywhere.
+// The numbers occur only in the cursor, which is never stored, so they may change. Moves takes every phase before
+// keyPass for a scan of all collections.
 const (
 	idEntryPass = iota
 	documentPass
