@@ -27,7 +27,7 @@ func (mg *migrator) checkLevels(ctx context.Context, pass *scan, steps []Step, o
 		return &lowLevelError{shard: mg.o.Name, level: ownLevel}
 	}
 	for _, target := range migrationTargets(mg.catalog.current(), mg.o.Name) {
-		level, err := mg.client.fetchLevel(ctx, target)
+		level, err := mg.targetLevel(ctx, target)
 		if err != nil {
 			return err
 		}
@@ -38,6 +38,29 @@ func (mg *migrator) checkLevels(ctx context.Context, pass *scan, steps []Step, o
 	pass.levelsChecked = true
 	mg.waitsFor.Store(nil)
 	return nil
+}
+
+// targetLevel returns the format level of another shard. A node reports the level of its own replica, which is too low
+// while the node lags, for example after it has lost its disk. Levels only rise, so if the first response is below
+// migrationLevel, the highest level of any node counts. Otherwise one such node could hold up a migration forever.
+func (mg *migrator) targetLevel(ctx context.Context, shard string) (uint32, error) {
+	level, err := mg.client.fetchLevel(ctx, shard)
+	if err != nil {
+		return 0, err
+	}
+	for _, n := range findShard(mg.catalog.current(), shard).GetNodes() {
+		if level >= migrationLevel {
+			break
+		}
+		var out nameResponse
+		callCtx, cancel := context.WithTimeout(ctx, rpcTimeout)
+		err := mg.conns.CallJSON(callCtx, n.GetRaftAddr(), n.GetNodeId(), routeName, &empty{}, &out)
+		cancel()
+		if err == nil { // a node that is down is the usual reason for a low level, and the caller reports that level
+			level = max(level, out.Level)
+		}
+	}
+	return level, nil
 }
 
 // blocked returns the reason why this node's migration waits for a format level, or nil.

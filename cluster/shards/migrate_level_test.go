@@ -1,7 +1,9 @@
 package shards
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -63,6 +65,34 @@ func TestAMigrationWaitsForTheFormatLevel(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The first node that the source asks has not applied the target's level. That must not hold up the migration.
+func TestALaggingNodeDoesNotHideItsShardsLevel(t *testing.T) {
+	t.Parallel()
+	current := startNode(t, Default)
+	lagging := startNodeWith(t, "b", func(n *node) { n.level = migrationLevel - 1; n.bootstrap() }, current)
+
+	// The harness has one node per shard, so make up a catalog in which both nodes belong to the target.
+	source := assemble(lagging.shards.o)
+	defer source.cancel()
+	source.conns = lagging.shards.conns
+	check := func(nodes ...*node) error {
+		target := &command.Shard{Name: "target"}
+		for _, n := range nodes {
+			target.Nodes = append(target.Nodes, &command.Member{NodeId: n.id, RaftAddr: n.addr})
+		}
+		source.catalog.stored.Store(&command.Catalog{
+			Shards: []*command.Shard{{Name: "b"}, target},
+			Slots:  make([]byte, slotCount),
+			Next:   bytes.Repeat([]byte{1}, slotCount),
+		})
+		return source.migration.checkLevels(t.Context(), &scan{}, []Step{{Shard: "target"}}, migrationLevel)
+	}
+	if err := check(lagging); !errors.As(err, new(*lowLevelError)) {
+		t.Errorf("no node has the level, and the error is %v", err)
+	}
+	must(t, check(lagging, current))
 }
 
 // renewals returns the documents' times of renewal, by id.
