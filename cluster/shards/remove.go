@@ -38,8 +38,8 @@ func checkRemoval(all []wire.ShardStatus, name string, force bool) error {
 		if shard.Name == name {
 			doomed = shard
 		} else if shard.Error == "" {
-			otherSlots = otherSlots + uint64(shard.Slots)
-			otherDocuments = otherDocuments + shard.Documents
+			otherSlots += uint64(shard.Slots)
+			otherDocuments += shard.Documents
 		}
 	}
 	if doomed.Leader != "" {

@@ -155,7 +155,7 @@ func assemble(o Options) *Shards {
 	syncer.migration = migration
 	ids.writes = writes
 
-	checkServing := func() error {
+	checkGroup := func() error {
 		_, err := client.servingGroup()
 		return err
 	}
@@ -170,7 +170,7 @@ func assemble(o Options) *Shards {
 		writes:    writes,
 		migration: migration,
 		backups:   &jobRoute{name: routeBackup, admit: catalog.excluded},
-		purges:    &jobRoute{name: routePurge, admit: checkServing},
+		purges:    &jobRoute{name: routePurge, admit: checkGroup},
 		opened:    time.Now(),
 	}
 }
