@@ -55,8 +55,7 @@ func (p *partialRead) withMissingSlots(c *command.Catalog, positions map[string]
 				slots.add(byte(slot))
 			}
 		}
-		// As both leaving and arriving, a slot counts as covered. In Slots, a full set would be taken for a new
-		// shard's.
+		// As both leaving and arriving, a slot counts as covered: see coversSlots.
 		all[name] = readPosition{Leaving: slots, Arriving: slots}
 	}
 	return all

@@ -42,7 +42,7 @@ func RecoveryCommands(now *command.Catalog, cluster string, restoredMs int64) []
 			shard.Nodes = nil
 			shard.AwaitedMs = restoredMs
 		default:
-			// there is nothing to restore
+			// A shard without slots has nothing to restore.
 			shard.Nodes = nil
 			shard.State = command.ShardState_DRAINED
 		}

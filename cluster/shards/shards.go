@@ -115,8 +115,8 @@ type Group interface {
 // Shards routes one node's requests to the shards that hold the documents, and serves the RPCs of other shards' nodes.
 // It is safe for concurrent use.
 //
-// It is a facade over the parts below. Each part owns its state, and uses only the parts that are listed before it,
-// apart from two interfaces that assemble names.
+// It is a facade over the parts below. Each part owns its state, and uses only the parts that are listed before it.
+// The two exceptions go through interfaces: see assemble.
 type Shards struct {
 	*localNode
 	catalog   *localCatalog
@@ -232,7 +232,7 @@ func (s *Shards) Close(ctx context.Context) error {
 	s.conns.Close(ctx)
 	err := s.o.Endpoint.Shutdown(ctx)
 	s.awaitGoroutines()
-	s.reads.closeViews() // last, because a running RPC may still pin a view
+	s.reads.closeViews() // after the RPCs have ended, because a running one could pin another view
 	s.o.Endpoint.Close()
 	return err
 }

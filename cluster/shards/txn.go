@@ -346,7 +346,7 @@ func (tx *transactions) resolve(ctx context.Context, commitShard, id string) (co
 	if err != nil {
 		return 0, err
 	}
-	if r.GetOutcome() != command.Outcome_UPDATED { // with which Resolve reports a commit record
+	if r.GetOutcome() != command.Outcome_UPDATED { // Resolve returns UPDATED only if there is a commit record
 		return 0, nil
 	}
 	return r.GetIndex(), nil

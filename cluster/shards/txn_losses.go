@@ -82,8 +82,8 @@ func (tx *transactions) reportLosses(g Group, shard string, end uint64) {
 				lost[c.GetCommit().GetId()] = true
 			}
 		case slices.ContainsFunc(c.GetForget().GetAfter(), lostEntry):
-			// The recovered shard has lost its Finish or its Prepare. Either way its part is never applied: without the
-			// commit record, a part that is prepared again is aborted.
+			// The recovered shard has lost its Finish or its Prepare. Either way its part is never applied: a part
+			// that is prepared in the recovered state gets aborted, because the commit record is gone.
 			for _, id := range c.GetForget().GetIds() {
 				lost[id] = documents[id] != nil
 			}
