@@ -269,24 +269,44 @@ func TestALargeUploadBelowTheLevelForStagingChangesNothing(t *testing.T) {
 		}
 		return nil
 	}
+	large := `{"id":"large","content":[` + strings.Repeat(`"`+strings.Repeat("x", 900<<10)+`",`, 3) + `"x"],"title":""}`
 	before, _ := n.AppliedPosition()
 	for name, text := range map[string]string{
-		"a.txt": longText(25_000),
-		"b.md":  twoParts(strings.Repeat("new ", 60), "new"), // its second document would fit
+		"a.txt":    longText(25_000),
+		"b.md":     twoParts(strings.Repeat("new ", 60), "new"), // its second document would fit
+		"c.ndjson": `{"id":"small","content":["x"]}` + "\n" + large,
 	} {
-		p := n.want(t, 413, nil, "POST", filesPath+"?sync=true&name="+name, text).problem(t)
-		if p.Outcome != "not_applied" || !strings.Contains(p.Detail, "upload the file again") {
+		p := n.want(t, 503, nil, "POST", filesPath+"?sync=true&name="+name, text).problem(t)
+		if p.Outcome != "not_applied" || !strings.Contains(p.Detail, "needs format level") {
 			t.Errorf("%s: %+v", name, p)
 		}
 		if after, _ := n.AppliedPosition(); after != before {
 			t.Errorf("%s: the log has grown from %d to %d entries", name, before, after)
 		}
 	}
-	large := `{"id":"large","content":[` + strings.Repeat(`"`+strings.Repeat("x", 900<<10)+`",`, 3) + `"x"],"title":""}`
-	got := n.upload(t, "name=c.ndjson", large+"\n"+`{"id":"small","content":["x"]}`)
-	refused := got.Failed == 1 && got.Failures[0].Code == wire.CodeDocumentTooLarge
-	if !refused || !slices.Equal(got.IDs, []string{"small"}) {
-		t.Errorf("a file with a large and a small document: %+v", got)
+}
+
+// The node's own shard has the level, so only the shard that gets the large document can refuse it.
+func TestALargeUploadGoesOnOnceTheLevelIsRaised(t *testing.T) {
+	n := startNode(t, nil)
+	n.onPropose = func(_ context.Context, c *command.Command) error {
+		if c.GetMutation().DocumentKey() == "large" {
+			return fmt.Errorf("%w: %w", contract.ErrTooLarge, command.ErrLevel)
+		}
+		return nil
+	}
+	// The test's backend has no staging, so the document is only large enough for a step of its own.
+	large := `{"id":"large","content":["` + strings.Repeat("x", 900<<10) + `"],"title":""}`
+	path := filesPath + "?name=c.ndjson"
+	text := `{"id":"first","content":["x"]}` + "\n" + large + "\n" + `{"id":"last","content":["x"]}`
+	if p := n.want(t, 504, nil, "POST", path, text, wire.HeaderIdempotencyKey, "k").problem(t); p.Outcome != "unknown" {
+		t.Errorf("after a part of the file: %+v", p)
+	}
+	n.onPropose = nil
+	var got wire.FileResult
+	n.want(t, 200, &got, "POST", path, text, wire.HeaderIdempotencyKey, "k")
+	if !slices.Equal(got.IDs, []string{"first", "large", "last"}) {
+		t.Errorf("the retry: %+v", got)
 	}
 }
 

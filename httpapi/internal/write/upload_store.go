@@ -47,6 +47,9 @@ func isDocumentFault(err error) bool {
 
 // store stores the items and fills u.result.
 func (u *upload) store(ctx context.Context) error {
+	if err := u.checkLevel(); err != nil {
+		return err
+	}
 	u.o.Begun = true
 	err := u.storeItems(ctx)
 	if err == nil && u.file.Sync {
@@ -101,10 +104,7 @@ func (u *upload) storeItems(ctx context.Context) error {
 
 // storeContinued stores the documents of one long text, last to first: see importer.Document.IsContinuedIn.
 func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) error {
-	err := u.checkLevel(docs)
-	if err == nil {
-		err = u.checkRoom(ctx, docs)
-	}
+	err := u.checkRoom(ctx, docs)
 	if isDocumentFault(err) {
 		for _, doc := range docs {
 			u.refused(doc, err)
@@ -159,20 +159,27 @@ func mixture(id string) string {
 		"two versions", id)
 }
 
-// errNeedsStaging refuses a document that is larger than a log entry in a shard below command.StagingLevel. It is one
-// of the documentFaults, so the file's other documents are stored.
-var errNeedsStaging = apierr.New(wire.CodeDocumentTooLarge, "",
+// errNeedsStaging ends an upload that has a document larger than a log entry, in a shard below command.StagingLevel.
+// Clients retry it, because the state passes: a new cluster is ready a moment before its leader raises the level.
+//
+// It must not be one of the documentFaults. If the upload skipped the document, a retry at the higher level would have
+// one step more, and its steps would no longer match their idempotency keys.
+var errNeedsStaging = apierr.New(wire.CodeNotReady, "",
 	"a document above 2 MiB needs format level %d, which the cluster reaches once all of its nodes are up and run "+
-		"this release; start or upgrade the others (see snipctl status), and upload the file again",
+		"this release; try again, and if this lasts, start or upgrade the others (see snipctl status)",
 	command.StagingLevel)
 
-// checkLevel refuses a long text whose large documents the cluster can't store yet. The shard would refuse them too,
-// but only after the text's last document, which may be small, has replaced the end of the stored version. With several
-// shards, the level of this node's shard stands for the others.
-func (u *upload) checkLevel(docs []*importer.Document) error {
-	large := func(doc *importer.Document) bool { return doc.Bytes > command.MaxEntryBytes }
-	if u.o.w.opts.BelowLevel(command.StagingLevel) && slices.ContainsFunc(docs, large) {
-		return errNeedsStaging
+// checkLevel refuses a file with a document that the cluster can't store yet. The shard would refuse that document too,
+// but only after earlier steps have stored a part of the file. With several shards, the level of this node's shard
+// stands for the others.
+func (u *upload) checkLevel() error {
+	if !u.o.w.opts.BelowLevel(command.StagingLevel) {
+		return nil
+	}
+	for i := range u.items {
+		if item := &u.items[i]; item.Problem == "" && item.Document.Bytes > command.MaxEntryBytes {
+			return errNeedsStaging
+		}
 	}
 	return nil
 }
