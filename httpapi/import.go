@@ -60,7 +60,8 @@ type importLine struct {
 // importRun is one import.
 type importRun struct {
 	x *exchange
-	// queue holds the lines in their order, and slots is the window. The sender holds a window slot, so it never blocks.
+	// queue holds the lines in their order. slots is the window: a line takes a slot before it is queued, so a send on
+	// queue never blocks.
 	queue chan *importLine
 	slots chan struct{}
 	// memory bounds the bytes of the lines in the window.

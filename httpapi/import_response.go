@@ -155,7 +155,7 @@ func (im *importRun) explainEnd(last *wire.ImportResult) {
 			o.ImportStall, wire.ParamResults, resultsErrors)
 	case errors.Is(readErr, wire.ErrLineTooLong):
 		e.Code = wire.CodeBodyTooLarge
-		e.Detail = fmt.Sprintf("the line after %d is longer than %d bytes; nothing behind it was read",
+		e.Detail = fmt.Sprintf("the line after %d is longer than %d bytes; nothing after it was read",
 			last.LastLine, maxImportLine)
 	default:
 		e.Detail = fmt.Sprintf("the body broke off, or nothing came for %v", o.ImportIdle)

@@ -63,7 +63,7 @@ func Main() int {
 type parseFunc func(j job, data []byte, send func(Item) error) (message, error)
 
 func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
-	// gob reads no further than the job only from a reader that is buffered already. The input follows in the same one.
+	// The input follows the job on stdin. Given an unbuffered reader, gob would add a buffer and read past the job.
 	in := bufio.NewReader(stdin)
 	out := bufio.NewWriter(stdout)
 	var j job

@@ -179,7 +179,8 @@ func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
 		switch {
 		case key == "size", key == "distance":
 		case key == "datatype" && string(value) != `"uint8"`:
-			// Vectors are stored as float32, which also serves a client that asks for float16.
+			// Vectors are stored as float32, which also serves a client that asks for float16. So the value is ignored,
+			// unchecked like those of vectorTuning. Only uint8 is refused: Qdrant would turn the numbers into integers.
 		default:
 			rest[key] = value
 		}

@@ -18,6 +18,7 @@ func (s *Searcher) findSpeakers(ctx context.Context, r Request, q *snippet.Searc
 	ask := *q
 	ask.Mode = snippet.ByText // there is no vector yet
 	ask.OnlyUnderstand = true
+	// With recency, each shard would look for its newest document (rank.Counts.NewestMs), which only the ranking needs.
 	ask.RecencyMs = 0
 	if err := ask.Normalize(); err != nil {
 		return snippet.Understood{}, err

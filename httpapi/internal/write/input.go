@@ -283,7 +283,7 @@ func (b *Builder) PutCollection(in *wire.CollectionInput) (*command.Mutation, er
 			change.inferred = put
 		case *in.Dimension == dimension:
 		case *in.Dimension == formerDimensions(b.embedders, *in.Embedder):
-			// The collection is to be embedded with the model's former settings, like the one that it was exported from.
+			// A collection that keeps the model's former settings has this dimension (see formerSettings).
 		default:
 			return nil, b.wrong("dimension",
 				"is %d, and the vectors of the embedder %q have %d numbers; leave dimension out",
