@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
 // exportedList has a line for each name that another module can use.
@@ -68,7 +70,24 @@ func importablePackages(t *testing.T) []compiledPackage {
 			paths = append(paths, module+name)
 		}
 	}
-	list := exec.Command("go", append([]string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)
+	positions := token.NewFileSet()
+	compiled := compiledImporter(t, positions, paths...)
+	var all []compiledPackage
+	for _, path := range paths {
+		p, err := compiled.Import(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, compiledPackage{p, positions})
+	}
+	return all
+}
+
+// compiledImporter compiles packages and their dependencies, and returns an importer of the results.
+func compiledImporter(t *testing.T, positions *token.FileSet, packages ...string) types.Importer {
+	t.Helper()
+	args := []string{"-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}"}
+	list := exec.Command("go", slices.Concat([]string{"list"}, proctest.BuildFlags(), args, packages)...)
 	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {
@@ -79,19 +98,9 @@ func importablePackages(t *testing.T) []compiledPackage {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exportFiles[path] = file
 	}
-	positions := token.NewFileSet()
-	compiled := importer.ForCompiler(positions, "gc", func(path string) (io.ReadCloser, error) {
+	return importer.ForCompiler(positions, "gc", func(path string) (io.ReadCloser, error) {
 		return os.Open(exportFiles[path])
 	})
-	var all []compiledPackage
-	for _, path := range paths {
-		p, err := compiled.Import(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, compiledPackage{p, positions})
-	}
-	return all
 }
 
 // exportedNames returns the package's path, and lines such as "httpapi/client.New" and "httpapi/client.Client.Close".

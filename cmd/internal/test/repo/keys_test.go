@@ -2,18 +2,12 @@ package repo_test
 
 import (
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
 // stringKeys are the released fields and functions that hold or take a document key as a string, where the compiler
@@ -39,22 +33,8 @@ func TestTheAPIReadsNoKeyAsAString(t *testing.T) {
 	if testing.Short() {
 		t.Skip("asks the go command for compiled packages")
 	}
-	args := append(append([]string{"list"}, proctest.BuildFlags()...), "-deps", "-export")
-	list := exec.Command("go", append(args, "-f", "{{.ImportPath}} {{.Export}}", "./httpapi")...)
-	list.Stderr = os.Stderr
-	out, err := list.Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
-	exports := map[string]string{}
-	for line := range strings.Lines(string(out)) {
-		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		exports[path] = file
-	}
 	fset := token.NewFileSet()
-	config := types.Config{Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) {
-		return os.Open(exports[path])
-	})}
+	config := types.Config{Importer: compiledImporter(t, fset, "./httpapi")}
 	conversions := 0
 	for name, p := range ours(t) {
 		if name != "httpapi" && !strings.HasPrefix(name, "httpapi/internal/") {
