@@ -197,7 +197,7 @@ func TestUpgradeOfAKilledNode(t *testing.T) {
 			n.WaitReady()
 			wantOwnerFeaturesWork(t, n)
 			proctest.Eventually(t, "the level has risen", func() error { return hasLevel(n, storage.FormatLevel) })
-			putLargeDocument(n, http.StatusCreated)
+			putLargeDocument(t, n, http.StatusCreated)
 		})
 	}
 }

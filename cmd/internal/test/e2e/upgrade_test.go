@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -230,7 +231,7 @@ func (u *rollingUpgrade) run(newRow string) {
 		}
 	}
 	wantUsageOfARecount(t, n1)
-	putLargeDocument(n1, http.StatusCreated)
+	putLargeDocument(t, n1, http.StatusCreated)
 
 	u.replace(n3, u.next)
 	for _, n := range u.nodes {
@@ -245,7 +246,7 @@ func (u *rollingUpgrade) run(newRow string) {
 	for _, v := range u.load.Verify(u.nodes...).Violations {
 		t.Error(v)
 	}
-	putLargeDocument(n3, http.StatusOK)
+	putLargeDocument(t, n3, http.StatusOK)
 	wantOwnerFeaturesWork(t, u.nodes...)
 	(&feedMirror{collection: "/v1/collections/" + workload.Registers}).catchUp(t, n2)
 	var report wire.Consistency
@@ -299,9 +300,10 @@ func (u *rollingUpgrade) useMixedShards(oldNode *proctest.Node) {
 		u.backUpBothShards(coordinator)
 	}
 
+	slotsBefore := u.slotsOfB()
 	c1 := u.cluster.AddShard("c", 1)[0]
 	slotsWithC := u.slotsOfB()
-	if slotsWithC >= 128 || u.b1.Metric(movedDocuments) == 0 {
+	if slotsWithC >= slotsBefore || u.b1.Metric(movedDocuments) == 0 {
 		t.Fatalf("the next release has moved nothing to the old one: %+v", shardsOf(t, u.b1))
 	}
 	u.writeAndSearchAllShards(c1, u.b1)
@@ -398,11 +400,27 @@ func hasLevel(n *proctest.Node, level uint32) error {
 	return nil
 }
 
-// putLargeDocument writes a document that is larger than a log entry, and is therefore staged in chunks.
-func putLargeDocument(n *proctest.Node, wantStatus int) {
+// putLargeDocument writes a document that is larger than a log entry, and is therefore staged in chunks. Under load,
+// such a write may be shed or meet an election, so it is retried with an idempotency key.
+func putLargeDocument(t *testing.T, n *proctest.Node, wantStatus int) {
+	t.Helper()
 	var doc wire.DocumentInput
 	for range 160 {
 		doc.Snippets = append(doc.Snippets, wire.SnippetInput{Content: strings.Repeat("word ", 3200)})
 	}
-	n.Must(wantStatus, http.MethodPut, "/v1/collections/large/docs/book", doc, nil)
+	key := rand.Text()
+	proctest.Eventually(t, n.ID+" stores a large document", func() error {
+		answer, err := n.Do(t.Context(), http.MethodPut, "/v1/collections/large/docs/book", doc,
+			wire.HeaderIdempotencyKey, key)
+		if err != nil {
+			return err
+		}
+		if answer.Status == http.StatusServiceUnavailable || answer.Status == http.StatusGatewayTimeout {
+			return fmt.Errorf("status %d: %s", answer.Status, answer.Body)
+		}
+		if answer.Status != wantStatus {
+			t.Fatalf("a large put at %s: status %d, want %d: %.500s", n.ID, answer.Status, wantStatus, answer.Body)
+		}
+		return nil
+	})
 }
