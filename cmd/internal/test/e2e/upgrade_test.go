@@ -159,7 +159,8 @@ func TestUpgradeToAnInventedRelease(t *testing.T) {
 	upgradeOneShardAndTwo(t, old, next, "new row from the next release")
 }
 
-// upgradeOneShardAndTwo runs both, because the workload's checkers that compare log indexes need a single shard.
+// upgradeOneShardAndTwo upgrades two clusters. Slots can move only with several shards, but the workload's checkers
+// that compare log indexes need a single one.
 func upgradeOneShardAndTwo(t *testing.T, old, next, newRow string) {
 	t.Run("one shard", func(t *testing.T) {
 		t.Parallel()
@@ -278,7 +279,8 @@ func (u *rollingUpgrade) run(newRow string) {
 func (u *rollingUpgrade) replace(n *proctest.Node, server string) {
 	u.t.Helper()
 	n.Stop()
-	if u.b1 == nil { // the node misses so many writes that it needs a snapshot
+	if u.b1 == nil {
+		// This cluster keeps a short log. Let the node fall behind, so that it may need a snapshot.
 		u.load.WaitWrites(50)
 	}
 	n.Binary = server
@@ -318,7 +320,7 @@ func (u *rollingUpgrade) useMixedShards(oldNode *proctest.Node) {
 	c1.Stop()
 	u.writeAndSearchAllShards(oldNode, u.b1)
 
-	// The checkers prove nothing about calls that the clients have not made.
+	// Make sure that the history has these calls from the time of the mixed releases, or the checkers would miss them.
 	for _, kind := range []string{workload.KindPairWrite, workload.KindPairRead, workload.KindSearch} {
 		u.waitForCalls(kind, since)
 	}
