@@ -113,6 +113,9 @@ func (c *crash) cutRemovedShard() {
 	c.start()
 	first := c.Nodes[0]
 	removed := c.AddShard("b", 1)[0]
+	// RocksDB has synced nothing yet. A node that has lost its whole state ignores its copy, and waits for the default
+	// shard instead.
+	c.disks[removed.ID].Sync()
 	knowsOfRemoval := func() error {
 		answer, err := removed.Do(c.t.Context(), http.MethodGet, "/readyz", nil)
 		if err != nil {
@@ -124,9 +127,15 @@ func (c *crash) cutRemovedShard() {
 		return nil
 	}
 
-	// The node is paused and not restarted, because a start syncs other files, and ext4 commits the rename with them.
+	// The node is paused and not stopped, because a start syncs other files, and ext4 commits the rename with them.
 	removed.Signal(syscall.SIGSTOP)
-	first.Must(http.StatusOK, http.MethodDelete, "/v1/cluster/shards/b?force=true", nil, nil)
+	proctest.Eventually(c.t, "shard b is removed", func() error { // that is refused while its leader still responds
+		answer, err := first.Do(c.t.Context(), http.MethodDelete, "/v1/cluster/shards/b?force=true", nil)
+		if err == nil && answer.Status != http.StatusNoContent {
+			err = fmt.Errorf("%d %s", answer.Status, answer.Body)
+		}
+		return err
+	})
 	removed.Signal(syscall.SIGCONT)
 	proctest.Eventually(c.t, removed.ID+" learns that its shard was removed", knowsOfRemoval)
 	removed.Kill()

@@ -152,9 +152,12 @@ var mutants = []mutant{
 	},
 	{
 		name:   "rename.unsynced",
-		breaks: "a file is replaced, and its directory is not synced",
+		breaks: "the copy of the catalog is replaced, and its directory is not synced",
 		edits: []edit{
-			replace("storage/atomicfile/atomicfile.go", "return SyncDir(filepath.Dir(path))", "reached()\nreturn nil"),
+			before("storage/atomicfile/atomicfile.go", "return SyncDir(filepath.Dir(path))", `
+				if filepath.Base(path) == "catalog" && reached() {
+					return nil
+				}`),
 		},
 		checks: []check{power("removed-shard", "excluded")},
 	},

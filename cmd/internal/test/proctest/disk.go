@@ -96,7 +96,7 @@ func NewDisk(tb testing.TB, name string, bytes int64, options ...string) *Disk {
 	// No blocks are reserved for root: the nodes run as root here.
 	d.run("mkfs.ext4", "-q", "-m", "0", "-N", "32768", d.image)
 	d.run("mount", "-o", d.options, d.image, d.Dir)
-	d.run("sync", "-f", d.Dir) // what mkfs and the mount have written is no part of the test
+	d.Sync() // what mkfs and the mount have written is no part of the test
 	return d
 }
 
@@ -123,6 +123,12 @@ func (d *Disk) run(name string, args ...string) {
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
 		d.tb.Fatalf("proctest: %s %v: %v: %s", name, args, err, out)
 	}
+}
+
+// Sync makes everything that was written to the disk so far survive a Cut.
+func (d *Disk) Sync() {
+	d.tb.Helper()
+	d.run("sync", "-f", d.Dir)
 }
 
 // Cut simulates a power cut after the node was killed: data that was not synced is lost. It mounts a copy
