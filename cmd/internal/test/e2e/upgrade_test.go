@@ -310,7 +310,9 @@ func (u *rollingUpgrade) useMixedShards(oldNode *proctest.Node) {
 	}
 	u.writeAndSearchAllShards(c1, u.b1)
 
-	u.b1.Must(http.StatusNoContent, http.MethodPost, "/v1/cluster/shards/c/drain", nil, nil)
+	if _, err := u.load.Admin.DrainShard(t.Context(), "c", client.OnEndpoint(u.b1.URL)); err != nil {
+		t.Fatalf("drain shard c: %v", err)
+	}
 	for _, n := range u.nodes {
 		waitShard(t, n, "c", wire.ShardDrained)
 	}
