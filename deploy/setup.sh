@@ -110,9 +110,8 @@ check_unattended() {
   if [ "$(id -u)" != 0 ] && ! sudo -n true 2>/dev/null; then
     cat >&2 <<TEXT
 deploy/setup.sh: these packages are missing, and installing them needs root: $1
-Run this once, the second line as root, and then try again:
-  git clone https://github.com/snipdb/snipdb
-  snipdb/deploy/setup.sh packages
+Run this once as root, in a clone of snipdb, and then try again:
+  deploy/setup.sh packages
 TEXT
     exit 1
   fi

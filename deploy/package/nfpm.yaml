@@ -5,12 +5,11 @@ platform: linux
 version: ${RELEASE}
 section: database
 priority: optional
-maintainer: snipdb <https://github.com/snipdb/snipdb>
+maintainer: The snipdb authors
 description: |
   A replicated database for text snippets and their embeddings
   Every node holds all the data and serves searches by keyword, by vector, or both.
   Writes go through Raft. snipctl is the client for the command line.
-homepage: https://github.com/snipdb/snipdb
 license: Apache-2.0 # build.sh adds the licenses of the components
 contents:
   - src: ${STAGE}/usr

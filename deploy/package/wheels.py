@@ -64,7 +64,7 @@ def full_version(build: str) -> str:
 
 def metadata(name: str, version: str) -> str:
     """Return the fields of the file METADATA that are known before the programs are built."""
-    fields = ["Metadata-Version: 2.4", f"Name: {name}", "Project-URL: Source, https://github.com/snipdb/snipdb"]
+    fields = ["Metadata-Version: 2.4", f"Name: {name}"]
     if name == "snipdb":
         project = client_project()
         fields += [f"Version: {full_version(version)}", f"Summary: Client and server of {SUMMARY}"]

@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is down"
           description: "It has not responded to Prometheus for 30 seconds."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbnodedown
+          runbook_url: deploy/manual/ALERTS.md#snipdbnodedown
       - alert: SnipdbNodeNotReady
         expr: snipdb_cluster_ready == 0
         for: 2m
@@ -21,7 +21,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready"
           description: "The process runs but serves no requests: it has no leader, looks for its cluster, or installs a snapshot."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbnodenotready
+          runbook_url: deploy/manual/ALERTS.md#snipdbnodenotready
       - alert: SnipdbNoLeader
         expr: max by (cluster, group) (snipdb_cluster_leader_known) == 0
         for: 15s
@@ -30,7 +30,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.group }}{{ if ne . \"default\" }}, shard {{ . }},{{ end }}{{ end }} has no leader"
           description: "Writes and linearizable reads fail."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbnoleader
+          runbook_url: deploy/manual/ALERTS.md#snipdbnoleader
       - alert: SnipdbNodeSeesNoLeader
         expr: >-
           snipdb_cluster_leader_known == 0
@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can't reach the leader"
           description: "Other nodes can. Writes and linearizable reads through this node fail."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbnodeseesnoleader
+          runbook_url: deploy/manual/ALERTS.md#snipdbnodeseesnoleader
       - alert: SnipdbTwoLeaders
         expr: >-
           sum by (cluster_id, group)
@@ -52,7 +52,7 @@ groups:
         annotations:
           summary: "{{ $value }} nodes of cluster {{ $labels.cluster_id }} claim to be leader"
           description: "They have done so for longer than a leader's lease lasts."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbtwoleaders
+          runbook_url: deploy/manual/ALERTS.md#snipdbtwoleaders
       - alert: SnipdbSecondCluster
         expr: snipdb_cluster_stray_members > 0
         for: 30s
@@ -61,7 +61,7 @@ groups:
         annotations:
           summary: "A member of the cluster of {{ $labels.instance }} belongs to another cluster now"
           description: "It may accept writes that this cluster never gets. Most likely it was started with an empty directory and without --join."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbsecondcluster
+          runbook_url: deploy/manual/ALERTS.md#snipdbsecondcluster
       - alert: SnipdbLeaderFlapping
         expr: sum by (cluster, group) (round(increase(snipdb_cluster_leaderships_total[15m]))) > 3
         labels:
@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: "The leader of {{ $labels.cluster }}{{ with $labels.group }}{{ if ne . \"default\" }}, shard {{ . }},{{ end }}{{ end }} changed {{ $value | humanize }} times in 15 minutes"
           description: "Each change stops writes for a few seconds."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbleaderflapping
+          runbook_url: deploy/manual/ALERTS.md#snipdbleaderflapping
       - alert: SnipdbTooManyElections
         expr: round(increase(snipdb_cluster_raft_became_candidate_total[15m])) > 5
         labels:
@@ -77,7 +77,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} started {{ $value | humanize }} elections in 15 minutes"
           description: "It keeps losing contact with the leader, or can't win an election."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbtoomanyelections
+          runbook_url: deploy/manual/ALERTS.md#snipdbtoomanyelections
       - alert: SnipdbLeaderLosesQuorum
         expr: round(increase(snipdb_cluster_raft_lease_timeouts_total[15m])) > 1
         labels:
@@ -85,7 +85,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} stepped down as leader {{ $value | humanize }} times in 15 minutes"
           description: "It lost contact with the majority."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbleaderlosesquorum
+          runbook_url: deploy/manual/ALERTS.md#snipdbleaderlosesquorum
       - alert: SnipdbFollowerLagging
         expr: >-
           max by (cluster, group) (snipdb_cluster_commit_index) - on (cluster, group) group_right () snipdb_cluster_applied_index > 5000
@@ -95,7 +95,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is {{ $value | humanize }} entries behind"
           description: "Its local reads return old data."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbfollowerlagging
+          runbook_url: deploy/manual/ALERTS.md#snipdbfollowerlagging
       - alert: SnipdbStaleNode
         expr: snipdb_cluster_staleness_seconds > 5 or snipdb_cluster_staleness_seconds == -1
         for: 1m
@@ -104,7 +104,7 @@ groups:
         annotations:
           summary: "The data of {{ $labels.instance }} is more than 5 seconds old"
           description: "Reads with consistency=bounded wait or fail. A value of -1 means that the node has never been up to date."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstalenode
+          runbook_url: deploy/manual/ALERTS.md#snipdbstalenode
       - alert: SnipdbPeerRefused
         expr: >-
           increase(snipdb_cluster_peer_connections_refused_total{reason=~"cluster|node|version|certificate"}[10m]) > 0
@@ -113,7 +113,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects another node ({{ $labels.reason }})"
           description: "Something connects to the Raft port that belongs to another cluster, expects another node, has an incompatible version, or has no valid certificate."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbpeerrefused
+          runbook_url: deploy/manual/ALERTS.md#snipdbpeerrefused
       - alert: SnipdbMembersDiffer
         expr: max by (cluster, group) (snipdb_cluster_members) != min by (cluster, group) (snipdb_cluster_members)
         for: 10m
@@ -122,7 +122,7 @@ groups:
         annotations:
           summary: "The nodes of {{ $labels.cluster }}{{ with $labels.group }}{{ if ne . \"default\" }}, shard {{ . }},{{ end }}{{ end }} disagree on who is a member"
           description: "One has missed a membership change for 10 minutes: it was removed but still runs, or it is cut off."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbmembersdiffer
+          runbook_url: deploy/manual/ALERTS.md#snipdbmembersdiffer
       - alert: SnipdbStateDiverged
         expr: snipdb_cluster_state_diverged == 1
         labels:
@@ -130,7 +130,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has different data than the majority"
           description: "It has stopped serving reads and writes until its data is replaced."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstatediverged
+          runbook_url: deploy/manual/ALERTS.md#snipdbstatediverged
       - alert: SnipdbStateDisputed
         expr: snipdb_cluster_state_disputed == 1
         for: 30s
@@ -139,7 +139,7 @@ groups:
         annotations:
           summary: "The nodes of {{ $labels.cluster }} have different data, and there is no majority"
           description: "{{ $labels.instance }} differs from another node. Clients get different responses from different nodes."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstatedisputed
+          runbook_url: deploy/manual/ALERTS.md#snipdbstatedisputed
       - alert: SnipdbStateUnchecked
         expr: >-
           increase(snipdb_cluster_state_comparisons_total[15m]) == 0 and snipdb_cluster_members > 1
@@ -149,7 +149,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not compare its data with other nodes for 15 minutes"
           description: "A divergence would go unnoticed."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstateunchecked
+          runbook_url: deploy/manual/ALERTS.md#snipdbstateunchecked
       - alert: SnipdbStateVerificationFailed
         expr: snipdb_cluster_state_verify_problems > 0
         labels:
@@ -157,7 +157,7 @@ groups:
         annotations:
           summary: "The data of {{ $labels.instance }} is damaged"
           description: "A full scan (snipctl check consistency --deep) found data that doesn't match its checksum."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstateverificationfailed
+          runbook_url: deploy/manual/ALERTS.md#snipdbstateverificationfailed
   - name: snipdb-shards
     rules:
       - alert: SnipdbCatalogStale
@@ -169,7 +169,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not reached shard default for {{ $value | humanizeDuration }}"
           description: "It still accepts tokens that were revoked since then, and its requests for documents in default fail."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbcatalogstale
+          runbook_url: deploy/manual/ALERTS.md#snipdbcatalogstale
       - alert: SnipdbMoveStuck
         expr: >-
           max by (cluster, group) (snipdb_shards_leaving_slots) > 0
@@ -180,7 +180,7 @@ groups:
         annotations:
           summary: "No data has moved from shard {{ $labels.group }} of {{ $labels.cluster }} for 15 minutes"
           description: "Its slots have not finished moving to other shards. Clients notice nothing, but the shard gets no smaller."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbmovestuck
+          runbook_url: deploy/manual/ALERTS.md#snipdbmovestuck
       - alert: SnipdbJointWriteStuck
         expr: >-
           snipdb_shards_joint_wait_seconds > 60
@@ -190,7 +190,7 @@ groups:
         annotations:
           summary: "A cross-shard transaction has been unresolved for {{ $value | humanizeDuration }} on {{ $labels.instance }}"
           description: "Its documents are locked until it is resolved."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbjointwritestuck
+          runbook_url: deploy/manual/ALERTS.md#snipdbjointwritestuck
       - alert: SnipdbShardsUnequal
         expr: >-
           max by (cluster) (max by (cluster, group) (snipdb_storage_live_sst_bytes + snipdb_storage_blob_bytes) > 10e9)
@@ -201,7 +201,7 @@ groups:
         annotations:
           summary: "The largest shard of {{ $labels.cluster }} has {{ $value | humanize }} times as much data as the smallest"
           description: "Its nodes fill up first."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbshardsunequal
+          runbook_url: deploy/manual/ALERTS.md#snipdbshardsunequal
   - name: snipdb-writes
     rules:
       - alert: SnipdbUnknownOutcomes
@@ -213,7 +213,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps losing track of writes"
           description: "They may or may not have been applied. A few are normal when the leader changes, but not for 10 minutes."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbunknownoutcomes
+          runbook_url: deploy/manual/ALERTS.md#snipdbunknownoutcomes
       - alert: SnipdbWritesFailing
         expr: >-
           sum by (cluster, instance, group) (rate(snipdb_cluster_proposals_total{outcome!="applied"}[5m]))
@@ -224,7 +224,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the writes on {{ $labels.instance }} fail"
           description: "They were accepted, but not applied or with an unknown outcome."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbwritesfailing
+          runbook_url: deploy/manual/ALERTS.md#snipdbwritesfailing
       - alert: SnipdbServerErrors
         expr: >-
           sum by (cluster, instance) (rate(snipdb_httpapi_request_duration_seconds_count{status="5xx"}[5m]))
@@ -235,7 +235,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the responses of {{ $labels.instance }} are 5xx"
           description: "Usually 503, which clients retry. Other alerts say why."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbservererrors
+          runbook_url: deploy/manual/ALERTS.md#snipdbservererrors
       - alert: SnipdbLogSyncSlow
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(snipdb_cluster_log_write_seconds_bucket[5m]))) > 0.25
@@ -245,7 +245,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes {{ $value | humanizeDuration }} to sync the Raft log (p99)"
           description: "Every write waits for this. The node exits if one sync takes longer than 10 seconds."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdblogsyncslow
+          runbook_url: deploy/manual/ALERTS.md#snipdblogsyncslow
       - alert: SnipdbCommitSlow
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(snipdb_cluster_commit_seconds_bucket[5m]))) > 1
@@ -255,7 +255,7 @@ groups:
         annotations:
           summary: "Writes on {{ $labels.instance }} take {{ $value | humanizeDuration }} (p99)"
           description: "The log, the network to the followers or RocksDB is slow."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbcommitslow
+          runbook_url: deploy/manual/ALERTS.md#snipdbcommitslow
       - alert: SnipdbApplySlow
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(snipdb_fsm_apply_batch_seconds_bucket[5m]))) > 0.5
@@ -265,7 +265,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes {{ $value | humanizeDuration }} to apply writes (p99)"
           description: "RocksDB stalls, or the disk or CPU is busy."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbapplyslow
+          runbook_url: deploy/manual/ALERTS.md#snipdbapplyslow
       - alert: SnipdbPanics
         expr: increase(snipdb_httpapi_panics_total[15m]) > 0
         labels:
@@ -273,7 +273,7 @@ groups:
         annotations:
           summary: "A request handler of {{ $labels.instance }} panicked"
           description: "This is a bug. The request failed, and the node keeps running."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbpanics
+          runbook_url: deploy/manual/ALERTS.md#snipdbpanics
   - name: snipdb-admission
     rules:
       - alert: SnipdbQueueFull
@@ -285,7 +285,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects {{ $value | humanize }} writes per second: queue full"
           description: "More writes arrive than the cluster can handle."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbqueuefull
+          runbook_url: deploy/manual/ALERTS.md#snipdbqueuefull
       - alert: SnipdbApplyLag
         expr: >-
           rate(snipdb_cluster_refusals_total{reason="apply_lag"}[2m]) > 0
@@ -296,7 +296,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects writes: apply lag"
           description: "Writes are committed faster than they can be applied."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbapplylag
+          runbook_url: deploy/manual/ALERTS.md#snipdbapplylag
       - alert: SnipdbStorageStalled
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="storage_stalled"} > 0.1
@@ -306,7 +306,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects {{ $value | humanizePercentage }} of the writes: RocksDB is about to stall"
           description: "Compaction or flushing can't keep up."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstoragestalled
+          runbook_url: deploy/manual/ALERTS.md#snipdbstoragestalled
       - alert: SnipdbDiskLow
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="disk_low"} > 0
@@ -316,7 +316,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is almost full"
           description: "Less than --disk-low-bytes is free. If no node has more, writes fail; reads and deletes still work."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbdisklow
+          runbook_url: deploy/manual/ALERTS.md#snipdbdisklow
       - alert: SnipdbDiskFull
         expr: >-
           snipdb_cluster_disk_full == 1 or snipdb_storage_space_waiting > 0
@@ -326,7 +326,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} stopped replicating: disk full"
           description: "It serves the data it has and falls behind."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbdiskfull
+          runbook_url: deploy/manual/ALERTS.md#snipdbdiskfull
       - alert: SnipdbMemoryLow
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="memory_low"} > 0
@@ -336,7 +336,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects writes: memory almost used up"
           description: "The process uses 95 % of --memory-limit."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbmemorylow
+          runbook_url: deploy/manual/ALERTS.md#snipdbmemorylow
       - alert: SnipdbConcurrencyLimit
         expr: >-
           sum by (cluster, instance, gate) (rate(snipdb_httpapi_refused_total{gate=~"read|write|bulk|admin",reason="concurrency"}[2m])) > 1
@@ -346,7 +346,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects {{ $value | humanize }} requests per second: too many concurrent {{ $labels.gate }} requests"
           description: "Requests of other classes are not affected."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbconcurrencylimit
+          runbook_url: deploy/manual/ALERTS.md#snipdbconcurrencylimit
       - alert: SnipdbConnectionLimit
         expr: >-
           rate(snipdb_httpapi_refused_total{gate="connections"}[2m]) > 0
@@ -356,7 +356,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has 4,096 open connections, the limit"
           description: "New connections can only use health and admin routes."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbconnectionlimit
+          runbook_url: deploy/manual/ALERTS.md#snipdbconnectionlimit
       - alert: SnipdbBodyMemory
         expr: >-
           rate(snipdb_httpapi_refused_total{gate="body_memory"}[2m]) > 0
@@ -366,7 +366,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects requests: no memory for request bodies"
           description: "Concurrent large requests need more memory than request bodies may take."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbbodymemory
+          runbook_url: deploy/manual/ALERTS.md#snipdbbodymemory
       - alert: SnipdbRateLimited
         expr: >-
           rate(snipdb_httpapi_refused_total{gate="rate"}[5m]) > 1
@@ -376,7 +376,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects {{ $value | humanize }} requests per second: rate limit"
           description: "A client exceeds the limit of its token or collection."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbratelimited
+          runbook_url: deploy/manual/ALERTS.md#snipdbratelimited
       - alert: SnipdbDeadlinesPass
         expr: >-
           sum by (cluster, instance) (rate(snipdb_httpapi_refused_total{reason="deadline"}[5m])) > 1
@@ -386,7 +386,7 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} requests per second on {{ $labels.instance }} time out in a queue"
           description: "They were dropped before any work was done."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbdeadlinespass
+          runbook_url: deploy/manual/ALERTS.md#snipdbdeadlinespass
   - name: snipdb-storage
     rules:
       - alert: SnipdbStorageSlowdown
@@ -398,7 +398,7 @@ groups:
         annotations:
           summary: "RocksDB slows down writes on {{ $labels.instance }}"
           description: "Compaction, flushing or the disk is far behind."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstorageslowdown
+          runbook_url: deploy/manual/ALERTS.md#snipdbstorageslowdown
       - alert: SnipdbStorageStopped
         expr: >-
           snipdb_storage_stall{condition="stop"} == 1
@@ -408,7 +408,7 @@ groups:
         annotations:
           summary: "RocksDB has stopped writes on {{ $labels.instance }}"
           description: "Nothing is applied until compaction or flushing has caught up."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstoragestopped
+          runbook_url: deploy/manual/ALERTS.md#snipdbstoragestopped
       - alert: SnipdbCompactionBehind
         expr: snipdb_storage_pressure_ratio > 0.5
         for: 10m
@@ -417,7 +417,7 @@ groups:
         annotations:
           summary: "Compaction on {{ $labels.instance }} can't keep up ({{ $value | humanizePercentage }} of a slowdown)"
           description: "It has been behind for 10 minutes. From 50 % on, writes are rejected."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbcompactionbehind
+          runbook_url: deploy/manual/ALERTS.md#snipdbcompactionbehind
       - alert: SnipdbStorageErrors
         expr: snipdb_storage_background_errors > 0
         labels:
@@ -425,7 +425,7 @@ groups:
         annotations:
           summary: "RocksDB on {{ $labels.instance }} had {{ $value }} background errors"
           description: "A flush or compaction failed, probably because of the disk. Writes may fail until the node restarts."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstorageerrors
+          runbook_url: deploy/manual/ALERTS.md#snipdbstorageerrors
       - alert: SnipdbStorageClosed
         expr: snipdb_storage_up == 0
         for: 1m
@@ -434,7 +434,7 @@ groups:
         annotations:
           summary: "The database of {{ $labels.instance }} is closed"
           description: "The process is still running: it is shutting down, or hangs."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbstorageclosed
+          runbook_url: deploy/manual/ALERTS.md#snipdbstorageclosed
       - alert: SnipdbDiskFilling
         expr: >-
           snipdb_storage_disk_free_bytes / snipdb_storage_disk_total_bytes < 0.15
@@ -445,7 +445,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is filling up"
           description: "Less than 15 % is free, or it will be full within four hours at the current rate."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbdiskfilling
+          runbook_url: deploy/manual/ALERTS.md#snipdbdiskfilling
       - alert: SnipdbOldView
         expr: time() - (snipdb_storage_oldest_view_timestamp_seconds > 0) > 600
         for: 1m
@@ -454,7 +454,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has had a read open for {{ $value | humanizeDuration }}"
           description: "RocksDB can't delete old data meanwhile."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdboldview
+          runbook_url: deploy/manual/ALERTS.md#snipdboldview
       - alert: SnipdbBlobGarbage
         expr: snipdb_storage_blob_garbage_bytes / (snipdb_storage_blob_bytes > 1e9) > 0.6
         for: 1h
@@ -463,7 +463,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the vector storage on {{ $labels.instance }} is garbage"
           description: "Replaced and deleted vectors take more space than live ones."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbblobgarbage
+          runbook_url: deploy/manual/ALERTS.md#snipdbblobgarbage
   - name: snipdb-snapshots
     rules:
       - alert: SnipdbSnapshotFailing
@@ -475,7 +475,7 @@ groups:
         annotations:
           summary: "Snapshots on {{ $labels.instance }} fail"
           description: "The Raft log grows until one succeeds."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbsnapshotfailing
+          runbook_url: deploy/manual/ALERTS.md#snipdbsnapshotfailing
       - alert: SnipdbSnapshotOverdue
         expr: snipdb_cluster_snapshot_log_bytes > 3 * snipdb_cluster_snapshot_log_limit_bytes
         for: 10m
@@ -484,7 +484,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of log without a snapshot"
           description: "That is more than three times the log that triggers a snapshot."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbsnapshotoverdue
+          runbook_url: deploy/manual/ALERTS.md#snipdbsnapshotoverdue
       - alert: SnipdbRestoreFailing
         expr: increase(snipdb_fsm_restore_failures_total[30m]) > 0
         labels:
@@ -492,7 +492,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not install a snapshot"
           description: "It keeps its old data and can't catch up."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbrestorefailing
+          runbook_url: deploy/manual/ALERTS.md#snipdbrestorefailing
   - name: snipdb-reads
     rules:
       - alert: SnipdbReadRoundsFailing
@@ -505,7 +505,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the quorum checks for reads on {{ $labels.instance }} fail"
           description: "Linearizable and bounded reads fail: the node can't reach the leader, or the leader can't reach a majority."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbreadroundsfailing
+          runbook_url: deploy/manual/ALERTS.md#snipdbreadroundsfailing
       - alert: SnipdbReadsFailing
         expr: >-
           sum by (cluster, instance, level) (rate(snipdb_cluster_reads_total{result!="ok"}[5m]))
@@ -516,7 +516,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the {{ $labels.level }} reads on {{ $labels.instance }} fail"
           description: "The node can't provide this consistency level in time."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbreadsfailing
+          runbook_url: deploy/manual/ALERTS.md#snipdbreadsfailing
   - name: snipdb-search
     rules:
       - alert: SnipdbVectorsBeyondMemory
@@ -529,7 +529,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the vector searches on {{ $labels.instance }} read from disk"
           description: "The vectors don't fit into memory. Results are correct, but slow."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbvectorsbeyondmemory
+          runbook_url: deploy/manual/ALERTS.md#snipdbvectorsbeyondmemory
       - alert: SnipdbReindexingLong
         expr: >-
           snipdb_storage_reindexing_collections > 0
@@ -539,7 +539,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has been rebuilding a text index for an hour"
           description: "Searches use the old index, if there is one."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbreindexinglong
+          runbook_url: deploy/manual/ALERTS.md#snipdbreindexinglong
       - alert: SnipdbEmbedderFailing
         expr: >-
           sum by (cluster, instance, embedder, kind) (rate(snipdb_embedder_call_seconds_count{result!="ok"}[10m]))
@@ -550,7 +550,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.instance }} to the embedder {{ $labels.embedder }} fail"
           description: "New snippets get no vectors (batch), or searches fall back to keywords (query)."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbembedderfailing
+          runbook_url: deploy/manual/ALERTS.md#snipdbembedderfailing
       - alert: SnipdbEmbedderBehind
         expr: >-
           snipdb_embedder_pending_snippets > 1000 and delta(snipdb_embedder_pending_snippets[30m]) >= 0
@@ -560,7 +560,7 @@ groups:
         annotations:
           summary: "{{ $value }} snippets wait for the embedder {{ $labels.embedder }}, no fewer than half an hour ago"
           description: "Until they are embedded, only keyword searches find them."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbembedderbehind
+          runbook_url: deploy/manual/ALERTS.md#snipdbembedderbehind
       # Each node has one series of snipdb_embedder_pending_snippets for each of its embedders.
       - alert: SnipdbEmbedderMissing
         expr: >-
@@ -574,7 +574,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks an embedder or a model that other nodes have, or that a collection needs"
           description: "It searches that embedder's collections by keyword only, and their new snippets get no vectors while it leads."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbembeddermissing
+          runbook_url: deploy/manual/ALERTS.md#snipdbembeddermissing
       - alert: SnipdbDefaultEmbedderDiffers
         expr: max by (cluster, embedder) (snipdb_embedder_default) != min by (cluster, embedder) (snipdb_embedder_default)
         for: 10m
@@ -583,7 +583,7 @@ groups:
         annotations:
           summary: "{{ $labels.embedder }} is the default embedder on only some nodes of {{ $labels.cluster }}"
           description: "Which embedder a new collection gets, if any, depends on the node through which it is created."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbdefaultembedderdiffers
+          runbook_url: deploy/manual/ALERTS.md#snipdbdefaultembedderdiffers
   - name: snipdb-backups
     rules:
       - alert: SnipdbBackupFailing
@@ -595,7 +595,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to make, check or prune a backup"
           description: "The older backups are intact, unless it was a check that failed."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbbackupfailing
+          runbook_url: deploy/manual/ALERTS.md#snipdbbackupfailing
       - alert: SnipdbBackupOld
         expr: >-
           time() - max by (cluster, group) (max_over_time(snipdb_backup_newest_timestamp_seconds[7d]) != 0) > 93600
@@ -604,7 +604,7 @@ groups:
         annotations:
           summary: "The newest backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old"
           description: "A lost cluster would lose all writes since then."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbbackupold
+          runbook_url: deploy/manual/ALERTS.md#snipdbbackupold
       - alert: SnipdbBackupLogOld
         expr: >-
           time() - max by (cluster, group) (max_over_time(snipdb_backup_log_timestamp_seconds[7d]) != 0) > 900
@@ -613,7 +613,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} can only be restored to {{ $value | humanizeDuration }} ago or earlier"
           description: "The archive of the log is behind or has a gap. A lost cluster would lose all writes since then."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbbackuplogold
+          runbook_url: deploy/manual/ALERTS.md#snipdbbackuplogold
       - alert: SnipdbNoBackup
         expr: >-
           max by (cluster, group) (max_over_time(snipdb_backup_newest_timestamp_seconds[7d])) == 0
@@ -623,7 +623,7 @@ groups:
         annotations:
           summary: "There is no backup of {{ $labels.cluster }}"
           description: "No node knows of one from the last week. A lost cluster would lose everything."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbnobackup
+          runbook_url: deploy/manual/ALERTS.md#snipdbnobackup
       - alert: SnipdbBackupNotConfigured
         expr: >-
           snipdb_backup_scheduled == 0
@@ -634,7 +634,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no backup section in its configuration"
           description: "Other nodes have one. When it is this node's turn to make the backups, there are none."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbbackupnotconfigured
+          runbook_url: deploy/manual/ALERTS.md#snipdbbackupnotconfigured
       - alert: SnipdbBackupIncomplete
         expr: >-
           max by (cluster) (
@@ -647,7 +647,7 @@ groups:
         annotations:
           summary: "{{ $value }} backups of {{ $labels.cluster }} can't be restored with all shards"
           description: "The store lacks a backup or the archived log of another shard for their time."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbbackupincomplete
+          runbook_url: deploy/manual/ALERTS.md#snipdbbackupincomplete
       - alert: SnipdbBackupsIdle
         expr: >-
           max by (cluster) (snipdb_backup_idle_clusters) > 0
@@ -656,7 +656,7 @@ groups:
         annotations:
           summary: "The backup store of {{ $labels.cluster }} has backups of {{ $value }} clusters that no longer make backups"
           description: "Nothing prunes them, so they take up space for ever."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbbackupsidle
+          runbook_url: deploy/manual/ALERTS.md#snipdbbackupsidle
   - name: snipdb-process
     rules:
       - alert: SnipdbClockWrong
@@ -668,7 +668,7 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
           description: "The clock sets document timestamps and decides when documents and tokens expire. With clocks 10 seconds apart, a restore may keep only part of a cross-shard transaction."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbclockwrong
+          runbook_url: deploy/manual/ALERTS.md#snipdbclockwrong
       - alert: SnipdbMemoryHigh
         expr: >-
           snipdb_process_held_memory_bytes{job="snipdb"} / (snipdb_process_memory_limit_bytes > 0) > 0.85
@@ -678,7 +678,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
           description: "At 95 % it rejects writes."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbmemoryhigh
+          runbook_url: deploy/manual/ALERTS.md#snipdbmemoryhigh
       - alert: SnipdbFileDescriptors
         expr: >-
           process_open_fds{job="snipdb"} / process_max_fds{job="snipdb"} > 0.8
@@ -688,7 +688,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
           description: "The process exits when it runs out."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbfiledescriptors
+          runbook_url: deploy/manual/ALERTS.md#snipdbfiledescriptors
       - alert: SnipdbRestarting
         expr: >-
           changes(process_start_time_seconds{job="snipdb"}[30m]) > 2
@@ -697,7 +697,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} started {{ $value }} times in 30 minutes"
           description: "The end of its log says why."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbrestarting
+          runbook_url: deploy/manual/ALERTS.md#snipdbrestarting
       - alert: SnipdbCertificateExpiresSoon
         expr: >-
           (snipdb_certificate_expiry_timestamp_seconds - time()) / 86400 < 30
@@ -706,7 +706,7 @@ groups:
         annotations:
           summary: "{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanize }} days"
           description: "After that, other nodes and clients refuse to talk to it."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbcertificateexpiressoon
+          runbook_url: deploy/manual/ALERTS.md#snipdbcertificateexpiressoon
       - alert: SnipdbCertificateExpires
         expr: >-
           (snipdb_certificate_expiry_timestamp_seconds - time()) / 86400 < 7
@@ -715,4 +715,4 @@ groups:
         annotations:
           summary: "{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanize }} days"
           description: "After that, other nodes and clients refuse to talk to it."
-          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbcertificateexpires
+          runbook_url: deploy/manual/ALERTS.md#snipdbcertificateexpires

@@ -277,7 +277,7 @@ tests:
             exp_annotations:
               summary: "c, shard b, has no leader"
               description: "Writes and linearizable reads fail."
-              runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbnoleader
+              runbook_url: deploy/manual/ALERTS.md#snipdbnoleader
   - name: two shards, each with a leader, of which one is behind with its backups
     interval: 15s
     input_series:

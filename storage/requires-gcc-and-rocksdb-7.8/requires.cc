@@ -1,5 +1,5 @@
 #if !__has_include(<rocksdb/version.h>)
-#error "the snipdb server needs RocksDB 7.8. In a copy of the source, make build installs it. For snipctl alone: go install github.com/snipdb/snipdb/cmd/snipctl@latest"
+#error "the snipdb server needs RocksDB 7.8. In a copy of the source, make build installs it. For snipctl alone: go install ./cmd/snipctl"
 #else
 #include <rocksdb/version.h>
 #if ROCKSDB_MAJOR != 7

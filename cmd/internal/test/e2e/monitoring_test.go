@@ -391,9 +391,8 @@ func TestEveryAlertIsExplained(t *testing.T) {
 		if !slices.Contains([]string{"critical", "warning", "info"}, a.Labels["severity"]) {
 			t.Errorf("%s has the severity %q", a.Alert, a.Labels["severity"])
 		}
-		if want := "/" + pageName + "#" + strings.ToLower(a.Alert); !strings.HasSuffix(a.Annotations["runbook_url"],
-			want) {
-			t.Errorf("the runbook of %s is %q; want …%s", a.Alert, a.Annotations["runbook_url"], want)
+		if want := pageName + "#" + strings.ToLower(a.Alert); a.Annotations["runbook_url"] != want {
+			t.Errorf("the runbook of %s is %q; want %s", a.Alert, a.Annotations["runbook_url"], want)
 		}
 		section, ok := sections[a.Alert]
 		if !ok {

@@ -19,9 +19,9 @@ var forwardingPages = []string{"deploy/ALERTS.md", "deploy/INSTALL.md"}
 
 var (
 	relativeLink = regexp.MustCompile(`(?:\]\(|<img src=")([^)"#:]*)(?:#([^)":]*))?[)"]`)
-	// pagePath is the path of a page from the top of the repository, as comments, messages and URLs on GitHub have it.
+	// pagePath is the path of a page from the top of the repository, as comments, messages and alerts have it.
 	pagePath = regexp.MustCompile(
-		`(?:/blob/main/|[^\w/.-])((?:\.github|cluster|cmd|deploy|fsm|httpapi|storage)/[\w/-]*[A-Z]\.md)(?:#([\w-]+))?`)
+		`[^\w/.-]((?:\.github|cluster|cmd|deploy|fsm|httpapi|storage)/[\w/-]*[A-Z]\.md)(?:#([\w-]+))?`)
 	codeBlock  = regexp.MustCompile("(?s)```.*?```")
 	codeSpan   = regexp.MustCompile("`[^`\n]*`")
 	heading    = regexp.MustCompile(`(?m)^#+ (.*)$`)

@@ -64,5 +64,5 @@ def test_node_that_does_not_start() -> None:
 
 def test_without_the_server(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    with pytest.raises(snipdb.Error, match=r"pip install .*#subdirectory=deploy/package"):
+    with pytest.raises(snipdb.Error, match=r"pip install \./deploy/package"):
         snipdb.local()

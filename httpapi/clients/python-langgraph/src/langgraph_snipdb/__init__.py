@@ -4,8 +4,8 @@ from importlib.util import find_spec
 
 if find_spec("snipdb") is None:  # it is no declared dependency, because pip would take whatever has that name on PyPI
     raise ModuleNotFoundError(
-        "the client of snipdb is missing, and is not on PyPI. Install it with: pip install "
-        '"git+https://github.com/snipdb/snipdb#subdirectory=httpapi/clients/python"',
+        "the client of snipdb is missing, and is not on PyPI. In a clone of snipdb, run: "
+        "pip install ./httpapi/clients/python",
         name="snipdb",
     )
 

@@ -41,11 +41,11 @@ LOG_HEAD = 1 << 20  # bytes of the log in which the address is looked for
 LOG_TAIL = 2000  # bytes of the log that an error shows
 
 NO_SERVER = """snipdb.local() needs the server, but only the client is installed, and snipdb isn't in the PATH.
-On Debian 12 or 13 with Go, this compiles the server and installs both:
-  pip install "git+https://github.com/snipdb/snipdb#subdirectory=deploy/package"
+In a clone of snipdb, on Debian 12 or 13 with Go, this compiles the server and installs both:
+  pip install ./deploy/package
 On any other Linux, install the wheel that `make wheel` builds on such a machine.
-On macOS and Windows, run the container image and connect with snipdb.Client("http://127.0.0.1:8001"), or use WSL:
-  https://github.com/snipdb/snipdb/blob/main/deploy/manual/INSTALL.md"""
+On macOS and Windows, run the container image and connect with snipdb.Client("http://127.0.0.1:8001"), or use WSL.
+See deploy/manual/INSTALL.md in the clone."""
 
 log = logging.getLogger("snipdb")
 _nodes: weakref.WeakSet[_Node] = weakref.WeakSet()
