@@ -25,7 +25,10 @@ func embeddingNode(t *testing.T, snippets int64) (endpoint string, pending *atom
 			Embedding: &wire.Embedding{Pending: left}}
 	}))
 	mux := http.NewServeMux()
-	mux.Handle("/", httputil.NewSingleHostReverseProxy(target))
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).EnableFullDuplex() // an import responds while it reads
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	})
 	mux.Handle("GET /v1/collections/c", httputil.NewSingleHostReverseProxy(collection))
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)

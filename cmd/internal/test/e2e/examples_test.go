@@ -184,10 +184,13 @@ func checkingProxies(t *testing.T, nodes []*proctest.Node) (urls []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-			check(n, r.In)
-			r.SetURL(target)
-		}})
+		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			check(n, r)
+			// An import responds before it has read its body. Without full duplex, net/http would close the body at
+			// that moment, while the proxy may still be sending it.
+			_ = http.NewResponseController(w).EnableFullDuplex()
+			httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+		}))
 		t.Cleanup(proxy.Close)
 		urls = append(urls, proxy.URL)
 	}
