@@ -116,7 +116,8 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 			v, err := n.ReadView(t.Context(), contract.Consistency{})
 			must(t, err)
 			defer v.Close()
-			if c := n.shards.catalog.current(); !migrating(c) || targetOf(c, slot) != Default && v.Slot(slot).Leaving == 0 {
+			c := n.shards.catalog.current()
+			if !migrating(c) || targetOf(c, slot) != Default && v.Slot(slot).Leaving == 0 {
 				return errors.New("not yet")
 			}
 			return nil

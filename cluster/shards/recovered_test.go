@@ -419,7 +419,8 @@ func TestALostCatalogIsAdoptedAfterReopening(t *testing.T) {
 			n.open()
 		}
 		eventually(t, "the default shard has the catalog", func() error {
-			if own, copied := all[0].shards.catalog.current(), all[1].shards.catalog.current(); own.GetMove() != copied.GetMove() {
+			own, copied := all[0].shards.catalog.current(), all[1].shards.catalog.current()
+			if own.GetMove() != copied.GetMove() {
 				return fmt.Errorf("it knows move %d, not %d", own.GetMove(), copied.GetMove())
 			}
 			return nil

@@ -46,7 +46,8 @@ func TestDocumentsAreFoundAtEveryNode(t *testing.T) {
 func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
 	t.Parallel()
 	s := startNodes(t, Default)[0].shards
-	p, err := s.writes.newPlan(t.Context(), &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}})
+	write := &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}}
+	p, err := s.writes.newPlan(t.Context(), write)
 	must(t, err)
 	m, _ := p.routed(s.catalog.current(), 0)
 	_, err = command.Encode(p.command([]*command.Mutation{m}), storage.UnshardedLevel)

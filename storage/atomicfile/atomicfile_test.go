@@ -85,7 +85,8 @@ func TestSharedWritesMayOverlap(t *testing.T) {
 	}
 	for _, content := range contents {
 		done.Go(func() {
-			err := Write(path, strings.NewReader(content), Options{Mode: 0o600, Shared: true, BeforeRename: waitForBoth})
+			options := Options{Mode: 0o600, Shared: true, BeforeRename: waitForBoth}
+			err := Write(path, strings.NewReader(content), options)
 			if err != nil {
 				t.Error(err)
 			}

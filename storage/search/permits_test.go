@@ -57,7 +57,8 @@ func TestAScanForAFilterWaitsForAPermit(t *testing.T) {
 	cancel()
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
 		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}, CreatedSince: new(int64(1))}
-		x := &searcher{sources: Sources{Permits: permits}, ctx: ctx, q: q, coll: &snippet.Collection{}, view: selectsNothing{}}
+		sources := Sources{Permits: permits}
+		x := &searcher{sources: sources, ctx: ctx, q: q, coll: &snippet.Collection{}, view: selectsNothing{}}
 		if err := x.resolve(true); !errors.Is(err, want) {
 			t.Errorf("the scan of %s: %v, want %v", id, err, want)
 		}
