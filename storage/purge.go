@@ -241,7 +241,7 @@ func (p *purge) emptyInfoLogs() error {
 
 // awaitFormerDatabases waits until the databases that a snapshot has replaced are deleted.
 func (p *purge) awaitFormerDatabases() error {
-	former, err := matching(filepath.Dir(p.dir), "^("+dbPrefix+"|"+scratchPrefix+")")
+	former, err := matching(filepath.Dir(p.dir), folderPattern.String())
 	if err != nil {
 		return err
 	}

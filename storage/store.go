@@ -28,6 +28,9 @@ const (
 // directory, never a path.
 var pointerPattern = regexp.MustCompile(`^db-([1-9][0-9]{0,17})$`)
 
+// folderPattern matches the directories that a store creates. It leaves all others alone.
+var folderPattern = regexp.MustCompile(`^(` + dbPrefix + `|` + scratchPrefix + `)[1-9][0-9]{0,17}$`)
+
 // Store is the live database of a node and its directory. A restored state
 // takes its place while readers are still in the old one.
 //
@@ -175,8 +178,8 @@ func (st *Store) sweep(live string) error {
 	}
 	for _, e := range entries {
 		name := e.Name()
-		old := pointerPattern.MatchString(name) && name != live
-		if !old && !strings.HasPrefix(name, scratchPrefix) && name != pointerTmp {
+		own := folderPattern.MatchString(name) || name == pointerTmp
+		if !own || name == live {
 			continue
 		}
 		st.serial = max(st.serial, serialOf(name))

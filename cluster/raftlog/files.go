@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync"
 
@@ -94,9 +95,20 @@ const (
 	keptFrameBytes = 4 << 20
 )
 
+// anyVersion matches the names of log files in every version of the format, so that a later release's log is refused
+// and not overlooked.
+var anyVersion = regexp.MustCompile(`^v\d+-.*\.log$`)
+
+// logFiles returns the log files in a directory, sorted by name. It leaves out everything else, such as the lost+found
+// of a disk that is mounted there.
+func logFiles(dir string) ([]os.DirEntry, error) {
+	entries, err := os.ReadDir(dir)
+	return slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !anyVersion.MatchString(e.Name()) }), err
+}
+
 // HasFiles tells whether there is a log in a directory.
 func HasFiles(dir string) (bool, error) {
-	names, err := os.ReadDir(dir)
+	names, err := logFiles(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, fmt.Errorf("raftlog: look for a log: %w", err)
 	}
@@ -119,7 +131,7 @@ func (f *Files) load() error {
 	if err := os.MkdirAll(f.dir, 0o750); err != nil {
 		return err
 	}
-	names, err := os.ReadDir(f.dir) // sorted
+	names, err := logFiles(f.dir)
 	if err != nil {
 		return err
 	}

@@ -149,6 +149,10 @@ func (f folder) list(_ context.Context, prefix string) ([]object, error) {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // never written, or removed meanwhile
 		}
+		// Only root can read the lost+found of a volume that is mounted at one of the store's folders.
+		if err == nil && e.IsDir() && e.Name() == "lost+found" {
+			return filepath.SkipDir
+		}
 		if err != nil || e.IsDir() {
 			return err
 		}

@@ -181,7 +181,8 @@ func (s *Store) pruneUploads(ctx context.Context, now time.Time) error {
 			return fmt.Errorf("backup: prune: %w", err)
 		}
 		for _, u := range uploads {
-			if now.Sub(u.started) <= maxBackup+maxSkew {
+			own := dataKey.MatchString(u.key) || manifestKey.MatchString(u.key) || logKey.MatchString(u.key)
+			if !own || now.Sub(u.started) <= maxBackup+maxSkew {
 				continue
 			}
 			if err := s.bucket.abort(ctx, u); err != nil {
@@ -265,6 +266,8 @@ func (s *Store) pruneData(ctx context.Context, needed map[string]bool, now time.
 		written := o.modified // of a file that was cut off
 		if m := dataKey.FindStringSubmatch(o.key); m != nil {
 			written = unixTime(m[2])
+		} else if !partialDataKey.MatchString(o.key) {
+			continue // the store shares its folder or bucket with somebody who has a folder "data" too
 		}
 		if needed[o.key] || now.Sub(written) <= 2*maxBackup+maxSkew {
 			continue

@@ -46,7 +46,9 @@ const (
 var (
 	manifestKey = regexp.MustCompile(`^backups/([^/]+)/((\d{8}T\d{6}Z)-(\d{1,20}))(?:\.pruned-(\d{1,12}))?$`)
 	dataKey     = regexp.MustCompile(`^data/([0-9a-f]{64})-(\d{1,12})$`)
-	namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,254}$`)
+	// partialDataKey is what a killed backup leaves of a data file in a folder.
+	partialDataKey = regexp.MustCompile(`^data/[0-9a-f]{64}-\d{1,12}\.[^/]*tmp$`)
+	namePattern    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,254}$`)
 )
 
 const idTime = "20060102T150405Z"

@@ -21,8 +21,11 @@ func (s *Store) Older(index uint64) (names []string, err error) {
 		return nil, fmt.Errorf("snapshot: list %s: %w", s.dir, err)
 	}
 	for _, e := range entries {
+		older := temporaryPattern.MatchString(e.Name())
+		if !older && !idPattern.MatchString(e.Name()) {
+			continue // the store will never delete it
+		}
 		name, _, _ := strings.Cut(e.Name(), ".")
-		older := strings.HasSuffix(e.Name(), tmpSuffix)
 		if m := idPattern.FindStringSubmatch(name); m != nil {
 			at, _ := strconv.ParseUint(m[2], 10, 64)
 			older = at < index

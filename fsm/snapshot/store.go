@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,6 +35,10 @@ const reserveBytes = 64 << 20
 
 // idPattern is `<term>-<index>-<ms>`.
 var idPattern = regexp.MustCompile(`^(\d{1,20})-(\d{1,20})-(\d{1,20})$`)
+
+// temporaryPattern matches what a store is still writing or deleting: a scratch directory, or a snapshot by its id.
+// RocksDB adds a second suffix while it writes a checkpoint. A store leaves other people's files alone.
+var temporaryPattern = regexp.MustCompile(`^(checkpoint-\d+(\.tmp)?|\d+-\d+-\d+(\.old)?)\.tmp$`)
 
 // Options configures a Store.
 type Options struct {
@@ -117,7 +120,7 @@ func NewStore(dir string, o Options) (*Store, error) {
 		return nil, fmt.Errorf("snapshot: open %s: %w", dir, err)
 	}
 	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), tmpSuffix) {
+		if temporaryPattern.MatchString(e.Name()) {
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
 				return nil, fmt.Errorf("snapshot: remove incomplete %s: %w", e.Name(), err)
 			}

@@ -1,4 +1,5 @@
 // Package datadir has the layout and the lock of a node's data directory. The server and the offline commands share it.
+// restore.go prepares a directory for a restore, and cleans up after one that fails.
 package datadir
 
 import (
@@ -25,7 +26,8 @@ import (
 //	catalog     only with several shards: a copy of the catalog (package cluster/shards)
 //	catalog.ids only in the shard default: what this node's last rebuild of the id index has covered
 //
-// state and snapshots must be on the same file system, because snapshots are hard links.
+// The directory and each of its folders may be a mount point, and may have other files, which are left alone. state and
+// snapshots should be on the same file system, because snapshots are hard links there, and copies otherwise.
 type Dir struct {
 	path string
 	lock *os.File
@@ -55,19 +57,28 @@ func (d *Dir) Catalog() string { return filepath.Join(d.path, "catalog") }
 // Models returns the file with the commits of the node's models.
 func (d *Dir) Models() string { return filepath.Join(d.path, "models.json") }
 
+// folders returns the folders that hold a node's data.
+func (d *Dir) folders() []string { return []string{d.Node(), d.Log(), d.State(), d.Snapshots()} }
+
 // Open locks the data directory. It creates what is missing, accessible only for this
 // user.
 func Open(path string) (*Dir, error) {
-	d := &Dir{path: path}
-	for _, dir := range []string{d.path, d.Node(), d.Log(), d.State(), d.Snapshots()} {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, fmt.Errorf("make the data directory: %w", err)
-		}
-	}
-	if err := d.takeLock(); err != nil {
+	d, err := create(path)
+	if err != nil {
 		return d, err
 	}
 	return d, d.checkRestored()
+}
+
+// create makes the folders that are missing, and takes the lock.
+func create(path string) (*Dir, error) {
+	d := &Dir{path: path}
+	for _, folder := range d.folders() {
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			return nil, fmt.Errorf("make the data directory: %w", err)
+		}
+	}
+	return d, d.takeLock()
 }
 
 // OpenExisting locks an existing data directory, for the offline commands.
@@ -80,18 +91,6 @@ func OpenExisting(path string) (*Dir, error) {
 		return d, err
 	}
 	return d, d.checkRestored()
-}
-
-// Restoring is a file that exists while a backup is restored.
-func (d *Dir) Restoring() string { return filepath.Join(d.path, "RESTORING") }
-
-// checkRestored returns an error if a restore into the directory didn't finish.
-func (d *Dir) checkRestored() error {
-	if _, err := os.Stat(d.Restoring()); errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return errors.Join(fmt.Errorf("the restore of a backup into %s did not finish: "+
-		"empty the directory and run `snipdb restore` again", d.path), d.Close())
 }
 
 // takeLock locks the directory with flock. The kernel releases that lock when the process ends, so a crash leaves no
@@ -122,10 +121,14 @@ func (d *Dir) Close() error {
 	return lock.Close()
 }
 
-// Free returns the free and the total bytes of the file system for unprivileged users.
+// Free returns the free bytes for unprivileged users, and the total bytes, of the file system that has the state.
 func (d *Dir) Free() (free, total uint64, err error) {
 	var stat unix.Statfs_t
-	if err := unix.Statfs(d.path, &stat); err != nil {
+	err = unix.Statfs(d.State(), &stat)
+	if errors.Is(err, os.ErrNotExist) { // the first start creates it
+		err = unix.Statfs(d.path, &stat)
+	}
+	if err != nil {
 		return 0, 0, fmt.Errorf("get the free space of %s: %w", d.path, err)
 	}
 	size := uint64(stat.Bsize)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 )
@@ -16,9 +17,22 @@ const (
 )
 
 // Disk checks the disk under a data directory: how long a log write takes, and how much space
-// is left.
+// is left. The log and the state may have disks of their own.
 func Disk(ctx context.Context, dir string) []Check {
-	return []Check{fsync(ctx, dir), space(dir)}
+	log := diskOf(dir, "log")
+	checks := []Check{fsync(ctx, log), space(diskOf(dir, "state"))}
+	if log != dir {
+		checks = append(checks, space(log))
+	}
+	return checks
+}
+
+// diskOf returns a folder of a data directory if it is on a disk of its own, and otherwise the data directory.
+func diskOf(dir, folder string) string {
+	if path := filepath.Join(dir, folder); onDifferentDisks(dir, path) {
+		return path
+	}
+	return dir
 }
 
 // fsync appends to a file and syncs it after each write, like the Raft log.

@@ -30,6 +30,12 @@ func filesystem(dir string) string {
 	return ""
 }
 
+// onDifferentDisks reports whether two paths exist, and are in different file systems.
+func onDifferentDisks(a, b string) bool {
+	var statA, statB syscall.Stat_t
+	return syscall.Stat(a, &statA) == nil && syscall.Stat(b, &statB) == nil && statA.Dev != statB.Dev
+}
+
 func diskSpace(dir string) (free, total uint64, err error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {

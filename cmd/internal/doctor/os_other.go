@@ -14,6 +14,8 @@ func datasync(f *os.File) error { return f.Sync() }
 
 func filesystem(string) string { return "" }
 
+func onDifferentDisks(_, _ string) bool { return false }
+
 func diskSpace(string) (free, total uint64, err error) { return 0, 0, errNotLinux }
 
 func fileLimit() (soft, hard uint64, err error) { return 0, 0, errNotLinux }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
+	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -58,7 +58,7 @@ still in use, the restored node stops instead.`,
 	flags.TimeVar(&f.target.Time, "to-time", time.Time{}, []string{time.RFC3339Nano},
 		"leave out what was written after this time, such as 2026-12-18T10:15:00Z")
 	flags.Uint64Var(&f.target.Index, "to-index", 0, "leave out the log entries after this one")
-	flags.StringVar(&f.dataDir, "data-dir", "data", "empty or missing directory")
+	flags.StringVar(&f.dataDir, "data-dir", "data", "directory without a node's data; it is created if it is missing")
 	flags.StringVar(&f.nodeID, "node-id", "", "id of the node")
 	flags.BoolVar(&f.alone, "alone", false,
 		"restore only this shard of a cluster, while its other shards keep running")
@@ -84,75 +84,72 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 	if err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(f.dataDir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read the data directory: %w", err)
-	}
-	if len(entries) > 0 {
-		return fmt.Errorf("the data directory %s is not empty: a backup is restored into an empty one", f.dataDir)
-	}
-	dir, err := datadir.Open(f.dataDir)
+	dir, err := datadir.BeginRestore(f.dataDir)
 	if err != nil {
 		return err
 	}
-	if err := markRestoring(dir); err != nil {
-		return errors.Join(err, dir.Close())
-	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
 	fmt.Fprintf(output, "restoring backup %s of cluster %s, %d bytes\n", found.ID, found.ClusterID, found.Bytes())
+	var report strings.Builder // says "done", so it is printed only if the last step succeeds too
+	if err := f.writeNode(ctx, store, found, &report, quiet(warnings)); err != nil {
+		return errors.Join(err, dir.AbortRestore())
+	}
+	if err := dir.FinishRestore(); err != nil {
+		return err
+	}
+	fmt.Fprint(output, report.String())
+	return nil
+}
+
+// writeNode fills the data directory, which the caller has locked, with the first node of a new cluster. It writes
+// the operator's next steps to report.
+func (f *restoreFlags) writeNode(
+	ctx context.Context, store *backup.Store, found *backup.Backup, report io.Writer, logger *slog.Logger,
+) (err error) {
+	dir := datadir.At(f.dataDir)
 	hashes, err := fetchLog(ctx, dir, store, found, f.target)
 	if err != nil {
-		return errors.Join(err, dir.Close())
+		return err
 	}
-	logger := quiet(warnings)
 	node, err := openParts(dir, storage.DefaultOptions(), logger)
 	if err != nil {
 		return err
 	}
+	defer func() { err = errors.Join(err, node.close()) }()
 	if err := node.restore(ctx, store, &found.Manifest); err != nil {
 		if errors.Is(err, backup.ErrDamaged) {
-			err = fmt.Errorf("%w\n%s\nAnother attempt needs an empty data directory", err, found.Instead(f.target))
+			return fmt.Errorf("%w\n%s", err, found.Instead(f.target))
 		}
-		return errors.Join(err, node.close())
+		return err
 	}
 	last, err := node.replayArchive(hashes)
 	if err != nil {
-		return errors.Join(err, node.close())
+		return err
 	}
 	options := cluster.RecoverOptions{NodeID: f.nodeID, DataDir: dir.Node(), Logger: logger}
 	others, err := f.prepareShard(ctx, store, node.fsm, &options)
 	if err != nil {
-		return errors.Join(err, node.close())
+		return err
 	}
 	state, _ := node.fsm.StateHash()
 	parts := node.parts()
 	node.log = nil // Recover closes it
-	err = cluster.Recover(options, parts)
-	if err == nil {
-		err = errors.Join(os.Remove(dir.Restoring()), backup.SyncDir(dir.Path()))
+	if err := cluster.Recover(options, parts); err != nil {
+		return err
 	}
-	if err == nil {
-		fmt.Fprintf(output, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: start it, "+
-			"and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
-		f.printShardSteps(output, node.fsm, others)
-		if len(node.fsm.Tokens()) > 0 {
-			fmt.Fprintln(output, "Tokens that were revoked after this state work again: look at `snipctl token list`, and "+
-				"revoke them again")
-		}
-		if found.Shard == "" || found.Shard == shards.Default { // the others are pruned along with the default shard
-			fmt.Fprintf(output, "The new cluster doesn't prune the backups of %s. If that cluster is gone for good, "+
-				"delete them when you no longer need them: snipctl backup prune --to '%s' --cluster %s --keep 0\n",
-				found.ClusterID, f.from, found.ClusterID)
-		}
+	fmt.Fprintf(report, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: "+
+		"start it, and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
+	f.printShardSteps(report, node.fsm, others)
+	if len(node.fsm.Tokens()) > 0 {
+		fmt.Fprintln(report, "Tokens that were revoked after this state work again: "+
+			"look at `snipctl token list`, and revoke them again")
 	}
-	return errors.Join(err, node.close())
-}
-
-// markRestoring keeps the node from starting until the restore has finished.
-func markRestoring(dir *datadir.Dir) error {
-	if err := os.WriteFile(dir.Restoring(), nil, 0o600); err != nil {
-		return fmt.Errorf("mark the data directory: %w", err)
+	if found.Shard == "" || found.Shard == shards.Default { // the others are pruned along with the default shard
+		fmt.Fprintf(report, "The new cluster doesn't prune the backups of %s. If that cluster is gone for good, "+
+			"delete them when you no longer need them: snipctl backup prune --to '%s' --cluster %s --keep 0\n",
+			found.ClusterID, f.from, found.ClusterID)
 	}
-	return backup.SyncDir(dir.Path())
+	return nil
 }
 
 // fetchLog writes the archived log that follows a backup into the node's log, up to the target. It returns the
@@ -171,8 +168,7 @@ func fetchLog(
 	for _, part := range found.Log {
 		segment, err := store.ReadSegment(ctx, part)
 		if errors.Is(err, backup.ErrDamaged) {
-			return nil, fmt.Errorf("%w\nThe log before it is good: restore it with --to-index %d, into an empty directory",
-				err, last)
+			return nil, fmt.Errorf("%w\nThe log before it is good: restore it with --to-index %d", err, last)
 		}
 		if err != nil {
 			return nil, err

@@ -78,7 +78,7 @@ func (f *restoreFlags) prepareShard(
 	switch {
 	case name == "" && f.alone:
 		return nil, errors.New("--alone is for a cluster of several shards, " +
-			"and this backup is of a cluster of one shard: leave it out, and restore into an empty directory")
+			"and this backup is of a cluster of one shard: leave it out")
 	case name == "":
 		return nil, nil
 	}
@@ -98,7 +98,7 @@ func (f *restoreFlags) prepareShard(
 		at, err := store.Together(ctx, all)
 		return nil, errors.Join(fmt.Errorf("other shards have joined after this backup. "+
 			"The latest point in time that their backups cover is %s: restore all shards to it, "+
-			"or to an earlier time, with --to-time, into an empty directory", at.UTC().Format(time.RFC3339Nano)), err)
+			"or to an earlier time, with --to-time", at.UTC().Format(time.RFC3339Nano)), err)
 	}
 	return others, store.Reaches(ctx, all, f.target.Time)
 }

@@ -101,9 +101,6 @@ func TestBackupAndRestore(t *testing.T) {
 		t.Errorf("restored a damaged backup: %v", err)
 	}
 	flipByte(t, damaged)
-	if err := restore(); err == nil || !strings.Contains(err.Error(), "is not empty") {
-		t.Errorf("restore into a directory that is not empty: %v", err)
-	}
 	d, err := datadir.Open(dir)
 	if err == nil || !strings.Contains(err.Error(), "run `snipdb restore` again") {
 		t.Errorf("opened the directory of a failed restore: %v", err)
@@ -111,9 +108,11 @@ func TestBackupAndRestore(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Errorf("close it again, as a node does that can't start: %v", err)
 	}
-	dir = filepath.Join(t.TempDir(), "new")
 	if err := restore(); err != nil {
-		t.Fatal(err)
+		t.Fatalf("restore again after a failure: %v", err)
+	}
+	if err := restore(); err == nil || !strings.Contains(err.Error(), "is not empty") {
+		t.Errorf("restore into a directory with a node's data: %v", err)
 	}
 
 	base, stop = nodetest.StartIn(t, dir)
@@ -330,7 +329,7 @@ func TestUnreachableStoreIsCounted(t *testing.T) {
 // largestFile returns the largest data file of a backup store.
 func largestFile(t *testing.T, store string) string {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(store, "data", "*"))
+	names, err := filepath.Glob(filepath.Join(store, "data", "*-*"))
 	if err != nil || len(names) == 0 {
 		t.Fatal(names, err)
 	}

@@ -175,7 +175,7 @@ var mayImport = map[string][]string{
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
 		"storage/snippet", "storage/atomicfile",
 	},
-	"cmd/internal/datadir": {"cluster/raftlog"},
+	"cmd/internal/datadir": {"cluster/raftlog", "storage/atomicfile"},
 	"cmd/internal/jobs":    {"cluster/contract"},
 	"cmd/internal/backups": {
 		"storage", "fsm", "fsm/backup", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
