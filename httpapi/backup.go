@@ -19,7 +19,14 @@ func startBackup(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	if err := c.checkBackup(&in); err != nil {
+	if in.To == "" {
+		store, err := c.defaultStore(in)
+		if err != nil {
+			return nil, err
+		}
+		in.To = store
+	}
+	if err := checkBackup(in); err != nil {
 		return nil, err
 	}
 	task, started := c.s.admin.StartBackup(in)
@@ -30,7 +37,30 @@ func startBackup(c *call) (*reply, error) {
 	return &reply{status: status, body: task}, nil
 }
 
-func (c *call) checkBackup(in *wire.BackupInput) error {
+// backupScheduler is an Admin whose settings may name a backup store. Scheduled returns its URL, or "".
+type backupScheduler interface {
+	Scheduled() string
+}
+
+// defaultStore returns the store for a request that names none.
+func (c *call) defaultStore(in wire.BackupInput) (string, error) {
+	store := ""
+	if scheduler, ok := c.s.admin.(backupScheduler); ok {
+		store = scheduler.Scheduled()
+	}
+	if store == "" {
+		return "", apierr.Field("to", "is missing, and the settings of node %s have no backup section. "+
+			"Give the URL of the store, such as file:///mnt/backups", c.s.admin.Identity().NodeID)
+	}
+	// Keeping only the last few would delete the daily and weekly backups that the schedule keeps there.
+	if in.Action == wire.BackupPrune && in.Cluster == "" {
+		return "", apierr.Field("to", "is missing. The schedule prunes the store in the settings by its own rules. "+
+			"To delete more, including its daily and weekly backups, give the store's URL")
+	}
+	return store, nil
+}
+
+func checkBackup(in wire.BackupInput) error {
 	if err := checkStoreURL("to", in.To); err != nil {
 		return err
 	}

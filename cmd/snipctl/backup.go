@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,14 +28,18 @@ Only files that the store doesn't have yet are copied.`
 
 	list := wire.BackupInput{Action: wire.BackupList}
 	verify := wire.BackupInput{Action: wire.BackupVerify}
-	verifyCmd := a.backupTask(&verify, "verify", "Read the whole store, and restore the newest backup into a temporary folder")
+	verifyCmd := a.backupTask(&verify, "verify",
+		"Read the whole store, and restore the newest backup into a temporary folder")
 	verifyCmd.Flags().StringVar(&verify.Backup, "backup", "", "only this backup, by its id")
 	verifyCmd.Flags().IntVar(&verify.MiBPerSecond, "mib-per-second", 0, "how fast files are read; 0: no limit")
 
 	prune := wire.BackupInput{Action: wire.BackupPrune}
 	pruneCmd := a.backupTask(&prune, "prune", "Delete old backups of this cluster")
+	pruneCmd.Long = `Keeps the newest backups of this cluster, and deletes the others. It needs --to unless --cluster is
+given, because a schedule prunes the store in the nodes' settings by its own rules.`
 	pruneCmd.Flags().IntVar(&prune.Keep, "keep", 7, "how many to keep; 0 only with --cluster")
-	pruneCmd.Flags().StringVar(&prune.Cluster, "cluster", "", "id of another cluster, one that is gone: delete its backups instead")
+	pruneCmd.Flags().StringVar(&prune.Cluster, "cluster", "",
+		"id of another cluster, one that is gone: delete its backups instead")
 
 	return group("backup", "Back up the cluster, and manage its backups",
 		createCmd, a.backupTask(&list, "list", "List the backups in a store"), verifyCmd, pruneCmd)
@@ -43,18 +48,17 @@ Only files that the store doesn't have yet are copied.`
 // backupTask returns a command that runs a task on a node and waits for its end.
 func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short}
-	cmd.Flags().StringVar(&in.To, "to", "", "URL of the store, as nodes reach it, such as file:///mnt/backups or s3://bucket/folder")
+	cmd.Flags().StringVar(&in.To, "to", "",
+		"URL of the store, as nodes reach it, such as file:///mnt/backups or s3://bucket/folder "+
+			"(default: the store in the nodes' settings)")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
-		if in.To == "" {
-			return usagef("--to is missing: the URL of the store, such as file:///mnt/backups")
-		}
 		status, _, err := cl.Status(ctx)
 		if err != nil {
 			return err
 		}
 		task, err := a.backUp(ctx, cl, status, *in)
 		if err != nil {
-			return err
+			return explainMissingStore(err, in.To)
 		}
 		failed := task.Status == wire.BackupFailed
 		if failed {
@@ -66,6 +70,21 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 		return errors.Join(a.print(task, backupTable(task.Backups)), err)
 	})
 	return cmd
+}
+
+// explainMissingStore turns a node's refusal of a request without a store into advice about --to. It returns other
+// errors as they are.
+func explainMissingStore(err error, to string) error {
+	refused, ok := errors.AsType[*client.Error](err)
+	if to != "" || !ok || refused.Problem.Field != "to" {
+		return err
+	}
+	if strings.HasPrefix(refused.Problem.Detail, "to is missing") {
+		return usagef("--%s", refused.Problem.Detail)
+	}
+	// Older releases reject the empty field as a wrong URL.
+	return usagef("--to is missing, and %s runs an older release, which doesn't use the store in its settings. "+
+		"Give the URL of the store, such as file:///mnt/backups", refused.Endpoint)
 }
 
 func backupTable(backups []wire.Backup) *table {

@@ -65,7 +65,7 @@ func (b *Runner) Scheduled() string {
 //
 // All backups count, whatever their index: until the end of the purge, the nodes' files had deleted rows.
 func (b *Runner) Before(ctx context.Context, url string, purged map[string]uint64) (wire.PurgeStore, error) {
-	out := wire.PurgeStore{URL: url}
+	out := wire.PurgeStore{URL: Redact(url)}
 	store, err := backup.Open(ctx, url, 0, b.now)
 	if err != nil {
 		return out, err

@@ -115,7 +115,7 @@ func (s *scheduler) run() {
 			if s.newest == "" {
 				s.tasks.failures.Inc()
 			}
-			s.tasks.log.Warn("archiving the log failed; it is tried again", "to", s.To, "error", err)
+			s.tasks.log.Warn("archiving the log failed; it is tried again", "to", Redact(s.To), "error", err)
 		}
 	}
 }
@@ -305,7 +305,7 @@ func (s *scheduler) prune(ctx context.Context) error {
 	s.tasks.idle.Set(float64(len(idle)))
 	if len(idle) > 0 {
 		s.tasks.log.Info("the store has backups of other clusters that have made no backup for 30 days; "+
-			"they are never pruned", "to", s.To, "clusters", idle)
+			"they are never pruned", "to", Redact(s.To), "clusters", idle)
 	}
 	return err
 }

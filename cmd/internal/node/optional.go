@@ -23,6 +23,9 @@ var _ interface {
 	FormatLevel() uint32
 } = (*backend)(nil)
 
+// What httpapi looks for in its Admin.
+var _ interface{ Scheduled() string } = (*admin)(nil)
+
 // What httpapi/internal/query looks for in the Embedders.
 var _ interface {
 	Warning(ctx context.Context, c *snippet.Collection) string

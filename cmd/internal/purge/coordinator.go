@@ -183,7 +183,8 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 	for _, url := range slices.Sorted(maps.Keys(urls)) {
 		store, err := c.o.Backups.Before(ctx, url, purged)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("all nodes are purged, but the backups in %s can't be listed: %w", url, err))
+			errs = append(errs,
+				fmt.Errorf("all nodes are purged, but the backups in %s can't be listed: %w", store.URL, err))
 			continue
 		}
 		c.update(func(p *wire.Purge) { p.Stores = append(p.Stores, store) })

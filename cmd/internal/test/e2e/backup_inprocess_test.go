@@ -58,6 +58,9 @@ func TestBackupAndRestore(t *testing.T) {
 			t.Fatalf("status %d: %s", status, text)
 		}
 	}
+	if code, out := snipctl(t, nodes, "backup", "create"); code != 2 || !strings.Contains(out, "--to is missing") {
+		t.Errorf("without any store: exit code %d\n%s", code, out)
+	}
 	write("first")
 	first := backupTask(t, nodes, store, "create")
 	write("second")
