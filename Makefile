@@ -153,7 +153,7 @@ test-mutants:
 # concurrency. The race detector needs its own build of every dependency, so the server is left to `make race`.
 test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
 test-race:
-	$(GOTEST) -race -run '^TestConcurrent' $(filter ./storage/% ./httpapi/importer/,$(call packages-with,^TestConcurrent))
+	$(GOTEST) -race -run '^TestConcurrent' $(filter ./storage/% ./httpapi/importer/%,$(call packages-with,^TestConcurrent))
 	$(GOTEST) -race -p 1 ./cluster/admission ./cluster/internal/...
 
 test-upgrade:

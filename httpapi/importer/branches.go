@@ -8,6 +8,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 )
 
 // This file finds the messages of a branching chat that were discarded, or that its export has twice.
@@ -145,8 +147,8 @@ func hasHistory(chat fields) bool {
 }
 
 // flattenMessageTree turns LibreChat's "messagesTree", where each message is among the "children" of the one before it,
-// into its other form of export: a list of "messages". A chat of 20 messages would exceed maxDepth otherwise. Any other
-// value is returned as it is.
+// into its other form of export: a list of "messages". A chat of 20 messages would exceed limit.MaxDepth otherwise. Any
+// other value is returned as it is.
 func flattenMessageTree(raw jsontext.Value) jsontext.Value {
 	if raw.Kind() != '{' || !bytes.Contains(raw, []byte(`"messagesTree"`)) {
 		return raw
@@ -171,7 +173,7 @@ type messageTree struct {
 
 // object returns the next object without the named list, whose messages it collects.
 func (t *messageTree) object(list string) ([]byte, error) {
-	if t.dec.PeekKind() != '{' || len(t.messages) > maxObjects {
+	if t.dec.PeekKind() != '{' || len(t.messages) > limit.MaxObjects {
 		return nil, errNothing
 	}
 	var members [][]byte
@@ -185,7 +187,7 @@ func (t *messageTree) object(list string) ([]byte, error) {
 			value, err = t.dec.ReadValue()
 			members = append(members, slices.Concat(name, []byte(":"), value))
 		}
-		if len(members) > maxObjects {
+		if len(members) > limit.MaxObjects {
 			err = errTooManyJSON
 		}
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/width"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 )
 
 // The values of Options.Dates and Options.Decimals.
@@ -211,7 +213,7 @@ func (c *columnFormat) value(cell string) (value, error) {
 	case c.serial && dayNumber.MatchString(cell):
 		days, err := time.ParseDuration(cell + "h")
 		if err == nil {
-			v.text = isoDate(time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC).Add((days * 24).Round(time.Second)))
+			v.text = tabular.ISODate(time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC).Add((days * 24).Round(time.Second)))
 		}
 	case c.decimals == Point && pointNumber.MatchString(cell):
 		v.json = plainNumber(strings.ReplaceAll(cell, ",", ""))
@@ -281,7 +283,7 @@ func (c *columnFormat) date(cell string) (string, error) {
 				if clock == "" {
 					return at.Format(time.DateOnly), nil
 				}
-				return isoDate(at), nil
+				return tabular.ISODate(at), nil
 			}
 		}
 	}
@@ -289,11 +291,4 @@ func (c *columnFormat) date(cell string) (string, error) {
 		return "", fmt.Errorf("%q is no date with the %s, as others are", cell, strings.Replace(c.dates, "-", " ", 1))
 	}
 	return "", nil
-}
-
-func isoDate(at time.Time) string {
-	if at.Truncate(24 * time.Hour).Equal(at) {
-		return at.Format(time.DateOnly)
-	}
-	return at.Format("2006-01-02T15:04:05")
 }

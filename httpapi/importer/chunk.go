@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -49,7 +50,7 @@ var continuation = regexp.MustCompile(`^(:\d+)?(#\d+)?$`)
 // A quota then refuses it before the stored beginning is replaced, and the documents that were created can be deleted.
 func (d *Document) IsContinuedIn(id string) bool {
 	suffix, ok := strings.CutPrefix(id, d.First.ID)
-	full := len(d.Rest) > 0 && (d.Snippets >= snippet.MaxSnippets || d.Bytes >= maxTextFile/2)
+	full := len(d.Rest) > 0 && (d.Snippets >= snippet.MaxSnippets || d.Bytes >= limit.MaxTextFile/2)
 	return full && ok && suffix != "" && continuation.MatchString(suffix)
 }
 

@@ -1,20 +1,12 @@
 // Package importer turns files into documents.
 //
-// Open, Stream and ReadFile decompress the input and detect its file format (kinds.go). The reader for that format
-// yields records, each either a set of named fields or a text. record.go then picks the id, the title and the text from
-// the fields, and makes the remaining fields metadata. Tables and JSON are streamed, so a file may be larger than
-// memory.
-//
-// Formats with structure are converted to Markdown. A text is divided into sections of blocks (sections.go, code.go),
-// which split.go packs into snippets.
+// Open, Stream and ReadFile decompress the input and detect its file format. The reader for that format yields records,
+// each either a set of named fields or a text. The id, the title and the text are then picked from the fields, and the
+// remaining fields become metadata. Formats with structure are converted to Markdown, and each text is split into
+// snippets. Tables and JSON are streamed, so a file may be larger than memory.
 //
 // Two rules hold for every reader. What it leaves out, it counts in Source.LeftOut. And its time and memory are linear
-// in the size of its input after decompression, which unpackBudget limits; see limits_test.go.
-//
-// Word, Excel, PowerPoint and EPUB share one streaming reader on archive/zip and encoding/xml (container.go). For Excel,
-// excelize gives either a stream of rows without the cells' types, or the types with the whole grid in memory. PDF is
-// left to pdftotext: PDFium in WebAssembly finds the same words, but takes seconds of CPU time to start, and a node
-// starts a process for each file. Tables and divided words are inferred from the positions that it gives (pdf_*.go).
+// in the size of its input after decompression, which has a limit; see limits_test.go.
 //
 // A Source yields documents in a fixed order, numbered from 1: by line in a file with one document per line, otherwise
 // by position in the input. After a failure the user resumes from such a number, so the same input must always produce
@@ -23,4 +15,36 @@
 // Any number of imports may run concurrently, but each Source is for one goroutine. Package-level values are read-only.
 // Stateful objects, such as text decoders, decompressors and the HTML converter, are created for each file. The package
 // must stay free of cgo, because snipctl links it.
+//
+// # Files
+//
+//	source.go, file.go           Open, Stream and ReadFile, and archives
+//	folder.go, gitignore.go      the files of a folder
+//	unpack.go, encoding.go       decompressing and decoding a file
+//	kinds.go                     the list of formats, and their detection
+//	formats.go                   records from HTML, PDF, Word, PowerPoint, EPUB and Parquet
+//	text.go, matter.go           plain text, and Markdown with its front matter
+//	code.go, godoc.go            source code, and the documentation of Go packages
+//	mail.go, notebook.go         mail, and Jupyter notebooks
+//	json.go, exports.go          JSON, and the documents inside exports
+//	message.go, branches.go      the speakers, times and discarded branches of chats
+//	zones.go                     time zones
+//	table.go, cells.go           CSV, and its numbers and dates
+//	header*.go, sheet*.go        the header of a table, and records from Excel's sheets
+//	record.go, row.go, ids.go    the document of a record, and its id
+//	split.go, chunk.go           splitting a text into snippets, and a document into writes
+//	metadata.go                  SetMetadata
+//
+// # Internal packages
+//
+// They know nothing of records, options or ids. Each imports only those below it:
+//
+//	office, pdf, parquet    Word, Excel, PowerPoint and EPUB; PDF; Parquet
+//	html                    web pages, the chapters of books, and the head of pdftotext's output
+//	tabular                 cells, and tables in Markdown
+//	split                   texts into snippets
+//	markup                  the notation that all readers write
+//	limit, report, textenc  what a file may cost; what is left out; encodings and line ends
+//
+// Most tests of the formats are in this package, because they check the documents that a file becomes.
 package importer

@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -21,15 +22,12 @@ import (
 // LangChain and CouchDB.
 var wrappers = []string{"_source", "payload", "properties", "_additional", "kwargs", "doc"}
 
-var (
-	errTooDeep     = fmt.Errorf("its lists and objects are nested more than %d levels deep", maxDepth)
-	errTooManyJSON = fmt.Errorf("it has more than %d objects, or values in one list; write one document per line",
-		maxObjects)
-)
+var errTooManyJSON = fmt.Errorf("it has more than %d objects, or values in one list; write one document per line",
+	limit.MaxObjects)
 
-// checkShape returns an error if JSON is beyond maxDepth or maxObjects. Its syntax is checked later.
+// checkShape returns an error if JSON is beyond limit.MaxDepth or limit.MaxObjects. Its syntax is checked later.
 func checkShape(raw []byte) error {
-	if len(raw) <= maxObjects && bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) <= maxDepth {
+	if len(raw) <= limit.MaxObjects && bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) <= limit.MaxDepth {
 		return nil
 	}
 	dec := jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
@@ -41,10 +39,10 @@ func checkShape(raw []byte) error {
 		if token.Kind() == '{' || token.Kind() == '[' {
 			objects++
 		}
-		if dec.StackDepth() > maxDepth {
-			return errTooDeep
+		if dec.StackDepth() > limit.MaxDepth {
+			return limit.ErrTooDeep
 		}
-		if _, values := dec.StackIndex(dec.StackDepth()); objects > maxObjects || values > maxObjects {
+		if _, values := dec.StackIndex(dec.StackDepth()); objects > limit.MaxObjects || values > limit.MaxObjects {
 			return errTooManyJSON
 		}
 	}
@@ -177,7 +175,7 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 			return nil, nil // its text may be in the metadata
 		}
 		doc.Content = wire.Content{doc.Title}
-		in.note(titleAsText)
+		in.Note(titleAsText)
 	}
 	if givenID != "" && doc.ID != "" && doc.ID != givenID {
 		return nil, nil // its own id becomes metadata
@@ -205,7 +203,7 @@ func (in *input) withEnclosing(outer record, inner []record, isDocument bool) []
 		}
 	}
 	if len(in.Text) > 0 || len(own.prose(sentenceWords)) == 0 {
-		in.leaveOut("fields of objects that enclose documents", len(own))
+		in.LeaveOut("fields of objects that enclose documents", len(own))
 		return inner
 	}
 	outer.enclosing, outer.optional = true, false

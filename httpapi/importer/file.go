@@ -71,9 +71,9 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 		case errors.As(item.Err, &stopped):
 			return nil, stopped.error
 		case errors.Is(item.Err, ErrSkip):
-			f.remarks.leaveOut("records without a text", 1)
+			f.remarks.LeaveOut("records without a text", 1)
 		case item.Err != nil && len(result.Failures) == maxFailures:
-			f.remarks.leaveOut("further records that can't be read", 1)
+			f.remarks.LeaveOut("further records that can't be read", 1)
 		case item.Err != nil:
 			result.Failures = append(result.Failures, Failure{item.Number, item.Doc.ID, item.Err.Error()})
 		default:
@@ -81,13 +81,13 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 				return nil, fmt.Errorf("%w: more than %d MiB", ErrResultTooLarge, maxBytes>>20)
 			}
 			if guess := Guessed(item.From); guess != "" {
-				f.remarks.note("some text is " + guess)
+				f.remarks.Note("some text is " + guess)
 			}
 			result.Documents = append(result.Documents, item.Doc)
 		}
 	}
 	for reason, n := range source.PassedOver {
-		f.remarks.leaveOut("files: "+reason, n)
+		f.remarks.LeaveOut("files: "+reason, n)
 	}
 	for _, what := range slices.Sorted(maps.Keys(source.LeftOut)) {
 		result.LeftOut = append(result.LeftOut, Omission{what, source.LeftOut[what]})
@@ -112,3 +112,11 @@ type inputError struct{ error }
 
 func (e *inputError) Error() string   { return ErrInput.Error() + ": " + e.error.Error() }
 func (e *inputError) Unwrap() []error { return []error{ErrInput, e.error} }
+
+// length returns the bytes of all texts together.
+func length(texts []string) (n int) {
+	for _, text := range texts {
+		n += len(text)
+	}
+	return n
+}

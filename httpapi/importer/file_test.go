@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/split"
 )
 
 func TestReadFile(t *testing.T) {
@@ -32,8 +34,8 @@ func TestSnippetsFitTheWindow(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range got.Documents[0].Content {
-			if n := estimateTokens(title + "\n" + s); n > 128-2 || !strings.Contains(s, "Part\n\n") {
-				t.Fatalf("%d tokens in %q", n, s)
+			if !(split.Options{Window: 128, Title: title}).Fits(s) || !strings.Contains(s, "Part\n\n") {
+				t.Fatalf("%q is too long, or lacks its heading", s)
 			}
 		}
 	}

@@ -4,54 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
-	"strings"
 	"testing"
-	"unicode"
 	"unicode/utf8"
 )
-
-// SplitText loses no letter or digit, no piece is empty or too large, and no rune is cut.
-func FuzzSplit(f *testing.F) {
-	f.Add("# Title\n\ntext. more text! and more?\n\n```\ncode\n\ncode\n```\n", 10)
-	f.Add("one long line without any end that must be cut in the middle of a wordwordwordwordword", 8)
-	f.Add("日本語。日本語。日本語。", 4)
-	f.Add("## A\n### B\n\n#### C\n", 1)
-	f.Add("## Heading\n```\n\n\n# word```\näöü. "+strings.Repeat("x", 200)+"\n\n漢字漢字。   word", 30)
-	f.Add("\r\n\r\n\u00a0x\u2029y", 3)
-	f.Add("\u6002\xe6   \xaa\x9e00", 4)
-	f.Add("Do:\n\n1. a\n   ```\n   b\n   ```\n> - c\n>\n> d|e\n> -|-\n> f|g\n\n\th\n\ni\n===\n<div>\nj", 12)
-	f.Fuzz(func(t *testing.T, text string, target int) {
-		o := SplitOptions{Target: target % (1 << 12), Window: target >> 12 % 300}
-		_, largest := o.limits()
-		text, _ = withoutPictures(text)
-		for name, pieces := range map[string][]string{
-			"Markdown": SplitText(text, o),
-			"text":     o.snippets(plainSections(text, o)),
-			"code":     o.snippets(codeSections(text, "", o)),
-		} {
-			missing := map[rune]int{}
-			for _, r := range text {
-				if unicode.IsLetter(r) || unicode.IsDigit(r) {
-					missing[r]++
-				}
-			}
-			for _, p := range pieces {
-				for _, r := range p {
-					missing[r]--
-				}
-				if strings.TrimSpace(p) == "" || utf8.ValidString(text) && !utf8.ValidString(p) ||
-					o.Target > 20 && len(p) > largest.bytes-2 || o.Window > 60 && o.Target > 20 && estimateTokens(p) > o.Window {
-					t.Errorf("%s with %+v: a piece is %q", name, o, p)
-				}
-			}
-			for r, n := range missing {
-				if n > 0 {
-					t.Fatalf("%s with %+v: %q loses %q: %q", name, o, text, r, pieces)
-				}
-			}
-		}
-	})
-}
 
 // Whatever the input is, each document has an id, the numbers grow, and the reading ends.
 func FuzzStream(f *testing.F) {

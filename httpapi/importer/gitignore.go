@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
 
 // ignoreRules has the patterns of .gitignore files, by the absolute path of their folder. See gitignore(5).
@@ -50,7 +52,7 @@ func (r ignoreRules) read(dir, name string) {
 	}
 	raw, _ := os.ReadFile(name) // like git, go on without a file that can't be read
 	text, _, _ := Decode(raw, "")
-	for line := range strings.Lines(lineEnds.Replace(text)) {
+	for line := range strings.Lines(textenc.UnixLineEnds(text)) {
 		if rule, ok := parseIgnoreRule(strings.TrimSuffix(line, "\n")); ok {
 			r[dir] = append(r[dir], rule)
 		}

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/importer/internal/split"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -147,8 +148,8 @@ func packageDocument(dir, importPath string, o *Options) (wire.DocumentInput, er
 	if err != nil {
 		return out, fmt.Errorf("read the comments of %s: %w", importPath, err)
 	}
-	split := o.splitOptions(out.Title)
-	out.Content = append(SplitText(pkg.Doc, split), declarations(set, pkg, split)...)
+	sizes := o.splitOptions(out.Title)
+	out.Content = append(split.Text(pkg.Doc, sizes), declarations(set, pkg, sizes)...)
 	if len(out.Content) == 0 {
 		return out, ErrSkip
 	}
@@ -200,7 +201,7 @@ func parsePackage(dir string) (*token.FileSet, []*ast.File, error) {
 // source without the body and the rest of the comment, split into
 // snippets. Each begins with the name, because hits are shown without their
 // neighbours.
-func declarations(set *token.FileSet, pkg *doc.Package, o SplitOptions) []string {
+func declarations(set *token.FileSet, pkg *doc.Package, o split.Options) []string {
 	var out []string
 	add := func(name, comment string, node ast.Node) {
 		comment = strings.TrimSpace(comment)
@@ -212,7 +213,7 @@ func declarations(set *token.FileSet, pkg *doc.Package, o SplitOptions) []string
 		named := o
 		named.Title += "\n" + name // the name takes a part of the window too
 		for _, text := range []string{first, signature(set, node) + "\n\n" + rest} {
-			for _, piece := range named.snippets(plainSections(text, named)) {
+			for _, piece := range named.Snippets(split.PlainSections(text, named)) {
 				out = append(out, name+piece)
 			}
 		}
@@ -267,17 +268,17 @@ func signature(set *token.FileSet, node ast.Node) string {
 	if err := format.Node(&b, set, node); err != nil {
 		return fmt.Sprintf("(source not printable: %v)", err)
 	}
-	return limit(b.String(), maxSignature)
+	return truncate(b.String(), maxSignature)
 }
 
-// limit truncates s after the last complete line within max bytes, and marks that.
-func limit(s string, max int) string {
+// truncate cuts s after the last complete line within max bytes, and marks that.
+func truncate(s string, max int) string {
 	if len(s) <= max {
 		return s
 	}
 	at := strings.LastIndexByte(s[:max], '\n')
 	if at <= 0 {
-		at = cutPoint(s, max)
+		at = split.CutPoint(s, max)
 	}
 	return strings.TrimRight(s[:at], "\n") + "\n…"
 }

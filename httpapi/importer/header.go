@@ -1,9 +1,12 @@
 package importer
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 )
 
 // This file finds the header of a table or sheet. A cell that says "Message" or "Notes" may as well be data, so the
@@ -18,7 +21,7 @@ func (o *Options) findHeader(l *layout, found [][]string) {
 	top := found[:min(len(found), maxPreambleRows)]
 	l.above = -1
 	for at, row := range top {
-		if l.above >= 0 && 2*filled(found[l.above]) > filled(row) && usualNames(row) <= usualNames(found[l.above]) {
+		if l.above >= 0 && 2*tabular.Filled(found[l.above]) > tabular.Filled(row) && usualNames(row) <= usualNames(found[l.above]) {
 			continue // only a much wider or more typical row takes the place of an earlier header
 		}
 		if o.hasTextColumn(row) && o.isHeader(s, found, at) {
@@ -26,7 +29,7 @@ func (o *Options) findHeader(l *layout, found [][]string) {
 		}
 	}
 	if l.above < 0 {
-		l.above = max(slices.IndexFunc(top, func(row []string) bool { return filled(row) > 0 }), 0)
+		l.above = max(slices.IndexFunc(top, func(row []string) bool { return tabular.Filled(row) > 0 }), 0)
 		// A first row with the name of a text stays the header: the rows below may be wider only by a wrong separator.
 		if !o.hasTextColumn(found[l.above]) {
 			l.above = max(slices.IndexFunc(top, func(row []string) bool { return !s.isNarrow(row) }), l.above)
@@ -44,7 +47,7 @@ func (o *Options) findHeader(l *layout, found [][]string) {
 	l.likeData = o.namesColumns() && headerVotes(found[l.above], l.sample) < 0
 	l.columns = make([]column, len(l.names))
 	for i, name := range l.names {
-		l.columns[i] = column{name, oneLine(found[l.above][i])}
+		l.columns[i] = column{name, markup.OneLine(found[l.above][i])}
 	}
 }
 
@@ -55,7 +58,7 @@ func (o *Options) withoutHeader(l *layout, found [][]string) {
 	}
 	width := 0
 	for _, row := range found {
-		width = max(width, min(len(row), maxTableColumns+1))
+		width = max(width, min(len(row), limit.MaxTableColumns+1))
 	}
 	if names := columnNamesOf(make([]string, width)); o.hasTextColumn(names) {
 		l.above, l.top, l.names, l.sample, l.unclear, l.likeData = -1, nil, names, found, false, false
@@ -72,7 +75,7 @@ type tableShape struct{ filled, width int }
 func shapeOf(rows [][]string) tableShape {
 	var counts, widths []int
 	for _, row := range rows {
-		if n := filled(row); n > 0 {
+		if n := tabular.Filled(row); n > 0 {
 			counts, widths = append(counts, n), append(widths, usedWidth(row))
 		}
 	}
@@ -87,7 +90,7 @@ func shapeOf(rows [][]string) tableShape {
 // widest returns the number of values in the row that has most.
 func widest(rows [][]string) (n int) {
 	for _, row := range rows {
-		n = max(n, filled(row))
+		n = max(n, tabular.Filled(row))
 	}
 	return n
 }
@@ -103,20 +106,18 @@ func usedWidth(row []string) int {
 
 // isNarrow reports whether a row has too few values to be the header.
 func (s tableShape) isNarrow(row []string) bool {
-	return 2*filled(row) < s.filled || 2*filled(row) == s.filled && usedWidth(row) < s.width
+	return 2*tabular.Filled(row) < s.filled || 2*tabular.Filled(row) == s.filled && usedWidth(row) < s.width
 }
 
 // isPreamble reports whether rows are titles and notes above a header, and not rows of the same table.
 func (s tableShape) isPreamble(rows [][]string, header []string) bool {
-	width := filled(header)
+	width := tabular.Filled(header)
 	return !slices.ContainsFunc(rows, func(row []string) bool {
-		n := filled(row)
-		isNote := n == 2 && slices.ContainsFunc(row, numberOrDate.MatchString) // such as "Exported, 2024-03-01"
+		n := tabular.Filled(row)
+		isNote := n == 2 && slices.ContainsFunc(row, tabular.NumberOrDate.MatchString) // such as "Exported, 2024-03-01"
 		return 2*n > width && (n >= width || usedWidth(row) >= s.width && n >= s.filled-1) && !isNote
 	})
 }
-
-var numberOrDate = regexp.MustCompile(`^[-+]?\d[\d.,:/ TZ+-]*$`)
 
 // usualNames counts the cells that have the common name of an id, a title or a text.
 func usualNames(row []string) (n int) {
@@ -159,7 +160,7 @@ func (o *Options) isLikeData(row []string, below [][]string) bool {
 		}
 	}
 	first := slices.IndexFunc(row, func(cell string) bool { return cell != "" })
-	return numberOrDate.MatchString(row[first]) || slices.ContainsFunc(row, func(cell string) bool {
+	return tabular.NumberOrDate.MatchString(row[first]) || slices.ContainsFunc(row, func(cell string) bool {
 		return isProse(cell, sentence) && !strings.ContainsAny(cell, "?:(")
 	})
 }
@@ -170,7 +171,7 @@ const rowsAboveHeader = "rows above the header of a table"
 // preamble returns the number of rows above the header that aren't empty.
 func (l *layout) preamble() (n int) {
 	for _, row := range l.top[:max(l.above, 0)] {
-		n += min(filled(row), 1)
+		n += min(tabular.Filled(row), 1)
 	}
 	return n
 }
@@ -182,19 +183,13 @@ const maxTitleRows = 2
 // returns "" if there is only a title, which it counts as left out.
 func (in *input) aboveHeader(l *layout) string {
 	if !l.unclear && !l.likeData && widest(l.top[:max(l.above, 0)]) <= 1 && l.preamble() <= maxTitleRows {
-		in.leaveOut(rowsAboveHeader, l.preamble())
+		in.LeaveOut(rowsAboveHeader, l.preamble())
 		return ""
 	}
-	in.note("the first rows of a table, down to its header, are a document of their own, because they may be data")
+	in.Note("the first rows of a table, down to its header, are a document of their own, because they may be data")
 	lines := make([]string, len(l.top))
 	for i, row := range l.top {
-		lines[i] = lineOfCells(row)
+		lines[i] = tabular.LineOfCells(row)
 	}
-	return literal(strings.Join(lines, "\n"))
-}
-
-// lineOfCells returns the cells of a row that aren't empty.
-func lineOfCells(row []string) string {
-	row = slices.DeleteFunc(slices.Clone(row), func(cell string) bool { return cell == "" })
-	return oneLine(strings.Join(row, " | "))
+	return markup.Literal(strings.Join(lines, "\n"))
 }

@@ -6,6 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 )
 
 // This file decides whether the row that names the columns is a header for certain. A table may have none, and its
@@ -24,7 +27,7 @@ func headerVotes(row []string, below [][]string) (votes int) {
 	below = slices.DeleteFunc(slices.Clone(below[:min(len(below), sampleSheetRows)]), func(other []string) bool {
 		return len(row) > 1 && slices.Equal(other, row) // a header may be repeated
 	})
-	if usualNames(row) == filled(row) {
+	if usualNames(row) == tabular.Filled(row) {
 		votes++
 	}
 	for i, cell := range row {
@@ -55,7 +58,7 @@ var (
 	isYear = regexp.MustCompile(`^(19|20)\d\d$`)
 	// valueShapes match years, other numbers, dates and times, mail and web addresses, and codes such as T-1.
 	valueShapes = []*regexp.Regexp{
-		isYear, regexp.MustCompile(`^[-+]?\p{Sc}?\d[\d., ]*[%\p{Sc}]?$`), numberOrDate,
+		isYear, regexp.MustCompile(`^[-+]?\p{Sc}?\d[\d., ]*[%\p{Sc}]?$`), tabular.NumberOrDate,
 		regexp.MustCompile(`^\S+(@|://)\S+$`), regexp.MustCompile(`^\S*\d\S*$`),
 	}
 	// missingValue matches what people write where a number or date is missing.
@@ -101,4 +104,9 @@ func headerVote(cell string, values []string) int {
 		return -1
 	}
 	return 0
+}
+
+func firstRune(text string) rune {
+	r, _ := utf8.DecodeRuneInString(text)
+	return r
 }

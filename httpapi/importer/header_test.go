@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 )
 
 // sheetOf returns the rows of a table with "," between its cells as those of a sheet.
@@ -61,7 +63,7 @@ func TestNoRowIsDropped(t *testing.T) {
 				cells[i] = []string{"Message", "Notes", "Name", "7", "", "one two three four", "x", "y"}[random.IntN(8)]
 			}
 			cells[0] = "row" + string(rune('a'+row))
-			if table += strings.Join(cells, ",") + "\n"; filled(cells) > 1 {
+			if table += strings.Join(cells, ",") + "\n"; tabular.Filled(cells) > 1 {
 				words = append(words, cells[0])
 			}
 		}

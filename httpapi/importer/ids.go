@@ -74,17 +74,17 @@ func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number
 	}
 	first, taken := f.seen.find(key(id))
 	if taken && first.input != in.serial || !taken && f.reserved(key(id), key(qualified)) {
-		in.note(`the id is "PATH#ID", because another file has the same id`)
+		in.Note(`the id is "PATH#ID", because another file has the same id`)
 		id = qualified
 		first, taken = f.seen.find(key(id))
 	}
 	switch {
 	case !taken:
 	case rec.nested && (in.path != "" || in.Prefix != ""):
-		in.note(`the id is "PATH:NUMBER", because another part of the file has the same id`)
+		in.Note(`the id is "PATH:NUMBER", because another part of the file has the same id`)
 		id = FitID(in.numberedID(rec))
 	case rec.doc != nil: // as in the HTTP API, the last line wins
-		in.leaveOut("documents that a later one with the same id replaces", 1)
+		in.LeaveOut("documents that a later one with the same id replaces", 1)
 	default:
 		return id, fmt.Errorf("document %d has this id, too; name a field with different values with --id", first.number)
 	}

@@ -13,22 +13,17 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 )
 
 const (
 	// lineBytes is how much input is examined to decide whether a file has one document per line.
 	lineBytes = 1 << 20
-	// maxValue bounds a document as JSON. It is enough for the largest one with vectors as numbers.
-	maxValue = 64 << 20
 	// maxColumns bounds each list of a columnar export (all ids, all texts and so on), in bytes.
 	maxColumns = 1 << 30
 	// maxNesting is how deeply documents may be nested in enclosing objects.
 	maxNesting = 12
-	// maxDepth is how deeply lists and objects may be nested in a value. Each level is parsed once more.
-	maxDepth = 40
-	// maxObjects bounds the objects and lists in a value, and the values in one of them. An array that is the whole file
-	// is streamed, and has no limit.
-	maxObjects = 1_000_000
 )
 
 // beginsJSON reports whether a text begins like JSON.
@@ -60,7 +55,7 @@ func readJSON(in *input, yield func(record) bool) error {
 	if perLine(head, extension(in.path)) {
 		return readLines(in, r, yield)
 	}
-	return readValues(in, r, maxValue, yield)
+	return readValues(in, r, limit.MaxValue, yield)
 }
 
 // perLine reports whether a file has one value per line. A syntax error then affects only that line.
@@ -94,7 +89,7 @@ func readLines(in *input, r *bufio.Reader, yield func(record) bool) error {
 		}
 		text := bytes.TrimSpace(line)
 		if action, id := bulkAction(text); action == "delete" {
-			in.leaveOut("delete actions of a bulk file", 1)
+			in.LeaveOut("delete actions of a bulk file", 1)
 			text = nil
 		} else if action != "" {
 			bulkID, text = id, nil
@@ -146,8 +141,8 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 	var line []byte
 	for {
 		part, err := in.ReadSlice('\n')
-		if len(line)+len(part) > maxValue {
-			return nil, fmt.Errorf("it has more than %d bytes", maxValue)
+		if len(line)+len(part) > limit.MaxValue {
+			return nil, fmt.Errorf("it has more than %d bytes", limit.MaxValue)
 		}
 		line = append(line, part...)
 		if !errors.Is(err, bufio.ErrBufferFull) {
@@ -156,33 +151,10 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 	}
 }
 
-// errLarge is returned when a single value exceeds its size limit.
-var errLarge = errors.New("it is too large for a document")
-
-// limitedReader limits the bytes read for one value, because the decoder keeps the whole value in memory. If replay is
-// not nil, the bytes are also copied to it, so that they can be parsed again.
-type limitedReader struct {
-	r      io.Reader
-	left   int
-	replay *bytes.Buffer
-}
-
-func (b *limitedReader) Read(p []byte) (int, error) {
-	if b.left <= 0 {
-		return 0, errLarge
-	}
-	n, err := b.r.Read(p[:min(len(p), b.left)])
-	b.left -= n
-	if b.replay != nil {
-		b.replay.Write(p[:n])
-	}
-	return n, err
-}
-
 // values reads a file of JSON values. It never has more than one document in memory.
 type values struct {
 	in    *input
-	guard *limitedReader
+	guard *limit.Reader
 	limit int // of a value, in bytes
 	dec   *jsontext.Decoder
 	yield func(record) bool
@@ -192,22 +164,22 @@ type values struct {
 	held []record
 }
 
-func newValues(in *input, r io.Reader, limit int, yield func(record) bool) *values {
-	v := &values{in: in, guard: &limitedReader{r: r, left: limit}, limit: limit, yield: yield}
+func newValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) *values {
+	v := &values{in: in, guard: &limit.Reader{R: r, Left: maxBytes}, limit: maxBytes, yield: yield}
 	// The decoder is lenient. Each document is validated later, so that an error fails only that document.
 	v.dec = jsontext.NewDecoder(v.guard, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	return v
 }
 
-// readValues reads values of at most limit bytes. If the first value is a larger object, it streams the documents
+// readValues reads values of at most maxBytes. If the first value is a larger object, it streams the documents
 // nested in that object.
-func readValues(in *input, r io.Reader, limit int, yield func(record) bool) error {
-	v := newValues(in, r, limit, yield)
-	v.guard.replay = &bytes.Buffer{}
+func readValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) error {
+	v := newValues(in, r, maxBytes, yield)
+	v.guard.Replay = &bytes.Buffer{}
 	for {
 		kind := v.dec.PeekKind()
 		if kind == '[' {
-			v.guard.replay = nil
+			v.guard.Replay = nil
 			if err := v.array(record{}); err != nil {
 				return v.explain(err)
 			}
@@ -229,15 +201,15 @@ func readValues(in *input, r io.Reader, limit int, yield func(record) bool) erro
 			}
 			return nil
 		}
-		if errors.Is(err, errLarge) && kind == '{' && v.guard.replay != nil {
+		if errors.Is(err, limit.ErrLarge) && kind == '{' && v.guard.Replay != nil {
 			// The object is too large to be a document, so it must be a container of documents.
-			v = newValues(in, io.MultiReader(v.guard.replay, r), limit, yield)
+			v = newValues(in, io.MultiReader(v.guard.Replay, r), maxBytes, yield)
 			if err := v.object(record{}, 0); err != nil {
 				return v.explain(err)
 			}
 			continue
 		}
-		v.guard.replay = nil
+		v.guard.Replay = nil
 		if err != nil {
 			return v.explain(err)
 		}
@@ -270,8 +242,8 @@ func (v *values) explain(err error) error {
 	if errors.Is(err, errStopped) {
 		return nil
 	}
-	if errors.Is(err, errUnpacked) {
-		return errUnpacked
+	if errors.Is(err, limit.ErrUnpacked) {
+		return limit.ErrUnpacked
 	}
 	if wrong, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		advice := hint(err)
@@ -313,7 +285,7 @@ func hint(err error) string {
 
 // next returns the next value.
 func (v *values) next() (jsontext.Value, error) {
-	v.guard.left = v.limit
+	v.guard.Left = v.limit
 	return v.dec.ReadValue()
 }
 
@@ -355,7 +327,7 @@ func (v *values) object(around record, depth int) error {
 	}
 	lists := columns{}
 	for v.dec.PeekKind() != '}' {
-		v.guard.left = v.limit
+		v.guard.Left = v.limit
 		token, err := v.dec.ReadToken()
 		if err != nil {
 			return err

@@ -9,6 +9,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/parquet"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
 
 // reader reads one kind of file. It calls yield for each document, until that returns false or the file ends. An
@@ -151,7 +154,7 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	if isPDF(head) {
 		return kindNamed("pdf"), nil
 	}
-	if isParquet(head) {
+	if parquet.Begins(head) {
 		return kindNamed("parquet"), nil
 	}
 	if advice := unreadable[ext]; advice != "" {
@@ -167,9 +170,9 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	if !single && ext != "" && !isChangelog {
 		return nil, nil
 	}
-	text, _, err := Decode(wholeRunes(head), in.Encoding)
-	if errors.Is(err, errDamaged) {
-		text, err = strings.TrimPrefix(string(head), bom), nil
+	text, _, err := Decode(textenc.WholeRunes(head), in.Encoding)
+	if errors.Is(err, textenc.ErrDamaged) {
+		text, err = strings.TrimPrefix(string(head), textenc.BOM), nil
 	}
 	if err != nil {
 		if single {

@@ -21,6 +21,8 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 )
 
 // read writes a file and returns what is read from it, one line per document: its id, title, texts and metadata, or
@@ -485,7 +487,7 @@ func TestLargeObject(t *testing.T) {
 	}
 	endless := io.MultiReader(strings.NewReader(`[{"text":"`), strings.NewReader(strings.Repeat(text, 100)))
 	err := readValues(&input{Options: &Options{}}, endless, 10_000, func(record) bool { return true })
-	if !errors.Is(err, errLarge) {
+	if !errors.Is(err, limit.ErrLarge) {
 		t.Errorf("a document without an end: %v", err)
 	}
 }

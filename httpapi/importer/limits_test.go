@@ -10,6 +10,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 )
 
 // allocated reads a file, and returns how many bytes that has allocated, and its first error.
@@ -50,20 +52,20 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 	}
 	for _, c := range []struct{ name, content, want string }{
 		{"style.docx", zipOf(t, longStyle...), ""},
-		{"link.docx", zipOf(t, longLink...), errTooMuchText.Error()},
+		{"link.docx", zipOf(t, longLink...), limit.ErrTooMuchText.Error()},
 		{"struck.docx", zipOf(t, wordParts(wordLine("<m:oMath>"+struck+"</m:oMath>"))...), ""},
 		{"cell.html", `<table><tr><th>a<th>b<tr><td colspan="20000" rowspan="20000">x</table>`, ""},
-		{"spans.html", "<table><tr>" + r("<td colspan=32 rowspan=0>x", 2000) + r("<tr>", 20_000), errTooMuchText.Error()},
+		{"spans.html", "<table><tr>" + r("<td colspan=32 rowspan=0>x", 2000) + r("<tr>", 20_000), limit.ErrTooMuchText.Error()},
 		{"selectors.html", "<style>" + r("x "+r("div ", 40)+"{display:none}", 100) + "</style>" + r("<div>", 400) + "x", ""},
 		{"counters.html", `<style>p::before {content: "` + r("x", 240) + `"}</style>` + r("<p>", 5000), ""},
 		{"lists.html", r("<ul><li>", 2500) + "x", "512"},
 		{"reopened.html", "<p>" + numbered("<b id=%d>", 400) + r("<p>x", 50_000), "elements"},
 		{"attributes.html", "<p><b" + numbered(" a%d=1", 12_000) + ">" + r("<p>x", 25_000), "elements"},
 		{"sloppy.html", "<table>" + numbered("<tr><td><font size=%d>x<td><b>y", 2000), ""},
-		{"objects.json", `{"a":[` + r("{},", maxObjects) + "{}]}", "objects"},
-		{"separators.csv", "text,a\n" + r("x,1\n", 10) + `"` + r("x", sampleBytes) + `"` + r(",", 2*maxObjects), "separators"},
+		{"objects.json", `{"a":[` + r("{},", limit.MaxObjects) + "{}]}", "objects"},
+		{"separators.csv", "text,a\n" + r("x,1\n", 10) + `"` + r("x", sampleBytes) + `"` + r(",", 2*limit.MaxObjects), "separators"},
 		{"dictionary.xz", "\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46\x02\x00\x21\x01\x28\x00\x00\x00crc.", "dictionary"},
-		{"list.parquet", parquetOf(t, []struct{ List []bool }{{make([]bool, maxObjects+100_000)}}, parquet.Compression(&parquet.Zstd)), "lists"},
+		{"list.parquet", parquetOf(t, []struct{ List []bool }{{make([]bool, limit.MaxObjects+100_000)}}, parquet.Compression(&parquet.Zstd)), "lists"},
 		{"lists.json", r("[", 2500) + `{"text":"` + r("a b ", 50_000) + `"}` + r("]", 2500), "nested"},
 		{"quotes.md", r(">", 100_000) + " x\n" + r("y\n", 50_000), ""},
 		{"aliases.md", laughs + "---\nx", ""},
@@ -72,9 +74,9 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"parts.eml", numbered("Content-Type: multipart/mixed; boundary=%[1]d\n\n--%[1]d\n", 5000), "parts"},
 		{"deep.docx", zipOf(t, wordParts(r("<w:tbl>", 10_000))...), "nested"},
 		{"tables.docx", zipOf(t, wordParts(r("<w:tbl><w:tr><w:tc>", 80)+paragraph("", r("abcdefg ", 50_000))+
-			r("</w:tc><w:tc/></w:tr></w:tbl>", 80))...), errTooMuchText.Error()},
+			r("</w:tc><w:tc/></w:tr></w:tbl>", 80))...), limit.ErrTooMuchText.Error()},
 		{"spans.docx", zipOf(t, wordParts("<w:tbl><w:tr>"+
-			r(`<w:tc><w:tcPr><w:gridSpan w:val="2000000000"/></w:tcPr></w:tc>`, 20_000)+"</w:tr></w:tbl>")...), errTooMuchText.Error()},
+			r(`<w:tc><w:tcPr><w:gridSpan w:val="2000000000"/></w:tcPr></w:tc>`, 20_000)+"</w:tr></w:tbl>")...), limit.ErrTooMuchText.Error()},
 		{"merged.xlsx", zipOf(t, richWorkbook(sheetData(sheetRow("a"), sheetRow("", "b"))+
 			r(`<mergeCell ref="A1:XFD2000000000"/><hyperlink ref="A1:XFD2000000000" r:id="r1"/>`, 1000), "")...), ""},
 		{"wide.xlsx", zipOf(t, excelParts(sheetRow(`<c r="ZZZZZZ1"><v>1</v></c>`))...), "columns"},
@@ -105,9 +107,10 @@ func TestDecompressionIsLimited(t *testing.T) {
 		"f.parquet":   parquetOf(t, slices.Repeat([]text{{r("x", 1000)}}, 10_000)),
 	} {
 		f := newFiles(Options{})
-		f.single, f.unpacked.used = true, freeUnpacked // only the ratio is left, which keeps the files small
+		f.single = true
+		f.unpacked.Used = f.unpacked.Left() // only the ratio is left, which keeps the files small
 		source := f.source(func() error { return f.stream(name, &countingReader{strings.NewReader(content), &f.done}, 0) })
-		if got := describe(source); !strings.HasSuffix(got, errUnpacked.Error()) {
+		if got := describe(source); !strings.HasSuffix(got, limit.ErrUnpacked.Error()) {
 			t.Errorf("%s: got %.200s", name, got)
 		}
 	}

@@ -69,13 +69,6 @@ func TestNothingIsLostSilently(t *testing.T) {
 	}
 }
 
-func TestPagesOfAPDF(t *testing.T) {
-	o := SplitOptions{}
-	if got := strings.Join(o.snippets(pageSections("a\n\nb\f\n\f# c", o)), "¶"); got != "# Page 1\n\na\n\nb¶# Page 3\n\n# c" {
-		t.Errorf("got %q", got)
-	}
-}
-
 func TestIDsOfDifferentFilesDontCollide(t *testing.T) {
 	const bot = `{"text":"","attachments":[{"id":1,"text":"x"}]}`
 	dir := writeFiles(t, t.TempDir(), "a.csv", "id,text\n1,x\n", "b.csv", "id,text\n1,x\n2,y\n2,z\n",

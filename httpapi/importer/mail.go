@@ -16,17 +16,23 @@ import (
 	_ "github.com/emersion/go-message/charset" // registers the encodings of messages
 	"github.com/emersion/go-message/mail"
 	"github.com/go-json-experiment/json"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/html"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/split"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
 
 // readMail reads one message, or a mailbox: messages that each begin with a line "From …".
 func readMail(in *input, yield func(record) bool) error {
 	r := bufio.NewReaderSize(in.raw, headBytes)
 	if head, _ := r.Peek(len("From ")); string(head) != "From " {
-		raw, err := io.ReadAll(io.LimitReader(r, maxMarkup+1))
+		raw, err := io.ReadAll(io.LimitReader(r, limit.MaxMarkup+1))
 		if err != nil {
 			return err
 		}
-		if len(raw) > maxMarkup {
+		if len(raw) > limit.MaxMarkup {
 			return errLargeMail
 		}
 		rec := in.message(raw)
@@ -56,7 +62,7 @@ func readMail(in *input, yield func(record) bool) error {
 			if !flush() {
 				return nil
 			}
-		case large || len(mail)+len(line) > maxMarkup:
+		case large || len(mail)+len(line) > limit.MaxMarkup:
 			large = true
 		default:
 			if quoted.Match(line) {
@@ -80,7 +86,7 @@ const (
 )
 
 var (
-	errLargeMail = fmt.Errorf("the message has more than %d bytes", maxMarkup)
+	errLargeMail = fmt.Errorf("the message has more than %d bytes", limit.MaxMarkup)
 	// betweenMails matches the mbox separator line. Requiring a time rules out sentences that begin with "From".
 	betweenMails = regexp.MustCompile(`^From .*\d\d:\d\d`)
 	quoted       = regexp.MustCompile(`^>+From `)
@@ -119,7 +125,7 @@ func (in *input) message(raw []byte) record {
 	if date := parseTime(r.Header.Get("Date"), ""); !date.IsZero() {
 		f["date"] = value{text: date.UTC().Format(time.RFC3339)}
 	} else if written := r.Header.Get("Date"); len(written) <= longestTyped {
-		f["date"] = textValue(strings.ToValidUTF8(oneLine(written), ""))
+		f["date"] = textValue(strings.ToValidUTF8(markup.OneLine(written), ""))
 	}
 	text, attached, err := in.mailText(r)
 	if err != nil {
@@ -128,7 +134,7 @@ func (in *input) message(raw []byte) record {
 	if len(attached) > 0 {
 		list, _ := json.Marshal(attached)
 		f["attachments"] = value{json: list}
-		in.leaveOut("attachments", len(attached))
+		in.LeaveOut("attachments", len(attached))
 	}
 	subject, err := r.Header.Subject()
 	if err != nil {
@@ -137,7 +143,7 @@ func (in *input) message(raw []byte) record {
 	id, _ := r.Header.MessageID()
 	id = cmp.Or(id, strings.Trim(r.Header.Get("Message-Id"), "<> "))
 	rec := in.textRecord("mail", cmp.Or(strings.TrimSpace(subject), path.Base(in.path)), text, f)
-	rec.id, rec.isFile, rec.sections = id, false, textSections
+	rec.id, rec.isFile, rec.sections = id, false, split.TextSections
 	if len(in.Text) == 0 {
 		rec.speaker = textValue(cmp.Or(sender, f["from"].text)).person(0)
 	}
@@ -168,7 +174,7 @@ func (in *input) mailText(r *mail.Reader) (text string, attached []string, err e
 		}
 		kind, _, _ := part.Header.(*mail.InlineHeader).ContentType()
 		if !strings.HasPrefix(kind, "text/") && kind != "" {
-			in.leaveOut("attachments", 1)
+			in.LeaveOut("attachments", 1)
 			continue
 		}
 		raw, err := io.ReadAll(part.Body)
@@ -189,7 +195,9 @@ func (in *input) mailText(r *mail.Reader) (text string, attached []string, err e
 		}
 	}
 	if strings.TrimSpace(text) == "" && page != "" {
-		text, _, _, err = fromHTML(page, in.remarks)
+		var doc markup.Document
+		doc, err = html.Convert(page, in.Remarks)
+		text = doc.Text
 	}
-	return lineEnds.Replace(text), attached, err
+	return textenc.UnixLineEnds(text), attached, err
 }

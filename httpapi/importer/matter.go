@@ -10,6 +10,7 @@ import (
 	"github.com/goccy/go-yaml/parser"
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -51,7 +52,7 @@ const maxMatterBrackets = 1000
 func (m *matter) fields() (fields, error) {
 	nesting := strings.Count(m.text, "[") + strings.Count(m.text, "{")
 	for line := range strings.Lines(m.text) { // "- - - a" in YAML, and "a.a.a = 1" in TOML
-		nesting += max(strings.Count(line, "- ")+strings.Count(line, "? ")+strings.Count(line, ".")-maxDepth, 0)
+		nesting += max(strings.Count(line, "- ")+strings.Count(line, "? ")+strings.Count(line, ".")-limit.MaxDepth, 0)
 	}
 	if len(m.text) > snippet.MaxMetadataBytes/2 || nesting > maxMatterBrackets {
 		return nil, errLargeMatter
@@ -96,7 +97,7 @@ type yamlConverter struct {
 
 // value converts the node that is the value of key.
 func (c *yamlConverter) value(node ast.Node, key string, depth int) any {
-	if c.left--; depth > maxDepth {
+	if c.left--; depth > limit.MaxDepth {
 		c.left = -1
 	}
 	if node == nil || c.left < 0 {

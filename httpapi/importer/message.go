@@ -7,6 +7,9 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 )
 
 // This file finds who wrote a message and when.
@@ -59,11 +62,11 @@ func (f fields) speaker() (name, field string) {
 func (v value) person(levels int) string {
 	if v.json == nil {
 		isName := strings.ContainsFunc(v.text, unicode.IsLetter) || strings.HasPrefix(v.text, "+") // a phone number
-		if !isName || len(v.text) > maxSpeaker || numberOrDate.MatchString(v.text) && v.text[0] != '+' ||
+		if !isName || len(v.text) > maxSpeaker || tabular.NumberOrDate.MatchString(v.text) && v.text[0] != '+' ||
 			strings.Contains(v.text, " ") && !parseTime(v.text, DayFirst).IsZero() { // "from" may begin a period
 			return ""
 		}
-		return oneLine(v.text)
+		return markup.OneLine(v.text)
 	}
 	if levels == 0 || v.json.Kind() != '{' {
 		return ""
@@ -122,7 +125,7 @@ func (v value) time(dates string) (at time.Time, ok bool) {
 	if n, err := strconv.ParseFloat(v.text, 64); err == nil {
 		at = unixTime(n)
 	} else {
-		at = parseTime(oneLine(v.text), dates)
+		at = parseTime(markup.OneLine(v.text), dates)
 	}
 	return at.UTC(), at.Year() > 1900 && at.Unix() != 0 && time.Until(at) < 24*time.Hour
 }

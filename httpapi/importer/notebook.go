@@ -4,15 +4,23 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"regexp"
 	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
+
+// languageName matches the names of languages that are safe to write after a code fence.
+var languageName = regexp.MustCompile(`^[A-Za-z0-9]{0,32}$`)
 
 // readNotebook reads the text and the code of a Jupyter notebook.
 func readNotebook(in *input, yield func(record) bool) error {
-	raw, err := in.all(maxMarkup)
+	raw, err := in.all(limit.MaxMarkup)
 	if err != nil {
 		return err
 	}
@@ -28,14 +36,14 @@ func readNotebook(in *input, yield func(record) bool) error {
 			} `json:"language_info"`
 		} `json:"metadata"`
 	}
-	if strings.Count(raw, "{") > maxElements {
-		return errElements
+	if strings.Count(raw, "{") > limit.MaxElements {
+		return limit.ErrElements
 	}
 	if err := json.Unmarshal([]byte(raw), &notebook); err != nil {
 		return fmt.Errorf("it is no notebook: %w", err)
 	}
 	language := notebook.Metadata.Language.Name
-	if wordLength(language) < len(language) {
+	if !languageName.MatchString(language) {
 		language = ""
 	}
 	var out strings.Builder
@@ -44,17 +52,17 @@ func readNotebook(in *input, yield func(record) bool) error {
 		if json.Unmarshal(cell.Source, &lines) != nil {
 			lines = []string{jsonValue(cell.Source).text}
 		}
-		text := strings.Trim(lineEnds.Replace(strings.Join(lines, "")), "\n")
+		text := strings.Trim(textenc.UnixLineEnds(strings.Join(lines, "")), "\n")
 		if cell.Type != "markdown" && strings.TrimSpace(text) != "" {
-			fence := fenceFor(text)
+			fence := markup.FenceFor(text)
 			text = fence + language + "\n" + text + "\n" + fence
 		}
 		out.WriteString(text + "\n\n")
-		in.leaveOut("outputs of notebooks", len(cell.Outputs))
+		in.LeaveOut("outputs of notebooks", len(cell.Outputs))
 	}
 	text := in.withoutPictures(out.String())
-	if len(text) > maxTextFile {
-		return errTooMuchText
+	if len(text) > limit.MaxTextFile {
+		return limit.ErrTooMuchText
 	}
 	yield(in.textRecord("notebook", cmp.Or(firstHeading(text), path.Base(in.path)), text, nil))
 	return nil

@@ -12,6 +12,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/parquet-go/parquet-go"
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
 
 // relationships returns a part with relationships, given as pairs of kind and target. Their ids are r1, r2 and so on.
@@ -115,7 +117,7 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 		"as it is":                      func(n, c string) (string, string) { return n, c },
 		"backslashes from Windows":      func(n, c string) (string, string) { return strings.ReplaceAll(n, "/", `\`), c },
 		"names of parts in upper case":  func(n, c string) (string, string) { return strings.ToUpper(n), c },
-		"a byte order mark":             func(n, c string) (string, string) { return n, bom + c },
+		"a byte order mark":             func(n, c string) (string, string) { return n, textenc.BOM + c },
 		"indented, with CR LF":          func(n, c string) (string, string) { return n, strings.ReplaceAll(c, "><w:", ">\r\n  <w:") },
 		"other prefixes for namespaces": func(n, c string) (string, string) { return n, strings.ReplaceAll(c, "w:", "ns0:") },
 		"UTF-16": func(n, c string) (string, string) {

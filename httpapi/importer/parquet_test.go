@@ -97,7 +97,7 @@ func TestParquetWithHalfPrecision(t *testing.T) {
 		t.Fatal(err)
 	}
 	file = binary.LittleEndian.AppendUint32(append(file[:start], footer...), uint32(len(footer)))
-	if got := remarked(t, "f.parquet", string(file)+parquetMagic); got != `f.parquet:1||x[0.5 -1]|{"score":2.5}` {
+	if got := remarked(t, "f.parquet", string(file)+"PAR1"); got != `f.parquet:1||x[0.5 -1]|{"score":2.5}` {
 		t.Errorf("got %s", got)
 	}
 }

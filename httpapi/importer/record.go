@@ -17,6 +17,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/snipdb/snipdb/httpapi/importer/internal/html"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/report"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/split"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -38,7 +42,7 @@ type record struct {
 	// lines has the line at which each snippet begins, once the text is split.
 	lines []int
 	// sections divides the text; nil means that it is Markdown.
-	sections func(text string, o SplitOptions) []section
+	sections func(text string, o split.Options) []split.Section
 	// exported marks a line of snipdb's own export, which is imported unchanged.
 	exported bool
 	// idField and textField are the fields with the id and the text, if the format says so.
@@ -189,8 +193,8 @@ func (v value) plain() string {
 			}
 		}
 		if page, ok := object["rendered"]; ok { // of WordPress
-			text, _, _, _ := fromHTML(jsonValue(page).text, remarks{})
-			return text
+			doc, _ := html.Convert(jsonValue(page).text, report.Remarks{})
+			return doc.Text
 		}
 	}
 	return ""
@@ -290,11 +294,11 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 				cmp.Or(rec.fields.names(), "no others"))
 		}
 		// Searches find only snippets.
-		rec.text, rec.sections, rec.firstLine = rec.title, plainSections, 0
+		rec.text, rec.sections, rec.firstLine = rec.title, split.PlainSections, 0
 		if rec.isFile && rec.title == path.Base(in.path) {
 			rec.text = stem(in.path)
 		}
-		in.note(titleAsText)
+		in.Note(titleAsText)
 	}
 	if doc.ID, err = in.id(rec.id, rec); err != nil {
 		return doc, err
@@ -316,20 +320,19 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 func (in *input) splitContent(rec *record) wire.DocumentInput {
 	doc := *rec.doc
 	o := in.splitOptions(doc.Title)
-	_, largest := o.limits()
 	doc.Content = nil
 	for _, text := range rec.doc.Content {
-		if largest.holds(text) {
+		if o.Fits(text) {
 			doc.Content = append(doc.Content, text)
 		} else {
-			doc.Content = append(doc.Content, SplitText(in.withoutPictures(text), o)...)
+			doc.Content = append(doc.Content, split.Text(in.withoutPictures(text), o)...)
 		}
 	}
 	return doc
 }
 
-func (o *Options) splitOptions(title string) SplitOptions {
-	return SplitOptions{Target: o.Target, Window: o.Window, Title: title}
+func (o *Options) splitOptions(title string) split.Options {
+	return split.Options{Target: o.Target, Window: o.Window, Title: title}
 }
 
 // stem returns a file's name without folder and extension.
@@ -435,9 +438,9 @@ func (in *input) guessText(rec *record) {
 			continue
 		}
 		texts = append(texts, found...)
-		in.note(fmt.Sprintf("the field %.60q is taken as text, because none has a usual name; --text names others", name))
+		in.Note(fmt.Sprintf("the field %.60q is taken as text, because none has a usual name; --text names others", name))
 		if len(v.json) > snippet.MaxMetadataBytes/2 {
-			in.leaveOut("fields that are too large for metadata, except for their texts", 1)
+			in.LeaveOut("fields that are too large for metadata, except for their texts", 1)
 			delete(rec.fields, name)
 		} else if len(v.text) > short {
 			delete(rec.fields, name)
@@ -486,7 +489,7 @@ func (f fields) keep(name string, v value) {
 func cutTitle(title string) string {
 	title = strings.Join(strings.Fields(title), " ")
 	if len(title) > snippet.MaxTitleBytes {
-		title = title[:cutPoint(title, snippet.MaxTitleBytes)]
+		title = title[:split.CutPoint(title, snippet.MaxTitleBytes)]
 	}
 	return title
 }
@@ -499,7 +502,7 @@ func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 		doc.Snippets = []wire.SnippetInput{{Content: text, Vector: vector}}
 	} else {
 		if vector != nil {
-			in.leaveOut("vectors of texts that are too long for one snippet", 1)
+			in.LeaveOut("vectors of texts that are too long for one snippet", 1)
 		}
 		doc.Content = saidBy(rec.speaker, in.split(rec, text, doc.Title))
 	}
@@ -538,24 +541,25 @@ func (in *input) split(rec *record, text, title string) []string {
 	if rec.speaker != "" { // like the title, it takes tokens of each snippet's window
 		o.Title += " " + rec.speaker + ":"
 	}
-	var sections []section
+	var sections []split.Section
 	if rec.sections != nil {
 		sections = rec.sections(text, o)
 	} else {
-		sections = markdownSections(text)
+		sections = split.MarkdownSections(text)
 	}
 	if len(sections) == 0 { // the text is only markup
-		sections = plainSections(text, o)
+		sections = split.PlainSections(text, o)
 	}
 	if rec.isFile && in.path != "" && nameIsMissing(in.path, title, text) {
-		first := &sections[0]
-		first.blocks = append(first.blocks, block{kind: headingBlock, text: "File: " + stem(in.path)})
+		sections[0].AddLine("File: " + stem(in.path))
 	}
-	p := o.pack(sections)
-	if rec.firstLine > 0 && lineBreaks(text) == lineBreaks(rec.text) { // a picture may have taken several lines
-		rec.lines = startLines(tidy(text), rec.firstLine, p.own)
+	// A picture may have taken several lines.
+	if rec.firstLine > 0 && textenc.LineBreaks(text) == textenc.LineBreaks(rec.text) {
+		snippets, lines := o.SnippetsWithLines(sections, text, rec.firstLine)
+		rec.lines = lines
+		return snippets
 	}
-	return p.out
+	return o.Snippets(sections)
 }
 
 // mayBeVector reports whether a field has the name of a vector, and is a list or object that isn't empty.
@@ -597,7 +601,7 @@ func (in *input) vector(f fields) (vector wire.Floats) {
 		delete(f, name)
 	}
 	if drop {
-		in.leaveOut("vectors", len(found))
+		in.LeaveOut("vectors", len(found))
 		return nil
 	}
 	return vector
@@ -609,7 +613,7 @@ func (f *files) record(in *input, rec record) bool {
 		in.count++
 	}
 	if rec.leftOutAs != "" { // it has a number all the same, so that the ids of the others don't depend on the branch
-		in.leaveOut(rec.leftOutAs, 1)
+		in.LeaveOut(rec.leftOutAs, 1)
 		return true
 	}
 	item := Item{Number: f.number + 1, From: in.from, Hash: in.hash, Exported: rec.exported}

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 )
 
 // column is a column of a table: the name of its field, and its header as it is written.
 type column struct{ name, label string }
-
-// hiddenSuffix follows what Excel doesn't show.
-const hiddenSuffix = "(hidden)"
 
 // otherCells returns the lines that follow the text of a row, so that searches find it by all its words: "Town: Leeds".
 // It also settles the record's speaker. texts, id and title are the names of the fields with these roles.
@@ -50,7 +50,7 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 	var lines []string
 	for _, c := range columns {
 		v := f[c.name]
-		text := oneLine(cmp.Or(v.shown, v.plain()))
+		text := markup.OneLine(cmp.Or(v.shown, v.plain()))
 		switch {
 		case text == "" || slices.Contains(texts, c.name) || c.name == rec.speakerField:
 		case v.text != "" && v.text == rec.text:
@@ -61,9 +61,9 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 		}
 	}
 	if rec.hidden {
-		lines = append(lines, hiddenSuffix)
+		lines = append(lines, tabular.HiddenSuffix)
 	}
-	return literal(strings.Join(lines, "\n"))
+	return markup.Literal(strings.Join(lines, "\n"))
 }
 
 func (f fields) hasVector() bool {
@@ -85,6 +85,6 @@ func (v value) saysMoreThanANumber(text string) bool {
 		return strings.Trim(v.shown, "0123456789.,-") != ""
 	}
 	isTyped := v.text != "" && v.json != nil
-	return !isTyped && strings.ContainsFunc(text, unicode.IsLetter) && !numberOrDate.MatchString(text) &&
+	return !isTyped && strings.ContainsFunc(text, unicode.IsLetter) && !tabular.NumberOrDate.MatchString(text) &&
 		!machineText.MatchString(text)
 }

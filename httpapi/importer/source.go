@@ -21,6 +21,9 @@ import (
 
 	"golang.org/x/text/encoding/charmap"
 
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/report"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -127,7 +130,7 @@ type Options struct {
 
 // check reports a mistake in the options.
 func (o *Options) check() error {
-	if _, _, err := lookupEncoding(o.Encoding); err != nil {
+	if _, _, err := textenc.Lookup(o.Encoding); err != nil {
 		return fmt.Errorf("importer: %w", err)
 	}
 	if o.Kind != "" && kindNamed(o.Kind) == nil {
@@ -202,13 +205,13 @@ type files struct {
 	single     bool   // the input is one file, and no archive
 	folder     []File // nil if the input is no folder
 	passedOver map[string]int
-	remarks    remarks
+	remarks    report.Remarks
 	total      int64        // bytes; 0 if that is not known
 	done       atomic.Int64 // bytes
 
 	// These describe the current file on disk, which may be an archive.
 	file, hash string
-	unpacked   unpackBudget
+	unpacked   limit.Budget
 
 	yield  func(Item) bool
 	number int // of the last item
@@ -220,36 +223,17 @@ type files struct {
 
 func newFiles(o Options) *files {
 	f := &files{Options: o, passedOver: map[string]int{}, seen: seenIDs{}}
-	f.remarks = remarks{leftOut: map[string]int{}, notes: map[string]int{}}
-	f.unpacked.read = &f.done
+	f.remarks = report.Remarks{LeftOut: map[string]int{}, Notes: map[string]int{}}
+	f.unpacked = limit.NewBudget(&f.done)
 	return f
-}
-
-// remarks counts what Source.LeftOut and Source.Notes report.
-type remarks struct{ leftOut, notes map[string]int }
-
-// maxNotes bounds the number of different notes, which may contain names from the input.
-const maxNotes = 20
-
-// leaveOut counts n parts of the input that are in no document. what is a noun in the plural.
-func (r remarks) leaveOut(what string, n int) {
-	if n > 0 && r.leftOut != nil {
-		r.leftOut[what] += n
-	}
-}
-
-func (r remarks) note(text string) {
-	if r.notes != nil && (len(r.notes) < maxNotes || r.notes[text] > 0) {
-		r.notes[text]++
-	}
 }
 
 // source returns a Source whose Items calls read, which passes each item to f.yield.
 func (f *files) source(read func() error) Source {
 	return Source{
 		PassedOver: f.passedOver,
-		LeftOut:    f.remarks.leftOut,
-		Notes:      f.remarks.notes,
+		LeftOut:    f.remarks.LeftOut,
+		Notes:      f.remarks.Notes,
 		Share: func(int) float64 {
 			if f.total == 0 {
 				return 0
@@ -313,7 +297,7 @@ func (f *files) disk(name, local string) error {
 // seekable reads a file that allows random access.
 func (f *files) seekable(name string, file *io.SectionReader) error {
 	before := f.done.Load()
-	f.unpacked = unpackBudget{read: &f.done, start: before}
+	f.unpacked = limit.NewBudget(&f.done)
 	defer f.done.Store(before + file.Size())
 	return f.stream(name, &seekableReader{countingReader{file, &f.done}, file}, 0)
 }
@@ -349,15 +333,12 @@ const (
 	headBytes = 16 << 10
 	// maxArchives is how deeply archives may be nested.
 	maxArchives = 3
-	// maxInMemory is the size limit of a zip, Office or Parquet file that is compressed, in an archive or on standard
-	// input, in bytes.
-	maxInMemory = 256 << 20
 )
 
 // input is one file that is being read, after it was unpacked.
 type input struct {
 	*Options
-	remarks
+	report.Remarks
 	path string // below the folder or in the archive; "" for a stream without a name
 	raw  *bufio.Reader
 	from string // the encoding that was converted, as in Item
@@ -371,13 +352,13 @@ type input struct {
 	seekable *io.SectionReader // nil if the file can only be read in order
 	file     *io.SectionReader // its copy in memory then, once randomAccess has made it
 	fileErr  error             // why there is no copy
-	unpacked *unpackBudget
+	unpacked *limit.Budget
 }
 
 // randomAccess returns the file for a format that isn't read in order. A stream is read into memory for that.
 func (in *input) randomAccess() (*io.SectionReader, error) {
 	if in.seekable != nil {
-		in.unpacked.size = in.seekable.Size()
+		in.unpacked.Size = in.seekable.Size()
 		return in.seekable, nil
 	}
 	if in.file == nil && in.fileErr == nil {
@@ -387,13 +368,13 @@ func (in *input) randomAccess() (*io.SectionReader, error) {
 }
 
 func (in *input) inMemory() (*io.SectionReader, error) {
-	data, err := io.ReadAll(io.LimitReader(in.raw, maxInMemory+1))
+	data, err := io.ReadAll(io.LimitReader(in.raw, limit.MaxInMemory+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(data) > maxInMemory {
+	if len(data) > limit.MaxInMemory {
 		return nil, fmt.Errorf("it has more than %d MiB, so it must be a file of its own; unpack it first",
-			maxInMemory>>20)
+			limit.MaxInMemory>>20)
 	}
 	return io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), nil
 }
@@ -402,7 +383,7 @@ func (in *input) inMemory() (*io.SectionReader, error) {
 func (f *files) stream(name string, r io.Reader, depth int) error {
 	f.inputs++
 	in := &input{
-		Options: &f.Options, remarks: f.remarks, path: validName(name), raw: bufio.NewReaderSize(r, headBytes),
+		Options: &f.Options, Remarks: f.remarks, path: validName(name), raw: bufio.NewReaderSize(r, headBytes),
 		serial: f.inputs, unpacked: &f.unpacked,
 	}
 	release, err := in.unpack()
@@ -472,7 +453,7 @@ func (f *files) fileError(name string, err error) error {
 	if !f.emit(item) {
 		return errStopped
 	}
-	if f.unpacked.exceeded() && name != f.file {
+	if f.unpacked.Exceeded() && name != f.file {
 		return errSkipArchive
 	}
 	return nil
@@ -564,11 +545,11 @@ func (f *files) zip(in *input, depth int) error {
 			inside = f.within(name, inside)
 		}
 		var r io.ReadCloser
-		if err = errUnpacked; f.unpacked.allows(entry) || kindOfName(inside) == nil { // others are hardly read
+		if err = limit.ErrUnpacked; f.unpacked.Allows(entry) || kindOfName(inside) == nil { // others are hardly read
 			r, err = entry.Open()
 		}
 		if err == nil {
-			err = f.inArchive(inside, entry.Mode().IsRegular(), depth, f.unpacked.limit(r))
+			err = f.inArchive(inside, entry.Mode().IsRegular(), depth, f.unpacked.Limit(r))
 			r.Close()
 		} else {
 			err = f.fileError(inside, err)
@@ -576,7 +557,7 @@ func (f *files) zip(in *input, depth int) error {
 		if err != nil {
 			return err
 		}
-		if depth == 1 && f.unpacked.size > 0 {
+		if depth == 1 && f.unpacked.Size > 0 {
 			f.done.Add(int64(entry.CompressedSize64))
 		}
 	}

@@ -10,6 +10,10 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
 
 const (
@@ -17,8 +21,8 @@ const (
 	sampleBytes = 256 << 10
 	// maxPreambleRows is how many rows may precede the header row.
 	maxPreambleRows = 40
-	// maxTableColumns bounds the columns of a table. Their names alone would exceed the size of a document's metadata.
-	maxTableColumns = 16384
+	// sampleSheetRows is how many rows of a table or sheet are examined to find its header.
+	sampleSheetRows = 2 * maxPreambleRows
 )
 
 // separators are the candidate column separators, the most common first. Only commonSeparators identify a file with an
@@ -50,23 +54,6 @@ func rows(r io.Reader, separator rune, lazy bool) *csv.Reader {
 	table.LazyQuotes = lazy
 	table.TrimLeadingSpace = separator != '\t' && separator != ' '
 	return table
-}
-
-// cells returns the values of a row without the space around them. NULs come from exports of fixed width.
-func cells(row []string) []string {
-	for i, cell := range row {
-		row[i] = strings.TrimSpace(strings.Trim(strings.ReplaceAll(cell, "\u00a0", " "), "\x00 "))
-	}
-	return row
-}
-
-func filled(row []string) (n int) {
-	for _, cell := range row {
-		if cell != "" {
-			n++
-		}
-	}
-	return n
 }
 
 // findLayout detects the layout of a table from its first bytes. all means that head is the whole file.
@@ -235,7 +222,7 @@ func sampleRows(head []byte, separator rune, lazy bool) (found [][]string, err e
 		if err != nil {
 			row = nil // it is reported when it is read again
 		}
-		found = append(found, cells(row))
+		found = append(found, tabular.TrimCells(row))
 	}
 }
 
@@ -265,7 +252,7 @@ func beginsTable(in *input, head []byte) bool {
 		l.score(in.Options) > 1.9 && len(l.sample) > 0
 }
 
-func lineEndBytes(text []byte) []byte { return []byte(lineEnds.Replace(string(text))) }
+func lineEndBytes(text []byte) []byte { return []byte(textenc.UnixLineEnds(string(text))) }
 
 func readTable(in *input, yield func(record) bool) error {
 	r := in.lines(sampleBytes)
@@ -280,8 +267,8 @@ func readTable(in *input, yield func(record) bool) error {
 	if len(l.names) == 0 {
 		return errNothing
 	}
-	if len(l.names) > maxTableColumns {
-		return fmt.Errorf("the table has more than %d columns", maxTableColumns)
+	if len(l.names) > limit.MaxTableColumns {
+		return fmt.Errorf("the table has more than %d columns", limit.MaxTableColumns)
 	}
 	if err := in.checkTextColumn(l); err != nil {
 		return err
@@ -291,9 +278,9 @@ func readTable(in *input, yield func(record) bool) error {
 		return err
 	}
 	if in.path == "" && in.Prefix == "" { // there is no id for another document
-		in.leaveOut(rowsAboveHeader, l.preamble())
+		in.LeaveOut(rowsAboveHeader, l.preamble())
 		if l.unclear || l.likeData {
-			in.note("the first row of the table is taken for its header; if it is data, --prefix NAME keeps it")
+			in.Note("the first row of the table is taken for its header; if it is data, --prefix NAME keeps it")
 		}
 	} else if text := in.aboveHeader(l); text != "" {
 		rec := in.textRecord("table", path.Base(in.path), text, nil)
@@ -312,7 +299,7 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 		}
 		line++
 	}
-	guard := &limitedReader{r: r, left: maxValue}
+	guard := &limit.Reader{R: r, Left: limit.MaxValue}
 	separators := &separatorCounter{r: guard, separator: []byte(string(l.separator))}
 	table := rows(separators, l.separator, l.lazy)
 	for at := 0; ; at++ {
@@ -320,13 +307,13 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		if errors.Is(err, errLarge) {
-			return fmt.Errorf("a row has more than %d bytes; a quotation mark may not be closed", maxValue)
+		if errors.Is(err, limit.ErrLarge) {
+			return fmt.Errorf("a row has more than %d bytes; a quotation mark may not be closed", limit.MaxValue)
 		}
 		if errors.Is(err, errWideRow) {
 			return err
 		}
-		guard.left, separators.count = maxValue, 0
+		guard.Left, separators.count = limit.MaxValue, 0
 		if wrong, ok := errors.AsType[*csv.ParseError](err); ok {
 			if !yield(record{line: line + wrong.StartLine, err: openQuote(line+wrong.StartLine, line+wrong.Line)}) {
 				return nil
@@ -336,7 +323,7 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 		if err != nil {
 			return err
 		}
-		if at <= l.above || filled(cells(row)) == 0 {
+		if at <= l.above || tabular.Filled(tabular.TrimCells(row)) == 0 {
 			continue
 		}
 		first, _ := table.FieldPos(0)
@@ -353,7 +340,7 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 	}
 }
 
-var errWideRow = fmt.Errorf("a row has more than %d separators", maxObjects)
+var errWideRow = fmt.Errorf("a row has more than %d separators", limit.MaxObjects)
 
 // separatorCounter ends a row with too many values before the CSV reader has them all in memory.
 type separatorCounter struct {
@@ -363,7 +350,7 @@ type separatorCounter struct {
 }
 
 func (s *separatorCounter) Read(p []byte) (int, error) {
-	if s.count > maxObjects {
+	if s.count > limit.MaxObjects {
 		return 0, errWideRow
 	}
 	n, err := s.r.Read(p)

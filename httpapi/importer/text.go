@@ -7,17 +7,12 @@ import (
 	"io"
 	"path"
 	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/report"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/split"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
-
-// maxTextFile is the size limit of one document's text, in bytes. A longer text would exceed the limit on snippets per
-// document. A larger plain text file is split into several documents.
-const maxTextFile = 8 << 20
-
-var errTooMuchText = fmt.Errorf("it has more than %d MiB of text, which is too much for one document; split it",
-	maxTextFile>>20)
-
-// pictures names pictures in Source.LeftOut.
-const pictures = "pictures"
 
 // textRecord returns the record of a file that is one document. All such files have the same metadata.
 func (in *input) textRecord(format, title, text string, f fields) record {
@@ -39,7 +34,7 @@ func readText(in *input, yield func(record) bool) error {
 	r := in.lines(headBytes)
 	rest := ""
 	for part := 1; ; part++ {
-		more, err := io.ReadAll(io.LimitReader(r, int64(maxTextFile-len(rest))))
+		more, err := io.ReadAll(io.LimitReader(r, int64(limit.MaxTextFile-len(rest))))
 		if err != nil {
 			return err
 		}
@@ -48,17 +43,17 @@ func readText(in *input, yield func(record) bool) error {
 			return errors.New("it has NUL characters, so it is no text")
 		}
 		rest = ""
-		if len(text) == maxTextFile {
+		if len(text) == limit.MaxTextFile {
 			at := strings.LastIndex(text, "\n\n")
-			if at < maxTextFile/2 {
-				at = cutPoint(text, maxTextFile-1)
+			if at < limit.MaxTextFile/2 {
+				at = split.CutPoint(text, limit.MaxTextFile-1)
 			}
 			text, rest = text[:at], text[at:]
 		}
 		rec := in.textRecord("text", path.Base(in.path), text, nil)
-		rec.sections, rec.firstLine = textSections, 1
+		rec.sections, rec.firstLine = split.TextSections, 1
 		if extension(in.path) == ".log" {
-			rec.sections = plainSections
+			rec.sections = split.PlainSections
 		}
 		if part > 1 {
 			rec.id, rec.isFile, rec.firstLine = fmt.Sprintf("%s:%d", in.path, part), false, 0
@@ -69,26 +64,16 @@ func readText(in *input, yield func(record) bool) error {
 	}
 }
 
-// textSections divides a text that may be plain, or have headings like those of Markdown or reStructuredText.
-func textSections(text string, o SplitOptions) []section {
-	for _, mark := range []string{"\n\n# ", "\n\n## ", "\n==="} {
-		if strings.Contains(text, mark) || strings.HasPrefix(text, mark[2:]) {
-			return markdownSections(text)
-		}
-	}
-	return plainSections(text, o)
-}
-
 func readMarkdown(in *input, yield func(record) bool) error {
-	text, err := in.all(maxMarkup)
+	text, err := in.all(limit.MaxMarkup)
 	if err != nil {
 		return err
 	}
-	breaks := lineBreaks(text)
-	if text = lineEnds.Replace(in.withoutPictures(text)); len(text) > maxTextFile {
-		return errTooMuchText
+	breaks := textenc.LineBreaks(text)
+	if text = textenc.UnixLineEnds(in.withoutPictures(text)); len(text) > limit.MaxTextFile {
+		return limit.ErrTooMuchText
 	}
-	keepsLines := lineBreaks(text) == breaks // a picture may have taken several lines
+	keepsLines := textenc.LineBreaks(text) == breaks // a picture may have taken several lines
 	f := fields{}
 	if matter := frontMatter(text); matter != nil {
 		// Front matter that can't be parsed stays in the text, so that nothing is lost.
@@ -100,7 +85,7 @@ func readMarkdown(in *input, yield func(record) bool) error {
 	}
 	rec := in.textRecord("markdown", cmp.Or(firstHeading(text), path.Base(in.path)), text, f)
 	if keepsLines {
-		rec.firstLine = 1 + breaks - lineBreaks(text) // after the front matter
+		rec.firstLine = 1 + breaks - textenc.LineBreaks(text) // after the front matter
 	}
 	yield(rec)
 	return nil
@@ -122,9 +107,9 @@ func firstHeading(text string) string {
 	return ""
 }
 
-// withoutPictures removes embedded pictures from a text, and counts them.
+// split.WithoutPictures removes embedded pictures from a text, and counts them.
 func (in *input) withoutPictures(text string) string {
-	text, n := withoutPictures(text)
-	in.leaveOut(pictures, n)
+	text, n := split.WithoutPictures(text)
+	in.LeaveOut(report.Pictures, n)
 	return text
 }

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"archive/zip"
 	"bufio"
 	"bytes"
 	"compress/bzip2"
@@ -10,11 +9,12 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 )
 
 // maxCompressions is how many layers of compression are removed.
@@ -22,59 +22,6 @@ const maxCompressions = 3
 
 // maxWindow bounds the history that a decompressor keeps, in bytes.
 const maxWindow = 128 << 20
-
-// A file may have freeUnpacked bytes after decompression, and maxRatio more for each of its own bytes. Text shrinks to a
-// third and spreadsheets to a twentieth; only files that were made to exhaust their reader come near this limit.
-const (
-	freeUnpacked = 32 << 20
-	maxRatio     = 200
-)
-
-var errUnpacked = fmt.Errorf("after decompression it has more than %d MiB plus %d times its size; "+
-	"if that is right, unpack it first", freeUnpacked>>20, maxRatio)
-
-// unpackBudget limits what all layers of compression in one file produce together.
-type unpackBudget struct {
-	read  *atomic.Int64 // the bytes read of the whole input
-	start int64         // of the file in read
-	// size is that of the file if it isn't read in order. Otherwise only the bytes read so far count, so that the refusal
-	// comes early.
-	size int64
-	used int64
-}
-
-func (b *unpackBudget) left() int64 {
-	size := b.size
-	if size == 0 {
-		size = b.read.Load() - b.start
-	}
-	return freeUnpacked + maxRatio*size - b.used
-}
-
-// allows reports whether a file of a zip archive may be read, judging by its header.
-func (b *unpackBudget) allows(file *zip.File) bool {
-	size := file.UncompressedSize64
-	return size <= uint64(max(b.left(), 0)) && size <= freeUnpacked+maxRatio*file.CompressedSize64
-}
-
-func (b *unpackBudget) exceeded() bool { return b.left() < 0 }
-
-// limit returns a reader of decompressed data that fails once the budget is used up.
-func (b *unpackBudget) limit(r io.Reader) io.Reader { return &budgetReader{r, b} }
-
-type budgetReader struct {
-	r      io.Reader
-	budget *unpackBudget
-}
-
-func (r *budgetReader) Read(p []byte) (int, error) {
-	if r.budget.exceeded() {
-		return 0, errUnpacked
-	}
-	n, err := r.r.Read(p)
-	r.budget.used += int64(n)
-	return n, err
-}
 
 // compression is a format of compressed files.
 type compression struct {
@@ -141,7 +88,7 @@ func (in *input) unpack() (release func(), err error) {
 		}
 		opened = append(opened, r)
 		in.pack = c.name
-		in.raw = bufio.NewReaderSize(in.unpacked.limit(&decompressor{r, c.name}), headBytes)
+		in.raw = bufio.NewReaderSize(in.unpacked.Limit(&decompressor{r, c.name}), headBytes)
 		for _, extension := range c.extensions {
 			if n := len(in.path) - len(extension); n > 0 && strings.EqualFold(in.path[n:], extension) {
 				in.path = in.path[:n]
@@ -159,7 +106,7 @@ type decompressor struct {
 
 func (p *decompressor) Read(b []byte) (int, error) {
 	n, err := p.Reader.Read(b)
-	if err != nil && err != io.EOF && !errors.Is(err, errUnpacked) { //nolint:errorlint // readers return io.EOF itself
+	if err != nil && err != io.EOF && !errors.Is(err, limit.ErrUnpacked) { //nolint:errorlint // readers return io.EOF itself
 		err = fmt.Errorf("the %s data is damaged or incomplete: %w", p.name, err)
 	}
 	return n, err

@@ -118,16 +118,6 @@ func TestOnlyPageNumbersAreLeftOut(t *testing.T) {
 	}
 }
 
-func TestNumeralsOfWord(t *testing.T) {
-	for format, want := range map[string]string{
-		"lowerLetter": "bb", "ordinal": "28th", "ordinalText": "Twenty-eighth", "chineseCounting": "二十八", "001": "028", "other": "28",
-	} {
-		if got := formatNumeral(28, format); got != want {
-			t.Errorf("%s: got %s, want %s", format, got, want)
-		}
-	}
-}
-
 func TestAParagraphIsNoHeading(t *testing.T) {
 	for text, want := range map[string]string{
 		"# of units": `\# of units`, "#": `\#`, "#</w:t><w:tab/><w:t>Part": `\# Part`, "#1 is best": "#1 is best",

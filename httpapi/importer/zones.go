@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
 )
 
 // zoneOffsets has the zones of RFC 5322, 4.3, and other abbreviations that have only one meaning, unlike BST and IST.
@@ -34,7 +36,7 @@ var (
 // parseMailTime reads a time in the form of a mail's Date. It returns the zero time if the zone is ambiguous or
 // unknown. It gives net/mail only offsets, because that takes each name but the local zone's for UTC.
 func parseMailTime(text string) time.Time {
-	parts := timeAndZone.FindStringSubmatch(oneLine(text))
+	parts := timeAndZone.FindStringSubmatch(markup.OneLine(text))
 	if parts == nil {
 		return time.Time{}
 	}

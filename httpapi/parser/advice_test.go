@@ -47,6 +47,8 @@ func TestAdviceNamesParameters(t *testing.T) {
 func TestNoMessageOfTheImporterKeepsItsFlag(t *testing.T) {
 	flag := regexp.MustCompile(` --[a-z%]`)
 	files, _ := filepath.Glob("../importer/*.go")
+	internal, _ := filepath.Glob("../importer/internal/*/*.go")
+	files = append(files, internal...)
 	found := 0
 	for _, name := range files {
 		source, err := os.ReadFile(name)

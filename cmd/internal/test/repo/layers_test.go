@@ -133,6 +133,39 @@ var mayImport = map[string][]string{
 		"cluster/contract", "fsm/command", "storage/snippet",
 	},
 
+	// Reading files. httpapi/importer/doc.go explains these packages.
+	"httpapi/importer/internal/limit":   {},
+	"httpapi/importer/internal/report":  {},
+	"httpapi/importer/internal/textenc": {},
+	"httpapi/importer/internal/markup":  {"httpapi/importer/internal/limit"},
+	"httpapi/importer/internal/split": {
+		"httpapi/importer/internal/markup", "httpapi/importer/internal/textenc",
+	},
+	"httpapi/importer/internal/tabular": {
+		"httpapi/importer/internal/markup", "httpapi/importer/internal/split",
+	},
+	"httpapi/importer/internal/html": {
+		"httpapi/importer/internal/limit", "httpapi/importer/internal/report", "httpapi/importer/internal/markup",
+		"httpapi/importer/internal/tabular",
+	},
+	"httpapi/importer/internal/office": {
+		"httpapi/importer/internal/limit", "httpapi/importer/internal/report", "httpapi/importer/internal/textenc",
+		"httpapi/importer/internal/markup", "httpapi/importer/internal/tabular", "httpapi/importer/internal/html",
+	},
+	"httpapi/importer/internal/pdf": {
+		"httpapi/importer/internal/limit", "httpapi/importer/internal/report", "httpapi/importer/internal/markup",
+		"httpapi/importer/internal/tabular", "httpapi/importer/internal/html",
+	},
+	"httpapi/importer/internal/parquet": {
+		"httpapi/importer/internal/limit", "httpapi/importer/internal/report",
+	},
+	"httpapi/importer": {
+		"httpapi/wire", "storage/snippet", "httpapi/importer/internal/limit", "httpapi/importer/internal/report",
+		"httpapi/importer/internal/textenc", "httpapi/importer/internal/markup", "httpapi/importer/internal/split",
+		"httpapi/importer/internal/tabular", "httpapi/importer/internal/html", "httpapi/importer/internal/office",
+		"httpapi/importer/internal/pdf", "httpapi/importer/internal/parquet",
+	},
+
 	// Models that run in the server.
 	"cluster/embedder/hub":                {"storage/atomicfile"},
 	"cluster/embedder/internal/callqueue": {"cluster/fair"},
@@ -157,7 +190,6 @@ var mayImport = map[string][]string{
 	"cmd/internal/settings": {},
 	"cmd/internal/bench":    {"httpapi/client", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/doctor":   {"cmd/internal/cgroup", "httpapi/wire", "storage/snippet"},
-	"httpapi/importer":      {"httpapi/wire", "storage/snippet"},
 	"cmd/internal/period":   {"httpapi/wire"},
 	"cmd/internal/remote":   {"httpapi/client", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/mcpserver": {

@@ -1,0 +1,146 @@
+package importer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+
+	"golang.org/x/net/html/charset"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/html"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/office"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/parquet"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/pdf"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/split"
+)
+
+// This file hands a file to the package that reads its format, and makes records of the result. Excel is in sheet.go.
+
+// convertedRecord returns the record of a file that was converted to Markdown.
+func (in *input) convertedRecord(format string, doc markup.Document) record {
+	f := make(fields, len(doc.Metadata))
+	for name, text := range doc.Metadata {
+		f[name] = textValue(text)
+	}
+	return in.textRecord(format, cmp.Or(doc.Title, path.Base(in.path)), doc.Text, f)
+}
+
+func readWord(in *input, yield func(record) bool) error {
+	return in.readContainer("word", office.ReadWord, yield)
+}
+
+func readPowerPoint(in *input, yield func(record) bool) error {
+	return in.readContainer("powerpoint", office.ReadPowerPoint, yield)
+}
+
+func readEPUB(in *input, yield func(record) bool) error {
+	read := func(c *office.Container) (markup.Document, error) { return office.ReadEPUB(c, in.Encoding) }
+	return in.readContainer("epub", read, yield)
+}
+
+// readContainer reads an Office or EPUB file that is one document.
+func (in *input) readContainer(
+	format string, read func(*office.Container) (markup.Document, error), yield func(record) bool,
+) error {
+	c, err := in.openContainer()
+	if err != nil {
+		return err
+	}
+	doc, err := read(c)
+	if err != nil {
+		return err
+	}
+	yield(in.convertedRecord(format, doc))
+	return nil
+}
+
+// containerKind returns the name of the format of a zip file, or "" if it is an archive of other files.
+func (in *input) containerKind() string {
+	c, err := in.openContainer()
+	if err != nil {
+		return ""
+	}
+	return c.Kind()
+}
+
+// compoundFile begins the binary formats of Office 97, and Office files that have a password.
+const compoundFile = "\xd0\xcf\x11\xe0"
+
+func (in *input) openContainer() (*office.Container, error) {
+	file, err := in.randomAccess()
+	if err != nil {
+		return nil, err
+	}
+	head := make([]byte, len(compoundFile))
+	_, _ = file.ReadAt(head, 0) // a shorter file is no container
+	switch {
+	case string(head) == compoundFile:
+		return nil, errors.New("it has a password, or the format of Office 97; save it again without these")
+	case !isZip(head):
+		return nil, errNoContainer
+	}
+	archive, err := in.openZip()
+	if err != nil {
+		return nil, err
+	}
+	return office.NewContainer(archive, in.Remarks, in.unpacked), nil
+}
+
+var errNoContainer = errors.New("it isn't what its name says; rename it, or name its format with --kind")
+
+func readHTML(in *input, yield func(record) bool) error {
+	if in.Encoding == "" || in.Encoding == DefaultEncoding {
+		head, _ := in.raw.Peek(1 << 10) // an error comes again with the next read
+		own := *in.Options
+		_, own.Encoding, _ = charset.DetermineEncoding(head, "text/html") // the charset that the page declares
+		in.Options = &own
+	}
+	page, err := in.all(limit.MaxMarkup)
+	if err != nil {
+		return err
+	}
+	if extension(in.path) == ".xhtml" {
+		page = html.FromXHTML(page)
+	}
+	doc, err := html.Convert(page, in.Remarks)
+	if err != nil {
+		return err
+	}
+	yield(in.convertedRecord("html", doc))
+	return nil
+}
+
+func readPDF(in *input, yield func(record) bool) error {
+	doc, err := pdf.Read(in.raw, in.Remarks)
+	if err != nil {
+		return err
+	}
+	rec := in.convertedRecord("pdf", doc)
+	rec.sections = split.PageSections
+	yield(rec)
+	return nil
+}
+
+// readParquet reads each row like a line of a JSON file.
+func readParquet(in *input, yield func(record) bool) error {
+	file, err := in.randomAccess()
+	if err != nil {
+		return err
+	}
+	err = parquet.Read(file, in.Remarks, in.unpacked, func(row []byte) bool {
+		for _, rec := range in.topRecords(row, record{}) {
+			rec.row = rec.plain && !rec.nested
+			if !yield(rec) {
+				return false
+			}
+		}
+		return true
+	})
+	if errors.Is(err, limit.ErrLarge) {
+		return fmt.Errorf("row %d: %w", in.count+1, err)
+	}
+	return err
+}

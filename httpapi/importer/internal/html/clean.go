@@ -1,0 +1,478 @@
+package html
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/html"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/report"
+)
+
+// notText maps the elements that are removed to their names in Source.LeftOut. Those with "" have nothing that people
+// read.
+var notText = map[string]string{
+	"head": "", "script": "", "style": "", "link": "", "meta": "", "title": "", "template": "", "input": "",
+	"source": "", "datalist": "", "rp": "", "rt": report.RubyAnnotations, "rtc": report.RubyAnnotations,
+	"nav": menus, "footer": menus, "select": menus,
+	"img": report.Pictures, "svg": report.Pictures, "svg:svg": report.Pictures, "canvas": report.Pictures,
+	"video": report.Embedded, "audio": report.Embedded, "iframe": report.Embedded, "embed": report.Embedded,
+}
+
+// menus names the parts around the content of a page in Source.LeftOut.
+const menus = "menus and footers of pages"
+
+// blockElements begin and end a line.
+var blockElements = strings.Fields(`address article aside blockquote body caption center dd details dialog dir div dl dt
+	fieldset figcaption figure footer form h1 h2 h3 h4 h5 h6 header hgroup hr html legend li main menu noscript ol p pre
+	section summary table tbody td textarea tfoot th thead tr ul`)
+
+// hiddenMark begins each hidden block. Such blocks are kept, because most are tabs and answers that a click opens.
+const hiddenMark = "(hidden) "
+
+// cleaner prepares a page for the converter. It removes what isn't text, writes what styles and inline markup mean into
+// the text, and simplifies what the converter would drop, run together, or need quadratic time for.
+type cleaner struct {
+	report.Remarks
+	cascade
+	files    LinkedFiles // nil if the page has none
+	title    string
+	metadata map[string]string
+
+	line     htmlLine
+	counters counters
+	// These go before the next text: hiddenMark, the number of an item, and a drop cap.
+	mark, label, initial string
+	made                 int // bytes of text that the page doesn't have itself
+}
+
+// surroundings says what an element is inside of.
+type surroundings struct {
+	article, heading, code, ruby bool
+	dataTable                    bool // a table with a header
+	hidden, struck               bool
+	noteLink, noteMark           bool
+	indents, inlines, tables     int
+	font, listStyle              string
+	styled                       *styledElement
+	markup                       *html.Node // see piece
+	outermost                    *html.Node // the outermost inline element or pre, before which a label goes
+}
+
+// children cleans the children of a node. It reports whether they have a table or heading, which no cell of a table in
+// Markdown can have.
+func (c *cleaner) children(parent *html.Node, around surroundings) (structured bool) {
+	for node, next := parent.FirstChild, (*html.Node)(nil); node != nil; node = next {
+		next = node.NextSibling
+		switch {
+		case node.Type == html.TextNode:
+			c.text(node, around)
+		case node.Type != html.ElementNode, c.made > limit.MaxMade:
+			parent.RemoveChild(node)
+		default:
+			structured = c.child(node, around) || structured
+		}
+	}
+	return structured
+}
+
+func (c *cleaner) text(node *html.Node, around surroundings) {
+	if around.ruby && strings.Contains(node.Data, "\n") {
+		node.Data = strings.TrimSpace(node.Data)
+	}
+	if !around.code {
+		node.Data = markup.Typed(markup.FromSymbolFont(around.font, node.Data))
+	}
+	c.add(piece{node: node}, around)
+}
+
+// add appends a text node to the line, after what has been waiting for a text.
+func (c *cleaner) add(p piece, around surroundings) {
+	if !isBlank(p.node.Data) {
+		if lead := c.mark + c.label; lead != "" {
+			at := cmp.Or(around.outermost, p.node)
+			at.Parent.InsertBefore(textNode(lead), at)
+		}
+		if c.initial != "" && strings.HasPrefix(p.node.Data, "\n") {
+			p.node.Data = strings.TrimLeft(p.node.Data, " \t\n")
+		}
+		p.node.Data = c.initial + p.node.Data
+		c.mark, c.label, c.initial = "", "", ""
+	}
+	p.struck, p.markup = around.struck, around.markup
+	c.line.add(p)
+}
+
+// replace puts a text in the place of an element.
+func (c *cleaner) replace(node *html.Node, text string, p piece, around surroundings) {
+	p.node = textNode(text)
+	node.Parent.InsertBefore(p.node, node)
+	node.Parent.RemoveChild(node)
+	c.add(p, around)
+}
+
+// child cleans, replaces or removes an element, and reports whether it is or has a table or heading.
+func (c *cleaner) child(node *html.Node, around surroundings) (structured bool) {
+	const mostAttributes = 64 // they are searched again and again
+	node.Attr = node.Attr[:min(len(node.Attr), mostAttributes)]
+	e := c.element(node, around.styled)
+	block, hidden := slices.Contains(blockElements, e.tag), isHidden(node, e)
+	if _, dropped := notText[e.tag]; hidden && !dropped && len(childElements(node, blockElements...)) > 0 {
+		block = true // a custom element, such as a tab
+	}
+	switch {
+	case isDrawnEquation(node):
+	case hasRole(node, "pagebreak") && isPageNumber(node):
+		c.LeaveOut("page numbers", 1)
+	case hidden && (!block || around.code || e.tag == "td" || e.tag == "th") && !wrapsMath(node):
+		if _, dropped := notText[e.tag]; !dropped && !isBlank(textOf(node, "")) {
+			c.LeaveOut(report.HiddenText, 1)
+		}
+		if e.style["display"] != "none" && block && !hasAttribute(node, "hidden") { // an invisible cell keeps its place
+			node.FirstChild, node.LastChild = nil, nil
+			return false
+		}
+	case isMath(node) && attribute(node, "display") == "block":
+		c.replace(node, " "+mathML(node)+" ", piece{}, around)
+		return false
+	case isMath(node):
+		c.replace(node, mathML(node), piece{equation: true}, around)
+		return false
+	case block && c.initial == "" && isDropCap(node, e):
+		c.initial = strings.TrimSpace(node.FirstChild.Data)
+	default:
+		if text, dropped := c.drops(node, around); dropped {
+			c.replace(node, text, piece{}, around)
+			return false
+		}
+		around.hidden = around.hidden || hidden && block && !wrapsMath(node)
+		if block {
+			return c.block(node, e, around)
+		}
+		return c.inline(node, e, around)
+	}
+	node.Parent.RemoveChild(node)
+	return false
+}
+
+// isHidden reports whether a page hides an element. A page that hides all of itself does so only while it loads, and
+// a note that a book hides opens from its mark.
+func isHidden(node *html.Node, e *styledElement) bool {
+	display, visibility := e.style["display"], e.style["visibility"]
+	hidden := display == "none" || visibility == "hidden" || visibility == "collapse" ||
+		display == "" && (hasAttribute(node, "hidden") || e.tag == "dialog" && !hasAttribute(node, "open"))
+	return hidden && e.tag != "html" && e.tag != "body" && e.tag != "head" && !hasRole(node, "footnote")
+}
+
+func isPageNumber(node *html.Node) bool {
+	only := node.FirstChild
+	return only != nil && only == node.LastChild && only.Type == html.TextNode && len(only.Data) <= markup.MaxNoteMark
+}
+
+func isDropCap(node *html.Node, e *styledElement) bool {
+	only := node.FirstChild
+	return only != nil && only == node.LastChild && only.Type == html.TextNode && isInitial(only.Data) &&
+		(e.style["float"] == "left" || strings.Contains(strings.ToLower(attribute(node, "class")), "dropcap"))
+}
+
+// wrapsMath reports whether an element begins with an equation.
+func wrapsMath(node *html.Node) bool {
+	if node == nil || node.Type != html.ElementNode {
+		return false
+	}
+	first := node.FirstChild
+	if first != nil && first.Type == html.TextNode && isBlank(first.Data) {
+		first = first.NextSibling
+	}
+	return first != nil && isMath(first) || hasAttribute(node, hasEquation)
+}
+
+// hasEquation is the attribute that marks an element whose equation has become text. No page can have it.
+const hasEquation = "has equation"
+
+// isDrawnEquation reports whether an element repeats the MathML beside it. KaTeX, MathJax and MediaWiki draw an
+// equation with positioned characters or a picture, and keep its MathML for screen readers.
+func isDrawnEquation(node *html.Node) bool {
+	return attribute(node, "aria-hidden") == "true" && (wrapsMath(node.PrevSibling) || wrapsMath(node.NextSibling))
+}
+
+// drops reports whether an element is removed, and returns the text that takes its place, such as the description of a
+// picture. It takes what the element says about the page.
+func (c *cleaner) drops(node *html.Node, around surroundings) (text string, dropped bool) {
+	what, dropped := notText[node.Data]
+	switch node.Data {
+	case "head":
+		for _, child := range childElements(node, "title", "meta") {
+			c.drops(child, around)
+		}
+	case "title":
+		if c.title == "" && node.FirstChild != nil {
+			c.title = markup.OwnTitle(markup.OneLine(node.FirstChild.Data))
+		}
+	case "meta":
+		if name := strings.ToLower(attribute(node, "name")); slices.Contains(metaNames, name) {
+			c.metadata[name] = attribute(node, "content")
+		}
+	case "footer":
+		dropped = !around.article // that of an article has its notes or its author
+	case "a": // the permalink of a heading
+		only := node.FirstChild
+		dropped = around.heading && only != nil && only == node.LastChild &&
+			strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
+	case "script":
+		if strings.HasPrefix(attribute(node, "type"), "math/tex") {
+			text = textOf(node, "")
+		}
+	case "i", "span", "em":
+		text = c.iconText(node, around)
+		dropped = text != ""
+	case "input", "select":
+		text = controlText(node)
+	case "img":
+		if text = attribute(node, "alt"); c.files != nil {
+			text += " " + c.files.Drawing(attribute(node, "src"))
+			c.made += len(text)
+		}
+	case "svg", "svg:svg", "canvas":
+		if attribute(node, "aria-hidden") != "true" {
+			text = cmp.Or(strings.Join(svgLabels(node), "; "), attribute(node, "aria-label"))
+		}
+	case "epub:case": // the book has a default for readers that lack its namespace
+		dropped = !wrapsMath(node)
+	case "epub:default":
+		dropped = hasAttribute(node.Parent, hasEquation)
+	}
+	if dropped && what != "" {
+		c.LeaveOut(what, 1)
+	}
+	if text = markup.OneLine(text); text != "" && !(node.Data == "img" && isInitial(text)) {
+		text = " " + text + " "
+	}
+	return text, dropped
+}
+
+var metaNames = []string{"author", "description", "keywords", "date"}
+
+// block cleans an element that begins and ends a line.
+func (c *cleaner) block(node *html.Node, e *styledElement, around surroundings) (structured bool) {
+	c.line.end()
+	c.counters.apply(e.style, "", e.parent)
+	// In a table, only each row is marked.
+	marked := around.hidden && !around.code && (around.tables == 0 || e.tag == "tr" || isHidden(node, e))
+	if marked {
+		c.mark = hiddenMark
+	}
+	if !around.code {
+		around.outermost = nil
+	}
+	switch name := node.Data; name {
+	case "article", "main", "section", "figure":
+		around.article = true
+	case "h1", "h2", "h3", "h4", "h5", "h6":
+		if around.heading || around.dataTable {
+			node.Data = "div"
+		}
+		around.heading, structured = true, true
+	case "li", "blockquote", "pre":
+		around.article = around.article || name == "blockquote"
+		if around.indents++; name == "li" {
+			c.item(node, e, around)
+		} else if name == "pre" {
+			around.code, around.outermost = true, cmp.Or(around.outermost, node)
+		}
+		if around.indents > markup.MaxIndents {
+			node.Data = "div"
+		}
+	case "ul", "ol", "menu", "dir":
+		around.listStyle, node.Data = listStyle(node, e.style), "ul"
+		c.counters.beginList(node, e)
+		if around.indents >= markup.MaxIndents || around.inlines > markup.MaxIndents {
+			node.Data = "div"
+		}
+		if node.Parent.Data != "li" {
+			around.indents++
+		}
+	case "table":
+		around.tables++
+		around.dataTable = around.dataTable || hasHeader(node)
+	case "noscript", "textarea", "summary", "legend", "center", "caption":
+		node.Data = "div"
+	}
+	structured = c.content(node, e, around) || structured
+	if c.line.end(); marked {
+		c.mark = ""
+	}
+	if e.tag == "li" {
+		c.label = ""
+	}
+	if node.Data != "table" {
+		return structured
+	}
+	forLayout := structured && !around.dataTable || attribute(node, "role") == "presentation"
+	if forLayout || isOneColumn(tableRows(node)) || around.tables > markup.MaxIndents && structured {
+		tableToBlocks(node)
+	}
+	return true
+}
+
+// item gives an item of a list its number. One that Markdown has no marker for follows a dash.
+func (c *cleaner) item(node *html.Node, e *styledElement, around surroundings) {
+	if e.style["display"] == "none" || hasAttribute(node, "hidden") {
+		return // a browser doesn't count it
+	}
+	number := c.counters.nextItem(node, e, around.listStyle)
+	switch c.made += len(number); {
+	case markup.IsListMarker(number) && around.indents <= markup.MaxIndents && around.inlines == 0 &&
+		node.Parent.Data == "ul":
+		node.Attr = append(node.Attr, html.Attribute{Key: itemMarker, Val: number})
+	case number != "":
+		c.label += number + " "
+	}
+}
+
+// inline cleans an element that is part of a line.
+func (c *cleaner) inline(node *html.Node, e *styledElement, around surroundings) (structured bool) {
+	c.counters.apply(e.style, "", e.parent)
+	if wrapsMath(node) {
+		node.Attr = append(node.Attr, html.Attribute{Key: hasEquation})
+		if e.tag == "epub:case" {
+			node.Parent.Attr = append(node.Parent.Attr, html.Attribute{Key: hasEquation})
+		}
+	}
+	position, isNote := baselineOf(e), c.isNoteMark(node)
+	if (position != markup.OnBaseline || isNote) && around.inlines < markup.MaxIndents && !around.noteMark {
+		c.shifted(node, e, position, isNote, around)
+		return false
+	}
+	around.outermost, around.noteLink = cmp.Or(around.outermost, node), around.noteLink || isNoteLink(node)
+	before, after := "", ""
+	switch name := node.Data; name {
+	case "br":
+		c.line.end()
+	case "ruby":
+		around.ruby = true
+	case "a", "b", "strong", "i", "em", "code", "tt", "kbd", "samp", "var":
+		href := attribute(node, "href")
+		plainLink := name == "a" && (around.heading || href == "" || href[0] == '#' || len(href) > markup.MaxLink ||
+			strings.HasPrefix(href, "javascript:") || strings.HasPrefix(href, "data:"))
+		if around.inlines++; around.inlines > markup.MaxIndents || plainLink {
+			node.Data = "span"
+		} else {
+			around.markup = node
+		}
+		around.code = around.code || name == "code"
+		node.Attr = slices.DeleteFunc(node.Attr, func(a html.Attribute) bool { return a.Key == "title" })
+	case "button", "label":
+		node.Data, before, after = "span", " ", " "
+	case "q":
+		before, after = "“", "”"
+	}
+	if isBox(e) && !isDropCap(node, e) && !around.code {
+		before, after = " "+before, after+" "
+	}
+	if state := attribute(node, "aria-checked"); state == "true" || state == "false" {
+		before = " " + markup.CheckBox(state == "true") + " "
+	}
+	if before != "" {
+		node.InsertBefore(textNode(before), node.FirstChild)
+		node.AppendChild(textNode(after))
+	}
+	return c.content(node, e, around)
+}
+
+// isBox reports whether a style takes an inline element out of its line, so that its words don't continue others.
+func isBox(e *styledElement) bool {
+	display := e.style["display"]
+	return slices.Contains([]string{"block", "flex", "grid", "list-item", "table-row", "table-cell"}, display) ||
+		e.style["float"] == "right" ||
+		e.parent != nil && (strings.HasSuffix(e.parent.style["display"], "flex") || e.parent.style["display"] == "grid")
+}
+
+// isNoteMark reports whether a link is the mark of a note, wherever it stands. Its style may be in another file, so a
+// number that links to a place and directly follows a word is one, too.
+func (c *cleaner) isNoteMark(node *html.Node) bool {
+	if hasRole(node, "noteref") {
+		return true
+	}
+	before := c.line.textAt(len(c.line) - 1)
+	return isNoteLink(node) && isPageNumber(node) && integer(node.FirstChild.Data, 0) > 0 &&
+		strings.TrimRightFunc(before, markup.IsAlphanumeric) != before
+}
+
+// shifted replaces an element that is raised or lowered, or is the mark of a note, by its text.
+func (c *cleaner) shifted(node *html.Node, e *styledElement, position markup.Baseline, isNote bool, around surroundings) {
+	linked := around.noteLink || isNoteLink(node)
+	for inner := range node.Descendants() {
+		linked = linked || isNoteLink(inner)
+	}
+	isNote = isNote || linked && position == markup.Raised && (!around.noteLink || isOnlyChild(node))
+	line, mark, label := c.line, c.mark, c.label
+	c.line, c.mark, c.label = nil, "", ""
+	inside := around
+	inside.inlines, inside.noteMark, inside.struck, inside.hidden = around.inlines+1, isNote, false, false
+	c.content(node, e, inside)
+	c.line.end()
+	c.line, c.mark, c.label = line, mark, label
+	text := textOf(node, "")
+	switch {
+	case isBlank(text):
+		position = markup.OnBaseline
+	case isNote && len(strings.TrimSpace(text)) <= markup.MaxNoteMark && isBlank(text[len(text)-1:]):
+		text, position = noteMark(text)+" ", markup.OnBaseline
+	case isNote && len(strings.TrimSpace(text)) <= markup.MaxNoteMark:
+		text, position = noteMark(text), markup.OnBaseline
+	}
+	c.replace(node, text, piece{baseline: position}, around)
+}
+
+func isOnlyChild(node *html.Node) bool {
+	isNothing := func(n *html.Node) bool { return n == nil || n.Type == html.TextNode && isBlank(n.Data) }
+	return isNothing(node.PrevSibling) && isNothing(node.NextSibling)
+}
+
+// content cleans what is inside an element, and adds the text that its style generates.
+func (c *cleaner) content(node *html.Node, e *styledElement, around surroundings) (structured bool) {
+	around.styled = e
+	around.struck = around.struck || e.tag == "del" || e.tag == "s" || e.tag == "strike" ||
+		strings.Contains(e.style["text-decoration"], "line-through")
+	if fonts := cmp.Or(e.style["font-family"], attribute(node, "face")); fonts != "" {
+		first, _, _ := strings.Cut(fonts, ",")
+		around.font = strings.Trim(first, `"' `)
+	}
+	before := c.generated(node, e, "before ", around)
+	if before != "" && slices.Contains(blockElements, e.tag) {
+		c.label += strings.TrimSpace(before) + " "
+	} else if before != "" {
+		node.InsertBefore(textNode(before+" "), node.FirstChild)
+	}
+	if structured = c.children(node, around); before != "" && c.label != "" { // the element has no other text
+		node.AppendChild(textNode(c.label))
+		c.label = ""
+	}
+	if text := c.generated(node, e, "after ", around); text != "" {
+		node.AppendChild(textNode(" " + text))
+		c.text(node.LastChild, around)
+	}
+	c.counters.leave(e)
+	return structured
+}
+
+// generated returns the text of a pseudo-element, unless that is a decoration or the number of a line of code.
+func (c *cleaner) generated(node *html.Node, e *styledElement, pseudoElement string, around surroundings) string {
+	if e.style == nil {
+		return ""
+	}
+	value := e.style[pseudoElement+"content"]
+	if value == "" || value == "none" || e.style[pseudoElement+"display"] == "none" || around.code {
+		return ""
+	}
+	c.counters.apply(e.style, pseudoElement, e)
+	text := c.counters.content(value, node)
+	if c.made += len(text) + len(value); !strings.ContainsFunc(text, markup.IsAlphanumeric) {
+		return ""
+	}
+	return text
+}

@@ -1,0 +1,305 @@
+package html
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/JohannesKaufmann/html-to-markdown/v2/converter"
+	"github.com/JohannesKaufmann/html-to-markdown/v2/plugin/base"
+	"github.com/JohannesKaufmann/html-to-markdown/v2/plugin/commonmark"
+	"golang.org/x/net/html"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/report"
+)
+
+var (
+	// selfClosing matches tags such as <script/>. To an HTML parser, they would contain the rest of the page.
+	selfClosing = regexp.MustCompile(`<([\w:]+)(\s[^<>]*)?/>`)
+	cdata       = regexp.MustCompile(`(?s)<!\[CDATA\[.*?(\]\]>|$)`)
+)
+
+// FromXHTML rewrites what an HTML parser would read differently.
+func FromXHTML(page string) string {
+	page = cdata.ReplaceAllStringFunc(page, func(section string) string {
+		return html.EscapeString(strings.TrimSuffix(strings.TrimPrefix(section, "<![CDATA["), "]]>"))
+	})
+	return strings.ReplaceAll(selfClosing.ReplaceAllString(page, "<$1$2></$1>"), "</br>", "")
+}
+
+// LinkedFiles gives the files that a page refers to, by their addresses.
+type LinkedFiles interface {
+	StyleSheet(href string) StyleSheet
+	// Drawing returns the labels of a picture, if it is SVG.
+	Drawing(src string) string
+}
+
+func parseHTML(page string) (*html.Node, error) {
+	if tooManyElements(page) {
+		return nil, limit.ErrElements
+	}
+	root, err := html.ParseWithOptions(strings.NewReader(page), html.ParseOptionEnableScripting(false))
+	if err != nil {
+		return nil, fmt.Errorf("the page can't be parsed: %w", err)
+	}
+	return root, nil
+}
+
+// styleSheets returns the style sheets that a page has for a screen.
+func styleSheets(root *html.Node, files LinkedFiles) (sheets []StyleSheet) {
+	const mostLinked = 16
+	var own strings.Builder
+	for node := range root.Descendants() {
+		switch {
+		case !isElement(node, "style", "link"), attribute(node, "media") == "print":
+		case node.Data == "style":
+			own.WriteString(html.UnescapeString(textOf(node, "")) + "\n")
+		case files != nil && len(sheets) < mostLinked && strings.EqualFold(attribute(node, "rel"), "stylesheet"):
+			sheets = append(sheets, files.StyleSheet(attribute(node, "href")))
+		}
+	}
+	return append(sheets, ParseStyleSheet(own.String()))
+}
+
+// Convert converts a page to Markdown, which preserves headings, lists and tables. It also returns the page's title,
+// and its meta elements as metadata.
+func Convert(page string, r report.Remarks) (markup.Document, error) {
+	return ConvertLinked(page, r, nil)
+}
+
+// ConvertLinked is Convert for a page whose other files can be read.
+func ConvertLinked(page string, r report.Remarks, files LinkedFiles) (markup.Document, error) {
+	root, err := parseHTML(page)
+	if err != nil {
+		return markup.Document{}, err
+	}
+	c := cleaner{Remarks: r, files: files, metadata: map[string]string{}}
+	c.cascade = cascade{sheets: styleSheets(root, files)}
+	if c.children(root, surroundings{}); c.made > limit.MaxMade {
+		return markup.Document{}, limit.ErrTooMuchText
+	}
+	if c.exhausted {
+		r.Note("a page has too many style rules, so some weren't applied")
+	}
+	joinTexts(root)
+	escapeLines(root, true)
+
+	conv := converter.NewConverter(converter.WithEscapeMode(converter.EscapeModeDisabled),
+		converter.WithPlugins(base.NewBasePlugin(), commonmark.NewCommonmarkPlugin(
+			commonmark.WithListEndComment(false),
+			commonmark.WithLinkEmptyContentBehavior(commonmark.LinkBehaviorSkip))))
+	// The converter writes "<" as "&lt;", which a search for "a < b" would not find.
+	conv.Register.TextTransformer(replacing(ampersands), converter.PriorityEarly)
+	conv.Register.TextTransformer(replacing(entities), converter.PriorityLate)
+	tables := tableRenderer{left: limit.MaxMade}
+	conv.Register.RendererFor("table", converter.TagTypeBlock, tables.render, converter.PriorityEarly)
+	conv.Register.RendererFor("ul", converter.TagTypeBlock, renderList, converter.PriorityEarly)
+	for _, name := range []string{"h1", "h2", "h3", "h4", "h5", "h6"} {
+		conv.Register.RendererFor(name, converter.TagTypeBlock, renderHeading, converter.PriorityEarly)
+	}
+	out, err := conv.ConvertNode(root)
+	if len(out) > limit.MaxTextFile || tables.left < 0 {
+		return markup.Document{}, limit.ErrTooMuchText
+	}
+	return markup.Document{Title: c.title, Text: string(out), Metadata: c.metadata}, err
+}
+
+// renderHeading writes a heading. The converter would write "C\#", and panics if a heading is only "#".
+func renderHeading(ctx converter.Context, w converter.Writer, node *html.Node) converter.RenderStatus {
+	var content bytes.Buffer
+	ctx.RenderChildNodes(ctx, &content, node)
+	if text := markup.OneLine(content.String()); text != "" {
+		w.WriteString("\n\n" + strings.Repeat("#", integer(node.Data[1:], 1)) + " " + text + "\n\n")
+	}
+	return converter.RenderSuccess
+}
+
+var (
+	ampersands = strings.NewReplacer("&", "&amp;")
+	entities   = strings.NewReplacer("&amp;", "&", "&lt;", "<", "&gt;", ">")
+)
+
+func replacing(r *strings.Replacer) converter.HandleTextTransformFunc {
+	return func(_ converter.Context, text string) string { return r.Replace(text) }
+}
+
+// formatting lists the elements that the parser opens again in each following block until they are closed.
+var formatting = strings.Fields("a b big code em font i nobr s small strike strong tt u")
+
+// tooManyElements reports whether parsing a page may create more than limit.MaxElements elements.
+func tooManyElements(page string) bool {
+	const usual = 4 // so many formatting elements are open in well-formed pages
+	type opened struct {
+		name, tag string
+		weight    int // in elements, with its attributes
+	}
+	var open []opened
+	tables, cell := 0, -1 // cell is where the current cell begins in open; what it leaves open ends with it
+	for z, elements := html.NewTokenizer(strings.NewReader(page)), 0; elements <= limit.MaxElements; {
+		kind := z.Next()
+		if kind == html.ErrorToken {
+			return false
+		}
+		tag, start := z.Raw(), kind == html.StartTagToken || kind == html.SelfClosingTagToken
+		if !start && kind != html.EndTagToken {
+			continue
+		}
+		raw, _ := z.TagName()
+		switch name := string(raw); {
+		case name == "table" || name == "td" || name == "th":
+			if cell >= 0 && !(start && name == "table") {
+				open, cell = open[:min(cell, len(open))], -1
+			}
+			switch {
+			case name == "table" && start:
+				tables++
+			case name == "table":
+				tables = max(tables-1, 0)
+			case start && tables > 0:
+				cell = len(open)
+			}
+		case slices.Contains(formatting, name):
+			equal, last := 0, -1
+			for i := range open {
+				if open[i].name == name {
+					last = i
+				}
+				if open[i].tag == string(tag) {
+					equal++
+				}
+			}
+			if last >= 0 && (!start || name == "a") {
+				open = slices.Delete(open, last, last+1)
+			}
+			if start && equal < 3 { // the parser keeps at most three equal ones
+				open = append(open, opened{name, string(tag), 1 + len(tag)/256 + bytes.Count(tag, []byte(" "))/8})
+			}
+		}
+		again := 0
+		for _, o := range open {
+			again += o.weight
+		}
+		if again > usual {
+			elements += again
+		}
+		if start || string(raw) == "p" || string(raw) == "br" {
+			elements++
+		}
+	}
+	return true
+}
+
+// joinTexts merges the adjacent text nodes below a node. The converter does that too, but in quadratic time.
+func joinTexts(parent *html.Node) {
+	isText := func(node *html.Node) bool { return node != nil && node.Type == html.TextNode }
+	for node := parent.FirstChild; node != nil; node = node.NextSibling {
+		if joinTexts(node); !isText(node) || !isText(node.NextSibling) {
+			continue
+		}
+		texts := []string{node.Data}
+		for isText(node.NextSibling) {
+			texts = append(texts, node.NextSibling.Data)
+			parent.RemoveChild(node.NextSibling)
+		}
+		node.Data = strings.Join(texts, "")
+	}
+}
+
+// escapeLines does for the texts below a node what markup.Literal does. The converter's own escaping would also put
+// backslashes inside of words. atStart says whether the node begins a line; the result says so of what follows it.
+func escapeLines(parent *html.Node, atStart bool) bool {
+	for node := range parent.ChildNodes() {
+		block := isElement(node, blockElements...) || isElement(node, "br")
+		switch {
+		case node.Type == html.TextNode && !isBlank(node.Data):
+			if text := strings.TrimSpace(node.Data); atStart && markup.IsBlockMarkup(text) && !isContinued(node) {
+				node.Data = `\` + strings.TrimLeftFunc(node.Data, unicode.IsSpace)
+			}
+			atStart = false
+		case isElement(node, "pre", "table", "h1", "h2", "h3", "h4", "h5", "h6"):
+			atStart = true
+		case isElement(node, "code", "tt", "kbd", "samp", "var"):
+			atStart = false
+		case isElement(node, "a", "b", "strong", "i", "em"): // their own marks come first
+			atStart = escapeLines(node, false) || atStart && node.FirstChild == nil
+		default:
+			atStart = escapeLines(node, atStart || block) || block
+		}
+	}
+	return atStart
+}
+
+// isContinued reports whether a text is a sign that belongs to what follows it in its line, as in #<b>1</b>.
+func isContinued(node *html.Node) bool {
+	text := strings.TrimLeftFunc(node.Data, unicode.IsSpace)
+	if strings.Trim(text, "#") != "" && strings.Trim(text, "-= ") != "" {
+		return false
+	}
+	for node.NextSibling == nil && isElement(node.Parent, "span") {
+		node = node.Parent
+	}
+	next := node.NextSibling
+	if next == nil || isElement(next, blockElements...) || isElement(next, "br") {
+		return false
+	}
+	for next.FirstChild != nil {
+		next = next.FirstChild
+	}
+	isHeading := text[0] == '#' && unicode.IsSpace(firstRune(next.Data))
+	return next.Type == html.TextNode && !isBlank(next.Data) && !isHeading
+}
+
+func textNode(text string) *html.Node { return &html.Node{Type: html.TextNode, Data: text} }
+
+func firstRune(text string) rune {
+	r, _ := utf8.DecodeRuneInString(text)
+	return r
+}
+
+func isBlank(text string) bool { return strings.TrimSpace(text) == "" }
+
+// textOf returns the texts below a node, with a separator between them.
+func textOf(node *html.Node, separator string) string {
+	var texts []string
+	for inner := range node.Descendants() {
+		if inner.Type == html.TextNode {
+			texts = append(texts, inner.Data)
+		} else if isElement(inner, "br", "p", "div", "li", "td") {
+			texts = append(texts, " ")
+		}
+	}
+	return strings.Join(texts, separator)
+}
+
+// isElement reports whether a node is an element with one of the names. It may be nil.
+func isElement(node *html.Node, names ...string) bool {
+	return node != nil && node.Type == html.ElementNode && slices.Contains(names, node.Data)
+}
+
+func childElements(parent *html.Node, names ...string) (found []*html.Node) {
+	for child := range parent.ChildNodes() {
+		if isElement(child, names...) {
+			found = append(found, child)
+		}
+	}
+	return found
+}
+
+func hasAttribute(node *html.Node, name string) bool {
+	return slices.ContainsFunc(node.Attr, func(a html.Attribute) bool { return a.Key == name })
+}
+
+func attribute(node *html.Node, name string) string {
+	for _, a := range node.Attr {
+		if a.Key == name {
+			return a.Val
+		}
+	}
+	return ""
+}

@@ -1,0 +1,53 @@
+package markup
+
+import (
+	"regexp"
+	"strings"
+)
+
+// This file helps the readers of other formats to write Markdown.
+
+// MaxIndents is how deeply lists and quotations are nested in Markdown. Deeper ones are flattened, because each level
+// indents all lines inside it again.
+const MaxIndents = 8
+
+// OneLine replaces each run of white space with one space, and trims the text.
+func OneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+var blockMarkup = regexp.MustCompile("^(#+(\\s|$)|[-=]+$|```|~~~|<[A-Za-z/!?])")
+
+// IsBlockMarkup reports whether Markdown takes a line for a heading or its underline, a code fence or HTML.
+func IsBlockMarkup(line string) bool { return blockMarkup.MatchString(line) }
+
+// Literal returns lines of plain text in a form that Markdown takes for no heading, code or HTML.
+func Literal(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		if out.Len() > 0 {
+			out.WriteByte('\n')
+		}
+		if IsBlockMarkup(line) {
+			out.WriteByte('\\')
+		}
+		out.WriteString(line)
+	}
+	return out.String()
+}
+
+// FenceFor returns a fence for code that the code doesn't contain.
+func FenceFor(code string) string {
+	const longest = 10
+	fence := "```"
+	for len(fence) < longest && strings.Contains(code, fence) {
+		fence += "`"
+	}
+	return fence
+}
+
+var markdownNumber = regexp.MustCompile(`^\d{1,9}[.)]$`)
+
+// IsListMarker reports whether a label begins an item in Markdown. Others, such as 1.2 and (a), follow a dash.
+func IsListMarker(label string) bool { return markdownNumber.MatchString(label) }

@@ -1,0 +1,176 @@
+package office
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// A slide has its shapes in the order in which they are drawn, which says nothing about how they are read. This file
+// orders them by the recursive XY-cut: into rows, each row into columns, and so on.
+
+const (
+	across = iota
+	down
+)
+
+// maxCuts bounds the recursion, and with it the time. What isn't divided by then is read from top to bottom.
+const maxCuts = 8
+
+// extent is the range that a shape covers in one direction.
+type extent struct{ from, to float64 }
+
+func (e extent) length() float64 { return e.to - e.from }
+
+// core returns an extent without its edges. Shapes have margins, and often overlap a little.
+func (e extent) core() extent { return extent{e.from + e.length()/8, e.to - e.length()/8} }
+
+func (e extent) overlaps(o extent) bool {
+	return e.core().from < o.core().to && o.core().from < e.core().to
+}
+
+// frame is the rectangle of a shape, across and down.
+type frame [2]extent
+
+func (f frame) overlaps(o frame) bool {
+	return f[across].overlaps(o[across]) && f[down].overlaps(o[down])
+}
+
+// slideShape is a shape with text, or a group of them.
+type slideShape struct {
+	frame
+	blocks  []officeBlock
+	members []slideShape
+}
+
+// frameAround returns the smallest frame around one or more shapes.
+func frameAround(shapes []slideShape) frame {
+	around := shapes[0].frame
+	for _, s := range shapes {
+		for axis, e := range s.frame {
+			around[axis] = extent{min(around[axis].from, e.from), max(around[axis].to, e.to)}
+		}
+	}
+	return around
+}
+
+// inReadingOrder returns the blocks of shapes. A group is read as a whole, unless another shape lies within it.
+func inReadingOrder(shapes []slideShape) (blocks []officeBlock) {
+	const mostCompared = 100 // comparing all shapes with each other takes quadratic time
+	var units []slideShape
+	for i, s := range shapes {
+		if len(s.members) > 0 && len(shapes) <= mostCompared && (slices.ContainsFunc(shapes[:i], s.overlapsShape) ||
+			slices.ContainsFunc(shapes[i+1:], s.overlapsShape)) {
+			units = append(units, s.members...)
+		} else {
+			units = append(units, s)
+		}
+	}
+	for _, s := range xyCut(units, 0) {
+		blocks = append(append(blocks, s.blocks...), inReadingOrder(s.members)...)
+	}
+	return blocks
+}
+
+func (s slideShape) overlapsShape(o slideShape) bool { return s.overlaps(o.frame) }
+
+func xyCut(shapes []slideShape, depth int) (ordered []slideShape) {
+	if len(shapes) < 2 {
+		return shapes
+	}
+	parts := withHeadingsJoined(withGridsAsTables(cutAtGaps(shapes, down)))
+	if len(parts) == 1 && len(parts[0]) == 1 {
+		return parts[0]
+	}
+	if len(parts) == 1 {
+		parts = cutAtGaps(shapes, across)
+	}
+	if len(parts) == 1 || depth == maxCuts {
+		return slices.SortedStableFunc(slices.Values(shapes), func(a, b slideShape) int {
+			return cmp.Or(cmp.Compare(a.frame[down].from, b.frame[down].from), cmp.Compare(a.frame[across].from, b.frame[across].from))
+		})
+	}
+	for _, part := range parts {
+		ordered = append(ordered, xyCut(part, depth+1)...)
+	}
+	return ordered
+}
+
+// cutAtGaps divides shapes into rows (down) or columns (across).
+func cutAtGaps(shapes []slideShape, axis int) (parts [][]slideShape) {
+	end := 0.0
+	for _, s := range slices.SortedStableFunc(slices.Values(shapes), func(a, b slideShape) int {
+		return cmp.Compare(a.frame[axis].core().from, b.frame[axis].core().from)
+	}) {
+		core := s.frame[axis].core()
+		if len(parts) == 0 || core.from > end {
+			parts, end = append(parts, nil), core.to
+		}
+		parts[len(parts)-1], end = append(parts[len(parts)-1], s), max(end, core.to)
+	}
+	return parts
+}
+
+// withHeadingsJoined joins each row of headings with the row below it, so that the two are read by columns.
+func withHeadingsJoined(rows [][]slideShape) (joined [][]slideShape) {
+	for i := 0; i < len(rows); i++ {
+		if i+1 < len(rows) && areHeadings(rows[i], rows[i+1]) {
+			joined = append(joined, slices.Concat(rows[i], rows[i+1]))
+			i++
+		} else {
+			joined = append(joined, rows[i])
+		}
+	}
+	return joined
+}
+
+// areHeadings reports whether two rows have the same columns, and the lower row is clearly higher or has
+// longer texts than labels.
+func areHeadings(upper, lower []slideShape) bool {
+	const higher = 1.4
+	columns := len(cutAtGaps(slices.Concat(upper, lower), across))
+	return columns > 1 && len(upper) == columns && len(cutAtGaps(lower, across)) == columns &&
+		(frameAround(lower)[down].length() > higher*frameAround(upper)[down].length() ||
+			areLabels(upper) && !areLabels(lower))
+}
+
+// areLabels reports whether each shape has one short line of text.
+func areLabels(shapes []slideShape) bool {
+	const longest = 60 // bytes
+	return !slices.ContainsFunc(shapes, func(s slideShape) bool {
+		return len(s.members) > 0 || len(s.blocks) != 1 || s.blocks[0].rows != nil ||
+			len(s.blocks[0].text) > longest || strings.Contains(strings.TrimSpace(s.blocks[0].text), "\n")
+	})
+}
+
+// withGridsAsTables replaces rows of labels that have the same columns by a table. Nothing shows whether such a grid
+// is read by rows or by columns, and a table keeps both.
+func withGridsAsTables(rows [][]slideShape) (out [][]slideShape) {
+	for len(rows) > 0 {
+		n := 1
+		for n < len(rows) && areGrid(rows[n-1], rows[n]) {
+			n++
+		}
+		if n == 1 {
+			out, rows = append(out, rows[0]), rows[1:]
+			continue
+		}
+		cells := make([][]string, n)
+		for i, row := range rows[:n] {
+			for _, column := range cutAtGaps(row, across) {
+				cells[i] = append(cells[i], column[0].blocks[0].line())
+			}
+		}
+		table := slideShape{frame: frameAround(slices.Concat(rows[:n]...)), blocks: []officeBlock{{rows: cells}}}
+		out, rows = append(out, []slideShape{table}), rows[n:]
+	}
+	return out
+}
+
+// areGrid reports whether two rows have a label in each of the same columns, and the upper ones aren't headings.
+func areGrid(upper, lower []slideShape) bool {
+	n := len(upper)
+	return n > 1 && len(lower) == n && areLabels(upper) && areLabels(lower) && !areHeadings(upper, lower) &&
+		len(cutAtGaps(upper, across)) == n && len(cutAtGaps(lower, across)) == n &&
+		len(cutAtGaps(slices.Concat(upper, lower), across)) == n
+}

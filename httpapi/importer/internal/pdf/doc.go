@@ -1,0 +1,11 @@
+// Package pdf extracts the text of a PDF file with poppler's pdftotext, and infers tables and divided words from the
+// positions that it gives. PDFium in WebAssembly finds the same words, but takes seconds of CPU time to start, and a
+// node starts a process for each file.
+//
+//	pdf.go      running poppler, and the order of the steps
+//	lines.go    reading the words and lines of each page, with their positions
+//	marks.go    joining exponents, marks and currency signs to the text beside them
+//	tables.go   finding tables by the white space between their columns
+//	hyphens.go  joining words that are divided at the end of a line
+//	symbols.go  the characters of symbol fonts
+package pdf

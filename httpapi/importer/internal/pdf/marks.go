@@ -1,0 +1,88 @@
+package pdf
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+)
+
+// This file joins what pdftotext makes a line of its own, although it belongs to the text beside it.
+
+// scriptBaseline returns where a word stands that touches the word before it.
+func scriptBaseline(word, before box) markup.Baseline {
+	const ( // in heights of the word before
+		smaller = 0.87 // an exponent or index, at most
+		lifted  = 0.1  // the middle of an exponent, at least
+		sunk    = 0.04 // the baseline of an index, at least
+		descent = 0.22 // the part of a usual font that is below its baseline
+	)
+	switch h := before.height(); {
+	case word.height() >= smaller*h || word.height() <= h/2: // the latter follows a drop cap
+	case word.middle() < before.middle()-lifted*h:
+		return markup.Raised
+	case word.bottom-descent*word.height() > before.bottom-descent*h+sunk*h:
+		return markup.Lowered
+	}
+	return markup.OnBaseline
+}
+
+// pieceOfWord matches what pdftotext makes of a slanted label, whose letters rise like exponents.
+var pieceOfWord = regexp.MustCompile(`^\p{Ll}{2,3}$`)
+
+// joinMarks appends exponents, indexes and the marks of notes to the lines whose ends they touch.
+func joinMarks(lines []*pdfLine) []*pdfLine {
+	const grid = 4.0 // points
+	cell := func(x, y float64) [2]float64 { return [2]float64{math.Round(x), math.Round(y / grid)} }
+	ends := make(map[[2]float64]*pdfLine, len(lines))
+	for _, line := range lines {
+		ends[cell(line.right, line.middle())] = line
+	}
+	return slices.DeleteFunc(lines, func(mark *pdfLine) bool {
+		if len(mark.text) > markup.MaxNoteMark {
+			return false
+		}
+		for _, dy := range []float64{0, grid, -grid, 2 * grid, -2 * grid} {
+			for _, dx := range []float64{0, -1, 1} {
+				line := ends[cell(mark.left+dx, mark.middle()+dy)]
+				if line == nil || line.text == "" || mark.bottom < line.top+mark.height()/3 ||
+					mark.top > line.middle() || pieceOfWord.MatchString(line.text) && unicode.IsLetter(firstRune(mark.text)) {
+					continue
+				}
+				if position := scriptBaseline(mark.box, line.box); position != markup.OnBaseline {
+					var joined markup.InlineText
+					joined.Add(line.text, markup.RunFormat{})
+					joined.Add(mark.text, markup.RunFormat{Baseline: position})
+					line.text, mark.text = joined.String(), ""
+					delete(ends, cell(line.right, line.middle())) // a line takes one mark, which bounds the copying
+					return true
+				}
+			}
+		}
+		return false
+	})
+}
+
+var (
+	currencySign = regexp.MustCompile(`^\p{Sc}$`)
+	amount       = regexp.MustCompile(`^[-(]?\d[\d., ]*\)?$`)
+)
+
+// joinCurrencies puts the sign that an accounting format has at the left edge of a cell before its amount.
+func joinCurrencies(lines []*pdfLine) []*pdfLine {
+	for _, row := range rowsOf(lines) {
+		for i, sign := range row.lines[:len(row.lines)-1] {
+			// After a number, the sign may be that number's.
+			if next := row.lines[i+1]; currencySign.MatchString(sign.text) && amount.MatchString(next.text) &&
+				i > 0 && strings.ContainsFunc(row.lines[i-1].text, func(r rune) bool {
+				return unicode.IsLetter(r) || unicode.Is(unicode.Sc, r)
+			}) {
+				sign.text, next.text = "", sign.text+next.text
+			}
+		}
+	}
+	return slices.DeleteFunc(lines, func(line *pdfLine) bool { return line.text == "" })
+}

@@ -1,0 +1,199 @@
+package split
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+)
+
+// codeSplitter splits source code at its definitions. It knows no grammar: a definition is a line at the outermost
+// indentation, with the comments and annotations above it and the indented lines below it. That holds for formatted
+// code in all common languages.
+type codeSplitter struct {
+	head, foot      string // the fences
+	target, largest size   // for the code itself
+	out             []Section
+}
+
+// maxCodeNesting is how many levels of indentation are examined.
+const maxCodeNesting = 6
+
+// CodeSections returns a section for each definition. Small ones are joined. One that is too large is split at the
+// definitions inside it, which get its first line as their heading.
+func CodeSections(text, language string, o Options) []Section {
+	fence := markup.FenceFor(text)
+	s := codeSplitter{head: fence + language + "\n", foot: "\n" + fence}
+	s.target, s.largest = o.limits()
+	if language == "toml" && !s.target.holds(text) {
+		s.splitTOML(text)
+	} else {
+		s.split(text, nil, -1, 0)
+	}
+	return s.out
+}
+
+// tomlTable matches the header of a table in TOML, and the comments above it.
+var tomlTable = regexp.MustCompile(`(?m)^(?:#.*\n)*(\[\[?[^\[\],\n]+\]\]?) *(?:#.*)?$`)
+
+// splitTOML adds each table with its header as the heading. Its keys aren't indented, and mean little without it.
+func (s *codeSplitter) splitTOML(text string) {
+	var path []string
+	from := 0
+	for _, at := range tomlTable.FindAllStringSubmatchIndex(text, maxMarkdownBlocks) {
+		s.add(text[from:at[0]], path)
+		from, path = at[0], []string{definitionName(text[at[2]:at[3]])}
+	}
+	s.add(text[from:], path)
+}
+
+// split adds the definitions of text that are indented by more than outer. They are inside those of path.
+func (s *codeSplitter) split(text string, path []string, outer, depth int) {
+	level := leastIndent(text, outer)
+	if level == len(text) || depth == maxCodeNesting {
+		s.add(text, path)
+		return
+	}
+	frame := sizeOf(s.head + s.foot)
+	if len(path) > 0 {
+		frame = frame.plus(sizeOf("# " + strings.Join(path, " > ")))
+	}
+	target, largest := s.target.minus(frame), s.largest.minus(frame)
+	from, at := 0, 0 // text[from:at] has the definitions that wait to be joined with others
+	flush := func() {
+		s.add(text[from:at], path)
+		from = at
+	}
+	for _, d := range definitions(text, level) {
+		switch {
+		case !largest.holds(d.text):
+			flush()
+			inner := path
+			if isDeclaration(d.name) || depth == 0 && d.declares {
+				inner = append(slices.Clip(path), d.name)
+			}
+			s.split(d.text, inner, level, depth+1)
+			from += len(d.text)
+		case !target.holds(text[from : at+len(d.text)]), d.declares && at-from > target.bytes/4:
+			flush()
+		}
+		at += len(d.text)
+	}
+	flush()
+}
+
+func (s *codeSplitter) add(code string, path []string) {
+	if code = strings.Trim(strings.TrimRight(code, " \t\n"), "\n"); strings.TrimSpace(code) == "" {
+		return
+	}
+	b := block{kind: codeBlock, text: s.head + code + s.foot, head: s.head, foot: s.foot}
+	s.out = append(s.out, Section{path: path, level: 1, shown: len(path), blocks: []block{b}})
+}
+
+// definition is a part of source code.
+type definition struct {
+	text string
+	name string // its first line that is no comment, shortened
+	// declares is set if it has a body, and is no mere statement.
+	declares bool
+}
+
+// definitions divides code, without gaps, at the statements that are indented by level.
+func definitions(code string, level int) (out []definition) {
+	var now definition
+	start, at := 0, 0
+	comments := -1 // where the comments above the next line begin
+	for line := range strings.Lines(code) {
+		indent, text := indentOf(line)
+		switch {
+		case text == "":
+		case indent > level:
+			if !precedes(text) {
+				now.declares, comments = true, -1
+			}
+		case continues(text):
+			comments = -1
+		case precedes(text):
+			if comments < 0 {
+				comments = at
+			}
+		case indent == level:
+			begin := at
+			if comments >= 0 {
+				begin = comments
+			}
+			if now.name != "" {
+				now.text = code[start:begin]
+				out, start = append(out, now), begin
+			}
+			now, comments = definition{name: definitionName(text)}, -1
+		default:
+			comments = -1
+		}
+		at += len(line)
+	}
+	now.text, now.name = code[start:], cmp.Or(now.name, "…")
+	return append(out, now)
+}
+
+// leastIndent returns the least indentation of a statement that is above the given one; len(code) if there is none.
+func leastIndent(code string, above int) int {
+	least := len(code)
+	for line := range strings.Lines(code) {
+		if indent, text := indentOf(line); indent > above && text != "" && !continues(text) && !precedes(text) {
+			least = min(least, indent)
+		}
+	}
+	return least
+}
+
+func indentOf(line string) (indent int, text string) {
+	text = strings.TrimLeft(line, " \t")
+	return len(line) - len(text), strings.TrimSpace(text)
+}
+
+// continues reports whether a line belongs to the statement before it, although it isn't indented.
+func continues(line string) bool {
+	word := line[:wordLength(line)]
+	switch word {
+	case "end", "else", "elif", "elsif", "except", "catch", "finally", "rescue", "fi", "done", "esac", "then", "do",
+		"where", "begin":
+		return !strings.HasPrefix(line[len(word):], "_")
+	}
+	return strings.IndexByte(")]}{", line[0]) >= 0
+}
+
+// precedes reports whether a line is a comment or an annotation, which belongs to the statement after it.
+func precedes(line string) bool {
+	for _, prefix := range []string{"//", "/*", "* ", "*/", "#", "--", ";;", "%", "@", "[", "template"} {
+		if strings.HasPrefix(line, prefix) {
+			return !strings.HasPrefix(line, "#define") && !strings.HasPrefix(line, "#include")
+		}
+	}
+	return line == "*"
+}
+
+var (
+	declaringWord = regexp.MustCompile(`^(\w+ )*(class|struct|enum|interface|trait|impl|namespace|module|` +
+		`object|def|fn|func?|function)\b`)
+	// method matches "void run(" and "async run(", but also "if (".
+	method      = regexp.MustCompile(`^[\w<>\[\],:*&?~ ]+\(`)
+	controlWord = regexp.MustCompile(
+		`^(if|for|foreach|while|switch|return|with|using|lock|match|when|await|raise|throw)\b`)
+)
+
+// isDeclaration reports whether a line begins a type or a function, rather than a statement inside one.
+func isDeclaration(line string) bool {
+	return !controlWord.MatchString(line) && (declaringWord.MatchString(line) || method.MatchString(line))
+}
+
+// definitionName shortens the first line of a definition for a heading.
+func definitionName(line string) string {
+	const longest = 80
+	if len(line) > longest {
+		line = line[:CutPoint(line, longest)]
+	}
+	return cmp.Or(strings.TrimRight(line, " {:=,"), line)
+}

@@ -1,0 +1,94 @@
+package split
+
+import (
+	"regexp"
+	"strings"
+)
+
+// minPicture is the length of the shortest embedded picture that is removed. A shorter one may be an example in a text
+// about data: URLs, and does no harm.
+const minPicture = 64
+
+// dataURL matches the beginning of a data: URL, up to the comma before its data.
+var dataURL = regexp.MustCompile(`^data:[a-z]+/[\w.+-]+(;[\w=.+-]+)*,`)
+
+// WithoutPictures replaces embedded pictures with "…", and returns how many there were.
+func WithoutPictures(text string) (string, int) {
+	text, drawings := withoutSVG(text)
+	text, urls := withoutDataURLs(text)
+	return text, drawings + urls
+}
+
+// minSVG is the length of the shortest SVG element that is removed. A shorter one may be an example.
+const minSVG = 1000
+
+func withoutSVG(text string) (_ string, pictures int) {
+	const closing = "</svg>"
+	if !strings.Contains(text, closing) {
+		return text, 0
+	}
+	var out strings.Builder
+	for part := range strings.SplitAfterSeq(text, closing) {
+		if at := strings.LastIndex(part, "<svg "); at >= 0 && len(part)-at >= minSVG && strings.HasSuffix(part, closing) {
+			part, pictures = part[:at]+"<svg>…"+closing, pictures+1
+		}
+		out.WriteString(part)
+	}
+	return out.String(), pictures
+}
+
+func withoutDataURLs(text string) (_ string, pictures int) {
+	const longestPrefix = 160
+	var out strings.Builder
+	done := 0
+	for at := 0; ; {
+		next := strings.Index(text[at:], "data:")
+		if next < 0 {
+			break
+		}
+		at += next
+		prefix := dataURL.FindString(text[at:min(at+longestPrefix, len(text))])
+		if prefix == "" {
+			at += len("data:")
+			continue
+		}
+		at += len(prefix)
+		n := dataLength(text[at:], strings.HasSuffix(prefix, ";base64,"))
+		if n >= minPicture {
+			out.WriteString(text[done:at])
+			out.WriteString("…")
+			done, pictures = at+n, pictures+1
+		}
+		at += n
+	}
+	if pictures == 0 {
+		return text, 0
+	}
+	return out.String() + text[done:], pictures
+}
+
+// dataLength returns the length of the data at the start of text. Base64 may be wrapped into lines.
+func dataLength(text string, base64 bool) int {
+	const wrapped = 60 // the least length of a line of wrapped base64
+	if !base64 {
+		if end := strings.IndexAny(text, " \n\")"); end >= 0 {
+			return end
+		}
+		return len(text)
+	}
+	isData := func(r rune) bool {
+		return r|0x20 >= 'a' && r|0x20 <= 'z' || r >= '0' && r <= '9' || strings.ContainsRune("+/=%_-", r)
+	}
+	rest := strings.TrimLeftFunc(text, isData)
+	for len(text)-len(rest) >= wrapped/2 {
+		line, ok := strings.CutPrefix(strings.TrimPrefix(rest, "\r"), "\n")
+		after := strings.TrimLeftFunc(line, isData)
+		n := len(line) - len(after)
+		last := n > 0 && (line[n-1] == '=' || after != "" && strings.IndexByte(`)>"'`, after[0]) >= 0)
+		if !ok || n < wrapped && !last {
+			break
+		}
+		rest = after
+	}
+	return len(text) - len(rest)
+}

@@ -1,0 +1,5 @@
+// Package textenc converts text to UTF-8 with Unix line ends.
+//
+//	decode.go  detecting and converting encodings
+//	lines.go   converting and counting line ends
+package textenc

@@ -1,0 +1,326 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/office"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
+)
+
+// This file makes documents of the sheets of an Excel file. Their headers are found as those of CSV files are.
+
+// workbook makes the documents of an Excel file, row by row.
+type workbook struct {
+	file    *office.Workbook
+	in      *input
+	yield   func(record) bool
+	stopped bool
+	// hasRecords is set once a sheet has a document for each row.
+	hasRecords bool
+
+	// text has the sheets without a text column, and all drawings, which together are one document. parts counts those
+	// yielded.
+	text  strings.Builder
+	parts int
+}
+
+// worksheet is a sheet that is being read.
+type worksheet struct {
+	*workbook
+	*office.Sheet
+	headed bool // the workbook's own document has the sheet's heading
+}
+
+// readExcel reads all sheets. A sheet with a text column is read like a CSV file, with a document per row. Any other
+// sheet becomes a table in the workbook's own document.
+func readExcel(in *input, yield func(record) bool) error {
+	c, err := in.openContainer()
+	if err != nil {
+		return err
+	}
+	w := &workbook{file: office.OpenWorkbook(c), in: in, yield: yield}
+	for sheet := range w.file.Sheets() {
+		s := &worksheet{workbook: w, Sheet: sheet}
+		s.readRows()
+		s.write(s.Drawings())
+		if w.stopped {
+			break
+		}
+	}
+	if len(in.Text) > 0 && !w.hasRecords {
+		in.Note(fmt.Sprintf("no sheet has texts in a column %.60q for --text, so all are stored as tables", in.Text[0]))
+	}
+	w.flush()
+	if c.Err() == nil && in.count == 0 {
+		return errNothing
+	}
+	return c.Err()
+}
+
+// write appends Markdown to the workbook's own document, below the sheet's heading.
+func (s *worksheet) write(text string) {
+	if text == "" {
+		return
+	}
+	if s.text.Len()+len(text) > limit.MaxTextFile*3/4 {
+		s.flush()
+	}
+	if !s.headed || s.text.Len() == 0 {
+		s.text.WriteString("\n# " + tabular.MarkHidden(markup.OneLine(s.Name), s.Hidden) + "\n")
+	}
+	s.headed = true
+	s.text.WriteString("\n" + strings.Trim(text, "\n") + "\n")
+}
+
+func (s *worksheet) readRows() {
+	var sample []office.Row
+	var rows sheetRows
+	begin := func() {
+		rows = s.chooseRows(sample)
+		for _, row := range sample {
+			rows.add(row)
+		}
+	}
+	for row := range s.Rows() {
+		switch {
+		case s.stopped:
+			return
+		case rows != nil:
+			rows.add(row)
+		default:
+			if sample = append(sample, row); len(sample) == sampleSheetRows {
+				begin()
+			}
+		}
+	}
+	if rows == nil && len(sample) > 0 && s.Err() == nil {
+		begin()
+	}
+	if rows != nil {
+		rows.end()
+	}
+}
+
+// sheetRows takes the rows of a sheet that aren't empty.
+type sheetRows interface {
+	add(row office.Row)
+	end()
+}
+
+// chooseRows decides from the first rows of a sheet whether each is a document.
+func (s *worksheet) chooseRows(sample []office.Row) sheetRows {
+	var l layout
+	found := make([][]string, len(sample))
+	t := &textRows{worksheet: s, margin: limit.MaxTableColumns}
+	for i, row := range sample {
+		found[i] = row.Texts(func(c office.Cell) string { return c.Plain })
+		t.margin, t.width = min(t.margin, row.Start()), max(t.width, len(row.Cells))
+	}
+	s.in.findHeader(&l, found)
+	if !l.unclear && s.hasTexts(&l) {
+		s.hasRecords = true
+		return s.recordRows(&l, sample)
+	}
+	// Without known names, the header is the first row that is more than half as full as the fullest.
+	fullest := widest(found)
+	t.above = slices.IndexFunc(found, func(row []string) bool { return 2*tabular.Filled(row) > fullest })
+	if !l.unclear { // one very full row doesn't make paragraphs of all above it
+		t.above = min(t.above, l.above)
+	}
+	return t
+}
+
+// hasTexts reports whether a sheet is a list of texts. A column such as "notes" that is mostly empty doesn't make
+// it one.
+func (s *worksheet) hasTexts(l *layout) bool {
+	withSummary := 0
+	for _, row := range l.sample {
+		f := fields{}
+		for i, text := range row[:min(len(row), len(l.names))] {
+			f[l.names[i]] = value{text: text}
+		}
+		if s.in.findText(f, isScalar) {
+			return true
+		}
+		if len(s.in.Text) == 0 && f.find(summaryNames, isScalar) != "" {
+			withSummary++
+		}
+	}
+	return 2*withSummary > len(l.sample)
+}
+
+// dateFormats returns the formats of the dates that were typed into a sheet as text; nil if they are ambiguous.
+func (w *workbook) dateFormats(l *layout) []columnFormat {
+	o := *w.in.Options
+	o.Decimals = AsText
+	formats, err := (&input{Options: &o}).inferFormats(l)
+	if err != nil {
+		w.in.Note("dates stay as they were typed: " + err.Error())
+	}
+	return formats
+}
+
+// recordRows makes a document of each row below the header.
+type recordRows struct {
+	*worksheet
+	columns []column
+	header  int // the number of its last row
+	skip    int // the rows down to its first
+	lower   int // its other rows
+	formats []columnFormat
+}
+
+func (s *worksheet) recordRows(l *layout, sample []office.Row) *recordRows {
+	r := &recordRows{worksheet: s, columns: l.columns, header: sample[l.above].Number, skip: l.above + 1,
+		formats: s.dateFormats(l)}
+	header := sample[l.above].Texts(office.Cell.Display)
+	for i := range r.columns {
+		r.columns[i].label = tabular.MarkHidden(markup.OneLine(header[i]), s.IsHidden(i))
+	}
+	r.joinHeader(sample[l.above:])
+	for i := range l.top {
+		l.top[i] = s.markedCells(sample[i])
+	}
+	s.write(s.in.aboveHeader(l))
+	return r
+}
+
+// markedCells returns the cells of a row that is stored as a line of text. A hidden row is marked at its end.
+func (s *worksheet) markedCells(row office.Row) []string {
+	texts := row.Texts(office.Cell.Display)
+	last := usedWidth(texts) - 1
+	for i, text := range texts {
+		texts[i] = tabular.MarkHidden(text, text != "" && (row.Hidden && i == last || !row.Hidden && s.IsHidden(i)))
+	}
+	return texts
+}
+
+// extend adds columns beyond the header.
+func (r *recordRows) extend(width int) {
+	for i := len(r.columns); i < width; i++ {
+		r.columns = append(r.columns, column{fmt.Sprintf("column_%d", i+1), tabular.MarkHidden("", r.IsHidden(i))})
+	}
+}
+
+func (r *recordRows) add(row office.Row) {
+	if r.skip--; r.skip >= 0 || r.stopped {
+		return
+	}
+	if r.lower--; r.lower >= 0 {
+		r.stopped = !r.yield(record{leftOutAs: lowerHeaderRows})
+		return
+	}
+	r.extend(len(row.Cells))
+	rec := record{fields: fields{}, nested: r.HasSeveralSheets, row: true, columns: r.columns[:len(row.Cells)]}
+	var hiddenColumns []string
+	for i, c := range row.Cells {
+		if c.Text == "" || c.MergedFrom > 0 && c.MergedFrom <= r.header {
+			continue
+		}
+		name := r.columns[i].name
+		switch normal := normalizeName(name); {
+		case !slices.Contains(idNames, normal) && (r.in.ID == "" || normal != normalizeName(r.in.ID)):
+		case c.MergedFrom > 0: // the id is that of the first row, so this one is numbered
+			rec.hasID = true
+		default:
+			c.Text = cmp.Or(c.Plain, c.Text)
+		}
+		if i < len(r.formats) && c.JSON == nil && !r.formats[i].raw && r.formats[i].dates != AsText {
+			date, _ := r.formats[i].date(c.Text) // anything else stays text
+			c.Text = cmp.Or(date, c.Text)
+		}
+		if rec.fields.keep(name, value{text: c.Text, json: c.JSON, shown: c.Shown}); r.IsHidden(i) {
+			hiddenColumns = append(hiddenColumns, name)
+		}
+		r.in.unpacked.Used += int64(len(name) + len(r.columns[i].label)) // each row repeats them
+	}
+	if f := rec.fields; len(f) == 1 && len(r.in.Text) == 0 && f.id() != "" { // a row that was numbered in advance
+		f["text"] = textValue(f.id())
+	}
+	if r.HasSeveralSheets {
+		rec.fields.keep("sheet", textValue(r.Name))
+	}
+	if rec.hidden = row.Hidden || r.Hidden; rec.hidden {
+		rec.fields.keep("hidden", jsonValue([]byte("true")))
+	}
+	if hiddenColumns != nil {
+		list, _ := json.Marshal(hiddenColumns)
+		rec.fields.keep("hidden_columns", value{json: list})
+	}
+	r.stopped = !r.yield(rec)
+}
+
+func (*recordRows) end() {}
+
+// textRows appends a sheet to the text of its workbook.
+type textRows struct {
+	*worksheet
+	above  int // rows above the header, which are paragraphs
+	margin int // empty columns on the left
+	width  int // of the widest row of the sample, so that no cell is outside the header
+	header office.Row
+	table  *tabular.Writer
+}
+
+func (t *textRows) add(row office.Row) {
+	if t.above--; t.above >= 0 {
+		t.write(markup.Literal(tabular.LineOfCells(t.markedCells(row))))
+		return
+	}
+	switch {
+	case t.table == nil:
+		row.At(t.width - 1)
+		for i := t.margin; i < len(row.Cells); i++ {
+			row.Cells[i].Shown = tabular.MarkHidden(row.Cells[i].Display(), t.IsHidden(i))
+		}
+		t.table, t.header = &tabular.Writer{}, row
+	case t.text.Len()+t.table.Size() > limit.MaxTextFile/2 || row.Start() < t.margin:
+		// The table begins again: in the next document, or further to the left.
+		if t.end(); row.Start() < t.margin {
+			t.margin = 0
+		} else {
+			t.flush()
+		}
+		t.table = &tabular.Writer{}
+		t.writeRow(t.header)
+	}
+	t.writeRow(row)
+}
+
+func (t *textRows) writeRow(row office.Row) {
+	for _, c := range row.Cells[t.margin:] {
+		t.table.Cell(c.Display())
+		t.in.unpacked.Used += int64(len(c.Text))
+	}
+	if row.Hidden {
+		t.table.ExtendCell(" (hidden row)")
+	}
+	t.table.EndRow()
+}
+
+func (t *textRows) end() {
+	if t.table != nil {
+		t.write(t.table.String())
+	}
+}
+
+// flush yields the workbook's own document, or its next part.
+func (w *workbook) flush() {
+	if w.text.Len() == 0 || w.stopped || w.file.Err() != nil {
+		w.text.Reset()
+		return
+	}
+	rec := w.in.convertedRecord("excel", w.file.Document(w.text.String()))
+	if w.parts++; w.parts > 1 {
+		rec.id, rec.isFile = "", false // it is numbered
+	}
+	w.text.Reset()
+	w.stopped = !w.yield(rec)
+}

@@ -1,0 +1,74 @@
+package importer
+
+import (
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/office"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
+)
+
+// This file reads a header of several rows, such as "2023" above "H1" and "H2". Only merged cells show that a row is
+// part of the header.
+
+const (
+	// maxHeaderRows bounds the rows of a header.
+	maxHeaderRows = 4
+	// lowerHeaderRows names those below the first in Source.LeftOut.
+	lowerHeaderRows = "further rows of headers, which name the columns"
+)
+
+// joinHeader adds the lower rows of a header to the names and labels of the columns. rows begins with its first row.
+func (r *recordRows) joinHeader(rows []office.Row) {
+	labels, names := rows[0].Texts(office.Cell.Display), rows[0].Texts(func(c office.Cell) string { return c.Plain })
+	for at := 1; at < min(len(rows), maxHeaderRows) && r.continuesHeader(rows[at-1:]); at++ {
+		above, row := rows[at-1], rows[at]
+		r.header, r.lower = row.Number, at
+		r.extend(len(row.Cells))
+		more := make([]string, len(r.columns)-len(labels))
+		labels, names = append(labels, more...), append(names, more...)
+		var label, name string // of the nearest cell above
+		for i, c := range row.Cells {
+			if i < len(above.Cells) && above.Cells[i].Text != "" {
+				label, name = labels[i], names[i]
+			}
+			if c.Plain != "" && len(label) <= tabular.MaxMergedCell {
+				labels[i], names[i] = markup.OneLine(label+" "+c.Display()), name+" "+c.Plain
+				r.columns[i].label = tabular.MarkHidden(labels[i], r.IsHidden(i))
+			}
+		}
+	}
+	for i, name := range columnNamesOf(names) {
+		// The ids, titles and texts are those that the first row names.
+		if !r.in.isRaw(r.columns[i].name) && !r.in.isRaw(name) {
+			r.columns[i].name = name
+		}
+	}
+}
+
+// continuesHeader reports whether the second of some rows belongs to the header, as the first does.
+func (r *recordRows) continuesHeader(rows []office.Row) bool {
+	above, row := rows[0], rows[1]
+	isOwn := func(row office.Row, i int) bool { return i < len(row.Cells) && row.Cells[i].Plain != "" }
+	mergedDown, divides, leavesGap := false, true, false
+	spanEnd := -1 // the last column of the latest cell above that is merged across
+	for i := range max(len(above.Cells), len(row.Cells)) {
+		if last, ok := r.MergedAcross(above.Number, i); ok {
+			spanEnd = last
+		}
+		isRaw := i < len(r.columns) && r.in.isRaw(r.columns[i].name)
+		switch {
+		case isOwn(row, i) && isRaw && (i > spanEnd || isProse(row.Cells[i].Plain, proseWords)):
+			return false // it has an id, a title or a text
+		case isOwn(row, i):
+			text := row.Cells[i].Plain
+			divides = divides && i <= spanEnd && !isRaw && !isProse(text, proseWords+1) &&
+				(isYear.MatchString(text) || !strings.ContainsAny(text[:1], "-0123456789"))
+		case i < len(row.Cells) && row.Cells[i].MergedFrom > 0:
+			mergedDown = mergedDown || isRaw || r.MergedDown(row.Cells[i].MergedFrom, i) == row.Number
+		default:
+			leavesGap = leavesGap || isRaw && len(rows) > 2 && isOwn(rows[2], i)
+		}
+	}
+	return mergedDown || divides && leavesGap
+}
