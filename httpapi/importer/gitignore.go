@@ -51,7 +51,10 @@ func (r ignoreRules) read(dir, name string) {
 		return
 	}
 	raw, _ := os.ReadFile(name) // like git, go on without a file that can't be read
-	text, _, _ := Decode(raw, "")
+	text, _, err := Decode(raw, "")
+	if err != nil { // a stray byte of another encoding must not void the other lines
+		text = strings.TrimPrefix(string(raw), "\ufeff")
+	}
 	for line := range strings.Lines(textenc.UnixLineEnds(text)) {
 		if rule, ok := parseIgnoreRule(strings.TrimSuffix(line, "\n")); ok {
 			r[dir] = append(r[dir], rule)
