@@ -45,6 +45,10 @@ func importFile(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(f.Data) == 0 { // only with in_folder; otherwise missingBody has refused it
+		skipped := &wire.FileResult{IDs: []string{}, Notes: []string{"the file is empty"}}
+		return &reply{status: http.StatusOK, body: skipped}, nil
+	}
 	result, err := c.write.Upload(c.ctx(), f)
 	return &reply{status: http.StatusOK, body: result}, err
 }
