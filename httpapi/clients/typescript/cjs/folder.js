@@ -18,32 +18,38 @@ const fileFaults = [
 const refusesFile = (error) => error instanceof errors_js_1.SnipdbError && (fileFaults.includes(error.code) || error.status === 413);
 exports.refusesFile = refusesFile;
 async function* filesOf(folder, { skip, noIgnore }, skipped) {
-    const fs = (globalThis).process?.getBuiltinModule?.("node:fs/promises");
+    const fs = builtin("node:fs/promises");
     if (!fs)
         throw new TypeError("snipdb: putFolder needs Node.js 20.16 or newer; elsewhere, call putFile for each file");
     if (typeof folder !== "string")
         throw new TypeError("snipdb: a folder is a path, as a string");
-    async function* files(parent, below, inherited) {
-        const rules = noIgnore ? [] : inherited.concat(await (0, gitignore_js_1.readRules)(fs, parent));
-        for (const entry of (await fs.readdir(parent)).sort()) {
-            const [name, path] = [below + entry, `${parent}/${entry}`];
-            const hidden = /^(\.|~\$|__MACOSX$)/.test(entry);
+    const { Buffer } = builtin("node:buffer");
+    const real = await fs.realpath(folder);
+    const root = real.startsWith("/") ? real : real.replaceAll("\\", "/");
+    const rootBytes = Buffer.byteLength(`${root}/`);
+    async function* files(parent, inherited) {
+        const rules = noIgnore ? [] : inherited.concat(await readRules(parent));
+        for (const entry of (await fs.readdir(parent, { encoding: "buffer" })).sort(Buffer.compare)) {
+            const location = join(parent, entry);
+            const path = String(location);
+            const name = decodeName(location.subarray(rootBytes));
+            const hidden = /^(\.|~\$|__MACOSX$)/.test(String(entry));
             if (hidden || skip?.(name)) {
                 skipped.set(name, hidden ? "hidden" : "left out by skip");
                 continue;
             }
-            const info = await fs.lstat(path);
+            const info = await fs.lstat(location);
             if (!info.isDirectory() && !info.isFile()) {
                 skipped.set(name, "a link or a special file");
             }
             else if ((0, gitignore_js_1.isIgnored)(rules, path, info.isDirectory())) {
                 skipped.set(name, exports.ignored);
             }
-            else if (packageFolders.includes(entry) && !noIgnore) {
+            else if (packageFolders.includes(String(entry)) && !noIgnore) {
                 skipped.set(name, "installed packages");
             }
             else if (info.isDirectory()) {
-                yield* files(path, `${name}/`, rules);
+                yield* files(location, rules);
             }
             else if (info.size === 0) {
                 skipped.set(name, "empty");
@@ -53,13 +59,38 @@ async function* filesOf(folder, { skip, noIgnore }, skipped) {
                 console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${skipped.get(name)}`);
             }
             else {
-                yield { name, path, data: await fs.readFile(path) };
+                yield { name, path, data: await fs.readFile(location) };
             }
         }
     }
-    const real = await fs.realpath(folder);
-    const root = real.startsWith("/") ? real : real.replaceAll("\\", "/");
-    yield* files(root, "", await (0, gitignore_js_1.rulesAbove)(fs, root));
+    yield* files(Buffer.from(root), await rulesAbove(root));
+}
+const builtin = (name) => (globalThis).process?.getBuiltinModule?.(name);
+function join(folder, name) {
+    const { Buffer } = builtin("node:buffer");
+    return Buffer.concat([folder, "/", name].map((part) => Buffer.from(part)));
+}
+const decodeName = (name) => (builtin("node:buffer").isUtf8(name) ? String(name) : (0, gitignore_js_1.fromWindows1252)(name));
+async function rulesAbove(folder) {
+    const fs = builtin("node:fs/promises");
+    let rules = [];
+    for (let at = folder;; at = at.slice(0, at.lastIndexOf("/"))) {
+        if (at !== folder)
+            rules = (await readRules(at)).concat(rules);
+        const isRepository = await fs.lstat(`${at}/.git`).catch(() => false);
+        if (isRepository)
+            return (await readRules(at, ".git/info/exclude")).concat(rules);
+        if (!at.includes("/"))
+            return [];
+    }
+}
+async function readRules(folder, name = ".gitignore") {
+    const fs = builtin("node:fs/promises");
+    const location = join(folder, name);
+    const info = await fs.stat(location).catch(() => undefined);
+    if (!info?.isFile() || info.size > gitignore_js_1.maxRulesBytes)
+        return [];
+    return (0, gitignore_js_1.parseRules)(String(folder), await fs.readFile(location).catch(() => new Uint8Array()));
 }
 function nameClash(uploaded, { scope, name, path, doubt }) {
     const key = JSON.stringify([...scope, name]);

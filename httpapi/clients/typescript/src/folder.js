@@ -1,5 +1,5 @@
 import { SnipdbError } from "./errors.js";
-import { isIgnored, readRules, rulesAbove } from "./gitignore.js";
+import { fromWindows1252, isIgnored, maxRulesBytes, parseRules } from "./gitignore.js";
 
 /** @import { Rule } from "./gitignore.js" */
 
@@ -31,49 +31,107 @@ export const refusesFile = (error) =>
  * @returns {AsyncGenerator<{ name: string, path: string, data: Uint8Array }, void, undefined>}
  */
 export async function* filesOf(folder, { skip, noIgnore }, skipped) {
-  // An import of the module would break bundles for browsers.
-  const fs = /** @type {any} */ (globalThis).process?.getBuiltinModule?.("node:fs/promises");
+  const fs = builtin("node:fs/promises");
   if (!fs) throw new TypeError("snipdb: putFolder needs Node.js 20.16 or newer; elsewhere, call putFile for each file");
   if (typeof folder !== "string") throw new TypeError("snipdb: a folder is a path, as a string");
+  const { Buffer } = builtin("node:buffer");
+  const real = await fs.realpath(folder);
+  const root = real.startsWith("/") ? real : real.replaceAll("\\", "/"); // Windows takes slashes too
+  const rootBytes = Buffer.byteLength(`${root}/`);
 
   /**
-   * @param {string} parent
-   * @param {string} below
+   * @param {Uint8Array} parent a Buffer, because a name that isn't UTF-8 can't be opened as a string
    * @param {Rule[]} inherited
    * @returns {AsyncGenerator<{ name: string, path: string, data: Uint8Array }, void, undefined>}
    */
-  async function* files(parent, below, inherited) {
-    const rules = noIgnore ? [] : inherited.concat(await readRules(fs, parent));
-    for (const entry of (await fs.readdir(parent)).sort()) {
-      const [name, path] = [below + entry, `${parent}/${entry}`];
-      const hidden = /^(\.|~\$|__MACOSX$)/.test(entry);
+  async function* files(parent, inherited) {
+    const rules = noIgnore ? [] : inherited.concat(await readRules(parent));
+    for (const entry of (await fs.readdir(parent, { encoding: "buffer" })).sort(Buffer.compare)) {
+      const location = join(parent, entry);
+      const path = String(location);
+      const name = decodeName(location.subarray(rootBytes));
+      const hidden = /^(\.|~\$|__MACOSX$)/.test(String(entry));
       if (hidden || skip?.(name)) {
         skipped.set(name, hidden ? "hidden" : "left out by skip");
         continue;
       }
-      const info = await fs.lstat(path);
+      const info = await fs.lstat(location);
       if (!info.isDirectory() && !info.isFile()) {
         skipped.set(name, "a link or a special file");
       } else if (isIgnored(rules, path, info.isDirectory())) {
         skipped.set(name, ignored);
-      } else if (packageFolders.includes(entry) && !noIgnore) {
+      } else if (packageFolders.includes(String(entry)) && !noIgnore) {
         skipped.set(name, "installed packages");
       } else if (info.isDirectory()) {
-        yield* files(path, `${name}/`, rules);
+        yield* files(location, rules);
       } else if (info.size === 0) {
         skipped.set(name, "empty");
       } else if (info.size > maxFileBytes) {
         skipped.set(name, `larger than ${maxFileBytes >> 20} MiB; use snipctl import`);
         console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${skipped.get(name)}`);
       } else {
-        yield { name, path, data: await fs.readFile(path) };
+        yield { name, path, data: await fs.readFile(location) };
       }
     }
   }
 
-  const real = await fs.realpath(folder);
-  const root = real.startsWith("/") ? real : real.replaceAll("\\", "/"); // Windows takes slashes too
-  yield* files(root, "", await rulesAbove(fs, root));
+  yield* files(Buffer.from(root), await rulesAbove(root));
+}
+
+/**
+ * Returns a module of Node.js, or undefined elsewhere. An import would break bundles for browsers.
+ *
+ * @param {string} name
+ */
+const builtin = (name) => /** @type {any} */ (globalThis).process?.getBuiltinModule?.(name);
+
+/**
+ * @param {string | Uint8Array} folder
+ * @param {string | Uint8Array} name
+ * @returns {Uint8Array} a Buffer
+ */
+function join(folder, name) {
+  const { Buffer } = builtin("node:buffer");
+  return Buffer.concat([folder, "/", name].map((part) => Buffer.from(part)));
+}
+
+/**
+ * Old shares and archives have names in the encoding of Windows.
+ *
+ * @param {Uint8Array} name a Buffer
+ */
+const decodeName = (name) => (builtin("node:buffer").isUtf8(name) ? String(name) : fromWindows1252(name));
+
+/**
+ * Returns the rules that a folder inherits from the repository that it is in.
+ *
+ * @param {string} folder an absolute path
+ * @returns {Promise<Rule[]>}
+ */
+async function rulesAbove(folder) {
+  const fs = builtin("node:fs/promises");
+  /** @type {Rule[]} */
+  let rules = [];
+  for (let at = folder; ; at = at.slice(0, at.lastIndexOf("/"))) {
+    if (at !== folder) rules = (await readRules(at)).concat(rules);
+    const isRepository = await fs.lstat(`${at}/.git`).catch(() => false);
+    if (isRepository) return (await readRules(at, ".git/info/exclude")).concat(rules);
+    if (!at.includes("/")) return [];
+  }
+}
+
+/**
+ * Returns the rules of a file in a folder. Like git, it goes on without a file that can't be read.
+ *
+ * @param {string | Uint8Array} folder
+ * @returns {Promise<Rule[]>}
+ */
+async function readRules(folder, name = ".gitignore") {
+  const fs = builtin("node:fs/promises");
+  const location = join(folder, name);
+  const info = await fs.stat(location).catch(() => undefined);
+  if (!info?.isFile() || info.size > maxRulesBytes) return [];
+  return parseRules(String(folder), await fs.readFile(location).catch(() => new Uint8Array()));
 }
 
 /**

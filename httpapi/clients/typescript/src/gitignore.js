@@ -1,4 +1,7 @@
-// The rules of .gitignore files, as `snipctl import` applies them. See gitignore(5). Paths are absolute, with slashes.
+// The rules of .gitignore files, as `snipctl import` applies them. See gitignore(5). Paths have slashes.
+//
+// The TypeScript client and the console share this file, so it imports nothing and reads no files. Edit it in
+// clients/typescript/src, from where build.sh copies it to the console.
 
 /**
  * @typedef {object} Rule
@@ -8,49 +11,29 @@
  * @property {boolean} foldersOnly
  */
 
-const maxBytes = 1 << 20; // of a file with rules
+/** The size of the largest file with rules that is read. */
+export const maxRulesBytes = 1 << 20;
 
 // One part of a pattern: ** as a folder's name, stars, a set of characters, an escaped character, or any other.
-const parts = /(?<![^/])\*\*(?:\/|$)|\*+|\[[!^]?\]?[^\]]*\]|\\.|./g;
+const parts = /(?<![^/])\*{2,}(?:\/|$)|\*+|\[(?:[!^]|(?![!^]))(?:\\.|[^\\])(?:\\.|[^\]\\])*\]|\\.|./gsu;
+// One member of a set: a character or a range.
+const members = /\\?(.)(?:-\\?(.))?/gsu;
 
 /**
- * Returns the rules that a folder inherits from the repository that it is in.
+ * Returns the rules of a file in a folder. Like git, it goes on without a pattern that is malformed.
  *
- * @param {any} fs node:fs/promises
  * @param {string} folder
- * @returns {Promise<Rule[]>}
+ * @param {Uint8Array} content
+ * @returns {Rule[]}
  */
-export async function rulesAbove(fs, folder) {
-  /** @type {Rule[]} */
-  let rules = [];
-  for (let at = folder; ; at = at.slice(0, at.lastIndexOf("/"))) {
-    if (at !== folder) rules = (await readRules(fs, at)).concat(rules);
-    if (await fs.lstat(`${at}/.git`).catch(() => false)) {
-      return (await readRules(fs, at, ".git/info/exclude")).concat(rules);
-    }
-    if (!at.includes("/")) return [];
-  }
-}
-
-/**
- * Returns the rules of a file. Like git, it goes on without a file or a pattern that can't be read.
- *
- * @param {any} fs node:fs/promises
- * @param {string} folder
- * @returns {Promise<Rule[]>}
- */
-export async function readRules(fs, folder, name = ".gitignore") {
-  const path = `${folder}/${name}`;
-  const info = await fs.stat(path).catch(() => undefined);
-  if (!info?.isFile() || info.size > maxBytes) return [];
-  const lines = new TextDecoder().decode(await fs.readFile(path).catch(() => undefined)).split(/\r?\n/);
-  return lines.flatMap((line) => {
+export function parseRules(folder, content) {
+  return decode(content).split(/[\r\n]/).flatMap((line) => {
     const text = line.replace(/(?<!\\) +$/, "");
     if (text === "" || text.startsWith("#")) return [];
     const glob = text.replace(/^!|\/$/g, "");
     const anchored = glob.includes("/") ? glob.replace(/^\//, "") : `**/${glob}`;
     try {
-      const pattern = new RegExp(`^${anchored.replace(parts, translate)}$`, "s");
+      const pattern = new RegExp(`^${anchored.replace(parts, translate)}$`, "su");
       return [{ folder, pattern, negated: text.startsWith("!"), foldersOnly: text.endsWith("/") }];
     } catch {
       return [];
@@ -73,16 +56,43 @@ export function isIgnored(rules, path, isFolder) {
 }
 
 /**
+ * Decodes the usual encoding of old files from Windows. Without `stream`, some versions of Node.js take it for Latin-1.
+ *
+ * @param {Uint8Array} bytes
+ */
+export const fromWindows1252 = (bytes) => new TextDecoder("windows-1252").decode(bytes, { stream: true });
+
+/** @param {Uint8Array} content */
+function decode(content) {
+  const isUTF16 = content[0] === 0xff && content[1] === 0xfe; // as PowerShell writes it
+  const text = new TextDecoder(isUTF16 ? "utf-16le" : "utf-8").decode(content);
+  // A file that has valid UTF-8 beside the invalid bytes is only damaged.
+  const isWindows1252 = text.includes("\ufffd") && /^[\p{ASCII}\ufffd]*$/u.test(text);
+  return isWindows1252 ? fromWindows1252(content) : text;
+}
+
+/**
+ * Returns the regular expression for one part of a pattern.
+ *
  * @param {string} part
  * @param {number} offset
  * @param {string} glob
  */
 function translate(part, offset, glob) {
-  if (part === "**/") return "(?:.*/)?";
   if (part === "?") return "[^/]";
-  if (part.startsWith("*")) return glob.slice(Math.max(offset - 1, 0)) === "/**" ? ".+" : "[^/]*";
-  if (part.startsWith("[") && part.length > 1) {
-    return `(?!/)${part.replace(/^\[!/, "[^").replace(/^(\[\^?)\]/, "$1\\]")}`; // a first ] doesn't end the set
+  if (part.startsWith("*")) {
+    if (part.endsWith("/")) return "(?:.*/)?";
+    const isAllInside = part.length > 1 && glob.slice(Math.max(offset - 1, 0)) === `/${part}`;
+    return isAllInside ? ".+" : "[^/]*";
   }
-  return part.slice(-1).replace(/\W/, "\\$&");
+  if (part === "[" || part === "\\") return "(?!)"; // for git, an open set or escape matches nothing
+  if (!part.startsWith("[")) return literal(part.replace(/^\\/, ""));
+  const negated = /^\[[!^]/.test(part);
+  const set = part.slice(negated ? 2 : 1, -1).replace(
+    members, (_, first, last) => (last ? `${literal(first)}-${literal(last)}` : literal(first)),
+  );
+  return `(?!/)[${negated ? "^" : ""}${set}]`;
 }
+
+/** @param {string} character */
+const literal = (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`;

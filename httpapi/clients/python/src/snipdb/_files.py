@@ -48,15 +48,24 @@ def _wrong_size(name: str, size: int) -> str | None:
     return reason
 
 
+def _decode_name(name: bytes) -> str:
+    """Old shares and archives have names in the encoding of Windows."""
+    try:
+        return name.decode()
+    except UnicodeDecodeError:
+        return name.decode("windows-1252", errors="replace")
+
+
 def walk(
     folder: Path, skip: Callable[[str], object] | None, skipped: dict[str, str], *, no_ignore: bool
 ) -> Iterator[tuple[str, Path]]:
     """Go through the files of a folder with their names, which are the ids that `snipctl import` gives them."""
 
-    def files(folder: Path, below: str, inherited: list[Rule]) -> Iterator[tuple[str, Path]]:
+    def files(folder: Path, below: bytes, inherited: list[Rule]) -> Iterator[tuple[str, Path]]:
         rules = [] if no_ignore else inherited + read_rules(folder)
         for path in sorted(folder.iterdir()):
-            name = below + os.fsencode(path.name).decode(errors="replace")
+            raw_name = below + os.fsencode(path.name)
+            name = _decode_name(raw_name)
             if path.name.startswith((".", "~$")) or path.name == "__MACOSX":
                 skipped[name] = "hidden"
             elif skip and skip(name):
@@ -68,14 +77,14 @@ def walk(
             elif path.name in PACKAGE_FOLDERS and not no_ignore:
                 skipped[name] = "installed packages"
             elif path.is_dir():
-                yield from files(path, name + "/", rules)
+                yield from files(path, raw_name + b"/", rules)
             elif reason := _wrong_size(name, path.stat().st_size):
                 skipped[name] = reason
             else:
                 yield name, path
 
     root = folder.resolve()
-    return files(root, "", rules_above(root))
+    return files(root, b"", rules_above(root))
 
 
 def name_clash(cluster: Cluster, scope: tuple[object, ...], name: str, path: Path | None, *, doubt: bool) -> str | None:

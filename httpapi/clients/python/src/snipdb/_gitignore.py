@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import re
 from contextlib import suppress
 from pathlib import Path
@@ -10,8 +11,9 @@ from typing import NamedTuple
 MAX_BYTES = 1 << 20  # of a file with rules
 
 # One part of a pattern: ** as a folder's name, stars, a set of characters, an escaped character, or any other.
-PART = re.compile(r"(?<![^/])\*\*(?:/|$)|\*+|\[[!^]?\]?[^\]]*\]|\\.|.")
-WILDCARDS = {"**/": "(?:.*/)?", "?": "[^/]"}
+PART = re.compile(r"(?<![^/])\*{2,}(?:/|$)|\*+|\[(?:[!^]|(?![!^]))(?:\\.|[^\\])(?:\\.|[^\]\\])*\]|\\.|.")
+# One member of a set: a character or a range.
+MEMBER = re.compile(r"\\?(.)(?:-\\?(.))?")
 
 
 class Rule(NamedTuple):
@@ -35,10 +37,12 @@ def rules_above(folder: Path) -> list[Rule]:
 
 def read_rules(folder: Path, name: str = ".gitignore") -> list[Rule]:
     """Return the rules of a file. Like git, go on without a file or a pattern that can't be read."""
-    path, lines, rules = folder / name, [], []
+    path = folder / name
+    lines: list[str] = []
+    rules = []
     with suppress(OSError):
         if path.is_file() and path.stat().st_size <= MAX_BYTES:
-            lines = path.read_text(encoding="utf-8-sig", errors="replace").split("\n")
+            lines = re.split(r"[\r\n]", _decode(path.read_bytes()))
     for line in lines:
         text = re.sub(r"(?<!\\) +$", "", line)
         if not text or text.startswith("#"):
@@ -61,12 +65,31 @@ def is_ignored(rules: list[Rule], path: Path) -> bool:
     return False
 
 
+def _decode(content: bytes) -> str:
+    is_utf16 = content.startswith(codecs.BOM_UTF16_LE)  # as PowerShell writes it
+    text = content.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
+    # A file that has valid UTF-8 beside the invalid bytes is only damaged.
+    is_windows_1252 = "\ufffd" in text and text.replace("\ufffd", "").isascii()
+    return content.decode("windows-1252", errors="replace") if is_windows_1252 else text
+
+
 def _translate(match: re.Match[str]) -> str:
+    """Return the regular expression for one part of a pattern."""
     part = match[0]
-    if part in WILDCARDS:
-        return WILDCARDS[part]
+    if part == "?":
+        return "[^/]"
     if part.startswith("*"):
-        return ".+" if match.string[max(match.start() - 1, 0) :] == "/**" else "[^/]*"
-    if part.startswith("[") and len(part) > 1:
-        return "(?!/)" + re.sub(r"^\[!", "[^", part)
-    return re.escape(part[-1])
+        if part.endswith("/"):
+            return "(?:.*/)?"
+        is_all_inside = len(part) > 1 and match.string[max(match.start() - 1, 0) :] == "/" + part
+        return ".+" if is_all_inside else "[^/]*"
+    if part in ("[", "\\"):
+        return "(?!)"  # for git, an open set or escape matches nothing
+    if not part.startswith("["):
+        return re.escape(part[-1])
+    negation = "^" if part[1] in "!^" else ""
+    members = [
+        re.escape(first) + ("-" + re.escape(last) if last else "")
+        for first, last in MEMBER.findall(part[1 + len(negation) : -1])
+    ]
+    return f"(?!/)[{negation}{''.join(members)}]"
