@@ -33,6 +33,10 @@ const sameIDAdvice = "To keep both, give the records different ids, or use snipc
 export function importing(collection, files, tools) {
   /** @type {Map<string, File>} */
   const found = new Map();
+  /** What is left out before anything is sent, by path. @type {Map<string, import("./files.js").Skipped>} */
+  const skipped = new Map();
+  /** Whether the ignored files are being listed. */
+  let listing = false;
   /** @type {"choose" | "send" | "done"} */
   let step = "choose";
   /** Whether a new collection gets ids per owner. */
@@ -65,7 +69,7 @@ export function importing(collection, files, tools) {
     if (step !== "choose") return;
     for (const each of more) {
       if ("skipped" in each) {
-        if (!leftOut.some(({ path }) => path === each.path)) leftOut.push({ path: each.path, text: each.skipped });
+        skipped.set(each.path, each);
         continue;
       }
       const { path, file } = each;
@@ -78,8 +82,29 @@ export function importing(collection, files, tools) {
   }
   add(files);
 
+  async function addIgnored() {
+    listing = true;
+    tools.redraw();
+    const ignored = [...skipped.values()].filter((each) => each.list);
+    /** @type {Dropped[][]} */
+    const lists = [];
+    for (const each of ignored) lists.push((await each.list?.()) ?? []);
+    for (const { path } of ignored) skipped.delete(path);
+    listing = false;
+    add(lists.flat());
+    document.getElementById("into")?.focus(); // the button that had the focus goes away
+  }
+
+  /** The ignored files come first, because only they can be added. @returns {Remark[]} */
+  const whySkipped = () =>
+    [...skipped.values()]
+      .sort((a, b) => Number(!a.list) - Number(!b.list))
+      .map((each) => ({ path: each.path, text: each.skipped }));
+
   async function start() {
+    if (listing) return;
     step = "send";
+    for (const remark of whySkipped()) leftOut.push(remark);
     try {
       if (perOwner && isNew()) await ask(at(collection), { method: "PUT", json: { ids: "per_owner" } });
       for (const [path, file] of found) {
@@ -180,7 +205,9 @@ export function importing(collection, files, tools) {
       ),
       sizes.length > 0 && remarks("ul.files", sizes),
       problems("Files with the same name", superseded),
-      problems("Left out", leftOut),
+      problems("Left out", whySkipped()),
+      [...skipped.values()].some((each) => each.list) &&
+        h("button", { type: "button", disabled: listing, onclick: () => void addIgnored() }, "Add the ignored files"),
       h("label", { for: "into" }, "Into the collection"),
       h(
         "datalist",
@@ -230,7 +257,7 @@ export function importing(collection, files, tools) {
         h("button", { type: "button", onclick: close }, "Cancel"),
         h(
           "button.main",
-          { type: "submit", disabled: found.size === 0 },
+          { type: "submit", disabled: found.size === 0 || listing },
           found.size > 0 ? `Import ${counted(found.size, "file")}` : "Import",
         ),
       ),

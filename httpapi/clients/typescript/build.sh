@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Compiles src to cjs, for programs that load the package with require(), such as Jest. The result is committed, so that
-# the package can be installed from a clone without a build. With --check, this only tells whether cjs is up to date.
+# the package can be installed from a clone without a build. It also copies gitignore.js to the console, whose files
+# must be in its own folder to be embedded. With --check, this only tells whether both are up to date.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -11,7 +12,9 @@ cp src/*.d.ts "$out"
 echo '{ "type": "commonjs" }' >"$out/package.json"
 if [ "${1:-}" = --check ]; then
   diff -rq "$out" cjs || { echo "cjs is out of date: run npm run build" >&2; exit 1; }
+  cmp src/gitignore.js ../../console/gitignore.js || { echo "the copy differs: run npm run build" >&2; exit 1; }
 else
+  cp src/gitignore.js ../../console/
   rm -rf cjs
   mkdir cjs
   cp "$out"/* cjs

@@ -7,21 +7,11 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { chromium } from "playwright-core";
+import { dropFolder, launch } from "./browser.js";
 
 const [executablePath, url, tokenURL, token] = process.argv.slice(2);
 const axe = readFileSync(new URL("node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
-const browser = await chromium.launch({
-  executablePath,
-  timeout: 120_000,
-  args: [
-    "--disable-gpu",
-    "--disable-quic",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-  ],
-});
+const browser = await launch(executablePath);
 
 /** Everything that a page wrote to the browser's console: mistakes, and what its security policy stopped. */
 const complaints = [];
@@ -447,13 +437,15 @@ for (const [rows, sync, result] of [
   await page.getByRole("button", { name: "Close" }).click();
 }
 
-// A folder. Only the browser itself can drop one.
+// A folder.
 const folder = {
   "2024/tickets.csv": "id,text\n" + Array.from({ length: 1001 }, (_, n) => `r${n},row ${n}\n`).join(""),
   "2025/tickets.csv": "id,text\nr1000,again\nr0,again\n",
   "2026/bob.jsonl": JSON.stringify({ id: "r0", content: "Bob", owner: { type: "user", id: "bob" } }),
   "settings.yaml": "password: secret\n",
   ".env": "KEY=1",
+  ".gitignore": "drafts/",
+  "drafts/plan.md": "A secret plan.",
   "node_modules/p/README.md": "A package.",
   ...Object.fromEntries(["a", "b"].map((id) => [`${id}.jsonl`, JSON.stringify({
     id, content: "Beyond the quota.", owner: { type: "user", id: "ana" },
@@ -465,18 +457,17 @@ for (const [name, text] of Object.entries(folder)) {
 }
 await api("PUT", "tickets", { ids: "per_owner", quota: { bytes: 5 } });
 await page.getByRole("dialog").waitFor({ state: "detached" });
-const protocol = await page.context().newCDPSession(page);
-const data = { items: [], files: [resolve("project")], dragOperationsMask: 1 };
-for (const type of ["dragEnter", "dragOver", "drop"])
-  await protocol.send("Input.dispatchDragEvent", { type, x: 600, y: 300, data });
+await dropFolder(page, resolve("project"));
 await page.getByLabel("Into the collection").fill("tickets");
+await check(page, "the import of a folder");
 await page.getByRole("button", { name: /^Import \d files/ }).click();
 await see(page, "Import finished");
 const report = await page.getByRole("dialog").innerText();
 assert.match(report, /1,002 documents are in tickets/);
 assert.match(report, /1 file replaced\s+\S+tickets.csv\s+It has replaced 2 documents .* of \S+tickets.csv/);
-assert.match(report, /5 files left out/);
+assert.match(report, /7 files left out/);
 assert.match(report, /project\/node_modules\s+It has installed packages/);
+assert.match(report, /project\/drafts\s+It is named in .gitignore/);
 assert.doesNotMatch(report, /ended early/);
 assert.equal((await api("GET", "tickets")).documents, 1002);
 
