@@ -32,22 +32,6 @@ def test_a_folder_is_stored_by_paths(db: Any, tmp_path: Path) -> None:
     assert {doc.id: (doc.text, doc.embedded) for doc in notes.list()} == {id: (READMES[id], True) for id in READMES}
 
 
-def test_a_folder_is_stored_without_what_git_ignores(notes: Any, tmp_path: Path) -> None:
-    kept = ["a.md", "docs/a.log", "docs/top.md", "keep.log", "local.md", "out/a.md", "v1.md"]
-    ignored = ["a.log", "top.md", "private.md", "out/b.md", "docs/local.md", "docs/private.md", "docs/x/y/draft2.md"]
-    ignored += ["v2.md", "keys/a.md", "node_modules/p/a.md", "venv/lib/site-packages/a.md"]
-    ignored += ["secret.md", "w1.md"]
-    write(tmp_path, dict.fromkeys(kept + ignored, "A text."))
-    rules = "/top.md\n# a.md\n*.log \n!keep.log\ndocs/**/draft?.md\nout/**\n!out/a.md\nv[!1].md\nkeys/\na.md/\n[z-a]\n"
-    rules += "**secret.md\nw[]1].md\n# no new line\f*\n"
-    write(tmp_path, {".gitignore": rules, "docs/.gitignore": "!*.log\r\nlocal.md", ".git/info/exclude": "private.md"})
-    assert [*notes.put_folder(tmp_path).files] == kept
-    assert sorted(doc.id for doc in notes.list()) == kept
-    assert [*notes.put_folder(tmp_path / "docs", id_prefix="d/").files] == ["a.log", "top.md"]
-    assert [*notes.put_folder(tmp_path / "keys", id_prefix="k/").files] == ["a.md"]
-    assert notes.put_folder(tmp_path, no_ignore=True).files.keys() == {*kept, *ignored}
-
-
 def test_a_folder_that_git_ignores_entirely_gives_a_warning(notes: Any, tmp_path: Path) -> None:
     write(tmp_path, {".git/HEAD": "", ".gitignore": "data/*", "data/a.md": "A text."})
     with pytest.warns(RuntimeWarning, match="nothing of.*no_ignore"):

@@ -48,28 +48,6 @@ test("a folder is stored by paths", options, async (t) => {
   assert.equal((await notes.info()).embedded, 2);
 });
 
-test("a folder is stored without what git ignores", options, async (t) => {
-  const kept = ["a.md", "docs/a.log", "docs/top.md", "keep.log", "local.md", "out/a.md", "v1.md"];
-  const ignored = ["a.log", "top.md", "private.md", "out/b.md", "docs/local.md", "docs/private.md", "v2.md"];
-  ignored.push("docs/x/y/draft2.md", "keys/a.md", "node_modules/p/a.md", "venv/lib/site-packages/a.md");
-  ignored.push("secret.md", "w1.md");
-  const folder = await folderWith(t, {
-    ...Object.fromEntries([...kept, ...ignored].map((name) => [name, "A text."])),
-    ".gitignore":
-      "/top.md\n# a.md\n*.log \n!keep.log\ndocs/**/draft?.md\nout/**\n!out/a.md\nv[!1].md\nkeys/\na.md/\n[z-a]\n" +
-      "**secret.md\nw[]1].md\n# no new line\f*\n",
-    "docs/.gitignore": "!*.log\r\nlocal.md",
-    ".git/info/exclude": "private.md",
-  });
-  const notes = open();
-  const stored = async (below, more) => [...(await notes.putFolder(join(folder, below), more)).files.keys()].sort();
-  assert.deepEqual(await stored(""), kept);
-  assert.deepEqual(Object.keys(await contents(notes)).sort(), kept);
-  assert.deepEqual(await stored("docs", { idPrefix: "d/" }), ["a.log", "top.md"]);
-  assert.deepEqual(await stored("keys", { idPrefix: "k/" }), ["a.md"]);
-  assert.deepEqual(await stored("", { noIgnore: true }), [...kept, ...ignored].sort());
-});
-
 test("a folder that git ignores entirely gives a warning", options, async (t) => {
   const warnings = warningsOf(t);
   const folder = await folderWith(t, { ".git/HEAD": "", ".gitignore": "data/*", "data/a.md": "A text." });

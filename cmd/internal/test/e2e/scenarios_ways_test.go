@@ -1,0 +1,164 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"golang.org/x/text/encoding/charmap"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/apitest"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+const consoleTests = "../../../../httpapi/testdata/clients/console"
+
+// waySet is a set of the ways to store a folder.
+type waySet int
+
+const (
+	bySnipctl waySet = 1 << iota
+	byUploads
+	byPython
+	byTypeScript
+	byConsole
+
+	byClients     = byPython | byTypeScript
+	allButSnipctl = byUploads | byClients | byConsole
+)
+
+func (s waySet) has(way waySet) bool { return s&way != 0 }
+
+// storingWay stores folders. An error is one of the test's machinery, not a refusal.
+type storingWay struct {
+	id    waySet
+	name  string
+	store func(storeRequest) (storeResult, error)
+}
+
+type storeRequest struct {
+	Collection string `json:"collection"`
+	Folder     string `json:"folder"`
+	Sync       bool   `json:"sync"`
+	NoIgnore   bool   `json:"noIgnore"`
+}
+
+type storeResult struct {
+	// Report is what the user is told.
+	Report string
+	Failed bool
+}
+
+// startWays starts Python, Node.js and the browser once for all scenarios.
+func startWays(t *testing.T, node *proctest.Node) []storingWay {
+	const unchecked = "the five ways to store files"
+	if _, err := exec.LookPath("pdftotext"); err != nil {
+		t.Skipf("%s: %v", unchecked, err)
+	}
+	browser, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Skipf("%s: %v", unchecked, err)
+	}
+	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), unchecked)
+	console := apitest.NewProgram(t, consoleTests, unchecked)
+	console.InstallNode(t)
+	snipctl := proctest.Binary(t, "snipctl")
+	return []storingWay{
+		{bySnipctl, "snipctl", func(r storeRequest) (storeResult, error) {
+			return importWithSnipctl(t.Context(), snipctl, node, r)
+		}},
+		{byUploads, "uploads", func(r storeRequest) (storeResult, error) {
+			return uploadEachFile(t.Context(), node, r)
+		}},
+		{byPython, "python", startStorer(t, pythonClient, python, "tests/store_folders.py", node.URL)},
+		{byTypeScript, "typescript", startStorer(t, typescriptClient, "node", "test/store-folders.js", node.URL)},
+		{byConsole, "console", startStorer(t, console.Dir, "node", "store-folders.js", browser, node.URL)},
+	}
+}
+
+func importWithSnipctl(ctx context.Context, snipctl string, node *proctest.Node, r storeRequest) (storeResult, error) {
+	cmd := exec.CommandContext(ctx, snipctl, "--endpoints", node.URL, "import", r.Collection, r.Folder, "--quiet",
+		"--sync="+strconv.FormatBool(r.Sync), "--no-ignore="+strconv.FormatBool(r.NoIgnore))
+	output, err := cmd.CombinedOutput()
+	if _, exited := errors.AsType[*exec.ExitError](err); exited {
+		return storeResult{Report: string(output), Failed: true}, nil
+	}
+	return storeResult{Report: string(output)}, err
+}
+
+// uploadEachFile is a Go program that uses the HTTP API. That has no folders, so the importer lists the files.
+func uploadEachFile(ctx context.Context, node *proctest.Node, r storeRequest) (result storeResult, err error) {
+	files, err := importer.List(r.Folder, importer.Options{NoIgnore: r.NoIgnore})
+	if err != nil {
+		return result, err
+	}
+	for _, file := range files {
+		content, err := os.ReadFile(filepath.Join(r.Folder, file.Path))
+		if errors.Is(err, fs.ErrNotExist) { // List has converted the name to UTF-8
+			original, _ := charmap.Windows1252.NewEncoder().String(file.Path) // ReadFile reports a failure
+			content, err = os.ReadFile(filepath.Join(r.Folder, original))
+		}
+		if err != nil {
+			return result, err
+		}
+		query := url.Values{"name": {file.Path}, "in_folder": {"true"}, "sync": {strconv.FormatBool(r.Sync)}}
+		answer, err := node.Do(ctx, http.MethodPost, "/v1/collections/"+r.Collection+"/files?"+query.Encode(), content)
+		if err != nil {
+			return result, err
+		}
+		var stored wire.FileResult
+		accepted := answer.Status == http.StatusOK && answer.JSON(&stored) == nil && stored.Failed == 0
+		if !accepted {
+			result.Failed = true
+			result.Report += string(answer.Body)
+		}
+	}
+	return result, nil
+}
+
+// startStorer starts a program that reads a storeRequest from each line of its input, and prints a storeResult.
+func startStorer(t *testing.T, dir string, command ...string) func(storeRequest) (storeResult, error) {
+	// The context isn't the test's, which would kill the program before it has closed its browser.
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=src")
+	cmd.Stderr = os.Stderr
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := errors.Join(stdin.Close(), cmd.Wait()); err != nil {
+			t.Errorf("%s: %v", cmd, err)
+		}
+	})
+	requests := json.NewEncoder(stdin)
+	results := json.NewDecoder(stdout)
+	return func(r storeRequest) (result storeResult, err error) {
+		if err := errors.Join(requests.Encode(r), results.Decode(&result)); err != nil {
+			return result, fmt.Errorf("%s: %w", cmd, err)
+		}
+		return result, nil
+	}
+}
