@@ -26,7 +26,7 @@ var (
 func TestNothingLeadsToAnUnpublishedAddress(t *testing.T) {
 	files := filesThat(t, func(name string) bool {
 		generated := strings.HasSuffix(name, ".pb.go") || path.Ext(name) == ".pyc"
-		return !generated && path.Base(name) != "address_test.go" && !strings.Contains(name, "/node_modules/")
+		return !generated && path.Base(name) != "address_test.go" && !strings.Contains(name, "/node_modules")
 	})
 	for _, file := range files {
 		for i, line := range strings.Split(read(t, file), "\n") {
