@@ -103,7 +103,8 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
 	f.BoolVar(&fl.force, "force", false, "also delete what --sync, or the first run of --watch, holds back")
 	f.BoolVar(&fl.ConfigFiles, "config-files", false, "also import the YAML and TOML files of a folder")
-	f.BoolVar(&fl.NoIgnore, "no-ignore", false, "also import the files that .gitignore names")
+	f.BoolVar(&fl.NoIgnore, "no-ignore", false,
+		"also import what .gitignore names, node_modules and site-packages")
 	f.StringVar(&fl.Encoding, "encoding", importer.DefaultEncoding, "encoding of files that aren't Unicode")
 	f.StringVar(&fl.separator, "separator", "", `column separator of tables, such as ";" or "tab" (default: detected)`)
 	f.Var(oneOf(&fl.Dates, "auto", "auto", importer.DayFirst, importer.MonthFirst, importer.AsText), "dates",
@@ -284,6 +285,7 @@ func (a *app) importResult(report *ingest.Report, err error) error {
 	if report.Converted[importer.DefaultEncoding] > 0 {
 		fmt.Fprintln(a.stderr, "some text is "+importer.Guessed(importer.DefaultEncoding))
 	}
+	a.explainPackages(report.PassedOver)
 	a.printNotes(report.Notes)
 	a.explainVectors(report.VectorReport)
 	if err == nil && report.Documents+report.Failed+report.Skipped+report.Unchanged+report.HeldBack == 0 {
@@ -308,6 +310,18 @@ func (a *app) importResult(report *ingest.Report, err error) error {
 func (a *app) printNotes(notes map[string]int) {
 	for _, note := range slices.Sorted(maps.Keys(notes)) {
 		fmt.Fprintf(a.stderr, "note (%d×): %s\n", notes[note], display.Clean(note))
+	}
+}
+
+// packageFolders have the packages that npm and pip install, which are rarely what a user wants to search.
+var packageFolders = []string{"node_modules", "site-packages"}
+
+// explainPackages says how to import the packageFolders that were passed over.
+func (a *app) explainPackages(passedOver map[string]int) {
+	for _, name := range packageFolders {
+		if passedOver[name] > 0 {
+			fmt.Fprintf(a.stderr, "note: %s has installed packages, and is skipped; --no-ignore imports it\n", name)
+		}
 	}
 }
 
@@ -337,6 +351,9 @@ func counts(of map[string]int) string {
 func (fl *importFlags) options() (importer.Options, error) {
 	o := fl.Options
 	o.Owner, o.IDsPerOwner = fl.owner.one(), fl.ids == wire.IDsPerOwner
+	if !o.NoIgnore {
+		o.SkipFolders = packageFolders
+	}
 	for _, choice := range []*string{&o.Kind, &o.Dates, &o.Decimals} {
 		if *choice == "auto" {
 			*choice = ""

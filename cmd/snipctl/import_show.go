@@ -57,6 +57,7 @@ func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
 	if len(source.LeftOut) > 0 {
 		fmt.Fprintf(a.stderr, "left out: %s\n", counts(source.LeftOut))
 	}
+	a.explainPackages(source.PassedOver)
 	a.printNotes(source.Notes)
 	return failed
 }

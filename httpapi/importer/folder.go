@@ -55,6 +55,8 @@ func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, erro
 			return skip("hidden")
 		case name != dir && ignored.match(name, entry.IsDir()):
 			return skip("named in .gitignore")
+		case name != dir && entry.IsDir() && slices.Contains(o.SkipFolders, entry.Name()):
+			return skip(entry.Name())
 		case entry.IsDir() && err == nil:
 			if !o.NoIgnore {
 				ignored.read(name, ".gitignore")

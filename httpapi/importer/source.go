@@ -115,6 +115,8 @@ type Options struct {
 	Dates, Decimals string
 	// NoIgnore also reads the files of a folder that .gitignore names.
 	NoIgnore bool
+	// SkipFolders has the names of subfolders that aren't read, at any depth. Source.PassedOver counts them by name.
+	SkipFolders []string
 	// ConfigFiles also reads the YAML and TOML files of a folder or archive, as source code. They often hold passwords.
 	ConfigFiles bool
 	// InFolder makes ReadFile treat its file as one of a folder: it is skipped if its name is of no known format, if it

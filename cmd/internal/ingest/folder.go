@@ -116,13 +116,13 @@ func (s *folderSync) cameFromHere(folder string, docs []*storedDocument) []*stor
 			})
 		}
 	} else {
-		had := filesOf(docs)
+		had := s.filesOf(docs)
 		if sameShare*s.countListed(had) < len(had) || !s.hasUnchanged(had) {
 			moved = nil
 		} else if isEmptyFolder(folder) && s.countListed(had) < len(had) {
 			moved = nil // it may be a drive that isn't mounted, and has the other files
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			moved = leftBehind(folder, docs)
+			moved = s.leftBehind(folder, docs)
 		}
 	}
 	for _, doc := range moved {
@@ -140,8 +140,8 @@ func isEmptyFolder(name string) bool {
 }
 
 // leftBehind returns the documents whose files are no longer at a path that exists, if another folder has taken it.
-func leftBehind(folder string, docs []*storedDocument) []*storedDocument {
-	had, there := filesOf(docs), map[string]bool{}
+func (s *folderSync) leftBehind(folder string, docs []*storedDocument) []*storedDocument {
+	had, there := s.filesOf(docs), map[string]bool{}
 	for file := range had {
 		if _, err := os.Lstat(filepath.Join(folder, file)); !errors.Is(err, fs.ErrNotExist) {
 			there[file] = true
@@ -153,11 +153,14 @@ func leftBehind(folder string, docs []*storedDocument) []*storedDocument {
 	return slices.DeleteFunc(slices.Clone(docs), func(doc *storedDocument) bool { return there[doc.File] })
 }
 
-// filesOf returns the files of documents, each with a hash.
-func filesOf(docs []*storedDocument) map[string]string {
+// filesOf returns the files of documents, each with a hash. It leaves out those in skipped folders, which are never
+// listed, and would make every folder seem to have lost most of its files.
+func (s *folderSync) filesOf(docs []*storedDocument) map[string]string {
 	files := map[string]string{}
 	for _, doc := range docs {
-		files[doc.File] = doc.Hash
+		if s.skippedFolderOf(doc.File) == "" {
+			files[doc.File] = doc.Hash
+		}
 	}
 	return files
 }

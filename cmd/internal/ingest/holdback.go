@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"iter"
@@ -17,6 +18,7 @@ import (
 // holdBack takes documents out of s.own if many have lost their files, and their folders or subfolders exist but are
 // empty or are other ones now.
 func (s *folderSync) holdBack(ctx context.Context) error {
+	s.keepSkippedFolders()
 	suspects, err := s.confirm(ctx, s.suspects())
 	if err != nil {
 		return err
@@ -41,6 +43,47 @@ func (s *folderSync) holdBack(ctx context.Context) error {
 	return nil
 }
 
+// keepSkippedFolders sets aside the documents from folders such as node_modules, which an earlier release or a run with
+// --no-ignore has stored. They don't count as held back, or every later sync would fail. They are left to the usual
+// rules only if their folder has been deleted here: a fresh checkout lacks such folders until packages are installed.
+func (s *folderSync) keepSkippedFolders() {
+	for _, doc := range s.own {
+		dir := s.skippedFolderOf(doc.File)
+		if dir == "" {
+			continue
+		}
+		_, err := os.Lstat(filepath.Join(s.origin.Folder, dir))
+		if errors.Is(err, fs.ErrNotExist) && s.wasSeenHere(doc) {
+			continue
+		}
+		doc.holdFor = doc.Held
+		s.setAside(doc)
+		s.notes["documents from "+path.Base(dir)+" stay as they were imported; --force deletes them"]++
+	}
+	s.indexFiles()
+}
+
+// skippedFolderOf returns the outermost folder above a file that the importer skips by its name, or "".
+func (s *folderSync) skippedFolderOf(file string) (outermost string) {
+	for dir := range parents(file) {
+		if slices.Contains(s.options.SkipFolders, path.Base(dir)) {
+			outermost = dir
+		}
+	}
+	return outermost
+}
+
+// wasSeenHere reports whether this very folder, and not only a copy of it, is known to have had a document's file.
+func (s *folderSync) wasSeenHere(doc *storedDocument) bool {
+	return doc.inode() != "" && doc.inode() == s.origin.inode()
+}
+
+// setAside makes sure that this run neither deletes nor replaces a document.
+func (s *folderSync) setAside(doc *storedDocument) {
+	delete(s.own, doc.key)
+	s.held[doc.key] = doc
+}
+
 // count returns for how many of the folder's documents a condition holds.
 func (s *folderSync) count(is func(*storedDocument) bool) (n int) {
 	for _, doc := range s.own {
@@ -61,7 +104,7 @@ func (s *folderSync) confirm(ctx context.Context, suspects []suspect) (confirmed
 			continue // it was removed or renamed
 		}
 		// If the folder was renamed, the same names alone must not give its added metadata to other texts.
-		another := suspect.movedAway && !s.hasUnchanged(filesOf(docs)) &&
+		another := suspect.movedAway && !s.hasUnchanged(s.filesOf(docs)) &&
 			slices.ContainsFunc(docs, func(doc *storedDocument) bool { return doc.added != nil })
 		if !another && s.isSameFolder(dir, docs, renamed) {
 			continue
@@ -96,8 +139,7 @@ func (s *folderSync) hold(suspect suspect) {
 	dir, docs, empty := suspect.dir, suspect.docs, suspect.empty
 	name := filepath.Join(s.origin.Folder, dir)
 	for _, doc := range docs {
-		delete(s.own, doc.key)
-		s.held[doc.key] = doc
+		s.setAside(doc)
 		// The files that are there now will have documents, which would make the next run take it for the same folder.
 		if doc.holdFor = doc.Held; !empty {
 			doc.holdFor = dir
@@ -213,7 +255,7 @@ func (s *folderSync) isSameFolder(dir string, docs []*storedDocument, renamed ma
 			return true
 		}
 	}
-	had, found := filesOf(docs), map[string]bool{}
+	had, found := s.filesOf(docs), map[string]bool{}
 	for _, doc := range docs {
 		if file := renamed[doc]; file != "" && strings.HasPrefix(file, prefixOf(dir)) {
 			found[doc.File] = true

@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -39,6 +40,43 @@ func (f *syncedFolder) move(from, to string) {
 func (f *syncedFolder) moveTo(name string) *syncedFolder {
 	f.move(".", "../"+name)
 	return &syncedFolder{f.t, f.base, f.collection, filepath.Join(f.dir, "..", name)}
+}
+
+// elsewhere is the name of a folder while a test plays another machine. Nothing looks for it there.
+const elsewhere = "../elsewhere/original"
+
+// copyTo plays another machine: the folder is out of sight, and a new one with this name has some of its files.
+func (f *syncedFolder) copyTo(name string, arrived func(file string) bool) *syncedFolder {
+	f.move(".", elsewhere)
+	copied := &syncedFolder{f.t, f.base, f.collection, filepath.Join(f.dir, "..", name)}
+	copied.receive(arrived)
+	return copied
+}
+
+// receive goes on with the copy that copyTo has begun.
+func (f *syncedFolder) receive(arrived func(file string) bool) {
+	f.t.Helper()
+	if err := os.MkdirAll(f.dir, 0o700); err != nil {
+		f.t.Fatal(err)
+	}
+	original := os.DirFS(filepath.Join(f.dir, elsewhere))
+	err := fs.WalkDir(original, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || !arrived(name) {
+			return err
+		}
+		content, err := fs.ReadFile(original, name)
+		f.write(name, string(content))
+		return err
+	})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// comeBack ends copyTo: the original is at its path again, and the copy is out of sight.
+func (f *syncedFolder) comeBack(copied *syncedFolder) {
+	copied.write(".", "")
+	f.move(elsewhere, ".")
 }
 
 // unmount leaves an empty subfolder. The files are in ../drive.

@@ -44,8 +44,24 @@ func (f *syncedFolder) command(flags ...string) *exec.Cmd {
 // run imports the folder, and checks the report: "written unchanged deleted failed". It returns the messages.
 func (f *syncedFolder) run(want string, flags ...string) string {
 	f.t.Helper()
+	return f.check(f.command(flags...), want)
+}
+
+// succeed is run with --sync, which must end with exit code 0.
+func (f *syncedFolder) succeed(want string) string {
+	f.t.Helper()
+	command := f.command("--sync")
+	messages := f.check(command, want)
+	if !command.ProcessState.Success() {
+		f.t.Fatalf("%v\n%s", command.ProcessState, messages)
+	}
+	return messages
+}
+
+// check is run for any command.
+func (f *syncedFolder) check(command *exec.Cmd, want string) string {
+	f.t.Helper()
 	var messages strings.Builder
-	command := f.command(flags...)
 	command.Stderr = &messages
 	out, _ := command.Output()
 	var r struct{ Documents, Unchanged, Deleted, Failed int }
@@ -151,6 +167,26 @@ func TestSyncOfAFolder(t *testing.T) {
 		f.run("21 0 0 0", "--sync")
 		f.write("t.csv", "")
 		wantText(t, f.run("0 0 0 0", "--sync"), "its 21 documents stay")
+	})
+
+	t.Run("skips installed packages, and keeps those that are stored", func(t *testing.T) {
+		f := &syncedFolder{t, base, "packages", filepath.Join(t.TempDir(), "project")}
+		f.write("a.md", "A", "venv/site-packages/p.md", "P")
+		f.notes("node_modules/p/%d.md", 30)
+		wantText(t, f.run("1 0 0 0"), "node_modules has installed packages", "site-packages has", "--no-ignore")
+		f.run("31 1 0 0", "--sync", "--no-ignore")
+		wantText(t, f.succeed("0 1 0 0"), "(30×): documents from node_modules stay")
+
+		checkout := f.copyTo("checkout", func(name string) bool { return name == "a.md" })
+		checkout.succeed("0 1 0 0")
+		f.comeBack(checkout)
+		f.succeed("0 1 0 0")
+		f.write("venv", "")
+		f.succeed("0 1 1 0")
+		f.run("0 1 30 0", "--sync", "--force")
+
+		f.dir = filepath.Join(f.dir, "node_modules")
+		f.succeed("30 0 0 0")
 	})
 
 	t.Run("embeds only what has changed in a long file", func(t *testing.T) {
