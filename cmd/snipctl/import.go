@@ -78,8 +78,8 @@ export" writes is imported unchanged. The report counts whatever is left out.
 
 With --sync, unchanged files are skipped, and the documents of files that are gone are deleted.
 Documents that came from elsewhere are never touched. If a file may not be gone, as on a drive that
-isn't mounted, its documents are held back until --force is given. --watch synchronises whenever
-the folder changes.
+isn't mounted or in an incomplete copy, its documents are held back until --force is given.
+--watch synchronises whenever the folder changes.
 
 Importing again replaces the documents. A document that can't be imported is reported, the others
 are imported, and the exit code is 1. The import waits through restarts and elections; if it stops

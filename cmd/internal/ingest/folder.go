@@ -23,14 +23,6 @@ import (
 // This file decides which stored documents are the folder's: folders move, others take their place, and drives are
 // not always mounted.
 
-const (
-	// maxVanished is how many documents a run deletes whose files or folders are empty, or whose folders are other ones
-	// now. With more, it is more likely a drive that isn't mounted, or a folder that was moved away.
-	maxVanished = 20
-	// sameShare tells whether a folder is the one that was imported: at least one in so many of its files is here.
-	sameShare = 3
-)
-
 // load reads which documents came from the folder.
 func (s *folderSync) load(ctx context.Context) error {
 	var all []*storedDocument
@@ -78,7 +70,7 @@ func (s *folderSync) load(ctx context.Context) error {
 			doc.place = newest[doc.Source].Folder
 		}
 		group := folderGroup{place: doc.place}
-		if doc.Held == "." {
+		if doc.Held == heldForOtherFolder {
 			group.held = doc.Held
 		}
 		groups[group] = append(groups[group], doc)
@@ -109,7 +101,7 @@ func (s *folderSync) cameFromHere(folder string, docs []*storedDocument) []*stor
 		return docs
 	}
 	moved := docs
-	if _, same := s.compareInodes(docs); same {
+	if slices.ContainsFunc(docs, s.wasSeenHere) {
 		if successor := inodeOf(folder); successor != "" { // a copy may have taken the path, and been synchronised
 			moved = slices.DeleteFunc(slices.Clone(docs), func(doc *storedDocument) bool {
 				return doc.inode() == successor
@@ -200,54 +192,56 @@ func (s *folderSync) hashes(file importer.File) []string {
 	return hashes
 }
 
-// compareInodes reports whether the inodes of this folder and of the documents' folder are known, and the same.
-func (s *folderSync) compareInodes(docs []*storedDocument) (known, same bool) {
-	for _, doc := range docs {
-		if here := s.origin.inode(); here != "" && doc.inode() != "" {
-			if known = true; doc.inode() == here {
-				return true, true
-			}
-		}
-	}
-	return known, false
-}
-
-// recordPlaces stores in the documents' origins that the folder has moved, and which of them are held back. It comes
+// recordPlaces stores in the documents' origins where their files are now, and which of them are held back. It comes
 // before all other writes, because those change what the next run concludes.
 func (s *folderSync) recordPlaces(ctx context.Context) error {
+	// A copy that is used only once, like the checkout of a CI job, must not rewrite all documents just for its inode.
+	// An earlier run from here has written a document, or has held back one whose file has arrived since.
+	inUse := s.count(s.wasSeenHere)+s.count(wasHeld) > 0
+
 	var marks, others []wire.Operation
 	for _, docs := range []map[string]*storedDocument{s.held, s.own} {
 		for _, key := range slices.Sorted(maps.Keys(docs)) {
-			if doc := docs[key]; doc.holdFor != "" && doc.holdFor != doc.Held {
-				marks = append(marks, s.patchOrigin(doc))
-			} else if doc.moved || doc.holdFor != doc.Held {
-				others = append(others, s.patchOrigin(doc))
+			doc := docs[key]
+			inode := doc.inode()
+			if (inUse || doc.moved) && s.canVouchFor(doc) {
+				inode = s.origin.inode()
+			}
+			switch {
+			case doc.holdFor != "" && doc.holdFor != doc.Held:
+				marks = append(marks, s.patchOrigin(doc, inode))
+			case doc.moved || doc.holdFor != doc.Held || inode != doc.inode():
+				others = append(others, s.patchOrigin(doc, inode))
 			}
 		}
 	}
+	// Without the marks, a later run might delete these documents. So this run must not go on without them.
 	if err := s.apply(ctx, marks); err != nil {
-		return fmt.Errorf("mark the documents whose folder is another one now; --force deletes them: %w", err)
+		return fmt.Errorf("mark the documents that are held back; --force deletes them: %w", err)
 	}
 	err := s.apply(ctx, others)
 	if client.IsQuotaExceeded(err) { // the files are yet to be written, and may make room
-		s.notes["the folder's new path is not recorded in all documents: "+remote.Message(err)]++
+		s.notes["the folder's new path or inode is not recorded in all documents: "+remote.Message(err)]++
 	} else if err != nil {
 		return fmt.Errorf("record the folder's path: %w", err)
 	}
 	return nil
 }
 
+// canVouchFor reports whether a document may get this folder's inode, so that deleting its file here deletes it. An
+// incomplete copy vouches for nothing: its documents stay those of the original, which goes on being synchronised.
+func (s *folderSync) canVouchFor(doc *storedDocument) bool {
+	return !s.incomplete && s.origin.inode() != "" && !s.isGone(doc)
+}
+
 // patchOrigin returns the operation that records the place of a document.
-func (s *folderSync) patchOrigin(doc *storedDocument) wire.Operation {
-	changes := map[string]any{"folder": s.origin.Folder, "inode": doc.inode(), "held": nil}
-	if doc.Fields != "" {
+func (s *folderSync) patchOrigin(doc *storedDocument, inode string) wire.Operation {
+	changes := map[string]any{"folder": s.origin.Folder, "inode": inode, "held": nil}
+	if doc.Fields != "" { // originOf may have inferred them, which it can't once the document is patched
 		changes["fields"] = doc.Fields
 	}
 	if doc.holdFor != "" {
 		changes["held"] = doc.holdFor
-	}
-	if doc.moved && doc.holdFor != "." {
-		changes["inode"] = s.origin.inode()
 	}
 	patch, _ := json.Marshal(map[string]any{originField: changes}) // strings can't fail
 	operation := operationOn(doc.key, wire.OpPatchDoc)

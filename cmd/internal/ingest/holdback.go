@@ -1,46 +1,72 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/snipdb/snipdb/httpapi/importer"
 )
 
-// holdBack takes documents out of s.own if many have lost their files, and their folders or subfolders exist but are
-// empty or are other ones now.
+// This file decides, before anything is written, which missing files are not known to be deleted. The package comment
+// has the rules.
+
+const (
+	// maxVanished is how much a run deletes without proof: so many files that a copy lacks, and so many documents of
+	// empty files and folders or of replaced subfolders. More are rather a copy in progress, or an unmounted drive.
+	maxVanished = 20
+	// sameShare is the share of its files, one in so many, by which a folder is recognised, and which a copy may lack.
+	sameShare = 3
+)
+
+// These are the values of origin.Held that are about the whole folder. Any other value is the path of a subfolder.
+const (
+	heldForOtherFolder    = "."
+	heldForIncompleteCopy = "/"
+)
+
+// holdBack sets aside the documents whose files are missing, but not known to be deleted.
 func (s *folderSync) holdBack(ctx context.Context) error {
 	s.keepSkippedFolders()
-	suspects, err := s.confirm(ctx, s.suspects())
-	if err != nil {
+
+	// A moved folder may have taken the path of another imported one. The documents of the two are judged apart.
+	byFormerPlace := map[string][]*storedDocument{}
+	for _, doc := range s.own {
+		place := ""
+		if doc.moved {
+			place = doc.place
+		}
+		byFormerPlace[place] = append(byFormerPlace[place], doc)
+	}
+	// Copies come first. Tools such as rsync create the subfolders before the files, and the files that those lack
+	// must count with all other missing ones.
+	for _, place := range slices.Sorted(maps.Keys(byFormerPlace)) {
+		if err := s.holdBackInCopy(ctx, byFormerPlace[place]); err != nil {
+			return err
+		}
+	}
+	if err := s.holdBackInSubfolders(ctx); err != nil {
 		return err
-	}
-	// They are counted apart, so that a drive that is missing for a while doesn't mark other documents for good.
-	emptied, replaced := s.count(s.isEmptied), 0
-	for _, suspect := range suspects {
-		if suspect.empty {
-			emptied += len(suspect.docs)
-		} else {
-			replaced += len(suspect.docs)
-		}
-	}
-	s.manyEmptied = emptied > maxVanished
-	for _, suspect := range suspects {
-		if suspect.wasHeld || suspect.movedAway || suspect.empty && s.manyEmptied ||
-			!suspect.empty && replaced > maxVanished {
-			s.hold(suspect)
-		}
 	}
 	s.indexFiles()
 	return nil
+}
+
+// setAside makes sure that this run neither deletes nor replaces a document.
+func (s *folderSync) setAside(doc *storedDocument) {
+	delete(s.own, doc.key)
+	s.held[doc.key] = doc
+}
+
+// wasSeenHere reports whether this very folder, and not only a copy of it, is known to have had a document's file.
+func (s *folderSync) wasSeenHere(doc *storedDocument) bool {
+	return doc.inode() != "" && doc.inode() == s.origin.inode()
 }
 
 // keepSkippedFolders sets aside the documents from folders such as node_modules, which an earlier release or a run with
@@ -73,15 +99,279 @@ func (s *folderSync) skippedFolderOf(file string) (outermost string) {
 	return outermost
 }
 
-// wasSeenHere reports whether this very folder, and not only a copy of it, is known to have had a document's file.
-func (s *folderSync) wasSeenHere(doc *storedDocument) bool {
-	return doc.inode() != "" && doc.inode() == s.origin.inode()
+// holdBackInCopy holds back the documents of files that this folder has never had, unless they are few. docs are all
+// documents of one folder.
+func (s *folderSync) holdBackInCopy(ctx context.Context, docs []*storedDocument) error {
+	unseen := filter(docs, func(doc *storedDocument) bool { return !s.wasSeenHere(doc) })
+	if len(unseen) == 0 || !s.isFolder(".") { // a single file has no inode on record, and lacks nothing
+		return nil
+	}
+	missing, err := s.findMissing(ctx, unseen)
+	if err != nil {
+		return err
+	}
+	renamedAway := s.isRenamedAway(unseen)
+	if !renamedAway && !s.lacksMany(missing, docs) && !slices.ContainsFunc(missing, wasHeld) {
+		return nil // this saves the search for renamed files
+	}
+	if err := s.findRenamed(ctx); err != nil {
+		return err
+	}
+	held := filter(missing, func(doc *storedDocument) bool { return s.renamed[doc] == "" })
+	if !renamedAway && !s.lacksMany(missing, docs) {
+		// While a copy grows, there comes a moment at which it lacks only a few files. Their marks protect them.
+		held = filter(held, wasHeld)
+	}
+	if len(held) == 0 && !renamedAway {
+		return nil
+	}
+	s.incomplete = true
+
+	mark := heldForIncompleteCopy
+	reason := "%s may be an incomplete copy; in case their files are yet to come, %d documents stay"
+	if renamedAway || !s.hasNamesOf(".", unseen) {
+		mark = heldForOtherFolder
+		reason = "%s seems to be another folder now, or an incomplete copy; %d documents of the earlier one stay"
+		namesakes, err := s.findNamesakes(ctx, unseen)
+		if err != nil {
+			return err
+		}
+		held = append(held, namesakes...)
+	}
+	if len(s.files) == 0 {
+		mark = "" // the next run finds the same without marks, which a mounted drive would have to remove again
+		reason = emptyReason
+	}
+	for _, doc := range held {
+		doc.holdFor = cmp.Or(doc.Held, mark)
+		s.setAside(doc)
+		if s.isEmptied(doc) {
+			delete(s.files, doc.File) // or it would be stored beside its document, with its name as the text
+		}
+	}
+	if len(held) > 0 {
+		s.keep(len(held), fmt.Sprintf(reason, s.origin.Folder, len(held)))
+	}
+	return nil
 }
 
-// setAside makes sure that this run neither deletes nor replaces a document.
-func (s *folderSync) setAside(doc *storedDocument) {
-	delete(s.own, doc.key)
-	s.held[doc.key] = doc
+// emptyReason is the format of the note on an empty folder, with its name and the number of its documents.
+const emptyReason = "%s is empty; in case it is only not mounted, its %d documents stay"
+
+func wasHeld(doc *storedDocument) bool { return doc.Held != "" }
+
+// findMissing returns the documents whose files don't exist, or have become empty, as a file is when its copying has
+// just begun. An ignored file is not missing.
+func (s *folderSync) findMissing(ctx context.Context, docs []*storedDocument) ([]*storedDocument, error) {
+	alwaysEmpty, err := s.findUnchanged(ctx, filter(docs, s.isEmptied))
+	return filter(docs, func(doc *storedDocument) bool {
+		if s.isGone(doc) {
+			return !s.mayExist(doc.File)
+		}
+		return s.isEmptied(doc) && !alwaysEmpty[doc.File]
+	}), err
+}
+
+// lacksMany reports whether a copy lacks more files than a fresh checkout usually does. It counts files rather than
+// documents, so that one removed table is one file, and doesn't count those that are known to be renamed.
+func (s *folderSync) lacksMany(missing, all []*storedDocument) bool {
+	files := s.filesOf(missing)
+	for doc := range s.renamed {
+		delete(files, doc.File)
+	}
+	return len(files) > maxVanished || sameShare*len(files) > len(s.filesOf(all))
+}
+
+// hasOtherInode reports whether the inodes prove that a document is not from this folder.
+func (s *folderSync) hasOtherInode(doc *storedDocument) bool {
+	return s.origin.inode() != "" && doc.inode() != "" && doc.inode() != s.origin.inode()
+}
+
+// isRenamedAway reports whether the documents' folder lies beside this one under another name, and this one has none
+// of its texts. Files with the same names would otherwise count as edits, and take over the added metadata. Without
+// such metadata they do count as edits, as when a generated folder replaces its previous version.
+func (s *folderSync) isRenamedAway(docs []*storedDocument) bool {
+	docs = filter(docs, s.hasOtherInode)
+	if !slices.ContainsFunc(docs, func(doc *storedDocument) bool { return doc.added != nil }) {
+		return false
+	}
+	inodes := map[string]bool{}
+	for _, doc := range docs {
+		inodes[doc.inode()] = true
+	}
+	parent := filepath.Dir(s.origin.Folder)
+	entries, _ := os.ReadDir(parent) // if it can't be read, the files decide
+	isBeside := slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
+		return entry.IsDir() && inodes[inodeOf(filepath.Join(parent, entry.Name()))]
+	})
+	return isBeside && !s.hasUnchanged(s.filesOf(docs))
+}
+
+// findNamesakes returns the documents of another folder for which this one has a file with the same name, but other
+// content, such as README.md. A file with the same content keeps its documents, or its text would be stored twice.
+func (s *folderSync) findNamesakes(ctx context.Context, docs []*storedDocument) ([]*storedDocument, error) {
+	docs = filter(docs, func(doc *storedDocument) bool {
+		return s.hasOtherInode(doc) && !s.isGone(doc) && !s.isEmptied(doc)
+	})
+	unchanged, err := s.findUnchanged(ctx, docs)
+	return filter(docs, func(doc *storedDocument) bool { return !unchanged[doc.File] }), err
+}
+
+// subfolder is a subfolder, or the folder itself, that has lost files.
+type subfolder struct {
+	dir     string // below the folder; "." for itself
+	docs    []*storedDocument
+	wasHeld bool // an earlier run has held docs back because of dir
+}
+
+// holdBackInSubfolders holds back the documents of missing files whose subfolders exist, but are empty or were
+// replaced. A mount point looks like that, and the folder's inode doesn't show what is mounted below it.
+func (s *folderSync) holdBackInSubfolders(ctx context.Context) error {
+	doubtful, err := s.emptyOrReplaced(ctx, s.subfoldersToCheck())
+	if err != nil {
+		return err
+	}
+	// The two kinds are counted apart, so that a drive that is missing for a while doesn't mark other documents for good.
+	emptied := s.count(s.isEmptied)
+	replaced := 0
+	for _, sub := range doubtful {
+		if s.isEmpty(sub.dir) {
+			emptied += len(sub.docs)
+		} else {
+			replaced += len(sub.docs)
+		}
+	}
+	s.manyEmptied = emptied > maxVanished
+	for _, sub := range doubtful {
+		many := replaced > maxVanished
+		if s.isEmpty(sub.dir) {
+			many = s.manyEmptied
+		}
+		if many || sub.wasHeld {
+			s.holdSubfolder(sub)
+		}
+	}
+	return nil
+}
+
+// subfoldersToCheck returns the subfolders for which documents may have to be held back, with all documents that they
+// had. Each comes before its own subfolders.
+func (s *folderSync) subfoldersToCheck() (found []subfolder) {
+	// The documents that were held back are judged apart from those of the files that have come since.
+	type group struct{ dir, held string }
+	docs := map[group][]*storedDocument{}
+	hasLost := map[group]bool{}
+	for _, doc := range s.own {
+		held := doc.Held
+		if held == heldForOtherFolder || held == heldForIncompleteCopy {
+			held = "" // these marks say nothing about a subfolder
+		}
+		for dir := range parents(doc.File) {
+			g := group{dir, held}
+			docs[g] = append(docs[g], doc)
+			hasLost[g] = hasLost[g] || s.isGone(doc)
+			if dir == held {
+				held = "" // in the folders above, it counts like any other document
+			}
+		}
+	}
+	many := s.count(s.isGone)+s.count(s.isEmptied) > maxVanished
+	for g := range docs {
+		sub := subfolder{dir: g.dir, docs: docs[g], wasHeld: g.held == g.dir}
+		if sub.wasHeld || many && hasLost[g] {
+			found = append(found, sub)
+		}
+	}
+	slices.SortFunc(found, func(a, b subfolder) int { return strings.Compare(prefixOf(a.dir), prefixOf(b.dir)) })
+	return found
+}
+
+// emptyOrReplaced returns the subfolders that are empty or were replaced, each with only the documents that it has
+// lost. A document is listed with the outermost of them.
+func (s *folderSync) emptyOrReplaced(ctx context.Context, subfolders []subfolder) (found []subfolder, err error) {
+	listed := map[*storedDocument]bool{}
+	for _, sub := range subfolders {
+		// A mount point stays when its drive goes, so a subfolder that doesn't exist was deleted or renamed.
+		if !s.isFolder(sub.dir) || s.isSameSubfolder(sub) {
+			continue
+		}
+		// Its files may have been renamed. To find that out is expensive, so it comes last.
+		if err := s.findRenamed(ctx); err != nil {
+			return nil, err
+		}
+		if s.isSameSubfolder(sub) {
+			continue
+		}
+		sub.docs = filter(sub.docs, func(doc *storedDocument) bool {
+			return s.isGone(doc) && s.renamed[doc] == "" && !listed[doc]
+		})
+		for _, doc := range sub.docs {
+			listed[doc] = true
+		}
+		if len(sub.docs) > 0 {
+			found = append(found, sub)
+		}
+	}
+	return found, nil
+}
+
+// isSameSubfolder reports whether a subfolder isn't empty, and is the one that its documents came from.
+func (s *folderSync) isSameSubfolder(sub subfolder) bool {
+	if s.isEmpty(sub.dir) {
+		return false
+	}
+	if sub.dir == "." {
+		return true // holdBackInCopy has judged the folder itself
+	}
+	hasRenamed := slices.ContainsFunc(sub.docs, func(doc *storedDocument) bool { return s.isRenamedInto(sub.dir, doc) })
+	return hasRenamed || s.hasUnchanged(s.filesOf(sub.docs)) || s.hasNamesOf(sub.dir, sub.docs)
+}
+
+// isRenamedInto reports whether findRenamed has found a document in a file below dir.
+func (s *folderSync) isRenamedInto(dir string, doc *storedDocument) bool {
+	file := s.renamed[doc]
+	return file != "" && strings.HasPrefix(file, prefixOf(dir))
+}
+
+// hasNamesOf reports whether one in sameShare of the documents' files is below dir, by its name or as a renamed file.
+// It compares base names, which the files of a renamed subfolder keep even if they are edited.
+func (s *folderSync) hasNamesOf(dir string, docs []*storedDocument) bool {
+	found := map[string]bool{}
+	for _, doc := range docs {
+		if s.isRenamedInto(dir, doc) {
+			found[doc.File] = true
+		}
+	}
+	names := map[string]int{}
+	for _, file := range s.filesIn(dir) {
+		names[path.Base(file)]++
+	}
+	had := s.filesOf(docs)
+	for file := range had {
+		if name := path.Base(file); !found[file] && names[name] > 0 {
+			names[name]--
+			found[file] = true
+		}
+	}
+	return sameShare*len(found) >= len(had)
+}
+
+// holdSubfolder holds back the documents that an empty or replaced subfolder has lost.
+func (s *folderSync) holdSubfolder(sub subfolder) {
+	empty := s.isEmpty(sub.dir)
+	for _, doc := range sub.docs {
+		s.setAside(doc)
+		doc.holdFor = doc.Held
+		// The new files will have documents too. Without a mark, the next run would recognise the subfolder by them.
+		if !empty {
+			doc.holdFor = sub.dir
+		}
+	}
+	reason := "%s seems to be another folder now; in case the earlier one has moved, its %d documents stay"
+	if empty {
+		reason = emptyReason
+	}
+	s.keep(len(sub.docs), fmt.Sprintf(reason, filepath.Join(s.origin.Folder, sub.dir), len(sub.docs)))
 }
 
 // count returns for how many of the folder's documents a condition holds.
@@ -94,224 +384,12 @@ func (s *folderSync) count(is func(*storedDocument) bool) (n int) {
 	return n
 }
 
-// confirm returns the suspects that are empty or other folders now, each with the documents that it has lost.
-func (s *folderSync) confirm(ctx context.Context, suspects []suspect) (confirmed []suspect, err error) {
-	var renamed map[*storedDocument]string // the new file; nil until they have been looked for
-	counted := map[*storedDocument]bool{}
-	for _, suspect := range suspects {
-		dir, docs := suspect.dir, suspect.docs
-		if info, err := os.Stat(filepath.Join(s.origin.Folder, dir)); err != nil || !info.IsDir() {
-			continue // it was removed or renamed
-		}
-		// If the folder was renamed, the same names alone must not give its added metadata to other texts.
-		another := suspect.movedAway && !s.hasUnchanged(s.filesOf(docs)) &&
-			slices.ContainsFunc(docs, func(doc *storedDocument) bool { return doc.added != nil })
-		if !another && s.isSameFolder(dir, docs, renamed) {
-			continue
-		}
-		if renamed == nil {
-			if renamed, err = s.findRenamed(ctx); err != nil {
-				return nil, err
-			}
-			if !another && s.isSameFolder(dir, docs, renamed) {
-				continue
-			}
-		}
-		// If the inode says that this is another folder, its files are no new versions of those with the same names.
-		// One with the same content keeps its document, or its text would be there twice.
-		known, same := s.compareInodes(docs)
-		all := dir == "." && known && !same
-		suspect.docs = slices.DeleteFunc(docs, func(doc *storedDocument) bool {
-			return counted[doc] || renamed[doc] != "" ||
-				!s.isGone(doc) && (!all || slices.Contains(s.hashes(s.files[doc.File]), doc.Hash))
-		})
-		for _, doc := range suspect.docs {
-			counted[doc] = true
-		}
-		if suspect.empty = len(s.filesIn(dir)) == 0; len(suspect.docs) > 0 {
-			confirmed = append(confirmed, suspect)
-		}
-	}
-	return confirmed, nil
-}
-
-func (s *folderSync) hold(suspect suspect) {
-	dir, docs, empty := suspect.dir, suspect.docs, suspect.empty
-	name := filepath.Join(s.origin.Folder, dir)
+// filter returns a new slice with the documents for which a condition holds.
+func filter(docs []*storedDocument, is func(*storedDocument) bool) (found []*storedDocument) {
 	for _, doc := range docs {
-		s.setAside(doc)
-		// The files that are there now will have documents, which would make the next run take it for the same folder.
-		if doc.holdFor = doc.Held; !empty {
-			doc.holdFor = dir
+		if is(doc) {
+			found = append(found, doc)
 		}
 	}
-	if empty {
-		s.keep(len(docs), emptyReason(name, len(docs)))
-	} else {
-		s.keep(len(docs), fmt.Sprintf("%s seems to be another folder now; in case the earlier one has moved, "+
-			"its %d documents stay", name, len(docs)))
-	}
-}
-
-func emptyReason(name string, documents int) string {
-	return fmt.Sprintf("%s is empty; in case it is only not mounted, its %d documents stay", name, documents)
-}
-
-// suspect is a folder or subfolder that has lost the files of documents, with all documents that it had.
-type suspect struct {
-	dir       string // below the folder; "." for itself
-	docs      []*storedDocument
-	wasHeld   bool // an earlier run has held docs back because of dir
-	movedAway bool // see isBeside
-	empty     bool // set by confirm
-}
-
-// suspects returns the folders to examine, each before its subfolders.
-func (s *folderSync) suspects() (found []suspect) {
-	type key struct {
-		folderGroup
-		dir string
-	}
-	docs, gone := map[key][]*storedDocument{}, map[key]int{}
-	for _, doc := range s.own {
-		group := folderGroup{held: doc.Held}
-		for dir := range parents(doc.File) {
-			if dir == "." && doc.moved && len(s.files) > 0 { // it may have taken the path of another imported folder
-				group.place = doc.place
-			}
-			k := key{group, dir}
-			if docs[k] = append(docs[k], doc); s.isGone(doc) {
-				gone[k]++
-			}
-			if dir == group.held { // in the folders above, it counts like any other
-				group.held = ""
-			}
-		}
-	}
-	many := s.count(s.isGone)+s.count(s.isEmptied) > maxVanished
-	for k := range docs {
-		one := suspect{dir: k.dir, docs: docs[k], wasHeld: k.held == k.dir, movedAway: k.dir == "." && s.isBeside(docs[k])}
-		if many && gone[k] > 0 || one.wasHeld || one.movedAway {
-			found = append(found, one)
-		}
-	}
-	slices.SortFunc(found, func(a, b suspect) int { return strings.Compare(prefixOf(a.dir), prefixOf(b.dir)) })
 	return found
-}
-
-// isBeside reports whether the inodes show that the documents' folder isn't this one, but lies beside it under another
-// name. Their files aren't gone then, however few they are.
-func (s *folderSync) isBeside(docs []*storedDocument) bool {
-	if known, same := s.compareInodes(docs); !known || same {
-		return false
-	}
-	inodes := map[string]bool{}
-	for _, doc := range docs {
-		inodes[doc.inode()] = doc.inode() != ""
-	}
-	parent := filepath.Dir(s.origin.Folder)
-	entries, _ := os.ReadDir(parent) // if it can't be read, the files decide
-	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
-		return entry.IsDir() && inodes[inodeOf(filepath.Join(parent, entry.Name()))]
-	})
-}
-
-// parents yields the folders that a file is in, up to ".".
-func parents(file string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for dir := path.Dir(file); yield(dir) && dir != path.Dir(dir); {
-			dir = path.Dir(dir)
-		}
-	}
-}
-
-// prefixOf returns how the paths of the files in a folder begin.
-func prefixOf(dir string) string {
-	if dir == "." {
-		return ""
-	}
-	return dir + "/"
-}
-
-// filesIn returns the names of the files below a folder.
-func (s *folderSync) filesIn(dir string) []string {
-	begin, _ := slices.BinarySearch(s.names, prefixOf(dir))
-	end := begin
-	for end < len(s.names) && strings.HasPrefix(s.names[end], prefixOf(dir)) {
-		end++
-	}
-	return s.names[begin:end]
-}
-
-// isSameFolder reports whether a folder or subfolder is the one that docs came from, and isn't empty.
-func (s *folderSync) isSameFolder(dir string, docs []*storedDocument, renamed map[*storedDocument]string) bool {
-	here := s.filesIn(dir)
-	if len(here) == 0 {
-		return false
-	}
-	known, same := false, false
-	if dir == "." {
-		if known, same = s.compareInodes(docs); same {
-			return true
-		}
-	}
-	had, found := s.filesOf(docs), map[string]bool{}
-	for _, doc := range docs {
-		if file := renamed[doc]; file != "" && strings.HasPrefix(file, prefixOf(dir)) {
-			found[doc.File] = true
-		}
-	}
-	if !known && (len(found) > 0 || s.hasUnchanged(had)) {
-		return true
-	}
-	names := map[string]int{} // the files of a renamed subfolder keep their names, even if they were edited
-	for _, file := range here {
-		names[path.Base(file)]++
-	}
-	n := len(found)
-	for file := range had {
-		if base := path.Base(file); !found[file] && names[base] > 0 {
-			names[base]--
-			n++
-		}
-	}
-	return sameShare*n >= len(had)
-}
-
-// findRenamed reads the new files, and returns in which of them the documents of files that are gone are now.
-func (s *folderSync) findRenamed(ctx context.Context) (map[*storedDocument]string, error) {
-	o := s.options
-	o.Previous = onlyNewFiles{s}
-	source, err := importer.Open(s.origin.Folder, o)
-	if err != nil {
-		return nil, err
-	}
-	renames, renamed := s.newRenames(), map[*storedDocument]string{}
-	for item := range source.Items {
-		if item.Err != nil {
-			continue
-		}
-		// A table that is saved under a new name has the ids of its rows, whatever their texts are now.
-		key, _ := s.keys(&item)
-		doc := s.own[key]
-		if doc == nil || !s.isGone(doc) || path.Dir(doc.File) != path.Dir(item.File) {
-			if doc, err = renames.former(ctx, &item); err != nil {
-				return nil, err
-			}
-		}
-		if doc != nil {
-			renamed[doc] = item.File
-		}
-		if ctx.Err() != nil {
-			return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
-		}
-	}
-	return renamed, nil
-}
-
-// onlyNewFiles is an importer.Previous that skips the files which have documents.
-type onlyNewFiles struct{ *folderSync }
-
-func (p onlyNewFiles) Unchanged(file string, _ func() string) ([]string, bool) {
-	return nil, len(p.byFile[file]) > 0
 }

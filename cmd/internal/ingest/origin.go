@@ -42,11 +42,12 @@ type origin struct {
 	// Lines has the line of the file at which each snippet begins, for showing hits: "1,14,30". It is a text because
 	// indented JSON would take a line for each element of an array.
 	Lines string `json:"lines,omitempty"`
-	// Inode tells the folder from another one at its path: see inodeOf. Earlier releases didn't write it.
+	// Inode identifies the folder that is known to have had the file: see inodeOf. Earlier releases didn't write it.
 	Inode *string `json:"inode,omitempty"`
 	// Fields has a hash of the name of each metadata field that came from the file.
 	Fields string `json:"fields,omitempty"`
-	// Held is the subfolder, or "." for Folder, that was found to be another one than the document came from.
+	// Held marks a document that stays held back until its file is back. It is heldForOtherFolder,
+	// heldForIncompleteCopy, or the subfolder that was replaced.
 	Held string `json:"held,omitempty"`
 }
 

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -55,7 +54,7 @@ func (s *folderSync) keep(documents int, why string) {
 // deleteStale deletes the documents that the folder no longer has. Call it after all changes have been written, so that
 // a renamed file is never missing.
 func (s *folderSync) deleteStale(ctx context.Context, r *importRun) error {
-	stale := s.stale(r.source.PassedOver)
+	stale := s.stale(r)
 	if !s.force {
 		if err := s.findReplacements(ctx, stale); err != nil {
 			return err
@@ -105,28 +104,46 @@ func (doc *storedDocument) whyWaiting() string {
 }
 
 // stale returns the documents whose files or rows are gone, sorted by key.
-func (s *folderSync) stale(passedOver map[string]int) (docs []*storedDocument) {
+func (s *folderSync) stale(r *importRun) (docs []*storedDocument) {
 	for _, doc := range s.sorted() {
 		if doc.wanted {
 			continue
 		}
+		// A subfolder that can't be read fails under its own name.
 		if s.failed[doc.File] || slices.ContainsFunc(slices.Collect(parents(doc.File)), s.hasFailed) {
 			s.notes["the document stays, because its file can't be read in full"]++
-		} else if !s.force && !s.read[doc.File] && doc.successor == "" && s.isSkipped(doc, passedOver) {
-			s.keep(1, "documents stay whose files may exist, but are ignored, passed over or behind a link")
-		} else if !s.force && doc.added != nil && !doc.followed && s.isSecondCopy(doc) {
-			s.keep(1, `second copies, whose ids have a suffix after "~", stay because metadata was added to them`)
-		} else if s.manyEmptied && doc.successor == "" && s.isEmptied(doc) {
-			s.keep(1, doc.File+" is empty; in case it wasn't written in full, its documents stay")
+		} else if why := s.whyHeldBack(doc, r.source.PassedOver); why != "" {
+			r.report.failedFiles[doc.File] = true // so that --watch reads it again
+			s.keep(1, why)
 		} else {
 			docs = append(docs, doc)
 		}
 	}
+	// The listing may have had files, but none has given an item.
 	if !s.force && len(s.read) == 0 && len(docs) > maxVanished {
-		s.keep(len(docs), emptyReason(s.origin.Folder, len(docs)))
+		s.keep(len(docs), fmt.Sprintf(emptyReason, s.origin.Folder, len(docs)))
 		return nil
 	}
 	return docs
+}
+
+// whyHeldBack returns why a document stays although no file has given it, or "".
+func (s *folderSync) whyHeldBack(doc *storedDocument, passedOver map[string]int) string {
+	switch {
+	case s.force:
+		return ""
+	case doc.added != nil && !doc.followed && s.isSecondCopy(doc):
+		return `second copies, whose ids have a suffix after "~", stay because metadata was added to them`
+	case doc.successor != "":
+		return "" // another document has its text
+	case !s.read[doc.File] && s.isSkipped(doc, passedOver):
+		return "documents stay whose files may exist, but are ignored, passed over or behind a link"
+	case s.manyEmptied && s.isEmptied(doc):
+		return doc.File + " is empty; in case it wasn't written in full, its documents stay"
+	case s.incomplete && !s.isGone(doc) && !s.wasSeenHere(doc):
+		return "documents stay whose files have become shorter, and may not have been copied in full"
+	}
+	return ""
 }
 
 func (s *folderSync) hasFailed(file string) bool { return s.failed[file] }
@@ -140,25 +157,19 @@ func (s *folderSync) isSecondCopy(doc *storedDocument) bool {
 
 // isSkipped reports whether the file of a document has given no items, although it is not known to be gone or empty.
 func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) bool {
-	name := filepath.Join(s.origin.Folder, doc.File)
-	info, err := os.Lstat(name)
-	if !s.isGone(doc) { // if it has vanished since the listing, the next run decides whether a drive has
-		if errors.Is(err, fs.ErrNotExist) || passedOver[extensionOf(doc.File)] > 0 {
-			return true
-		}
-		// A file that is one text gives no item if it is blank, or if it is generated code. A table may have no rows.
-		return s.options.Hash(s.files[doc.File]) != "" && strings.TrimSpace(s.head(doc.File)) != ""
+	if s.isGone(doc) {
+		return s.mayExist(doc.File)
 	}
-	if err == nil {
-		return !info.IsDir()
+	_, err := os.Lstat(filepath.Join(s.origin.Folder, doc.File))
+	if errors.Is(err, fs.ErrNotExist) {
+		return true // it has vanished since the listing, and the next run decides whether a drive has
 	}
-	for dir := range parents(doc.File) {
-		info, err := os.Lstat(filepath.Join(s.origin.Folder, dir))
-		if dir != "." && err == nil && info.Mode()&fs.ModeSymlink != 0 {
-			return true
-		}
+	if passedOver[extensionOf(doc.File)] > 0 {
+		return true // this run doesn't read its format, such as YAML without --config-files
 	}
-	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
+	// A file that is one text gives no item if it is blank, or if it is generated code. A table may have no rows.
+	isOneText := s.options.Hash(s.files[doc.File]) != ""
+	return isOneText && strings.TrimSpace(s.head(doc.File)) != ""
 }
 
 // findReplacements sets waitsFor of the stale documents that a file replaces which is not stored in full. A file that

@@ -37,7 +37,8 @@ type folderSync struct {
 	byFile    map[string][]*storedDocument // of own
 	patched   map[string]bool              // the files of own with added metadata
 	renames   *renames
-	versions  map[string]*version // by the key that their ids have without a suffix; nil before the first change
+	renamed   map[*storedDocument]string // the new files of documents; nil until findRenamed has looked for them
+	versions  map[string]*version        // by the key that their ids have without a suffix; nil before the first change
 
 	read         map[string]bool       // files that have given an item
 	failed       map[string]bool       // files that could not be read in full; their documents stay
@@ -45,6 +46,7 @@ type folderSync struct {
 	groups       map[string]string     // a union-find forest of files: see groupOf
 	refusedBytes int64                 // above maxHeldBytes, refused no longer has the texts
 	heldBack     int                   // documents that only force deletes
+	incomplete   bool                  // documents are held back because the folder may be an incomplete copy, or another folder
 	manyEmptied  bool                  // empty files and folders have more than maxVanished documents together
 	notes        map[string]int
 
@@ -142,7 +144,10 @@ func (s *folderSync) Unchanged(file string, hash func() string) (keys []string, 
 	if len(docs) == 0 || slices.ContainsFunc(docs, func(doc *storedDocument) bool { return !doc.complete }) {
 		return nil, false
 	}
-	if !s.untouched[file] && (len(docs) > 1 || docs[0].Hash != hash()) {
+	// The previous run of a watch hasn't compared the file with documents that were held back, or another folder's.
+	isNewHere := func(doc *storedDocument) bool { return wasHeld(doc) || doc.moved }
+	untouched := s.untouched[file] && !slices.ContainsFunc(docs, isNewHere)
+	if !untouched && (len(docs) > 1 || docs[0].Hash != hash()) {
 		return nil, false
 	}
 	for _, doc := range docs {

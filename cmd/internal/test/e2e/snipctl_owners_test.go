@@ -134,6 +134,7 @@ func ownersQuotaAndExport(s shell) {
 }
 
 func ownersSync(s shell) {
+	needInodes(s.t)
 	f := &syncedFolder{s.t, s.base, "synced", s.t.TempDir()}
 	f.write("a.md", "A", "b.md", "B")
 	f.run("2 0 0 0", "--sync", "--owner", "agent/a1", "--ids", "per_owner")

@@ -78,7 +78,7 @@ func onDrive(f *randomFile) bool { return strings.HasPrefix(f.name, "mnt/") }
 func (r *randomFolder) change() string {
 	var present []*randomFile
 	wantDrive := !r.unmounted && r.random.IntN(4) == 0
-	for _, f := range r.files[1:] { // the first stays as it is, for file systems whose inodes don't identify a folder
+	for _, f := range r.files[1:] { // the first stays as it is, and identifies a copy of the folder
 		if !f.deleted && onDrive(f) == wantDrive {
 			present = append(present, f)
 		}
@@ -158,6 +158,54 @@ func (r *randomFolder) relocate() {
 	_ = old.command(asOwner...).Run() // it may hold documents back
 }
 
+// copyInSteps plays a second machine, to which the folder is copied in random order and which synchronises meanwhile.
+// Then either the copy is completed and used from now on, or the original is.
+func (r *randomFolder) copyInSteps() {
+	var files []*randomFile
+	for _, f := range r.files {
+		if !f.deleted {
+			files = append(files, f)
+		}
+	}
+	rest := files[1:] // the first identifies the folder at another path
+	r.random.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
+	// At first, more than a third have arrived, and more than a third are missing.
+	arrived := len(files)*2/5 + r.random.IntN(len(files)/5)
+	hasArrived := func(name string) bool {
+		return slices.ContainsFunc(files[:arrived], func(f *randomFile) bool { return f.name == name })
+	}
+	name := filepath.Base(r.dir)
+	if r.random.IntN(2) == 0 {
+		name = r.newName()
+	}
+	copied := r.copyTo(name, hasArrived)
+	before := textOfDocuments(r.documents()...)
+	for range 1 + r.random.IntN(3) {
+		if last := files[arrived]; r.random.IntN(2) == 0 { // it is created, and not yet written
+			copied.create(last.name, nil)
+		}
+		r.t.Logf("%d of %d files are copied to %s", arrived, len(files), name)
+		if out, err := copied.command(asOwner...).CombinedOutput(); err == nil {
+			r.t.Fatalf("the sync of an incomplete copy has succeeded:\n%s", out)
+		}
+		if after := textOfDocuments(r.documents()...); after != before {
+			r.t.Fatalf("the collection had\n%s\nand has\n%s", before, after)
+		}
+		arrived += r.random.IntN(len(files) - arrived)
+		copied.receive(hasArrived)
+	}
+	if r.random.IntN(2) == 0 {
+		r.comeBack(copied)
+	} else {
+		copied.receive(everything)
+		copied.write(elsewhere, "")
+		r.syncedFolder = copied
+	}
+	if !r.sync() {
+		r.t.Fatal("the sync of the complete folder has failed")
+	}
+}
+
 // isInDoubt reports whether a sync can't know that the file from which f was stored is gone.
 func (r *randomFolder) isInDoubt(f *randomFile) bool {
 	dir := path.Dir(f.storedAs)
@@ -222,6 +270,7 @@ func (r *randomFolder) sync() (complete bool) {
 }
 
 func TestSyncOfRandomChanges(t *testing.T) {
+	needInodes(t)
 	first, err := strconv.ParseUint(cmp.Or(os.Getenv("SYNC_SEED"), "0"), 10, 64)
 	if err != nil {
 		t.Fatal("SYNC_SEED: ", err)
@@ -240,7 +289,11 @@ func TestSyncOfRandomChanges(t *testing.T) {
 				r.create(dir)
 			}
 			for range 25 {
-				if r.sync() && r.random.IntN(3) == 0 {
+				complete := r.sync()
+				if complete && !r.limited && !r.unmounted && r.random.IntN(2) == 0 {
+					r.copyInSteps()
+				}
+				if complete && r.random.IntN(3) == 0 {
 					t.Log("move the folder")
 					r.relocate()
 					continue

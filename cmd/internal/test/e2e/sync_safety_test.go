@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -65,7 +67,7 @@ func (f *syncedFolder) receive(arrived func(file string) bool) {
 			return err
 		}
 		content, err := fs.ReadFile(original, name)
-		f.write(name, string(content))
+		f.create(name, content)
 		return err
 	})
 	if err != nil {
@@ -83,6 +85,16 @@ func (f *syncedFolder) comeBack(copied *syncedFolder) {
 func (f *syncedFolder) unmount(dir string) {
 	f.move(dir, "../drive")
 	f.write(dir+"/x", "x", dir+"/x", "")
+}
+
+// create writes a file, which may be empty.
+func (f *syncedFolder) create(name string, content []byte) {
+	f.t.Helper()
+	name = filepath.Join(f.dir, name)
+	_ = os.MkdirAll(filepath.Dir(name), 0o700) // WriteFile reports a failure
+	if err := os.WriteFile(name, content, 0o600); err != nil {
+		f.t.Fatal(err)
+	}
 }
 
 func (f *syncedFolder) truncate(name string) {
@@ -159,10 +171,13 @@ func (f *syncedFolder) asReleased() {
 		`{"metadata":{"_import":{"inode":null,"fields":null}}}`)
 }
 
-// needInodes skips the rest of a test, unless the inode that a sync has stored identifies the folder.
-func (f *syncedFolder) needInodes() {
-	if strings.Contains(string(f.documents()[0].Metadata), `"inode":""`) {
-		f.t.Skip("this file system's inodes don't identify a folder")
+// needInodes skips a test unless the file system records when a folder was created. Without that, a sync takes every
+// folder for a copy, and holds more back.
+func needInodes(t *testing.T) {
+	var info unix.Statx_t
+	err := unix.Statx(unix.AT_FDCWD, t.TempDir(), 0, unix.STATX_BTIME, &info)
+	if err != nil || info.Mask&unix.STATX_BTIME == 0 {
+		t.Skip("this file system's inodes don't identify a folder")
 	}
 }
 
@@ -198,6 +213,7 @@ var asOwner = []string{"--sync", "--owner", "user/u1"}
 const unreadableEnd = "\x00\x01"
 
 func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
+	needInodes(t)
 	base, stop := nodetest.StartIn(t, t.TempDir())
 	defer stop()
 	count := 0
@@ -271,8 +287,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.quota(`"bytes":%d`, f.usage().Bytes)
 		f = f.moveTo("a-longer-path")
 		f.write("mnt/0.md", "0")
-		wantText(f.t, f.run("1 30 0 0", asOwner...), "new path is not recorded")
-		f.needInodes() // too few files are left to identify the folder
+		wantText(f.t, f.run("1 30 0 0", asOwner...), "is not recorded in all documents")
 		f.unmount("mnt")
 		f.run("0 1 0 0", asOwner...)
 	})
@@ -296,7 +311,6 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.notes("%d.md", 3)
 		f.write("new.md", "Written since")
 		f.run("1 3 0 0", "--sync")
-		f.needInodes()
 		backup.run("0 3 0 0", "--sync")
 		f.has("Written since", 1)
 	})
@@ -304,7 +318,6 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	run("a copy takes the folder's path, and loses most files", func(f *syncedFolder) {
 		f.notes("%d.md", 30)
 		f.run("30 0 0 0", "--sync")
-		f.needInodes()
 		f.moveTo("backup")
 		f.notes("%d.md", 3)
 		wantText(f.t, f.run("0 3 0 0", "--sync"), "27 documents are held back")
@@ -398,7 +411,6 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		run("a small folder is renamed, and a new one has "+name, func(f *syncedFolder) {
 			f.notes("%d.md", 3)
 			f.run("3 0 0 0", "--sync")
-			f.needInodes()
 			f.patch("1.md", `{"tag":1}`)
 			archive := f.moveTo("archive")
 			for i := range 3 {
@@ -505,13 +517,14 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	run("added metadata follows a renamed file that an earlier release has read differently", func(f *syncedFolder) {
 		const page = "<p>10<sup>6</sup></p>"
 		f.write("a.html", page, "t.csv", "text,town\npays late,Leeds\n")
-		f.run("2 0 0 0", "--sync")
+		f.notes("unchanged/%d.md", 4) // so that the folder, which has no inode on record, lacks few of its files
+		f.run("6 0 0 0", "--sync")
 		files, err := importer.List(f.dir, importer.Options{})
 		if err != nil {
 			f.t.Fatal(err)
 		}
 		hashes := (&importer.Options{Target: importer.DefaultTarget, Encoding: importer.DefaultEncoding}).Hashes(files[0])
-		for i, doc := range f.documents() {
+		for i, doc := range f.documents()[:2] {
 			nodetest.Request(f.t, "PUT", f.url()+"/docs/"+doc.ID,
 				fmt.Sprintf(`{"content":%q,"metadata":%s}`, []string{"106", "pays late"}[i], doc.Metadata))
 			f.patch(doc.ID, fmt.Sprintf(`{"tag":%d,"_import":{"hash":%q}}`, i, []string{hashes[1], "other"}[i]))
@@ -519,7 +532,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.asReleased()
 		f.move("a.html", "b.html")
 		f.move("t.csv", "u.csv")
-		f.run("2 0 2 0", "--sync")
+		f.run("2 4 2 0", "--sync")
 		f.wantField("tag", "b.html=0 u.csv:1=1")
 	})
 

@@ -91,6 +91,7 @@ func (f *syncedFolder) want(texts string) {
 }
 
 func TestSyncOfAFolder(t *testing.T) {
+	needInodes(t)
 	model := newModelServer(t)
 	base, stop := runningWith(t, model.config("words"), t.TempDir(), &lockedBuffer{})
 	defer stop()
@@ -248,6 +249,7 @@ func TestSyncOfAFolder(t *testing.T) {
 
 func TestSyncWithShardsAndAnOwnersToken(t *testing.T) {
 	skipIfShort(t)
+	needInodes(t)
 	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Nodes: 1, TLS: true})
 	c.AddShard("b", 1)
