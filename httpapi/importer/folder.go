@@ -28,6 +28,7 @@ func List(dir string, o Options) ([]File, error) { return listFolder(dir, &o, ma
 
 // listFolder returns the files below dir, sorted by path, and counts those that it skips. The result is not nil.
 func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, error) {
+	// WalkDir follows no link, not even the one that it starts at, and ignoreRules needs absolute paths.
 	dir, err := filepath.EvalSymlinks(dir)
 	if err == nil {
 		dir, err = filepath.Abs(dir)
@@ -48,6 +49,7 @@ func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, erro
 			}
 			return nil
 		}
+		// The folder that the user has named is read even if it is hidden, ignored or in SkipFolders.
 		switch {
 		case name == dir && err != nil:
 			return err
@@ -63,14 +65,15 @@ func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, erro
 			}
 		case !entry.Type().IsRegular() && err == nil:
 			return skip("links and special files")
-		default: // a folder that can't be read gets the error of a file
+		default: // a file, or a subfolder that can't be read, which is listed so that reading it reports the error
 			rel, err := filepath.Rel(dir, name)
 			if err != nil {
 				return err
 			}
 			file := File{Path: validName(filepath.ToSlash(rel)), local: name}
 			if info, err := entry.Info(); err == nil {
-				file.Size, file.Modified = info.Size(), info.ModTime()
+				file.Size = info.Size()
+				file.Modified = info.ModTime()
 			}
 			found = append(found, file)
 		}
@@ -98,13 +101,14 @@ const version = 1
 
 // skipUnchanged sets the hash of the current file, and reports whether the file needn't be read.
 func (f *files) skipUnchanged(local string) bool {
-	hash := func() string {
+	hash := func() string { // only a file that is one document has a hash
 		if k := kindOfName(f.file); f.hash == "" && k != nil && k.whole {
 			f.hash = f.hashFile(local, k.version)
 		}
 		return f.hash
 	}
 	if f.Previous != nil {
+		// The ids of a skipped file count as seen, so that a later file with the same ids doesn't replace them.
 		if keys, ok := f.Previous.Unchanged(f.file, hash); ok {
 			f.inputs++
 			for _, key := range keys {
@@ -170,5 +174,6 @@ func (f *files) reserved(id, qualified string) bool {
 	_, exists := slices.BinarySearchFunc(f.folder, holder, func(a File, path string) int {
 		return strings.Compare(a.Path, path)
 	})
-	return exists && holder > f.file || f.Previous.FileOf(qualified) == f.file
+	isYetToBeRead := exists && holder > f.file
+	return isYetToBeRead || f.Previous.FileOf(qualified) == f.file
 }

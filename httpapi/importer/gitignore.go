@@ -26,13 +26,14 @@ func rulesAbove(dir string) ignoreRules {
 	rules := ignoreRules{}
 	for at := dir; ; at = filepath.Dir(at) {
 		_, err := os.Lstat(filepath.Join(at, ".git"))
-		if err == nil {
+		isTop := err == nil
+		if isTop { // it is read first, because the last rule decides, and .gitignore takes precedence
 			rules.read(at, ".git/info/exclude")
 		}
-		if at != dir {
+		if at != dir { // the walk reads the folder's own file
 			rules.read(at, ".gitignore")
 		}
-		if err == nil {
+		if isTop {
 			return rules
 		}
 		if at == filepath.Dir(at) {
@@ -62,13 +63,14 @@ func (r ignoreRules) read(dir, name string) {
 	}
 }
 
-// literalBraces escapes what only doublestar gives a meaning to.
+// literalBraces escapes braces, which are alternatives for doublestar, but plain characters for git.
 var literalBraces = strings.NewReplacer(`\\`, `\\`, `\{`, `\{`, `\}`, `\}`, "{", `\{`, "}", `\}`)
 
+// parseIgnoreRule returns false for an empty line, a comment, and a pattern that is not valid.
 func parseIgnoreRule(line string) (rule ignoreRule, ok bool) {
 	trimmed := strings.TrimRight(line, " ")
 	if strings.HasSuffix(trimmed, `\`) && trimmed != line {
-		trimmed += " "
+		trimmed += " " // a backslash keeps the space after it
 	}
 	if trimmed == "" || trimmed[0] == '#' {
 		return rule, false
@@ -97,7 +99,8 @@ func (r ignoreRules) match(name string, isFolder bool) bool {
 			if rule.anchored {
 				subject = below
 			}
-			if (isFolder || !rule.foldersOnly) && doublestar.MatchUnvalidated(rule.pattern, subject) {
+			applies := isFolder || !rule.foldersOnly
+			if applies && doublestar.MatchUnvalidated(rule.pattern, subject) {
 				return !rule.negated
 			}
 		}

@@ -23,56 +23,25 @@ import (
 // This file decides which stored documents are the folder's: folders move, others take their place, and drives are
 // not always mounted.
 
-// load reads which documents came from the folder.
+// load reads which documents came from the folder, and sets s.own.
 func (s *folderSync) load(ctx context.Context) error {
-	var all []*storedDocument
-	newest := map[string]*storedDocument{} // by source, of the documents without origin.Inode
-	query := client.ListQuery{Limit: snippet.MaxPage}
-	query.Match = `{"` + originField + `.source":{"$exists":true}}`
-	err := s.list(ctx, query, func(doc *wire.Document) {
-		o := originOf(doc)
-		if o.Source == "" || o.Prefix != s.origin.Prefix {
-			return
-		}
-		// Either import may have left it to its token to name the owner.
-		if o.Owner != s.origin.Owner && (o.NamedOwner || o.Owner != "" && s.origin.Owner != "" ||
-			display.Owner(doc.Owner) != cmp.Or(o.Owner, s.origin.Owner)) {
-			return
-		}
-		// Tokens for different owners import a folder without --owner, each into a copy of its own.
-		if s.options.IDsPerOwner && !o.NamedOwner && !remote.SameOwner(doc.Owner, s.options.Owner) {
-			return
-		}
-		stored := &storedDocument{
-			origin: o, key: s.key(doc), owner: doc.Owner, place: o.Folder, updated: doc.UpdatedAt.Time,
-			complete: o.Snippets == doc.SnippetCount, added: o.addedFields(doc.Metadata),
-		}
-		all = append(all, stored)
-		if last := newest[o.Source]; o.Inode == nil && (last == nil || stored.updated.After(last.updated)) {
-			newest[o.Source] = stored
-		}
-	})
+	all, err := s.listImported(ctx)
 	if err != nil {
-		return fmt.Errorf("list the documents of earlier imports: %w", err)
+		return err
 	}
-	hasOwner := func(doc *storedDocument) bool { return doc.Owner != "" }
-	if s.origin.Owner == "" && slices.ContainsFunc(all, hasOwner) {
+	// A sync without --owner has an owner's documents only if its token is that owner's. readQuota finds that out.
+	hasOwnerFlag := func(doc *storedDocument) bool { return doc.Owner != "" }
+	if s.origin.Owner == "" && slices.ContainsFunc(all, hasOwnerFlag) {
 		if err := s.readQuota(ctx); err != nil {
 			return err
 		}
 		if !s.ownersToken {
-			all = slices.DeleteFunc(all, hasOwner)
+			all = slices.DeleteFunc(all, hasOwnerFlag)
 		}
 	}
 	groups := map[folderGroup][]*storedDocument{}
 	for _, doc := range all {
-		if doc.Inode == nil { // earlier releases recorded a move only in the documents that they wrote afterwards
-			doc.place = newest[doc.Source].Folder
-		}
-		group := folderGroup{place: doc.place}
-		if doc.Held == heldForOtherFolder {
-			group.held = doc.Held
-		}
+		group := folderGroup{place: doc.place, displaced: doc.Held == heldForOtherFolder}
 		groups[group] = append(groups[group], doc)
 	}
 	s.own = map[string]*storedDocument{}
@@ -85,42 +54,91 @@ func (s *folderSync) load(ctx context.Context) error {
 	return nil
 }
 
-// folderGroup is the documents that were in one folder together. Those that were held back are not judged together with
-// the ones that came after them.
-type folderGroup struct{ place, held string }
+// folderGroup identifies the documents that were in one folder together.
+type folderGroup struct {
+	place     string
+	displaced bool // another folder has taken their place, and has documents of its own
+}
+
+// listImported returns the documents that were imported with this prefix and owner, from any folder.
+func (s *folderSync) listImported(ctx context.Context) (all []*storedDocument, err error) {
+	newest := map[string]*storedDocument{} // by source, of the documents without origin.Inode
+	query := client.ListQuery{Limit: snippet.MaxPage}
+	query.Match = `{"` + originField + `.source":{"$exists":true}}`
+	err = s.list(ctx, query, func(doc *wire.Document) {
+		from := originOf(doc)
+		if from.Source == "" || from.Prefix != s.origin.Prefix || !s.isForSameOwner(doc, from) {
+			return
+		}
+		stored := &storedDocument{
+			origin: from, key: s.key(doc), owner: doc.Owner, place: from.Folder, updated: doc.UpdatedAt.Time,
+			complete: from.Snippets == doc.SnippetCount, added: from.addedFields(doc.Metadata),
+		}
+		all = append(all, stored)
+		last := newest[from.Source]
+		isNewest := last == nil || stored.updated.After(last.updated)
+		if from.Inode == nil && isNewest {
+			newest[from.Source] = stored
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list the documents of earlier imports: %w", err)
+	}
+	for _, doc := range all {
+		if doc.Inode == nil { // earlier releases recorded a move only in the documents that they wrote afterwards
+			doc.place = newest[doc.Source].Folder
+		}
+	}
+	return all, nil
+}
+
+// isForSameOwner reports whether the import that wrote a document may have been for the same owner as this one.
+func (s *folderSync) isForSameOwner(doc *wire.Document, from origin) bool {
+	if from.Owner != s.origin.Owner {
+		// One of the two imports may have left it to its token to name the owner. Then the document's owner tells,
+		// unless it is from the file.
+		bothHaveFlag := from.Owner != "" && s.origin.Owner != ""
+		if bothHaveFlag || from.NamedOwner || display.Owner(doc.Owner) != cmp.Or(from.Owner, s.origin.Owner) {
+			return false
+		}
+	}
+	// Tokens for different owners import a folder without --owner, each into a copy of its own.
+	return !s.options.IDsPerOwner || from.NamedOwner || remote.SameOwner(doc.Owner, s.options.Owner)
+}
 
 // cameFromHere returns those documents of the folder at a path that belong to the folder that is imported now: it has
-// that path, or it has moved here. A folder of another machine seems to have moved too, and unrelated folders share
-// names such as README.md. So unless the inode tells, one of the files must also have the same content.
+// that path, or it has moved here. A copy on another machine seems to have moved too.
 func (s *folderSync) cameFromHere(folder string, docs []*storedDocument) []*storedDocument {
 	if folder == s.origin.Folder {
 		return docs
 	}
-	there, err := os.Stat(folder)
-	if here, _ := os.Stat(s.origin.Folder); err == nil && os.SameFile(there, here) {
-		return docs
+	there, thereErr := os.Stat(folder)
+	here, _ := os.Stat(s.origin.Folder) // after an error, SameFile is false
+	if thereErr == nil && os.SameFile(there, here) {
+		return docs // a link or a bind mount gives the folder two paths
 	}
-	moved := docs
-	if slices.ContainsFunc(docs, s.wasSeenHere) {
-		if successor := inodeOf(folder); successor != "" { // a copy may have taken the path, and been synchronised
-			moved = slices.DeleteFunc(slices.Clone(docs), func(doc *storedDocument) bool {
-				return doc.inode() == successor
-			})
-		}
-	} else {
-		had := s.filesOf(docs)
-		if sameShare*s.countListed(had) < len(had) || !s.hasUnchanged(had) {
-			moved = nil
-		} else if isEmptyFolder(folder) && s.countListed(had) < len(had) {
-			moved = nil // it may be a drive that isn't mounted, and has the other files
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			moved = s.leftBehind(folder, docs)
-		}
+	had := s.filesOf(docs)
+	listed := s.countListed(had)
+	var moved []*storedDocument
+	switch {
+	case slices.ContainsFunc(docs, s.wasSeenHere):
+		// The folder was renamed. A copy may have taken its path, and keeps the documents that it has written since.
+		successor := inodeOf(folder)
+		moved = filter(docs, func(doc *storedDocument) bool { return successor == "" || doc.inode() != successor })
+	case sameShare*listed < len(had) || !s.hasUnchanged(had):
+		// It is another folder. Unrelated ones share names such as README.md, so one file must have the same content.
+	case isEmptyFolder(folder) && listed < len(had):
+		// The old path may be a drive that isn't mounted, and has the other files.
+	case errors.Is(thereErr, fs.ErrNotExist):
+		moved = docs
+	default:
+		moved = s.leftBehind(folder, docs)
 	}
 	for _, doc := range moved {
 		doc.moved = true
 	}
-	if len(moved) < len(docs) && err != nil {
+	// If their folder can't be seen, the user may take this one for it, and wonder why they stay.
+	if len(moved) < len(docs) && thereErr != nil {
 		s.notes[fmt.Sprintf("the document stays, because it came from another folder, %q", folder)] += len(docs)
 	}
 	return moved
@@ -133,7 +151,8 @@ func isEmptyFolder(name string) bool {
 
 // leftBehind returns the documents whose files are no longer at a path that exists, if another folder has taken it.
 func (s *folderSync) leftBehind(folder string, docs []*storedDocument) []*storedDocument {
-	had, there := s.filesOf(docs), map[string]bool{}
+	had := s.filesOf(docs)
+	there := map[string]bool{}
 	for file := range had {
 		if _, err := os.Lstat(filepath.Join(folder, file)); !errors.Is(err, fs.ErrNotExist) {
 			there[file] = true
@@ -142,7 +161,7 @@ func (s *folderSync) leftBehind(folder string, docs []*storedDocument) []*stored
 	if sameShare*len(there) >= len(had) {
 		return nil // the folder is still there, and this one is a copy
 	}
-	return slices.DeleteFunc(slices.Clone(docs), func(doc *storedDocument) bool { return there[doc.File] })
+	return filter(docs, func(doc *storedDocument) bool { return !there[doc.File] })
 }
 
 // filesOf returns the files of documents, each with a hash. It leaves out those in skipped folders, which are never
@@ -169,23 +188,27 @@ func (s *folderSync) countListed(had map[string]string) (n int) {
 // hasUnchanged reports whether one of the files is here with its hash. If none of those that are here has a hash as a
 // whole, like tables, their names suffice.
 func (s *folderSync) hasUnchanged(had map[string]string) bool {
-	listed, compared := false, false
+	listed := false
+	compared := false
 	for name, stored := range had {
 		if file, ok := s.files[name]; ok {
 			hashes := s.hashes(file)
 			if slices.Contains(hashes, stored) {
 				return true
 			}
-			listed, compared = true, compared || len(hashes) > 0
+			listed = true
+			compared = compared || len(hashes) > 0
 		}
 	}
 	return listed && !compared
 }
 
-// hashes returns all that an earlier import may have stored as the hash of a file.
+// hashes returns all that an earlier import may have stored as the hash of a file. The hash covers the window, and an
+// import that couldn't read the collection's settings has assumed usualWindow.
 func (s *folderSync) hashes(file importer.File) []string {
 	hashes := s.options.Hashes(file)
-	if assumed := s.options; assumed.Window == 0 {
+	if s.options.Window == 0 {
+		assumed := s.options
 		assumed.Window = usualWindow
 		hashes = append(hashes, assumed.Hashes(file)...)
 	}
@@ -204,7 +227,8 @@ func (s *folderSync) recordPlaces(ctx context.Context) error {
 		for _, key := range slices.Sorted(maps.Keys(docs)) {
 			doc := docs[key]
 			inode := doc.inode()
-			if (inUse || doc.moved) && s.canVouchFor(doc) {
+			wantsInode := inUse || doc.moved // a moved folder patches all its documents anyway
+			if wantsInode && s.canVouchFor(doc) {
 				inode = s.origin.inode()
 			}
 			switch {

@@ -231,7 +231,7 @@ func (s *folderSync) holdBackInSubfolders(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The two kinds are counted apart, so that a drive that is missing for a while doesn't mark other documents for good.
+	// The two kinds are counted apart, so that a drive that is missing for a while doesn't get other documents marked.
 	emptied := s.count(s.isEmptied)
 	replaced := 0
 	for _, sub := range doubtful {
@@ -278,7 +278,8 @@ func (s *folderSync) subfoldersToCheck() (found []subfolder) {
 	many := s.count(s.isGone)+s.count(s.isEmptied) > maxVanished
 	for g := range docs {
 		sub := subfolder{dir: g.dir, docs: docs[g], wasHeld: g.held == g.dir}
-		if sub.wasHeld || many && hasLost[g] {
+		mayBeHeld := many && hasLost[g]
+		if sub.wasHeld || mayBeHeld {
 			found = append(found, sub)
 		}
 	}

@@ -2,5 +2,5 @@
 
 package ingest
 
-// inodeOf returns "", so that folders are recognised by their files alone.
+// inodeOf returns "", so a folder is recognised by its files alone, and can't be told from its copies.
 func inodeOf(string) string { return "" }

@@ -73,21 +73,31 @@ func (s *folderSync) isNumbered(item *importer.Item) bool {
 	return strings.HasPrefix(item.Doc.ID, s.origin.Prefix+item.File+":")
 }
 
-// droppedNote is the note on a document whose added metadata no other one gets.
+// droppedNote is the note on a document whose added metadata is not passed on to any other.
 const droppedNote = "added metadata is dropped, because its text is gone, or was edited and has another name or number"
 
 // keepAdded gives an item the added fields of its former version. stored is the document that it replaces, or nil.
 func (s *folderSync) keepAdded(item *importer.Item, v *version, stored *storedDocument) {
-	if v != nil && v.former != nil {
-		keepFields(&item.Doc, v.former.added)
+	var former *storedDocument
+	if v != nil {
+		former = v.former
 	}
+	if former != nil {
+		keepFields(&item.Doc, former.added)
+	}
+	if stored == nil || stored.added == nil || stored == former {
+		return
+	}
+	// The replaced document has added fields, and had another text.
 	switch {
-	case stored == nil || stored.added == nil || v != nil && v.former == stored:
-	case v == nil || !v.numbered && !stored.followed: // the file was edited, or replaced by another
+	case v == nil: // matchVersions hasn't seen the item, so nothing says that the text has moved
 		keepFields(&item.Doc, stored.added)
-	case !stored.followed:
+	case v.numbered && stored.followed: // the row has another number, and its fields go with it
+	case v.numbered: // the number may be another row's now
 		s.notes[droppedNote]++
-	case !v.numbered:
+	case stored.followed:
 		s.notes["added metadata has moved with its text to the document of another file"]++
+	default: // the file was edited, or replaced by another
+		keepFields(&item.Doc, stored.added)
 	}
 }

@@ -27,7 +27,7 @@ const maxLines = 1000
 type origin struct {
 	// Source is random. It is the same for the documents of one folder, also after the folder has moved.
 	Source string `json:"source"`
-	// Folder is the absolute path that was imported, Prefix and Owner are the flags.
+	// Folder is the absolute path that was imported. Prefix and Owner are the values of --prefix and --owner.
 	Folder string `json:"folder"`
 	Prefix string `json:"prefix,omitempty"`
 	Owner  string `json:"owner,omitempty"`
@@ -37,7 +37,7 @@ type origin struct {
 	File string `json:"file"`
 	// Hash is that of the file if the file is one document, and otherwise that of the document.
 	Hash string `json:"hash"`
-	// Snippets reveals a large document whose import broke off.
+	// Snippets is how many the document should have. It has fewer if it was written in parts, and the import broke off.
 	Snippets int `json:"snippets"`
 	// Lines has the line of the file at which each snippet begins, for showing hits: "1,14,30". It is a text because
 	// indented JSON would take a line for each element of an array.
@@ -58,7 +58,8 @@ func (o *origin) inode() string { return *cmp.Or(o.Inode, new("")) }
 func newOrigin(name, prefix string, owner *wire.Owner) (origin, error) {
 	folder, err := filepath.Abs(name)
 	o := origin{Source: strings.ToLower(rand.Text()[:8]), Folder: strings.ToValidUTF8(folder, "?"), Prefix: prefix}
-	o.Owner, o.Inode = display.Owner(owner), new(inodeOf(folder))
+	o.Owner = display.Owner(owner)
+	o.Inode = new(inodeOf(folder))
 	return o, err
 }
 
@@ -67,7 +68,7 @@ func originOf(doc *wire.Document) origin {
 	var metadata map[string]json.RawMessage
 	var o origin
 	if json.Unmarshal(doc.Metadata, &metadata) != nil || json.Unmarshal(metadata[originField], &o) != nil {
-		o = origin{}
+		o = origin{} // a field of that name but another form may have been decoded in part
 	}
 	// Earlier releases didn't record the fields. If nobody has changed the document, all of them are from the file.
 	if o.Inode == nil && doc.UpdatedAt.Equal(doc.CreatedAt.Time) {
@@ -78,13 +79,16 @@ func originOf(doc *wire.Document) origin {
 
 // of returns the origin of an item.
 func (o origin) of(item *importer.Item) origin {
-	o.File, o.Hash, o.Snippets = item.File, item.Hash, len(item.Doc.Content)+len(item.Doc.Snippets)
-	o.NamedOwner, o.Fields = item.Doc.Owner != nil, hashNames(item.Doc.Metadata)
+	o.File = item.File
+	o.Hash = item.Hash
+	o.Snippets = len(item.Doc.Content) + len(item.Doc.Snippets)
+	o.NamedOwner = item.Doc.Owner != nil
+	o.Fields = hashNames(item.Doc.Metadata)
 	o.Lines = ""
 	if len(item.Lines) <= maxLines {
 		o.Lines = strings.ReplaceAll(strings.Trim(fmt.Sprint(item.Lines), "[]"), " ", ",")
 	}
-	if o.Hash == "" {
+	if o.Hash == "" { // the file may have several documents
 		raw, _ := json.Marshal(item.Doc) // an error comes again when the document is sent
 		sum := sha256.Sum256(raw)
 		o.Hash = hex.EncodeToString(sum[:16])

@@ -88,8 +88,9 @@ func (s *folderSync) deleteStale(ctx context.Context, r *importRun) error {
 		}
 	}
 	for _, doc := range stale {
-		if doc.added != nil && len(doc.waitsFor) == 0 && !doc.followed && s.versions != nil {
-			s.notes[droppedNote]++ // one of the changed documents may be what has become of it
+		losesFields := doc.added != nil && len(doc.waitsFor) == 0 && !doc.followed
+		if losesFields && s.versions != nil { // documents have changed, and one of them may be its new version
+			s.notes[droppedNote]++
 		}
 	}
 	return nil
@@ -184,8 +185,8 @@ func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocume
 			refused[r.key] = file
 		}
 	}
-	var unknown []*storedDocument
-	byName := map[string][]*storedDocument{}
+	var unknown []*storedDocument            // those without a successor
+	byName := map[string][]*storedDocument{} // by namesOf their files, and by their hashes
 	for _, doc := range stale {
 		doc.waitsFor = map[string]bool{}
 		if doc.successor != "" {
@@ -225,7 +226,8 @@ func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocume
 	opaque := map[string]string{} // by extension, a file that may be any vanished one under a new name
 	for _, file := range slices.Sorted(maps.Keys(s.failed)) {
 		head := s.head(file)
-		if (head == "" || !slices.Contains(plainText, extensionOf(file))) && s.mayBeRenamed(file) {
+		canCompare := head != "" && slices.Contains(plainText, extensionOf(file))
+		if !canCompare && s.mayBeRenamed(file) {
 			opaque[extensionOf(file)] = file
 		}
 		docs := similar.in([]string{head})

@@ -18,7 +18,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// lookupBytes and lookupDocuments bound the documents that wait until it is known whether their ids are free.
+// lookupBytes and lookupDocuments bound a batch of items whose ids are looked up together.
 const lookupBytes = 8 << 20
 
 // folderSync is one run of import --sync. It compares the folder with the documents that came from it.
@@ -46,7 +46,7 @@ type folderSync struct {
 	groups       map[string]string     // a union-find forest of files: see groupOf
 	refusedBytes int64                 // above maxHeldBytes, refused no longer has the texts
 	heldBack     int                   // documents that only force deletes
-	incomplete   bool                  // documents are held back because the folder may be an incomplete copy, or another folder
+	incomplete   bool                  // holdBackInCopy has held documents back
 	manyEmptied  bool                  // empty files and folders have more than maxVanished documents together
 	notes        map[string]int
 
@@ -82,7 +82,8 @@ func newFolderSync(c collection, from origin, o importer.Options, files []import
 		notes: map[string]int{},
 	}
 	for _, file := range files {
-		s.files[file.Path], s.names = file, append(s.names, file.Path)
+		s.files[file.Path] = file
+		s.names = append(s.names, file.Path)
 	}
 	return s
 }
@@ -97,11 +98,14 @@ func (s *folderSync) prepare(ctx context.Context, dryRun bool) error {
 			return err
 		}
 	}
+	// Each import without --sync has chosen a new source. The smallest one is the same in every run, and so are the
+	// suffixes of ids, which are made of it.
 	source := ""
 	for _, doc := range s.own {
 		source = min(cmp.Or(source, doc.Source), doc.Source)
 	}
-	s.origin.Source, s.renames = cmp.Or(source, s.origin.Source), s.newRenames()
+	s.origin.Source = cmp.Or(source, s.origin.Source)
+	s.renames = s.newRenames()
 	if dryRun {
 		return nil
 	}
@@ -110,13 +114,17 @@ func (s *folderSync) prepare(ctx context.Context, dryRun bool) error {
 
 // sorted returns s.own in the order of the keys.
 func (s *folderSync) sorted() []*storedDocument {
-	return slices.SortedFunc(maps.Values(s.own), func(a, b *storedDocument) int { return strings.Compare(a.key, b.key) })
+	byKey := func(a, b *storedDocument) int { return strings.Compare(a.key, b.key) }
+	return slices.SortedFunc(maps.Values(s.own), byKey)
 }
 
+// indexFiles derives s.byFile and s.patched from s.own.
 func (s *folderSync) indexFiles() {
-	s.byFile, s.patched = map[string][]*storedDocument{}, map[string]bool{}
+	s.byFile = map[string][]*storedDocument{}
+	s.patched = map[string]bool{}
 	for _, doc := range s.sorted() {
-		if s.byFile[doc.File] = append(s.byFile[doc.File], doc); doc.added != nil {
+		s.byFile[doc.File] = append(s.byFile[doc.File], doc)
+		if doc.added != nil {
 			s.patched[doc.File] = true
 		}
 	}
@@ -147,8 +155,11 @@ func (s *folderSync) Unchanged(file string, hash func() string) (keys []string, 
 	// The previous run of a watch hasn't compared the file with documents that were held back, or another folder's.
 	isNewHere := func(doc *storedDocument) bool { return wasHeld(doc) || doc.moved }
 	untouched := s.untouched[file] && !slices.ContainsFunc(docs, isNewHere)
-	if !untouched && (len(docs) > 1 || docs[0].Hash != hash()) {
-		return nil, false
+	if !untouched {
+		// Only a file that is one document has its hash on record. Others are read, and compared document by document.
+		if len(docs) > 1 || docs[0].Hash != hash() {
+			return nil, false
+		}
 	}
 	for _, doc := range docs {
 		keys = append(keys, doc.key)
@@ -165,7 +176,7 @@ func (s *folderSync) FileOf(key string) string {
 }
 
 // changes gives the items that needn't be written the error importer.ErrUnchanged, and marks the others with their
-// origin.
+// origin. It collects them in batches, so that one request looks up many ids.
 func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item]) iter.Seq[importer.Item] {
 	return func(yield func(importer.Item) bool) {
 		var waiting []importer.Item
@@ -180,7 +191,8 @@ func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item])
 					return false
 				}
 			}
-			waiting, size = waiting[:0], 0
+			waiting = waiting[:0]
+			size = 0
 			return true
 		}
 		for item := range items {
@@ -191,12 +203,15 @@ func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item])
 			waiting = append(waiting, item)
 			if errors.Is(item.Err, importer.ErrUnchanged) {
 				for i, doc := range s.byFile[item.File] {
-					if doc.wanted = true; i > 0 { // the report counts documents
+					doc.wanted = true
+					if i > 0 { // an unchanged file gives one item, but the report counts documents
 						waiting = append(waiting, item)
 					}
 				}
 			}
-			if size += item.Size(); (len(waiting) >= lookupDocuments || size > lookupBytes) && !flush() {
+			size += item.Size()
+			isFull := len(waiting) >= lookupDocuments || size > lookupBytes
+			if isFull && !flush() {
 				return
 			}
 		}
@@ -211,7 +226,8 @@ func (s *folderSync) compareAll(ctx context.Context, items []importer.Item) erro
 		return err
 	}
 	for i := range items {
-		switch item := &items[i]; {
+		item := &items[i]
+		switch {
 		case item.Err == nil:
 			if err := s.compare(ctx, item, others); err != nil {
 				return err
@@ -233,39 +249,36 @@ func (d *storedDocument) hasLines(lines string, doc wire.DocumentInput) bool {
 	return d.Lines == "" && !hasRoomForLines(&doc)
 }
 
-// compare is compareAll for one item.
+// compare is compareAll for one item. others is the result of otherDocuments.
 func (s *folderSync) compare(ctx context.Context, item *importer.Item, others map[string]*wire.Document) error {
 	now := s.origin.of(item)
-	key, other := s.keys(item)
-	plainKey := key
-	var added map[string]json.RawMessage
-	taken := s.held[key] != nil || s.own[other] != nil && s.own[key] == nil
-	if doc := others[key]; doc != nil && !taken {
-		if o := originOf(doc); o.Source != "" { // this run may have written it
-			taken = o.Source != s.origin.Source || o.Folder != s.origin.Folder
-		} else if taken = !isEarlierImport(doc, item, s.origin.Prefix); !taken {
-			added = o.addedFields(doc.Metadata)
-		}
-	}
+	plainKey, suffixedKey := s.keys(item)
+	key := plainKey
+	taken, added := s.isTaken(item, others[plainKey])
 	if taken {
-		item.Doc.ID, key = s.otherID(item.Doc.ID), other
+		item.Doc.ID = s.otherID(item.Doc.ID)
+		key = suffixedKey
 		s.notes[`the id ends with "~`+s.origin.Source+`", because a document from elsewhere has it`]++
 	}
 	stored := s.own[key]
-	if stored != nil && !stored.wanted && stored.complete && stored.File == now.File && stored.Hash == now.Hash &&
-		stored.hasLines(now.Lines, item.Doc) {
-		stored.wanted, item.Err = true, importer.ErrUnchanged
+	if stored != nil && stored.isUpToDate(now, item.Doc) {
+		stored.wanted = true
+		item.Err = importer.ErrUnchanged
 		return nil
 	}
-	if s.versions == nil {
+	if s.versions == nil { // this is the first change, so all stored texts are still as they were
 		if err := s.matchVersions(ctx); err != nil {
 			return err
 		}
 	}
-	if stored == nil || textSourceOf(item.Doc.Metadata).Path == item.File { // it may have taken another's name
-		if former, err := s.renames.former(ctx, item); err != nil {
+	// A new document may be a renamed one. So may a whole file that has a document: it can take another file's name.
+	isWholeFile := textSourceOf(item.Doc.Metadata).Path == item.File
+	if stored == nil || isWholeFile {
+		former, err := s.renames.former(ctx, item)
+		if err != nil {
 			return err
-		} else if former != nil && former != stored {
+		}
+		if former != nil && former != stored {
 			former.successor = key
 		}
 	}
@@ -278,6 +291,38 @@ func (s *folderSync) compare(ctx context.Context, item *importer.Item, others ma
 	return nil
 }
 
+// isTaken reports whether an item needs a suffix, because its id is not the folder's to use. holder is the document
+// outside s.own that has the id, or nil. If the item may replace that, added has the fields to keep.
+func (s *folderSync) isTaken(
+	item *importer.Item, holder *wire.Document,
+) (taken bool, added map[string]json.RawMessage) {
+	key, suffixedKey := s.keys(item)
+	hasSuffix := s.own[suffixedKey] != nil && s.own[key] == nil // it keeps that id, even if the plain one is free again
+	if hasSuffix || s.held[key] != nil {
+		return true, nil
+	}
+	if holder == nil {
+		return false, nil
+	}
+	from := originOf(holder)
+	if from.Source != "" { // it is another folder's, unless this run has written it
+		return from.Source != s.origin.Source || from.Folder != s.origin.Folder, nil
+	}
+	if isEarlierImport(holder, item, s.origin.Prefix) {
+		return false, from.addedFields(holder.Metadata)
+	}
+	return true, nil
+}
+
+// isUpToDate reports whether writing doc with the origin now would change nothing.
+func (d *storedDocument) isUpToDate(now origin, doc wire.DocumentInput) bool {
+	if d.wanted {
+		return false // an earlier item of this run has the same id, and may have replaced it
+	}
+	isSame := d.File == now.File && d.Hash == now.Hash
+	return isSame && d.complete && d.hasLines(now.Lines, doc)
+}
+
 // otherID returns the id for a document whose own id is taken.
 func (s *folderSync) otherID(id string) string { return importer.FitID(id + "~" + s.origin.Source) }
 
@@ -287,8 +332,9 @@ func (s *folderSync) otherDocuments(ctx context.Context, items []importer.Item) 
 	for i := range items {
 		item := &items[i]
 		key, other := s.keys(item)
-		if item.Err == nil && s.own[key] == nil && s.own[other] == nil &&
-			snippet.ValidateID("", item.Doc.ID) == nil && snippet.ValidateDocumentKey("", key) == nil {
+		isNew := item.Err == nil && s.own[key] == nil && s.own[other] == nil
+		// An invalid id would make the whole lookup fail. The write reports it for its own document.
+		if isNew && snippet.ValidateID("", item.Doc.ID) == nil && snippet.ValidateDocumentKey("", key) == nil {
 			keys[key] = true
 		}
 	}
@@ -308,9 +354,12 @@ func isEarlierImport(doc *wire.Document, item *importer.Item, prefix string) boo
 	var stored, read struct{ Path string }
 	_ = json.Unmarshal(doc.Metadata, &stored) // without a path, it stays empty
 	_ = json.Unmarshal(item.Doc.Metadata, &read)
-	if strings.HasPrefix(doc.ID, prefix+item.File+":") || stored.Path != "" && stored.Path == read.Path {
+	isRowOfFile := strings.HasPrefix(doc.ID, prefix+item.File+":")
+	hasSamePath := stored.Path != "" && stored.Path == read.Path
+	if isRowOfFile || hasSamePath {
 		return true
 	}
+	// A record with an id of its own doesn't name its file, so its title and the beginning of its text decide.
 	var was, now string
 	if len(doc.Snippets) > 0 {
 		was = display.OneSpace(doc.Snippets[0].Content)
@@ -324,9 +373,15 @@ func isEarlierImport(doc *wire.Document, item *importer.Item, prefix string) boo
 		now = display.OneSpace(now)
 		return was[:min(len(was), enough)] == now[:min(len(now), enough)]
 	}
-	// The first release stored some records without their text. None stored a speaker before it, or cells after it.
-	text := now[:max(strings.LastIndex(now, "\n\n"), 0)]
-	_, said, _ := strings.Cut(now, ":")
-	_, saidInRow, _ := strings.Cut(text, ":")
-	return doc.Title == item.Doc.Title && (was == "" || slices.ContainsFunc([]string{now, text, said, saidInRow}, isSame))
+	if doc.Title != item.Doc.Title {
+		return false
+	}
+	if was == "" {
+		return true // the first release stored some records without their text
+	}
+	// Earlier releases stored neither the speaker before a text, nor the further cells after it.
+	withoutCells := now[:max(strings.LastIndex(now, "\n\n"), 0)]
+	_, withoutSpeaker, _ := strings.Cut(now, ":")
+	_, withoutEither, _ := strings.Cut(withoutCells, ":")
+	return slices.ContainsFunc([]string{now, withoutCells, withoutSpeaker, withoutEither}, isSame)
 }

@@ -14,13 +14,14 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// The id of a renamed file's document changes, so only its text tells which document replaces which.
+// The id of a renamed file's document changes, so only its text tells which document replaces which. Equal texts are
+// found by their hashes, and edited ones by shingling: the share of one text's runs of words that the other contains.
 
 const (
 	// shingleWords is how many consecutive words make a shingle, and maxShingles how many are sampled from a text.
 	shingleWords = 4
 	maxShingles  = 32
-	// similarShare tells whether a text is contained in another, perhaps edited: one in so many of its shingles is.
+	// A text counts as contained in another, perhaps edited, if that has one in similarShare of its shingles.
 	similarShare = 3
 )
 
@@ -86,10 +87,11 @@ func shingles(texts []string) iter.Seq[[]uint64] {
 		for word := range words(texts) {
 			hash := maphash.String(shingleSeed, word)
 			hashes = hashes[:min(len(hashes)+1, shingleWords)]
-			for i := len(hashes) - 1; i > 0; i-- {
+			for i := len(hashes) - 1; i > 0; i-- { // each shingle that ended with the previous word grows by this one
 				hashes[i] = hashes[i-1]*31 + hash
 			}
-			if hashes[0] = hash; !yield(hashes) {
+			hashes[0] = hash
+			if !yield(hashes) {
 				return
 			}
 		}
@@ -105,8 +107,9 @@ func sampleShingles(texts []string) (sample []uint64) {
 	if len(all) == 0 {
 		return nil
 	}
-	all = all[min(len(all), shingleWords)-1:]
-	for i, n := 0, min(len(all), maxShingles); i < n; i++ {
+	all = all[min(len(all), shingleWords)-1:] // the first ones have too few words
+	n := min(len(all), maxShingles)
+	for i := range n {
 		sample = append(sample, all[i*len(all)/n])
 	}
 	return sample
@@ -139,7 +142,7 @@ func (s *folderSync) readTexts(ctx context.Context, docs []*storedDocument) erro
 type contentIndex struct {
 	byHash   map[string][]*storedDocument
 	taken    map[*storedDocument]bool
-	hasTexts bool
+	hasTexts bool // addTexts has been called
 }
 
 func newContentIndex() *contentIndex {
@@ -163,7 +166,8 @@ func (x *contentIndex) addTexts(docs []*storedDocument) {
 func (x *contentIndex) take(hash string) *storedDocument {
 	for len(x.byHash[hash]) > 0 {
 		doc := x.byHash[hash][0]
-		if x.byHash[hash] = x.byHash[hash][1:]; !x.taken[doc] {
+		x.byHash[hash] = x.byHash[hash][1:]
+		if !x.taken[doc] { // it may have been taken by another of its hashes
 			x.taken[doc] = true
 			return doc
 		}
@@ -174,7 +178,7 @@ func (x *contentIndex) take(hash string) *storedDocument {
 // renames finds the documents that items had under another file name.
 type renames struct {
 	sync  *folderSync
-	gone  []*storedDocument
+	gone  []*storedDocument // those whose files are gone or empty
 	index *contentIndex
 }
 
@@ -217,8 +221,10 @@ func newSimilarTexts(docs []*storedDocument) similarTexts {
 	return byShingle
 }
 
+// in returns the documents of whose sampled shingles one in similarShare occurs in texts.
 func (byShingle similarTexts) in(texts []string) (docs []*storedDocument) {
-	seen, found := map[uint64]bool{}, map[*storedDocument]int{}
+	seen := map[uint64]bool{}
+	found := map[*storedDocument]int{}
 	for hashes := range shingles(texts) {
 		for _, shingle := range hashes {
 			if having := byShingle[shingle]; having != nil && !seen[shingle] {

@@ -24,10 +24,11 @@ type version struct {
 	stored, former *storedDocument // the documents with its id, and with its text
 }
 
-// follows makes a stored document the former version, unless it is nil or another's.
+// follows makes doc the former version of v, unless doc is nil or either of them is matched already.
 func (v *version) follows(doc *storedDocument) {
 	if v.former == nil && doc != nil && !doc.followed {
-		v.former, doc.followed = doc, true
+		v.former = doc
+		doc.followed = true
 	}
 }
 
@@ -37,7 +38,8 @@ func (s *folderSync) matchVersions(ctx context.Context) error {
 	var docs []*storedDocument
 	for _, name := range slices.Sorted(maps.Keys(s.patched)) {
 		file, listed := s.files[name]
-		if _, same := s.Unchanged(name, func() string { return s.options.Hash(file) }); !listed || !same {
+		_, unchanged := s.Unchanged(name, func() string { return s.options.Hash(file) })
+		if !listed || !unchanged {
 			docs = append(docs, s.byFile[name]...)
 		}
 	}
@@ -52,6 +54,7 @@ func (s *folderSync) matchVersions(ctx context.Context) error {
 	if err := s.readTexts(ctx, docs); err != nil {
 		return err
 	}
+	// The surest matches come first, because each document is matched only once.
 	s.matchTexts(versions, docs)
 	s.matchLeads(versions, docs)
 	s.matchEditedRows(versions)
@@ -84,14 +87,18 @@ func (s *folderSync) readVersions(ctx context.Context) (versions []*version, err
 			v.stored = s.own[other]
 		}
 		ownID := !v.numbered && textSourceOf(item.Doc.Metadata).Path != item.File
-		if ownID || v.stored != nil && v.stored.File == item.File && v.stored.Hash == s.origin.of(&item).Hash {
+		isUnchanged := func() bool { // it hashes the document, which a record with its own id doesn't need
+			return v.stored != nil && v.stored.File == item.File && v.stored.Hash == s.origin.of(&item).Hash
+		}
+		if ownID || isUnchanged() {
 			v.follows(v.stored)
 		}
 		if v.numbered && v.former == nil && len(texts) > 0 {
 			_, said, _ := strings.Cut(texts[0], ":") // earlier releases stored no speaker
 			v.leads = []string{leadHash(texts), leadHash([]string{said})}
 		}
-		s.versions[key], versions = v, append(versions, v)
+		s.versions[key] = v
+		versions = append(versions, v)
 	}
 	return versions, nil
 }
@@ -119,7 +126,8 @@ func (s *folderSync) matchTexts(versions []*version, docs []*storedDocument) {
 		take(v, v.file+v.textHash)
 	}
 	for _, v := range versions {
-		if take(v, v.textHash); v.former == nil && !v.numbered {
+		take(v, v.textHash)
+		if v.former == nil && !v.numbered {
 			for _, hash := range s.hashes(s.files[v.file]) {
 				take(v, hash)
 			}
@@ -130,11 +138,12 @@ func (s *folderSync) matchTexts(versions []*version, docs []*storedDocument) {
 // matchLeads matches rows whose further cells have changed, or weren't stored by an earlier release. Only one row of
 // the same file, or of the files that are gone, may begin with that text.
 func (s *folderSync) matchLeads(versions []*version, docs []*storedDocument) {
-	byLead := map[[2]string][]*storedDocument{}
+	type place struct{ file, lead string } // file is "" for all files that are gone
+	byLead := map[place][]*storedDocument{}
 	for _, doc := range docs {
-		key := [2]string{doc.File, doc.text.lead}
+		key := place{doc.File, doc.text.lead}
 		if s.isGone(doc) {
-			key[0] = ""
+			key.file = ""
 		}
 		if !doc.followed {
 			byLead[key] = append(byLead[key], doc)
@@ -143,7 +152,7 @@ func (s *folderSync) matchLeads(versions []*version, docs []*storedDocument) {
 	for _, v := range versions {
 		for _, lead := range v.leads {
 			for _, file := range []string{v.file, ""} {
-				if found := byLead[[2]string{file, lead}]; len(found) == 1 && lead != "" {
+				if found := byLead[place{file, lead}]; len(found) == 1 && lead != "" {
 					v.follows(found[0])
 				}
 			}
@@ -159,12 +168,16 @@ func (s *folderSync) matchEditedRows(versions []*version) {
 		rows[v.file] = append(rows[v.file], v)
 	}
 	for file, rows := range rows {
-		aligned := len(rows) >= len(s.byFile[file])
+		aligned := len(rows) >= len(s.byFile[file]) // if the table is shorter, its last row may have moved up
 		for _, v := range slices.Backward(rows) {
 			if aligned && v.numbered {
 				v.follows(v.stored)
 			}
-			aligned = v.former == v.stored && (aligned || v.former != nil)
+			if v.former != v.stored {
+				aligned = false
+			} else if v.former != nil { // a row that is appended has neither, and says nothing
+				aligned = true
+			}
 		}
 	}
 }

@@ -17,9 +17,9 @@ import (
 // works on network drives and in containers, and for any number of folders.
 const (
 	watchEvery = time.Second
-	// watchShare keeps the time spent on listing a large folder below one part in so many.
+	// watchShare makes the pause so many times as long as the last listing, so that a large folder costs little CPU.
 	watchShare = 10
-	// watchSettle is for how many listings a folder that keeps changing is left to settle.
+	// watchSettle is how many listings may differ before a folder that keeps changing is synchronised anyway.
 	watchSettle = 5
 	// watchRetry is the pause after a run that broke off.
 	watchRetry = 10 * time.Second
@@ -64,16 +64,18 @@ func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error 
 		if ctx.Err() != nil {
 			return nil
 		}
-		if first && err != nil && !errors.Is(err, importer.ErrInput) {
+		if first && err != nil && !errors.Is(err, importer.ErrInput) { // probably a mistake in the command
 			return show(report, err)
 		}
+		// The next run reads the files again that have failed, or all files if this run broke off.
 		synced = map[string]importer.File{}
 		for _, file := range files {
 			if err == nil && !report.failedFiles[file.Path] {
 				synced[file.Path] = file
 			}
 		}
-		if first || err != nil || report.Documents+report.Deleted+report.Failed > 0 || report.HeldBack != heldBack {
+		hasNews := err != nil || report.Documents+report.Deleted+report.Failed > 0 || report.HeldBack != heldBack
+		if first || hasNews {
 			if failed := show(report, err); failed != nil {
 				fmt.Fprintln(j.Stderr, display.Clean(failed.Error()))
 			}
@@ -94,7 +96,9 @@ func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error 
 // awaitChange waits until the folder differs from files and has stopped changing, or with retry at most for
 // watchRetry. It returns false if the user has interrupted it.
 func (j *Job) awaitChange(ctx context.Context, files []importer.File, retry bool) bool {
-	start, pause, changes := time.Now(), watchEvery, 0
+	start := time.Now()
+	pause := watchEvery
+	changes := 0
 	for {
 		select {
 		case <-ctx.Done():
@@ -106,9 +110,12 @@ func (j *Job) awaitChange(ctx context.Context, files []importer.File, retry bool
 		pause = max(watchEvery, watchShare*time.Since(begin))
 		same := slices.EqualFunc(now, files, sameFile)
 		if !same {
-			files, changes = now, changes+1
+			files = now
+			changes++
 		}
-		if same && changes > 0 || changes > watchSettle || retry && time.Since(start) > watchRetry {
+		hasSettled := same && changes > 0
+		isRetryDue := retry && time.Since(start) > watchRetry
+		if hasSettled || changes > watchSettle || isRetryDue {
 			return true
 		}
 	}

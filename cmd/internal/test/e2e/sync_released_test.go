@@ -23,7 +23,8 @@ func TestSyncAfterAnEarlierRelease(t *testing.T) {
 	f := &syncedFolder{t, base, "c", filepath.Join(t.TempDir(), "notes")}
 	f.notes("%d.md", 60)
 	f.notes("node_modules/p/%d.md", 30)
-	f.write("a.txt", "Plain", "b.go", "package b\n", "rows.csv", numberedRows(1, 3), "ids.jsonl", `{"id":"x","text":"X"}`)
+	f.write("a.txt", "Plain", "b.go", "package b\n")
+	f.write("rows.csv", numberedRows(1, 3), "ids.jsonl", `{"id":"x","text":"X"}`)
 	syncWithReleased := func(want string) {
 		f.check(exec.CommandContext(t.Context(), released, f.command("--sync").Args[1:]...), want)
 	}

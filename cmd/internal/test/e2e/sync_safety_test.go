@@ -514,7 +514,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.wantField("tag", "t.csv:2=4")
 	})
 
-	run("added metadata follows a renamed file that an earlier release has read differently", func(f *syncedFolder) {
+	run("added metadata follows a renamed file that an earlier release read differently", func(f *syncedFolder) {
 		const page = "<p>10<sup>6</sup></p>"
 		f.write("a.html", page, "t.csv", "text,town\npays late,Leeds\n")
 		f.notes("unchanged/%d.md", 4) // so that the folder, which has no inode on record, lacks few of its files

@@ -137,7 +137,8 @@ func TestSyncOfAFolder(t *testing.T) {
 	})
 
 	t.Run("leaves what came from elsewhere", func(t *testing.T) {
-		f, other := folder(t, "shared", "a.md", "A", "b.md", "B", "c.md", "C"), folder(t, "shared", "a.md", "other", "o.md", "O")
+		f := folder(t, "shared", "a.md", "A", "b.md", "B", "c.md", "C")
+		other := folder(t, "shared", "a.md", "other", "o.md", "O")
 		nodetest.Request(t, "PUT", f.url()+"/docs/b.md", `{"content":"typed"}`)
 		nodetest.Request(t, "PUT", f.url()+"/docs/c.md", `{"content":"old","metadata":{"path":"c.md"}}`)
 		nodetest.Request(t, "PUT", f.url()+"/docs/x.md", `{"content":"X","metadata":{"path":"x.md"}}`)
