@@ -45,11 +45,16 @@ help: ## list the targets
 setup: ## install missing Debian packages; build does this too
 	@deploy/setup.sh
 
+BUILD_SNIPCTL = CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/snipctl ./cmd/snipctl
+
 build: setup ## build bin/snipdb and bin/snipctl
 	@[ -e bin/snipdb ] || echo "Compiling snipdb with the packages that it needs. The first time, this takes some minutes."
 	$(if $(LIBC),rm -f bin/snipdb # Go doesn't notice that a library has changed)
 	go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/snipdb ./cmd/snipdb
-	CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/snipctl ./cmd/snipctl
+	$(BUILD_SNIPCTL)
+
+build-snipctl: ## build only bin/snipctl, which needs no RocksDB; GOOS=darwin
+	$(BUILD_SNIPCTL)
 
 build-arm64: ## cross-compile bin/arm64/snipdb and bin/arm64/snipctl
 	$(ARM64) go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/arm64/snipdb ./cmd/snipdb
@@ -61,6 +66,10 @@ wheel: $(if $(filter arm64,$(CROSS)),build-arm64,build) ## make one wheel with t
 	@$(PACK)
 
 package: build $(if $(filter arm64,$(CROSS)),build-arm64) ## make a .deb, an .rpm, a tarball, an image and the clients' packages; ARCH=arm64
+	@$(PACK)
+
+# deploy/Dockerfile makes its image from these.
+image-files: build
 	@$(PACK)
 
 source: setup ## pack the sources that must be offered along with the packages; ARCH=arm64
@@ -320,4 +329,4 @@ clean: ## delete bin
 
 .PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
-.PHONY: build-arm64 test-arm64 bench bench-compare bench-feed bench-flood bench-shards clean
+.PHONY: build-snipctl build-arm64 image-files test-arm64 bench bench-compare bench-feed bench-flood bench-shards clean

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Packs bin/snipdb and bin/snipctl for the Makefile's targets of the same names, which set BUILD_FLAGS and PYTHON:
 #
-#   deploy/package/build.sh wheel|package|source VERSION [arm64]
+#   deploy/package/build.sh wheel|package|image-files|source VERSION [arm64]
 #
-#   wheel     bin/wheel: one wheel with the programs and the Python client. It has a folder of its own, because
-#             bin/packages/snipdb-*.whl must match the client alone
-#   package   bin/packages: a .deb, an .rpm, a tarball, a container image, the wheel snipdb-server, and the packages of
-#             the Python and TypeScript clients. Also bin/wheel
-#   source    bin/source: the sources that the LGPL and the MPL ask a distributor of the programs to offer
+#   wheel         bin/wheel: one wheel with the programs and the Python client. It has a folder of its own, because
+#                 bin/packages/snipdb-*.whl must match the client alone
+#   package       bin/packages: a .deb, an .rpm, a tarball, a container image, the wheel snipdb-server, and the packages
+#                 of the Python and TypeScript clients. Also bin/wheel
+#   image-files   bin/image: the files of the container image, from which deploy/Dockerfile makes its own
+#   source        bin/source: the sources that the LGPL and the MPL ask a distributor of the programs to offer
 #
 # With arm64, it packs the cross-compiled programs in bin/arm64, and the folders are in bin/arm64. The man pages
 # and completions still come from the programs in bin, which run on this machine.
@@ -76,28 +77,35 @@ stage() {
   done
 }
 
-# image makes the image from the staged programs and notices. Only root certificates and the user are added.
-image() {
-  local files=$1 root=$2 to=$3 config
-  mkdir -p "$root"/{usr/bin,etc/ssl/certs,tmp,var/lib/snipdb}
+# image_files lays out the files of the image: the programs with their notices, root certificates and the user. The
+# two folders in var are for volumes, of the data and of shared models. The caller gives them to the user, because a new
+# volume gets the owner of the folder that it covers.
+image_files() (
+  root=$1
+  umask 022 # the user must be able to read what root owns
+  mkdir -p "$root"/{tmp,var/lib/snipdb,var/cache/snipdb}
   chmod 1777 "$root/tmp"
-  ln "$files"/usr/bin/* "$root/usr/bin/"
-  install -D -m 644 "$notices" "$root/usr/share/doc/snipdb/copyright"
-  cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
+  stage_programs "$root"
+  install -D -m 644 {,"$root"}/etc/ssl/certs/ca-certificates.crt
   install -D -m 644 {,"$root"}/usr/share/doc/ca-certificates/copyright ||
     echo "deploy/package/build.sh: the image lacks the license of its root certificates" >&2
   echo "snipdb:x:$uid:$uid::/var/lib/snipdb:/sbin/nologin" >"$root/etc/passwd"
   echo "snipdb:x:$uid:" >"$root/etc/group"
-  archive -C "$root" --owner=0 --group=0 -cf "$root.tar" etc tmp usr
-  archive -C "$root" --owner=$uid --group=$uid -rf "$root.tar" var/lib/snipdb
+)
 
-  config="{\"architecture\":\"$arch\",\"os\":\"linux\",\"created\":\"$(date -u -d "@$time" +%FT%TZ)\",\"config\":{
-    \"User\":\"$uid:$uid\",\"Env\":[\"PATH=/usr/bin\",\"SNIPDB_DATA_DIR=/var/lib/snipdb\"],
-    \"Entrypoint\":[\"snipdb\"],\"Cmd\":[\"serve\"],\"WorkingDir\":\"/var/lib/snipdb\",
-    \"Volumes\":{\"/var/lib/snipdb\":{}},\"ExposedPorts\":{\"8001/tcp\":{},\"7001/tcp\":{}},
-    \"Labels\":{\"org.opencontainers.image.version\":\"$version\",
-      \"org.opencontainers.image.licenses\":\"$(notice License-Expression)\"}},
-    \"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"sha256:$(digest "$root.tar")\"]}}"
+# image makes the image in the folder root, and packs it into one file.
+image() {
+  local root=$1 to=$2 config
+  image_files "$root"
+  archive -C "$root" --owner=0 --group=0 -cf "$root.tar" etc tmp usr
+  archive -C "$root" --owner=$uid --group=$uid -rf "$root.tar" var/lib/snipdb var/cache/snipdb
+
+  config=$(<deploy/package/image.json)
+  config=${config/@ARCH@/"$arch"}
+  config=${config/@CREATED@/"$(date -u -d "@$time" +%FT%TZ)"}
+  config=${config/@VERSION@/"$version"}
+  config=${config/@LICENSES@/"$(notice License-Expression)"}
+  config=${config/@LAYER@/"$(digest "$root.tar")"}
   rm -r "$root"
   mkdir "$root"
   gzip -n <"$root.tar" >"$root/layer.tar.gz"
@@ -151,7 +159,7 @@ packages() {
   mkdir "$dir/$folder"
   cp -r "$dir"/stage/{etc,usr} "$dir/$folder/"
   archive -C "$dir" --owner=0 --group=0 -czf "$out/$folder.tar.gz" "$folder"
-  image "$dir/stage" "$dir/image" "$out/$folder.image.tar"
+  image "$dir/image" "$out/$folder.image.tar"
   wheels "$dir/stage"
   npm_package
 }
@@ -212,6 +220,10 @@ main() {
     package)
       packages
       ls -sh "$out"/* "$programs"/wheel/* 2>/dev/null || true # without Python there is no wheel
+      ;;
+    image-files)
+      empty_folder "$programs/image"
+      image_files "$programs/image"
       ;;
     source)
       sources
