@@ -72,3 +72,29 @@ jobs:
           name: wheel
           path: bin/wheel
           if-no-files-found: error
+
+  # The gate has no container engine, and the runner has one.
+  docker:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    env:
+      COMPOSE_FILE: deploy/compose.yaml
+      SNIPCTL_ENDPOINTS: http://127.0.0.1:8001,http://127.0.0.1:8002,http://127.0.0.1:8003
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+
+      - name: Start three nodes, and find a document by its meaning in new containers
+        run: |
+          docker compose up --wait
+          docker build -f deploy/Dockerfile --target programs --output bin .
+          echo 'Refunds are paid within five days.' | bin/snipctl doc put faq billing
+          bin/snipctl wait faq
+          docker compose down
+          docker compose up --wait
+          bin/snipctl search faq 'how do I get my money back?' | grep Refunds
+
+      - name: Show the logs of the nodes
+        if: failure()
+        run: docker compose logs

@@ -61,34 +61,68 @@ func TestSetupWithoutApt(t *testing.T) {
 	}
 }
 
-func TestSetupRefusesOtherRocksDBVersions(t *testing.T) {
-	include := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(include, "rocksdb"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	script, err := os.ReadFile("deploy/setup.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Let the script look for headers in one folder only.
-	changed := strings.ReplaceAll(string(script), "/usr/include /usr/local/include", include)
-	if changed == string(script) {
-		t.Fatal("setup.sh has other include directories; adapt this test")
-	}
-	for name, content := range map[string]string{
-		"rocksdb/version.h": "#define ROCKSDB_MAJOR 8\n#define ROCKSDB_MINOR 9\n#define ROCKSDB_PATCH 1\n", "rocksdb/c.h": "", "stdlib.h": "",
+// Where RocksDB 7.8 can't be installed, the first line is the way with Docker, and the reason follows.
+func TestSetupWithoutRocksDBPointsToDockerFirst(t *testing.T) {
+	const (
+		succeeds  = "exit 0"
+		offers8   = `echo '  Candidate: 8.9.1-2'`
+		version8  = "#define ROCKSDB_MAJOR 8\n#define ROCKSDB_MINOR 9\n#define ROCKSDB_PATCH 1\n"
+		isOffline = `echo 'E: Failed to fetch' >&2; exit 100`
+	)
+	for _, system := range []struct {
+		name             string
+		aptGet, aptCache string // scripts in place of these programs; none without apt
+		installed        string // rocksdb/version.h, if there is one
+		reason           string
+	}{
+		{name: "macOS", reason: "missing (Debian package names): librocksdb-dev"},
+		{name: "Ubuntu", aptGet: succeeds, aptCache: offers8, reason: "librocksdb-dev is 8.9.1-2"},
+		{
+			name:     "Ubuntu before its first update",
+			aptGet:   `[ "$1" != update ] || : >updated`,
+			aptCache: `[ ! -e updated ] || ` + offers8,
+			reason:   "librocksdb-dev is 8.9.1-2",
+		},
+		{name: "no mirror", aptGet: isOffline, aptCache: succeeds, reason: "E: Failed to fetch"},
+		{name: "another version", installed: version8, reason: "is RocksDB 8.9.1, and snipdb needs 7.x"},
 	} {
-		if err := os.WriteFile(filepath.Join(include, name), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	file := filepath.Join(t.TempDir(), "setup.sh")
-	if err := os.WriteFile(file, []byte(changed), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command("bash", file).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "is RocksDB 8.9.1, and snipdb needs 7.x") {
-		t.Fatalf("%v:\n%s", err, out)
+		t.Run(system.name, func(t *testing.T) {
+			dir := programs(t, "awk", "env", "tr", "gcc", "g++", "make")
+			// Let the script look for headers in this folder only.
+			script := read(t, "deploy/setup.sh")
+			changed := strings.ReplaceAll(script, "/usr/include /usr/local/include", dir)
+			if changed == script {
+				t.Fatal("setup.sh has other include directories; adapt this test")
+			}
+			files := map[string]string{"setup.sh": changed, "stdlib.h": "", "id": "#!/bin/sh\necho 0"}
+			if system.aptGet != "" {
+				files["apt-get"] = "#!/bin/sh\n" + system.aptGet
+				files["apt-cache"] = "#!/bin/sh\n" + system.aptCache
+			}
+			if system.installed != "" {
+				files["rocksdb/c.h"] = ""
+				files["rocksdb/version.h"] = system.installed
+			}
+			if err := os.Mkdir(filepath.Join(dir, "rocksdb"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			for name, content := range files {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700); err != nil {
+					t.Fatal(err)
+				}
+			}
+			cmd := exec.Command("bash", "setup.sh")
+			cmd.Dir = dir
+			cmd.Env = []string{"PATH=" + dir}
+			out, err := cmd.CombinedOutput()
+			first, rest, _ := strings.Cut(string(out), "\n")
+			if err == nil || !strings.Contains(first, "docker compose -f deploy/compose.yaml up") {
+				t.Errorf("the first line doesn't point to Docker: %v\n%s", err, out)
+			}
+			if !strings.Contains(rest, system.reason) {
+				t.Errorf("there is no %q in:\n%s", system.reason, out)
+			}
+		})
 	}
 }
 

@@ -44,7 +44,8 @@ NO_SERVER = """snipdb.local() needs the server, but only the client is installed
 In a clone of snipdb, on Debian 12 or 13 with Go, this compiles the server and installs both:
   pip install ./deploy/package
 On any other Linux, install the wheel that `make wheel` builds on such a machine.
-On macOS and Windows, run the container image and connect with snipdb.Client("http://127.0.0.1:8001"), or use WSL.
+On any system with Docker, start nodes with this, and connect with snipdb.Client("http://127.0.0.1:8001"):
+  docker compose -f deploy/compose.yaml up --wait
 See deploy/manual/INSTALL.md in the clone."""
 
 log = logging.getLogger("snipdb")

@@ -1,0 +1,53 @@
+# Builds snipdb from source, for the CPU of this machine. In the top folder of a clone:
+#
+#   docker build -f deploy/Dockerfile --tag snipdb:VERSION .                    the image
+#   docker build -f deploy/Dockerfile --target programs --output bin .          snipdb and snipctl for any Linux
+#   docker build -f deploy/Dockerfile --target snipctl-macos --output bin .     snipctl for a Mac
+#
+# compose.yaml starts three nodes with the image. The file .dockerignore in the top folder says what the build sees.
+
+# Debian 12 has RocksDB 7.8.
+ARG GO_IMAGE=docker.io/library/golang:1.26-bookworm
+
+# What changes least comes first, so that a change of the source downloads nothing again.
+FROM ${GO_IMAGE} AS source
+# If go.mod asks for a newer Go than the image has, download it.
+ENV GOTOOLCHAIN=auto
+WORKDIR /src
+COPY deploy/setup.sh deploy/
+RUN deploy/setup.sh packages
+COPY go.mod go.sum ./
+RUN go mod download
+COPY . .
+
+FROM source AS build
+# The build doesn't see .git, so make can't find out the version.
+ARG VERSION=unknown
+RUN --mount=type=cache,target=/root/.cache/go-build \
+    make image-files VERSION="$VERSION" && chown 10001:10001 bin/image/var/*/snipdb
+
+FROM scratch AS programs
+COPY --from=build /src/bin/image/usr/bin/ /
+COPY --from=build /src/bin/image/usr/share/doc/snipdb/copyright /NOTICES
+
+FROM source AS build-macos
+ARG VERSION=unknown
+RUN --mount=type=cache,target=/root/.cache/go-build \
+    make build-snipctl GOOS=darwin VERSION="$VERSION"
+
+FROM scratch AS snipctl-macos
+COPY --from=build-macos /src/bin/snipctl /
+
+# The files are those of the image of `make package`. A test holds the settings equal to package/image.json.
+FROM scratch AS image
+COPY --from=build /src/bin/image/ /
+ARG VERSION=unknown
+LABEL org.opencontainers.image.version=$VERSION
+USER 10001:10001
+ENV PATH=/usr/bin
+ENV SNIPDB_DATA_DIR=/var/lib/snipdb
+WORKDIR /var/lib/snipdb
+VOLUME /var/lib/snipdb
+EXPOSE 7001/tcp 8001/tcp
+ENTRYPOINT ["snipdb"]
+CMD ["serve"]
