@@ -1,9 +1,3 @@
-// Package ingest writes what package importer reads into a collection, for snipctl import. With --sync and --watch, it
-// keeps the collection equal to a folder.
-//
-// # A new field of a document
-//
-// If it counts toward a quota, add it to quotaBytes (quota.go), and copy it in folderSync.readTexts (text.go).
 package ingest
 
 import (
