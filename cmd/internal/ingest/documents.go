@@ -1,11 +1,14 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -13,7 +16,8 @@ import (
 // lookupDocuments is how many documents one request names by id.
 const lookupDocuments = 500
 
-// collection reads and deletes the documents of the import's collection by key: see importer.Options.Key.
+// collection reads and deletes the documents of the import's collection by key: see importer.Options.Key. Together with
+// the writes of importRun, its exported methods implement loader.Collection.
 type collection struct {
 	cl          *client.Client
 	name        string
@@ -47,8 +51,8 @@ func (c collection) list(ctx context.Context, query client.ListQuery, use func(*
 	}
 }
 
-// lookUp calls use for each document that has one of the keys.
-func (c collection) lookUp(
+// Read calls use for each document that has one of the keys.
+func (c collection) Read(
 	ctx context.Context, keys []string, withSnippets bool, use func(key string, doc *wire.Document),
 ) error {
 	for _, filter := range remote.FiltersOf(keys) {
@@ -82,6 +86,51 @@ func (c collection) remove(ctx context.Context, keys []string) (deleted int, err
 		}
 	}
 	return deleted, nil
+}
+
+// Delete implements loader.Collection.
+func (c collection) Delete(ctx context.Context, docs []loader.Stored) (deleted int, err error) {
+	var unconditional []string
+	for _, doc := range docs {
+		if doc.Revision == 0 {
+			unconditional = append(unconditional, doc.Key)
+			continue
+		}
+		// Only a request for one document takes a condition.
+		_, err := c.cl.DeleteDocument(ctx, c.name, snippet.DocumentID(doc.Key),
+			client.IfMatch(doc.Revision), client.OwnedBy(remote.KeyOwner(doc.Key)))
+		if err == nil {
+			deleted++
+		} else if !remote.IsMissing(err) && client.CodeOf(err) != wire.CodeRevisionMismatch {
+			return deleted, err
+		}
+	}
+	removed, err := c.remove(ctx, unconditional)
+	return deleted + removed, err
+}
+
+// Quota implements loader.Collection.
+func (c collection) Quota(ctx context.Context) (quota wire.Quota, ownersToken bool, err error) {
+	settings, ownersToken, err := c.settings(ctx, false)
+	switch {
+	case remote.IsMissing(err), remote.IsForbidden(err): // the writes will create the collection, or be refused
+		return wire.Quota{}, ownersToken, nil
+	case err != nil:
+		return wire.Quota{}, false, fmt.Errorf("read the quota: %w", err)
+	}
+	return *cmp.Or(settings.Quota, &wire.Quota{}), ownersToken, nil
+}
+
+// Usage implements loader.Collection.
+func (c collection) Usage(ctx context.Context, owner *wire.Owner) (wire.Usage, error) {
+	page, _, err := c.cl.ListUsage(ctx, c.name, client.UsageQuery{Owner: owner}, remote.Linearizable)
+	if err != nil {
+		return wire.Usage{}, fmt.Errorf("read the usage of the quota: %w", err)
+	}
+	if len(page.Items) == 0 { // the owner has no documents
+		return wire.Usage{}, nil
+	}
+	return page.Items[0], nil
 }
 
 // apply writes small operations, in as many batches as they need.

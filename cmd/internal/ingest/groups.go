@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/http"
 
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -17,7 +19,9 @@ import (
 
 // withoutGroups yields the items, except for those that must be written together and may not fit the quota. With a
 // quota, the changed items come last, or whenever maxHeldBytes of them are waiting.
-func (s *folderSync) withoutGroups(ctx context.Context, items iter.Seq[importer.Item]) iter.Seq[importer.Item] {
+func (s *folderSync) withoutGroups(
+	ctx context.Context, l *loader.Loader, items iter.Seq[importer.Item],
+) iter.Seq[importer.Item] {
 	return func(yield func(importer.Item) bool) {
 		var waiting []importer.Item
 		size := 0
@@ -25,7 +29,7 @@ func (s *folderSync) withoutGroups(ctx context.Context, items iter.Seq[importer.
 			yield(importer.Item{Number: item.Number, Err: fmt.Errorf("%w: %w", importer.ErrInput, err)})
 		}
 		flush := func() bool {
-			rest, err := s.postponeGroups(ctx, waiting)
+			rest, err := s.postponeGroups(ctx, l, waiting)
 			if err != nil {
 				stop(waiting[0], err)
 				return false
@@ -60,7 +64,9 @@ func (s *folderSync) withoutGroups(ctx context.Context, items iter.Seq[importer.
 
 // postponeGroups records the items that must be written together as refused, unless the quota has room for all items in
 // any order. It returns the others.
-func (s *folderSync) postponeGroups(ctx context.Context, items []importer.Item) (rest []importer.Item, err error) {
+func (s *folderSync) postponeGroups(
+	ctx context.Context, l *loader.Loader, items []importer.Item,
+) (rest []importer.Item, err error) {
 	if s.refusedBytes > maxHeldBytes {
 		return items, nil
 	}
@@ -78,12 +84,16 @@ func (s *folderSync) postponeGroups(ctx context.Context, items []importer.Item) 
 	if len(pairs) == 0 {
 		return items, nil
 	}
-	increases := make([]usageChange, len(items))
-	for i := range items {
-		increases[i] = s.changeBy(&items[i].Doc)
-		increases[i].bytes = max(increases[i].bytes, 0)
+	docs := make([]*importer.Document, len(items)) // nil for an item beyond a limit, which the run reports
+	var writable []*importer.Document
+	for i, item := range items {
+		item.Doc.Owner = cmp.Or(item.Doc.Owner, s.options.Owner)
+		if doc, err := item.Divide(); err == nil {
+			docs[i] = &doc
+			writable = append(writable, &doc)
+		}
 	}
-	if ok, err := s.fits(ctx, increases); ok || err != nil {
+	if fits, err := l.FitsInAnyOrder(ctx, writable); fits || err != nil {
 		return items, err
 	}
 	grouped := make([]bool, len(items))
@@ -93,11 +103,7 @@ func (s *folderSync) postponeGroups(ctx context.Context, items []importer.Item) 
 		grouped[pair[0]], grouped[pair[1]] = true, true
 	}
 	for i, item := range items {
-		if item.Doc.Owner == nil {
-			item.Doc.Owner = s.options.Owner
-		}
-		doc, err := item.Divide()
-		if !grouped[i] || err != nil { // the run reports the error
+		if !grouped[i] || docs[i] == nil {
 			rest = append(rest, item)
 			continue
 		}
@@ -105,8 +111,8 @@ func (s *folderSync) postponeGroups(ctx context.Context, items []importer.Item) 
 		failure := Failure{item.Number, item.Doc.ID, http.StatusForbidden, string(wire.CodeQuotaExceeded),
 			"the quota has no room for it and the documents that must be written with it, so that no text is lost"}
 		group := s.groupOf(item.File)
-		s.refused[group] = append(s.refused[group], &refusal{sentDocument{doc, item.File}, key, failure, true})
-		s.refusedBytes += quotaBytes(&item.Doc)
+		s.refused[group] = append(s.refused[group], &refusal{sentDocument{*docs[i], item.File}, key, failure, true})
+		s.refusedBytes += docs[i].Bytes
 	}
 	return rest, nil
 }
@@ -126,7 +132,7 @@ func findPairs(items []importer.Item, replaced []*storedDocument) (pairs [][2]in
 		source := textSourceOf(items[i].Doc.Metadata)
 		if first, ok := firstPart[source]; ok && items[first].File == items[i].File {
 			pairs = append(pairs, [2]int{first, i})
-		} else if source.Path != "" && source.Format != "" {
+		} else if source.isText() {
 			firstPart[source] = i
 		}
 	}

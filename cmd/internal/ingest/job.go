@@ -123,10 +123,11 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	if err != nil {
 		return nil, err
 	}
-	if source.Items = s.changes(ctx, source.Items); !j.DryRun && len(s.own) > 0 {
-		source.Items = s.withoutGroups(ctx, source.Items)
-	}
+	source.Items = s.changes(ctx, source.Items)
 	r := j.newRun(source, o)
+	if !j.DryRun && len(s.own) > 0 {
+		r.source.Items = s.withoutGroups(ctx, r.loader(), source.Items)
+	}
 	r.onRefusal = s.refuse
 	if err = j.write(ctx, r); err == nil {
 		err = s.deleteStale(ctx, r)

@@ -9,76 +9,92 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // vectorPage is how many snippets are read with their vectors at a time.
 const vectorPage = 200
 
-// sendLarge writes r.sent, which is a document that is too large for a line of an import, and its continuations. It
-// goes last to first (see importer.Document.IsContinuedIn), and handles the results like those of lines. An error ends
-// the import.
+// loader returns the rules for documents that belong together, which snipctl shares with a node's uploads.
+func (r *importRun) loader() *loader.Loader { return loader.New(r, r.options) }
+
+// sendLarge writes r.sent, which is a document that is too large for a line of an import, and its continuations. An
+// error ends the import.
 func (r *importRun) sendLarge(ctx context.Context) error {
-	results := make([]wire.ImportResult, len(r.sent))
-	for i := len(results) - 1; i >= 0; i-- {
-		var err error
-		if results[i], err = r.putLarge(ctx, r.sent[i].Document); err != nil {
-			return err
-		}
-		if refusal := results[i]; refusal.Status >= http.StatusMultipleChoices {
-			if err := r.undoCreations(ctx, results, refusal); err != nil {
-				return err
-			}
-			break
-		}
+	parts := make([]*importer.Document, len(r.sent))
+	for i := range r.sent {
+		parts[i] = &r.sent[i].Document
 	}
-	for _, result := range results {
-		r.answer(result)
+	result, err := r.loader().StoreText(ctx, parts)
+	if result.Mixture != "" {
+		r.note(result.Mixture + "; import it again")
 	}
-	return nil
-}
-
-// undoCreations deletes the documents of r.sent that were created. They, and those that weren't sent, get the refusal
-// as their result.
-func (r *importRun) undoCreations(ctx context.Context, results []wire.ImportResult, refusal wire.ImportResult) error {
-	for i, result := range results {
-		if doc := &r.sent[i].First; result.Status == http.StatusCreated {
-			_, err := r.cl.DeleteDocument(ctx, r.name, doc.ID,
-				client.IfMatch(result.Revision), client.OwnedBy(remote.KeyOwner(r.keyOf(doc))))
-			if remote.IsUnavailable(err) { // any other error means that somebody else has changed it
-				return err
-			}
-		}
-		if result.Status != http.StatusOK {
-			results[i] = refusal
+	if err != nil {
+		return err
+	}
+	for _, part := range parts {
+		if refusal := result.Refusal; result.Written[part] {
+			r.answer(wire.ImportResult{Status: http.StatusOK})
+		} else {
+			r.answer(wire.ImportResult{Status: refusal.Status, Code: string(refusal.Code), Detail: refusal.Detail})
 		}
 	}
 	return nil
 }
 
-// putLarge writes a document in a request of its own.
-func (r *importRun) putLarge(ctx context.Context, doc importer.Document) (wire.ImportResult, error) {
+// Put implements loader.Collection. It writes a document in a request of its own, or in parts if that is too large.
+func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created uint64, _ *wire.Problem, _ error) {
 	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.Whole())
-	if err == nil {
-		return wire.ImportResult{Status: meta.Status, Revision: stored.Revision, VectorReport: meta.Vectors}, nil
-	}
-	refused, ok := errors.AsType[*client.Error](err)
-	// A proxy's 413 has no code and states no outcome. Parts may still pass its limit.
-	if ok && refused.Status == http.StatusRequestEntityTooLarge &&
-		(refused.Problem.Code == "" || !client.OutcomeUnknown(err)) {
-		r.count(func(report *Report) {
-			report.Notes["it is written in parts and not atomically, because it is too large for one write to this cluster"]++
-		})
-		if err = r.putAndAppend(ctx, doc); err == nil {
-			return wire.ImportResult{Status: http.StatusOK}, nil
+	if isTooLarge(err) {
+		r.note("it is written in parts and not atomically, because it is too large for one write to this cluster")
+		err = r.putAndAppend(ctx, *doc)
+	} else if err == nil {
+		r.countVectors(meta.Vectors)
+		if meta.Status == http.StatusCreated {
+			created = stored.Revision
 		}
 	}
-	if refused, ok = errors.AsType[*client.Error](err); !ok || remote.IsUnavailable(err) || ctx.Err() != nil {
-		return wire.ImportResult{}, err
+	refusal, err := asRefusal(ctx, err)
+	return created, refusal, err
+}
+
+// isTooLarge reports whether a request was refused for its size, so that its parts may still pass.
+func isTooLarge(err error) bool {
+	refused, ok := errors.AsType[*client.Error](err)
+	if !ok || refused.Status != http.StatusRequestEntityTooLarge {
+		return false
 	}
-	return wire.ImportResult{
-		Status: refused.Status, Code: string(refused.Problem.Code), Detail: remote.Message(err),
-	}, nil
+	byProxy := refused.Problem.Code == "" // it states no outcome, which the client then calls unknown
+	return byProxy || !client.OutcomeUnknown(err)
+}
+
+// Batch implements loader.Collection.
+func (r *importRun) Batch(ctx context.Context, puts []*importer.Document, deletes []loader.Stored) (*wire.Problem, error) {
+	var operations []wire.Operation
+	for _, doc := range deletes {
+		operation := operationOn(doc.Key, wire.OpDeleteDoc)
+		operation.IfRevision = doc.Revision
+		operation.MissingOK = true
+		operations = append(operations, operation)
+	}
+	for _, doc := range puts {
+		operations = append(operations, wire.Operation{Op: wire.OpPutDoc, ID: doc.First.ID, Doc: new(doc.Whole())})
+	}
+	_, meta, err := r.cl.Batch(ctx, r.name, operations)
+	if err == nil {
+		r.countVectors(meta.Vectors)
+	}
+	return asRefusal(ctx, err)
+}
+
+// asRefusal returns the error of a write as a refusal if it concerns only that write. Any other error ends the import.
+func asRefusal(ctx context.Context, err error) (*wire.Problem, error) {
+	refused, ok := errors.AsType[*client.Error](err)
+	if !ok || remote.IsUnavailable(err) || ctx.Err() != nil {
+		return nil, err
+	}
+	return &wire.Problem{Status: refused.Status, Code: refused.Problem.Code, Detail: remote.Message(err)}, nil
 }
 
 // putAndAppend writes a document in several requests. A cluster below format level 7 needs that for more than 2 MiB,

@@ -88,7 +88,7 @@ type importRun struct {
 	// onRefusal, if set, is told of each document that was read but not stored. It returns true to take over the report.
 	onRefusal func(sentDocument, Failure) bool
 	// texts and textKeys are for deleteContinuations.
-	texts    []*importedText
+	texts    []importedText
 	textKeys map[string]bool
 
 	sent []sentDocument // those without a result, in order
@@ -237,6 +237,10 @@ func (r *importRun) keyOf(doc *wire.DocumentInput) string { return r.options.Key
 
 func (r *importRun) countVectors(more wire.VectorReport) {
 	r.count(func(report *Report) { report.Add(more) })
+}
+
+func (r *importRun) note(text string) {
+	r.count(func(report *Report) { report.Notes[text]++ })
 }
 
 func (r *importRun) countImported(doc importer.Document) {

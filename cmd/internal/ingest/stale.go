@@ -36,8 +36,8 @@ func (s *folderSync) refuse(doc sentDocument, f Failure) bool {
 		return false
 	}
 	r := &refusal{doc, s.options.Key(doc.First.ID, doc.First.Owner), f, f.Code == string(wire.CodeQuotaExceeded)}
-	whole := doc.Whole()
-	if s.refusedBytes += quotaBytes(&whole); s.refusedBytes > maxHeldBytes {
+	s.refusedBytes += doc.Bytes
+	if s.refusedBytes > maxHeldBytes {
 		r.sentDocument, r.retry = sentDocument{file: doc.file}, false
 	}
 	group := s.groupOf(doc.file)

@@ -339,7 +339,7 @@ func (s *folderSync) otherDocuments(ctx context.Context, items []importer.Item) 
 		}
 	}
 	docs := map[string]*wire.Document{}
-	err := s.lookUp(ctx, slices.Collect(maps.Keys(keys)), true, func(key string, doc *wire.Document) {
+	err := s.Read(ctx, slices.Collect(maps.Keys(keys)), true, func(key string, doc *wire.Document) {
 		kept := *doc
 		kept.Snippets = slices.Clone(doc.Snippets[:min(len(doc.Snippets), 1)]) // all that isEarlierImport needs
 		docs[key] = &kept

@@ -30,7 +30,6 @@ type storedText struct {
 	hash     string   // "" until readTexts has read it
 	lead     string   // see leadHash
 	shingles []uint64 // an even sample
-	bytes    int64    // of the document, as a quota counts them
 }
 
 // textsOf returns the texts of a document's snippets.
@@ -123,14 +122,12 @@ func (s *folderSync) readTexts(ctx context.Context, docs []*storedDocument) erro
 			unread[doc.key] = doc
 		}
 	}
-	err := s.lookUp(ctx, slices.Collect(maps.Keys(unread)), true, func(key string, doc *wire.Document) {
-		in := wire.DocumentInput{ID: doc.ID, Title: doc.Title, Metadata: doc.Metadata}
+	err := s.Read(ctx, slices.Collect(maps.Keys(unread)), true, func(key string, doc *wire.Document) {
+		var texts []string
 		for _, s := range doc.Snippets {
-			in.Content = append(in.Content, s.Content)
+			texts = append(texts, s.Content)
 		}
-		unread[key].text = storedText{
-			textHash(in.Content), leadHash(in.Content), sampleShingles(in.Content), quotaBytes(&in),
-		}
+		unread[key].text = storedText{textHash(texts), leadHash(texts), sampleShingles(texts)}
 	})
 	if err != nil {
 		return fmt.Errorf("read the documents of an earlier import: %w", err)

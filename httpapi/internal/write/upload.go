@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -56,12 +57,11 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 		u.result.IDs = []string{}
 		return &u.result, nil
 	}
-	err := u.findMark(ctx)
-	if err == nil {
-		u.result.Replaced, err = u.replacesOtherText(ctx)
+	if err := u.findMark(ctx); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return nil, &contract.NotAppliedError{Cause: err}
+	if err := u.findReplaced(ctx); err != nil {
+		return nil, err
 	}
 	if err := u.store(ctx); err != nil {
 		return nil, err
@@ -81,7 +81,9 @@ type upload struct {
 	o    *Operation
 	file File
 
-	items []parser.Item
+	// options make the keys of the file's documents.
+	options importer.Options
+	items   []parser.Item
 	// used is the memory of the items, and reserved how much was reserved for them.
 	used, reserved int64
 	releases       []func()
@@ -103,8 +105,8 @@ type upload struct {
 	// ownIDs is set if the file has ids that are not made of its name, marked if its earlier version has the mark of
 	// upload_stale.go, and replaced if it has replaced a document.
 	ownIDs, marked, replaced bool
-	// mixed is the id of a long text of which only some documents are stored.
-	mixed string
+	// mixture is the warning about a long text at which an error has ended the upload.
+	mixture string
 	// firstWriteMs is when the first document was stored, also in a replay.
 	firstWriteMs int64
 }
@@ -132,6 +134,8 @@ func (u *upload) parse(ctx context.Context) error {
 	if f.AllIDs && options.IDsPerOwner {
 		u.byOwner = map[snippet.Owner]int{}
 	}
+	u.options = options
+	u.options.Owner = cmp.Or(f.Owner, wireOwner(o.Scope))
 	keep := func(item parser.Item) error { return u.keep(ctx, item) }
 	u.result.Notes, err = o.w.opts.Parser.File(ctx, f.Name, f.Data, options, int(o.w.opts.Memory.FileLimit()), keep)
 	if err != nil {
@@ -145,6 +149,17 @@ func (u *upload) parse(ctx context.Context) error {
 		doc.First.Owner = cmp.Or(doc.First.Owner, f.Owner)
 	}
 	return nil
+}
+
+// loader returns the rules for documents that belong together, which an upload shares with snipctl import.
+func (u *upload) loader() *loader.Loader { return loader.New(u, u.options) }
+
+// ownerOf returns the owner that a new document gets if it names this one, which may be nil.
+func (u *upload) ownerOf(named *wire.Owner) snippet.Owner {
+	if named != nil {
+		return snippet.Owner(*named)
+	}
+	return u.o.Scope
 }
 
 // keep adds an item, within the node's memory for uploads.

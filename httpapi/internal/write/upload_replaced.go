@@ -2,43 +2,61 @@ package write
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// replacesOtherText reports whether the file is going to replace another text. Only the client can know whether that
-// is an earlier version, or another file with the same name or with records of the same ids. Of a file with many
-// documents, the first ones are compared.
-func (u *upload) replacesOtherText(ctx context.Context) (differs bool, err error) {
-	var sample []*importer.Document
-	for i := 0; i < len(u.items) && len(sample) < FileBatchDocuments; i++ {
-		if u.items[i].Problem == "" {
-			sample = append(sample, &u.items[i].Document)
+// findReplaced sets u.result.Replaced if the file is going to replace another text. Only the client can know whether
+// that is an earlier version, or another file with the same name or with records of the same ids.
+func (u *upload) findReplaced(ctx context.Context) error {
+	sameText := func(old snippet.Snippet, now wire.SnippetInput) bool { return old.Content == now.Content }
+	sample := u.sample(func(*importer.Document) bool { return true })
+	return u.readVersions(ctx, sample, func(doc *importer.Document, stored storedDocument) error {
+		// The stored texts may be far larger than the file, so they are read only while no difference is known.
+		if u.result.Replaced || stored.SnippetCount != doc.Snippets {
+			u.result.Replaced = true
+			return nil
+		}
+		old, err := stored.readSnippets()
+		u.result.Replaced = !slices.EqualFunc(old, doc.Whole().Snippets, sameText)
+		return err
+	})
+}
+
+// sample returns the first readable documents for which wanted is true. They stand for a file with many.
+func (u *upload) sample(wanted func(*importer.Document) bool) (docs []*importer.Document) {
+	for i := 0; i < len(u.items) && len(docs) < FileBatchDocuments; i++ {
+		if item := &u.items[i]; item.Problem == "" && wanted(&item.Document) {
+			docs = append(docs, &item.Document)
 		}
 	}
-	if len(sample) == 0 {
-		return false, nil
-	}
-	same := func(old snippet.Snippet, now wire.SnippetInput) bool { return old.Content == now.Content }
-	err = u.read(ctx, func(v query.View, coll *snippet.Collection) error {
-		stored, err := u.storedIn(ctx, v, coll, sample)
-		if err != nil {
-			return err
+	return docs
+}
+
+// readVersions calls use for each of the documents that is stored with the same id and owner.
+func (u *upload) readVersions(
+	ctx context.Context, docs []*importer.Document, use func(*importer.Document, storedDocument) error,
+) error {
+	byKey := map[string][]*importer.Document{} // a file may have an id twice
+	for _, doc := range docs {
+		key := u.options.Key(doc.First.ID, doc.First.Owner)
+		if snippet.ValidateDocumentKey("id", key) == nil {
+			byKey[key] = append(byKey[key], doc)
 		}
-		for doc, d := range stored {
-			if differs = d.SnippetCount != doc.Snippets; differs {
-				return nil
+	}
+	return u.lookUp(ctx, slices.Collect(maps.Keys(byKey)), func(stored storedDocument) error {
+		for _, doc := range byKey[stored.ID] {
+			if stored.Owner != u.ownerOf(doc.First.Owner) {
+				continue
 			}
-			old, err := v.Snippets(ctx, coll.ID, d, 0, d.SnippetCount, false)
-			if differs = !slices.EqualFunc(old, doc.Whole().Snippets, same); differs || err != nil {
+			if err := use(doc, stored); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	return differs, err
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -33,18 +33,6 @@ const (
 	maxFailureDetail  = 1000
 )
 
-// documentFaults are the codes with which one document is refused. Any other error ends the upload.
-var documentFaults = []wire.Code{
-	wire.CodeInvalidField, wire.CodeInvalidVector, wire.CodeDimensionMismatch, wire.CodeLimitExceeded,
-	wire.CodeDocumentTooLarge, wire.CodeOwnerConflict, wire.CodeForbidden, wire.CodeRevisionMismatch, wire.CodeNotFound,
-	wire.CodeQuotaExceeded,
-}
-
-func isDocumentFault(err error) bool {
-	return err != nil && contract.Outcome(err) == contract.OutcomeNotApplied &&
-		slices.Contains(documentFaults, apierr.Translate(err).Code)
-}
-
 // store stores the items and fills u.result.
 func (u *upload) store(ctx context.Context) error {
 	if err := u.checkLevel(); err != nil {
@@ -59,8 +47,8 @@ func (u *upload) store(ctx context.Context) error {
 		detail := fmt.Sprintf("only a part of the file is stored, at least %d of %d documents, because: %s. "+
 			"Repeat the request with the same Idempotency-Key to go on",
 			u.result.Documents, len(u.items), apierr.Translate(err).Detail)
-		if u.mixed != "" {
-			detail += "; until then, " + mixture(u.mixed)
+		if u.mixture != "" {
+			detail += "; until then, " + u.mixture
 		}
 		return &contract.OutcomeUnknownError{Cause: err, Detail: detail}
 	}
@@ -83,7 +71,7 @@ func (u *upload) storeItems(ctx context.Context) error {
 	for i := range u.items {
 		doc := &u.items[i].Document
 		if problem := u.items[i].Problem; problem != "" {
-			u.refused(doc, apierr.New(wire.CodeInvalidFile, "", "%s", problem))
+			u.refused(doc, &wire.Problem{Code: wire.CodeInvalidFile, Detail: problem})
 			continue
 		}
 		if u.file.Sync || u.marked {
@@ -102,61 +90,27 @@ func (u *upload) storeItems(ctx context.Context) error {
 	return flush()
 }
 
-// storeContinued stores the documents of one long text, last to first: see importer.Document.IsContinuedIn.
-func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) error {
-	err := u.checkRoom(ctx, docs)
-	if isDocumentFault(err) {
-		for _, doc := range docs {
-			u.refused(doc, err)
-		}
-		return nil
-	}
-	if err != nil {
+// storeContinued stores the documents of one long text.
+func (u *upload) storeContinued(ctx context.Context, parts []*importer.Document) error {
+	appliedBefore := u.applied
+	result, err := u.loader().StoreText(ctx, parts)
+	switch {
+	case err != nil:
+		u.mixture = result.Mixture
 		return err
+	case result.Mixture != "":
+		u.result.Notes = append(u.result.Notes, result.Mixture+"; upload it again")
+	case result.Refusal != nil:
+		u.applied = appliedBefore // the parts that were created are deleted again
 	}
-	var created []*command.FoundDocument
-	replaced := map[*importer.Document]bool{}
-	for _, doc := range slices.Backward(docs) {
-		result, err := u.putWhole(ctx, doc)
-		switch d := result.GetDocument(); {
-		case err == nil && result.GetOutcome() == command.Outcome_CREATED:
-			created = append(created, &command.FoundDocument{Id: string(d.Key()), Revision: d.GetRevision()})
-		case err == nil:
-			replaced[doc] = true
-		case !isDocumentFault(err):
-			u.mixed = docs[0].First.ID
-			return err
-		default:
-			if len(replaced) > 0 {
-				u.result.Notes = append(u.result.Notes, mixture(docs[0].First.ID)+"; upload it again")
-			}
-			deleted, deleteErr := u.deleteFound(ctx, created)
-			if !u.fresh && deleteErr == nil { // the request that is replayed may have deleted them
-				deleted = len(created)
-			}
-			if u.applied -= deleted; deleteErr != nil {
-				u.mixed = docs[0].First.ID
-			}
-			for _, doc := range docs {
-				if replaced[doc] {
-					u.stored(doc)
-				} else {
-					u.refused(doc, err)
-				}
-			}
-			return deleteErr
+	for _, part := range parts {
+		if result.Written[part] {
+			u.stored(part)
+		} else {
+			u.refused(part, result.Refusal)
 		}
-	}
-	for _, doc := range docs {
-		u.stored(doc)
 	}
 	return nil
-}
-
-// mixture says what is left of a long text if only some of its documents are stored.
-func mixture(id string) string {
-	return fmt.Sprintf("the text %.200q, which is continued in further documents, may be incomplete or a mixture of "+
-		"two versions", id)
 }
 
 // errNeedsStaging ends an upload that has a document larger than a log entry, in a shard below command.StagingLevel.
@@ -184,40 +138,29 @@ func (u *upload) checkLevel() error {
 	return nil
 }
 
-// putWhole stores one document of any size, in one step.
-func (u *upload) putWhole(ctx context.Context, doc *importer.Document) (*command.Result, error) {
-	result, err := u.put(ctx, doc.Whole())
-	if errors.Is(err, contract.ErrTooLarge) && errors.Is(err, command.ErrLevel) {
-		return nil, errNeedsStaging
-	}
-	return result, err
-}
-
 // storeBatch stores documents in one step. If one of them is refused, it stores them one by one.
 func (u *upload) storeBatch(ctx context.Context, docs []*importer.Document) error {
 	docs, err := u.withinQuota(ctx, docs)
 	if err != nil || len(docs) == 0 {
 		return err
 	}
+	var refusal *wire.Problem
 	if len(docs) == 1 {
-		_, err = u.putWhole(ctx, docs[0])
+		_, refusal, err = u.Put(ctx, docs[0])
 	} else {
-		inputs := make([]wire.DocumentInput, len(docs))
-		for i, doc := range docs {
-			inputs[i] = doc.First
-		}
-		_, err = u.put(ctx, inputs...)
+		_, err = u.put(ctx, docs...)
+		refusal, err = asRefusal(err)
 	}
 	switch {
-	case err == nil:
+	case err != nil:
+		return err
+	case refusal == nil:
 		for _, doc := range docs {
 			u.stored(doc)
 		}
-	case !isDocumentFault(err):
-		return err
 	case len(docs) == 1:
-		u.noteQuota(docs[0], err)
-		u.refused(docs[0], err)
+		u.noteQuota(docs[0], refusal.Quota)
+		u.refused(docs[0], refusal)
 	default:
 		for _, doc := range docs {
 			if err := u.storeBatch(ctx, []*importer.Document{doc}); err != nil {
@@ -229,36 +172,43 @@ func (u *upload) storeBatch(ctx context.Context, docs []*importer.Document) erro
 }
 
 // put creates or replaces documents, in one step.
-func (u *upload) put(ctx context.Context, docs ...wire.DocumentInput) (*command.Result, error) {
-	b := u.o.NewBuilder(ctx)
-	mutations, err := buildPuts(b, docs)
+func (u *upload) put(ctx context.Context, docs ...*importer.Document) (*command.Result, error) {
+	p, err := u.newBatch(ctx, docs, nil)
 	if err != nil {
 		return nil, err
 	}
-	return u.step(ctx, newBatch(b, mutations))
+	return u.step(ctx, p)
 }
 
-func buildPuts(b *Builder, docs []wire.DocumentInput) ([]*command.Mutation, error) {
-	mutations := make([]*command.Mutation, len(docs))
-	for i := range docs {
-		err := snippet.ValidateID("id", docs[i].ID)
-		if err == nil {
-			mutations[i], err = b.PutDocument(docs[i].ID, &docs[i])
+// newBatch returns the proposal that writes and deletes documents. A single put needs no batch.
+func (u *upload) newBatch(ctx context.Context, puts []*importer.Document, deletes []loader.Stored) (*Proposal, error) {
+	b := u.o.NewBuilder(ctx)
+	var mutations []*command.Mutation
+	for _, doc := range puts {
+		if err := snippet.ValidateID("id", doc.First.ID); err != nil {
+			return nil, &contract.NotAppliedError{Cause: err}
 		}
+		m, err := b.PutDocument(doc.First.ID, new(doc.Whole()))
 		if err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
 		}
+		mutations = append(mutations, m)
 	}
-	return mutations, nil
-}
-
-// newBatch returns the proposal of mutations that b has built. A single one needs no batch.
-func newBatch(b *Builder, mutations []*command.Mutation) *Proposal {
+	for _, doc := range deletes {
+		key := snippet.Key(doc.Key)
+		m, err := b.mutation(&OperationBody{Operation: wire.Operation{
+			Op: wire.OpDeleteDoc, ID: key.ID(), Owner: wireOwner(key.Owner()), IfRevision: doc.Revision,
+		}})
+		if err != nil {
+			return nil, &contract.NotAppliedError{Cause: err}
+		}
+		mutations = append(mutations, m)
+	}
 	p := NewProposal(b, mutations[0])
 	if len(mutations) > 1 {
 		p.command.Op = &command.Command_Batch{Batch: &command.Batch{Mutations: mutations}}
 	}
-	return p
+	return p, nil
 }
 
 // step proposes the next command, with stepKey unless it has a key.
@@ -350,34 +300,31 @@ func (u *upload) stored(doc *importer.Document) {
 	if u.byOwner == nil {
 		return
 	}
-	owner := u.ownerOf(doc)
+	owner := u.ownerOf(doc.First.Owner)
 	i, listed := u.byOwner[owner]
 	if !listed {
 		i = len(u.result.ByOwner)
-		u.byOwner[owner], u.result.ByOwner = i, append(u.result.ByOwner, wire.OwnerIDs{})
-		if !owner.IsZero() {
-			u.result.ByOwner[i].Owner = &wire.Owner{Type: owner.Type, ID: owner.ID}
-		}
+		u.byOwner[owner] = i
+		u.result.ByOwner = append(u.result.ByOwner, wire.OwnerIDs{Owner: wireOwner(owner)})
 	}
 	u.result.ByOwner[i].IDs = append(u.result.ByOwner[i].IDs, doc.First.ID)
 }
 
-func (u *upload) refused(doc *importer.Document, err error) {
+func (u *upload) refused(doc *importer.Document, refusal *wire.Problem) {
 	u.result.Failed++
-	e := apierr.Translate(err)
-	if e.Quota != nil {
+	if refusal.Quota != nil {
 		u.overQuota = append(u.overQuota, doc)
 	}
 	if len(u.result.Failures) == maxListedFailures {
 		return
 	}
 	if len(u.result.Failures) == 0 {
-		u.firstQuota = e.Quota
+		u.firstQuota = refusal.Quota
 	}
 	u.result.Failures = append(u.result.Failures, wire.FileFailure{
 		Number: doc.Number,
 		ID:     fmt.Sprintf("%.*s", snippet.MaxIDBytes, doc.First.ID),
-		Code:   e.Code,
-		Detail: fmt.Sprintf("%.*s", maxFailureDetail, e.Detail),
+		Code:   refusal.Code,
+		Detail: fmt.Sprintf("%.*s", maxFailureDetail, refusal.Detail),
 	})
 }

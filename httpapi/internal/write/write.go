@@ -18,8 +18,8 @@
 //
 // Builder.PutDocument and Builder.PatchDocument validate it and put it into the command, for single writes, batches,
 // imports and uploads alike. PatchDocument refuses a patch without any of the fields that it lists. If a purge removes
-// the field from stored results, restoreFromMutation puts it back. If it counts toward a quota, upload.peakGrowth must
-// predict its size.
+// the field from stored results, restoreFromMutation puts it back. If it counts toward a quota, headerOf must copy
+// it for package loader.
 package write
 
 import (

@@ -130,7 +130,7 @@ var mayImport = map[string][]string{
 	},
 	"httpapi/internal/write": {
 		"httpapi/internal/apierr", "httpapi/internal/query", "httpapi/importer", "httpapi/parser", "httpapi/wire",
-		"cluster/contract", "fsm/command", "storage/snippet",
+		"httpapi/loader", "cluster/contract", "fsm/command", "storage/snippet",
 	},
 
 	// Reading files. httpapi/importer/doc.go explains these packages.
@@ -199,8 +199,9 @@ var mayImport = map[string][]string{
 	"cmd/internal/display": {"httpapi/wire"},
 	"cmd/internal/ingest": {
 		"cmd/internal/display", "cmd/internal/remote", "httpapi/importer", "httpapi/client", "httpapi/wire",
-		"storage/snippet",
+		"httpapi/loader", "storage/snippet",
 	},
+	"httpapi/loader": {"httpapi/importer", "httpapi/wire", "storage/snippet"},
 	"cmd/snipctl": {
 		"cmd/internal/display", "cmd/internal/ingest",
 		"cmd/internal/mcpserver", "cmd/internal/period", "cmd/internal/remote",
