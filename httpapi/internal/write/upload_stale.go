@@ -25,6 +25,8 @@ import (
 // things tell where a document came from: an id that the importer has made of the file's name, and a mark in its
 // metadata. Only an upload with File.Sync begins to write the mark, because other clients expect the metadata of their
 // file. Later uploads of the file keep it.
+//
+// Neither tells who has uploaded the earlier file, so the owners decide whose documents are meant: see reaches.
 
 // uploadField is the metadata field with the mark: File.IDPrefix and File.Name.
 const uploadField = "_upload"
@@ -83,6 +85,10 @@ func (u *upload) handleStale(ctx context.Context) error {
 	}
 	u.result.Deleted += deleted
 	u.result.Stale = len(found.stale) - deleted
+	if u.file.Sync && found.unreached > 0 {
+		u.note("documents of other owners that came from a file with this name stay, because it may be another file: %d",
+			found.unreached)
+	}
 	switch {
 	case err != nil && u.file.Sync:
 		return &contract.OutcomeUnknownError{Cause: err, Detail: fmt.Sprintf(
@@ -112,6 +118,8 @@ type staleFinder struct {
 	u *upload
 	// owner is the one that the request or its token names; zero if there is none.
 	owner snippet.Owner
+	// named has the other owners that rows of the file name. It is empty with a token for one owner.
+	named map[snippet.Owner]bool
 	// beganMs is when the upload has stored its first document, or now if it has stored none.
 	beganMs int64
 	// inFile has the ids and owners of the file's documents, and seen the keys of the stored ones that were judged.
@@ -119,6 +127,8 @@ type staleFinder struct {
 	seen   map[string]bool
 
 	stale []loader.Stored
+	// unreached counts the documents that would be stale if the upload reached their owners.
+	unreached int
 }
 
 // findStale returns a finder with the stale documents. After an error, it may have only some.
@@ -126,6 +136,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	f := &staleFinder{
 		u:       u,
 		owner:   u.ownerOf(u.file.Owner),
+		named:   map[snippet.Owner]bool{},
 		beganMs: cmp.Or(u.firstWriteMs, time.Now().UnixMilli()),
 		inFile:  make(map[snippet.Key]bool, len(u.items)),
 		seen:    map[string]bool{},
@@ -135,6 +146,9 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	for i := range u.items {
 		doc := &u.items[i].Document
 		f.inFile[u.idAndOwner(doc)] = true
+		if named := doc.First.Owner; named != nil && u.ownerOf(named) != f.owner && u.o.Scope.IsZero() {
+			f.named[u.ownerOf(named)] = true
+		}
 		name, suffix := u.file.splitID(doc.First.ID)
 		if name != "" && suffix == "" {
 			texts[strings.TrimPrefix(name, u.file.IDPrefix)] = doc.First.Owner
@@ -183,7 +197,9 @@ func (f *staleFinder) findMarked(ctx context.Context) error {
 // each visits the documents of a query in the order of their ids, until visit returns false.
 func (f *staleFinder) each(ctx context.Context, q snippet.ListQuery, visit func(*snippet.Document) bool) error {
 	q.Order = snippet.ByID
-	q.Owner = f.owner
+	if len(f.named) == 0 {
+		q.Owner = f.owner
+	}
 	q.NowMs = f.beganMs
 	q.Limit = 1 // most files have no stale documents, so the first page only has to show that
 	return f.u.view(ctx, func(v query.View, coll *snippet.Collection) error {
@@ -225,7 +241,22 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 		return false
 	}
 	f.seen[key] = true
-	return owner == f.owner
+	if !f.reaches(owner) {
+		f.unreached++
+		return false
+	}
+	return true
+}
+
+// reaches reports whether an owner's documents may be from an earlier version of this file, rather than from a file of
+// the same name that was uploaded for that owner.
+//
+// A request without an owner whose rows name theirs is a file for many owners. It reaches all, because an owner's last
+// row may be gone from it. A request for one owner reaches others only if its rows name them. Otherwise one user's file
+// could delete the files that all other users have under that name.
+func (f *staleFinder) reaches(owner snippet.Owner) bool {
+	forManyOwners := f.owner.IsZero() && len(f.named) > 0
+	return forManyOwners || owner == f.owner || f.named[owner]
 }
 
 // deleteUnchanged deletes documents unless they have changed. That is safe to repeat, so it needs no idempotency keys.

@@ -1,0 +1,112 @@
+package httpapi
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// ownedRows returns JSON lines for rows that are given as OWNER or OWNER/ID. The owner "-" is none.
+func ownedRows(rows string) string {
+	var file strings.Builder
+	for row := range strings.FieldsSeq(rows) {
+		owner, id, _ := strings.Cut(row, "/")
+		file.WriteString(`{"text":"A row."`)
+		if owner != "-" {
+			fmt.Fprintf(&file, `,"owner":{"type":"user","id":%q}`, owner)
+		}
+		if id != "" {
+			fmt.Fprintf(&file, `,"id":%q`, id)
+		}
+		file.WriteString("}\n")
+	}
+	return file.String()
+}
+
+// ownersAndIDs returns the documents of the collection c as OWNER/ID, sorted by id.
+func (n *node) ownersAndIDs(t *testing.T) string {
+	t.Helper()
+	var list wire.DocumentList
+	n.want(t, 200, &list, "GET", "/v1/collections/c/docs?order=id", "")
+	var all []string
+	for _, d := range list.Items {
+		owner := "-"
+		if d.Owner != nil {
+			owner = d.Owner.ID
+		}
+		all = append(all, owner+"/"+d.ID)
+	}
+	return strings.Join(all, " ")
+}
+
+func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
+	const (
+		global   = `{"ids":"global"}`
+		perOwner = `{"ids":"per_owner"}`
+		asAnn    = "&owner_type=user&owner_id=ann"
+	)
+	for _, tt := range []struct {
+		name, settings string
+		// The file is uploaded twice, each time with a query and rows.
+		firstQuery, first, secondQuery, second string
+		want                                   string
+		deleted                                int
+		note                                   string
+	}{
+		{name: "rows with ids", settings: global, first: "ann/a ann/b bob/c", second: "ann/a", want: "ann/a", deleted: 2},
+		{name: "numbered rows", settings: global, first: "ann bob -", second: "ann", want: "ann/f.jsonl:1", deleted: 2},
+		{name: "two owners have an id", settings: perOwner, first: "ann/a bob/a", second: "bob/a", want: "bob/a", deleted: 1},
+		{
+			name: "a number goes to another owner's row", settings: perOwner,
+			first: "ann bob", second: "bob", want: "bob/f.jsonl:1", deleted: 2,
+		},
+		{
+			name: "a row that names no owner keeps its owner", settings: global,
+			first: "ann/a bob/b", second: "-/a bob/b", want: "ann/a bob/b",
+		},
+		{
+			name: "a new row takes the room of a deleted one", settings: `{"quota":{"documents":1}}`,
+			first: "ann/a bob/b", second: "ann/c bob/d", want: "ann/c bob/d", deleted: 2,
+		},
+		{
+			name: "a file without owners leaves an owner's file", settings: perOwner,
+			firstQuery: asAnn, first: "-/a -/b", second: "-/a", want: "-/a ann/a ann/b", note: "other owners",
+		},
+		{
+			name: "an owner's upload reaches only the owners that it names", settings: perOwner,
+			first: "bob/a bob/b eve/c", secondQuery: asAnn, second: "bob/a", want: "bob/a eve/c", deleted: 1,
+			note: "other owners",
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			n := startNode(t, nil)
+			n.want(t, 201, nil, "PUT", "/v1/collections/c", tt.settings)
+			n.upload(t, "name=f.jsonl&sync=true"+tt.firstQuery, ownedRows(tt.first))
+			got := n.upload(t, "name=f.jsonl&sync=true"+tt.secondQuery, ownedRows(tt.second))
+			if stored := n.ownersAndIDs(t); stored != tt.want {
+				t.Errorf("the collection has %s, want %s", stored, tt.want)
+			}
+			notes := strings.Join(got.Notes, "\n")
+			wrongNotes := !strings.Contains(notes, tt.note) || tt.note == "" && notes != ""
+			if got.Deleted != tt.deleted || got.Stale+got.Failed != 0 || wrongNotes {
+				t.Errorf("got %+v", got)
+			}
+		})
+	}
+}
+
+func TestAnOwnersTokenFindsNoStaleRowsOfOthers(t *testing.T) {
+	n := startSecured(t)
+	const file = "/v1/collections/notes/files?name=f.jsonl&sync=true"
+	tokenOf := func(owner string) []string {
+		return n.as(n.token(t, `{"role":"write","owner":{"type":"user","id":"`+owner+`"}}`))
+	}
+	n.want(t, 200, nil, "POST", file, ownedRows("-/b1 -/b2"), tokenOf("bob")...)
+	var got wire.FileResult
+	n.want(t, 200, &got, "POST", file, ownedRows("ann/a1 bob/b1"), tokenOf("ann")...)
+	if got.Failed != 1 || got.Stale+got.Deleted+len(got.Notes) != 0 {
+		t.Errorf("got %+v", got)
+	}
+}
