@@ -81,21 +81,6 @@ func (w modelWindow) fit(ctx context.Context, title string, all []wire.SnippetIn
 	return out, nil
 }
 
-// fitDocument applies fit to all snippets of a parsed document.
-func (w modelWindow) fitDocument(ctx context.Context, doc *importer.Document) (err error) {
-	if doc.First.Snippets, err = w.fit(ctx, doc.First.Title, doc.First.Snippets); err != nil {
-		return err
-	}
-	doc.Snippets = len(doc.First.Snippets)
-	for i := range doc.Rest {
-		if doc.Rest[i], err = w.fit(ctx, doc.First.Title, doc.Rest[i]); err != nil {
-			return err
-		}
-		doc.Snippets += len(doc.Rest[i])
-	}
-	return nil
-}
-
 func hasVector(s *wire.SnippetInput) bool { return s.Vector != nil || s.VectorBase64 != "" }
 
 // maxSplitBytes bounds the texts that one command splits. A longer text has more snippets than a document may have.

@@ -142,13 +142,11 @@ func (u *upload) parse(ctx context.Context) error {
 		return o.w.parserError(err, o.ID, fmt.Sprintf("the file %.200q can't be imported", u.file.Name))
 	}
 	for i := range u.items {
-		doc := &u.items[i].Document
-		if err := window.fitDocument(ctx, doc); err != nil {
-			return err
-		}
-		doc.First.Owner = cmp.Or(doc.First.Owner, f.Owner)
+		first := &u.items[i].Document.First
+		first.Owner = cmp.Or(first.Owner, f.Owner)
 	}
-	return nil
+	u.items, err = window.fitItems(ctx, u.items)
+	return err
 }
 
 // loader returns the rules for documents that belong together, which an upload shares with snipctl import.

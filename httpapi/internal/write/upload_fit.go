@@ -1,0 +1,103 @@
+package write
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/parser"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The importer continues a text in a further document after each snippet.MaxSnippets. Only then does the node cut the
+// snippets that exceed its model's window, which may take a document over that limit. Such a text is divided again.
+
+// fitItems applies fit to all documents of a file.
+func (w modelWindow) fitItems(ctx context.Context, items []parser.Item) ([]parser.Item, error) {
+	if w.count == nil {
+		return items, nil
+	}
+	fitted := make([]parser.Item, 0, len(items))
+	for len(items) > 0 {
+		parts := items[:countParts(items)]
+		items = items[len(parts):]
+		overflows := false
+		for i := range parts {
+			doc := &parts[i].Document
+			if err := w.fitDocument(ctx, doc); err != nil {
+				return nil, err
+			}
+			overflows = overflows || doc.Snippets > snippet.MaxSnippets
+		}
+		if overflows {
+			parts = divideAgain(parts)
+		}
+		fitted = append(fitted, parts...)
+	}
+	return fitted, nil
+}
+
+// fitDocument applies fit to all snippets of a document. It leaves the groups and the estimate of bytes as they are,
+// because they decide the steps of the upload, which all releases must agree on.
+func (w modelWindow) fitDocument(ctx context.Context, doc *importer.Document) (err error) {
+	doc.First.Snippets, err = w.fit(ctx, doc.First.Title, doc.First.Snippets)
+	if err != nil {
+		return err
+	}
+	doc.Snippets = len(doc.First.Snippets)
+	for i := range doc.Rest {
+		doc.Rest[i], err = w.fit(ctx, doc.First.Title, doc.Rest[i])
+		if err != nil {
+			return err
+		}
+		doc.Snippets += len(doc.Rest[i])
+	}
+	return nil
+}
+
+// countParts returns into how many items the importer has divided the snippets of the first one.
+func countParts(items []parser.Item) int {
+	first := &items[0].Document.First
+	for n := 1; n < len(items); n++ {
+		next := &items[n].Document.First
+		follows := items[n-1].Document.Snippets == snippet.MaxSnippets && next.ID == partID(first.ID, n+1)
+		if !follows || items[n].Problem != "" || !sameOwner(first.Owner, next.Owner) {
+			return n
+		}
+	}
+	return len(items)
+}
+
+// divideAgain moves the snippets that a part has too many to the next part, and adds a part at the end if necessary.
+func divideAgain(parts []parser.Item) (divided []parser.Item) {
+	var snippets []wire.SnippetInput
+	for i := range parts {
+		snippets = append(snippets, parts[i].Document.Whole().Snippets...)
+	}
+	for some := range slices.Chunk(snippets, snippet.MaxSnippets) {
+		i := len(divided)
+		in := parts[min(i, len(parts)-1)].Document.First // an added part has the title and metadata of the last one
+		in.ID = partID(parts[0].Document.First.ID, i+1)
+		in.Snippets = some
+		doc, _ := importer.Item{Doc: in}.Divide() // the parser has checked the other limits, and no snippet has grown
+		divided = append(divided, parser.Item{Document: doc})
+	}
+	return divided
+}
+
+// partID returns the id that the importer gives to a part of the document with an id. The parts count from 1.
+func partID(id string, number int) string {
+	if number == 1 {
+		return id
+	}
+	return importer.FitID(id + "#" + strconv.Itoa(number))
+}
+
+func sameOwner(a, b *wire.Owner) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}
