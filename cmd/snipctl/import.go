@@ -139,7 +139,7 @@ func (a *app) importDocuments(
 	j := &ingest.Job{
 		Client: cl, Collection: collection, Godoc: fl.godoc, Internal: fl.internal, HasWindow: fl.hasWindow,
 		Embedder: fl.embedder, IDs: fl.ids, DryRun: fl.dryRun, Force: fl.force, ContinueFrom: fl.continueFrom,
-		Stdin: a.standardInput, Stderr: a.stderr,
+		Stdin: a.standardInput, Stderr: a.stderr, LastRefusal: a.retries.lastRefusal,
 	}
 	if !fl.quiet {
 		j.Progress = a.live

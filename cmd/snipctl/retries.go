@@ -26,6 +26,8 @@ type retryMonitor struct {
 	warned bool
 	// keepWaiting is set once a node has responded. From then on, only --timeout limits a request.
 	keepWaiting bool
+	// refusedAt is when a node last responded with an error that is retried.
+	refusedAt time.Time
 	// giveUp cancels the command. It is nil if the user has set --timeout.
 	giveUp context.CancelCauseFunc
 }
@@ -41,6 +43,7 @@ func (a *app) retrying(e client.RetryEvent) {
 	}
 	if isResponse(e.Err) {
 		p.keepWaiting = true
+		p.refusedAt = time.Now()
 	}
 	mayGiveUp := !p.keepWaiting && p.giveUp != nil
 	waited := time.Since(p.begin)
@@ -74,6 +77,12 @@ func (p *retryMonitor) responded() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.keepWaiting = true
+}
+
+func (p *retryMonitor) lastRefusal() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.refusedAt
 }
 
 // whyUnreachable returns the connection errors of all endpoints, or "" if any endpoint responds, even with an error.

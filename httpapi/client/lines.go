@@ -22,6 +22,9 @@ const (
 	// stallFactor times Options.Timeout is how long an import may go without a new
 	// result before it fails. A single attempt is given up after one Timeout.
 	stallFactor = 4
+	// lastResultsTimeout is how long to wait for the remaining results after a node has
+	// refused a line and ended the import. It only delays the next attempt.
+	lastResultsTimeout = time.Second
 )
 
 // lines is the body of one import request: documents as NDJSON, without line ends.
@@ -130,6 +133,10 @@ func (c *core) importAttempt(
 		watchdog.Reset(c.opts.Timeout)
 		if refused == nil {
 			if fail := resultFailure(r, ep, resp, res, n+1); fail != nil {
+				if res.Outcome == OutcomeNotApplied && res.Line == n+1 {
+					watchdog.Reset(min(c.opts.Timeout, lastResultsTimeout))
+					fail.partial = !restIsNotApplied(in, len(l)-res.Line)
+				}
 				return n, fail, nil
 			}
 		}
@@ -150,6 +157,26 @@ func (c *core) importAttempt(
 	_, _ = io.Copy(io.Discard, io.LimitReader(in, maxResultLine))
 	(&trial{c: c, r: r}).succeeded(ep, resp.Header)
 	return n, nil, nil
+}
+
+// restIsNotApplied reads the results of at most so many further lines, and reports
+// whether the node has applied none of them. Lines are applied concurrently, so the
+// refusal of one says nothing about the next. A node reports every line that it has
+// begun, before the summary.
+func restIsNotApplied(in *bufio.Reader, lines int) bool {
+	for range lines + 1 {
+		res, err := readResult(in)
+		if err != nil {
+			return false
+		}
+		if res.Done {
+			return true
+		}
+		if res.Outcome != OutcomeNotApplied {
+			return false
+		}
+	}
+	return false
 }
 
 // observeLine updates the session with the revision of an applied line. The index in

@@ -35,6 +35,8 @@ type Job struct {
 	Stderr io.Writer
 	// Progress shows a line until stop is called. It may be nil.
 	Progress func(line func(elapsed time.Duration) string) (stop func())
+	// LastRefusal returns when a node last responded with an error that Client retries. Progress needs it.
+	LastRefusal func() time.Time
 
 	quota *wire.Quota // to set after the documents: see importQuota
 }
@@ -155,7 +157,8 @@ func (j *Job) newRun(source importer.Source, o importer.Options) *importRun {
 
 func (j *Job) write(ctx context.Context, r *importRun) error {
 	if j.Progress != nil {
-		defer j.Progress(r.line)()
+		stop := j.Progress(func(elapsed time.Duration) string { return r.line(elapsed, j.LastRefusal()) })
+		defer stop()
 	}
 	return errors.Join(r.run(ctx, j.ContinueFrom), j.importQuota(ctx))
 }

@@ -17,12 +17,26 @@ func TestImportProgress(t *testing.T) {
 	r := &importRun{source: importer.Source{Share: func(items int) float64 { return float64(items) / 200 }}}
 	r.report = Report{Documents: 49, Snippets: 200, Bytes: 2048, Failed: 1}
 	want := "49 documents, 200 snippets, 2.0KiB, 20 snippets/s, 25 %, 30s left, 1 failed"
-	if got := r.line(10 * time.Second); got != want {
+	if got := r.line(10*time.Second, time.Time{}); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	r.wait(time.Now().Add(-time.Minute))
-	if got := r.line(10 * time.Second); got != want+", no answer from the cluster for 1m0s" {
+	if got := r.line(10*time.Second, time.Time{}); got != want+", no answer from the cluster for 1m0s" {
 		t.Errorf("got %q", got)
+	}
+}
+
+// A small file is read to its end before the first result arrives.
+func TestTheProgressCountsOnlyDocumentsWithAResult(t *testing.T) {
+	r := &importRun{source: importer.Source{Share: func(int) float64 { return 1 }}, sent: make([]sentDocument, 3)}
+	r.wait(time.Now().Add(-time.Minute))
+	want := "0 documents, 0 snippets, 0B, 0 snippets/s, refused by the cluster for 1m0s"
+	if got := r.line(time.Second, time.Now()); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	r.report.Documents = 1
+	if got := r.shareDone(); got != 0.25 {
+		t.Errorf("with one of four documents, the share is %v", got)
 	}
 }
 

@@ -91,8 +91,7 @@ type importRun struct {
 	texts    []importedText
 	textKeys map[string]bool
 
-	sent []sentDocument // those without a result, in order
-	next int            // the number of the next document to read
+	next int // the number of the next document to read
 	// ahead is the item that was read to see where a large document ends, if hasAhead is set.
 	ahead    importer.Item
 	hasAhead bool
@@ -100,7 +99,8 @@ type importRun struct {
 
 	mu      sync.Mutex // guards what follows, which the progress shows meanwhile
 	report  Report
-	waiting time.Time // since when the cluster has not answered; zero while the source is read
+	sent    []sentDocument // those without a result, in order
+	waiting time.Time      // since when the cluster has not answered; zero while the source is read
 }
 
 // run imports everything from the document with this number on.
@@ -199,7 +199,7 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		if item.From != "" {
 			r.count(func(report *Report) { report.Converted[item.From]++ })
 		}
-		r.sent = append(r.sent, sentDocument{doc, item.File})
+		r.setSent(append(r.sent, sentDocument{doc, item.File}))
 		r.wait(time.Now())
 		if large == nil && len(doc.Rest) > 0 {
 			large = &doc
@@ -218,7 +218,7 @@ func (r *importRun) answer(result wire.ImportResult) {
 	r.wait(time.Now())
 	r.countVectors(result.VectorReport)
 	doc := r.sent[0]
-	r.sent = r.sent[1:]
+	r.setSent(r.sent[1:])
 	if result.Status < http.StatusMultipleChoices {
 		r.countImported(doc.Document)
 		return
@@ -279,22 +279,44 @@ func (r *importRun) wait(since time.Time) {
 	r.waiting = since
 }
 
-// line is the progress.
-func (r *importRun) line(elapsed time.Duration) string {
+func (r *importRun) setSent(sent []sentDocument) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sent = sent
+}
+
+// shareDone returns how much of the input is done, 0 to 1; 0 if that is not known. r.mu must be held.
+func (r *importRun) shareDone() float64 {
+	done := r.report.Documents + r.report.Failed + r.report.Skipped + r.report.Unchanged
+	if done == 0 {
+		return 0
+	}
+	// The source knows only how much was read, which is ahead by the documents that have no result yet.
+	read := done + len(r.sent)
+	return r.source.Share(read) * float64(done) / float64(read)
+}
+
+// line is the progress. refusedAt is when a node last refused a request that is then retried.
+func (r *importRun) line(elapsed time.Duration, refusedAt time.Time) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := &r.report
 	line := fmt.Sprintf("%d documents, %d snippets, %s, %.0f snippets/s",
 		n.Documents, n.Snippets, display.Size(uint64(n.Bytes)), float64(n.Snippets)/elapsed.Seconds())
-	if share := r.source.Share(n.Documents + n.Failed + n.Skipped + n.Unchanged); share > 0 {
+	if share := r.shareDone(); share > 0 {
 		left := time.Duration(float64(elapsed) * (1 - share) / share)
 		line += fmt.Sprintf(", %.0f %%, %s left", 100*share, left.Round(time.Second))
 	}
 	if n.Failed > 0 {
 		line += fmt.Sprintf(", %d failed", n.Failed)
 	}
-	if quiet := time.Since(r.waiting); !r.waiting.IsZero() && quiet >= silence {
-		line += fmt.Sprintf(", no answer from the cluster for %s", quiet.Round(time.Second))
+	waited := time.Since(r.waiting)
+	switch {
+	case r.waiting.IsZero() || waited < silence:
+	case refusedAt.After(r.waiting):
+		line += fmt.Sprintf(", refused by the cluster for %s", waited.Round(time.Second))
+	default:
+		line += fmt.Sprintf(", no answer from the cluster for %s", waited.Round(time.Second))
 	}
 	return line
 }

@@ -39,8 +39,11 @@ func Cause(err error) string {
 	if !errors.As(err, &e) {
 		return err.Error()
 	}
+	timedOut := errors.Is(e.Cause, context.DeadlineExceeded)
 	switch {
-	case errors.Is(e.Cause, context.DeadlineExceeded):
+	case timedOut && e.Problem.Code != "": // the time ran out between attempts, and the node has said why it refuses
+		return e.Problem.Detail
+	case timedOut:
 		return "no answer in time"
 	case e.Cause != nil:
 		return e.Cause.Error()
