@@ -112,7 +112,7 @@ func (f *files) skipUnchanged(local string) bool {
 		if keys, ok := f.Previous.Unchanged(f.file, hash); ok {
 			f.inputs++
 			for _, key := range keys {
-				f.seen.add(key, origin{f.number + 1, f.inputs})
+				f.seen.add(key, origin{number: f.number + 1, input: f.inputs})
 			}
 			return true
 		}

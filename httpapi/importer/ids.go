@@ -78,17 +78,20 @@ func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number
 		id = qualified
 		first, taken = f.seen.find(key(id))
 	}
+	owner := cmp.Or(doc.Owner, f.Owner)
 	switch {
 	case !taken:
 	case rec.nested && (in.path != "" || in.Prefix != ""):
 		in.Note(`the id is "PATH:NUMBER", because another part of the file has the same id`)
 		id = FitID(in.numberedID(rec))
+	case rec.doc != nil && first.keepsOut(owner):
+		return id, nil // it replaces nothing: the node refuses it, and the first document stays
 	case rec.doc != nil: // as in the HTTP API, the last line wins
 		in.LeaveOut("documents that a later one with the same id replaces", 1)
 	default:
 		return id, fmt.Errorf("document %d has this id, too; name a field with different values with --id", first.number)
 	}
-	f.seen.add(key(id), origin{number, in.serial})
+	f.seen.add(key(id), origin{number, in.serial, hashOwner(owner)})
 	return id, nil
 }
 
@@ -96,8 +99,21 @@ func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number
 // to its first document.
 type seenIDs map[uint64]origin
 
-// origin is the number of a document, and the serial number of its file.
-type origin struct{ number, input int }
+// origin is the number of a document, the serial number of its file, and hashOwner of its owner.
+type origin struct {
+	number, input int
+	owner         uint64
+}
+
+// keepsOut reports whether a later document with the same id names another owner. A document's owner can't change.
+func (o origin) keepsOut(owner *wire.Owner) bool { return owner != nil && hashOwner(owner) != o.owner }
+
+func hashOwner(owner *wire.Owner) uint64 {
+	if owner == nil {
+		return 0
+	}
+	return maphash.Comparable(seed, *owner)
+}
 
 // maxSeenIDs bounds the memory: only the first so many ids are remembered.
 const maxSeenIDs = 2 << 20

@@ -223,6 +223,9 @@ func (r *importRun) answer(result wire.ImportResult) {
 		r.countImported(doc.Document)
 		return
 	}
+	if result.Code == string(wire.CodeOwnerConflict) && doc.First.Owner != nil {
+		result.Detail = sharedID
+	}
 	r.refuse(doc, Failure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail})
 }
 

@@ -20,6 +20,12 @@ import (
 // must stay importable into a cluster that lacks their embedder.
 const SettingsSuffix = ".snipdb-settings"
 
+// sharedID explains an owner_conflict. The usual cause is an export that has come without its settings, as on standard
+// input.
+const sharedID = "the id is taken by a document with another owner or none, and the collection's ids are global. " +
+	"If owners share ids, as in the export of a collection with ids per owner, import into a new collection with " +
+	"--ids per_owner"
+
 // importSettings creates a missing collection with the settings beside the export, if there are any. Those of the flags
 // take precedence. The quota is left to importQuota.
 func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) error {
