@@ -58,7 +58,8 @@ func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) er
 	}
 	stale, err := r.loader().StaleParts(ctx, written, func(key string, doc *wire.Document) bool {
 		isFormerPart := textSourceOf(doc.Metadata).isText() && !r.textKeys[key]
-		return isFormerPart && (withOrigin || originOf(doc).Source == "")
+		leftToSync := !withOrigin && originOf(doc).Source != ""
+		return isFormerPart && !leftToSync
 	})
 	if err != nil {
 		return fmt.Errorf("look for the continuations of earlier versions: %w", err)

@@ -45,9 +45,10 @@ func (c collection) list(ctx context.Context, query client.ListQuery, use func(*
 		for i := range page.Items {
 			use(&page.Items[i])
 		}
-		if query.Cursor = page.NextCursor; query.Cursor == "" {
+		if page.NextCursor == "" {
 			return nil
 		}
+		query.Cursor = page.NextCursor
 	}
 }
 
@@ -81,7 +82,8 @@ func (c collection) remove(ctx context.Context, keys []string) (deleted int, err
 				if err != nil {
 					return deleted, err
 				}
-				deleted, more = deleted+result.Deleted, result.More
+				deleted += result.Deleted
+				more = result.More
 			}
 		}
 	}
@@ -152,7 +154,7 @@ func (c collection) settings(ctx context.Context, dryRun bool) (settings *wire.C
 		return settings, false, err
 	}
 	if dryRun { // it must not create the collection
-		if _, _, err = c.cl.ListDocuments(ctx, c.name, client.ListQuery{Limit: 1}, remote.Linearizable); err != nil {
+		if _, _, err := c.cl.ListDocuments(ctx, c.name, client.ListQuery{Limit: 1}, remote.Linearizable); err != nil {
 			return nil, true, err
 		}
 	}

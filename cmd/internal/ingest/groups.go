@@ -24,7 +24,7 @@ func (s *folderSync) withoutGroups(
 ) iter.Seq[importer.Item] {
 	return func(yield func(importer.Item) bool) {
 		var waiting []importer.Item
-		size := 0
+		waitingBytes := 0
 		stop := func(item importer.Item, err error) {
 			yield(importer.Item{Number: item.Number, Err: fmt.Errorf("%w: %w", importer.ErrInput, err)})
 		}
@@ -39,22 +39,31 @@ func (s *folderSync) withoutGroups(
 					return false
 				}
 			}
-			waiting, size = nil, 0
+			waiting = nil
+			waitingBytes = 0
 			return true
 		}
 		for item := range items {
-			if item.Err == nil {
+			isChanged := item.Err == nil
+			if isChanged { // a sync without changes needn't know the quota
 				if err := s.readQuota(ctx); err != nil {
 					stop(item, err)
 					return
 				}
 			}
-			if item.Err == nil && *s.quota != (wire.Quota{}) {
+			if isChanged && *s.quota != (wire.Quota{}) {
 				waiting = append(waiting, item)
-				if size += item.Size(); size > maxHeldBytes && !flush() {
+				waitingBytes += item.Size()
+				if waitingBytes > maxHeldBytes && !flush() {
 					return
 				}
-			} else if errors.Is(item.Err, importer.ErrInput) && !flush() || !yield(item) {
+				continue
+			}
+			// The run ends at this error, so the items that were read before it must come first.
+			if errors.Is(item.Err, importer.ErrInput) && !flush() {
+				return
+			}
+			if !yield(item) {
 				return
 			}
 		}
@@ -67,14 +76,15 @@ func (s *folderSync) withoutGroups(
 func (s *folderSync) postponeGroups(
 	ctx context.Context, l *loader.Loader, items []importer.Item,
 ) (rest []importer.Item, err error) {
-	if s.refusedBytes > maxHeldBytes {
+	if s.refusedBytes > maxHeldBytes { // no more documents can be kept in memory for retryRefused
 		return items, nil
 	}
 	replaced := make([]*storedDocument, len(items)) // nil for a new document
 	var unread []*storedDocument
 	for i := range items {
 		if key, _ := s.keys(&items[i]); s.own[key] != nil {
-			replaced[i], unread = s.own[key], append(unread, s.own[key])
+			replaced[i] = s.own[key]
+			unread = append(unread, s.own[key])
 		}
 	}
 	if err := s.readTexts(ctx, unread); err != nil {
@@ -98,9 +108,9 @@ func (s *folderSync) postponeGroups(
 	}
 	grouped := make([]bool, len(items))
 	for _, pair := range pairs {
-		a, b := s.groupOf(items[pair[0]].File), s.groupOf(items[pair[1]].File)
-		s.groups[a], s.groups[b] = min(a, b), min(a, b)
-		grouped[pair[0]], grouped[pair[1]] = true, true
+		s.joinGroups(items[pair[0]].File, items[pair[1]].File)
+		grouped[pair[0]] = true
+		grouped[pair[1]] = true
 	}
 	for i, item := range items {
 		if !grouped[i] || docs[i] == nil {
@@ -120,15 +130,41 @@ func (s *folderSync) postponeGroups(
 // findPairs returns the indexes of the items that must be written together. replaced has the stored document of each
 // item, with its text.
 func findPairs(items []importer.Item, replaced []*storedDocument) (pairs [][2]int) {
-	hashes := make([]string, len(items))
-	gaining, losing, firstPart := map[string]int{}, map[string]int{}, map[textSource]int{}
+	// newTexts has the hash of each item's text, or "" if its document has that text already. gaining and losing find,
+	// by such a hash, the item whose document gets the text, and the one whose document loses it.
+	newTexts := make([]string, len(items))
+	gaining := map[string]int{}
+	losing := map[string]int{}
 	for i := range items {
-		if hash := textHash(textsOf(&items[i].Doc)); replaced[i] == nil || replaced[i].text.hash != hash {
-			hashes[i], gaining[hash] = hash, i
-			if replaced[i] != nil {
-				losing[replaced[i].text.hash] = i
-			}
+		hash := textHash(textsOf(&items[i].Doc))
+		if replaced[i] != nil && replaced[i].text.hash == hash {
+			continue
 		}
+		newTexts[i] = hash
+		gaining[hash] = i
+		if replaced[i] != nil {
+			losing[replaced[i].text.hash] = i
+		}
+	}
+	// Several items may have the same text, and the maps have only one of them. So each item looks in both directions.
+	for i, hash := range newTexts {
+		if hash == "" {
+			continue
+		}
+		if from, ok := losing[hash]; ok {
+			pairs = append(pairs, [2]int{i, from})
+		}
+		if replaced[i] == nil {
+			continue
+		}
+		if to, ok := gaining[replaced[i].text.hash]; ok {
+			pairs = append(pairs, [2]int{i, to})
+		}
+	}
+
+	// The changed parts of one text belong together, also if its first part is unchanged and not among the items.
+	firstPart := map[textSource]int{}
+	for i := range items {
 		source := textSourceOf(items[i].Doc.Metadata)
 		if first, ok := firstPart[source]; ok && items[first].File == items[i].File {
 			pairs = append(pairs, [2]int{first, i})
@@ -136,17 +172,15 @@ func findPairs(items []importer.Item, replaced []*storedDocument) (pairs [][2]in
 			firstPart[source] = i
 		}
 	}
-	for i, hash := range hashes {
-		if other, ok := losing[hash]; ok && hash != "" {
-			pairs = append(pairs, [2]int{i, other})
-		}
-		if replaced[i] != nil && hash != "" {
-			if other, ok := gaining[replaced[i].text.hash]; ok {
-				pairs = append(pairs, [2]int{i, other})
-			}
-		}
-	}
 	return pairs
+}
+
+// joinGroups is the union of the union-find forest s.groups.
+func (s *folderSync) joinGroups(file, other string) {
+	a, b := s.groupOf(file), s.groupOf(other)
+	root := min(a, b)
+	s.groups[a] = root
+	s.groups[b] = root
 }
 
 // groupOf returns the file that stands for all files whose documents are written together with those of this one.

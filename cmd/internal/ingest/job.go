@@ -53,8 +53,11 @@ func (j *Job) Configure(ctx context.Context) error {
 	if j.IDs != "" {
 		in.IDs = &j.IDs
 	}
-	if err := j.importSettings(ctx, in); err != nil || in == (wire.CollectionInput{}) {
+	if err := j.importSettings(ctx, in); err != nil {
 		return err
+	}
+	if in == (wire.CollectionInput{}) {
+		return nil // the first write creates the collection
 	}
 	_, _, err := j.Client.PutCollection(ctx, j.Collection, in)
 	return err
@@ -81,7 +84,7 @@ func (j *Job) Import(ctx context.Context) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if info, err := os.Stat(j.Name); err == nil && info.IsDir() {
+	if info, err := os.Stat(j.Name); err == nil && info.IsDir() { // the mark lets a later --sync know the documents
 		from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)
 		if err != nil {
 			return nil, err
@@ -89,7 +92,8 @@ func (j *Job) Import(ctx context.Context) (*Report, error) {
 		source.Items = from.mark(source.Items)
 	}
 	r := j.newRun(source, o)
-	if err = j.write(ctx, r); err == nil {
+	err = j.write(ctx, r)
+	if err == nil {
 		err = r.deleteContinuations(ctx, true)
 	}
 	return &r.report, err
@@ -104,7 +108,7 @@ func (j *Job) Sync(ctx context.Context) (*Report, error) {
 	return j.sync(ctx, files, nil)
 }
 
-// sync is Sync for a folder that has these files.
+// sync is Sync for a folder that has these files. untouched is for folderSync.untouched, and may be nil.
 func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[string]bool) (*Report, error) {
 	begin := time.Now()
 	o, err := j.collectionOptions(ctx)
@@ -116,7 +120,8 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 		return nil, err
 	}
 	s := newFolderSync(j.collection(o), from, o, files)
-	s.untouched, s.force = untouched, j.Force
+	s.untouched = untouched
+	s.force = j.Force
 	if err := s.prepare(ctx, j.DryRun); err != nil {
 		return nil, fmt.Errorf("nothing is imported: %w", err)
 	}
@@ -127,11 +132,12 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	}
 	source.Items = s.changes(ctx, source.Items)
 	r := j.newRun(source, o)
-	if !j.DryRun && len(s.own) > 0 {
+	if !j.DryRun && len(s.own) > 0 { // a first sync replaces nothing, so no refusal can cost a text
 		r.source.Items = s.withoutGroups(ctx, r.loader(), source.Items)
 	}
 	r.onRefusal = s.refuse
-	if err = j.write(ctx, r); err == nil {
+	err = j.write(ctx, r)
+	if err == nil {
 		err = s.deleteStale(ctx, r)
 	}
 	s.reportRefused(r)
@@ -142,8 +148,10 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	}
 	report := &r.report
 	maps.Copy(report.Notes, s.notes)
-	report.Synced, report.HeldBack = true, s.heldBack
-	report.ContinueFrom, report.Seconds = 0, time.Since(begin).Seconds()
+	report.Synced = true
+	report.HeldBack = s.heldBack
+	report.ContinueFrom = 0 // the next sync finds by itself what is missing
+	report.Seconds = time.Since(begin).Seconds()
 	return report, err
 }
 
@@ -171,19 +179,22 @@ const usualWindow = 256
 // model, or of the model that it is going to get.
 func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	o := j.Options
-	c, limited, err := j.collection(o).settings(ctx, j.DryRun)
+	settings, ownersToken, err := j.collection(o).settings(ctx, j.DryRun)
 	// A token for one owner needn't name the owner.
-	o.IDsPerOwner = err == nil && !limited && c.IDs == wire.IDsPerOwner
+	o.IDsPerOwner = err == nil && !ownersToken && settings.IDs == wire.IDsPerOwner
+	hasModel := err == nil && settings.Embedder != ""
+	mayHaveModel := hasModel || remote.IsMissing(err) || remote.IsForbidden(err)
 	window := 0
 	switch {
-	case limited && (remote.IsMissing(err) || remote.IsForbidden(err) || err == nil && c.Embedder != ""):
-		window, err = usualWindow, nil
+	case ownersToken && mayHaveModel:
+		window = usualWindow
+		err = nil
 	case remote.IsMissing(err) && j.HasWindow:
 		err = nil
 	case remote.IsMissing(err):
 		window, err = defaultWindow(ctx, j.Client)
-	case err == nil && c.Embedding != nil:
-		window = c.Embedding.MaxTokens
+	case err == nil && settings.Embedding != nil:
+		window = settings.Embedding.MaxTokens
 	}
 	if err != nil {
 		return o, fmt.Errorf("nothing is imported: %w", err)

@@ -70,7 +70,9 @@ func isTooLarge(err error) bool {
 }
 
 // Batch implements loader.Collection.
-func (r *importRun) Batch(ctx context.Context, puts []*importer.Document, deletes []loader.Stored) (*wire.Problem, error) {
+func (r *importRun) Batch(
+	ctx context.Context, puts []*importer.Document, deletes []loader.Stored,
+) (*wire.Problem, error) {
 	var operations []wire.Operation
 	for _, doc := range deletes {
 		operation := operationOn(doc.Key, wire.OpDeleteDoc)
@@ -109,14 +111,16 @@ func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) err
 		return err
 	}
 	r.countVectors(meta.Vectors)
-	index, owner := len(doc.First.Snippets), remote.KeyOwner(r.keyOf(&doc.First))
+	owner := remote.KeyOwner(r.keyOf(&doc.First))
+	index := len(doc.First.Snippets)
 	for _, group := range doc.Rest {
 		operations := make([]wire.Operation, len(group))
 		for i := range group {
 			at := index + i
 			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
 		}
-		if _, meta, err = r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner)); err != nil {
+		_, meta, err = r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner))
+		if err != nil {
 			return fmt.Errorf("only the first %d snippets are stored: %w", index, err)
 		}
 		r.countVectors(meta.Vectors)
@@ -128,37 +132,52 @@ func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) err
 // keepVectors returns a document with the vectors that its texts have in the collection. The first request replaces
 // the stored document, and keeps only the vectors of its own snippets.
 func (r *importRun) keepVectors(ctx context.Context, doc importer.Document) (importer.Document, error) {
-	newest := client.WithConsistency(client.Linearizable())
-	owner := remote.KeyOwner(r.keyOf(&doc.First))
-	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}, Owner: owner}}
-	found, _, err := r.cl.ListDocuments(ctx, r.name, byID, newest)
-	if err == nil && (len(found.Items) == 0 || found.Items[0].Title != doc.First.Title) {
-		return doc, nil // a model reads the title, too
-	}
-	stored := map[string]wire.Snippet{}
-	for cursor, more := "", err == nil; more; more = err == nil && cursor != "" {
-		var page *wire.SnippetList
-		page, _, err = r.cl.ListSnippets(ctx, r.name, doc.First.ID, vectorPage, cursor,
-			newest, client.OwnedBy(owner), client.WithEmbeddings(client.AsBase64))
-		if err == nil {
-			for _, s := range page.Items {
-				stored[s.Content] = s
-			}
-			cursor = page.NextCursor
-		}
-	}
+	stored, err := r.readVectors(ctx, &doc.First)
 	if remote.IsUnavailable(err) {
 		return doc, fmt.Errorf("read the vectors of %s: %w", doc.First.ID, err)
 	}
 	// After any other error there is no such document, or the write will report what is wrong.
+	if len(stored) == 0 {
+		return doc, nil
+	}
 	whole := doc.Whole()
 	for i := len(doc.First.Snippets); i < len(whole.Snippets); i++ {
-		if s := &whole.Snippets[i]; s.Vector == nil && s.VectorBase64 == "" {
-			old := stored[s.Content]
-			if old.VectorBase64 != "" {
-				s.VectorBase64, s.Model, s.EmbeddedBy = old.VectorBase64, old.Model, old.EmbeddedBy
-			}
+		s := &whole.Snippets[i]
+		hasVector := s.Vector != nil || s.VectorBase64 != ""
+		if old := stored[s.Content]; !hasVector && old.VectorBase64 != "" {
+			s.VectorBase64 = old.VectorBase64
+			s.Model = old.Model
+			s.EmbeddedBy = old.EmbeddedBy
 		}
 	}
-	return importer.Item{Doc: whole}.Divide()
+	return importer.Item{Doc: whole}.Divide() // the vectors have made the groups too large
+}
+
+// readVectors returns the snippets of a document's stored version with their vectors, by text. After an error, it has
+// those that were read until then.
+func (r *importRun) readVectors(ctx context.Context, doc *wire.DocumentInput) (map[string]wire.Snippet, error) {
+	owner := remote.KeyOwner(r.keyOf(doc))
+	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.ID}, Owner: owner}}
+	found, _, err := r.cl.ListDocuments(ctx, r.name, byID, remote.Linearizable)
+	if err != nil || len(found.Items) == 0 {
+		return nil, err
+	}
+	if found.Items[0].Title != doc.Title { // a model reads the title too, so the vectors are outdated
+		return nil, nil
+	}
+	stored := map[string]wire.Snippet{}
+	for cursor := ""; ; {
+		page, _, err := r.cl.ListSnippets(ctx, r.name, doc.ID, vectorPage, cursor,
+			remote.Linearizable, client.OwnedBy(owner), client.WithEmbeddings(client.AsBase64))
+		if err != nil {
+			return stored, err
+		}
+		for _, s := range page.Items {
+			stored[s.Content] = s
+		}
+		if page.NextCursor == "" {
+			return stored, nil
+		}
+		cursor = page.NextCursor
+	}
 }

@@ -25,38 +25,51 @@ func (s *folderSync) retryRefused(ctx context.Context, r *importRun, waiting []*
 			byFile[file] = append(byFile[file], doc)
 		}
 	}
+	// Files that replace something come first, because their deletions may make room for the others.
 	var replacing, others []string
 	for _, file := range slices.Sorted(maps.Keys(s.refused)) {
-		if s.failed[file] || slices.ContainsFunc(s.refused[file], func(r *refusal) bool { return !r.retry }) {
-			others = append(others, file) // it won't be stored in full, so it replaces nothing
+		hasFinalRefusal := slices.ContainsFunc(s.refused[file], func(r *refusal) bool { return !r.retry })
+		switch {
+		case s.failed[file] || hasFinalRefusal: // it won't be stored in full, so it replaces nothing
+			others = append(others, file)
 			delete(byFile, file)
-		} else if len(byFile[file]) > 0 || s.groups[file] != "" {
+		case len(byFile[file]) > 0 || s.groups[file] != "":
 			replacing = append(replacing, file)
-		} else {
+		default:
 			others = append(others, file)
 		}
 	}
-	for tried := 0; len(replacing) != tried; { // one that succeeds may make room for those before it
+	// A file that succeeds may make room for those before it, so the rounds go on until one stores nothing.
+	for progress := true; progress; {
 		var left []string
 		for _, file := range replacing {
-			if ok, err := s.replace(ctx, r, []string{file}, byFile); err != nil {
+			stored, err := s.replace(ctx, r, []string{file}, byFile)
+			if err != nil {
 				return err
-			} else if !ok {
+			}
+			if !stored {
 				left = append(left, file)
 			}
 		}
-		tried, replacing = len(replacing), left
+		progress = len(left) < len(replacing)
+		replacing = left
 	}
 	if len(replacing) > 1 { // their texts may be too similar to tell which replaces which
 		if _, err := s.replace(ctx, r, replacing, byFile); err != nil {
 			return err
 		}
 	}
-	for futile := 0; len(others) > 0 && futile < maxFutileRetries; others = others[1:] {
-		if ok, err := s.replace(ctx, r, others[:1], byFile); err != nil {
+	futile := 0
+	for _, file := range others {
+		stored, err := s.replace(ctx, r, []string{file}, byFile)
+		if err != nil {
 			return err
-		} else if !ok {
+		}
+		if !stored {
 			futile++
+		}
+		if futile == maxFutileRetries {
+			break
 		}
 	}
 	return nil
@@ -129,7 +142,7 @@ func (s *folderSync) readQuota(ctx context.Context) error {
 	return nil
 }
 
-// reportRefused reports the failures that retryRefused hasn't mended, file by file.
+// reportRefused reports the documents that a quota still refuses after retryRefused, file by file.
 func (s *folderSync) reportRefused(r *importRun) {
 	for _, file := range slices.Sorted(maps.Keys(s.refused)) {
 		for _, refused := range s.refused[file] {

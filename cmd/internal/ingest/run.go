@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,12 +21,12 @@ import (
 )
 
 const (
-	// importResumes is how often an import is resumed without progress. The client's time limit ends
-	// it earlier, unless the cluster refuses everything at once.
+	// importResumes is how often an import is resumed without progress. Usually the client's time limit ends it earlier.
 	importResumes = 100
 	maxFailures   = 1000 // listed in the report
 	shownFailures = 20   // printed during the import
-	// maxHeldBytes bounds the documents of one long text that are read before they are written.
+	// maxHeldBytes bounds the documents that are kept in memory to be written together: the parts of one long text, or
+	// the changes of a sync at a quota.
 	maxHeldBytes = 64 << 20
 	// silence is how long the cluster may not answer before the progress says so.
 	silence = 5 * time.Second
@@ -92,10 +93,9 @@ type importRun struct {
 	textKeys map[string]bool
 
 	next int // the number of the next document to read
-	// ahead is the item that was read to see where a large document ends, if hasAhead is set.
-	ahead    importer.Item
-	hasAhead bool
-	broken   error // why the source ended early
+	// ahead is the item that was read to see where a large document ends, or nil.
+	ahead  *importer.Item
+	broken error // why the source ended early
 
 	mu      sync.Mutex // guards what follows, which the progress shows meanwhile
 	report  Report
@@ -106,12 +106,15 @@ type importRun struct {
 // run imports everything from the document with this number on.
 func (r *importRun) run(ctx context.Context, from int) error {
 	r.begin = time.Now()
-	r.next, r.textKeys = from, map[string]bool{}
+	r.next = from
+	r.textKeys = map[string]bool{}
 	r.report.Failures = []Failure{}
 	r.report.PassedOver = r.source.PassedOver
-	r.report.Converted, r.report.Notes, r.report.failedFiles = map[string]int{}, map[string]int{}, map[string]bool{}
+	r.report.Converted = map[string]int{}
+	r.report.Notes = map[string]int{}
+	r.report.failedFiles = map[string]bool{}
 	r.report.LeftOut = r.source.LeftOut
-	defer maps.Copy(r.report.Notes, r.source.Notes)
+	defer maps.Copy(r.report.Notes, r.source.Notes) // they grow while the source is read
 	err := r.send(ctx, from)
 	if err == nil {
 		err = r.broken
@@ -128,7 +131,8 @@ func (r *importRun) run(ctx context.Context, from int) error {
 	return err
 }
 
-// send writes the documents in their order. A large one ends the lines before it, and follows once they have results.
+// send writes the documents in their order. At a large one, it ends the bulk import and waits for its results. Then it
+// writes the large one, and begins another bulk import.
 func (r *importRun) send(ctx context.Context, from int) error {
 	next, stop := iter.Pull(r.source.Items)
 	defer stop()
@@ -136,9 +140,12 @@ func (r *importRun) send(ctx context.Context, from int) error {
 	for {
 		_, err := r.cl.ImportDocuments(ctx, r.name, lines, client.ImportOptions{
 			MaxResumes: importResumes,
-			OnResult:   func(result wire.ImportResult) error { r.answer(result); return nil },
+			OnResult: func(result wire.ImportResult) error {
+				r.answer(result)
+				return nil
+			},
 		})
-		if err != nil || len(r.sent) == 0 {
+		if err != nil || len(r.sent) == 0 { // what is left without a result is a large document
 			return err
 		}
 		if err := r.sendLarge(ctx); err != nil {
@@ -149,19 +156,22 @@ func (r *importRun) send(ctx context.Context, from int) error {
 
 // documents yields what the client sends, up to the next large document. That and its continuations stay in r.sent.
 func (r *importRun) documents(next func() (importer.Item, bool), from int, yield func(wire.DocumentInput) bool) {
+	// While this function reads the source, a delay isn't the cluster's. In yield and after the return, it is.
 	defer func() { r.wait(time.Now()) }()
 	r.wait(time.Time{})
 	var large *importer.Document
-	for held := int64(0); ; {
-		item, ok := r.ahead, r.hasAhead
-		if r.ahead, r.hasAhead = (importer.Item{}), false; !ok {
-			if item, ok = next(); !ok {
+	var heldBytes int64
+	for {
+		item, ok := r.nextItem(next)
+		if !ok {
+			return
+		}
+		if large != nil {
+			belongsToLarge := large.IsContinuedIn(item.Doc.ID) && heldBytes <= maxHeldBytes
+			if !belongsToLarge {
+				r.ahead = &item
 				return
 			}
-		}
-		if large != nil && (!large.IsContinuedIn(item.Doc.ID) || held > maxHeldBytes) {
-			r.ahead, r.hasAhead = item, true
-			return
 		}
 		if errors.Is(item.Err, importer.ErrInput) {
 			r.broken = item.Err
@@ -169,35 +179,9 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 			return
 		}
 		r.next = max(from, item.Number+1)
-		r.noteText(&item)
-		if item.Number < from || errors.Is(item.Err, importer.ErrSkip) {
-			r.count(func(report *Report) { report.Skipped++ })
+		doc, ok := r.prepare(item, from)
+		if !ok {
 			continue
-		}
-		if errors.Is(item.Err, importer.ErrUnchanged) {
-			r.count(func(report *Report) { report.Unchanged++ })
-			continue
-		}
-		if item.Doc.Owner == nil {
-			item.Doc.Owner = r.options.Owner
-		}
-		doc, err := item.Divide()
-		if err != nil {
-			failure := Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()}
-			if item.Err != nil {
-				r.fail(item.File, failure)
-			} else {
-				r.refuse(sentDocument{importer.Document{First: item.Doc}, item.File}, failure)
-			}
-			continue
-		}
-		if r.dryRun {
-			fmt.Fprintln(r.stderr, "would import "+describeKey(r.keyOf(&doc.First)))
-			r.countImported(doc)
-			continue
-		}
-		if item.From != "" {
-			r.count(func(report *Report) { report.Converted[item.From]++ })
 		}
 		r.setSent(append(r.sent, sentDocument{doc, item.File}))
 		r.wait(time.Now())
@@ -205,12 +189,53 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 			large = &doc
 		}
 		if large != nil {
-			held += doc.Bytes
+			heldBytes += doc.Bytes
 		} else if !yield(doc.First) {
 			return
 		}
 		r.wait(time.Time{})
 	}
+}
+
+// nextItem returns r.ahead if there is one, and otherwise the next item of the source.
+func (r *importRun) nextItem(next func() (importer.Item, bool)) (importer.Item, bool) {
+	if r.ahead == nil {
+		return next()
+	}
+	item := *r.ahead
+	r.ahead = nil
+	return item, true
+}
+
+// prepare returns the document of an item, if it is to be sent. Otherwise it counts the item in the report.
+func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, send bool) {
+	r.noteText(&item) // also if it is skipped, or deleteContinuations would take it for a former part
+	if item.Number < from || errors.Is(item.Err, importer.ErrSkip) {
+		r.count(func(report *Report) { report.Skipped++ })
+		return importer.Document{}, false
+	}
+	if errors.Is(item.Err, importer.ErrUnchanged) {
+		r.count(func(report *Report) { report.Unchanged++ })
+		return importer.Document{}, false
+	}
+	item.Doc.Owner = cmp.Or(item.Doc.Owner, r.options.Owner)
+	doc, err := item.Divide()
+	switch {
+	case item.Err != nil:
+		r.fail(item.File, Failure{Number: item.Number, ID: item.Doc.ID, Detail: item.Err.Error()})
+	case err != nil: // it exceeds a limit. A sync must hear of its text, to keep the documents that it replaces
+		failure := Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()}
+		r.refuse(sentDocument{importer.Document{First: item.Doc}, item.File}, failure)
+	case r.dryRun:
+		fmt.Fprintln(r.stderr, "would import "+describeKey(r.keyOf(&doc.First)))
+		r.countImported(doc)
+	default:
+		if item.From != "" {
+			r.count(func(report *Report) { report.Converted[item.From]++ })
+		}
+		return doc, true
+	}
+	return importer.Document{}, false
 }
 
 // answer handles the result of the oldest document without one.
@@ -276,6 +301,7 @@ func (r *importRun) count(add func(*Report)) {
 	add(&r.report)
 }
 
+// wait sets r.waiting.
 func (r *importRun) wait(since time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -303,15 +329,16 @@ func (r *importRun) shareDone() float64 {
 func (r *importRun) line(elapsed time.Duration, refusedAt time.Time) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n := &r.report
+	report := &r.report
+	rate := float64(report.Snippets) / elapsed.Seconds()
 	line := fmt.Sprintf("%d documents, %d snippets, %s, %.0f snippets/s",
-		n.Documents, n.Snippets, display.Size(uint64(n.Bytes)), float64(n.Snippets)/elapsed.Seconds())
+		report.Documents, report.Snippets, display.Size(uint64(report.Bytes)), rate)
 	if share := r.shareDone(); share > 0 {
 		left := time.Duration(float64(elapsed) * (1 - share) / share)
 		line += fmt.Sprintf(", %.0f %%, %s left", 100*share, left.Round(time.Second))
 	}
-	if n.Failed > 0 {
-		line += fmt.Sprintf(", %d failed", n.Failed)
+	if report.Failed > 0 {
+		line += fmt.Sprintf(", %d failed", report.Failed)
 	}
 	waited := time.Since(r.waiting)
 	switch {

@@ -51,14 +51,16 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	if err := remote.StrictJSON(text, &in); err != nil {
 		return fmt.Errorf("%s is not the settings of a collection: %w", name, err)
 	}
-	in.IDs, in.Embedder = cmp.Or(flags.IDs, in.IDs), cmp.Or(flags.Embedder, in.Embedder)
+	in.IDs = cmp.Or(flags.IDs, in.IDs)
+	in.Embedder = cmp.Or(flags.Embedder, in.Embedder)
 	quota := in.Quota
 	in.Quota = nil
-	switch _, _, err := j.Client.PutCollection(ctx, j.Collection, in, client.IfAbsent()); {
+	_, _, err = j.Client.PutCollection(ctx, j.Collection, in, client.IfAbsent())
+	switch {
 	case err == nil:
 		j.quota = quota
 		fmt.Fprintf(j.Stderr, "created the collection with the settings in %s\n", name)
-	case !client.IsAlreadyExists(err):
+	case !client.IsAlreadyExists(err): // if another client has just created it, it keeps its settings
 		return fmt.Errorf("create the collection with the settings in %s: %w; to choose others, create it first",
 			name, err)
 	}

@@ -33,12 +33,14 @@ type refusal struct {
 // refuse remembers a document that was not stored. It returns true if the sync will report the failure, or mend it.
 func (s *folderSync) refuse(doc sentDocument, f Failure) bool {
 	if len(s.own) == 0 {
-		return false
+		return false // no stored document waits for it, and none can make room
 	}
-	r := &refusal{doc, s.options.Key(doc.First.ID, doc.First.Owner), f, f.Code == string(wire.CodeQuotaExceeded)}
+	r := &refusal{sentDocument: doc, key: s.options.Key(doc.First.ID, doc.First.Owner), failure: f}
+	r.retry = f.Code == string(wire.CodeQuotaExceeded)
 	s.refusedBytes += doc.Bytes
-	if s.refusedBytes > maxHeldBytes {
-		r.sentDocument, r.retry = sentDocument{file: doc.file}, false
+	if s.refusedBytes > maxHeldBytes { // only its key and file are kept
+		r.sentDocument = sentDocument{file: doc.file}
+		r.retry = false
 	}
 	group := s.groupOf(doc.file)
 	s.refused[group] = append(s.refused[group], r)
