@@ -126,7 +126,8 @@ type growth struct {
 
 func (g *growth) add(amount int64) {
 	g.total += amount
-	if amount > 0 && (g.step == 0 || g.total > g.peak) {
+	isHighest := g.step == 0 || g.total > g.peak
+	if amount > 0 && isHighest {
 		g.peak = g.total
 		g.step = amount
 	}

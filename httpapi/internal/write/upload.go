@@ -16,8 +16,15 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// An upload has two phases. First a child process parses the whole file (this file), so a file that can't be read
-// stores nothing. Then its documents are stored in batches (upload_store.go).
+// An upload passes these files in order:
+//
+//   - upload.go: a child process parses the whole file, so a file that can't be read stores nothing. upload_fit.go cuts
+//     the snippets that are too long for the collection's model.
+//   - upload_replaced.go compares the file with what it is going to replace.
+//   - upload_store.go stores the documents in steps, and upload_quota.go deals with those that a quota refuses.
+//   - upload_stale.go counts or deletes what an earlier version of the file has left.
+//
+// Long texts and quotas follow the rules of package loader, which reaches the node through upload_collection.go.
 
 const (
 	// itemOverhead is the memory of a parsed document besides its texts and vectors.
@@ -54,7 +61,7 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 		return nil, err
 	}
 	if f.InFolder && len(u.items) == 0 {
-		u.result.IDs = []string{}
+		u.result.IDs = []string{} // the response has an empty list, not null
 		return &u.result, nil
 	}
 	if err := u.findMark(ctx); err != nil {
@@ -102,9 +109,12 @@ type upload struct {
 	quotas     map[snippet.Owner]quotaRefusals
 	// overQuota has the documents that a quota has kept out.
 	overQuota []*importer.Document
-	// ownIDs is set if the file has ids that are not made of its name, marked if its earlier version has the mark of
-	// upload_stale.go, and replaced if it has replaced a document.
-	ownIDs, marked, replaced bool
+	// ownIDs is set if the file has ids that are not made of its name.
+	ownIDs bool
+	// marked is set if the file's earlier version has the mark of upload_stale.go.
+	marked bool
+	// replaced is set once a step has replaced a document.
+	replaced bool
 	// mixture is the warning about a long text at which an error has ended the upload.
 	mixture string
 	// firstWriteMs is when the first document was stored, also in a replay.
@@ -130,7 +140,8 @@ func (u *upload) parse(ctx context.Context) error {
 		Window: window.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
 		Dates: f.Dates, Decimals: f.Decimals, InFolder: f.InFolder,
 	}
-	options.IDsPerOwner, options.Owner = coll != nil && coll.IDsPerOwner, f.Owner
+	options.IDsPerOwner = coll != nil && coll.IDsPerOwner
+	options.Owner = f.Owner
 	if f.AllIDs && options.IDsPerOwner {
 		u.byOwner = map[snippet.Owner]int{}
 	}
@@ -174,7 +185,8 @@ func (u *upload) keep(ctx context.Context, item parser.Item) error {
 		if err != nil {
 			return err
 		}
-		u.reserved, u.releases = u.reserved+n, append(u.releases, release)
+		u.reserved += n
+		u.releases = append(u.releases, release)
 	}
 	u.items = append(u.items, item)
 	return nil
@@ -182,13 +194,13 @@ func (u *upload) keep(ctx context.Context, item parser.Item) error {
 
 // parserError translates an error of package parser. what says which input failed.
 func (w *Writer) parserError(err error, requestID, what string) error {
-	input, wrong := errors.AsType[*parser.InputError](err)
+	input, isBadInput := errors.AsType[*parser.InputError](err)
 	switch {
 	case err == nil:
 		return nil
-	case wrong && input.Limit:
+	case isBadInput && input.Limit:
 		return apierr.New(wire.CodeLimitExceeded, "", "%s: %s; send smaller parts, or use snipctl import", what, input)
-	case wrong:
+	case isBadInput:
 		if input.Crash != "" {
 			w.opts.Logger.Warn("the parser crashed", "request_id", requestID, "stderr", input.Crash)
 		}
@@ -211,7 +223,7 @@ func (u *upload) nothingStored() error {
 	first := u.result.Failures[0]
 	what := fmt.Sprintf("no document of the file %.200q was stored (%d refused); %s: %s",
 		u.file.Name, u.result.Failed, cmp.Or(first.ID, fmt.Sprint("number ", first.Number)), first.Detail)
-	if u.applied > 0 { // storeContinued could not delete all that it had created of a refused text
+	if u.applied > 0 { // some new parts of a refused text could not be deleted again
 		return &contract.OutcomeUnknownError{Cause: errors.New(what), Detail: what}
 	}
 	return &apierr.Error{Code: first.Code, Detail: what, Quota: u.firstQuota}

@@ -120,8 +120,8 @@ func (u *upload) Put(ctx context.Context, doc *importer.Document) (created uint6
 	return created, refusal, err
 }
 
-// Batch is the step of replaceStale. What is stale may have changed when the upload is retried, so the step has the same
-// idempotency key and hash whatever it contains. An upload can therefore make only one such step.
+// Batch is the step of replaceStale. A retry finds other stale documents than the first attempt, so the step has the
+// same idempotency key and hash whatever it contains. An upload can therefore make only one such step.
 func (u *upload) Batch(ctx context.Context, puts []*importer.Document, deletes []loader.Stored) (*wire.Problem, error) {
 	p, err := u.newBatch(ctx, puts, deletes)
 	if err != nil {

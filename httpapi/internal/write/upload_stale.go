@@ -40,10 +40,12 @@ func (f *File) fullName() string { return f.IDPrefix + f.Name }
 // extension, as in faq.csv.gz.
 func (f *File) isNameInIDs(text string) bool {
 	unpacked := strings.TrimSuffix(f.Name, path.Ext(f.Name))
-	return text == f.fullName() || text == f.IDPrefix+unpacked && path.Ext(unpacked) != ""
+	mayBeCompressed := path.Ext(unpacked) != ""
+	isUnpackedName := mayBeCompressed && text == f.IDPrefix+unpacked
+	return text == f.fullName() || isUnpackedName
 }
 
-// splitID divides an id into the file's name and what the importer has appended. name is "" if the id is not made of it.
+// splitID divides an id into the file's name and what the importer has appended. Both are "" for any other id.
 func (f *File) splitID(id string) (name, suffix string) {
 	suffix = madeSuffix.FindString(id)
 	name = strings.TrimSuffix(id, suffix)
@@ -52,6 +54,9 @@ func (f *File) splitID(id string) (name, suffix string) {
 	}
 	return name, suffix
 }
+
+// usesMark reports whether the upload writes the mark, and finds stale documents by it. Call findMark first.
+func (u *upload) usesMark() bool { return u.file.Sync || u.marked }
 
 // findMark sets u.ownIDs and u.marked, from the stored versions of the first documents that have ids of their own.
 func (u *upload) findMark(ctx context.Context) error {
@@ -161,14 +166,14 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	if err == nil && rowPrefix != "" {
 		err = f.findNumberedRows(ctx, rowPrefix)
 	}
-	if err == nil && (u.file.Sync || u.marked) {
+	if err == nil && u.usesMark() {
 		err = f.findMarked(ctx)
 	}
 	return f, err
 }
 
-// findNumberedRows finds the documents whose ids are the file's name and a number. A client may have chosen such ids for
-// its own parts of a text, so call it only if the file's rows are numbered too.
+// findNumberedRows finds the documents whose ids are the file's name and a number. A client may have chosen such ids
+// for its own parts of a text, so call it only if the file's rows are numbered too.
 func (f *staleFinder) findNumberedRows(ctx context.Context, prefix string) error {
 	return f.each(ctx, snippet.ListQuery{After: prefix}, func(d *snippet.Document) bool {
 		id := d.Key().ID()

@@ -21,6 +21,8 @@ import (
 // A file may be larger than a log entry, so its documents are stored by a sequence of commands, called steps here. The
 // sequence depends only on the documents and on the results of earlier steps. Each step has its own idempotency key,
 // derived from the request's. A retried upload therefore replays the steps that were applied, and goes on after them.
+// The retry may reach a node of another release, so the sequence must never change: see
+// TestTheStepsOfAnUploadKeepTheirKeys.
 
 const (
 	// A batch has at most so many documents and bytes. Small batches delay other writes less, and a refused batch is
@@ -43,7 +45,7 @@ func (u *upload) store(ctx context.Context) error {
 	if err == nil && u.file.Sync {
 		err = u.replaceStale(ctx)
 	}
-	if err != nil && u.applied > 0 {
+	if err != nil && u.applied > 0 { // the last step may be not_applied, but the upload as a whole is not (invariant H1)
 		detail := fmt.Sprintf("only a part of the file is stored, at least %d of %d documents, because: %s. "+
 			"Repeat the request with the same Idempotency-Key to go on",
 			u.result.Documents, len(u.items), apierr.Translate(err).Detail)
@@ -56,38 +58,51 @@ func (u *upload) store(ctx context.Context) error {
 	return err
 }
 
+// storeItems divides the items into batches and long texts, and stores those in their order.
 func (u *upload) storeItems(ctx context.Context) error {
-	var (
-		pending []*importer.Document // a batch of small documents, or a large one with its continuations
-		bytes   int64
-	)
-	flush := func() error {
-		docs := pending
-		if pending, bytes = nil, 0; len(docs) > 1 && len(docs[0].Rest) > 0 {
-			return u.storeContinued(ctx, docs)
-		}
-		return u.storeBatch(ctx, docs)
-	}
+	var pending []*importer.Document // a batch of small documents, or a large one with its continuations
+	var pendingBytes int64
 	for i := range u.items {
 		doc := &u.items[i].Document
 		if problem := u.items[i].Problem; problem != "" {
 			u.refused(doc, &wire.Problem{Code: wire.CodeInvalidFile, Detail: problem})
 			continue
 		}
-		if u.file.Sync || u.marked {
+		if u.usesMark() {
 			importer.SetMetadata(&doc.First, uploadField, u.file.fullName())
 		}
-		if len(pending) > 0 && !pending[0].IsContinuedIn(doc.First.ID) {
-			large := len(pending[0].Rest) > 0 || len(doc.Rest) > 0
-			if large || len(pending) == FileBatchDocuments || bytes+doc.Bytes > fileBatchBytes {
-				if err := flush(); err != nil {
-					return err
-				}
+		if !mayJoin(pending, pendingBytes, doc) {
+			if err := u.storeTogether(ctx, pending); err != nil {
+				return err
 			}
+			pending = nil
+			pendingBytes = 0
 		}
-		pending, bytes = append(pending, doc), bytes+doc.Bytes
+		pending = append(pending, doc)
+		pendingBytes += doc.Bytes
 	}
-	return flush()
+	return u.storeTogether(ctx, pending)
+}
+
+// mayJoin reports whether a document is stored together with the pending ones before it.
+func mayJoin(pending []*importer.Document, pendingBytes int64, doc *importer.Document) bool {
+	if len(pending) == 0 || pending[0].IsContinuedIn(doc.First.ID) {
+		return true
+	}
+	if isLarge(pending[0]) || isLarge(doc) {
+		return false
+	}
+	return len(pending) < FileBatchDocuments && pendingBytes+doc.Bytes <= fileBatchBytes
+}
+
+// isLarge reports whether a document needs a step of its own.
+func isLarge(doc *importer.Document) bool { return len(doc.Rest) > 0 }
+
+func (u *upload) storeTogether(ctx context.Context, docs []*importer.Document) error {
+	if len(docs) > 1 && isLarge(docs[0]) {
+		return u.storeContinued(ctx, docs)
+	}
+	return u.storeBatch(ctx, docs)
 }
 
 // storeContinued stores the documents of one long text.
@@ -224,8 +239,10 @@ func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error)
 		return nil, err
 	}
 	u.result.Add(p.Vectors)
+	// A batch has the results of its documents as items, and a single put in the result itself.
 	results := append(slices.Clip(result.GetItems()), result)
-	if u.applied++; u.applied == 1 {
+	u.applied++
+	if u.applied == 1 {
 		u.firstWriteMs = results[0].GetDocument().GetUpdatedMs()
 	}
 	for _, r := range results {
@@ -256,7 +273,8 @@ func (u *upload) submit(ctx context.Context, p *Proposal) (*command.Result, erro
 		return result, err
 	})
 	if attempts.Err == nil {
-		o.Index, o.Term = attempts.Result.GetIndex(), attempts.Result.GetTerm()
+		o.Index = attempts.Result.GetIndex()
+		o.Term = attempts.Result.GetTerm()
 	}
 	return attempts.Result, attempts.Err
 }
@@ -281,7 +299,8 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 			h.Write(s.GetContentHash())
 		}
 	}
-	key, hash := u.o.Idempotency.GetKey(), h.Sum(nil)
+	hash := h.Sum(nil)
+	key := u.o.Idempotency.GetKey()
 	if len(u.overQuota) > 0 {
 		u.digests[string(hash)]++ // a file may have the same document twice
 		key = fmt.Sprintf("%s %x %d", key, hash[:8], u.digests[string(hash)])
@@ -291,6 +310,7 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 	return &command.Idempotency{Key: key, RequestHash: hash, RequestId: u.o.ID}
 }
 
+// stored counts a document in the result.
 func (u *upload) stored(doc *importer.Document) {
 	u.result.Documents++
 	u.result.Snippets += doc.Snippets
@@ -310,6 +330,7 @@ func (u *upload) stored(doc *importer.Document) {
 	u.result.ByOwner[i].IDs = append(u.result.ByOwner[i].IDs, doc.First.ID)
 }
 
+// refused counts a failure in the result, and keeps the document for replaceStale if a quota has refused it.
 func (u *upload) refused(doc *importer.Document, refusal *wire.Problem) {
 	u.result.Failed++
 	if refusal.Quota != nil {
