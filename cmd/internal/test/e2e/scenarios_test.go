@@ -311,16 +311,12 @@ func whatIsStored(t *testing.T) []fileScenario {
 		runs: []folderRun{{
 			files: fileTree{"b.md": denseSection + shortSections(10_050)},
 			want:  withIDs("b.md", "b.md#2"),
-			known: knownFault{allButSnipctl, "the first document gets more than 10,000 snippets, and is refused"},
 		}},
 	}}
 }
 
 func secondRuns(t *testing.T) []fileScenario {
-	const (
-		clientsKeep = "put_folder and putFolder delete nothing"
-		ownedStay   = "an upload doesn't find stale rows that name their owner"
-	)
+	const clientsKeep = "put_folder and putFolder delete nothing"
 	return []fileScenario{{
 		name: "an edited file replaces its document, and a deleted one loses it with sync",
 		runs: []folderRun{{
@@ -394,7 +390,6 @@ func secondRuns(t *testing.T) []fileScenario {
 			sync:   true,
 			want:   withIDs("r1 of user/ana"),
 			except: exception{byClients, clientsKeep, withIDs("r1 of user/ana", "r2 of user/ana", "r3 of user/bob")},
-			known:  knownFault{byUploads | byConsole, ownedStay},
 		}},
 	}, {
 		name:     "a deleted row goes with sync although another owner's row has its id",
@@ -408,7 +403,6 @@ func secondRuns(t *testing.T) []fileScenario {
 			sync:   true,
 			want:   withIDs("r1 of user/ana"),
 			except: exception{byClients, clientsKeep, withIDs("r1 of user/ana", "r1 of user/bob")},
-			known:  knownFault{byUploads | byConsole, ownedStay},
 		}},
 	}, {
 		name:     "a full quota refuses an owner's new rows, but not those of others",
@@ -433,7 +427,6 @@ func secondRuns(t *testing.T) []fileScenario {
 			sync:   true,
 			want:   withIDs("r1 of user/ana", "r3 of user/ana"),
 			except: exception{byClients, clientsKeep, withIDs("r1 of user/ana", "r2 of user/ana")},
-			known:  knownFault{byUploads | byConsole, ownedStay},
 		}},
 	}}
 }
