@@ -42,17 +42,17 @@ type storedDocument struct {
 }
 
 // lookUp calls use for each of the keys that has a document which the request's token may see.
-func (u *upload) lookUp(ctx context.Context, keys []string, use func(storedDocument) error) error {
+func (u *upload) lookUp(ctx context.Context, keys []snippet.Key, use func(storedDocument) error) error {
 	if len(keys) == 0 {
 		return nil
 	}
 	return u.view(ctx, func(v query.View, coll *snippet.Collection) error {
-		if err := v.Gather(ctx, keys); err != nil {
+		if err := query.Gather(ctx, v, keys); err != nil {
 			return err
 		}
 		visible := query.Lookup{Owner: u.o.Scope}
 		for _, key := range keys {
-			d, err := v.Document(coll.ID, key)
+			d, err := query.Document(v, coll.ID, key)
 			if err != nil {
 				return err
 			}
@@ -70,7 +70,11 @@ func (u *upload) lookUp(ctx context.Context, keys []string, use func(storedDocum
 
 // Read implements loader.Collection. The documents have only the fields that an upload needs.
 func (u *upload) Read(ctx context.Context, keys []string, withTexts bool, use func(string, *wire.Document)) error {
-	return u.lookUp(ctx, keys, func(stored storedDocument) error {
+	typed := make([]snippet.Key, len(keys))
+	for i, key := range keys {
+		typed[i] = snippet.Key(key)
+	}
+	return u.lookUp(ctx, typed, func(stored storedDocument) error {
 		doc := headerOf(stored.Document)
 		if withTexts {
 			snippets, err := stored.readSnippets()
@@ -81,7 +85,7 @@ func (u *upload) Read(ctx context.Context, keys []string, withTexts bool, use fu
 				doc.Snippets = append(doc.Snippets, wire.Snippet{Content: s.Content, Embedded: s.Embedded})
 			}
 		}
-		use(stored.ID, doc)
+		use(string(stored.Key()), doc)
 		return nil
 	})
 }

@@ -41,15 +41,15 @@ func (u *upload) sample(wanted func(*importer.Document) bool) (docs []*importer.
 func (u *upload) readVersions(
 	ctx context.Context, docs []*importer.Document, use func(*importer.Document, storedDocument) error,
 ) error {
-	byKey := map[string][]*importer.Document{} // a file may have an id twice
+	byKey := map[snippet.Key][]*importer.Document{} // a file may have an id twice
 	for _, doc := range docs {
 		key := u.options.Key(doc.First.ID, doc.First.Owner)
 		if snippet.ValidateDocumentKey("id", key) == nil {
-			byKey[key] = append(byKey[key], doc)
+			byKey[snippet.Key(key)] = append(byKey[snippet.Key(key)], doc)
 		}
 	}
 	return u.lookUp(ctx, slices.Collect(maps.Keys(byKey)), func(stored storedDocument) error {
-		for _, doc := range byKey[stored.ID] {
+		for _, doc := range byKey[stored.Key()] {
 			if stored.Owner != u.ownerOf(doc.First.Owner) {
 				continue
 			}

@@ -229,8 +229,8 @@ func (f *staleFinder) each(ctx context.Context, q snippet.ListQuery, visit func(
 }
 
 func (f *staleFinder) add(d *snippet.Document) {
-	if f.isStale(d.ID, headerOf(d)) {
-		f.stale = append(f.stale, loader.Stored{Key: d.ID, Revision: d.Revision})
+	if key := string(d.Key()); f.isStale(key, headerOf(d)) {
+		f.stale = append(f.stale, loader.Stored{Key: key, Revision: d.Revision})
 	}
 }
 
