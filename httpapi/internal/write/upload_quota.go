@@ -43,6 +43,9 @@ func (u *upload) noteQuota(doc *importer.Document, violation *wire.QuotaViolatio
 }
 
 // withinQuota returns the documents that are worth proposing, and records the others as refused.
+//
+// A retry can't tell the documents that replaceStale has created in the first attempt from those that were there
+// before. So it proposes them, under keys that the first attempt hasn't used, and they are written a second time.
 func (u *upload) withinQuota(ctx context.Context, docs []*importer.Document) ([]*importer.Document, error) {
 	refusalsOf := func(doc *importer.Document) quotaRefusals { return u.quotas[u.ownerOf(doc.First.Owner)] }
 	var onlyIfStored []*importer.Document
