@@ -71,14 +71,17 @@ func (s *folderSync) deleteStale(ctx context.Context, r *importRun) error {
 			keys = append(keys, doc.key)
 		}
 	}
-	var err error
 	if r.dryRun {
 		for _, key := range keys {
 			fmt.Fprintln(r.stderr, "would delete "+describeKey(key))
 		}
 		r.report.Deleted = len(keys)
-	} else if r.report.Deleted, err = s.remove(ctx, keys); err != nil {
-		return fmt.Errorf("delete the documents of files that are gone: %w", err)
+	} else {
+		deleted, err := s.remove(ctx, keys)
+		r.report.Deleted = deleted
+		if err != nil {
+			return fmt.Errorf("delete the documents of files that are gone: %w", err)
+		}
 	}
 	if err := s.retryRefused(ctx, r, waiting); err != nil {
 		return err
