@@ -21,6 +21,8 @@
 //
 // watch.go repeats the sync whenever the size or the modification time of a file has changed.
 //
+// The rules for long texts and quotas are those of package loader, which a node's uploads follow too.
+//
 // # Which documents are the folder's
 //
 // They have the same prefix and owner, and the folder's path, or a path from which it has moved. Each document records
@@ -59,5 +61,5 @@
 //
 // # A new field of a document
 //
-// Documents pass through whole. If the field counts toward a quota, check how quota.go gets a document's size.
+// Documents pass through whole. If the field counts toward a quota, see package loader.
 package ingest
