@@ -131,7 +131,7 @@ func readBERT(n *network, c *config, p *packer) {
 
 // readPostNorm reads what BERT and MPNet have in common.
 func readPostNorm(n *network, c *config, p *packer, names attentionNames) {
-	n.words = p.table("embeddings.word_embeddings.weight", c.Vocabulary, c.Hidden)
+	n.words = p.words("embeddings.word_embeddings.weight", c)
 	n.positions = p.table("embeddings.position_embeddings.weight", c.Positions, c.Hidden)
 	n.model.embedding_norm = p.norm(c.Hidden, "embeddings.LayerNorm")
 	for i := 0; i < c.Layers && p.err == nil; i++ {

@@ -98,10 +98,12 @@ func readEncoder(ctx context.Context, source *hub.Source, k kernel, mayIgnore bo
 	if least := min(formerLimit, queryLimit, documentLimit); least < minTokens {
 		return nil, fmt.Errorf("its token limit is %d; it must be at least %d", least, minTokens)
 	}
-	if err := e.load(ctx, source, c, max(formerLimit, queryLimit, documentLimit), k, nil); err != nil {
+	// This copies tokenizer.json several times, so it comes before the weights take their memory.
+	e.files, err = describeFiles(ctx, source, c)
+	if err != nil {
 		return nil, err
 	}
-	if e.files, err = describeFiles(ctx, source, c); err != nil {
+	if err := e.load(ctx, source, c, max(formerLimit, queryLimit, documentLimit), k, nil); err != nil {
 		return nil, err
 	}
 

@@ -45,7 +45,8 @@ type network struct {
 	layers []C.snip_bert_layer
 	hidden int
 	// The embedding tables have one row of hidden values for each id. positions and types may be nil.
-	words, positions, types []float32
+	words            wordTable
+	positions, types []float32
 	// padding is config.padding.
 	padding int
 	// memory holds all weights. It is unmapped when the network is garbage, so the network must be kept alive while
@@ -241,7 +242,9 @@ func (n *network) forward(ctx context.Context, texts []tokenizer.Encoding, first
 	rows := memory[:int(pass.tokens)*stride]
 	scratch := memory[len(rows):]
 
-	n.lookUp(rows, stride, texts)
+	if err := n.lookUp(rows, stride, texts); err != nil {
+		return err
+	}
 	stop := context.AfterFunc(ctx, func() { atomic.StoreInt32((*int32)(&pass.canceled), 1) })
 	errno := C.snip_bert_forward(&model, &n.layers[0], pass, &lengths[0],
 		(*C.float)(&rows[0]), (*C.float)(&scratch[0]))
@@ -263,7 +266,7 @@ func (n *network) forward(ctx context.Context, texts []tokenizer.Encoding, first
 }
 
 // lookUp writes the input embedding of each token into a row.
-func (n *network) lookUp(rows []float32, stride int, texts []tokenizer.Encoding) {
+func (n *network) lookUp(rows []float32, stride int, texts []tokenizer.Encoding) error {
 	add := func(table []float32, id int) {
 		if table == nil {
 			return
@@ -276,7 +279,9 @@ func (n *network) lookUp(rows []float32, stride int, texts []tokenizer.Encoding)
 		position := n.padding
 		for i, id := range text.IDs {
 			clear(rows[:stride])
-			add(n.words, int(id))
+			if err := n.words.read(rows[:n.hidden], int(id)); err != nil {
+				return err
+			}
 			add(n.types, int(text.Types[i]))
 			if int(id) == n.padding {
 				// A text may contain "<pad>". As in fairseq, that token has a fixed position, and isn't counted.
@@ -288,4 +293,5 @@ func (n *network) lookUp(rows []float32, stride int, texts []tokenizer.Encoding)
 			rows = rows[stride:]
 		}
 	}
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"runtime/debug"
 	"strings"
 
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
@@ -118,6 +119,31 @@ func IsCrossEncoder(ctx context.Context, source *hub.Source) (bool, error) {
 	return c.isCrossEncoder(), nil
 }
 
+// MemoryBytes estimates how much memory a model takes once it is loaded. It reads only config.json.
+func MemoryBytes(ctx context.Context, source *hub.Source) (int64, error) {
+	c, err := readConfig(ctx, source)
+	if err != nil {
+		return 0, fmt.Errorf("model %s: %w", source, err)
+	}
+	return c.memoryBytes(bestKernel()), nil
+}
+
+// memoryBytes leaves out biases and norms, which are about a thousandth of the weights.
+func (c *config) memoryBytes(k kernel) int64 {
+	const tokenBytes = 100 // an entry of the tokenizer's map, with its text and its score
+	rows := c.Positions + c.Types
+	if !c.readsWordsFromFile() {
+		rows += c.Vocabulary
+	}
+	weightBytes := 4.0
+	if k.quantized() {
+		weightBytes = 2
+	}
+	// The sizes aren't checked against the weights yet. As integers, their product could overflow.
+	layers := float64(c.Layers) * float64(c.layerWeights()) * weightBytes
+	return int64(min(layers, 1<<50)) + int64(4*rows*c.Hidden+tokenBytes*c.Vocabulary)
+}
+
 // model is what encoders and cross-encoders share.
 type model struct {
 	network   *network
@@ -153,6 +179,9 @@ func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxToke
 	if err := m.loadTokenizer(ctx, source, c, maxTokens); err != nil {
 		return err
 	}
+	// Parsing a large vocabulary leaves a hundred MiB of garbage. The weights are outside Go's heap, so they would come
+	// on top of it without causing a collection.
+	debug.FreeOSMemory()
 	name := weightsFile
 	openTensors := openSafetensors
 	weights, err := source.File(ctx, name)
@@ -171,13 +200,16 @@ func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxToke
 	if err != nil {
 		return err
 	}
-	defer file.Close()
 	tensors, err := openTensors(file, weights.Size)
 	if err == nil && head != nil {
 		err = head(tensors)
 	}
 	if err == nil {
 		m.network, err = loadNetwork(c, tensors, k)
+	}
+	// A file from which the network reads is closed when the network is garbage.
+	if err != nil || !c.readsWordsFromFile() {
+		_ = file.Close() // it was only read
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)

@@ -113,7 +113,7 @@ func readModernBERT(n *network, c *config, p *packer) {
 		p.unbiased = !biased
 		return p.linear(inputs, outputs, name)
 	}
-	n.words = p.table("embeddings.tok_embeddings.weight", c.Vocabulary, c.Hidden)
+	n.words = p.words("embeddings.tok_embeddings.weight", c)
 	n.model.embedding_norm = norm("embeddings.norm") // also the first layer's, which has none of its own
 	n.model.pre_norm = 1
 	n.model.gated = 1

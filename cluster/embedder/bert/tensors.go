@@ -78,17 +78,25 @@ func (s *tensorFile) read(to []float32, name string, shape []int) error {
 			return fmt.Errorf("read the tensor %s: %w", name, err)
 		}
 		values := to[:len(chunk)/floatBytes[t.Type]]
-		decodeFloats(values, chunk, t.Type)
-		for i, v := range values {
-			if v-v != 0 { // infinite, or not a number
-				return fmt.Errorf("the tensor %s has the value %v: the file is damaged", name, v)
-			}
-			if math.Abs(float64(v)) < negligible {
-				values[i] = 0
-			}
+		if err := decodeWeights(values, chunk, t.Type); err != nil {
+			return fmt.Errorf("the tensor %s %w", name, err)
 		}
 		at += int64(len(chunk))
 		to = to[len(values):]
+	}
+	return nil
+}
+
+// decodeWeights is decodeFloats for weights, which must be finite. Its error follows the name of a tensor.
+func decodeWeights(to []float32, from []byte, floatType string) error {
+	decodeFloats(to, from, floatType)
+	for i, v := range to {
+		if v-v != 0 { // infinite, or not a number
+			return fmt.Errorf("has the value %v: the file is damaged", v)
+		}
+		if math.Abs(float64(v)) < negligible {
+			to[i] = 0
+		}
 	}
 	return nil
 }

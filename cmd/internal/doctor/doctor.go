@@ -397,6 +397,7 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 		checks = append(checks, newCheck("memory", node, verdict, found,
 			"The process uses much more than RocksDB's budget. Lower --memory or --vector-memory."))
 	}
+	checks = append(checks, memoryLimit(node, values, budget)...)
 	for _, file := range []string{"node.crt", "ca.crt"} {
 		if seconds, ok := values[`snipdb_certificate_expiry_timestamp_seconds{file="`+file+`"}`]; ok {
 			expires := time.Unix(int64(seconds), 0).UTC()
@@ -407,6 +408,20 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 		}
 	}
 	return append(checks, vectorMemory(node, values)...)
+}
+
+// memoryLimit warns if a node's models and budgets don't fit into its memory limit.
+func memoryLimit(node string, values map[string]float64, budget uint64) []Check {
+	limit := uint64(values["snipdb_process_memory_limit_bytes"])
+	// Older releases don't report what they need, which is more than RocksDB's budget.
+	needed := cmp.Or(uint64(values["snipdb_process_memory_needed_bytes"]), budget)
+	if limit == 0 || needed <= limit {
+		return nil
+	}
+	found := fmt.Sprintf("its models and settings need %s, and the limit is %s", bytesText(needed), bytesText(limit))
+	advice := fmt.Sprintf("The node may refuse writes or be killed. Raise --memory-limit and the container's limit "+
+		"to at least %dMiB, lower --memory or --vector-memory, or take a smaller model.", needed>>20)
+	return []Check{newCheck("memory limit", node, Warn, found, advice)}
 }
 
 // vectorMemory warns of each collection whose vectors don't fit into --vector-memory.

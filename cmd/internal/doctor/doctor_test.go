@@ -250,6 +250,26 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
+func TestAMemoryLimitThatIsTooLow(t *testing.T) {
+	const limit, needed = "snipdb_process_memory_limit_bytes", "snipdb_process_memory_needed_bytes"
+	for _, row := range []struct {
+		values map[string]float64
+		budget uint64
+		advice string // "": no finding
+	}{
+		{map[string]float64{limit: 512 << 20, needed: 700 << 20}, 256 << 20, "at least 700MiB"},
+		{map[string]float64{limit: 512 << 20}, 1 << 30, "at least 1024MiB"},
+		{map[string]float64{limit: 512 << 20, needed: 512 << 20}, 256 << 20, ""},
+		{map[string]float64{limit: 0, needed: 700 << 20}, 256 << 20, ""},
+	} {
+		checks := Metrics("n1", row.values, row.budget)
+		warned := Worst(checks) == Warn
+		if warned != (row.advice != "") || warned && !strings.Contains(checks[0].Advice, row.advice) {
+			t.Errorf("%v: %+v", row.values, checks)
+		}
+	}
+}
+
 func TestMachine(t *testing.T) {
 	checks := Machine(1 << 60)
 	if got := find(t, checks, "memory", "here"); got.Verdict != Fail {

@@ -128,14 +128,16 @@ func (c *Config) Register(f *pflag.FlagSet) {
 
 	f.StringVar(&c.Profile, "profile", "default",
 		"RocksDB options for the size of the machine: small, default or large")
-	f.Var(&c.Memory, "memory", "memory for RocksDB's caches and write buffers (default: from the profile)")
+	f.Var(&c.Memory, "memory",
+		"memory for RocksDB's caches and write buffers (default: from the profile, but at most half of --memory-limit)")
 	f.Var(&c.VectorMemory, "vector-memory",
 		"memory for cached vectors; filter indexes get half as much in addition (default: a quarter of --memory-limit)")
 	f.StringArrayVar(&c.RocksDBOptions, "rocksdb-option", nil, "override a RocksDB option, as NAME=VALUE; repeatable")
 	f.Var(&c.DiskLowBytes, "disk-low-bytes",
 		"refuse writes when less than this is free on the disk (default: 5 % of it, 64MiB to 2GiB)")
 	f.Var(&c.MemoryLimit, "memory-limit",
-		"refuse writes when the process uses 95 % of this (default: the limit of the container or service, or 90 % of the machine's memory)")
+		"refuse writes when the process uses 95 % of this "+
+			"(default: the limit of the container or service, or 90 % of the machine's memory)")
 
 	f.StringVar(&c.Model, "model", "",
 		"embedding model to run in this process, as the embedder local: a name on Hugging Face, such as "+
@@ -418,8 +420,11 @@ func (c *Config) storageOptions() storage.Options {
 	options := storage.DefaultOptions()
 	options.Profile = storage.Profile(c.Profile)
 	options.ProfileSource = c.sources["profile"]
-	options.MemoryBytes = int64(c.Memory)
+	options.MemoryBytes = c.rocksDBMemory(c.memoryLimit())
 	options.MemorySource = c.sources["memory"]
+	if c.Memory == 0 {
+		options.MemorySource = "memory limit" // storage ignores this if the profile's budget applies
+	}
 	options.VectorBytes = cmp.Or(int64(c.VectorMemory), int64(c.memoryLimit()/vectorShare))
 	options.VectorSource = c.sources["vector-memory"]
 	options.NewSearchQueue = newSearchQueue

@@ -134,6 +134,18 @@ func tuneGoMemory(limit uint64, rocksDB, indexes int64) (undo func()) {
 	}
 }
 
+// leaveRoomForModels lowers the limit that tuneGoMemory has set, because the models' weights are outside Go's heap too.
+// Their size is known only once the database is open.
+func (s *server) leaveRoomForModels() {
+	limit := s.config.memoryLimit()
+	if s.modelMemory == 0 || limit == 0 || os.Getenv("GOMEMLIMIT") != "" {
+		return
+	}
+	options := s.config.storageOptions()
+	rocksDB, _ := options.MemoryBudget() // the database is open, so its options are valid
+	debug.SetMemoryLimit(goMemoryLimit(limit, rocksDB+s.modelMemory, options.SearchBytes()) + spareHeap)
+}
+
 // bodyMemory returns how much memory request bodies may take together: up to 256
 // MiB, but not more than a sixteenth of a small machine.
 func bodyMemory(limit uint64) int64 {

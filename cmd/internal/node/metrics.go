@@ -17,11 +17,12 @@ import (
 // at each scrape. What can't be read is left out: the rest is needed most when something
 // is broken.
 type processMetrics struct {
-	shared      *storage.Shared
-	dir         *datadir.Dir
-	memoryLimit uint64
-	certs       *certs.Files // nil: no TLS
-	clock       func() time.Time
+	shared       *storage.Shared
+	dir          *datadir.Dir
+	memoryLimit  uint64
+	memoryNeeded uint64
+	certs        *certs.Files // nil: no TLS
+	clock        func() time.Time
 }
 
 // Describe sends nothing, which tells the registry that Collect names the metrics.
@@ -32,6 +33,9 @@ func (m *processMetrics) Collect(to chan<- prometheus.Metric) {
 	send := sender(to)
 	send.gauge("snipdb_process_memory_limit_bytes",
 		"Memory that the process may use; near it, writes are refused. 0 if unknown.", float64(m.memoryLimit))
+	send.gauge("snipdb_process_memory_needed_bytes",
+		"Lowest memory limit that has room for the node's models and its budgets for RocksDB and vectors.",
+		float64(m.memoryNeeded))
 	send.gauge("snipdb_process_held_memory_bytes",
 		"Resident memory of the process without file pages, which the kernel can take back.", float64(usedMemory()))
 	send.gauge("snipdb_process_clock_seconds", "Unix time by this node's clock, which dates documents and log entries.",

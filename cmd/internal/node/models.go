@@ -46,6 +46,7 @@ func (s *server) loadModels(ctx context.Context) error {
 	if err := s.loadReranker(ctx); err != nil {
 		return s.revisions.explain(s.config.Reranker.Source, err)
 	}
+	s.leaveRoomForModels()
 	// Record the commits last, so that a model that can't be loaded is never pinned.
 	return s.revisions.record()
 }
@@ -59,6 +60,9 @@ func (s *server) loadEmbedder(ctx context.Context, name string, c *EmbedderConfi
 		return options, err
 	}
 	s.revisions.pinToVectors(ctx, source, c.options, stored)
+	if err := s.reserveModelMemory(ctx, source); err != nil {
+		return options, s.revisions.explain(c.Model, err)
+	}
 	encoder, err := bert.LoadEncoder(ctx, source)
 	if errors.Is(err, bert.ErrSetting) && len(stored) > 0 {
 		// The model has a setting that can't be applied. An earlier release may have ignored it and made the stored

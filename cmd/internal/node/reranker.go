@@ -98,6 +98,9 @@ func (s *server) loadReranker(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--reranker: %w", err)
 	}
+	if err := s.reserveModelMemory(ctx, source); err != nil {
+		return fmt.Errorf("--reranker: %w", err)
+	}
 	model, err := bert.LoadCrossEncoder(ctx, source)
 	if err != nil {
 		return fmt.Errorf("--reranker: %w", err)

@@ -10,8 +10,10 @@
 //     parts have the methods that their users look up by a type assertion.
 //   - models.go loads the models that run in the process, revisions.go pins their commits, and embedders_check.go
 //     reports nodes whose embedders differ.
-//   - memory.go and malloc_linux.go keep the process within its memory limit, reclaim.go frees the disk space of
-//     deleted data, and metrics.go exports the statistics of the process and of storage.
+//   - budget.go checks that the settings and models fit into the memory limit, and memory.go and malloc_linux.go keep
+//     the process within it.
+//   - reclaim.go frees the disk space of deleted data, and metrics.go exports the statistics of the process and of
+//     storage.
 package node
 
 import (
@@ -63,6 +65,7 @@ type server struct {
 	revisions       *revisions
 	embedderOptions map[string]embedder.Options // with the models that run in the process
 	reranker        httpapi.Reranker            // nil: none
+	modelMemory     int64                       // the estimated bytes of the models that run in the process
 
 	certs         *certs.Files // nil: no TLS
 	dir           *datadir.Dir
@@ -305,6 +308,7 @@ func (s *server) openStorage() (err error) {
 	if err != nil {
 		return err
 	}
+	s.warnOfLowMemory()
 	tuneMalloc(s.config.memoryLimit())
 	s.resetGoMemory = tuneGoMemory(s.config.memoryLimit(), rocksDBMemory, options.SearchBytes())
 	s.store, err = storage.OpenStore(s.dir.State(), options, s.shared)
@@ -318,11 +322,12 @@ func (s *server) openStateMachine() (err error) {
 		return err
 	}
 	s.registry.MustRegister(&processMetrics{
-		shared:      s.shared,
-		dir:         s.dir,
-		memoryLimit: s.config.memoryLimit(),
-		certs:       s.certs,
-		clock:       s.now,
+		shared:       s.shared,
+		dir:          s.dir,
+		memoryLimit:  s.config.memoryLimit(),
+		memoryNeeded: s.config.neededMemory(s.modelMemory),
+		certs:        s.certs,
+		clock:        s.now,
 	})
 	registerer := cluster.GroupRegisterer(s.registry, s.config.Shard)
 	registerer.MustRegister(&groupMetrics{store: s.store, snapshots: s.snapshots})
