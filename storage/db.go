@@ -50,6 +50,8 @@ type DB struct {
 	hitRows *rowcache.Cache
 	// searchPermits bounds the searches that rank at once. It comes from Shared, and may be nil.
 	searchPermits SearchQueue
+	// snippetPermits does the same for the lists that read snippets.
+	snippetPermits SearchQueue
 	// batches keeps the buffers of destroyed batches for reuse.
 	batches sync.Pool
 	closing sync.Once
@@ -96,6 +98,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		return db, nil
 	}
 	db.searchPermits = s.searchPermits
+	db.snippetPermits = s.snippetPermits
 	db.vectors = vectorcache.New(vectorDB{db}, db.vectorOptions())
 	if db.words, err = db.openWords(); err != nil {
 		n.close()

@@ -48,7 +48,7 @@
 //	level.go       format levels
 //	batch*.go      writing; overlay.go lets a batch read its own writes
 //	view.go        reading by key
-//	list.go        listings of documents, with cursor.go
+//	list.go        listings of documents, with cursor.go; list_turns.go has how they wait for CPU time
 //	fields.go      the stored field index
 //	feedrows.go    the change feed
 //	usage.go       what each owner stores

@@ -31,6 +31,9 @@ func (v *View) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 		return nil, err
 	}
 	defer s.end()
+	v.listedFor.Store(&l.selector.Owners)
+	l.turn = turn{view: v, queue: v.db.searchPermits, owners: l.selector.Owners}
+	defer l.turn.release()
 	return l.page(ctx, s)
 }
 
@@ -70,6 +73,7 @@ type listing struct {
 	prefix   []byte // of the keys of the scanned rows
 	lo, hi   []byte
 	flags    int
+	turn     turn
 }
 
 // newListing checks the query and chooses the rows to scan.
@@ -147,6 +151,9 @@ func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error
 	if done, err := p.scan(ctx, s, indexable); done || err != nil {
 		return &p.page, err
 	}
+	if err := l.turn.acquire(ctx); err != nil {
+		return nil, fmt.Errorf("storage: list documents: %w", err)
+	}
 	matches, err := s.matches(ctx, l.coll, l.selector)
 	if err != nil {
 		return nil, fmt.Errorf("storage: list documents: %w", err)
@@ -170,6 +177,10 @@ func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error
 func (l *listing) pageOfRanges(ctx context.Context, s session) (*snippet.ListPage, error) {
 	p, from := l.newPager(ctx), l.lo
 	for _, id := range l.q.IDs {
+		// An id without a document costs a seek too.
+		if err := l.turn.charge(ctx, 1); err != nil {
+			return nil, fmt.Errorf("storage: list documents: %w", err)
+		}
 		l.lo, l.hi = idRange(l.prefix, id)
 		if bytes.Compare(l.hi, from) <= 0 {
 			continue
@@ -227,6 +238,9 @@ func (p *pager) ends(key func() []byte) bool {
 
 // offer adds a document to the page if it matches the query.
 func (p *pager) offer(ctx context.Context, d *snippet.Document) error {
+	if err := p.turn.charge(ctx, 1); err != nil {
+		return fmt.Errorf("storage: list documents: %w", err)
+	}
 	p.last = d
 	ok, err := p.selector.Matches(ctx, d)
 	if err != nil {

@@ -298,6 +298,11 @@ func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, grou
 func (s session) count(
 	ctx context.Context, coll uint32, selector *snippet.Selector, groupBy string,
 ) (*snippet.Count, error) {
+	t := turn{view: s.v, queue: s.v.db.searchPermits, owners: selector.Owners}
+	defer t.release()
+	if err := t.acquire(ctx); err != nil {
+		return nil, err
+	}
 	m, err := s.matches(ctx, coll, selector)
 	if err != nil {
 		return nil, err

@@ -14,6 +14,8 @@ type Shared struct {
 	n  *nativeShared
 	// searchPermits is nil without Options.NewSearchQueue. Package search then uses its own.
 	searchPermits SearchQueue
+	// snippetPermits is the queue of searchqueue.ListedSnippets, or nil likewise.
+	snippetPermits SearchQueue
 }
 
 // minShardBytes is the minimum size of a shard of the block cache. Each has its own lock
@@ -40,6 +42,7 @@ func NewShared(o Options) (*Shared, error) {
 	s := &Shared{n: n}
 	if o.NewSearchQueue != nil {
 		s.searchPermits = searchqueue.Ranking.New(o.NewSearchQueue)
+		s.snippetPermits = searchqueue.ListedSnippets.New(o.NewSearchQueue)
 	}
 	return s, nil
 }

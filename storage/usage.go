@@ -189,9 +189,11 @@ func (v *View) Usage(ctx context.Context, c *snippet.Collection, q snippet.Usage
 		}
 		page := &snippet.UsagePage{}
 		rows := 0 // read for this page
+		t := turn{view: v, queue: v.db.searchPermits}
+		defer t.release()
 		addRows := func(n int) error {
 			rows += n
-			return nil
+			return t.charge(ctx, n)
 		}
 		// This is a skip scan: each round seeks to the next owner, and then past all of that owner's documents.
 		for string(lo) < string(hi) {
@@ -202,6 +204,9 @@ func (v *View) Usage(ctx context.Context, c *snippet.Collection, q snippet.Usage
 			if len(page.Owners) == q.Limit || rows >= usagePageRows {
 				page.More = true
 				break
+			}
+			if err := t.charge(ctx, 1); err != nil {
+				return nil, err
 			}
 			r, err := readUsageRow(s, c.ID, o)
 			if err != nil {

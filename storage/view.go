@@ -24,6 +24,10 @@ type View struct {
 	closed   atomic.Bool
 	// after is called when the view is closed, for the store's own pin.
 	after func()
+	// listedFor has the owners of the last listing; nil: there was none. listedRows counts the rows that listings have
+	// read, with their documents' snippets. See list_turns.go.
+	listedFor  atomic.Pointer[[]snippet.Owner]
+	listedRows atomic.Int64
 	// mu keeps Close from freeing the snapshot during a call. Commits don't take it.
 	mu sync.RWMutex
 }
@@ -272,6 +276,14 @@ func (v *View) Snippets(
 	}
 	if to <= from {
 		return nil, nil
+	}
+	// The snippets of a page are most of the work of a listing that has them.
+	if owners := v.listedFor.Load(); owners != nil {
+		t := turn{view: v, queue: v.db.snippetPermits, owners: *owners}
+		defer t.release()
+		if err := t.charge(ctx, to-from); err != nil {
+			return nil, err
+		}
 	}
 	metas, err := s.snippetMetas(ctx, coll, d, from, to)
 	if err != nil {

@@ -65,7 +65,7 @@ type readRequest struct {
 	// View is the id from an earlier response. 0 opens a new view with Consistency.
 	View        uint64               `json:"view,omitempty"`
 	Consistency contract.Consistency `json:"consistency,omitzero"`
-	// QueuedFor is the owner against whose share of maxViews the view counts.
+	// QueuedFor is the owner against whose share of maxViews the view counts, and for whom a list or count waits.
 	QueuedFor fair.Owner `json:"queued_for,omitempty"`
 
 	// Collection is the collection of every operation.

@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -185,6 +186,8 @@ func (cr *clusterReader) onRead(ctx context.Context, body []byte) ([]byte, error
 
 // read fills in the response to one request.
 func (out *readResponse) read(ctx context.Context, v View, shard string, in *readRequest) (err error) {
+	// The context names only the node that has sent the request, whose clients would all share one turn.
+	ctx = fair.WithOwner(ctx, cmp.Or(in.QueuedFor, fair.OwnerOf(ctx)))
 	switch {
 	case len(in.Locate) > 0:
 		out.Located, err = locate(v, in.Collection, in.Locate, in.Slots)

@@ -41,8 +41,12 @@ func (f FIFO) Release(string) { <-f }
 // Ranking bounds the searches of a process that rank at once. Go's scheduler shares the CPUs among goroutines, so
 // without it an owner with 200 searches would get 200 times the CPU time of an owner with one. There are several
 // permits for each CPU, because searches also wait for the disk, and so that a few slow ones don't hold up their
-// owner's others.
+// owner's others. Expensive lists and counts take the same permits, because they compete for the same CPUs.
 var Ranking = Limits{Permits: 4 * runtime.GOMAXPROCS(0), Reserve: 2 * runtime.GOMAXPROCS(0)}
+
+// ListedSnippets bounds the lists that read a document's snippets at once. A list queues for each document, for
+// microseconds of work. In the queue of Ranking it would wait for a whole search each time.
+var ListedSnippets = Limits{Permits: 2 * runtime.GOMAXPROCS(0), Reserve: runtime.GOMAXPROCS(0)}
 
 // DatabaseScans bounds the searches of a database that read all stored vectors, so that they leave CPU time for the
 // others.
