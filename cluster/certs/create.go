@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -39,7 +40,7 @@ func CreateCA(dir, keyFile string, lifetime time.Duration) error {
 			return fmt.Errorf("%s exists already; a new CA replaces all certificates, so choose another place for it", file)
 		}
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := generateKey()
 	if err != nil {
 		return err
 	}
@@ -56,12 +57,33 @@ func CreateCA(dir, keyFile string, lifetime time.Duration) error {
 	if err != nil {
 		return err
 	}
-	return writePair(filepath.Join(dir, "ca.crt"), keyFile, der, key)
+	if err := writeKey(keyFile, key); err != nil {
+		return err
+	}
+	return writeCertificate(filepath.Join(dir, "ca.crt"), der)
 }
 
 // CreateNode creates node.crt and node.key in dir for the node with this id, host names and
 // IP addresses. It replaces files only if they belong to the same node.
 func CreateNode(dir, keyFile, id string, hosts []string, lifetime time.Duration) (expires time.Time, err error) {
+	node, err := nodeTemplate(id, hosts)
+	if err != nil {
+		return expires, err
+	}
+	return issue(dir, keyFile, "node", node, lifetime, replaceKey)
+}
+
+// RenewNode is like CreateNode, but never replaces node.key: it certifies that key again, and makes one only if there
+// is none.
+func RenewNode(dir, keyFile, id string, hosts []string, lifetime time.Duration) (expires time.Time, err error) {
+	node, err := nodeTemplate(id, hosts)
+	if err != nil {
+		return expires, err
+	}
+	return issue(dir, keyFile, "node", node, lifetime, keepKey)
+}
+
+func nodeTemplate(id string, hosts []string) (*x509.Certificate, error) {
 	node := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: id, Organization: []string{nodeOrganization}},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -72,10 +94,10 @@ func CreateNode(dir, keyFile, id string, hosts []string, lifetime time.Duration)
 		} else if hostPattern.MatchString(host) {
 			node.DNSNames = append(node.DNSNames, host)
 		} else {
-			return expires, fmt.Errorf("%q is not a host name or IP address; leave out scheme and port", host)
+			return nil, fmt.Errorf("%q is not a host name or IP address; leave out scheme and port", host)
 		}
 	}
-	return issue(dir, keyFile, "node", node, lifetime)
+	return node, nil
 }
 
 // hostPattern accepts host names, also with a wildcard in front.
@@ -84,15 +106,28 @@ var hostPattern = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z
 // CreateClient creates client.crt and client.key in dir. It replaces files only if they
 // belong to the same client.
 func CreateClient(dir, keyFile, name string, lifetime time.Duration) (expires time.Time, err error) {
-	client := &x509.Certificate{
+	return issue(dir, keyFile, "client", clientTemplate(name), lifetime, replaceKey)
+}
+
+// RenewClient is like CreateClient, but never replaces client.key: it certifies that key again, and makes one only if
+// there is none.
+func RenewClient(dir, keyFile, name string, lifetime time.Duration) (expires time.Time, err error) {
+	return issue(dir, keyFile, "client", clientTemplate(name), lifetime, keepKey)
+}
+
+func clientTemplate(name string) *x509.Certificate {
+	return &x509.Certificate{
 		Subject:     pkix.Name{CommonName: name},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
-	return issue(dir, keyFile, "client", client, lifetime)
 }
 
-// issue signs a certificate and writes it to dir with its new key.
-func issue(dir, caKeyFile, name string, cert *x509.Certificate, lifetime time.Duration) (expires time.Time, err error) {
+// issue signs a certificate and writes it to dir. provideKey returns the key to certify, which it has stored in the
+// file.
+func issue(
+	dir, caKeyFile, name string, cert *x509.Certificate, lifetime time.Duration,
+	provideKey func(file string) (crypto.Signer, error),
+) (expires time.Time, err error) {
 	ca, caKey, err := loadCA(dir, caKeyFile)
 	if err != nil {
 		return expires, err
@@ -105,7 +140,7 @@ func issue(dir, caKeyFile, name string, cert *x509.Certificate, lifetime time.Du
 	if err := checkOwner(certFile, cert.Subject); err != nil {
 		return expires, err
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := provideKey(keyFile)
 	if err != nil {
 		return expires, err
 	}
@@ -119,7 +154,36 @@ func issue(dir, caKeyFile, name string, cert *x509.Certificate, lifetime time.Du
 	if err != nil {
 		return expires, err
 	}
-	return cert.NotAfter, writePair(certFile, keyFile, der, key)
+	return cert.NotAfter, writeCertificate(certFile, der)
+}
+
+func generateKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
+
+// replaceKey writes a new key to the file.
+func replaceKey(file string) (crypto.Signer, error) {
+	key, err := generateKey()
+	if err != nil {
+		return nil, err
+	}
+	return key, writeKey(file, key)
+}
+
+// keepKey returns the key in the file. It writes a new one only if there is no such file.
+func keepKey(file string) (crypto.Signer, error) {
+	content, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return replaceKey(file)
+	}
+	if err != nil {
+		return nil, advise(err, "")
+	}
+	if block, _ := pem.Decode(content); block != nil {
+		key, _ := x509.ParsePKCS8PrivateKey(block.Bytes) // nil after an error
+		if signer, ok := key.(crypto.Signer); ok {
+			return signer, nil
+		}
+	}
+	return nil, fmt.Errorf("%s is not a private key in PKCS #8 format; move it away to get a new key", file)
 }
 
 // loadCA returns the CA in dir that the key belongs to. While a cluster moves to a
@@ -172,15 +236,16 @@ func checkOwner(file string, owner pkix.Name) error {
 	return nil
 }
 
-func writePair(certFile, keyFile string, der []byte, key *ecdsa.PrivateKey) error {
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+func writeKey(file string, key crypto.Signer) error {
+	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return err
 	}
-	if err := writePEM(keyFile, 0o600, "PRIVATE KEY", keyDER); err != nil {
-		return err
-	}
-	return writePEM(certFile, 0o644, "CERTIFICATE", der)
+	return writePEM(file, 0o600, "PRIVATE KEY", der)
+}
+
+func writeCertificate(file string, der []byte) error {
+	return writePEM(file, 0o644, "CERTIFICATE", der)
 }
 
 // writePEM replaces the file in one step, because a node may read it at any time.
