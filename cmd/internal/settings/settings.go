@@ -65,6 +65,9 @@ func Read(prefix string, environ []string, file string, flags []string, nested .
 	if err := yaml.UnmarshalWithOptions(text, &nodes, yaml.Strict()); err != nil {
 		return v, fmt.Errorf("%s is not a valid configuration: %w", file, unquoted(err))
 	}
+	if err := expandPlaceholders(nodes, file); err != nil {
+		return v, err
+	}
 	return v, v.flatten("", nodes, slices.Concat(flags, nested))
 }
 
