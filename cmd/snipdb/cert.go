@@ -15,7 +15,8 @@ func certCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cert",
 		Short: "Make the certificates of a cluster",
-		Long: `Makes the certificates with which nodes and clients prove who they are.
+		Long: `Makes the certificates with which nodes and clients prove who they are, one at a time.
+"snipdb prepare" makes all of them at once, together with the nodes' settings.
 
   snipdb cert create-ca --certs-dir certs --ca-key ca.key
   snipdb cert create-node n1 db1.example.com 10.0.0.1 --certs-dir certs --ca-key ca.key

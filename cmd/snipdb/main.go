@@ -16,6 +16,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/node"
 	"github.com/snipdb/snipdb/cmd/internal/offline"
+	"github.com/snipdb/snipdb/cmd/internal/prepare"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/storage"
@@ -78,6 +79,7 @@ func rootCommand(config *node.Config) *cobra.Command {
 	}
 	root.AddCommand(
 		serveCommand(config),
+		prepare.Command(),
 		pullCommand(),
 		certCommand(),
 		offline.RecoverCommand(),
@@ -100,8 +102,7 @@ func serveCommand(config *node.Config) *cobra.Command {
 		Long: `Runs a node until it receives SIGTERM or SIGINT. Without --join it is a cluster of one.
 
   snipdb serve --data-dir /var/lib/snipdb --model sentence-transformers/all-MiniLM-L6-v2
-  snipdb serve --node-id n1 --http-addr 10.0.0.1:8001 --raft-addr 10.0.0.1:7001 --certs-dir certs \
-    --bootstrap-expect 3 --join https://10.0.0.1:8001,https://10.0.0.2:8001,https://10.0.0.3:8001
+  snipdb serve --config n1/snipdb.yaml      # a node of a cluster, from "snipdb prepare"
 
 Each flag can also be set in the file given with --config (node-id: n1) or in the
 environment (SNIPDB_NODE_ID=n1). Flags win over the environment, which wins over the file.`,

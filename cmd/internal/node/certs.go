@@ -37,5 +37,6 @@ func (c *Config) howToSecure() string {
 		hosts = []string{"HOST"}
 	}
 	return fmt.Sprintf(`  snipdb cert create-ca --certs-dir certs --ca-key ca.key
-  snipdb cert create-node %s %s --certs-dir certs --ca-key ca.key`, c.NodeID, strings.Join(hosts, " "))
+  snipdb cert create-node %s %s --certs-dir certs --ca-key ca.key
+For a cluster, snipdb prepare makes the certificates and settings of all nodes.`, c.NodeID, strings.Join(hosts, " "))
 }

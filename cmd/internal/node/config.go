@@ -206,8 +206,8 @@ func (c *Config) scheme() string {
 	return "http://"
 }
 
-// maxVoters bounds the nodes that form a cluster.
-const maxVoters = 15
+// MaxVoters bounds the nodes that form a cluster.
+const MaxVoters = 15
 
 // Validate returns all problems at once. Each names its flag.
 func (c *Config) Validate() error {
@@ -219,8 +219,8 @@ func (c *Config) Validate() error {
 	if c.DataDir == "" {
 		fail("--data-dir is empty")
 	}
-	if c.BootstrapExpect < 0 || c.BootstrapExpect > maxVoters {
-		fail("--bootstrap-expect is %d; it must be 0 to %d", c.BootstrapExpect, maxVoters)
+	if c.BootstrapExpect < 0 || c.BootstrapExpect > MaxVoters {
+		fail("--bootstrap-expect is %d; it must be 0 to %d", c.BootstrapExpect, MaxVoters)
 	}
 	if c.BootstrapExpect > 1 && len(c.Join) == 0 {
 		fail("--bootstrap-expect is %d, but --join names no other node", c.BootstrapExpect)

@@ -26,6 +26,29 @@ var notSettings = []string{"config", "print-config", "help"}
 // Load sets what isn't on the command line from the environment or else from the file. It
 // returns all problems at once.
 func (c *Config) Load(f *pflag.FlagSet, file string, environ []string) error {
+	values, err := c.read(f, file, environ)
+	if err := errors.Join(err, c.loadEmbedders(values, environ), c.loadBackup(values)); err != nil {
+		return err
+	}
+	c.unknownVariables = slices.DeleteFunc(values.Unknown, failpoint.IsVariable)
+	c.complete()
+	return c.Validate()
+}
+
+// CheckFile returns the problems of a configuration file that are the same on every machine, such as unknown keys and
+// values of the wrong type. It doesn't look for the files and variables that the settings name.
+func CheckFile(file string) error {
+	var c Config
+	f := pflag.NewFlagSet("serve", pflag.ContinueOnError)
+	c.Register(f)
+	values, err := c.read(f, file, nil)
+	_, embeddersErr := values.Nested(embeddersKey, &c.Embedders)
+	return errors.Join(err, embeddersErr, c.loadBackup(values), errors.Join(c.validateWords()...))
+}
+
+// read sets the flags that aren't on the command line. It returns the values also with an error, for the nested
+// settings.
+func (c *Config) read(f *pflag.FlagSet, file string, environ []string) (*settings.Values, error) {
 	var names []string
 	f.VisitAll(func(flag *pflag.Flag) {
 		if !slices.Contains(notSettings, flag.Name) {
@@ -40,13 +63,7 @@ func (c *Config) Load(f *pflag.FlagSet, file string, environ []string) error {
 		c.sources[name], err = values.Apply(f.Lookup(name), name)
 		errs = append(errs, err)
 	}
-	errs = append(errs, c.loadEmbedders(values, environ), c.loadBackup(values))
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	c.unknownVariables = slices.DeleteFunc(values.Unknown, failpoint.IsVariable)
-	c.complete()
-	return c.Validate()
+	return values, errors.Join(errs...)
 }
 
 // loadBackup decodes the backup schedule, if the file has one.

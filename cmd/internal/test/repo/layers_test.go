@@ -232,9 +232,13 @@ var mayImport = map[string][]string{
 		"cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
 		"cmd/internal/purge",
 	},
+	"cmd/internal/prepare": {
+		"cluster/certs", "cluster/shards", "cmd/internal/backups", "cmd/internal/node", "cmd/internal/settings",
+		"fsm/backup", "storage/atomicfile", "storage/snippet",
+	},
 	"cmd/snipdb": {
 		"storage", "storage/failpoint", "cluster/certs", "cmd/internal/node", "cmd/internal/offline", "cmd/internal/settings",
-		"httpapi/parser",
+		"httpapi/parser", "cmd/internal/prepare",
 	},
 }
 
