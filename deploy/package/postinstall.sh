@@ -20,8 +20,8 @@ if [ -d /run/systemd/system ]; then
 fi
 if [ -z "$upgraded" ]; then
   cat <<TEXT
-snipdb is installed, and not started yet. For a cluster, or to search by meaning (the setting "model"),
-first edit /etc/snipdb/snipdb.yaml. Then:
+snipdb is installed, and not started yet. For a cluster, first install the files from "snipdb prepare"
+in /etc/snipdb. For a single node that searches by meaning, set "model" in /etc/snipdb/snipdb.yaml. Then:
   systemctl enable --now snipdb
   snipctl status
 TEXT

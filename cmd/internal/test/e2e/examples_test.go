@@ -29,7 +29,7 @@ var (
 	// promisedHit is the comment with which an example says what it prints.
 	promisedHit = regexp.MustCompile(`# finds "(.*)"`)
 	// setupBlock begins a block that builds, installs or starts what the tests bring themselves.
-	setupBlock = regexp.MustCompile(`^(make |python3 -m venv |snipdb serve )`)
+	setupBlock = regexp.MustCompile(`^(make |python3 -m venv |snipdb serve |snipdb prepare )`)
 )
 
 // A newcomer takes the README's tour on the nodes of `make run`, and goes on with the manual. The model is the real

@@ -1,0 +1,371 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+)
+
+// onMachine is the comment by which a page says where a command runs. All others run on the administrator's machine.
+var onMachine = regexp.MustCompile(` +# on (10\.0\.0\.\d+)$`)
+
+func readRepositoryFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repositoryRoot, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// commandsUnder returns the commands in the shell blocks of a page's section.
+func commandsUnder(t *testing.T, page, heading string) (commands []string) {
+	t.Helper()
+	_, section, _ := strings.Cut(readRepositoryFile(t, page), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, block := range exampleBlock.FindAllStringSubmatch(section, -1) {
+		commands = append(commands, strings.Split(strings.TrimSpace(strings.ReplaceAll(block[2], "\\\n", "")), "\n")...)
+	}
+	if len(commands) == 0 {
+		t.Fatalf("%s has no commands under %q", page, heading)
+	}
+	return commands
+}
+
+const clusterPage = "deploy/manual/CLUSTER.md"
+
+// operator follows CLUSTER.md.
+type operator struct {
+	*lan
+	exports string             // the page's export commands so far
+	nodes   map[string]*daemon // by address
+	// values are what the operator has read in the output of commands, by the word that stands for it on the page.
+	values map[string]string
+}
+
+// printedValues say where those values are in the output.
+var printedValues = map[string]*regexp.Regexp{
+	"TOKEN": regexp.MustCompile(`(?m)^token +(\S+)$`),
+	"ID":    regexp.MustCompile(`--cluster (\S+) --to-time`),
+
+	"2026-12-18T10:15:00Z": regexp.MustCompile(`--to-time (\S+)`),
+}
+
+func (o *operator) follow(commands []string) {
+	o.t.Helper()
+	for _, command := range commands {
+		m := o.desk
+		if where := onMachine.FindStringSubmatch(command); where != nil {
+			m = o.at(where[1])
+		}
+		for word, value := range o.values {
+			command = regexp.MustCompile(` `+word+`\b`).ReplaceAllLiteralString(command, " "+value)
+		}
+		switch {
+		case strings.HasPrefix(command, "export "):
+			o.exports += command + "\n"
+		case strings.HasPrefix(command, "snipdb serve "):
+			o.nodes[m.addr] = m.start("exec " + command)
+		case strings.HasPrefix(command, "kill "):
+			m.must(strings.Replace(command, "PID", strconv.Itoa(o.nodes[m.addr].Process.Pid), 1))
+			delete(o.nodes, m.addr)
+		default:
+			o.run(m, command)
+		}
+	}
+}
+
+// run runs a command of the page, and notes the values that it prints.
+func (o *operator) run(m *machine, command string) {
+	o.t.Helper()
+	proctest.Eventually(o.t, command, func() error {
+		output, err := m.run(o.exports + command)
+		// A backup by hand may meet a scheduled one.
+		if err != nil && !strings.Contains(output, "busy with another backup task") {
+			o.t.Fatal(err)
+		}
+		for word, pattern := range printedValues {
+			if found := pattern.FindStringSubmatch(output); found != nil {
+				o.values[word] = found[1]
+			}
+		}
+		return err
+	})
+}
+
+// expect runs a command that isn't on the page, to check the result of those that are.
+func (o *operator) expect(script string, want ...string) {
+	o.t.Helper()
+	wantText(o.t, o.desk.must(o.exports+script), want...)
+}
+
+var backupDone = regexp.MustCompile(`"backup task done".* action=create`)
+
+// A user who isn't root runs the commands of CLUSTER.md as they are written, with their addresses and paths.
+func TestClusterPage(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	o := &operator{lan: newLAN(t), nodes: map[string]*daemon{}, values: map[string]string{}}
+	for i := 1; i <= 7; i++ {
+		o.at(fmt.Sprint("10.0.0.", i))
+	}
+	section := func(heading string) []string { return commandsUnder(t, clusterPage, heading) }
+
+	o.follow(section("Start a cluster"))
+	o.expect("snipctl doc get notes first --consistency linearizable", "Stored on three machines.")
+	const anonymous = "command curl -s --cacert prod/admin/ca.crt https://10.0.0.2:8001/v1/collections/notes/docs/first"
+	o.expect(anonymous, "needs a token")
+	o.expect("for i in $(seq 20); do echo text | snipctl doc put notes d$i; done") // enough to reach both shards
+	firstNodes := slices.Collect(maps.Values(o.nodes))
+
+	o.follow(section("Replace a node"))
+	o.expect("snipctl members list -o json | grep -c '\"voter\": true'", "3")
+	o.expect("snipctl --endpoints 10.0.0.4:8001 doc get notes second --consistency local", "Written without n3.")
+	// The logs are polled, because a scheduled backup waits while a client lists the store.
+	proctest.Eventually(t, "the schedule makes a backup", func() error {
+		for _, node := range append(firstNodes, o.nodes["10.0.0.4"]) {
+			if backupDone.MatchString(node.output()) {
+				return nil
+			}
+		}
+		return errNotYet
+	})
+
+	o.follow(section("Add a shard"))
+	o.desk.eventually(o.exports+"snipctl shards -o json | grep -c '\"slots\": 128'", "2")
+
+	const keysAndCertificates = "cat prod/*/node.key prod/*/client.key prod/ca/ca.key | cksum; cat prod/*/*.crt | cksum"
+	before := strings.Split(o.desk.must(keysAndCertificates), "\n")
+	o.follow(section("Renew the certificates"))
+	if after := strings.Split(o.desk.must(keysAndCertificates), "\n"); after[0] != before[0] || after[1] == before[1] {
+		t.Errorf("the checksums of keys and certificates were %q, and are %q", before, after)
+	}
+	for addr, node := range o.nodes {
+		proctest.Eventually(t, addr+" uses its new certificate", func() error {
+			// A node looks for new files when a connection needs them.
+			_, err := o.desk.run(fmt.Sprintf("curl --cacert prod/admin/ca.crt https://%s:8001/readyz", addr))
+			if err == nil && !strings.Contains(node.output(), "using new certificates") {
+				return errNotYet
+			}
+			return err
+		})
+	}
+
+	backUpAndRestore := section("Back up and restore")
+	restore := slices.IndexFunc(backUpAndRestore, onMachine.MatchString)
+	o.follow(backUpAndRestore[:restore])
+	for addr, node := range o.nodes {
+		_ = node.Process.Kill()
+		_ = node.Wait()
+		o.at(addr).must("mv n?/data old-data")
+	}
+	o.follow(backUpAndRestore[restore:])
+	// The empty nodes start first here, which is the order in which they might form a second cluster.
+	for _, addr := range slices.Backward(slices.Sorted(maps.Keys(o.nodes))) {
+		o.at(addr).start(o.nodes[addr].script)
+	}
+	o.expect("snipctl wait --nodes 6 --timeout 80s")
+	o.expect("snipctl export notes - --token "+o.values["TOKEN"]+" | grep -c '\"id\"'", "22")
+}
+
+// The first steps stay short, and the README has the same commands.
+func TestClusterPageBeginsWithSixCommands(t *testing.T) {
+	start := commandsUnder(t, clusterPage, "Start a cluster")
+	write := slices.IndexFunc(start, func(command string) bool { return strings.Contains(command, "Bearer TOKEN") })
+	copies := func(command string) bool { return strings.Contains(command, "scp ") }
+	first := slices.DeleteFunc(slices.Clone(start[:write+1]), copies)
+	if write < 0 || len(first) > 6 {
+		t.Errorf("the commands up to the first write are %q", first)
+	}
+	for _, command := range commandsUnder(t, "README.md", "Start a cluster") {
+		command, _, _ = strings.Cut(command, "    #")
+		if !slices.ContainsFunc(start, func(c string) bool { return strings.HasPrefix(c, command) }) {
+			t.Errorf("the README has %q, and CLUSTER.md doesn't", command)
+		}
+	}
+}
+
+// A folder that is installed as CLUSTER.md says runs with the unit's command and user, while /etc is read-only. The
+// test does what systemd would. The nodes have a name, an IPv6 address, and other ports on the same machine.
+func TestAPreparedFolderFitsTheUnit(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	l := newLAN(t)
+	unit := readRepositoryFile(t, "deploy/snipdb.service")
+	setting := func(key string) string {
+		return regexp.MustCompile("(?m)^" + key + "=(.*)$").FindStringSubmatch(unit)[1]
+	}
+	first, second := l.at("10.0.0.1"), l.at("10.0.0.2")
+	for _, m := range []*machine{l.desk, second} {
+		m.as("root").must("echo 10.0.0.1 db1 >>/etc/hosts")
+	}
+	first.as("root").must("echo 127.0.1.1 db1 >>/etc/hosts") // as on Debian
+	l.desk.must(`snipdb prepare prod n1=db1 n2=fd00::2 'n3=[fd00::2]:8002'
+		scp -r prod/n1 10.0.0.1:; scp -r prod/n2 10.0.0.2:; scp -r prod/n3 10.0.0.2:`)
+
+	data := "/var/lib/" + setting("StateDirectory")
+	install := strings.TrimPrefix(commandsUnder(t, clusterPage, "Run as a service")[0], "sudo ")
+	first.as("root").must(fmt.Sprintf("install -d /etc/snipdb; install -d -o %s -m %s %s\n%s\n%s",
+		setting("User"), setting("StateDirectoryMode"), data, install, "mount -o remount,bind,ro /etc"))
+	first.as(setting("User")).start("cd /; exec " + setting("ExecStart"))
+	second.start("cd /; exec snipdb serve --config ~/n2/snipdb.yaml")
+	second.start("mv n3 'other name'; cd 'other name'; exec snipdb serve --config snipdb.yaml")
+
+	l.desk.must("mv prod/admin mine; cd /; snipctl --config ~/mine/snipctl.yaml wait --nodes 3 --timeout 80s")
+	first.as("root").must("test -d " + data + "/state")
+	second.must("test -d n2/data/state -a -d 'other name/data/state'")
+	if _, err := first.run("cat /etc/snipdb/node.key"); err == nil {
+		t.Error("another user can read the service's key")
+	}
+}
+
+// kubernetesObject has the fields of a ConfigMap, Secret or StatefulSet that decide how a pod's node starts.
+type kubernetesObject struct {
+	Kind     string
+	Metadata struct{ Name string }
+	Data     map[string]string
+	Spec     struct {
+		ServiceName string `yaml:"serviceName"`
+		Replicas    int
+		Template    struct{ Spec podSpec }
+	}
+}
+
+type podSpec struct {
+	Containers []struct {
+		Args   []string
+		Env    []struct{ Name, Value string }
+		Mounts []struct {
+			Name    string
+			Path    string `yaml:"mountPath"`
+			SubPath string `yaml:"subPath"`
+		} `yaml:"volumeMounts"`
+	}
+	Volumes []struct {
+		Name      string
+		ConfigMap struct{ Name string } `yaml:"configMap"`
+		Secret    struct {
+			Name  string `yaml:"secretName"`
+			Items []struct{ Key, Path string }
+		}
+	}
+}
+
+// kubelet starts the pods of manifests as processes, each on a machine of its own.
+type kubelet struct {
+	*lan
+	objects map[string]kubernetesObject // by kind and name
+	hosts   string                      // the pods' names, as lines of /etc/hosts
+	pods    int
+}
+
+func (k *kubelet) apply(file string) {
+	k.t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		k.t.Fatal(err)
+	}
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		var object kubernetesObject
+		if err := decoder.Decode(&object); errors.Is(err, io.EOF) {
+			return
+		} else if err != nil {
+			k.t.Fatalf("%s: %v", file, err)
+		}
+		k.objects[object.Kind+"/"+object.Metadata.Name] = object
+		for i := range object.Spec.Replicas {
+			k.startPod(fmt.Sprintf("%s-%d", object.Metadata.Name, i), object)
+		}
+	}
+}
+
+func (k *kubelet) startPod(name string, set kubernetesObject) {
+	k.t.Helper()
+	k.pods++
+	m := k.at(fmt.Sprint("10.0.0.", k.pods))
+	k.hosts += fmt.Sprintf("%s %s.%s\n", m.addr, name, set.Spec.ServiceName)
+	for _, other := range k.machines {
+		other.as("root").must(fmt.Sprintf("echo '127.0.0.1 localhost\n10.0.0.1 snipdb\n%s' >/etc/hosts", k.hosts))
+	}
+	container := set.Spec.Template.Spec.Containers[0]
+	for path, content := range k.mountedFiles(set.Spec.Template.Spec) {
+		file := m.hostPath("etc", strings.TrimPrefix(path, "/etc/"))
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o750), os.WriteFile(file, content, 0o440)); err != nil {
+			k.t.Fatal(err)
+		}
+	}
+	m.as("root").must("chgrp -R snipdb /etc/snipdb; install -d -o snipdb /var/lib/snipdb") // as fsGroup does
+	script := ""
+	for _, variable := range container.Env {
+		value := strings.ReplaceAll(variable.Value, "$(SNIPDB_NODE_ID)", name)
+		if value == "" { // it comes from the pod's name
+			value = name
+		}
+		script += fmt.Sprintf("export %s=%s\n", variable.Name, value)
+	}
+	m.as("snipdb").start(script + "exec snipdb " + strings.Join(container.Args, " "))
+}
+
+// mountedFiles returns the files that a pod gets from ConfigMaps and Secrets, by path.
+func (k *kubelet) mountedFiles(pod podSpec) map[string][]byte {
+	k.t.Helper()
+	files := map[string][]byte{}
+	for _, mount := range pod.Containers[0].Mounts {
+		for _, volume := range pod.Volumes {
+			if volume.Name != mount.Name {
+				continue
+			}
+			if name := volume.ConfigMap.Name; name != "" {
+				files[mount.Path] = []byte(k.objects["ConfigMap/"+name].Data[mount.SubPath])
+			}
+			for _, item := range volume.Secret.Items {
+				content, err := base64.StdEncoding.DecodeString(k.objects["Secret/"+volume.Secret.Name].Data[item.Key])
+				if err != nil || len(content) == 0 {
+					k.t.Fatalf("the Secret %s has no %s: %v", volume.Secret.Name, item.Key, err)
+				}
+				files[filepath.Join(mount.Path, item.Path)] = content
+			}
+		}
+	}
+	return files
+}
+
+// With the commands of INSTALL.md, nodes start from the Secrets and the manifests, and form two shards.
+func TestTheSecretsFitTheManifests(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	k := &kubelet{lan: newLAN(t), objects: map[string]kubernetesObject{}}
+	for _, command := range commandsUnder(t, "deploy/manual/INSTALL.md", "Kubernetes") {
+		switch files, applies := strings.CutPrefix(command, "kubectl apply -f "); {
+		case applies:
+			for file := range strings.SplitSeq(files, " -f ") {
+				if strings.HasPrefix(file, "deploy/") {
+					k.apply(filepath.Join(repositoryRoot, file))
+				} else {
+					k.apply(k.desk.hostPath("home", file))
+				}
+			}
+		case strings.HasPrefix(command, "kubectl port-forward "):
+		case strings.HasPrefix(command, "snipctl "):
+			// On the machine of a pod, localhost is what port-forward would connect to.
+			k.at("10.0.0.1").eventually("cd ../"+k.desk.addr+"; "+command, "leader")
+		default:
+			k.desk.must(command)
+		}
+	}
+	k.desk.must("snipctl --config k8s/admin/snipctl.yaml --endpoints snipdb:8001 wait --nodes 6 --timeout 80s")
+}
