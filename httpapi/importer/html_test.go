@@ -13,6 +13,36 @@ func TestHiddenTextAndRubyAreCounted(t *testing.T) {
 	}
 }
 
+func TestMenusAreLeftOutByTheirRoles(t *testing.T) {
+	const leftOut = "left out: [menus and footers of pages:1]"
+	for page, kept := range map[string]bool{
+		`<div role="navigation">Harbour</div>`:                      false,
+		`<ul role=" Navigation list"><li>Harbour</ul>`:              false,
+		`<span role=navigation>Harbour</span>`:                      false,
+		`<div role=navigation><h1>Harbour</h1></div>`:               false,
+		`<form role=search>Harbour</form>`:                          false,
+		`<header role=banner>Harbour</header>`:                      false,
+		`<div role=contentinfo>Harbour</div>`:                       false,
+		`<ul role=menubar><li role=menuitem>Harbour</ul>`:           false,
+		`<ul role=menu><li>Harbour</ul>`:                            true,
+		`<header role=banner><h1>Harbour</h1></header>`:             true,
+		`<article><header role=banner>Harbour</header></article>`:   true,
+		`<div role=main><div role=contentinfo>Harbour</div></div>`:  true,
+		`<div role=navigation><div role=main>Harbour</div>`:         true,
+		`<body role=navigation>Harbour`:                             true,
+		`<aside role=complementary>Harbour</aside>`:                 true,
+		`<div role=note>Harbour</div>`:                              true,
+		`<div role=doc-toc><a href=a.html>Harbour</a></div>`:        true,
+		`<section id=navigation class=navigation>Harbour</section>`: true,
+	} {
+		got := remarked(t, "f.html", page+"<p>Moor here.")
+		if strings.Contains(got, "Harbour") != kept || strings.HasSuffix(got, leftOut) == kept ||
+			!strings.Contains(got, "Moor here.") {
+			t.Errorf("%s: got %s", page, got)
+		}
+	}
+}
+
 func TestABookHasItsStyleSheetsAndDrawings(t *testing.T) {
 	parts := append(slices.Clone(bookParts), "OPS/css/a.css", ".up {vertical-align: super} .page {display: none}",
 		"OPS/a.svg", "<svg><text>Q1</text></svg>")
@@ -29,6 +59,8 @@ func TestMadeUpTitlesGiveWayToTheName(t *testing.T) {
 		"untitled": false, "Untitled Document": false, "Untitled-1": false, "Microsoft Word - Document1": false,
 		"Microsoft Word - Annual report.docx": false, "PowerPoint-Präsentation": false, "Slide 1": false, "Book1": false,
 		"paper.dvi": false, `C:\Users\ann\a`: false, "New Page 1": false, "(Unknown)": false,
+		"(anonymous)": false, "R Graphics Output": false, "Enscript Output": false, "page.html": false, "a.eps": false,
+		"Anonymous": true, "Editing index.html": true, "Reading SAS output": true,
 		"Microsoft Word - Wikipedia": true, "Untitled Goose Game": true, "Document 2024": true, "Book 1": true, "Node.js": true,
 	} {
 		want := "f.html"

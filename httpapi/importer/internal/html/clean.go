@@ -38,6 +38,7 @@ const hiddenMark = "(hidden) "
 type cleaner struct {
 	report.Remarks
 	cascade
+	landmarks
 	files    LinkedFiles // nil if the page has none
 	title    string
 	metadata map[string]string
@@ -202,6 +203,10 @@ func isDrawnEquation(node *html.Node) bool {
 // drops reports whether an element is removed, and returns the text that takes its place, such as the description of a
 // picture. It takes what the element says about the page.
 func (c *cleaner) drops(node *html.Node, around surroundings) (text string, dropped bool) {
+	if c.isMenuOrFooter(node, around.article) {
+		c.LeaveOut(menus, 1)
+		return "", true
+	}
 	what, dropped := notText[node.Data]
 	switch node.Data {
 	case "head":
@@ -267,6 +272,9 @@ func (c *cleaner) block(node *html.Node, e *styledElement, around surroundings) 
 	}
 	if !around.code {
 		around.outermost = nil
+	}
+	if role := ariaRole(node); role == "main" || role == "article" {
+		around.article = true
 	}
 	switch name := node.Data; name {
 	case "article", "main", "section", "figure":

@@ -80,6 +80,7 @@ func ConvertLinked(page string, r report.Remarks, files LinkedFiles) (markup.Doc
 		return markup.Document{}, err
 	}
 	c := cleaner{Remarks: r, files: files, metadata: map[string]string{}}
+	c.landmarks = findLandmarks(root)
 	c.cascade = cascade{sheets: styleSheets(root, files)}
 	if c.children(root, surroundings{}); c.made > limit.MaxMade {
 		return markup.Document{}, limit.ErrTooMuchText

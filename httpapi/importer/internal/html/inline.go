@@ -163,6 +163,9 @@ func controlText(node *html.Node) string {
 		}
 		return strings.Join(chosen, ", ")
 	}
+	if ariaRole(node) == "button" { // Sphinx opens its menu with a check box
+		return ""
+	}
 	switch strings.ToLower(attribute(node, "type")) {
 	case "checkbox", "radio":
 		return markup.CheckBox(hasAttribute(node, "checked"))

@@ -25,6 +25,10 @@ var madeUpTitle = regexp.MustCompile(`(?i)^(microsoft (office )?(word|powerpoint
 	`présentation powerpoint|presentación de powerpoint|presentazione standard di powerpoint|` +
 	`apresentação do powerpoint|презентация powerpoint|powerpoint 演示文稿|powerpoint プレゼンテーション` +
 	`)([ _-]?\d{1,2}|[ _-]?\(\d{1,2}\))?[)\]>]?$|` +
+	// These are the defaults of ReportLab, R, gnuplot, SAS, enscript, a2ps, CUPS and Windows' printing of pictures.
+	`^(\(anonymous\)|r graphics output|gnuplot plot|(sas|enscript|a2ps) output|\(?stdin\)?|full page photo)$|` +
+	// A browser prints a page without a title under its file's name or its data URL. Ghostscript takes the former too.
+	`^\S+\.(html?|e?ps|tex)$|^data:text/html|` +
 	`^(slide|folie|diapositive|diapositiva|слайд|layout) 1$|^(book|sheet|mappe|classeur)\d{1,2}$|` +
 	`\S\.(docx?|dotx?|rtf|od[tps]|xlsx?|pptx?|pdf|dvi|indd|qx[dp]|cdr|tmp)( \[[^\]]+\])?$|^([a-z]:\\|file://)`)
 
