@@ -179,17 +179,19 @@ func (l *layout) preamble() (n int) {
 // maxTitleRows is how many rows with one value each are taken for the title of a table.
 const maxTitleRows = 2
 
-// aboveHeader returns the rows above the header as Markdown, together with the header, which may then be data too. It
-// returns "" if there is only a title, which it counts as left out.
+// aboveHeader returns the comments and rows above the header as Markdown, together with the header, which may then be
+// data too. It returns "" if there is only a title or a short comment, which it counts as left out.
 func (in *input) aboveHeader(l *layout) string {
-	if !l.unclear && !l.likeData && widest(l.top[:max(l.above, 0)]) <= 1 && l.preamble() <= maxTitleRows {
-		in.LeaveOut(rowsAboveHeader, l.preamble())
+	above := slices.Concat(l.comments, l.top[:max(l.above, 0)])
+	count := len(l.comments) + l.preamble()
+	if !l.unclear && !l.likeData && widest(above) <= 1 && count <= maxTitleRows {
+		in.LeaveOut(rowsAboveHeader, count)
 		return ""
 	}
 	in.Note("the first rows of a table, down to its header, are a document of their own, because they may be data")
-	lines := make([]string, len(l.top))
-	for i, row := range l.top {
-		lines[i] = tabular.LineOfCells(row)
+	var lines []string
+	for _, row := range slices.Concat(l.comments, l.top) {
+		lines = append(lines, tabular.LineOfCells(row))
 	}
 	return markup.Literal(strings.Join(lines, "\n"))
 }

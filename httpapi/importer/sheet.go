@@ -79,9 +79,13 @@ func (s *worksheet) write(text string) {
 	s.text.WriteString("\n" + strings.Trim(text, "\n") + "\n")
 }
 
+// maxSheetComments bounds the rows of comments that are kept in memory while the header of a sheet is looked for.
+const maxSheetComments = 4 * sampleSheetRows
+
 func (s *worksheet) readRows() {
 	var sample []office.Row
 	var rows sheetRows
+	comments := 0 // at the top of the sample, which is longer by them
 	begin := func() {
 		rows = s.chooseRows(sample)
 		for _, row := range sample {
@@ -95,7 +99,11 @@ func (s *worksheet) readRows() {
 		case rows != nil:
 			rows.add(row)
 		default:
-			if sample = append(sample, row); len(sample) == sampleSheetRows {
+			atTop := comments == len(sample) && comments < maxSheetComments
+			if atTop && isLikeComment(row.Texts(func(c office.Cell) string { return c.Plain })) {
+				comments++
+			}
+			if sample = append(sample, row); len(sample) == comments+sampleSheetRows {
 				begin()
 			}
 		}
@@ -123,10 +131,16 @@ func (s *worksheet) chooseRows(sample []office.Row) sheetRows {
 		found[i] = row.Texts(func(c office.Cell) string { return c.Plain })
 		t.margin, t.width = min(t.margin, row.Start()), max(t.width, len(row.Cells))
 	}
+	marked := markedRows(found)
+	comments := s.in.countComments(marked, found[len(marked):])
+	for _, row := range sample[:comments] {
+		l.comments = append(l.comments, s.markedCells(row))
+	}
+	found = found[comments:]
 	s.in.findHeader(&l, found)
 	if !l.unclear && s.hasTexts(&l) {
 		s.hasRecords = true
-		return s.recordRows(&l, sample)
+		return s.recordRows(&l, sample[comments:])
 	}
 	// Without known names, the header is the first row that is more than half as full as the fullest.
 	fullest := widest(found)
@@ -134,6 +148,7 @@ func (s *worksheet) chooseRows(sample []office.Row) sheetRows {
 	if !l.unclear { // one very full row doesn't make paragraphs of all above it
 		t.above = min(t.above, l.above)
 	}
+	t.above += comments
 	return t
 }
 
@@ -177,9 +192,10 @@ type recordRows struct {
 	formats []columnFormat
 }
 
+// recordRows begins a sheet whose rows are documents. sample has its first rows below the comments.
 func (s *worksheet) recordRows(l *layout, sample []office.Row) *recordRows {
-	r := &recordRows{worksheet: s, columns: l.columns, header: sample[l.above].Number, skip: l.above + 1,
-		formats: s.dateFormats(l)}
+	r := &recordRows{worksheet: s, columns: l.columns, header: sample[l.above].Number,
+		skip: len(l.comments) + l.above + 1, formats: s.dateFormats(l)}
 	header := sample[l.above].Texts(office.Cell.Display)
 	for i := range r.columns {
 		r.columns[i].label = tabular.MarkHidden(markup.OneLine(header[i]), s.IsHidden(i))

@@ -36,7 +36,11 @@ type layout struct {
 	separator rune
 	hint      bool // the first line tells Excel the separator
 	lazy      bool // quotation marks inside of values, such as 5", are not doubled
-	above     int  // rows above the column names; -1 if the table has none
+	// comments has the comment lines at the top, which take commentBytes with the empty lines among them. The other
+	// fields describe the rows below them.
+	comments     [][]string
+	commentBytes int
+	above        int // rows above the column names; -1 if the table has none
 	// unclear means that the row with the column names may be data. likeData means that it seems to be, although the
 	// user has named a column by it.
 	unclear, likeData bool
@@ -138,19 +142,35 @@ func (o *Options) hasTextColumn(names []string) bool {
 // layoutWith returns the layout for a given separator.
 func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 	l := &layout{separator: separator}
-	found, err := sampleRows(head, separator, false)
-	if errors.Is(err, csv.ErrBareQuote) {
-		l.lazy = true
-		found, _ = sampleRows(head, separator, true)
+	if marked := markedLines(head, separator); len(marked) > 0 {
+		rest, _ := sampleOf(head[marked[len(marked)-1].end:], separator, all)
+		for _, comment := range marked[:o.countComments(marked, rest)] {
+			l.commentBytes = comment.end
+			if comment.cells != nil {
+				l.comments = append(l.comments, comment.cells)
+			}
+		}
 	}
-	if !all && len(found) > 1 {
-		found = found[:len(found)-1] // the sample may end in the middle of its last row
-	}
+	found, lazy := sampleOf(head[l.commentBytes:], separator, all)
+	l.lazy = lazy
 	o.findHeader(l, found)
 	if o.Separator != 0 || strings.ContainsRune(commonSeparators, separator) {
 		o.withoutHeader(l, found)
 	}
 	return l
+}
+
+// sampleOf returns the rows in the first bytes of a table. lazy is set if they can be read only with lazy quotes.
+func sampleOf(head []byte, separator rune, all bool) (found [][]string, lazy bool) {
+	found, err := sampleRows(head, separator, false)
+	if errors.Is(err, csv.ErrBareQuote) {
+		lazy = true
+		found, _ = sampleRows(head, separator, true)
+	}
+	if !all && len(found) > 1 {
+		found = found[:len(found)-1] // the sample may end in the middle of its last row
+	}
+	return found, lazy
 }
 
 // canGuessText reports whether a table without a text column can be imported all the same: it has a title column, or
@@ -278,7 +298,7 @@ func readTable(in *input, yield func(record) bool) error {
 		return err
 	}
 	if in.path == "" && in.Prefix == "" { // there is no id for another document
-		in.LeaveOut(rowsAboveHeader, l.preamble())
+		in.LeaveOut(rowsAboveHeader, len(l.comments)+l.preamble())
 		if l.unclear || l.likeData {
 			in.Note("the first row of the table is taken for its header; if it is data, --prefix NAME keeps it")
 		}
@@ -287,6 +307,9 @@ func readTable(in *input, yield func(record) bool) error {
 		if rec.enclosing = true; !yield(rec) {
 			return nil
 		}
+	}
+	if l.above < 0 { // without a header, each line counts for the numbers in the ids, as stored documents have them
+		in.count += len(l.comments)
 	}
 	return in.readRows(r, l, formats, yield)
 }
@@ -299,6 +322,11 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 		}
 		line++
 	}
+	comments := make([]byte, l.commentBytes)
+	if _, err := io.ReadFull(r, comments); err != nil {
+		return err
+	}
+	line += bytes.Count(comments, []byte("\n"))
 	guard := &limit.Reader{R: r, Left: limit.MaxValue}
 	separators := &separatorCounter{r: guard, separator: []byte(string(l.separator))}
 	table := rows(separators, l.separator, l.lazy)

@@ -1,0 +1,161 @@
+package importer
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
+)
+
+// This file finds the comment lines at the top of a table or sheet. A mark such as "#" isn't enough, because it also
+// begins headers ("#,Name", "#id", "# of units") and values ("#FF0000"). So a line with a mark is a comment if it is
+// too narrow for the table, or if a row below it is the better header. Below the header, every line is a row.
+
+var (
+	// commentMark matches the beginning of a line that may be a comment. Excel puts it in quotation marks.
+	commentMark = regexp.MustCompile(`^ *"?(#+|//|%+|--) *`)
+	// usualComment matches a mark as people and programs write it before a comment: with a space, doubled or alone.
+	usualComment = regexp.MustCompile(`^ *"?((#|//|%|--) |##|%%|#$)`)
+)
+
+// topRow is one of the first rows of a table, which is empty or begins with commentMark.
+type topRow struct {
+	cells []string
+	// likeComment is set if it matches usualComment.
+	likeComment bool
+	// end is the offset of the next row in a CSV file.
+	end int
+}
+
+// mayBeData reports whether a row has a value that only happens to begin with a mark.
+func (r topRow) mayBeData() bool { return !r.likeComment && tabular.Filled(r.cells) > 0 }
+
+// markedLines returns the lines at the top of a CSV file that may be comments, with the empty ones among them.
+func markedLines(head []byte, separator rune) (marked []topRow) {
+	// All rows of a table may begin with a mark, so only as many of those are taken as show its header.
+	for end, data := 0, 0; end < len(head) && data < sampleSheetRows; {
+		row, ok := markedLine(head[end:], separator)
+		if !ok {
+			break
+		}
+		end += row.end
+		row.end = end
+		marked = append(marked, row)
+		if row.mayBeData() {
+			data++
+		}
+	}
+	return marked
+}
+
+// markedLine reads the first line of a text, if it is empty or has a mark.
+func markedLine(text []byte, separator rune) (topRow, bool) {
+	line, _, _ := bytes.Cut(text, []byte("\n"))
+	row := topRow{likeComment: usualComment.Match(line), end: min(len(line)+1, len(text))}
+	if !commentMark.Match(line) {
+		return row, len(bytes.Trim(line, " \t"+string(separator))) == 0
+	}
+	if row.likeComment && !strings.ContainsRune(commonSeparators, separator) {
+		// A space or a colon would divide the sentence into names, one of which may be "text" or "comment".
+		row.cells = []string{string(bytes.TrimSpace(line))}
+		return row, true
+	}
+	// A value in quotation marks may have several lines. But a quotation mark in a comment needn't be closed, and must
+	// not swallow the header.
+	if bytes.Contains(line, []byte(`"`)) {
+		source := text
+		if row.likeComment && line[0] != '"' {
+			source = text[:row.end]
+		}
+		table := rows(bytes.NewReader(source), separator, false)
+		if cells, err := table.Read(); err == nil {
+			row.cells = tabular.TrimCells(cells)
+			row.end = int(table.InputOffset())
+			return row, true
+		}
+	}
+	row.cells = tabular.TrimCells(strings.Split(string(line), string(separator)))
+	return row, true
+}
+
+// markedRows is markedLines for the rows of a sheet.
+func markedRows(found [][]string) (marked []topRow) {
+	for _, cells := range found {
+		if len(cells) == 0 || !commentMark.MatchString(cells[0]) {
+			break
+		}
+		marked = append(marked, topRow{cells: cells, likeComment: isLikeComment(cells)})
+	}
+	return marked
+}
+
+// isLikeComment reports whether a row of a sheet matches usualComment, as its line in a CSV file would.
+func isLikeComment(cells []string) bool {
+	return usualComment.MatchString(strings.Join(cells[:usedWidth(cells)], ","))
+}
+
+// countComments returns how many of the marked rows are comments, or empty lines among them. rest has the rows below.
+//
+// It begins with the header of the rest, and goes up through the marked rows, each of which may take its place.
+func (o *Options) countComments(marked []topRow, rest [][]string) int {
+	var table [][]string
+	for _, row := range marked {
+		table = append(table, row.cells)
+	}
+	header := len(table) - 1
+	for header >= 0 && tabular.Filled(table[header]) == 0 {
+		header--
+	}
+	switch {
+	case header < 0: // there are only empty lines
+		return 0
+	case widest(rest) > 0:
+		var l layout
+		o.findHeader(&l, rest)
+		header = len(marked) + l.above
+		table = append(table, rest...)
+	case marked[header].likeComment: // nothing would be left
+		return 0
+	}
+
+	hasMark := func(at int) bool {
+		return at >= len(table) || len(table[at]) > 0 && commentMark.MatchString(table[at][0])
+	}
+	// The limit bounds the time for a file with thousands of comments. Its header is among the last of them.
+	highest := max(len(marked)-2*sampleSheetRows, 0)
+	for at := min(header, len(marked)) - 1; at >= highest; at-- {
+		row := marked[at]
+		if 2*tabular.Filled(row.cells) <= tabular.Filled(table[header]) {
+			continue
+		}
+		amongMarkedValues := row.mayBeData() && hasMark(header) && hasMark(header+1)
+		if amongMarkedValues || o.isBetterHeader(row, table[header], table[header+1:]) {
+			header = at
+		}
+	}
+	return min(header, len(marked))
+}
+
+// isBetterHeader reports whether a marked row is the header, rather than another row below it.
+func (o *Options) isBetterHeader(row topRow, other []string, below [][]string) bool {
+	own := o.headerScore(row.cells, below)
+	others := o.headerScore(other, below)
+	if row.likeComment { // it needs evidence, and the other row must have none
+		return others <= 0 && own > others
+	}
+	return others <= 0 || own >= others
+}
+
+// headerScore is headerVotes for a row without its mark, with more votes for the names of columns.
+func (o *Options) headerScore(row []string, below [][]string) int {
+	if len(o.Text) > 0 && o.hasTextColumn(row) {
+		return 2 * len(row) // the user has named it, which outweighs all votes
+	}
+	row = slices.Clone(row)
+	if len(row) > 0 {
+		row[0] = commentMark.ReplaceAllString(row[0], "")
+	}
+	return headerVotes(row, below) + min(usualNames(row), 1)
+}

@@ -1,0 +1,77 @@
+package importer
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestCommentsAreNoHeader(t *testing.T) {
+	const table = "ticket,town,notes / T1,Leeds,The pump leaks at the seal / T2,York,The gate sticks in winter"
+	for _, comments := range []string{
+		"# exported by the help desk",
+		"# exported on 3 May,by the help desk,all towns",
+		"#exported on 3 May,by the help desk,all towns",
+		"# source,help desk,v2,final,checked",
+		"# Columns: ticket,town,notes",
+		"# ticket,town,notes",
+		"// exported,by us,today",
+		"% exported,by us,today",
+		"# first,of three,lines /  / #,, / # last,of three,lines / ",
+		`# pipes of 5" and more,"all towns`,
+		"# a; b; c | d | e",
+		"# / # This file has a comment / #",
+		"# exported,by us,today / Repairs",
+		strings.Repeat("# a licence,in many,lines / ", 200) + "#",
+	} {
+		for name, content := range tableFiles(t, comments+" / "+table) {
+			got := remarked(t, name, content)
+			for _, want := range []string{name + ":1||The pump leaks", name + ":2||The gate sticks", `"town":"York"`} {
+				if !strings.Contains(got, want) {
+					t.Errorf("%.60s, %s: %s is missing in %.300s", comments, name, want, got)
+				}
+			}
+			if !strings.Contains(got, name+"|"+name+"|") && !strings.Contains(got, rowsAboveHeader) {
+				t.Errorf("%.60s, %s: the comments are neither stored nor counted", comments, name)
+			}
+		}
+	}
+}
+
+func TestHeadersAndRowsMayBeginWithAHash(t *testing.T) {
+	for _, c := range []struct{ table, want string }{
+		{"#,Notes / 1,pays late / 2,closed", `"#":`},
+		{"#id,text / a1,pays late / a2,closed", `"#id":"a1"`},
+		{"# of units,Notes / 3,pays late / 4,closed", `"#_of_units":`},
+		{"# exported,by us / #id,text / a1,pays late / a2,closed", `"#id":"a1"`},
+		{"#hashtag,Notes / #late,pays late / #status,closed", `"#hashtag":"#status"`},
+		{"# our,colours / #colour,Notes / #FF0000,pays late / #00FF00,closed", `"#colour":"#FF0000"`},
+		{"colour,Notes / #FF0000,pays late / # 2,closed", `"colour":"# 2"`},
+		{"#tag,Notes / #a,pays late / #b,closed" + strings.Repeat(" / #c,sold last year", 200), `"#tag":"#a"`},
+	} {
+		for name, content := range tableFiles(t, c.table) {
+			got := remarked(t, name, content)
+			for _, want := range []string{name + ":1||pays late", name + ":2||closed", c.want} {
+				if !strings.Contains(got, want) {
+					t.Errorf("%.60s, %s: %s is missing in %.300s", c.table, name, want, got)
+				}
+			}
+		}
+	}
+}
+
+func TestCommentsAboveOtherTables(t *testing.T) {
+	sheet := zipOf(t, excelParts(sheetOf("# a,b,c,d\nItem,Qty\nWinch,3\n"))...)
+	for _, c := range []struct{ name, file, content, text, want string }{
+		{"a sheet without texts", "f.xlsx", sheet, "", "| Item | Qty |"},
+		{"one column", "f.csv", "# by us, today\ntext\nlate\n", "", "f.csv:1||late|"},
+		{"below Excel's hint", "f.csv", "sep=;\n# by us; today\nid;text\na;late\n", "", "a||late|"},
+		{"in quotation marks", "f.csv", "\"# by us, today\",x\nid,text\na,late\n", "", "a||late|"},
+		{"a header with two lines", "f.csv", "#,\"a\nb\",text\n1,x,late\n", "", "f.csv:1||late"},
+		{"no header", "f.csv", "# by us\nAna,late\n", "column_2", "f.csv:2||late|"},
+		{"the line of an error", "f.csv", "# a\n\n# b\nid,text\na,\"late\n", "", "from line 5 "},
+	} {
+		if got := read(t, c.file, c.content, Options{Text: strings.Fields(c.text)}); !strings.Contains(got, c.want) {
+			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
+		}
+	}
+}
