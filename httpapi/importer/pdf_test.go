@@ -8,7 +8,10 @@ import (
 )
 
 // pdfOf returns a PDF file with one page. Its fonts S, W and U map their codes to the private use area, as Word's do.
-func pdfOf(title, page string) string {
+func pdfOf(title, page string) string { return pdfWith(title, "", page) }
+
+// pdfWith is pdfOf with further entries in the dictionary of the page.
+func pdfWith(title, entries, page string) string {
 	const codes = "1 begincodespacerange <00> <ff> endcodespacerange 1 beginbfrange <21> <ff> <f021> endbfrange\n"
 	fonts := "/F 5 0 R"
 	for _, font := range []string{"SymbolMT", "Wingdings-Regular", "Unknown"} {
@@ -18,7 +21,8 @@ func pdfOf(title, page string) string {
 	out, index := "%PDF-1.4\n", "xref\n0 8\n0000000000 65535 f \n"
 	for n, object := range []string{
 		"<</Type/Catalog/Pages 2 0 R>>", "<</Type/Pages/Kids[3 0 R]/Count 1>>",
-		"<</Type/Page/Parent 2 0 R/MediaBox[0 0 595 842]/Contents 4 0 R/Resources<</Font<<" + fonts + ">>>>>>",
+		"<</Type/Page/Parent 2 0 R/MediaBox[0 0 595 842]/Contents 4 0 R" + entries +
+			"/Resources<</Font<<" + fonts + ">>>>>>",
 		fmt.Sprintf("<</Length %d>>\nstream\n%sendstream", len(page), page),
 		"<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>", "<</Title(" + title + ")>>",
 		fmt.Sprintf("<</Length %d>>\nstream\n%sendstream", len(codes), codes),

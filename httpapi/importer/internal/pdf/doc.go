@@ -2,10 +2,12 @@
 // positions that it gives. PDFium in WebAssembly finds the same words, but takes seconds of CPU time to start, and a
 // node starts a process for each file.
 //
-//	pdf.go      running poppler, and the order of the steps
-//	lines.go    reading the words and lines of each page, with their positions
-//	marks.go    joining exponents, marks and currency signs to the text beside them
-//	tables.go   finding tables by the white space between their columns
-//	hyphens.go  joining words that are divided at the end of a line
-//	symbols.go  the characters of symbol fonts
+//	pdf.go         running poppler, and the order of the steps
+//	postscript.go  reading the glyphs and rules of each page from pdftops
+//	strikeout.go   finding the glyphs that a rule strikes out
+//	lines.go       reading the words and lines of each page from pdftotext, with their positions
+//	marks.go       joining exponents, marks and currency signs to the text beside them
+//	tables.go      finding tables by the white space between their columns
+//	hyphens.go     joining words that are divided at the end of a line
+//	symbols.go     the characters of symbol fonts
 package pdf

@@ -71,6 +71,9 @@ const (
 func joinDividedWords(pages []string, head string) {
 	ends, counts := make([][]lineEnd, len(pages)), map[string]int{}
 	for i, page := range pages {
+		// In a divided word that is struck out, the marks would stand between the hyphen and the rest.
+		page = strings.ReplaceAll(page, strikeMark+softBreak+strikeMark, softBreak)
+		pages[i] = page
 		for _, m := range lineEndHyphen.FindAllStringSubmatchIndex(page, limit.MaxElements) {
 			e := newLineEnd(page, m[0], m[2], m[1])
 			if ends[i] = append(ends[i], e); e.verdict == undecided {

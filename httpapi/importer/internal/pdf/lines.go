@@ -37,20 +37,28 @@ func (b box) overlapsInWidth(o box) bool { return b.left < o.right && o.left < b
 // pdfLine is a line of text, or a part of one that a wide gap sets off.
 type pdfLine struct {
 	box
-	text        string
-	flow, block int
-	table       *pdfTable // that it is in, or nil
+	// text is what the layout is inferred from. marked is what is stored: it also has the marks of struck-out text.
+	text, marked string
+	flow, block  int
+	table        *pdfTable // that it is in, or nil
 }
+
+// strikeMark stands before and after struck-out text.
+const strikeMark = "~~"
 
 // layoutReader turns the output of pdftotext into text, page by page.
 type layoutReader struct {
 	head  strings.Builder // with the title and the author, as HTML
 	pages []string
 	left  int // bytes
+	// struck has the struck-out text of each page. It may end before the last page.
+	struck []struckLines
 
 	lines       []*pdfLine // of the current page
 	flow, block int
-	words       markup.InlineText // of the current line
+	// words and markedWords become text and marked of the current line.
+	words, markedWords markup.InlineText
+	endsStruck         bool // the last character so far is struck out
 	// last is the line's last word, and level its last one that is neither raised nor lowered.
 	word, last, level box
 }
@@ -82,6 +90,7 @@ func (l *layoutReader) read(r io.Reader) error {
 		case "line":
 			l.lines = append(l.lines, &pdfLine{box: parseBox(attributes), flow: l.flow, block: l.block})
 			l.words, l.left = markup.InlineText{}, l.left-1
+			l.markedWords = markup.InlineText{}
 		case "word":
 			l.word = parseBox(attributes)
 		case "/word":
@@ -133,6 +142,7 @@ func (l *layoutReader) addWord(text string) {
 	}, text)
 	l.left -= len(text) + 1
 	w, format := l.word, markup.RunFormat{}
+	gap := ""
 	if l.words.Len() > 0 {
 		across, down := max(w.left-l.last.right, l.last.left-w.right), max(w.top-l.last.bottom, l.last.top-w.bottom)
 		apart := across > space*min(w.height(), l.last.height())
@@ -142,17 +152,40 @@ func (l *layoutReader) addWord(text string) {
 			format.Baseline = scriptBaseline(w, l.level)
 		}
 		if apart {
-			text = " " + text
+			gap = " "
 		}
 	}
 	if l.last = w; format.Baseline == markup.OnBaseline {
 		l.level = w
 	}
-	l.words.Add(text, format)
+	l.words.Add(gap+text, format)
+	l.addMarkedWord(gap, text, format)
+}
+
+// addMarkedWord appends a word to markedWords, after a gap that is a space or "". A part of the word may be struck out:
+// pdftotext makes one word of a number and its replacement.
+func (l *layoutReader) addMarkedWord(gap, text string, format markup.RunFormat) {
+	var struck []bool
+	if page := len(l.pages); page < len(l.struck) {
+		struck = l.struck[page].struckCharacters(l.word, utf8.RuneCountInString(text))
+	}
+	if len(struck) == 0 {
+		l.markedWords.Add(gap+text, format)
+		l.endsStruck = false
+		return
+	}
+	format.Struck = l.endsStruck && struck[0] // one pair of marks encloses several words
+	l.markedWords.Add(gap, format)
+	for i, r := range []rune(text) {
+		format.Struck = struck[i]
+		l.markedWords.Add(string(r), format)
+	}
+	l.endsStruck = format.Struck
 }
 
 func (l *layoutReader) endLine() {
 	if last := len(l.lines) - 1; last >= 0 {
+		l.lines[last].marked = strings.TrimSpace(l.markedWords.String())
 		if l.lines[last].text = strings.TrimSpace(l.words.String()); l.lines[last].text == "" {
 			l.lines = l.lines[:last]
 		}
@@ -182,7 +215,7 @@ func pageText(lines []*pdfLine) string {
 			out.WriteString("\n")
 		}
 		if last = line; line.table == nil {
-			out.WriteString(line.text)
+			out.WriteString(line.marked)
 		} else {
 			out.WriteString(line.table.text)
 			line.table.text = ""

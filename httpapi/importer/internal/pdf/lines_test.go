@@ -8,6 +8,15 @@ import (
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 )
 
+// FuzzPostScript checks that no page of pdftops makes the search for strike-outs panic.
+func FuzzPostScript(f *testing.F) {
+	f.Add("9 9 pdfSetupPaper\nq\n[1 0 0 1 0 0] Tm\n1 1 Td\n/F 9 Tf\n(a)\n[6\n0] Tj\n1 3 6 0.5 re\nf\nQ\nQ")
+	f.Fuzz(func(_ *testing.T, page string) {
+		reader := postScriptReader{onPage: func(d drawing) { d.struckLines().struckCharacters(box{0, 0, 9, 9}, 3) }}
+		_ = reader.read(strings.NewReader("%%Page: 1 1\n" + page + "\n%%PageTrailer\n")) // it may refuse the page
+	})
+}
+
 // FuzzPDFLayout places words anywhere. Each of them must be in the text, once.
 func FuzzPDFLayout(f *testing.F) {
 	f.Add([]byte{10, 10, 20, 10, 80, 10, 20, 10, 10, 24, 20, 10, 80, 24, 20, 10, 10, 36, 90, 10})

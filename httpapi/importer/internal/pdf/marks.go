@@ -53,10 +53,7 @@ func joinMarks(lines []*pdfLine) []*pdfLine {
 					continue
 				}
 				if position := scriptBaseline(mark.box, line.box); position != markup.OnBaseline {
-					var joined markup.InlineText
-					joined.Add(line.text, markup.RunFormat{})
-					joined.Add(mark.text, markup.RunFormat{Baseline: position})
-					line.text, mark.text = joined.String(), ""
+					line.appendMark(mark, position)
 					delete(ends, cell(line.right, line.middle())) // a line takes one mark, which bounds the copying
 					return true
 				}
@@ -65,6 +62,26 @@ func joinMarks(lines []*pdfLine) []*pdfLine {
 		return false
 	})
 }
+
+// appendMark moves the text of a mark to the end of the line, where it is raised or lowered.
+func (l *pdfLine) appendMark(mark *pdfLine, position markup.Baseline) {
+	join := func(text string, markIsStruck bool) string {
+		var joined markup.InlineText
+		joined.Add(text, markup.RunFormat{})
+		joined.Add(mark.text, markup.RunFormat{Baseline: position, Struck: markIsStruck})
+		return joined.String()
+	}
+	before := l.marked
+	l.text = join(l.text, false)
+	l.marked = join(before, false)
+	if mark.marked != mark.text {
+		l.marked = joinStrikeOuts(join(before, true))
+	}
+	mark.text = ""
+}
+
+// joinStrikeOuts makes one of two struck-out texts that touch. Markdown would take their four tildes for text.
+func joinStrikeOuts(text string) string { return strings.ReplaceAll(text, strikeMark+strikeMark, "") }
 
 var (
 	currencySign = regexp.MustCompile(`^\p{Sc}$`)
@@ -80,6 +97,7 @@ func joinCurrencies(lines []*pdfLine) []*pdfLine {
 				i > 0 && strings.ContainsFunc(row.lines[i-1].text, func(r rune) bool {
 				return unicode.IsLetter(r) || unicode.Is(unicode.Sc, r)
 			}) {
+				next.marked = joinStrikeOuts(sign.marked + next.marked)
 				sign.text, next.text = "", sign.text+next.text
 			}
 		}

@@ -48,7 +48,8 @@ func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pdfTimeout)
 	defer cancel()
-	layout := layoutReader{left: limit.MaxTextFile}
+	struck, strikeOutErr := findStrikeOuts(ctx, file.Name())
+	layout := layoutReader{left: limit.MaxTextFile, struck: struck}
 	if err := runPDFToText(ctx, program, file.Name(), "-bbox-layout", layout.read); err != nil {
 		return markup.Document{}, err
 	}
@@ -80,8 +81,30 @@ func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 			remarks.LeaveOut("pages without text, which may be scanned", 1)
 		}
 	}
+	noteStrikeOuts(remarks, pages, struck, strikeOutErr)
 	doc.Text = text
 	return doc, nil
+}
+
+// noteStrikeOuts says that text was marked as struck out, and where it couldn't be. The other arguments are the results
+// of findStrikeOuts.
+func noteStrikeOuts(remarks report.Remarks, pages []string, struck []struckLines, err error) {
+	var marked, missed bool
+	for i, page := range pages[:min(len(pages), len(struck))] {
+		if len(struck[i]) > 0 {
+			marked = marked || strings.Contains(page, strikeMark)
+			missed = missed || hasRightToLeft(page)
+		}
+	}
+	if marked {
+		remarks.Note("text of a PDF file that has a line through it is marked as struck out, with " + strikeMark)
+	}
+	if missed {
+		remarks.Note("struck-out text of a PDF file isn't marked on pages with Arabic or Hebrew")
+	}
+	if err != nil && len(struck) < len(pages) {
+		remarks.Note(fmt.Sprintf("struck-out text of a PDF file isn't marked from page %d on: %v", len(struck)+1, err))
+	}
 }
 
 // runPDFToText runs pdftotext with an option, and calls read with its output.

@@ -68,7 +68,7 @@ func (r pdfRow) endsWithNumber() bool {
 func keepTogether(row pdfRow) {
 	table, texts := &pdfTable{}, make([]string, len(row.lines))
 	for i, line := range row.lines {
-		line.table, texts[i] = table, line.text
+		line.table, texts[i] = table, line.marked
 	}
 	table.text = tabular.LineOfCells(texts)
 }
@@ -435,7 +435,7 @@ func tableCellsOf(rows []pdfRow, columns []pdfColumn) (cells [][]string, lines [
 				} else if i > 0 {
 					text.WriteString(" ")
 				}
-				text.WriteString(line.text)
+				text.WriteString(line.marked)
 			}
 			texts[at] = text.String()
 		}

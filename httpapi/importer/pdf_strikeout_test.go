@@ -1,0 +1,73 @@
+package importer
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// rentLine is a line in which "400" reaches from x = 95.9 to 112.6.
+const rentLine = "BT /F 10 Tf 72 700 Td (Rent 400500 a month) Tj ET\n"
+
+func TestStruckOutTextOfAPDFIsMarked(t *testing.T) {
+	needPDFToText(t)
+	const (
+		plain      = "Rent 400500 a month"
+		all        = "~~Rent 400500 a month~~"
+		part       = "Rent ~~400~~500 a month"
+		annotation = "/Annots[<</Type/Annot/Rect[72 698 168 708]/QuadPoints[72 708 168 708 72 698 168 698]/C[1 0 0]"
+	)
+	table := pdfColumnAt(72, "Part/Hose/Valve") + pdfColumnAt(200, "Price/2.10/9.00")
+	for _, c := range []struct{ name, entries, page, want string }{
+		{"a stroke", "", rentLine + "72 703 m 168 703 l S", all},
+		{"a thin rectangle through part of a word", "", rentLine + "95.9 702.5 16.7 0.6 re f", part},
+		{"two lines", "", rentLine + "72 702 96 0.4 re 72 703.5 96 0.4 re f", all},
+		{"pieces before the text, as in TeX", "", "72 702.4 m 90 702.4 l S 90 702.4 m 168 702.4 l S " + rentLine, all},
+		{"scaled and flipped", "", rentLine + "q 0.5 0 0 -0.5 0 842 cm 144 277 192 1 re f Q", all},
+		{"a rotated page", "/Rotate 90", "0 1 -1 0 800 0 cm " + rentLine + "72 703 m 168 703 l S", all},
+		{"an annotation", annotation + "/Subtype/StrikeOut/F 4>>]", rentLine, all},
+		{"an annotation without flags", annotation + "/Subtype/StrikeOut>>]", rentLine, all},
+		{"a row of a table", "", table + "72 689 m 222 689 l S",
+			"| Part | Price |⏎|-|-|⏎| ~~Hose~~ | ~~2.10~~ |⏎| Valve | 9.00 |"},
+		{"a divided word", "", pdfColumnAt(72, "It needs main-/tenance daily.") + "72 703 70 1 re 72 689 40 1 re f",
+			"~~It needs maintenance~~ daily."},
+
+		{"a hidden annotation", annotation + "/Subtype/StrikeOut/F 2>>]", rentLine, plain},
+		{"an annotation that underlines", annotation + "/Subtype/Underline/F 4>>]", rentLine, plain},
+		{"an annotation that highlights", annotation + "/Subtype/Highlight/F 4>>]", rentLine, plain},
+		{"an underline", "", rentLine + "72 698.5 m 168 698.5 l S", plain},
+		{"the line of a form", "", rentLine + "72 700.5 m 168 700.5 l S", plain},
+		{"an overline or fraction bar above", "", rentLine + "72 708 m 168 708 l S", plain},
+		{"a fraction bar beside", "", rentLine + "170 702.5 m 190 702.5 l S", plain},
+		{"a highlight", "", "72 698 96 10 re f " + rentLine, plain},
+		{"a clipping path", "", "q 72 702.5 96 0.6 re W n Q " + rentLine + "0 0 9 9 re f", plain},
+		{"the grid of a chart", "", rentLine + "20 703 m 500 703 l S", plain},
+		{"a caption on a line", "", "40 703 m 200 703 l S 1 g 70 697 100 12 re f 0 g " + rentLine, plain},
+		{"operators in a text", "", "BT /F 10 Tf 72 700 Td (72 703 m 168 703 l S) Tj ET", "72 703 m 168 703 l S"},
+	} {
+		got := read(t, "f.pdf", pdfWith("(anonymous)", c.entries, c.page+"\n"), Options{})
+		if want := "f.pdf|f.pdf|# Page 1⏎⏎" + c.want + "|{"; !strings.HasPrefix(got, want) {
+			t.Errorf("%s:\n got %s\nwant %s", c.name, got, want)
+		}
+	}
+}
+
+func TestAPDFIsReadWithoutPDFToPS(t *testing.T) {
+	needPDFToText(t)
+	program, _ := exec.LookPath("pdftotext")
+	dir := t.TempDir()
+	if err := os.Symlink(program, filepath.Join(dir, "pdftotext")); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir)
+	result, err := ReadFile("f.pdf", []byte(pdfOf("", rentLine+"72 703 m 168 703 l S\n")), Options{})
+	if err != nil || len(result.Documents) != 1 {
+		t.Fatalf("%v, %+v", err, result)
+	}
+	const want = "isn't marked from page 1 on: poppler's pdftops isn't installed"
+	if notes := strings.Join(result.Notes, "\n"); !strings.Contains(notes, want) {
+		t.Errorf("the notes are %q", notes)
+	}
+}
