@@ -45,29 +45,35 @@ type cleaner struct {
 
 	line     htmlLine
 	counters counters
-	// These go before the next text: hiddenMark, the number of an item, and a drop cap.
-	mark, label, initial string
-	made                 int // bytes of text that the page doesn't have itself
+	// These wait for the next text, and go before it.
+	mark    string // hiddenMark, or ""
+	label   string // the number of an item, or the text that a style generates
+	initial string // a drop cap
+	// made counts the bytes of generated text, of which a small page can have any amount.
+	made int
 }
 
 // surroundings says what an element is inside of.
 type surroundings struct {
-	article, heading, code, ruby bool
-	dataTable                    bool // a table with a header
-	hidden, struck               bool
-	noteLink, noteMark           bool
-	indents, inlines, tables     int
-	font, listStyle              string
-	styled                       *styledElement
-	markup                       *html.Node // see piece
-	outermost                    *html.Node // the outermost inline element or pre, before which a label goes
+	article             bool // the page's own text, where a footer is no menu
+	heading, code, ruby bool
+	dataTable           bool // a table with a header
+	hidden, struck      bool
+	noteLink, noteMark  bool
+	// These count the levels of nesting. Each level costs the converter another pass over its text.
+	indents, inlines, tables int
+	font, listStyle          string
+	styled                   *styledElement // the parent
+	markup                   *html.Node     // see piece
+	outermost                *html.Node     // the outermost inline element or pre, before which a label goes
 }
 
 // children cleans the children of a node. It reports whether they have a table or heading, which no cell of a table in
 // Markdown can have.
 func (c *cleaner) children(parent *html.Node, around surroundings) (structured bool) {
-	for node, next := parent.FirstChild, (*html.Node)(nil); node != nil; node = next {
-		next = node.NextSibling
+	var next *html.Node
+	for node := parent.FirstChild; node != nil; node = next {
+		next = node.NextSibling // cleaning may remove the node
 		switch {
 		case node.Type == html.TextNode:
 			c.text(node, around)
@@ -81,7 +87,7 @@ func (c *cleaner) children(parent *html.Node, around surroundings) (structured b
 }
 
 func (c *cleaner) text(node *html.Node, around surroundings) {
-	if around.ruby && strings.Contains(node.Data, "\n") {
+	if around.ruby && strings.Contains(node.Data, "\n") { // the indentation of the source would divide a word
 		node.Data = strings.TrimSpace(node.Data)
 	}
 	if !around.code {
@@ -97,13 +103,16 @@ func (c *cleaner) add(p piece, around surroundings) {
 			at := cmp.Or(around.outermost, p.node)
 			at.Parent.InsertBefore(textNode(lead), at)
 		}
-		if c.initial != "" && strings.HasPrefix(p.node.Data, "\n") {
+		if c.initial != "" && strings.HasPrefix(p.node.Data, "\n") { // a new line of the source, but the same word
 			p.node.Data = strings.TrimLeft(p.node.Data, " \t\n")
 		}
 		p.node.Data = c.initial + p.node.Data
-		c.mark, c.label, c.initial = "", "", ""
+		c.mark = ""
+		c.label = ""
+		c.initial = ""
 	}
-	p.struck, p.markup = around.struck, around.markup
+	p.struck = around.struck
+	p.markup = around.markup
 	c.line.add(p)
 }
 
@@ -120,20 +129,26 @@ func (c *cleaner) child(node *html.Node, around surroundings) (structured bool) 
 	const mostAttributes = 64 // they are searched again and again
 	node.Attr = node.Attr[:min(len(node.Attr), mostAttributes)]
 	e := c.element(node, around.styled)
-	block, hidden := slices.Contains(blockElements, e.tag), isHidden(node, e)
-	if _, dropped := notText[e.tag]; hidden && !dropped && len(childElements(node, blockElements...)) > 0 {
+	block := slices.Contains(blockElements, e.tag)
+	hidden := isHidden(node, e)
+	_, neverText := notText[e.tag]
+	if hidden && !neverText && len(childElements(node, blockElements...)) > 0 {
 		block = true // a custom element, such as a tab
 	}
+	// hiddenMark needs a block of its own. In a line, in code or in a cell, hidden text is left out instead.
+	takesMark := block && !around.code && e.tag != "td" && e.tag != "th"
+	// The cases that don't return remove the element.
 	switch {
 	case isDrawnEquation(node):
 	case hasRole(node, "pagebreak") && isPageNumber(node):
 		c.LeaveOut("page numbers", 1)
-	case hidden && (!block || around.code || e.tag == "td" || e.tag == "th") && !wrapsMath(node):
-		if _, dropped := notText[e.tag]; !dropped && !isBlank(textOf(node, "")) {
+	case hidden && !takesMark && !wrapsMath(node): // pages hide the MathML of an equation that they draw
+		if !neverText && !isBlank(textOf(node, "")) {
 			c.LeaveOut(report.HiddenText, 1)
 		}
-		if e.style["display"] != "none" && block && !hasAttribute(node, "hidden") { // an invisible cell keeps its place
-			node.FirstChild, node.LastChild = nil, nil
+		if block && takesSpace(node, e) { // an invisible cell keeps its column
+			node.FirstChild = nil
+			node.LastChild = nil
 			return false
 		}
 	case isMath(node) && attribute(node, "display") == "block":
@@ -149,7 +164,9 @@ func (c *cleaner) child(node *html.Node, around surroundings) (structured bool) 
 			c.replace(node, text, piece{}, around)
 			return false
 		}
-		around.hidden = around.hidden || hidden && block && !wrapsMath(node)
+		if hidden && block && !wrapsMath(node) {
+			around.hidden = true
+		}
 		if block {
 			return c.block(node, e, around)
 		}
@@ -162,24 +179,44 @@ func (c *cleaner) child(node *html.Node, around surroundings) (structured bool) 
 // isHidden reports whether a page hides an element. A page that hides all of itself does so only while it loads, and
 // a note that a book hides opens from its mark.
 func isHidden(node *html.Node, e *styledElement) bool {
-	display, visibility := e.style["display"], e.style["visibility"]
-	hidden := display == "none" || visibility == "hidden" || visibility == "collapse" ||
-		display == "" && (hasAttribute(node, "hidden") || e.tag == "dialog" && !hasAttribute(node, "open"))
-	return hidden && e.tag != "html" && e.tag != "body" && e.tag != "head" && !hasRole(node, "footnote")
+	display := e.style["display"]
+	visibility := e.style["visibility"]
+	byStyle := display == "none" || visibility == "hidden" || visibility == "collapse"
+	closedDialog := e.tag == "dialog" && !hasAttribute(node, "open")
+	byAttribute := display == "" && (closedDialog || hasAttribute(node, "hidden")) // a style overrides it
+	wholePage := e.tag == "html" || e.tag == "body" || e.tag == "head"
+	return (byStyle || byAttribute) && !wholePage && !hasRole(node, "footnote")
 }
 
+// takesSpace reports whether an element is laid out, even if it is invisible.
+func takesSpace(node *html.Node, e *styledElement) bool {
+	return e.style["display"] != "none" && !hasAttribute(node, "hidden")
+}
+
+// onlyText returns the text of an element whose only child is a text.
+func onlyText(node *html.Node) (text string, ok bool) {
+	only := node.FirstChild
+	if only == nil || only != node.LastChild || only.Type != html.TextNode {
+		return "", false
+	}
+	return only.Data, true
+}
+
+// isPageNumber reports whether an element has only a short text, as the number of a page or a note is.
 func isPageNumber(node *html.Node) bool {
-	only := node.FirstChild
-	return only != nil && only == node.LastChild && only.Type == html.TextNode && len(only.Data) <= markup.MaxNoteMark
+	text, ok := onlyText(node)
+	return ok && len(text) <= markup.MaxNoteMark
 }
 
+// isDropCap reports whether an element is the large first letter of a paragraph.
 func isDropCap(node *html.Node, e *styledElement) bool {
-	only := node.FirstChild
-	return only != nil && only == node.LastChild && only.Type == html.TextNode && isInitial(only.Data) &&
-		(e.style["float"] == "left" || strings.Contains(strings.ToLower(attribute(node, "class")), "dropcap"))
+	if text, ok := onlyText(node); !ok || !isInitial(text) {
+		return false
+	}
+	return e.style["float"] == "left" || strings.Contains(strings.ToLower(attribute(node, "class")), "dropcap")
 }
 
-// wrapsMath reports whether an element begins with an equation.
+// wrapsMath reports whether an element begins with an equation, or did before it was cleaned.
 func wrapsMath(node *html.Node) bool {
 	if node == nil || node.Type != html.ElementNode {
 		return false
@@ -201,7 +238,7 @@ func isDrawnEquation(node *html.Node) bool {
 }
 
 // drops reports whether an element is removed, and returns the text that takes its place, such as the description of a
-// picture. It takes what the element says about the page.
+// picture. It also records the page's title and metadata.
 func (c *cleaner) drops(node *html.Node, around surroundings) (text string, dropped bool) {
 	if c.isMenuOrFooter(node, around.article) {
 		c.LeaveOut(menus, 1)
@@ -225,9 +262,9 @@ func (c *cleaner) drops(node *html.Node, around surroundings) (text string, drop
 		dropped = !around.article // that of an article has its notes or its author
 	case "a": // the permalink of a heading
 		only := node.FirstChild
-		dropped = around.heading && only != nil && only == node.LastChild &&
-			strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
-	case "script":
+		isSign := only != nil && only == node.LastChild && strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
+		dropped = around.heading && isSign
+	case "script": // MathJax 2 keeps the source of an equation there
 		if strings.HasPrefix(attribute(node, "type"), "math/tex") {
 			text = textOf(node, "")
 		}
@@ -237,7 +274,8 @@ func (c *cleaner) drops(node *html.Node, around surroundings) (text string, drop
 	case "input", "select":
 		text = controlText(node)
 	case "img":
-		if text = attribute(node, "alt"); c.files != nil {
+		text = attribute(node, "alt")
+		if c.files != nil {
 			text += " " + c.files.Drawing(attribute(node, "src"))
 			c.made += len(text)
 		}
@@ -253,12 +291,15 @@ func (c *cleaner) drops(node *html.Node, around surroundings) (text string, drop
 	if dropped && what != "" {
 		c.LeaveOut(what, 1)
 	}
-	if text = markup.OneLine(text); text != "" && !(node.Data == "img" && isInitial(text)) {
+	text = markup.OneLine(text)
+	continuesWord := node.Data == "img" && isInitial(text) // a drop cap that is a picture
+	if text != "" && !continuesWord {
 		text = " " + text + " "
 	}
 	return text, dropped
 }
 
+// metaNames are the meta elements that become metadata.
 var metaNames = []string{"author", "description", "keywords", "date"}
 
 // block cleans an element that begins and ends a line.
@@ -280,37 +321,46 @@ func (c *cleaner) block(node *html.Node, e *styledElement, around surroundings) 
 	case "article", "main", "section", "figure":
 		around.article = true
 	case "h1", "h2", "h3", "h4", "h5", "h6":
-		if around.heading || around.dataTable {
+		if around.heading || around.dataTable { // Markdown has no heading inside these
 			node.Data = "div"
 		}
-		around.heading, structured = true, true
+		around.heading = true
+		structured = true
 	case "li", "blockquote", "pre":
-		around.article = around.article || name == "blockquote"
-		if around.indents++; name == "li" {
+		around.indents++
+		switch name {
+		case "li":
 			c.item(node, e, around)
-		} else if name == "pre" {
-			around.code, around.outermost = true, cmp.Or(around.outermost, node)
+		case "blockquote": // its footer names the source
+			around.article = true
+		case "pre":
+			around.code = true
+			around.outermost = cmp.Or(around.outermost, node)
 		}
 		if around.indents > markup.MaxIndents {
 			node.Data = "div"
 		}
 	case "ul", "ol", "menu", "dir":
-		around.listStyle, node.Data = listStyle(node, e.style), "ul"
+		around.listStyle = listStyle(node, e.style)
+		node.Data = "ul" // renderList writes all lists, with the numbers that item gives it
 		c.counters.beginList(node, e)
 		if around.indents >= markup.MaxIndents || around.inlines > markup.MaxIndents {
 			node.Data = "div"
 		}
-		if node.Parent.Data != "li" {
+		if node.Parent.Data != "li" { // an item has counted this level already
 			around.indents++
 		}
 	case "table":
 		around.tables++
 		around.dataTable = around.dataTable || hasHeader(node)
 	case "noscript", "textarea", "summary", "legend", "center", "caption":
+		// As a div, each of these is a paragraph for the converter.
 		node.Data = "div"
 	}
 	structured = c.content(node, e, around) || structured
-	if c.line.end(); marked {
+	c.line.end()
+	// If the block had no text, its mark and its number must not go to the next one.
+	if marked {
 		c.mark = ""
 	}
 	if e.tag == "li" {
@@ -320,7 +370,8 @@ func (c *cleaner) block(node *html.Node, e *styledElement, around surroundings) 
 		return structured
 	}
 	forLayout := structured && !around.dataTable || attribute(node, "role") == "presentation"
-	if forLayout || isOneColumn(tableRows(node)) || around.tables > markup.MaxIndents && structured {
+	tooDeep := around.tables > markup.MaxIndents && structured
+	if forLayout || tooDeep || isOneColumn(tableRows(node)) {
 		tableToBlocks(node)
 	}
 	return true
@@ -328,13 +379,14 @@ func (c *cleaner) block(node *html.Node, e *styledElement, around surroundings) 
 
 // item gives an item of a list its number. One that Markdown has no marker for follows a dash.
 func (c *cleaner) item(node *html.Node, e *styledElement, around surroundings) {
-	if e.style["display"] == "none" || hasAttribute(node, "hidden") {
+	if !takesSpace(node, e) {
 		return // a browser doesn't count it
 	}
 	number := c.counters.nextItem(node, e, around.listStyle)
-	switch c.made += len(number); {
-	case markup.IsListMarker(number) && around.indents <= markup.MaxIndents && around.inlines == 0 &&
-		node.Parent.Data == "ul":
+	c.made += len(number)
+	inMarkdownList := node.Parent.Data == "ul" && around.indents <= markup.MaxIndents && around.inlines == 0
+	switch {
+	case inMarkdownList && markup.IsListMarker(number):
 		node.Attr = append(node.Attr, html.Attribute{Key: itemMarker, Val: number})
 	case number != "":
 		c.label += number + " "
@@ -344,37 +396,42 @@ func (c *cleaner) item(node *html.Node, e *styledElement, around surroundings) {
 // inline cleans an element that is part of a line.
 func (c *cleaner) inline(node *html.Node, e *styledElement, around surroundings) (structured bool) {
 	c.counters.apply(e.style, "", e.parent)
-	if wrapsMath(node) {
+	if wrapsMath(node) { // the elements after it ask for this when the equation has become text
 		node.Attr = append(node.Attr, html.Attribute{Key: hasEquation})
 		if e.tag == "epub:case" {
 			node.Parent.Attr = append(node.Parent.Attr, html.Attribute{Key: hasEquation})
 		}
 	}
-	position, isNote := baselineOf(e), c.isNoteMark(node)
-	if (position != markup.OnBaseline || isNote) && around.inlines < markup.MaxIndents && !around.noteMark {
-		c.shifted(node, e, position, isNote, around)
+	position := baselineOf(e)
+	isNote := c.isNoteMark(node)
+	isShifted := position != markup.OnBaseline || isNote
+	if isShifted && around.inlines < markup.MaxIndents && !around.noteMark {
+		c.shift(node, e, position, isNote, around)
 		return false
 	}
-	around.outermost, around.noteLink = cmp.Or(around.outermost, node), around.noteLink || isNoteLink(node)
-	before, after := "", ""
+	around.outermost = cmp.Or(around.outermost, node)
+	around.noteLink = around.noteLink || isNoteLink(node)
+	var before, after string
 	switch name := node.Data; name {
 	case "br":
 		c.line.end()
 	case "ruby":
 		around.ruby = true
 	case "a", "b", "strong", "i", "em", "code", "tt", "kbd", "samp", "var":
-		href := attribute(node, "href")
-		plainLink := name == "a" && (around.heading || href == "" || href[0] == '#' || len(href) > markup.MaxLink ||
-			strings.HasPrefix(href, "javascript:") || strings.HasPrefix(href, "data:"))
-		if around.inlines++; around.inlines > markup.MaxIndents || plainLink {
+		// Each snippet repeats its headings, so a link in one is only its text.
+		plainLink := name == "a" && (around.heading || !isUsefulAddress(attribute(node, "href")))
+		around.inlines++
+		if around.inlines > markup.MaxIndents || plainLink {
 			node.Data = "span"
 		} else {
 			around.markup = node
 		}
 		around.code = around.code || name == "code"
+		// The converter would write the tooltip of a link into its address.
 		node.Attr = slices.DeleteFunc(node.Attr, func(a html.Attribute) bool { return a.Key == "title" })
 	case "button", "label":
-		node.Data, before, after = "span", " ", " "
+		node.Data = "span"
+		before, after = " ", " "
 	case "q":
 		before, after = "“", "”"
 	}
@@ -391,12 +448,28 @@ func (c *cleaner) inline(node *html.Node, e *styledElement, around surroundings)
 	return c.content(node, e, around)
 }
 
+// isUsefulAddress reports whether the address of a link is worth storing with its text.
+func isUsefulAddress(href string) bool {
+	if href == "" || href[0] == '#' || len(href) > markup.MaxLink {
+		return false
+	}
+	return !strings.HasPrefix(href, "javascript:") && !strings.HasPrefix(href, "data:")
+}
+
 // isBox reports whether a style takes an inline element out of its line, so that its words don't continue others.
 func isBox(e *styledElement) bool {
-	display := e.style["display"]
-	return slices.Contains([]string{"block", "flex", "grid", "list-item", "table-row", "table-cell"}, display) ||
-		e.style["float"] == "right" ||
-		e.parent != nil && (strings.HasSuffix(e.parent.style["display"], "flex") || e.parent.style["display"] == "grid")
+	switch e.style["display"] {
+	case "block", "flex", "grid", "list-item", "table-row", "table-cell":
+		return true
+	}
+	if e.style["float"] == "right" {
+		return true
+	}
+	if e.parent == nil {
+		return false
+	}
+	container := e.parent.style["display"] // each child of a flex or grid container is a box
+	return strings.HasSuffix(container, "flex") || container == "grid"
 }
 
 // isNoteMark reports whether a link is the mark of a note, wherever it stands. Its style may be in another file, so a
@@ -405,35 +478,61 @@ func (c *cleaner) isNoteMark(node *html.Node) bool {
 	if hasRole(node, "noteref") {
 		return true
 	}
+	isLinkedNumber := isNoteLink(node) && isPageNumber(node) && integer(node.FirstChild.Data, 0) > 0
+	if !isLinkedNumber {
+		return false
+	}
 	before := c.line.textAt(len(c.line) - 1)
-	return isNoteLink(node) && isPageNumber(node) && integer(node.FirstChild.Data, 0) > 0 &&
-		strings.TrimRightFunc(before, markup.IsAlphanumeric) != before
+	return strings.TrimRightFunc(before, markup.IsAlphanumeric) != before
 }
 
-// shifted replaces an element that is raised or lowered, or is the mark of a note, by its text.
-func (c *cleaner) shifted(node *html.Node, e *styledElement, position markup.Baseline, isNote bool, around surroundings) {
+// shift replaces an element that is raised or lowered, or is the mark of a note, by its text.
+func (c *cleaner) shift(node *html.Node, e *styledElement, position markup.Baseline, isNote bool, around surroundings) {
 	linked := around.noteLink || isNoteLink(node)
 	for inner := range node.Descendants() {
 		linked = linked || isNoteLink(inner)
 	}
-	isNote = isNote || linked && position == markup.Raised && (!around.noteLink || isOnlyChild(node))
-	line, mark, label := c.line, c.mark, c.label
-	c.line, c.mark, c.label = nil, "", ""
+	// Raised text in a link that has other text too is an exponent.
+	partOfLink := around.noteLink && !isOnlyChild(node)
+	if linked && position == markup.Raised && !partOfLink {
+		isNote = true
+	}
+
 	inside := around
-	inside.inlines, inside.noteMark, inside.struck, inside.hidden = around.inlines+1, isNote, false, false
-	c.content(node, e, inside)
-	c.line.end()
-	c.line, c.mark, c.label = line, mark, label
-	text := textOf(node, "")
+	inside.inlines++
+	inside.noteMark = isNote
+	// The text that replaces the element gets these marks as a whole.
+	inside.struck = false
+	inside.hidden = false
+	text := c.textApart(node, e, inside)
+
 	switch {
 	case isBlank(text):
 		position = markup.OnBaseline
-	case isNote && len(strings.TrimSpace(text)) <= markup.MaxNoteMark && isBlank(text[len(text)-1:]):
-		text, position = noteMark(text)+" ", markup.OnBaseline
 	case isNote && len(strings.TrimSpace(text)) <= markup.MaxNoteMark:
-		text, position = noteMark(text), markup.OnBaseline
+		endsWithSpace := isBlank(text[len(text)-1:])
+		text = noteMark(text)
+		if endsWithSpace {
+			text += " "
+		}
+		position = markup.OnBaseline
 	}
 	c.replace(node, text, piece{baseline: position}, around)
+}
+
+// textApart cleans the content of an element as a line of its own, and returns its text. The current line, and what
+// waits for its next text, stay as they are.
+func (c *cleaner) textApart(node *html.Node, e *styledElement, inside surroundings) string {
+	outer := *c
+	c.line = nil
+	c.mark = ""
+	c.label = ""
+	c.content(node, e, inside)
+	c.line.end()
+	c.line = outer.line
+	c.mark = outer.mark
+	c.label = outer.label
+	return textOf(node, "")
 }
 
 func isOnlyChild(node *html.Node) bool {
@@ -444,19 +543,22 @@ func isOnlyChild(node *html.Node) bool {
 // content cleans what is inside an element, and adds the text that its style generates.
 func (c *cleaner) content(node *html.Node, e *styledElement, around surroundings) (structured bool) {
 	around.styled = e
-	around.struck = around.struck || e.tag == "del" || e.tag == "s" || e.tag == "strike" ||
-		strings.Contains(e.style["text-decoration"], "line-through")
+	struckByTag := e.tag == "del" || e.tag == "s" || e.tag == "strike"
+	if struckByTag || strings.Contains(e.style["text-decoration"], "line-through") {
+		around.struck = true
+	}
 	if fonts := cmp.Or(e.style["font-family"], attribute(node, "face")); fonts != "" {
 		first, _, _ := strings.Cut(fonts, ",")
 		around.font = strings.Trim(first, `"' `)
 	}
 	before := c.generated(node, e, "before ", around)
 	if before != "" && slices.Contains(blockElements, e.tag) {
-		c.label += strings.TrimSpace(before) + " "
+		c.label += strings.TrimSpace(before) + " " // it waits for the first text, which may be in an inner block
 	} else if before != "" {
 		node.InsertBefore(textNode(before+" "), node.FirstChild)
 	}
-	if structured = c.children(node, around); before != "" && c.label != "" { // the element has no other text
+	structured = c.children(node, around)
+	if before != "" && c.label != "" { // the element has no other text
 		node.AppendChild(textNode(c.label))
 		c.label = ""
 	}
@@ -474,12 +576,14 @@ func (c *cleaner) generated(node *html.Node, e *styledElement, pseudoElement str
 		return ""
 	}
 	value := e.style[pseudoElement+"content"]
-	if value == "" || value == "none" || e.style[pseudoElement+"display"] == "none" || around.code {
+	shown := value != "" && value != "none" && e.style[pseudoElement+"display"] != "none"
+	if !shown || around.code {
 		return ""
 	}
 	c.counters.apply(e.style, pseudoElement, e)
 	text := c.counters.content(value, node)
-	if c.made += len(text) + len(value); !strings.ContainsFunc(text, markup.IsAlphanumeric) {
+	c.made += len(text) + len(value)
+	if !strings.ContainsFunc(text, markup.IsAlphanumeric) {
 		return ""
 	}
 	return text

@@ -74,45 +74,66 @@ var (
 
 // ParseStyleSheet returns the rules that have one of cssProperties and a selector that can be matched.
 func ParseStyleSheet(css string) StyleSheet {
-	sheet, order := StyleSheet{}, 0
+	sheet := StyleSheet{}
+	order := 0 // it also counts the compound selectors so far
 	css = cssComment.ReplaceAllString(css[:min(len(css), MaxStyleSheet)], " ")
 	for {
 		prelude, rest, ok := strings.Cut(css, "{")
 		if !ok {
 			return sheet
 		}
+		// The end of the previous block, or a statement such as @import, may stand before the selector.
 		prelude = markup.OneLine(prelude[strings.LastIndexAny(prelude, ";}")+1:])
-		if css = rest; wideScreen.MatchString(prelude) {
-			continue // its rules are read as if they stood outside
+		if wideScreen.MatchString(prelude) {
+			css = rest // its rules are read as if they stood outside
+			continue
 		}
-		end := 0
-		for depth := 1; end < len(rest); end++ {
-			if rest[end] == '{' {
-				depth++
-			} else if rest[end] == '}' {
-				if depth--; depth == 0 {
-					break
-				}
-			}
-		}
+		end := endOfBlock(rest)
 		own, _, _ := strings.Cut(rest[:end], "{") // nested rules are ignored
 		declarations := parseDeclarations(own)
 		css = rest[end:]
-		if len(declarations) == 0 || strings.HasPrefix(prelude, "@") || strings.Contains(prelude, "(") {
+		// A comma inside :is() or :not() doesn't end a selector, so the list can't be split.
+		unsupported := strings.HasPrefix(prelude, "@") || strings.Contains(prelude, "(")
+		if unsupported || len(declarations) == 0 {
 			continue
 		}
 		for selector := range strings.SplitSeq(prelude, ",") {
-			if rule := parseSelector(strings.TrimSpace(selector)); rule != nil {
-				if order += len(rule.selector); order > maxSelectorParts {
-					return sheet
-				}
-				rule.order, rule.declarations = order, declarations
-				last := rule.selector[len(rule.selector)-1]
-				key := cmp.Or(append(slices.Clip(last.names), last.tag)...)
-				sheet[key] = append(sheet[key], rule)
+			rule := parseSelector(strings.TrimSpace(selector))
+			if rule == nil {
+				continue
 			}
+			order += len(rule.selector)
+			if order > maxSelectorParts {
+				return sheet
+			}
+			rule.order = order
+			rule.declarations = declarations
+			// As in browsers, the last compound selector indexes the rule, by a class or id if it has one.
+			last := rule.selector[len(rule.selector)-1]
+			key := last.tag
+			if len(last.names) > 0 {
+				key = last.names[0]
+			}
+			sheet[key] = append(sheet[key], rule)
 		}
 	}
+}
+
+// endOfBlock returns the offset of the brace that closes the block in which css begins, or len(css).
+func endOfBlock(css string) int {
+	depth := 1
+	for at := range len(css) {
+		switch css[at] {
+		case '{':
+			depth++
+		case '}':
+			depth--
+		}
+		if depth == 0 {
+			return at
+		}
+	}
+	return len(css)
 }
 
 // parseDeclarations returns the last declaration of each of cssProperties.
@@ -126,6 +147,7 @@ func parseDeclarations(text string) (found []declaration) {
 		}
 		value, important := strings.CutSuffix(strings.TrimSpace(value), "!important")
 		value = strings.TrimSpace(value)
+		// Keywords ignore case, but strings and the names of counters don't.
 		if !strings.ContainsAny(value, `"'(`) && !strings.HasPrefix(property, "counter") {
 			value = strings.ToLower(value)
 		}
@@ -148,19 +170,27 @@ func parseSelector(text string) *cssRule {
 			return nil
 		}
 		text = text[len(m[0]):]
-		switch last, name := &rule.selector[len(rule.selector)-1], strings.ReplaceAll(m[2], `\`, ""); {
-		case m[1] != "":
-			rule.selector = append(rule.selector, compound{child: m[1] != " "})
-		case m[3] != "":
-			name = strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(m[3]), "|", ":"), `\`, "")
-			last.attributes = append(last.attributes, attributeTest{name, m[4], m[5]})
+		combinator := m[1]
+		name := strings.ReplaceAll(m[2], `\`, "")
+		test := attributeTest{name: m[3], operator: m[4], value: m[5]}
+		pseudoElement := m[6]
+		last := &rule.selector[len(rule.selector)-1]
+		switch {
+		case combinator != "":
+			rule.selector = append(rule.selector, compound{child: combinator != " "})
+		case test.name != "":
+			// CSS writes epub:type as epub|type or epub\:type.
+			test.name = strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(test.name), "|", ":"), `\`, "")
+			last.attributes = append(last.attributes, test)
 			rule.specificity += ofClass
-		case m[6] != "":
-			rule.pseudoElement = m[6] + " "
+		case pseudoElement != "":
+			rule.pseudoElement = pseudoElement + " "
 		case name[0] == '.':
-			last.names, rule.specificity = append(last.names, name), rule.specificity+ofClass
+			last.names = append(last.names, name)
+			rule.specificity += ofClass
 		case name[0] == '#':
-			last.names, rule.specificity = append(last.names, name), rule.specificity+ofID
+			last.names = append(last.names, name)
+			rule.specificity += ofID
 		case name != "*":
 			last.tag = strings.Replace(strings.ToLower(name), ":root", "html", 1)
 			rule.specificity += ofTag
@@ -186,6 +216,8 @@ type cascade struct {
 	exhausted bool
 }
 
+// element returns an element with its style. Of the declarations for a property, an important one wins, then that of
+// the attribute style, then the most specific, and then the last. So they are applied in the opposite order.
 func (c *cascade) element(node *html.Node, parent *styledElement) *styledElement {
 	e := &styledElement{parent: parent, tag: node.Data, attributes: node.Attr[:min(len(node.Attr), maxClasses)]}
 	if id := attribute(node, "id"); id != "" {
@@ -196,7 +228,8 @@ func (c *cascade) element(node *html.Node, parent *styledElement) *styledElement
 			e.names = append(e.names, "."+class)
 		}
 	}
-	if c.steps += stepsPerElement; parent == nil {
+	c.steps += stepsPerElement
+	if parent == nil {
 		c.steps += 100 * stepsPerElement // for the first elements
 	}
 	var rules []*cssRule
@@ -234,13 +267,15 @@ func (c *cascade) element(node *html.Node, parent *styledElement) *styledElement
 	return e
 }
 
+// matches matches a selector from its right, and backtracks over the ancestors. That is what the steps bound.
 func (c *cascade) matches(selector []compound, e *styledElement) bool {
 	last, outer := selector[len(selector)-1], selector[:len(selector)-1]
-	if c.steps -= 1 + len(last.names) + len(last.attributes)*len(e.attributes); !last.matches(e) {
+	c.steps -= 1 + len(last.names) + len(last.attributes)*len(e.attributes)
+	if !last.matches(e) {
 		return false
 	}
 	for above := e.parent; len(outer) > 0 && above != nil && c.steps > 0; above = above.parent {
-		if found := c.matches(outer, above); found || last.child {
+		if found := c.matches(outer, above); found || last.child { // after ">", only the parent may match
 			return found
 		}
 	}

@@ -40,6 +40,7 @@ type LinkedFiles interface {
 	Drawing(src string) string
 }
 
+// parseHTML parses a page as a browser without scripts does, so that the content of <noscript> is elements.
 func parseHTML(page string) (*html.Node, error) {
 	if tooManyElements(page) {
 		return nil, limit.ErrElements
@@ -82,7 +83,8 @@ func ConvertLinked(page string, r report.Remarks, files LinkedFiles) (markup.Doc
 	c := cleaner{Remarks: r, files: files, metadata: map[string]string{}}
 	c.landmarks = findLandmarks(root)
 	c.cascade = cascade{sheets: styleSheets(root, files)}
-	if c.children(root, surroundings{}); c.made > limit.MaxMade {
+	c.children(root, surroundings{})
+	if c.made > limit.MaxMade {
 		return markup.Document{}, limit.ErrTooMuchText
 	}
 	if c.exhausted {
@@ -133,74 +135,107 @@ func replacing(r *strings.Replacer) converter.HandleTextTransformFunc {
 // formatting lists the elements that the parser opens again in each following block until they are closed.
 var formatting = strings.Fields("a b big code em font i nobr s small strike strong tt u")
 
-// tooManyElements reports whether parsing a page may create more than limit.MaxElements elements.
+// tooManyElements reports whether parsing a page may create more than limit.MaxElements elements. Counting its tags
+// isn't enough: the parser copies the open formatting elements into each block (HTML, "Reconstruct the active
+// formatting elements"), so a small page can make a quadratic number of them.
 func tooManyElements(page string) bool {
 	const usual = 4 // so many formatting elements are open in well-formed pages
-	type opened struct {
-		name, tag string
-		weight    int // in elements, with its attributes
-	}
-	var open []opened
-	tables, cell := 0, -1 // cell is where the current cell begins in open; what it leaves open ends with it
-	for z, elements := html.NewTokenizer(strings.NewReader(page)), 0; elements <= limit.MaxElements; {
-		kind := z.Next()
+	open := openFormatting{cell: -1}
+	tokens := html.NewTokenizer(strings.NewReader(page))
+	for elements := 0; elements <= limit.MaxElements; {
+		kind := tokens.Next()
 		if kind == html.ErrorToken {
 			return false
 		}
-		tag, start := z.Raw(), kind == html.StartTagToken || kind == html.SelfClosingTagToken
+		start := kind == html.StartTagToken || kind == html.SelfClosingTagToken
 		if !start && kind != html.EndTagToken {
 			continue
 		}
-		raw, _ := z.TagName()
-		switch name := string(raw); {
+		tag := tokens.Raw()
+		rawName, _ := tokens.TagName()
+		name := string(rawName)
+		switch {
 		case name == "table" || name == "td" || name == "th":
-			if cell >= 0 && !(start && name == "table") {
-				open, cell = open[:min(cell, len(open))], -1
-			}
-			switch {
-			case name == "table" && start:
-				tables++
-			case name == "table":
-				tables = max(tables-1, 0)
-			case start && tables > 0:
-				cell = len(open)
-			}
+			open.tableTag(name, start)
 		case slices.Contains(formatting, name):
-			equal, last := 0, -1
-			for i := range open {
-				if open[i].name == name {
-					last = i
-				}
-				if open[i].tag == string(tag) {
-					equal++
-				}
-			}
-			if last >= 0 && (!start || name == "a") {
-				open = slices.Delete(open, last, last+1)
-			}
-			if start && equal < 3 { // the parser keeps at most three equal ones
-				open = append(open, opened{name, string(tag), 1 + len(tag)/256 + bytes.Count(tag, []byte(" "))/8})
-			}
+			open.formattingTag(name, tag, start)
 		}
-		again := 0
-		for _, o := range open {
-			again += o.weight
+		if copied := open.weight(); copied > usual {
+			elements += copied
 		}
-		if again > usual {
-			elements += again
-		}
-		if start || string(raw) == "p" || string(raw) == "br" {
+		if start || name == "p" || name == "br" { // a stray </p> or </br> also makes an element
 			elements++
 		}
 	}
 	return true
 }
 
+// openFormatting follows the parser's list of active formatting elements.
+type openFormatting struct {
+	elements []formattingElement
+	tables   int // that are open
+	// cell is the index in elements at which the current cell begins, or -1. What a cell leaves open ends with it.
+	cell int
+}
+
+type formattingElement struct {
+	name, tag string
+	weight    int // in elements, with its attributes
+}
+
+// tableTag follows a start or end tag of a table or a cell.
+func (o *openFormatting) tableTag(name string, start bool) {
+	beginsInnerTable := start && name == "table"
+	if o.cell >= 0 && !beginsInnerTable {
+		o.elements = o.elements[:min(o.cell, len(o.elements))]
+		o.cell = -1
+	}
+	switch {
+	case name == "table" && start:
+		o.tables++
+	case name == "table":
+		o.tables = max(o.tables-1, 0)
+	case start && o.tables > 0: // the parser ignores a cell outside a table
+		o.cell = len(o.elements)
+	}
+}
+
+// formattingTag follows a start or end tag of a formatting element.
+func (o *openFormatting) formattingTag(name string, tag []byte, start bool) {
+	const maxEqual = 3 // the parser keeps no more elements with the same attributes
+	equal := 0
+	innermost := -1
+	for i, e := range o.elements {
+		if e.name == name {
+			innermost = i
+		}
+		if e.tag == string(tag) {
+			equal++
+		}
+	}
+	closes := !start || name == "a" // links can't be nested
+	if closes && innermost >= 0 {
+		o.elements = slices.Delete(o.elements, innermost, innermost+1)
+	}
+	if start && equal < maxEqual {
+		weight := 1 + len(tag)/256 + bytes.Count(tag, []byte(" "))/8
+		o.elements = append(o.elements, formattingElement{name, string(tag), weight})
+	}
+}
+
+func (o *openFormatting) weight() (sum int) {
+	for _, e := range o.elements {
+		sum += e.weight
+	}
+	return sum
+}
+
 // joinTexts merges the adjacent text nodes below a node. The converter does that too, but in quadratic time.
 func joinTexts(parent *html.Node) {
 	isText := func(node *html.Node) bool { return node != nil && node.Type == html.TextNode }
 	for node := parent.FirstChild; node != nil; node = node.NextSibling {
-		if joinTexts(node); !isText(node) || !isText(node.NextSibling) {
+		joinTexts(node)
+		if !isText(node) || !isText(node.NextSibling) {
 			continue
 		}
 		texts := []string{node.Data}
@@ -223,9 +258,9 @@ func escapeLines(parent *html.Node, atStart bool) bool {
 				node.Data = `\` + strings.TrimLeftFunc(node.Data, unicode.IsSpace)
 			}
 			atStart = false
-		case isElement(node, "pre", "table", "h1", "h2", "h3", "h4", "h5", "h6"):
+		case isElement(node, "pre", "table", "h1", "h2", "h3", "h4", "h5", "h6"): // their texts begin no paragraph
 			atStart = true
-		case isElement(node, "code", "tt", "kbd", "samp", "var"):
+		case isElement(node, "code", "tt", "kbd", "samp", "var"): // a backslash in code would be text
 			atStart = false
 		case isElement(node, "a", "b", "strong", "i", "em"): // their own marks come first
 			atStart = escapeLines(node, false) || atStart && node.FirstChild == nil
@@ -239,7 +274,8 @@ func escapeLines(parent *html.Node, atStart bool) bool {
 // isContinued reports whether a text is a sign that belongs to what follows it in its line, as in #<b>1</b>.
 func isContinued(node *html.Node) bool {
 	text := strings.TrimLeftFunc(node.Data, unicode.IsSpace)
-	if strings.Trim(text, "#") != "" && strings.Trim(text, "-= ") != "" {
+	onlySigns := strings.Trim(text, "#") == "" || strings.Trim(text, "-= ") == ""
+	if !onlySigns {
 		return false
 	}
 	for node.NextSibling == nil && isElement(node.Parent, "span") {

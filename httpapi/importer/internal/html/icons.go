@@ -18,11 +18,11 @@ var (
 // iconText returns what an empty element that CSS draws stands for: its label, or in a table a tick or a cross. It
 // counts the other icons of tables, where they may be values. Elsewhere they are mostly decoration.
 func (c *cleaner) iconText(node *html.Node, around surroundings) string {
-	if only := node.FirstChild; around.code ||
-		only != nil && (only != node.LastChild || only.Type != html.TextNode || !isBlank(only.Data)) {
+	if around.code || !isEmpty(node) {
 		return ""
 	}
-	label, class := attribute(node, "aria-label"), attribute(node, "class")
+	label := attribute(node, "aria-label")
+	class := attribute(node, "class")
 	switch state := attribute(node, "aria-checked"); {
 	case hasRole(node, "pagebreak"): // its label is the number of the page
 	case label != "" && (state == "true" || state == "false"):
@@ -40,4 +40,10 @@ func (c *cleaner) iconText(node *html.Node, around surroundings) string {
 		c.LeaveOut("icons without a label in tables", 1)
 	}
 	return ""
+}
+
+// isEmpty reports whether an element has nothing in it but white space.
+func isEmpty(node *html.Node) bool {
+	text, ok := onlyText(node)
+	return node.FirstChild == nil || ok && isBlank(text)
 }

@@ -40,8 +40,10 @@ func (l htmlLine) textAt(i int) string {
 func (l *htmlLine) add(p piece) {
 	const longest = 64 // bytes; each join copies the text
 	last := len(*l) - 1
-	if last >= 0 && p.baseline != markup.OnBaseline && (*l)[last].baseline == p.baseline && len(l.textAt(last)) < longest {
-		(*l)[last].node.Data, p.node.Data = l.textAt(last)+p.node.Data, ""
+	continuesScript := p.baseline != markup.OnBaseline && last >= 0 && (*l)[last].baseline == p.baseline
+	if continuesScript && len(l.textAt(last)) < longest {
+		(*l)[last].node.Data += p.node.Data
+		p.node.Data = ""
 	} else if p.node.Data != "" {
 		*l = append(*l, p)
 	}
@@ -49,52 +51,77 @@ func (l *htmlLine) add(p piece) {
 
 // end writes the notation, and empties the line.
 func (l *htmlLine) end() {
-	line := *l
-	for i, p := range line {
-		before, text, after := line.textAt(i-1), p.node.Data, line.textAt(i+1)
-		if i+1 < len(line) && line[i+1].baseline != markup.OnBaseline {
-			after = "" // it begins with a sign of its own
-		}
-		switch slash := strings.TrimSpace(line.textAt(i + 1)); {
-		case text == "":
-		case p.baseline == markup.Raised && (slash == "/" || slash == "⁄") && i+2 < len(line) && line[i+2].baseline == markup.Lowered:
-			p.node.Data = markup.Fraction(before, text, line.textAt(i+2), line.textAt(i+3))
-			line[i+1].node.Data, line[i+2].node.Data = "", ""
-		case p.baseline == markup.Raised:
-			p.node.Data = markup.Superscript(before, text, after)
-		case p.baseline == markup.Lowered:
-			p.node.Data = markup.Subscript(before, text, after)
-		case p.equation:
-			p.node.Data = apartFromDigits(before, text, after)
-		case i > 0 && line[i-1].markup != p.markup && line[i-1].baseline == markup.OnBaseline && continuesWord(before, text):
-			for _, markup := range []*html.Node{line[i-1].markup, p.markup} {
-				if isElement(markup, "b", "strong", "i", "em") {
-					markup.Data = "span" // its marks would divide the word
-				}
+	for i := range *l {
+		l.writeNotation(i)
+	}
+	line := slices.DeleteFunc(*l, func(p piece) bool { return isBlank(p.node.Data) })
+	line.markStruckOut()
+	*l = line[:0]
+}
+
+// writeNotation rewrites a piece that is raised, lowered or an equation, or that continues the word before it.
+func (l htmlLine) writeNotation(i int) {
+	p := l[i]
+	text := p.node.Data
+	before, after := l.textAt(i-1), l.textAt(i+1)
+	if i+1 < len(l) && l[i+1].baseline != markup.OnBaseline {
+		after = "" // it begins with a sign of its own
+	}
+	markupChanges := i > 0 && l[i-1].markup != p.markup && l[i-1].baseline == markup.OnBaseline
+	switch {
+	case text == "": // it has become part of a fraction
+	case l.beginsFraction(i):
+		p.node.Data = markup.Fraction(before, text, l.textAt(i+2), l.textAt(i+3))
+		l[i+1].node.Data = ""
+		l[i+2].node.Data = ""
+	case p.baseline == markup.Raised:
+		p.node.Data = markup.Superscript(before, text, after)
+	case p.baseline == markup.Lowered:
+		p.node.Data = markup.Subscript(before, text, after)
+	case p.equation:
+		p.node.Data = apartFromDigits(before, text, after)
+	case markupChanges && continuesWord(before, text):
+		for _, element := range []*html.Node{l[i-1].markup, p.markup} {
+			if isElement(element, "b", "strong", "i", "em") {
+				element.Data = "span" // its marks would divide the word
 			}
 		}
 	}
-	line = slices.DeleteFunc(line, func(p piece) bool { return isBlank(p.node.Data) })
-	together := func(a, b int) bool {
-		return a >= 0 && b < len(line) && line[a].struck == line[b].struck && line[a].markup == line[b].markup
+}
+
+// beginsFraction reports whether a piece is raised, and followed by a slash and a lowered piece.
+func (l htmlLine) beginsFraction(i int) bool {
+	if i+2 >= len(l) || l[i].baseline != markup.Raised || l[i+2].baseline != markup.Lowered {
+		return false
 	}
-	for i, p := range line {
-		if p.struck && !together(i-1, i) {
+	slash := strings.TrimSpace(l.textAt(i + 1))
+	return slash == "/" || slash == "⁄"
+}
+
+// markStruckOut puts "~~" around each run of struck pieces. A run ends with the element around it, because the marks of
+// Markdown must be nested.
+func (l htmlLine) markStruckOut() {
+	sameRun := func(a, b int) bool {
+		return a >= 0 && b < len(l) && l[a].struck == l[b].struck && l[a].markup == l[b].markup
+	}
+	for i, p := range l {
+		if p.struck && !sameRun(i-1, i) {
 			p.node.Data = markup.InsideSpaces(p.node.Data, func(core string) string { return "~~" + core })
 		}
-		if p.struck && !together(i, i+1) {
+		if p.struck && !sameRun(i, i+1) {
 			p.node.Data = markup.InsideSpaces(p.node.Data, func(core string) string { return core + "~~" })
 		}
 	}
-	*l = line[:0]
 }
 
 // continuesWord reports whether a text continues the word or number that another ends with.
 func continuesWord(before, text string) bool {
 	last, _ := utf8.DecodeLastRuneInString(before)
 	next, _ := utf8.DecodeRuneInString(text)
-	return unicode.IsLetter(last) && unicode.IsLower(next) || unicode.IsDigit(last) && unicode.IsDigit(next) ||
-		isInitial(before) && unicode.IsUpper(last) && unicode.IsUpper(next)
+	inWord := unicode.IsLetter(last) && unicode.IsLower(next)
+	inNumber := unicode.IsDigit(last) && unicode.IsDigit(next)
+	afterDropCap := isInitial(before) && unicode.IsUpper(last) && unicode.IsUpper(next)
+	return inWord || inNumber || afterDropCap
 }
 
 // isInitial reports whether a text may be a drop cap: one capital letter, perhaps after a quotation mark.
@@ -107,7 +134,8 @@ func isInitial(text string) bool {
 // baselineOf returns where an inline element stands. Styles also shift icons and drop caps, so a shift by a length
 // counts only for smaller text.
 func baselineOf(e *styledElement) markup.Baseline {
-	align, size := e.style["vertical-align"], e.style["font-size"]
+	align := e.style["vertical-align"]
+	size := e.style["font-size"]
 	switch {
 	case e.tag == "sup", align == "super":
 		return markup.Raised
@@ -119,12 +147,13 @@ func baselineOf(e *styledElement) markup.Baseline {
 	if e.style["position"] == "relative" {
 		shift += cssNumber(e.style["bottom"]) - cssNumber(e.style["top"])
 	}
-	smaller := e.tag == "small" || strings.Contains(size, "small") || strings.HasSuffix(size, "%") && scale < 90 ||
-		strings.HasSuffix(size, "em") && scale < 0.9
+	scaledDown := strings.HasSuffix(size, "%") && scale < 90 || strings.HasSuffix(size, "em") && scale < 0.9
+	smaller := scaledDown || e.tag == "small" || strings.Contains(size, "small")
 	// Word and TextEdit write absolute sizes. The size of the line is unknown then, so the shift must be large.
-	absolute := strings.HasSuffix(size, "pt") && scale < 10 || strings.HasSuffix(size, "px") && scale < 13
+	smallPrint := strings.HasSuffix(size, "pt") && scale < 10 || strings.HasSuffix(size, "px") && scale < 13
+	farShifted := smallPrint && math.Abs(shift) > scale/5
 	switch {
-	case !smaller && !(absolute && math.Abs(shift) > scale/5):
+	case !smaller && !farShifted:
 	case shift > 0, align == "top", align == "text-top":
 		return markup.Raised
 	case shift < 0:
@@ -169,7 +198,7 @@ func controlText(node *html.Node) string {
 	switch strings.ToLower(attribute(node, "type")) {
 	case "checkbox", "radio":
 		return markup.CheckBox(hasAttribute(node, "checked"))
-	case "hidden", "password", "file", "image", "color", "submit", "reset":
+	case "hidden", "password", "file", "image", "color", "submit", "reset": // the value is no text of the page
 		return ""
 	}
 	return attribute(node, "value")
@@ -191,7 +220,7 @@ func svgLabels(node *html.Node) (labels []string) {
 			continue
 		}
 		switch strings.ToLower(localName(child)) {
-		case "defs", "symbol", "style", "script", "metadata", "desc":
+		case "defs", "symbol", "style", "script", "metadata", "desc": // they aren't drawn
 		case "title", "foreignobject":
 			labels = append(labels, markup.OneLine(textOf(child, " ")))
 		case "text":
@@ -205,6 +234,7 @@ func svgLabels(node *html.Node) (labels []string) {
 	return slices.DeleteFunc(labels, isBlank)
 }
 
+// addSVGText appends the text of an SVG element, such as <text> or <tspan>, to a label.
 func addSVGText(label *markup.InlineText, node *html.Node, format markup.RunFormat) {
 	switch shift := attribute(node, "baseline-shift"); {
 	case node.Type == html.TextNode:

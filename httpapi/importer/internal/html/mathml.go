@@ -19,6 +19,7 @@ func localName(node *html.Node) string { return node.Data[strings.IndexByte(node
 
 func isMath(node *html.Node) bool { return node.Type == html.ElementNode && localName(node) == "math" }
 
+// mathML returns an equation as text. One without MathML in it has its attribute alttext.
 func mathML(node *html.Node) string {
 	return cmp.Or(markup.OneLine(mathMLRow(node, 0)), markup.OneLine(attribute(node, "alttext")))
 }
@@ -45,7 +46,7 @@ func mathMLPart(node *html.Node, depth int) markup.MathPart {
 		return markup.MathPart{Text: " " + textOf(node, " ") + " "}
 	}
 	switch name := localName(node); name {
-	case "annotation", "annotation-xml", "mphantom", "none":
+	case "annotation", "annotation-xml", "mphantom", "none": // they aren't shown
 		return markup.MathPart{}
 	case "mspace":
 		return markup.MathPart{Text: " "}
@@ -62,15 +63,16 @@ func mathMLPart(node *html.Node, depth int) markup.MathPart {
 		var arguments []string
 		for child := range node.ChildNodes() {
 			if child.Type == html.ElementNode {
-				arguments = append(arguments, markup.OneLine(markup.JoinMathParts(markup.AppendMathPart(nil, mathMLPart(child, depth+1)))))
+				parts := markup.AppendMathPart(nil, mathMLPart(child, depth+1))
+				arguments = append(arguments, markup.OneLine(markup.JoinMathParts(parts)))
 			}
 		}
 		return mathMLLayout(node, arguments)
 	case "mprescripts":
 		return markup.MathPart{Text: prescripts}
-	case "math", "mrow", "mstyle", "mpadded", "mtd", "merror", "semantics":
+	case "math", "mrow", "mstyle", "mpadded", "mtd", "merror", "semantics": // they only group their children
 	default:
-		if node.FirstChild == nil && name[:min(len(name), 1)] != "m" { // an operator of content markup: <plus/>
+		if node.FirstChild == nil && !strings.HasPrefix(name, "m") { // an operator of content markup: <plus/>
 			return markup.MathPart{Text: name}
 		}
 	}
@@ -91,6 +93,7 @@ func apartFromDigits(before, text, after string) string {
 	return text
 }
 
+// mathMLToken returns an identifier, a number, an operator or a text. name is that of its element.
 func mathMLToken(name, text string) markup.MathPart {
 	text = markup.PlainMinus(strings.Map(markup.PlainMathLetter, text))
 	if name != "mtext" {
@@ -113,7 +116,12 @@ var accents = map[string]string{
 
 // mathMLLayout returns an element whose children have their meaning by their position.
 func mathMLLayout(node *html.Node, arguments []string) markup.MathPart {
-	at := func(i int) string { return cmp.Or(arguments[min(i, len(arguments)):min(i+1, len(arguments))]...) }
+	at := func(i int) string {
+		if i >= len(arguments) { // the element lacks a child
+			return ""
+		}
+		return arguments[i]
+	}
 	if len(arguments) == 2 && at(1) != "" && strings.Contains("⏞⏟︷︸⎴⎵", at(1)) { // a brace only groups its base
 		return markup.MathPart{Text: markup.Grouped(at(0))}
 	}
@@ -122,7 +130,9 @@ func mathMLLayout(node *html.Node, arguments []string) markup.MathPart {
 		if line := attribute(node, "linethickness"); line != "" && strings.Trim(line, "0.ptxem") == "" {
 			return markup.MathPart{Text: at(0) + "; " + at(1)} // a binomial coefficient
 		}
-		return markup.DependentPart(func(before, after string) string { return markup.Fraction(before, at(0), at(1), after) })
+		return markup.DependentPart(func(before, after string) string {
+			return markup.Fraction(before, at(0), at(1), after)
+		})
 	case "mroot":
 		return markup.WordPart("root(" + at(1) + ", " + at(0) + ")")
 	case "msub", "munder":
@@ -138,12 +148,13 @@ func mathMLLayout(node *html.Node, arguments []string) markup.MathPart {
 		return markup.ScriptedPart(at(0), "", at(1))
 	case "msubsup", "munderover":
 		return markup.ScriptedPart(at(0), at(1), at(2))
-	case "mmultiscripts":
+	case "mmultiscripts": // the base, and then pairs of a subscript and a superscript
 		var left, right strings.Builder
 		side := &right
 		for i := 1; i < len(arguments); i += 2 {
 			if at(i) == prescripts {
-				side, i = &left, i+1
+				side = &left
+				i++
 			}
 			side.WriteString(markup.Scripts(at(i), at(i+1), "x"))
 		}
@@ -157,7 +168,8 @@ func mathMLLayout(node *html.Node, arguments []string) markup.MathPart {
 			_, size := utf8.DecodeRuneInString(text)
 			return text[:size]
 		}
-		return markup.MathPart{Text: sign("open", "(") + strings.Join(arguments, sign("separators", ",")) + sign("close", ")")}
+		list := strings.Join(arguments, sign("separators", ","))
+		return markup.MathPart{Text: sign("open", "(") + list + sign("close", ")")}
 	case "mtable":
 		return markup.MathPart{Text: "[" + strings.Join(arguments, "; ") + "]"}
 	case "maction":

@@ -35,6 +35,7 @@ const (
 // counters has the innermost last.
 type counters []counter
 
+// reset creates a counter. It replaces one that a sibling has created, and nests inside those of ancestors.
 func (c *counters) reset(name string, value int, scope *styledElement) *counter {
 	*c = slices.DeleteFunc(*c, func(old counter) bool { return old.name == name && old.scope == scope })
 	*c = append((*c)[:min(len(*c), maxCounters-1)], counter{name, value, 1, scope})
@@ -67,13 +68,14 @@ func (c *counters) apply(s style, pseudoElement string, scope *styledElement) {
 			continue
 		}
 		for _, m := range counterChange.FindAllStringSubmatch(value, -1) {
+			name, number := m[1], m[2]
 			switch {
 			case property == "counter-reset":
-				c.reset(m[1], integer(m[2], 0), scope)
+				c.reset(name, integer(number, 0), scope)
 			case property == "counter-set":
-				c.innermost(m[1], scope).value = integer(m[2], 0)
-			case m[1] != listItem: // each item increments that anyway
-				c.innermost(m[1], scope).value += integer(m[2], 1)
+				c.innermost(name, scope).value = integer(number, 0)
+			case name != listItem: // each item increments that anyway
+				c.innermost(name, scope).value += integer(number, 1)
 			}
 		}
 	}
@@ -100,26 +102,29 @@ var (
 func (c *counters) content(value string, node *html.Node) string {
 	var out strings.Builder
 	for _, m := range contentPart.FindAllStringSubmatch(value, -1) {
+		literal := m[1] + m[2] // in double or single quotation marks
+		function, name := m[3], m[4]
+		separator, numbering := m[5], m[6]
 		var numbers []string
 		for _, one := range *c {
-			if one.name == m[4] {
-				numbers = append(numbers, counterText(one.value, m[6]))
+			if one.name == name {
+				numbers = append(numbers, counterText(one.value, numbering))
 			}
 		}
 		switch {
-		case m[3] == "":
-			out.WriteString(cssEscape.ReplaceAllStringFunc(m[1]+m[2], unescapeCSS))
-		case m[3] == "attr":
-			if text := attribute(node, m[4]); len(text) <= maxDeclaration {
+		case function == "":
+			out.WriteString(cssEscape.ReplaceAllStringFunc(literal, unescapeCSS))
+		case function == "attr":
+			if text := attribute(node, name); len(text) <= maxDeclaration {
 				out.WriteString(text)
 			}
-		case m[3] == "url":
-		case len(numbers) == 0:
-			out.WriteString(counterText(0, m[6]))
-		case m[3] == "counter":
+		case function == "url": // a picture
+		case len(numbers) == 0: // a counter that doesn't exist is 0
+			out.WriteString(counterText(0, numbering))
+		case function == "counter":
 			out.WriteString(numbers[len(numbers)-1])
 		default:
-			out.WriteString(strings.Join(numbers, m[5]))
+			out.WriteString(strings.Join(numbers, separator))
 		}
 	}
 	return out.String()
@@ -143,7 +148,8 @@ var counterStyles = map[string]string{
 }
 
 func counterText(n int, style string) string {
-	if style = cmp.Or(counterStyles[style], style); len(style) == 1 {
+	style = cmp.Or(counterStyles[style], style)
+	if len(style) == 1 { // a value of the attribute type
 		return markup.ListNumber(n, style)
 	}
 	return markup.FormatNumeral(n, style)
@@ -169,16 +175,15 @@ func listStyle(node *html.Node, s style) string {
 
 // beginList creates the counter of a list. It is in the list's own scope, so that the outer list's items don't see it.
 func (c *counters) beginList(node *html.Node, e *styledElement) {
-	start, step := 1, 1
+	start := 1
+	step := 1
 	if hasAttribute(node, "reversed") {
-		start, step = 0, -1
-		for child := range node.ChildNodes() {
-			if isElement(child, "li") {
-				start++
-			}
-		}
+		start = len(childElements(node, "li"))
+		step = -1
 	}
-	c.reset(listItem, integer(attribute(node, "start"), start)-step, e).step = step
+	start = integer(attribute(node, "start"), start)
+	items := c.reset(listItem, start-step, e) // each item adds the step before it is shown
+	items.step = step
 }
 
 // nextItem counts an item of a list, and returns its number as it is shown, or "".
@@ -206,11 +211,14 @@ func renderList(ctx converter.Context, w converter.Writer, list *html.Node) conv
 	for item := range list.ChildNodes() {
 		var content bytes.Buffer
 		ctx.RenderNodes(ctx, &content, item)
-		lead, blank := cmp.Or(attribute(item, itemMarker), "-")+" ", false
-		indent, inCode := strings.Repeat(" ", len(lead)), string(marker.BytesMarkerCodeBlockNewline)
+		lead := cmp.Or(attribute(item, itemMarker), "-") + " "
+		indent := strings.Repeat(" ", len(lead))
+		inCode := string(marker.BytesMarkerCodeBlockNewline) // the converter's stand-in for a line break in code
+		blank := false
 		for line := range strings.Lines(strings.TrimSpace(content.String())) {
 			wasBlank := blank
-			if blank = strings.TrimSpace(line) == ""; !blank {
+			blank = isBlank(line)
+			if !blank {
 				w.WriteString(lead + strings.ReplaceAll(strings.TrimSuffix(line, "\n"), inCode, inCode+indent) + "\n")
 			} else if !wasBlank {
 				w.WriteString("\n")

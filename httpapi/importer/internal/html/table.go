@@ -32,8 +32,12 @@ func isOneColumn(rows []*html.Node) bool {
 // hasHeader reports whether a table names its columns, and so has data and doesn't lay out the page.
 func hasHeader(table *html.Node) bool {
 	rows := tableRows(table)
-	return len(rows) > 1 && attribute(table, "role") != "presentation" && len(tableCells(rows[0])) > 1 &&
-		(rows[0].Parent.Data == "thead" || len(childElements(rows[0], "td")) < len(childElements(rows[0], "th")))
+	if len(rows) < 2 || attribute(table, "role") == "presentation" {
+		return false
+	}
+	first := rows[0]
+	mostlyHeaderCells := len(childElements(first, "th")) > len(childElements(first, "td"))
+	return len(tableCells(first)) > 1 && (first.Parent.Data == "thead" || mostlyHeaderCells)
 }
 
 // tableToBlocks makes each cell of a table a block of text.
@@ -49,17 +53,18 @@ func tableToBlocks(table *html.Node) {
 // tableRenderer writes the tables of a page as Markdown. The converter's own plugin allocates all cells that a colspan
 // and rowspan cover, and runs the cells together if one has a line break.
 type tableRenderer struct {
-	left  int // bytes
-	depth int
+	left  int // the bytes that the page's tables may still make; negative once there are too many
+	depth int // of the table that is being written
 }
 
 func (t *tableRenderer) render(ctx converter.Context, w converter.Writer, node *html.Node) converter.RenderStatus {
 	t.depth++
 	ctx.RenderNodes(ctx, w, childElements(node, "div")...) // the caption
 	rows := t.grid(ctx, node)
-	switch t.depth--; {
-	case t.left < 0:
-	case t.depth > 0:
+	t.depth--
+	switch {
+	case t.left < 0: // the page is refused
+	case t.depth > 0: // a cell of Markdown is one line
 		w.WriteString(" " + tabular.Line(rows) + " ")
 	default:
 		w.WriteString("\n\n" + tabular.Markdown(rows) + "\n\n")
@@ -81,25 +86,31 @@ func (t *tableRenderer) grid(ctx converter.Context, table *html.Node) (grid [][]
 	rows := tableRows(table)
 	for y, tr := range rows {
 		if tr.Parent != group { // no cell reaches beyond its group of rows
-			above, group = nil, tr.Parent
+			above = nil
+			group = tr.Parent
 		}
 		var row []string
-		add := func(text string) { row, t.left = append(row, text), t.left-len(text)-limit.CellBytes }
+		add := func(text string) {
+			row = append(row, text)
+			t.left -= len(text) + limit.CellBytes
+		}
 		for _, cell := range tableCells(tr) {
-			for len(row) < len(above) && above[len(row)].end > y {
+			for len(row) < len(above) && above[len(row)].end > y { // these columns are taken
 				add(above[len(row)].text)
 			}
 			var content bytes.Buffer
 			ctx.RenderChildNodes(ctx, &content, cell)
 			lines := bytes.ReplaceAll(content.Bytes(), marker.BytesMarkerCodeBlockNewline, []byte(" "))
-			text, height := markup.OneLine(string(lines)), integer(attribute(cell, "rowspan"), 1)
-			if height == 0 {
+			text := markup.OneLine(string(lines))
+			height := integer(attribute(cell, "rowspan"), 1)
+			if height == 0 { // it means "to the end of the group"
 				height = len(rows)
 			}
 			for range min(max(integer(attribute(cell, "colspan"), 1), 1), tabular.MaxColumnSpan) {
 				if at := len(row); height > 1 {
 					above = append(above, make([]spanning, max(at+1-len(above), 0))...)
-					if above[at] = (spanning{end: y + height}); len(text) <= tabular.MaxMergedCell {
+					above[at] = spanning{end: y + height}
+					if len(text) <= tabular.MaxMergedCell {
 						above[at].text = text
 					}
 				}
@@ -120,7 +131,8 @@ func (t *tableRenderer) grid(ctx converter.Context, table *html.Node) (grid [][]
 				add("")
 			}
 		}
-		if grid = append(grid, row); t.left < 0 {
+		grid = append(grid, row)
+		if t.left < 0 {
 			return nil
 		}
 	}
