@@ -51,57 +51,79 @@ func needPDFToText(t *testing.T) {
 func TestAPDFIsReadAsItIsLaidOut(t *testing.T) {
 	needPDFToText(t)
 	const (
-		left   = "The crane is tested each year by/the maker, who sends a report to/the port. It lists all of the faults/that were found in the winch and/in the rope."
-		right  = "A rope is replaced when one of/its strands is broken, or when it/has been in use for more than a/year. The old one is cut up and/sold as scrap."
+		left = "The crane is tested each year by/the maker, who sends a report to/the port. It lists all of the " +
+			"faults/that were found in the winch and/in the rope."
+		right = "A rope is replaced when one of/its strands is broken, or when it/has been in use for more than a/" +
+			"year. The old one is cut up and/sold as scrap."
 		narrow = "The crane is/tested each year/by the maker,/who sends a/report to us."
-		notes  = "A rope is replaced when one of/its strands is broken./It is sold as scrap to a dealer./Ask the office for his address./He pays by the weight of it."
-		brief  = "Cranes/The crane is tested each year by/the maker./Ask us./The winch is tested every month."
+		notes  = "A rope is replaced when one of/its strands is broken./It is sold as scrap to a dealer./Ask the " +
+			"office for his address./He pays by the weight of it."
+		brief = "Cranes/The crane is tested each year by/the maker./Ask us./The winch is tested every month."
 	)
 	lines := strings.NewReplacer("/", "⏎").Replace
 	at := pdfColumnAt
 	for _, c := range []struct{ name, page, want string }{
-		{"hyphens", at(72, "Keep it at a pressure of 3-/5 bar. A third-party seal needs main-/tenance, and so does any third-/"+
+		{"hyphens", at(72, "Keep it at a pressure of 3-/5 bar. A third-party seal needs main-/tenance, and so does "+
+			"any third-/"+
 			"party valve. It is a well-/known fault of the Rhine-/Main type, in pre-/and post-war pumps."),
-			"Keep it at a pressure of 3-5 bar. A third-party seal needs maintenance, and so does any third-party valve. " +
+			"Keep it at a pressure of 3-5 bar. A third-party seal needs maintenance, and so does any third-party " +
+				"valve. " +
 				"It is a well-known fault of the Rhine-Main type, in pre-⏎and post-war pumps."},
-		{"an exponent", "BT /F 11 Tf 72 700 Td (It lasts 10) Tj /F 7 Tf 4 Ts (6) Tj /F 11 Tf 0 Ts ( cycles.) Tj ET\n", "It lasts 10^6 cycles."},
-		{"indexes that are lowered a little", "BT /F 11 Tf 72 700 Td (Take 101) Tj /F 6.4 Tf -0.9 Ts (2) Tj /F 11 Tf 0 Ts ( or 2) Tj " +
-			"/F 6.4 Tf 4 Ts (1) Tj /F 11 Tf 0 Ts (/) Tj /F 6.4 Tf -0.9 Ts (2) Tj /F 11 Tf 0 Ts ( of A) Tj /F 7 Tf (BC) Tj ET\n",
+		{"an exponent", "BT /F 11 Tf 72 700 Td (It lasts 10) Tj /F 7 Tf 4 Ts (6) Tj /F 11 Tf 0 Ts ( cycles.) Tj ET\n",
+			"It lasts 10^6 cycles."},
+		{"indexes that are lowered a little",
+			"BT /F 11 Tf 72 700 Td (Take 101) Tj /F 6.4 Tf -0.9 Ts (2) Tj /F 11 Tf 0 Ts ( or 2) Tj " +
+				"/F 6.4 Tf 4 Ts (1) Tj /F 11 Tf 0 Ts (/) Tj /F 6.4 Tf -0.9 Ts (2) Tj /F 11 Tf 0 Ts ( of A) Tj " +
+				"/F 7 Tf (BC) Tj ET\n",
 			"Take 101_2 or 2 1/2 of ABC"},
 		{"marks that are lines of their own", at(72, "Part/Hose/Valve") + at(200, "Price/2.10/9.00") +
 			"BT /F 7 Tf 221.5 692 Td (4,5) Tj ET\n", "| Part | Price |⏎|-|-|⏎| Hose | 2.10^4,5 |⏎| Valve | 9.00 |"},
-		{"lower case below a header, and a currency apart", at(72, "Case/pears/plums/figs") + at(130, "Value//$") + at(280, "/5.30/1.20/7.00"),
+		{"lower case below a header, and a currency apart", at(72, "Case/pears/plums/figs") + at(130, "Value//$") +
+			at(280, "/5.30/1.20/7.00"),
 			"| Case | Value |⏎|-|-|⏎| pears | 5.30 |⏎| plums | $1.20 |⏎| figs | 7.00 |"},
-		{"lower case below a header with an empty cell", at(72, "Case/pears/plums/figs") + at(130, "Kind//old/new") + at(280, "/5.30/1.20/7.00"),
+		{"lower case below a header with an empty cell", at(72, "Case/pears/plums/figs") + at(130, "Kind//old/new") +
+			at(280, "/5.30/1.20/7.00"),
 			"| Case | Kind |  |⏎|-|-|-|⏎| pears |  | 5.30 |⏎| plums | old | 1.20 |⏎| figs | new | 7.00 |"},
 		{"symbol fonts", `BT /F 11 Tf 72 700 Td (Take 5 ) Tj /S 11 Tf (m) Tj /F 11 Tf (g ) Tj /W 11 Tf (\376) Tj ` +
 			"/F 11 Tf ( or 6 ) Tj /U 11 Tf (a) Tj /F 11 Tf (g.) Tj ET\n", "Take 5 µg [x] or 6 \ufffdg."},
-		{"a code of two symbol fonts", "BT /F 11 Tf 72 700 Td (Take ) Tj /S 11 Tf (m) Tj /F 11 Tf ( or ) Tj /W 11 Tf (m) Tj ET\n",
+		{"a code of two symbol fonts", "BT /F 11 Tf 72 700 Td (Take ) Tj /S 11 Tf (m) Tj /F 11 Tf ( or ) Tj /W 11 " +
+			"Tf (m) Tj ET\n",
 			"Take \ufffd or \ufffd"},
 		{"a table with an empty and a wrapped cell", at(72, "Part/Gasket//Valve/Hose") +
-			at(160, "Use/Seals the housing of the pump/against water/Opens at five bar/") + at(400, "Price/4.50//19.00/2.10"),
+			at(160, "Use/Seals the housing of the pump/against water/Opens at five bar/") +
+			at(400, "Price/4.50//19.00/2.10"),
 			"| Part | Use | Price |⏎|-|-|-|⏎| Gasket | Seals the housing of the pump against water | 4.50 |⏎" +
 				"| Valve | Opens at five bar | 19.00 |⏎| Hose |  | 2.10 |"},
-		{"descriptions in lower case", at(72, "-a/-b/-c") + at(160, "checks all of the syntax/writes all of the files/shows all of the help"),
+		{"descriptions in lower case", at(72, "-a/-b/-c") +
+			at(160, "checks all of the syntax/writes all of the files/shows all of the help"),
 			"| -a | checks all of the syntax |⏎|-|-|⏎| -b | writes all of the files |⏎| -c | shows all of the help |"},
 		{"two columns of prose", at(72, left) + at(320, right), lines(left + "//" + right)},
 		{"narrow columns of prose", at(72, narrow) + at(200, narrow), lines(narrow + "//" + narrow)},
 		{"a table beside prose", at(72, left) + at(320, "Part/Gasket/Valve/Hose") + at(450, "Price/4.50/19.00/2.10"),
 			lines(left) + "⏎⏎| Part | Price |⏎|-|-|⏎| Gasket | 4.50 |⏎| Valve | 19.00 |⏎| Hose | 2.10 |"},
-		{"a header that is aligned differently", at(72, "/Gasket/Valve") + at(130, "Part") + at(200, "Price") + at(280, "/4.50/9.00"),
+		{"a header that is aligned differently", at(72, "/Gasket/Valve") + at(130, "Part") + at(200, "Price") +
+			at(280, "/4.50/9.00"),
 			"| Part | Price |⏎|-|-|⏎| Gasket | 4.50 |⏎| Valve | 9.00 |"},
 		{"debit and credit", at(72, "Rent/Sale/Fuel/Sale") + at(200, "10//30") + at(280, "/20//40"),
 			"| Rent | 10 |  |⏎|-|-|-|⏎| Sale |  | 20 |⏎| Fuel | 30 |  |⏎| Sale |  | 40 |"},
-		{"two tables", at(72, "Part/Hose//Costs://Work done at the harbour/Travel to the site and back") + at(140, "Stock/12") + at(300, "/////80.00/15.50"),
-			"| Part | Stock |⏎|-|-|⏎| Hose | 12 |⏎⏎Costs:⏎⏎| Work done at the harbour | 80.00 |⏎|-|-|⏎| Travel to the site and back | 15.50 |"},
-		{"a row below a wide line", at(72, "Part/Hose/These are ordered from the maker/Valve") + at(200, "Price/2.10//9.00"),
+		{"two tables", at(72, "Part/Hose//Costs://Work done at the harbour/Travel to the site and back") +
+			at(140, "Stock/12") + at(300, "/////80.00/15.50"),
+			"| Part | Stock |⏎|-|-|⏎| Hose | 12 |⏎⏎Costs:⏎⏎| Work done at the harbour | 80.00 |⏎|-|-|⏎| Travel to " +
+				"the site and back | 15.50 |"},
+		{"a row below a wide line", at(72, "Part/Hose/These are ordered from the maker/Valve") +
+			at(200, "Price/2.10//9.00"),
 			"| Part | Price |⏎|-|-|⏎| Hose | 2.10 |⏎⏎These are ordered from the maker⏎⏎Valve | 9.00"},
-		{"a table of sentences", at(72, "Fault/The pump does not start/It is loud when it runs") + at(320, "Remedy/Check the fuse and the switch/Replace the bearing at once"),
-			"| Fault | Remedy |⏎|-|-|⏎| The pump does not start | Check the fuse and the switch |⏎| It is loud when it runs | Replace the bearing at once |"},
-		{"columns of prose with headings", at(72, "Cranes/"+left) + at(320, "Ropes/"+right), lines("Cranes/" + left + "//Ropes/" + right)},
-		{"short lines below prose", at(72, left+"//Ana/Bo/Cy/Di/Ed/Flo") + at(320, notes), lines(left + "/Ana/Bo/Cy/Di/Ed/Flo//" + notes)},
+		{"a table of sentences", at(72, "Fault/The pump does not start/It is loud when it runs") +
+			at(320, "Remedy/Check the fuse and the switch/Replace the bearing at once"),
+			"| Fault | Remedy |⏎|-|-|⏎| The pump does not start | Check the fuse and the switch |⏎| It is loud when " +
+				"it runs | Replace the bearing at once |"},
+		{"columns of prose with headings", at(72, "Cranes/"+left) + at(320, "Ropes/"+right),
+			lines("Cranes/" + left + "//Ropes/" + right)},
+		{"short lines below prose", at(72, left+"//Ana/Bo/Cy/Di/Ed/Flo") + at(320, notes),
+			lines(left + "/Ana/Bo/Cy/Di/Ed/Flo//" + notes)},
 		{"short lines in prose", at(72, brief) + at(320, notes), lines(brief + "//" + notes)},
-		{"numbers in words", at(72, "It took them all of twenty-/one days to sell about two-/thirds of the goods on site."),
+		{"numbers in words", at(72, "It took them all of twenty-/one days to sell about two-/thirds of the goods on "+
+			"site."),
 			"It took them all of twenty-one days to sell about two-thirds of the goods on site."},
 		{"a list", at(72, "1./2.") + at(110, "Open it/Close it"), "1. Open it⏎2. Close it"},
 	} {
@@ -127,7 +149,8 @@ func TestTheHyphensOfAWordProcessorAreTyped(t *testing.T) {
 
 func TestADamagedPDFSaysSo(t *testing.T) {
 	needPDFToText(t)
-	if got := read(t, "f.pdf", "%PDF-1.4\nx", Options{}); !strings.Contains(got, "damaged") || strings.Contains(got, "exit status") {
+	if got := read(t, "f.pdf", "%PDF-1.4\nx", Options{}); !strings.Contains(got, "damaged") || strings.Contains(got,
+		"exit status") {
 		t.Errorf("got %s", got)
 	}
 }

@@ -69,15 +69,19 @@ const (
 // joinDividedWords joins the lines of pages that end in a hyphen. The hyphen stays unless it only divides a word. head
 // is that of the output of pdftotext.
 func joinDividedWords(pages []string, head string) {
-	ends, counts := make([][]lineEnd, len(pages)), map[string]int{}
+	ends := make([][]lineEnd, len(pages))
+	// counts says how often the file has the words in question: each part, both in one piece, and both with a hyphen.
+	counts := map[string]int{}
 	for i, page := range pages {
 		// In a divided word that is struck out, the marks would stand between the hyphen and the rest.
 		page = strings.ReplaceAll(page, strikeMark+softBreak+strikeMark, softBreak)
 		pages[i] = page
 		for _, m := range lineEndHyphen.FindAllStringSubmatchIndex(page, limit.MaxElements) {
 			e := newLineEnd(page, m[0], m[2], m[1])
-			if ends[i] = append(ends[i], e); e.verdict == undecided {
-				counts[e.before+e.after], counts[e.before+"-"+e.after] = 0, 0
+			ends[i] = append(ends[i], e)
+			if e.verdict == undecided {
+				counts[e.before+e.after] = 0
+				counts[e.before+"-"+e.after] = 0
 				counts[e.before]-- // the parts themselves are no evidence
 				counts[e.after]--
 			}
@@ -86,16 +90,7 @@ func joinDividedWords(pages []string, head string) {
 	for _, page := range pages {
 		countWords(page, counts)
 	}
-	// Word processors don't hyphenate unless they are told to. Then all hyphens are typed ones.
-	const enough = 3
-	divided, connected := 0, 0
-	for _, e := range slices.Concat(ends...) {
-		if e.verdict == undecided {
-			divided += min(counts[e.before+e.after], 1)
-			connected += min(counts[e.before+"-"+e.after], 1)
-		}
-	}
-	hyphenated := divided > 0 || connected < enough && !wordProcessor.MatchString(head)
+	hyphenated := isHyphenated(slices.Concat(ends...), counts, head)
 	for i, page := range pages {
 		var out strings.Builder
 		done := 0
@@ -114,7 +109,23 @@ func joinDividedWords(pages []string, head string) {
 	}
 }
 
-// withoutSoftBreaks makes the remaining ones line breaks, or spaces in a row of a table.
+// isHyphenated reports whether the program that laid out a file may have divided words. If not, all hyphens are typed.
+func isHyphenated(ends []lineEnd, counts map[string]int, head string) bool {
+	const enough = 3 // compounds at the ends of lines, without any divided word
+	compounds := 0
+	for _, e := range ends {
+		if e.verdict != undecided {
+			continue
+		}
+		if counts[e.before+e.after] > 0 {
+			return true
+		}
+		compounds += min(counts[e.before+"-"+e.after], 1)
+	}
+	return compounds < enough && !wordProcessor.MatchString(head)
+}
+
+// withoutSoftBreaks turns the remaining soft breaks into line breaks, or into spaces in a row of a table.
 func withoutSoftBreaks(page string) string {
 	var out strings.Builder
 	for line := range strings.Lines(page) {
@@ -126,20 +137,30 @@ func withoutSoftBreaks(page string) string {
 	return out.String()
 }
 
-// newLineEnd decides what needs no evidence.
+// newLineEnd returns the hyphen at an offset of a page, with its verdict if that needs no evidence.
 func newLineEnd(page string, at, lineBreak, end int) lineEnd {
-	head, tail := page[max(at-maxWord, 0):at], page[end:min(end+maxWord, len(page))]
-	outside := strings.TrimRightFunc(head, isWordRune)
-	before, after := head[len(outside):], tail[:len(tail)-len(strings.TrimLeftFunc(tail, isWordRune))]
+	head := page[max(at-maxWord, 0):at]
+	tail := page[end:min(end+maxWord, len(page))]
+	earlier := strings.TrimRightFunc(head, isWordRune)
+	later := strings.TrimLeftFunc(tail, isWordRune)
+	before := head[len(earlier):]
+	after := tail[:len(tail)-len(later)]
 	e := lineEnd{at: at, lineBreak: lineBreak, end: end, before: strings.ToLower(before), after: strings.ToLower(after)}
+
 	last, next := lastRune(before), firstRune(after)
+	caseChanges := unicode.IsUpper(last) != unicode.IsUpper(next)
+	moreHyphens := strings.HasSuffix(earlier, "-") || strings.HasPrefix(later, "-")
+	e.likelyConnects = caseChanges || moreHyphens || utf8.RuneCountInString(before) == 1
+
 	letters := !unicode.IsNumber(last) && unicode.IsLetter(next)
-	e.likelyConnects = unicode.IsUpper(last) != unicode.IsUpper(next) || utf8.RuneCountInString(before) == 1 ||
-		strings.HasSuffix(outside, "-") || strings.HasPrefix(tail[len(after):], "-")
+	sameBlock := page[lineBreak:end] == softBreak
+	goesOnInLowerCase := letters && unicode.IsLower(next)
 	switch {
-	case before == "", after == "", page[lineBreak:end] != softBreak && !(letters && unicode.IsLower(next)):
-		e.verdict = separate // the next block may be anything, such as the number of the page
-	case page[at:lineBreak] == "\u00ad":
+	case before == "", after == "":
+		e.verdict = separate
+	case !sameBlock && !goesOnInLowerCase: // the next block may be anything, such as the number of the page
+		e.verdict = separate
+	case page[at:lineBreak] == "\u00ad": // a soft hyphen
 		e.verdict = divides
 	case !letters && !slices.Contains(conjunctions, e.after): // 3-5, COVID-19, 8-bit
 		e.verdict = connects
@@ -158,7 +179,8 @@ func countWords(page string, counts map[string]int) {
 	for compound := range strings.FieldsFuncSeq(page, func(r rune) bool { return r != '-' && !isWordRune(r) }) {
 		last := ""
 		for word := range strings.SplitSeq(compound, "-") {
-			if count(word); last != "" {
+			count(word)
+			if last != "" {
 				count(last + "-" + word)
 			}
 			last = word
@@ -166,9 +188,12 @@ func countWords(page string, counts map[string]int) {
 	}
 }
 
+// decide goes by how the file writes the word elsewhere, and without such evidence by what is usual in English.
 func (e lineEnd) decide(counts map[string]int, hyphenated bool) hyphenVerdict {
-	joined, compound := counts[e.before+e.after], counts[e.before+"-"+e.after]
+	joined := counts[e.before+e.after]
+	compound := counts[e.before+"-"+e.after]
 	const shortestWord = 3 // bytes; shorter ones are also syllables: "in-" and "to"
+	bothAreWords := counts[e.before] > 0 && counts[e.after] > 0 && min(len(e.before), len(e.after)) >= shortestWord
 	switch {
 	case e.verdict != undecided:
 		return e.verdict
@@ -184,7 +209,7 @@ func (e lineEnd) decide(counts map[string]int, hyphenated bool) hyphenVerdict {
 		return divides
 	case slices.Contains(firstOfCompounds, e.before) && len(e.after) > shortestWord,
 		slices.Contains(lastOfCompounds, e.after) && len(e.before) > shortestWord,
-		counts[e.before] > 0 && counts[e.after] > 0 && min(len(e.before), len(e.after)) >= shortestWord:
+		bothAreWords:
 		return connects
 	}
 	return divides

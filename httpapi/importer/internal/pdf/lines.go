@@ -50,7 +50,7 @@ const strikeMark = "~~"
 type layoutReader struct {
 	head  strings.Builder // with the title and the author, as HTML
 	pages []string
-	left  int // bytes
+	left  int // the bytes of text that may still follow; negative once there are too many
 	// struck has the struck-out text of each page. It may end before the last page.
 	struck []struckLines
 
@@ -59,13 +59,15 @@ type layoutReader struct {
 	// words and markedWords become text and marked of the current line.
 	words, markedWords markup.InlineText
 	endsStruck         bool // the last character so far is struck out
-	// last is the line's last word, and level its last one that is neither raised nor lowered.
-	word, last, level box
+	word               box  // of the word that is being read
+	// last is the word before it, and level the line's last word that is neither raised nor lowered.
+	last, level box
 }
 
 // maxLayoutToken bounds a word or a title in the output of pdftotext, in bytes.
 const maxLayoutToken = 1 << 20
 
+// read scans the tags itself. They are regular: pdftotext escapes each ">" in a text.
 func (l *layoutReader) read(r io.Reader) error {
 	s := bufio.NewScanner(r)
 	s.Buffer(nil, maxLayoutToken)
@@ -82,15 +84,17 @@ func (l *layoutReader) read(r io.Reader) error {
 	}
 	for s.Scan() {
 		text, tag, _ := strings.Cut(s.Text(), "<")
-		switch name, attributes, _ := strings.Cut(strings.TrimSuffix(tag, ">"), " "); name {
+		name, attributes, _ := strings.Cut(strings.TrimSuffix(tag, ">"), " ")
+		switch name {
 		case "flow":
 			l.flow++
 		case "block":
 			l.block++
 		case "line":
 			l.lines = append(l.lines, &pdfLine{box: parseBox(attributes), flow: l.flow, block: l.block})
-			l.words, l.left = markup.InlineText{}, l.left-1
+			l.words = markup.InlineText{}
 			l.markedWords = markup.InlineText{}
+			l.left-- // the line break
 		case "word":
 			l.word = parseBox(attributes)
 		case "/word":
@@ -98,7 +102,9 @@ func (l *layoutReader) read(r io.Reader) error {
 		case "/line":
 			l.endLine()
 		case "/page":
-			l.pages, l.lines, l.left = append(l.pages, pageText(l.lines)), nil, l.left-1
+			l.pages = append(l.pages, pageText(l.lines))
+			l.lines = nil
+			l.left-- // the form feed
 		}
 		if l.left < 0 {
 			return limit.ErrTooMuchText
@@ -129,37 +135,47 @@ func parseBox(attributes string) box {
 
 // addWord appends a word to the line. pdftotext also ends a word where its font changes, so only a gap is a space.
 func (l *layoutReader) addWord(text string) {
-	const (
-		space  = 0.1  // of the height of a word, at least
-		shared = 0.87 // of the width of a word, by which those of an upright line overlap
-		touch  = 0.1  // points
-	)
 	text = strings.Map(func(r rune) rune {
-		if r < ' ' {
+		if r < ' ' { // it might be taken for softBreak or the end of a page
 			return -1
 		}
 		return r
 	}, text)
 	l.left -= len(text) + 1
-	w, format := l.word, markup.RunFormat{}
+	var format markup.RunFormat
 	gap := ""
 	if l.words.Len() > 0 {
-		across, down := max(w.left-l.last.right, l.last.left-w.right), max(w.top-l.last.bottom, l.last.top-w.bottom)
-		apart := across > space*min(w.height(), l.last.height())
-		if down > across && across < -min(w.width(), l.last.width())*shared && down > -touch { // the line is upright
-			apart = down > space*min(w.width(), l.last.width())
-		} else if !apart {
-			format.Baseline = scriptBaseline(w, l.level)
-		}
+		apart, vertical := spacing(l.last, l.word)
 		if apart {
 			gap = " "
+		} else if !vertical {
+			format.Baseline = scriptBaseline(l.word, l.level)
 		}
 	}
-	if l.last = w; format.Baseline == markup.OnBaseline {
-		l.level = w
+	l.last = l.word
+	if format.Baseline == markup.OnBaseline {
+		l.level = l.word
 	}
 	l.words.Add(gap+text, format)
 	l.addMarkedWord(gap, text, format)
+}
+
+// spacing reports whether there is a space between two words of a line, and whether the line runs up or down the page.
+func spacing(before, word box) (apart, vertical bool) {
+	const (
+		minSpace   = 0.1  // of the size of the font
+		minOverlap = 0.87 // of the width of a word, for those of a vertical line
+		tolerance  = 0.1  // points by which words that touch may overlap
+	)
+	// The gaps are negative where the boxes overlap.
+	horizontalGap := max(word.left-before.right, before.left-word.right)
+	verticalGap := max(word.top-before.bottom, before.top-word.bottom)
+	width := min(word.width(), before.width())
+	stacked := horizontalGap < -width*minOverlap && verticalGap > -tolerance
+	if stacked && verticalGap > horizontalGap {
+		return verticalGap > minSpace*width, true
+	}
+	return horizontalGap > minSpace*min(word.height(), before.height()), false
 }
 
 // addMarkedWord appends a word to markedWords, after a gap that is a space or "". A part of the word may be struck out:
@@ -183,12 +199,16 @@ func (l *layoutReader) addMarkedWord(gap, text string, format markup.RunFormat) 
 	l.endsStruck = format.Struck
 }
 
+// endLine gives the current line its text, or removes it if it has none.
 func (l *layoutReader) endLine() {
-	if last := len(l.lines) - 1; last >= 0 {
-		l.lines[last].marked = strings.TrimSpace(l.markedWords.String())
-		if l.lines[last].text = strings.TrimSpace(l.words.String()); l.lines[last].text == "" {
-			l.lines = l.lines[:last]
-		}
+	if len(l.lines) == 0 {
+		return
+	}
+	line := l.lines[len(l.lines)-1]
+	line.text = strings.TrimSpace(l.words.String())
+	line.marked = strings.TrimSpace(l.markedWords.String())
+	if line.text == "" {
+		l.lines = l.lines[:len(l.lines)-1]
 	}
 }
 
@@ -204,7 +224,7 @@ func pageText(lines []*pdfLine) string {
 	var last *pdfLine
 	for _, line := range lines {
 		switch {
-		case line.table != nil && line.table.text == "":
+		case line.table != nil && line.table.text == "": // it was written at its first line
 			continue
 		case last == nil:
 		case line.table != nil, last.table != nil, line.flow != last.flow:
@@ -214,7 +234,8 @@ func pageText(lines []*pdfLine) string {
 		default:
 			out.WriteString("\n")
 		}
-		if last = line; line.table == nil {
+		last = line
+		if line.table == nil {
 			out.WriteString(line.marked)
 		} else {
 			out.WriteString(line.table.text)

@@ -21,9 +21,11 @@ func FuzzPostScript(f *testing.F) {
 func FuzzPDFLayout(f *testing.F) {
 	f.Add([]byte{10, 10, 20, 10, 80, 10, 20, 10, 10, 24, 20, 10, 80, 24, 20, 10, 10, 36, 90, 10})
 	f.Fuzz(func(t *testing.T, boxes []byte) {
-		layout, n := "<body><page>", min(len(boxes)/4, 200)
+		layout := "<body><page>"
+		n := min(len(boxes)/4, 200)
 		for i := range n {
-			x, y, width, height := int(boxes[4*i]), int(boxes[4*i+1]), int(boxes[4*i+2]), int(boxes[4*i+3]%16)
+			x, y := int(boxes[4*i]), int(boxes[4*i+1])
+			width, height := int(boxes[4*i+2]), int(boxes[4*i+3]%16)
 			at := fmt.Sprintf(`xMin="%d" yMin="%d" xMax="%d" yMax="%d"`, x, y, x+width, y+height)
 			layout += fmt.Sprintf("<line %s><word %[1]s>%sw%dw</word></line>", at, strings.Repeat("a ", width%7), i)
 		}

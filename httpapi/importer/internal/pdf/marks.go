@@ -33,7 +33,8 @@ func scriptBaseline(word, before box) markup.Baseline {
 // pieceOfWord matches what pdftotext makes of a slanted label, whose letters rise like exponents.
 var pieceOfWord = regexp.MustCompile(`^\p{Ll}{2,3}$`)
 
-// joinMarks appends exponents, indexes and the marks of notes to the lines whose ends they touch.
+// joinMarks appends exponents, indexes and the marks of notes to the lines whose ends they touch. It finds those by a
+// spatial hash of the right ends, because comparing all pairs of lines would take quadratic time.
 func joinMarks(lines []*pdfLine) []*pdfLine {
 	const grid = 4.0 // points
 	cell := func(x, y float64) [2]float64 { return [2]float64{math.Round(x), math.Round(y / grid)} }
@@ -48,8 +49,7 @@ func joinMarks(lines []*pdfLine) []*pdfLine {
 		for _, dy := range []float64{0, grid, -grid, 2 * grid, -2 * grid} {
 			for _, dx := range []float64{0, -1, 1} {
 				line := ends[cell(mark.left+dx, mark.middle()+dy)]
-				if line == nil || line.text == "" || mark.bottom < line.top+mark.height()/3 ||
-					mark.top > line.middle() || pieceOfWord.MatchString(line.text) && unicode.IsLetter(firstRune(mark.text)) {
+				if line == nil || !line.mayTake(mark) {
 					continue
 				}
 				if position := scriptBaseline(mark.box, line.box); position != markup.OnBaseline {
@@ -61,6 +61,16 @@ func joinMarks(lines []*pdfLine) []*pdfLine {
 		}
 		return false
 	})
+}
+
+// mayTake reports whether a short line at the end of this one may be its exponent or index.
+func (l *pdfLine) mayTake(mark *pdfLine) bool {
+	if l.text == "" { // it has become a mark itself
+		return false
+	}
+	inOtherRow := mark.bottom < l.top+mark.height()/3 || mark.top > l.middle()
+	slanted := pieceOfWord.MatchString(l.text) && unicode.IsLetter(firstRune(mark.text))
+	return !inOtherRow && !slanted
 }
 
 // appendMark moves the text of a mark to the end of the line, where it is raised or lowered.
@@ -90,16 +100,20 @@ var (
 
 // joinCurrencies puts the sign that an accounting format has at the left edge of a cell before its amount.
 func joinCurrencies(lines []*pdfLine) []*pdfLine {
+	isLetterOrCurrency := func(r rune) bool { return unicode.IsLetter(r) || unicode.Is(unicode.Sc, r) }
 	for _, row := range rowsOf(lines) {
-		for i, sign := range row.lines[:len(row.lines)-1] {
-			// After a number, the sign may be that number's.
-			if next := row.lines[i+1]; currencySign.MatchString(sign.text) && amount.MatchString(next.text) &&
-				i > 0 && strings.ContainsFunc(row.lines[i-1].text, func(r rune) bool {
-				return unicode.IsLetter(r) || unicode.Is(unicode.Sc, r)
-			}) {
-				next.marked = joinStrikeOuts(sign.marked + next.marked)
-				sign.text, next.text = "", sign.text+next.text
+		for i := 1; i < len(row.lines)-1; i++ {
+			sign := row.lines[i]
+			before, next := row.lines[i-1], row.lines[i+1]
+			if !currencySign.MatchString(sign.text) || !amount.MatchString(next.text) {
+				continue
 			}
+			if !strings.ContainsFunc(before.text, isLetterOrCurrency) { // the sign may belong to that number
+				continue
+			}
+			next.text = sign.text + next.text
+			next.marked = joinStrikeOuts(sign.marked + next.marked)
+			sign.text = ""
 		}
 	}
 	return slices.DeleteFunc(lines, func(line *pdfLine) bool { return line.text == "" })

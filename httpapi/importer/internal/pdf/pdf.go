@@ -31,8 +31,8 @@ const (
 func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 	program, err := exec.LookPath("pdftotext")
 	if err != nil {
-		return markup.Document{}, errors.New("PDF files need pdftotext; install it with \"apt install poppler-utils\", " +
-			"\"dnf install poppler-utils\" or \"brew install poppler\"")
+		return markup.Document{}, errors.New("PDF files need pdftotext; install it with " +
+			`"apt install poppler-utils", "dnf install poppler-utils" or "brew install poppler"`)
 	}
 	file, err := os.CreateTemp("", "snipctl-*.pdf")
 	if err != nil {
@@ -40,7 +40,8 @@ func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 	}
 	defer os.Remove(file.Name())
 	n, err := io.Copy(file, io.LimitReader(r, maxPDF+1))
-	if err = cmp.Or(err, file.Close()); err != nil {
+	err = cmp.Or(err, file.Close())
+	if err != nil {
 		return markup.Document{}, err
 	}
 	if n > maxPDF {
@@ -56,11 +57,13 @@ func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 	pages := layout.pages
 	joinDividedWords(pages, layout.head.String())
 	if slices.ContainsFunc(pages, hasRightToLeft) {
+		// Without an option for the layout, pdftotext writes plain text.
 		if err := runPDFToText(ctx, program, file.Name(), "-q", replacingRightToLeft(pages)); err != nil {
 			return markup.Document{}, err
 		}
 	}
 	replaceSymbols(ctx, file.Name(), pages)
+	// The head has the title and the author as a web page has them.
 	doc, err := html.Convert(layout.head.String(), report.Remarks{})
 	if err != nil {
 		return markup.Document{}, err
@@ -128,7 +131,8 @@ func runPoppler(ctx context.Context, cmd *exec.Cmd, read func(io.Reader) error) 
 		_ = cmd.Wait()
 		return err
 	}
-	switch err := cmd.Wait(); {
+	err = cmd.Wait()
+	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:

@@ -35,7 +35,7 @@ func replaceSymbols(ctx context.Context, file string, pages []string) {
 		if !strings.ContainsFunc(page, markup.IsSymbolCode) {
 			continue
 		}
-		if symbols == nil {
+		if symbols == nil { // few files have such codes, so pdftohtml runs only for those
 			symbols = pdfSymbols{}
 			cmd := exec.CommandContext(ctx, "pdftohtml", "-xml", "-stdout", "-i", "-hidden", "-enc", "UTF-8", file)
 			if runPoppler(ctx, cmd, symbols.read) != nil {
@@ -65,7 +65,8 @@ var (
 
 // read reads the output of "pdftohtml -xml", which has a line for each page, font and run of text.
 func (s pdfSymbols) read(r io.Reader) error {
-	fonts, page := map[string]string{}, -1
+	fonts := map[string]string{} // names by id
+	page := -1
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxLayoutToken)
 	for lines.Scan() {
@@ -90,7 +91,8 @@ func (s pdfSymbols) add(page int, font, text string) {
 		if !markup.IsSymbolCode(code) {
 			continue
 		}
-		at, shown := pageSymbol{page, code}, markup.InFonts(font, "", string(code))
+		at := pageSymbol{page, code}
+		shown := markup.InFonts(font, "", string(code))
 		if earlier, ok := s[at]; ok && earlier != shown {
 			shown = unknownSymbol
 		}

@@ -41,17 +41,19 @@ type pdfColumn struct {
 	lines []*pdfLine
 }
 
-// findTables sets the table of the lines that are in one.
+// findTables sets the table of the lines that are in one. depth counts how often the page was divided to get them.
 func findTables(lines []*pdfLine, depth int) {
 	rows := rowsOf(lines)
-	for at, done := 0, 0; at < len(rows); {
+	examined := 0 // the rows before this one may be in a table already
+	for at := 0; at < len(rows); {
 		n := withoutTextBelow(rows[at : at+alignedRows(rows[at:])])
-		if from := at; n > 1 {
-			if at > done && beginsHeader(rows[at-1], rows[at]) {
+		if n > 1 {
+			from := at
+			if at > examined && beginsHeader(rows[at-1], rows[at]) {
 				from--
 			}
 			examine(rows[from:at+n], depth)
-			done = at + n
+			examined = at + n
 		} else if n == 1 && rows[at].endsWithNumber() {
 			keepTogether(rows[at])
 		}
@@ -66,9 +68,11 @@ func (r pdfRow) endsWithNumber() bool {
 
 // keepTogether makes one line of a lone row, such as a total.
 func keepTogether(row pdfRow) {
-	table, texts := &pdfTable{}, make([]string, len(row.lines))
+	table := &pdfTable{}
+	texts := make([]string, len(row.lines))
 	for i, line := range row.lines {
-		line.table, texts[i] = table, line.marked
+		line.table = table
+		texts[i] = line.marked
 	}
 	table.text = tabular.LineOfCells(texts)
 }
@@ -78,16 +82,19 @@ func beginsHeader(above, row pdfRow) bool {
 	return len(above.lines) == 1 && above.left > row.lines[0].right && row.top-above.bottom < maxLineGap*above.height()
 }
 
+// rowsOf groups the horizontal lines that are at the same height, from the top.
 func rowsOf(lines []*pdfLine) (rows []pdfRow) {
-	const level = 0.4
+	const maxOffset = 0.4 // between the middles of two lines in a row
+	isLevel := func(first, line *pdfLine) bool {
+		return line.middle()-first.middle() <= maxOffset*min(line.height(), first.height())
+	}
 	lines = slices.DeleteFunc(slices.Clone(lines), func(l *pdfLine) bool {
-		return l.height() > 2*l.width() && utf8.RuneCountInString(l.text) > 2 // it is upright
+		return l.height() > 2*l.width() && utf8.RuneCountInString(l.text) > 2 // it runs up or down the page
 	})
 	slices.SortStableFunc(lines, func(a, b *pdfLine) int { return cmp.Compare(a.middle(), b.middle()) })
 	for _, line := range lines {
 		last := len(rows) - 1
-		if last < 0 ||
-			line.middle()-rows[last].lines[0].middle() > level*min(line.height(), rows[last].lines[0].height()) {
+		if last < 0 || !isLevel(rows[last].lines[0], line) {
 			rows = append(rows, pdfRow{line.box, []*pdfLine{line}})
 		} else {
 			rows[last] = pdfRow{rows[last].union(line.box), append(rows[last].lines, line)}
@@ -108,7 +115,8 @@ func alignedRows(rows []pdfRow) (n int) {
 	}
 	for ; n < len(rows); n++ {
 		row := rows[n]
-		if len(row.lines) > maxPDFColumns || n > 0 && row.top-rows[n-1].bottom > maxRowGap*row.lines[0].height() {
+		afterWideGap := n > 0 && row.top-rows[n-1].bottom > maxRowGap*row.lines[0].height()
+		if afterWideGap || len(row.lines) > maxPDFColumns {
 			break
 		}
 		covered := 0
@@ -148,12 +156,16 @@ func endOfTable(rows []pdfRow, next pdfRow) int {
 	if len(next.lines) == 1 || len(rows) < 2 {
 		return len(rows)
 	}
-	end, height := withoutTextBelow(rows), next.lines[0].height()
+	end := withoutTextBelow(rows)
 	if end == 1 && !rows[0].endsWithNumber() { // a header need not be aligned with its values
 		return len(rows)
 	}
-	if end == len(rows) && next.top-rows[end-1].bottom < rows[end-1].top-rows[end-2].bottom+maxLineGap*height {
-		return len(rows)
+	if end == len(rows) { // there is no caption
+		gap := next.top - rows[end-1].bottom
+		gapBefore := rows[end-1].top - rows[end-2].bottom
+		if gap < gapBefore+maxLineGap*next.lines[0].height() {
+			return len(rows)
+		}
 	}
 	for _, line := range next.lines[1:] { // the first cells of a table may be indented
 		hasColumn := func(row pdfRow) bool { return slices.ContainsFunc(row.lines, line.isAlignedWith) }
@@ -168,7 +180,7 @@ func endOfTable(rows []pdfRow, next pdfRow) int {
 // columns, and then goes to the first of them.
 func pdfColumnsOf(rows []pdfRow) (columns []pdfColumn) {
 	var rowsWith [maxPDFColumns + 1]int
-	usual := 2
+	usual := 2 // the number of cells of those rows that together have the most
 	for _, row := range rows {
 		rowsWith[len(row.lines)]++
 	}
@@ -197,7 +209,7 @@ func pdfColumnsOf(rows []pdfRow) (columns []pdfColumn) {
 		case at < 0:
 			columns = append(columns, pdfColumn{box: line.box})
 			slices.SortFunc(columns, func(a, b pdfColumn) int { return cmp.Compare(a.left, b.left) })
-		case at+1 == len(columns) || line.right <= columns[at+1].left:
+		case at+1 == len(columns) || line.right <= columns[at+1].left: // a cell that spans columns widens none
 			columns[at].box = columns[at].union(line.box)
 		}
 	}
@@ -215,8 +227,9 @@ func pdfColumnsOf(rows []pdfRow) (columns []pdfColumn) {
 func joinHeaders(columns []pdfColumn, first pdfRow) []pdfColumn {
 	const mostLines = 3
 	heads := func(header, values pdfColumn) bool {
-		return len(header.lines) <= mostLines && header.lines[0].top < first.bottom &&
-			header.lines[len(header.lines)-1].middle() < values.lines[0].top
+		beginsInFirstRow := header.lines[0].top < first.bottom
+		endsAboveValues := header.lines[len(header.lines)-1].middle() < values.lines[0].top
+		return len(header.lines) <= mostLines && beginsInFirstRow && endsAboveValues
 	}
 	for at := len(columns) - 1; at > 0; at-- { // from the right, because the first column often has no header
 		header, values := columns[at-1], columns[at]
@@ -250,30 +263,44 @@ func examine(rows []pdfRow, depth int) {
 		}
 		return
 	}
+	cells, lines := tableCellsOf(rows, columns)
+	if !mostAreAligned(columns) || !isDense(cells, len(columns)) {
+		return // a formula, or the labels of a figure
+	}
+	isList := len(columns) == 2 && columns[0].all(listMarker)
+	table := &pdfTable{pdfTableText(cells, isList)}
+	for _, line := range lines {
+		line.table = table
+	}
+}
+
+// mostAreAligned reports whether at least two columns, and half of all, have aligned lines.
+func mostAreAligned(columns []pdfColumn) bool {
 	aligned := 0
 	for _, c := range columns {
 		if c.isAligned() {
 			aligned++
 		}
 	}
-	cells, lines := tableCellsOf(rows, columns)
-	fullRows, fullCells := 0, 0
+	return aligned >= 2 && 2*aligned >= len(columns)
+}
+
+// isDense reports whether at least two rows, and half of all, have several values, and a quarter of the cells has one.
+func isDense(cells [][]string, columns int) bool {
+	fullRows := 0
+	values := 0
 	for _, row := range cells {
-		if fullCells += tabular.Filled(row); tabular.Filled(row) > 1 {
+		filled := tabular.Filled(row)
+		values += filled
+		if filled > 1 {
 			fullRows++
 		}
 	}
-	if aligned < 2 || 2*aligned < len(columns) || fullRows < 2 || 2*fullRows < len(cells) ||
-		4*fullCells < len(cells)*len(columns) {
-		return // a formula, or the labels of a figure
-	}
-	table := &pdfTable{pdfTableText(cells, columns[0].all(listMarker) && len(columns) == 2)}
-	for _, line := range lines {
-		line.table = table
-	}
+	return fullRows >= 2 && 2*fullRows >= len(cells) && 4*values >= len(cells)*columns
 }
 
 var (
+	// listMarker matches a bullet or the number of an item, and listedText a line that begins with a bullet.
 	listMarker = regexp.MustCompile(`^([^\pL\pN]|o|\(?(\d{1,3}|[a-zA-Z]|[ivx]{1,4})[.)]|\[\w+\])$`)
 	listedText = regexp.MustCompile(`^[•◦▪■●‣–\x{f000}-\x{f0ff}]`)
 )
@@ -285,9 +312,11 @@ func (c pdfColumn) all(pattern *regexp.Regexp) bool {
 // runningText returns the first column that is read on its own, or -1. A table has a column of short cells, and
 // about as many paragraphs in each of the others. Lists side by side are no table either.
 func runningText(columns []pdfColumn) int {
-	rows := 0
+	rows := 0 // of the table, judging by its short columns
 	for i, c := range columns {
-		if c.all(listedText) && len(c.lines) > 1 && (i > 0 || !c.all(listMarker)) {
+		isList := len(c.lines) > 1 && c.all(listedText)
+		// Bare bullets in the first column are the markers of one list, which pdfTableText writes.
+		if isList && (i > 0 || !c.all(listMarker)) {
 			return max(i-1, 0)
 		}
 		if c.isShort() && len(c.lines) > 1 {
@@ -297,7 +326,14 @@ func runningText(columns []pdfColumn) int {
 	return slices.IndexFunc(columns, func(c pdfColumn) bool {
 		// Descriptions in lower case look like one paragraph, but each row has one, and they have no periods.
 		described := len(c.lines) == rows && !slices.ContainsFunc(c.lines, endsSentenceInside)
-		return !c.isShort() && (rows == 0 || 2*c.paragraphs() <= min(rows, len(c.lines)) && !described)
+		switch {
+		case c.isShort():
+			return false
+		case rows == 0:
+			return true
+		}
+		fewParagraphs := 2*c.paragraphs() <= min(rows, len(c.lines))
+		return fewParagraphs && !described
 	})
 }
 
@@ -315,7 +351,8 @@ func hasRowsOfSentences(rows []pdfRow, columns []pdfColumn) bool {
 			continues[line] = c.wraps(c.lines[i], line)
 		}
 	}
-	begun, capitalised := 0, 0
+	capitalised := 0 // rows in which each column has a line that begins with a capital
+	begun := 0       // those of them in which a line can't be the continuation of the one above
 	for _, row := range rows[1:] {
 		capitals := len(row.lines) == len(columns) &&
 			!slices.ContainsFunc(row.lines, func(l *pdfLine) bool { return !unicode.IsUpper(firstRune(l.text)) })
@@ -323,14 +360,17 @@ func hasRowsOfSentences(rows []pdfRow, columns []pdfColumn) bool {
 		switch {
 		case capitals && begins:
 			begun++
-			fallthrough
+			capitalised++
 		case capitals:
 			capitalised++
-		case begins && len(row.lines) > 1:
+		case begins && len(row.lines) > 1: // a paragraph begins beside the middle of another
 			return false
 		}
 	}
-	return capitalised > 1 && capitalised == len(rows)-1 || begun > 1 && mostLines*begun >= len(rows)-1
+	body := len(rows) - 1
+	oneLineEach := capitalised > 1 && capitalised == body
+	beginOften := begun > 1 && mostLines*begun >= body
+	return oneLineEach || beginOften
 }
 
 func endsSentenceInside(line *pdfLine) bool { return strings.Contains(line.text, ". ") }
@@ -341,20 +381,27 @@ func endsSentence(line *pdfLine) bool { return strings.ContainsRune(".!?。", la
 // too, but they continue each other.
 func (c pdfColumn) isShort() bool {
 	const fewWords = 3
-	short, allWords, afterLong := 0, 0, false
+	var short, allWords int
+	afterLong := false
 	for _, line := range c.lines {
-		letters, words := utf8.RuneCountInString(line.text), strings.Count(line.text, " ")+1
+		letters := utf8.RuneCountInString(line.text)
+		words := strings.Count(line.text, " ") + 1
 		if unicode.In(firstRune(line.text), unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai) {
-			words = letters / 3
+			words = letters / 3 // these scripts have no spaces
 		}
 		long := (words > fewWords || letters > shortCell) && words > 1
 		endsParagraph := afterLong && unicode.IsLower(firstRune(line.text)) && endsSentence(line)
 		if !long && !endsParagraph {
 			short++
 		}
-		allWords, afterLong = allWords+words, long
+		allWords += words
+		afterLong = long
 	}
-	return 2*short > len(c.lines) && (allWords <= 2*len(c.lines) || 2*c.paragraphs() > len(c.lines))
+	if 2*short <= len(c.lines) {
+		return false
+	}
+	tooFewWordsForProse := allWords <= 2*len(c.lines)
+	return tooFewWordsForProse || 2*c.paragraphs() > len(c.lines)
 }
 
 // isAligned reports whether most lines of a column are aligned with the one above.
@@ -378,7 +425,9 @@ func (l *pdfLine) isAlignedWith(other *pdfLine) bool {
 // paragraphs counts the lines that don't continue the one above. A capital begins one, except in the middle of a
 // sentence in a column of which many lines begin in lower case.
 func (c pdfColumn) paragraphs() int {
-	starts, capitals, lower := 1, 0, 0
+	starts := 1   // lines that begin a paragraph for certain
+	capitals := 0 // lines that begin with a capital or a sign in the middle of a sentence
+	lower := 0
 	for i, line := range c.lines[1:] {
 		switch first := firstRune(line.text); {
 		case !c.wraps(c.lines[i], line):
@@ -401,9 +450,11 @@ func (c pdfColumn) paragraphs() int {
 func (c pdfColumn) wraps(above, line *pdfLine) bool {
 	word, _, _ := strings.Cut(line.text, " ")
 	needed := line.width()*float64(len(word)+1)/float64(len(line.text)) + line.height()
-	return line.top-above.bottom < maxLineGap*line.height() && above.width()+needed > c.width() &&
-		(strings.Contains(above.text, " ") || endsWithHyphen(above.text) || len(above.text) > shortCell) &&
-		strings.ContainsFunc(line.text, unicode.IsLetter)
+	closeBelow := line.top-above.bottom < maxLineGap*line.height()
+	aboveIsFull := above.width()+needed > c.width()
+	// In a column of single words or numbers, every line is full.
+	aboveIsText := strings.Contains(above.text, " ") || endsWithHyphen(above.text) || len(above.text) > shortCell
+	return closeBelow && aboveIsFull && aboveIsText && strings.ContainsFunc(line.text, unicode.IsLetter)
 }
 
 // tableCellsOf returns the texts of a table by row and column, and the lines that they are made of. A row of the table
@@ -446,7 +497,8 @@ func tableCellsOf(rows []pdfRow, columns []pdfColumn) (cells [][]string, lines [
 	}
 	table = table[:len(cells)]
 	for len(cells) > 0 && tabular.Filled(cells[0]) < 2 { // its caption
-		cells, table = cells[1:], table[1:]
+		cells = cells[1:]
+		table = table[1:]
 	}
 	for _, row := range table {
 		lines = append(lines, slices.Concat(row...)...)
@@ -458,13 +510,17 @@ func tableCellsOf(rows []pdfRow, columns []pdfColumn) (cells [][]string, lines [
 func continuesRow(cells [][]*pdfLine, above, row pdfRow, columns []pdfColumn, columnOf map[*pdfLine]int) bool {
 	// Cells that are centred vertically stand between the lines of their neighbours.
 	const overlap = 0.3
-	if above.bottom-row.top > overlap*row.lines[0].height() && len(row.lines)+len(above.lines) <= len(columns) {
+	interleaved := above.bottom-row.top > overlap*row.lines[0].height()
+	if interleaved && len(row.lines)+len(above.lines) <= len(columns) {
 		return true
 	}
 	// A word in lower case below a header isn't its end if the row has an amount of its own.
 	ownAmount := len(above.lines) > 1 && slices.ContainsFunc(row.lines, func(l *pdfLine) bool {
 		return len(cells[columnOf[l]]) == 0 && tabular.NumberOrDate.MatchString(strings.TrimRight(l.text, "%"))
 	})
+	// A new row of the table usually fills its first column, and most others.
+	sparse := len(row.lines) == 1 || columnOf[row.lines[0]] > 0 && len(row.lines) < len(columns)
+	hasEmptyCells := min(len(row.lines), len(above.lines)) < len(columns)
 	wrapped := false
 	for _, line := range row.lines {
 		at := columnOf[line]
@@ -475,10 +531,10 @@ func continuesRow(cells [][]*pdfLine, above, row pdfRow, columns []pdfColumn, co
 		last := cell[len(cell)-1]
 		inSentence := unicode.IsLower(firstRune(line.text)) && unicode.IsUpper(firstRune(cell[0].text)) &&
 			line.top-last.bottom < maxLineGap*line.height()
-		sparse := len(row.lines) == 1 || columnOf[row.lines[0]] > 0 && len(row.lines) < len(columns)
-		fewer := min(len(row.lines), len(above.lines)) < len(columns)
-		if !(columns[at].wraps(last, line) && (inSentence || sparse && !endsSentence(last)) ||
-			inSentence && fewer && !ownAmount) {
+		unfinished := inSentence || sparse && !endsSentence(last)
+		wrappedAtEdge := unfinished && columns[at].wraps(last, line)
+		brokenEarly := inSentence && hasEmptyCells && !ownAmount
+		if !wrappedAtEdge && !brokenEarly {
 			return false
 		}
 		wrapped = true
@@ -497,7 +553,8 @@ func pdfTableText(cells [][]string, isList bool) string {
 		for at := range row {
 			row[at] = strings.ReplaceAll(row[at], "|", `\|`)
 		}
-		if lines = append(lines, "| "+strings.Join(row, " | ")+" |"); i == 0 {
+		lines = append(lines, "| "+strings.Join(row, " | ")+" |")
+		if i == 0 {
 			lines = append(lines, strings.Repeat("|-", len(row))+"|")
 		}
 	}
