@@ -17,38 +17,58 @@ func (o *Options) findHeader(l *layout, found [][]string) {
 	if len(found) == 0 {
 		return
 	}
-	s := shapeOf(found)
-	top := found[:min(len(found), maxPreambleRows)]
-	l.above = -1
-	for at, row := range top {
-		if l.above >= 0 && 2*tabular.Filled(found[l.above]) > tabular.Filled(row) && usualNames(row) <= usualNames(found[l.above]) {
-			continue // only a much wider or more typical row takes the place of an earlier header
-		}
-		if o.hasTextColumn(row) && o.isHeader(s, found, at) {
-			l.above = at
-		}
-	}
+	shape := shapeOf(found)
+	l.above = o.headerWithText(shape, found)
 	if l.above < 0 {
-		l.above = max(slices.IndexFunc(top, func(row []string) bool { return tabular.Filled(row) > 0 }), 0)
-		// A first row with the name of a text stays the header: the rows below may be wider only by a wrong separator.
-		if !o.hasTextColumn(found[l.above]) {
-			l.above = max(slices.IndexFunc(top, func(row []string) bool { return !s.isNarrow(row) }), l.above)
-		}
-		// A row with a name such as "title" is a better guess than a note above it.
-		if at := slices.IndexFunc(top, func(row []string) bool { return usualNames(row) > 0 }); at > l.above &&
-			s.isPreamble(found[:at], found[at]) {
-			l.above = at
-		}
-		l.unclear = o.hasTextColumn(found[l.above])
+		l.above = o.guessHeader(shape, found)
+		l.unclear = o.hasTextColumn(found[l.above]) // it has the name of a text, but isHeader has rejected it
 	}
-	l.unclear = l.unclear || l.above > 0 && l.above == len(found)-1 // a last row is hardly a header
-	l.unclear = l.unclear || usualNames(found[l.above]) > 0 && !o.isCertainHeader(found[l.above], found[l.above+1:])
-	l.top, l.names, l.sample = found[:l.above+1], columnNamesOf(found[l.above]), found[l.above+1:]
-	l.likeData = o.namesColumns() && headerVotes(found[l.above], l.sample) < 0
+	header := found[l.above]
+	l.top = found[:l.above+1]
+	l.sample = found[l.above+1:]
+	l.names = columnNamesOf(header)
+
+	isLastRow := l.above > 0 && len(l.sample) == 0 // that is hardly a header
+	lacksEvidence := usualNames(header) > 0 && !o.isCertainHeader(header, l.sample)
+	l.unclear = l.unclear || isLastRow || lacksEvidence
+	l.likeData = o.namesColumns() && headerVotes(header, l.sample) < 0
 	l.columns = make([]column, len(l.names))
 	for i, name := range l.names {
-		l.columns[i] = column{name, markup.OneLine(found[l.above][i])}
+		l.columns[i] = column{name, markup.OneLine(header[i])}
 	}
+}
+
+// headerWithText returns the index of the header that names a text column, or -1.
+func (o *Options) headerWithText(shape tableShape, found [][]string) int {
+	header := -1
+	for at, row := range found[:min(len(found), maxPreambleRows)] {
+		if header >= 0 { // only a much wider or more typical row takes the place of an earlier header
+			muchWider := tabular.Filled(row) >= 2*tabular.Filled(found[header])
+			if !muchWider && usualNames(row) <= usualNames(found[header]) {
+				continue
+			}
+		}
+		if o.hasTextColumn(row) && o.isHeader(shape, found, at) {
+			header = at
+		}
+	}
+	return header
+}
+
+// guessHeader returns the index of the likeliest header of a table in which headerWithText finds none.
+func (o *Options) guessHeader(shape tableShape, found [][]string) int {
+	top := found[:min(len(found), maxPreambleRows)]
+	header := max(slices.IndexFunc(top, func(row []string) bool { return tabular.Filled(row) > 0 }), 0)
+	// A first row with the name of a text stays the header: the rows below may be wider only by a wrong separator.
+	if !o.hasTextColumn(found[header]) {
+		header = max(slices.IndexFunc(top, func(row []string) bool { return !shape.isNarrow(row) }), header)
+	}
+	// A row with a name such as "title" is a better guess than a note above it.
+	named := slices.IndexFunc(top, func(row []string) bool { return usualNames(row) > 0 })
+	if named > header && shape.isPreamble(found[:named], found[named]) {
+		return named
+	}
+	return header
 }
 
 // withoutHeader makes all rows data if the user names the text by the place of its column, as in "column_3".
@@ -60,12 +80,19 @@ func (o *Options) withoutHeader(l *layout, found [][]string) {
 	for _, row := range found {
 		width = max(width, min(len(row), limit.MaxTableColumns+1))
 	}
-	if names := columnNamesOf(make([]string, width)); o.hasTextColumn(names) {
-		l.above, l.top, l.names, l.sample, l.unclear, l.likeData = -1, nil, names, found, false, false
-		l.columns = make([]column, width)
-		for i, name := range names {
-			l.columns[i].name = name
-		}
+	names := columnNamesOf(make([]string, width))
+	if !o.hasTextColumn(names) {
+		return
+	}
+	l.above = -1
+	l.top = nil
+	l.sample = found
+	l.unclear = false
+	l.likeData = false
+	l.names = names
+	l.columns = make([]column, width)
+	for i, name := range names {
+		l.columns[i].name = name
 	}
 }
 
@@ -76,7 +103,8 @@ func shapeOf(rows [][]string) tableShape {
 	var counts, widths []int
 	for _, row := range rows {
 		if n := tabular.Filled(row); n > 0 {
-			counts, widths = append(counts, n), append(widths, usedWidth(row))
+			counts = append(counts, n)
+			widths = append(widths, usedWidth(row))
 		}
 	}
 	if len(counts) == 0 {
@@ -104,9 +132,11 @@ func usedWidth(row []string) int {
 	return n
 }
 
-// isNarrow reports whether a row has too few values to be the header.
+// isNarrow reports whether a row has too few values to be the header: less than half as many as is typical. With
+// exactly half, it must reach the last column, as the header ",text" of pandas does.
 func (s tableShape) isNarrow(row []string) bool {
-	return 2*tabular.Filled(row) < s.filled || 2*tabular.Filled(row) == s.filled && usedWidth(row) < s.width
+	twice := 2 * tabular.Filled(row)
+	return twice < s.filled || twice == s.filled && usedWidth(row) < s.width
 }
 
 // isPreamble reports whether rows are titles and notes above a header, and not rows of the same table.
@@ -115,7 +145,9 @@ func (s tableShape) isPreamble(rows [][]string, header []string) bool {
 	return !slices.ContainsFunc(rows, func(row []string) bool {
 		n := tabular.Filled(row)
 		isNote := n == 2 && slices.ContainsFunc(row, tabular.NumberOrDate.MatchString) // such as "Exported, 2024-03-01"
-		return 2*n > width && (n >= width || usedWidth(row) >= s.width && n >= s.filled-1) && !isNote
+		likeTypicalRow := usedWidth(row) >= s.width && n >= s.filled-1
+		fillsTable := n >= width || likeTypicalRow
+		return 2*n > width && fillsTable && !isNote
 	})
 }
 
@@ -135,7 +167,7 @@ func (o *Options) isHeader(s tableShape, rows [][]string, at int) bool {
 	switch {
 	case s.isNarrow(row):
 		return false
-	case len(o.Text) > 0:
+	case len(o.Text) > 0: // the user has named the column
 		return true
 	}
 	// By their shape alone, pairs such as "Site, Harbour" may be rows of a narrow table.
@@ -184,7 +216,8 @@ const maxTitleRows = 2
 func (in *input) aboveHeader(l *layout) string {
 	above := slices.Concat(l.comments, l.top[:max(l.above, 0)])
 	count := len(l.comments) + l.preamble()
-	if !l.unclear && !l.likeData && widest(above) <= 1 && count <= maxTitleRows {
+	onlyTitle := widest(above) <= 1 && count <= maxTitleRows
+	if onlyTitle && !l.unclear && !l.likeData {
 		in.LeaveOut(rowsAboveHeader, count)
 		return ""
 	}

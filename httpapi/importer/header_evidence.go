@@ -40,7 +40,9 @@ func headerVotes(row []string, below [][]string) (votes int) {
 		if cell != "" {
 			votes += headerVote(cell, values)
 		}
-		if year, _ := strconv.Atoi(cell); i > 0 && isYear.MatchString(cell) && row[i-1] == strconv.Itoa(year-1) {
+		year, _ := strconv.Atoi(cell)
+		followsYearBefore := i > 0 && isYear.MatchString(cell) && row[i-1] == strconv.Itoa(year-1)
+		if followsYearBefore {
 			votes++ // a column for each year
 		}
 	}
@@ -49,9 +51,10 @@ func headerVotes(row []string, below [][]string) (votes int) {
 
 var (
 	// columnWords are often the name of a column, and unlike "Message", "Phone" or "Question" hardly ever a value.
-	columnWords = strings.Fields(`id uuid name title description date time timestamp year status state type kind category
-		topic tag tags label value author speaker sender from to town city country location url source language priority
-		rating score price cost amount quantity qty datum titel beschreibung fecha título descripción titre`)
+	columnWords = strings.Fields(`id uuid name title description date time timestamp year status state type kind
+		category topic tag tags label value author speaker sender from to town city country location url source
+		language priority rating score price cost amount quantity qty datum titel beschreibung fecha título
+		descripción titre`)
 	// lowerColumnWords are such words only in lower case, as programs write them.
 	lowerColumnWords = []string{"text", "content", "page_content", "body"}
 
@@ -86,6 +89,9 @@ func headerVote(cell string, values []string) int {
 	}
 	isSentence := func(text string) bool { return isProse(text, proseWords) }
 	isLowerPhrase := func(text string) bool { return unicode.IsLower(firstRune(text)) && isProse(text, 2) }
+	isCapitalisedSentence := func(text string) bool { return unicode.IsUpper(firstRune(text)) && isSentence(text) }
+	isUsualName := usualNames([]string{cell}) > 0
+	isIdentifier := unicode.IsLower(firstRune(cell)) && !strings.Contains(cell, " ")
 	switch shape := valueShape(cell); {
 	case slices.Contains(values, cell):
 		return -1
@@ -93,14 +99,17 @@ func headerVote(cell string, values []string) int {
 		return -2 // it outweighs a column of sentences, where "Notes" may be a very short one
 	case shape >= 0, missingValue.MatchString(cell):
 		return 0
-	case slices.Contains(columnWords, normalizeName(cell)), slices.Contains(lowerColumnWords, cell),
-		most(func(v string) bool { return valueShape(v) >= 0 }),
-		usualNames([]string{cell}) > 0 && (most(isSentence) || unicode.IsUpper(firstRune(cell)) && most(isLowerPhrase)):
+	case slices.Contains(columnWords, normalizeName(cell)), slices.Contains(lowerColumnWords, cell):
 		return 1
-	case unicode.IsLower(firstRune(cell)) && !strings.Contains(cell, " ") &&
-		most(func(v string) bool { return unicode.IsUpper(firstRune(v)) && isSentence(v) }):
+	case most(func(v string) bool { return valueShape(v) >= 0 }): // words above numbers, dates or codes
 		return 1
-	case isSentence(cell) && most(isSentence) && !strings.ContainsAny(cell, "?:("):
+	case isUsualName && most(isSentence): // "Notes" above sentences
+		return 1
+	case isUsualName && unicode.IsUpper(firstRune(cell)) && most(isLowerPhrase): // "Notes" above "pays late"
+		return 1
+	case isIdentifier && most(isCapitalisedSentence): // "problem" above "It makes a noise"
+		return 1
+	case isSentence(cell) && most(isSentence) && !strings.ContainsAny(cell, "?:("): // a form's question may be a name
 		return -1
 	}
 	return 0

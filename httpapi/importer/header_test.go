@@ -25,21 +25,29 @@ func TestHeaderIsFoundByShape(t *testing.T) {
 	for _, c := range []struct{ name, table, csv, sheet string }{
 		{"a value with the name of a text", "Request,Channel\ngate,Phone\nroof,Message\ndoor,Post\n", asks,
 			"| Request | Channel |⏎|-|-|⏎| gate | Phone |⏎| roof | Message |⏎| door | Post |"},
-		{"the same in the only column", "Word\nhello\nMessage\nbye\n", asks, "| Word |⏎|-|⏎| hello |⏎| Message |⏎| bye |"},
+		{"the same in the only column", "Word\nhello\nMessage\nbye\n", asks,
+			"| Word |⏎|-|⏎| hello |⏎| Message |⏎| bye |"},
 		{"notes below the data", "Item,Qty\nWinch,3\nNotes\nall new\n", asks, "| Winch | 3 |⏎| Notes |⏎| all new |"},
 		{"the same with a title column", "Name,Qty\nWinch,3\nNotes,none\n", `f.csv:1|Winch|Winch|`, "| Winch | 3 |"},
-		{"a wider row that says Message", "Notes,Via\ngate,Phone\nroof,Message,soon\n", "f.csv:1||gate⏎⏎Via: Phone|", "| gate | Phone |"},
+		{"a wider row that says Message", "Notes,Via\ngate,Phone\nroof,Message,soon\n", "f.csv:1||gate⏎⏎Via: Phone|",
+			"| gate | Phone |"},
 		{"two values with usual names", "Notes,Via,Kind\ngate,Phone,Fault\nroof,Message,Comment\ndoor,Mail,Fault\n",
 			"f.csv:1||gate", "f.xlsx:1||gate"},
-		{"a title that says Notes", "Notes\nItem,Qty,Place\nWinch,3,Oslo\nRope,4,Bergen\n", "error: the row has 3 values", "Notes⏎⏎| Item | Qty | Place |"},
+		{"a title that says Notes", "Notes\nItem,Qty,Place\nWinch,3,Oslo\nRope,4,Bergen\n",
+			"error: the row has 3 values", "Notes⏎⏎| Item | Qty | Place |"},
 		{"a title", "Repairs\nid,text\na,x\n", "a||x|" + title, "a||x|" + title},
 		{"details above the header", "Site,Harbour\nid,text\n,x\n", "Site | Harbour⏎id | text|" +
-			`{"format":"table","path":"f.csv"}` + "\nf.csv:1||x|", "f.xlsx:1||x|\nf.xlsx|f.xlsx|# S1⏎⏎Site | Harbour⏎id | text|"},
-		{"no header", "1,Message,Ana\n2,Phone,Bo\n", "f.csv|f.csv|1 | Message | Ana|", "| 1 | Message | Ana |⏎|-|-|-|⏎| 2 |"},
+			`{"format":"table","path":"f.csv"}` + "\nf.csv:1||x|",
+			"f.xlsx:1||x|\nf.xlsx|f.xlsx|# S1⏎⏎Site | Harbour⏎id | text|"},
+		{"no header", "1,Message,Ana\n2,Phone,Bo\n", "f.csv|f.csv|1 | Message | Ana|",
+			"| 1 | Message | Ana |⏎|-|-|-|⏎| 2 |"},
 		{"years as names", "Notes,2023,2024\nlate,1,2\n", `f.csv:1||late|{"2023":1,`, `f.xlsx:1||late|{"2023":"1",`},
-		{"a sentence with the name of a text", "Request,Via\nSend a message now,Phone\nThe lamp is out,Mail\n", "f.csv:1||Send a message now", "| Request | Via |"},
-		{"the same in the only column", "Text\nSend a message now\nThe lamp is out\n", "f.csv:1||Send a message now|", "f.xlsx:1||Send"},
-		{"spaces in the values", "Name,Phone\nAna,+44 113 496 0000\nBo,+44 113 496 0001\n", "f.csv:1|Ana|", "| Name | Phone |"},
+		{"a sentence with the name of a text", "Request,Via\nSend a message now,Phone\nThe lamp is out,Mail\n",
+			"f.csv:1||Send a message now", "| Request | Via |"},
+		{"the same in the only column", "Text\nSend a message now\nThe lamp is out\n", "f.csv:1||Send a message now|",
+			"f.xlsx:1||Send"},
+		{"spaces in the values", "Name,Phone\nAna,+44 113 496 0000\nBo,+44 113 496 0001\n", "f.csv:1|Ana|",
+			"| Name | Phone |"},
 		{"commas in the values", "Name;Via\nAna;call, message, post\nBo;call\n", "f.csv:1|Ana|", "Ana"},
 		{"the index of pandas", ",text\n0,x\n1,y\n", `f.csv:1||x|{"column_1":0}`, `f.xlsx:1||x|`},
 	} {
@@ -52,7 +60,7 @@ func TestHeaderIsFoundByShape(t *testing.T) {
 	}
 }
 
-// Wherever cells say "Message" or "Notes", each row with several values is in a text, or the import says that it failed.
+// Wherever cells say "Message" or "Notes", each row with several values is in a text, or the import fails.
 func TestNoRowIsDropped(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
@@ -67,7 +75,8 @@ func TestNoRowIsDropped(t *testing.T) {
 				words = append(words, cells[0])
 			}
 		}
-		for name, content := range map[string]string{"f.csv": table, "f.xlsx": zipOf(t, excelParts(sheetOf(table))...)} {
+		for name, content := range map[string]string{"f.csv": table,
+			"f.xlsx": zipOf(t, excelParts(sheetOf(table))...)} {
 			result, err := ReadFile(name, []byte(content), Options{})
 			if name == "f.csv" && (err != nil || result.Failures != nil) {
 				continue
@@ -89,7 +98,8 @@ func TestNoRowIsDropped(t *testing.T) {
 }
 
 func TestARowIsFoundByItsOtherCells(t *testing.T) {
-	const table = "Supplier,Home Town,Notes,Since,Hash\nBrightwell,Leeds,pays late,2019,0123456789abcdef0123456789abcdef\n" +
+	const table = "Supplier,Home Town,Notes,Since,Hash\nBrightwell,Leeds,pays " +
+		"late,2019,0123456789abcdef0123456789abcdef\n" +
 		"Tamsin,Hull,,2020\nNorcliff,York,closed\n"
 	type row struct {
 		Text     string    `parquet:"text"`
@@ -104,7 +114,8 @@ func TestARowIsFoundByItsOtherCells(t *testing.T) {
 	}{
 		{"f.csv", table, Options{}, []string{"||pays late⏎⏎Supplier: Brightwell⏎Home Town: Leeds|",
 			"||Supplier: Tamsin⏎Home Town: Hull⏎Since: 2020|", `"supplier":"Brightwell"`}},
-		{"f.xlsx", zipOf(t, excelParts(sheetOf(table))...), Options{}, []string{"||pays late⏎⏎Supplier: Brightwell⏎Home Town: Leeds|"}},
+		{"f.xlsx", zipOf(t, excelParts(sheetOf(table))...), Options{},
+			[]string{"||pays late⏎⏎Supplier: Brightwell⏎Home Town: Leeds|"}},
 		{"f.csv", table, Options{Text: []string{"notes"}}, []string{"||pays late|"}},
 		{"f.csv", "name,town\nBrightwell,Leeds\n", Options{}, []string{"|Brightwell|Brightwell⏎⏎town: Leeds|"}},
 		{"f.parquet", rows, Options{}, []string{"||x⏎⏎supplier: Brightwell|", "||y[1 2]|"}},
@@ -164,7 +175,8 @@ func TestAFirstRowOfDataIsKept(t *testing.T) {
 	} {
 		for name, content := range tableFiles(t, table) {
 			text, _ := allText(t, name, content)
-			for cell := range strings.FieldsFuncSeq(strings.ReplaceAll(table, " / ", ","), func(r rune) bool { return r == ',' }) {
+			for cell := range strings.FieldsFuncSeq(strings.ReplaceAll(table, " / ", ","),
+				func(r rune) bool { return r == ',' }) {
 				if isProse(cell, 1) && !strings.Contains(text, cell) {
 					t.Errorf("%s, %s: %q is missing", table, name, cell)
 				}
@@ -186,7 +198,8 @@ func TestAHeaderIsNoDocument(t *testing.T) {
 		"Question,Answer / Open?,Yes / Free?,No",
 		"text,sentiment / good,pos / bad,neg",
 		"Name,Type,Description / Name,string,The name of the user / Age,number,The age in years",
-		"Timestamp,Tell us about your visit,Comment / 2024-01-03,It was all very nice,Thanks for the tea / 2024-01-04,Too loud for us,See you next year",
+		"Timestamp,Tell us about your visit,Comment / 2024-01-03,It was all very nice,Thanks for the tea / " +
+			"2024-01-04,Too loud for us,See you next year",
 	} {
 		for name, content := range tableFiles(t, table) {
 			if text, documents := allText(t, name, content); documents != 2 {
@@ -199,7 +212,8 @@ func TestAHeaderIsNoDocument(t *testing.T) {
 func TestWhatIsHiddenAboveTheHeaderIsMarked(t *testing.T) {
 	for _, header := range []string{"Text", "Place"} { // a document for each row, and a table
 		sheet := `<cols><col min="2" max="2" hidden="1"/></cols>` + sheetData(hiddenRow("Margin", "", "40"),
-			sheetRow("Site", "Harbour"), sheetRow("ID", "Kind", header, "Town", "Day"), sheetRow("a", "b", "c", "d", "e"))
+			sheetRow("Site", "Harbour"), sheetRow("ID", "Kind", header, "Town", "Day"),
+			sheetRow("a", "b", "c", "d", "e"))
 		got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{})
 		if !strings.Contains(got, "Margin | 40 (hidden)⏎") || !strings.Contains(got, "Site | Harbour (hidden)⏎") {
 			t.Errorf("got %s", got)
@@ -212,13 +226,15 @@ func TestTablesWithoutAUsualName(t *testing.T) {
 	sheet := zipOf(t, excelParts(sheetOf(headless))...)
 	for _, c := range []struct{ file, content, text, want string }{
 		{"f.csv", headless, "", "If that row is data, say --text column_3"},
-		{"f.csv", headless, "column_3", `f.csv:1||The parcel never came|{"column_1":"Ana","column_2":"Leeds"}` + "\nf.csv:2||"},
+		{"f.csv", headless, "column_3", `f.csv:1||The parcel never came|{"column_1":"Ana","column_2":"Leeds"}` +
+			"\nf.csv:2||"},
 		{"f.csv", headless, "the_parcel_never_came", "f.csv|f.csv|Ana | Leeds | The parcel never came|"},
 		{"f.xlsx", sheet, "the_parcel_never_came", "f.xlsx:1||The invoice was wrong|"},
 		{"f.xlsx", sheet, "the_parcel_never_came", "Ana | Leeds | The parcel never came|"},
 		{"f.csv", "who,town,\nAna,York,late\n", "column_3", `f.csv:1||late|{"town":"York","who":"Ana"}`},
 		{"f.csv", "product,problem\nBoiler,It makes a noise\n", "", "f.csv:1||It makes a noise⏎⏎product: Boiler|"},
-		{"f.csv", "Type,Detail\nCall,Asked for a refund\nMessage,Wants a new boiler\n", "", "f.csv:2||Wants a new boiler"},
+		{"f.csv", "Type,Detail\nCall,Asked for a refund\nMessage,Wants a new boiler\n", "",
+			"f.csv:2||Wants a new boiler"},
 		{"f.csv", "Ana,Thanks\nBo,The invoice was wrong\n", "", "f.csv|f.csv|Ana | Thanks|"},
 		{"f.csv", "id,text\n1,x\n", "nope", `there is no field "nope" for --text; the fields are id, text`},
 		{"f.csv", headless, "column_4", `there is no field "column_4"`},

@@ -82,6 +82,7 @@ func (s *worksheet) write(text string) {
 // maxSheetComments bounds the rows of comments that are kept in memory while the header of a sheet is looked for.
 const maxSheetComments = 4 * sampleSheetRows
 
+// readRows holds back the first rows until they show how the sheet is stored, and streams the others.
 func (s *worksheet) readRows() {
 	var sample []office.Row
 	var rows sheetRows
@@ -103,7 +104,8 @@ func (s *worksheet) readRows() {
 			if atTop && isLikeComment(row.Texts(func(c office.Cell) string { return c.Plain })) {
 				comments++
 			}
-			if sample = append(sample, row); len(sample) == comments+sampleSheetRows {
+			sample = append(sample, row)
+			if len(sample) == comments+sampleSheetRows {
 				begin()
 			}
 		}
@@ -129,7 +131,8 @@ func (s *worksheet) chooseRows(sample []office.Row) sheetRows {
 	t := &textRows{worksheet: s, margin: limit.MaxTableColumns}
 	for i, row := range sample {
 		found[i] = row.Texts(func(c office.Cell) string { return c.Plain })
-		t.margin, t.width = min(t.margin, row.Start()), max(t.width, len(row.Cells))
+		t.margin = min(t.margin, row.Start())
+		t.width = max(t.width, len(row.Cells))
 	}
 	marked := markedRows(found)
 	comments := s.in.countComments(marked, found[len(marked):])
@@ -186,9 +189,9 @@ func (w *workbook) dateFormats(l *layout) []columnFormat {
 type recordRows struct {
 	*worksheet
 	columns []column
-	header  int // the number of its last row
-	skip    int // the rows down to its first
-	lower   int // its other rows
+	header  int // the number of the header's last row
+	skip    int // the rows that are still to come down to the header's first row
+	lower   int // the header's other rows that are still to come
 	formats []columnFormat
 }
 
@@ -213,7 +216,11 @@ func (s *worksheet) markedCells(row office.Row) []string {
 	texts := row.Texts(office.Cell.Display)
 	last := usedWidth(texts) - 1
 	for i, text := range texts {
-		texts[i] = tabular.MarkHidden(text, text != "" && (row.Hidden && i == last || !row.Hidden && s.IsHidden(i)))
+		hidden := s.IsHidden(i)
+		if row.Hidden {
+			hidden = i == last
+		}
+		texts[i] = tabular.MarkHidden(text, hidden && text != "")
 	}
 	return texts
 }
@@ -226,10 +233,12 @@ func (r *recordRows) extend(width int) {
 }
 
 func (r *recordRows) add(row office.Row) {
-	if r.skip--; r.skip >= 0 || r.stopped {
+	r.skip--
+	if r.skip >= 0 || r.stopped {
 		return
 	}
-	if r.lower--; r.lower >= 0 {
+	r.lower--
+	if r.lower >= 0 { // it takes a number like a row of data, so that the ids don't depend on the header's height
 		r.stopped = !r.yield(record{leftOutAs: lowerHeaderRows})
 		return
 	}
@@ -237,22 +246,27 @@ func (r *recordRows) add(row office.Row) {
 	rec := record{fields: fields{}, nested: r.HasSeveralSheets, row: true, columns: r.columns[:len(row.Cells)]}
 	var hiddenColumns []string
 	for i, c := range row.Cells {
-		if c.Text == "" || c.MergedFrom > 0 && c.MergedFrom <= r.header {
+		mergedFromHeader := c.MergedFrom > 0 && c.MergedFrom <= r.header
+		if c.Text == "" || mergedFromHeader {
 			continue
 		}
 		name := r.columns[i].name
-		switch normal := normalizeName(name); {
-		case !slices.Contains(idNames, normal) && (r.in.ID == "" || normal != normalizeName(r.in.ID)):
+		normal := normalizeName(name)
+		isIDColumn := slices.Contains(idNames, normal) || r.in.ID != "" && normal == normalizeName(r.in.ID)
+		switch {
+		case !isIDColumn:
 		case c.MergedFrom > 0: // the id is that of the first row, so this one is numbered
 			rec.hasID = true
-		default:
+		default: // an id has no notation, such as ~~ or ^
 			c.Text = cmp.Or(c.Plain, c.Text)
 		}
-		if i < len(r.formats) && c.JSON == nil && !r.formats[i].raw && r.formats[i].dates != AsText {
+		mayHaveDates := i < len(r.formats) && !r.formats[i].raw && r.formats[i].dates != AsText
+		if mayHaveDates && c.JSON == nil {
 			date, _ := r.formats[i].date(c.Text) // anything else stays text
 			c.Text = cmp.Or(date, c.Text)
 		}
-		if rec.fields.keep(name, value{text: c.Text, json: c.JSON, shown: c.Shown}); r.IsHidden(i) {
+		rec.fields.keep(name, value{text: c.Text, json: c.JSON, shown: c.Shown})
+		if r.IsHidden(i) {
 			hiddenColumns = append(hiddenColumns, name)
 		}
 		r.in.unpacked.Used += int64(len(name) + len(r.columns[i].label)) // each row repeats them
@@ -263,7 +277,8 @@ func (r *recordRows) add(row office.Row) {
 	if r.HasSeveralSheets {
 		rec.fields.keep("sheet", textValue(r.Name))
 	}
-	if rec.hidden = row.Hidden || r.Hidden; rec.hidden {
+	rec.hidden = row.Hidden || r.Hidden
+	if rec.hidden {
 		rec.fields.keep("hidden", jsonValue([]byte("true")))
 	}
 	if hiddenColumns != nil {
@@ -286,20 +301,23 @@ type textRows struct {
 }
 
 func (t *textRows) add(row office.Row) {
-	if t.above--; t.above >= 0 {
+	t.above--
+	if t.above >= 0 {
 		t.write(markup.Literal(tabular.LineOfCells(t.markedCells(row))))
 		return
 	}
 	switch {
-	case t.table == nil:
-		row.At(t.width - 1)
+	case t.table == nil: // this row is the header
+		row.At(t.width - 1) // extends it
 		for i := t.margin; i < len(row.Cells); i++ {
 			row.Cells[i].Shown = tabular.MarkHidden(row.Cells[i].Display(), t.IsHidden(i))
 		}
-		t.table, t.header = &tabular.Writer{}, row
+		t.table = &tabular.Writer{}
+		t.header = row
 	case t.text.Len()+t.table.Size() > limit.MaxTextFile/2 || row.Start() < t.margin:
 		// The table begins again: in the next document, or further to the left.
-		if t.end(); row.Start() < t.margin {
+		t.end()
+		if row.Start() < t.margin {
 			t.margin = 0
 		} else {
 			t.flush()
@@ -334,8 +352,10 @@ func (w *workbook) flush() {
 		return
 	}
 	rec := w.in.convertedRecord("excel", w.file.Document(w.text.String()))
-	if w.parts++; w.parts > 1 {
-		rec.id, rec.isFile = "", false // it is numbered
+	w.parts++
+	if w.parts > 1 { // it is numbered
+		rec.id = ""
+		rec.isFile = false
 	}
 	w.text.Reset()
 	w.stopped = !w.yield(rec)

@@ -20,20 +20,24 @@ const (
 
 // joinHeader adds the lower rows of a header to the names and labels of the columns. rows begins with its first row.
 func (r *recordRows) joinHeader(rows []office.Row) {
-	labels, names := rows[0].Texts(office.Cell.Display), rows[0].Texts(func(c office.Cell) string { return c.Plain })
+	labels := rows[0].Texts(office.Cell.Display)
+	names := rows[0].Texts(func(c office.Cell) string { return c.Plain })
 	for at := 1; at < min(len(rows), maxHeaderRows) && r.continuesHeader(rows[at-1:]); at++ {
 		above, row := rows[at-1], rows[at]
-		r.header, r.lower = row.Number, at
+		r.header = row.Number
+		r.lower = at
 		r.extend(len(row.Cells))
 		more := make([]string, len(r.columns)-len(labels))
-		labels, names = append(labels, more...), append(names, more...)
+		labels = append(labels, more...)
+		names = append(names, more...)
 		var label, name string // of the nearest cell above
 		for i, c := range row.Cells {
 			if i < len(above.Cells) && above.Cells[i].Text != "" {
 				label, name = labels[i], names[i]
 			}
 			if c.Plain != "" && len(label) <= tabular.MaxMergedCell {
-				labels[i], names[i] = markup.OneLine(label+" "+c.Display()), name+" "+c.Plain
+				labels[i] = markup.OneLine(label + " " + c.Display())
+				names[i] = name + " " + c.Plain
 				r.columns[i].label = tabular.MarkHidden(labels[i], r.IsHidden(i))
 			}
 		}
@@ -50,8 +54,10 @@ func (r *recordRows) joinHeader(rows []office.Row) {
 func (r *recordRows) continuesHeader(rows []office.Row) bool {
 	above, row := rows[0], rows[1]
 	isOwn := func(row office.Row, i int) bool { return i < len(row.Cells) && row.Cells[i].Plain != "" }
-	mergedDown, divides, leavesGap := false, true, false
-	spanEnd := -1 // the last column of the latest cell above that is merged across
+	mergedDown := false // a cell of the header reaches into the row
+	divides := true     // all its values are short labels below cells that are merged across
+	leavesGap := false  // it has no id, title or text where the next row has one
+	spanEnd := -1       // the last column of the latest cell above that is merged across
 	for i := range max(len(above.Cells), len(row.Cells)) {
 		if last, ok := r.MergedAcross(above.Number, i); ok {
 			spanEnd = last
@@ -62,8 +68,9 @@ func (r *recordRows) continuesHeader(rows []office.Row) bool {
 			return false // it has an id, a title or a text
 		case isOwn(row, i):
 			text := row.Cells[i].Plain
-			divides = divides && i <= spanEnd && !isRaw && !isProse(text, proseWords+1) &&
-				(isYear.MatchString(text) || !strings.ContainsAny(text[:1], "-0123456789"))
+			isNumber := strings.ContainsAny(text[:1], "-0123456789") && !isYear.MatchString(text)
+			isLabel := !isNumber && !isProse(text, proseWords+1)
+			divides = divides && i <= spanEnd && !isRaw && isLabel
 		case i < len(row.Cells) && row.Cells[i].MergedFrom > 0:
 			mergedDown = mergedDown || isRaw || r.MergedDown(row.Cells[i].MergedFrom, i) == row.Number
 		default:

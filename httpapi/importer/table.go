@@ -72,13 +72,18 @@ func (o *Options) findLayout(head []byte, all bool) *layout {
 	}
 	var best *layout
 	for _, separator := range separators {
-		if !bytes.ContainsRune(head, separator) ||
-			separator == ' ' && best != nil && o.hasTextColumn(best.names) && len(best.names) > 1 {
+		if !bytes.ContainsRune(head, separator) {
 			continue
 		}
-		switch l := o.layoutWith(head, separator, all); {
+		// Nearly every table has spaces in its values, so a space is the separator only if no other one does as well.
+		spaceHasRival := separator == ' ' && best != nil && len(best.names) > 1
+		if spaceHasRival && o.hasTextColumn(best.names) {
+			continue
+		}
+		l := o.layoutWith(head, separator, all)
+		switch {
 		case separator == ' ' && l.preamble() > 0: // the words of a sentence would be the header
-		case separator == ' ' && best != nil && len(best.names) > 1 && best.fit() >= l.fit() && !o.hasTextColumn(l.names):
+		case spaceHasRival && best.fit() >= l.fit() && !o.hasTextColumn(l.names):
 		case best == nil, l.isAbove(best), l.score(o) > best.score(o) && !best.isAbove(l):
 			best = l
 		}
@@ -103,8 +108,11 @@ func separatorLine(head []byte) (separator rune, rest []byte, ok bool) {
 // isAbove reports whether the header of another layout is a row of data in this one, which fits the rows as well. A
 // wrong separator may cut a name such as "message" out of a value.
 func (l *layout) isAbove(other *layout) bool {
-	return strings.ContainsRune(commonSeparators, l.separator) && len(l.names) > 1 &&
-		l.preamble() < other.preamble() && l.fit() >= other.fit()
+	return l.hasCommonSeparator() && len(l.names) > 1 && l.preamble() < other.preamble() && l.fit() >= other.fit()
+}
+
+func (l *layout) hasCommonSeparator() bool {
+	return strings.ContainsRune(commonSeparators, l.separator)
 }
 
 // fit returns the share of the rows that have a value for each column.
@@ -127,7 +135,7 @@ func (l *layout) score(o *Options) float64 {
 	if o.hasTextColumn(l.names) {
 		score++
 	}
-	return score + float64(min(len(l.names), 100))/1000
+	return score + float64(min(len(l.names), 100))/1000 // more columns break a tie
 }
 
 // hasTextColumn reports whether one of the column names denotes the document's text.
@@ -154,7 +162,7 @@ func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 	found, lazy := sampleOf(head[l.commentBytes:], separator, all)
 	l.lazy = lazy
 	o.findHeader(l, found)
-	if o.Separator != 0 || strings.ContainsRune(commonSeparators, separator) {
+	if o.Separator != 0 || l.hasCommonSeparator() {
 		o.withoutHeader(l, found)
 	}
 	return l
@@ -219,7 +227,7 @@ func (in *input) checkTextColumn(l *layout) error {
 		return fmt.Errorf("there is no field %q for --text; the fields are %s%s",
 			in.Text[0], strings.Join(l.names, ", "), guess)
 	}
-	if at := l.sentenceColumn(); at >= 0 && strings.ContainsRune(commonSeparators, l.separator) {
+	if at := l.sentenceColumn(); at >= 0 && l.hasCommonSeparator() {
 		votes := headerVotes(l.top[l.above], l.sample)
 		if votes >= 0 && l.fit() > 0.9 {
 			l.unclear = l.unclear || votes == 0
@@ -260,7 +268,8 @@ func columnNamesOf(row []string) []string {
 			last[first]++
 			name = fmt.Sprintf("%s_%d", first, last[first])
 		}
-		names[i], last[name] = name, 1
+		names[i] = name
+		last[name] = 1
 	}
 	return names
 }
@@ -268,12 +277,16 @@ func columnNamesOf(row []string) []string {
 // beginsTable reports whether a text looks like a table with a text column and at least one other column.
 func beginsTable(in *input, head []byte) bool {
 	l := in.findLayout(lineEndBytes(head), len(head) < headBytes)
-	return len(l.names) > 1 && strings.ContainsRune(commonSeparators, l.separator) && in.hasTextColumn(l.names) &&
-		l.score(in.Options) > 1.9 && len(l.sample) > 0
+	if len(l.names) < 2 || len(l.sample) == 0 || !l.hasCommonSeparator() {
+		return false
+	}
+	const minScore = 1.9 // 1 for the text column, and nine of ten rows fit
+	return in.hasTextColumn(l.names) && l.score(in.Options) > minScore
 }
 
 func lineEndBytes(text []byte) []byte { return []byte(textenc.UnixLineEnds(string(text))) }
 
+// readTable reads a CSV file. Its layout and the formats of its columns come from its first sampleBytes.
 func readTable(in *input, yield func(record) bool) error {
 	r := in.lines(sampleBytes)
 	head, err := r.Peek(sampleBytes)
@@ -283,7 +296,8 @@ func readTable(in *input, yield func(record) bool) error {
 	if bytes.HasPrefix(head, []byte("```")) {
 		return errors.New("remove the code fence (```) around the table")
 	}
-	l := in.findLayout(head, err != nil)
+	isWholeFile := err != nil
+	l := in.findLayout(head, isWholeFile)
 	if len(l.names) == 0 {
 		return errNothing
 	}
@@ -304,7 +318,8 @@ func readTable(in *input, yield func(record) bool) error {
 		}
 	} else if text := in.aboveHeader(l); text != "" {
 		rec := in.textRecord("table", path.Base(in.path), text, nil)
-		if rec.enclosing = true; !yield(rec) {
+		rec.enclosing = true // it takes no number from the rows
+		if !yield(rec) {
 			return nil
 		}
 	}
@@ -314,8 +329,9 @@ func readTable(in *input, yield func(record) bool) error {
 	return in.readRows(r, l, formats, yield)
 }
 
+// readRows reads a table from its beginning, and yields the rows below the header.
 func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yield func(record) bool) error {
-	line := 0
+	line := 0 // the lines that the CSV reader doesn't see
 	if l.hint {
 		if _, err := r.ReadSlice('\n'); err != nil {
 			return err
@@ -341,7 +357,9 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 		if errors.Is(err, errWideRow) {
 			return err
 		}
-		guard.Left, separators.count = limit.MaxValue, 0
+		// Both limits are for one row.
+		guard.Left = limit.MaxValue
+		separators.count = 0
 		if wrong, ok := errors.AsType[*csv.ParseError](err); ok {
 			if !yield(record{line: line + wrong.StartLine, err: openQuote(line+wrong.StartLine, line+wrong.Line)}) {
 				return nil
@@ -355,6 +373,7 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 			continue
 		}
 		first, _ := table.FieldPos(0)
+		// TSV files often have no quoting, and a lazy reader reports no error for a quotation mark that stays open.
 		if l.lazy && l.separator == '\t' && slices.ContainsFunc(row, spansRows) {
 			last := first + strings.Count(strings.Join(row, ""), "\n")
 			if !yield(record{line: line + first, err: openQuote(line+first, line+last)}) {
