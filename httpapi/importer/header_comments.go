@@ -116,6 +116,8 @@ func (o *Options) countComments(marked []topRow, rest [][]string) int {
 		o.findHeader(&l, rest)
 		header = len(marked) + l.above
 		table = append(table, rest...)
+	case marked[header].likeComment && len(rest) > 0: // the rest can't be read with this separator
+		return len(marked)
 	case marked[header].likeComment: // nothing would be left
 		return 0
 	}

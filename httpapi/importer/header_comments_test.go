@@ -66,6 +66,8 @@ func TestCommentsAboveOtherTables(t *testing.T) {
 		{"one column", "f.csv", "# by us, today\ntext\nlate\n", "", "f.csv:1||late|"},
 		{"below Excel's hint", "f.csv", "sep=;\n# by us; today\nid;text\na;late\n", "", "a||late|"},
 		{"in quotation marks", "f.csv", "\"# by us, today\",x\nid,text\na,late\n", "", "a||late|"},
+		{"above quoted values", "f.csv", "# our text is here\n\"who\",\"what\"\n\"Ana\",\"It makes a noise\"\n", "",
+			"||It makes a noise"},
 		{"a header with two lines", "f.csv", "#,\"a\nb\",text\n1,x,late\n", "", "f.csv:1||late"},
 		{"no header", "f.csv", "# by us\nAna,late\n", "column_2", "f.csv:2||late|"},
 		{"the line of an error", "f.csv", "# a\n\n# b\nid,text\na,\"late\n", "", "from line 5 "},
