@@ -12,7 +12,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 )
 
-// This file finds the messages of a branching chat that were discarded, or that its export has twice.
+// This file finds the messages of a branching chat that were discarded, or that its export has twice. An export of
+// Claude or LibreChat may name no current branch, which is then that of the last message.
 
 // In a branching chat each message names its parent, and the chat names the last message of the branch that it shows.
 var (

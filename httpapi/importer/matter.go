@@ -54,6 +54,7 @@ func (m *matter) fields() (fields, error) {
 	for line := range strings.Lines(m.text) { // "- - - a" in YAML, and "a.a.a = 1" in TOML
 		nesting += max(strings.Count(line, "- ")+strings.Count(line, "? ")+strings.Count(line, ".")-limit.MaxDepth, 0)
 	}
+	// Front matter above 32 KiB, half of what metadata may have, stays in the text.
 	if len(m.text) > snippet.MaxMetadataBytes/2 || nesting > maxMatterBrackets {
 		return nil, errLargeMatter
 	}
