@@ -373,5 +373,5 @@ func (a *app) collectionDelete() *cobra.Command {
 // deleted reports a deletion.
 func (a *app) deleted(what, name string, meta client.Meta) error {
 	return a.print(map[string]any{"deleted": name, "index": meta.Index},
-		fields("deleted", what+" "+name, "index", meta.Index))
+		fields("deleted", whole(what+" "+name), "index", meta.Index))
 }

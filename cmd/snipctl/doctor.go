@@ -62,7 +62,7 @@ func (a *app) printChecks(checks []doctor.Check) error {
 	worst := doctor.Worst(checks)
 	t := newTable("VERDICT", "CHECK", "WHERE", "FOUND")
 	for _, c := range checks {
-		t.add(c.Verdict, c.Name, c.Where, c.Found)
+		t.add(c.Verdict, c.Name, whole(c.Where), c.Found)
 		if c.Advice != "" {
 			t.add("", "", "", "-> "+c.Advice)
 		}

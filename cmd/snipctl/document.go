@@ -141,7 +141,7 @@ func documentFields(d *wire.Document, meta client.Meta) *table {
 	if d.ExpiresAt != nil {
 		expires = d.ExpiresAt.Format(time.RFC3339)
 	}
-	return fields("collection", d.Collection, "id", d.ID, "title", orDash(d.Title), "owner", owner,
+	return fields("collection", d.Collection, "id", whole(d.ID), "title", orDash(d.Title), "owner", whole(owner),
 		"metadata", orDash(string(d.Metadata)), "snippets", d.SnippetCount, "revision", d.Revision,
 		"created", d.CreatedAt.Format(time.RFC3339), "updated", d.UpdatedAt.Format(time.RFC3339),
 		"expires", expires,
@@ -265,7 +265,8 @@ func (a *app) documentTable(list *wire.DocumentList) error {
 	t := newTable("ID", "OWNER", "TITLE", ">SNIPPETS", ">REVISION", "UPDATED")
 	for _, d := range list.Items {
 		owner := orDash(display.Owner(d.Owner))
-		t.add(d.ID, owner, clip(orDash(d.Title), 40), d.SnippetCount, d.Revision, d.UpdatedAt.Format(time.RFC3339))
+		t.add(whole(d.ID), whole(owner), clip(orDash(d.Title), 40), d.SnippetCount, d.Revision,
+			d.UpdatedAt.Format(time.RFC3339))
 	}
 	if err := t.render(a.stdout); err != nil {
 		return err

@@ -3,6 +3,8 @@ package main
 import (
 	"io"
 	"os"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,11 +12,18 @@ import (
 	"golang.org/x/text/width"
 )
 
+// This file fits tables and texts to the terminal. People copy addresses, ids, tokens and paths from there, so a table
+// never breaks a word, nor a cell of type whole. One that is wider than the terminal is left to the terminal, whose own
+// wrapping adds no line break to what is copied.
+
 // gap is between the columns of a table.
 const gap = "  "
 
 // minColumnWidth is how narrow a column may get when its cells are wrapped.
 const minColumnWidth = 12
+
+// maxOverflowingColumns is how many columns may be too narrow for their words. Each can add a line to every row.
+const maxOverflowingColumns = 2
 
 // terminalWidth returns the width of the terminal, or else $COLUMNS. It returns 0 if there is no limit, as in a pipe,
 // where programs expect one line per row.
@@ -47,16 +56,133 @@ func cellWidth(cell string) (n int) {
 	return n
 }
 
-// widths returns the width of each column.
-func (t *table) widths() []int {
-	widths := make([]int, len(t.header))
-	for i, name := range t.names() {
-		widths[i] = cellWidth(name)
-		for _, row := range t.rows {
-			widths[i] = max(widths[i], cellWidth(row[i]))
+// pieces divides a text where a line may end: after a space, between the members of a JSON object or list, and after
+// each character of Chinese and the like, which have no spaces. A word with a slash is a path in any script.
+func pieces(text string) (all []string) {
+	for word := range strings.SplitAfterSeq(text, " ") {
+		isPath := strings.Contains(word, "/")
+		start := 0
+		for i, r := range word {
+			end := i + len(string(r))
+			endsMember := r == ',' && strings.HasPrefix(word[end:], `"`)
+			isWide := !isPath && cellWidth(string(r)) > 1
+			if endsMember || isWide {
+				all = append(all, word[start:end])
+				start = end
+			}
+		}
+		all = append(all, word[start:])
+	}
+	return all
+}
+
+// fill puts as many pieces on each line as fit. A piece that is too wide has a line of its own.
+func fill(pieces []string, columns int) (lines []string) {
+	line := ""
+	used := 0
+	for _, piece := range pieces {
+		needed := cellWidth(strings.TrimRight(piece, " ")) // spaces at the end of a line are dropped
+		if used > 0 && needed > 0 && used+needed > columns {
+			lines = append(lines, strings.TrimRight(line, " "))
+			line = ""
+			used = 0
+		}
+		line += piece
+		used += cellWidth(piece)
+	}
+	return append(lines, strings.TrimRight(line, " "))
+}
+
+// wrap breaks a text into lines of at most so many columns. It cuts only words that are wider than a whole line.
+func wrap(text string, columns int) []string {
+	var fitting []string
+	for _, piece := range pieces(text) {
+		if cellWidth(strings.TrimRight(piece, " ")) <= columns {
+			fitting = append(fitting, piece)
+		} else {
+			fitting = append(fitting, characterOrStyle.FindAllString(piece, -1)...)
 		}
 	}
-	return widths
+	return fill(fitting, columns)
+}
+
+// characterOrStyle matches one character, with the escape sequences before it, or those at the end of a text.
+var characterOrStyle = regexp.MustCompile("(?s)(?:\x1b[^m]*m)*[^\x1b]|(?:\x1b[^m]*m)+")
+
+// cell is one value of a table.
+type cell struct {
+	text  string
+	whole bool // not even broken at spaces
+}
+
+func (c cell) pieces() []string {
+	if c.whole {
+		return []string{c.text}
+	}
+	return pieces(c.text)
+}
+
+// grid is a table, or a part of it, as it is printed. Its first row has the headings.
+type grid struct {
+	rows         [][]cell
+	rightAligned map[int]bool // by column
+}
+
+// arrange returns the grids that show a table best in so many columns; 0 is no limit. If wrapping the cells isn't
+// enough, each row becomes a column, or a long value takes a line of its own, as a device's name does in df. The last
+// resort is to show a few rows at a time, as columns.
+func (g grid) arrange(columns int) []grid {
+	headings, records := g.rows[0], g.rows[1:]
+	if columns == 0 || len(records) == 0 || g.fits(columns, 0) {
+		return []grid{g}
+	}
+	isWide := len(headings) > len(g.rows)
+	if all := sideBySide(headings, records); isWide && all.fits(columns, 0) {
+		return []grid{all}
+	}
+	// With two columns, there is nothing to gain by showing each row by itself.
+	if len(headings) <= 2 || g.fits(columns, maxOverflowingColumns) {
+		return []grid{g}
+	}
+	var parts []grid
+	for len(records) > 0 {
+		count := 1
+		for count < len(records) && sideBySide(headings, records[:count+1]).fits(columns, 0) {
+			count++
+		}
+		parts = append(parts, sideBySide(headings, records[:count]))
+		records = records[count:]
+	}
+	return parts
+}
+
+// sideBySide returns a grid with the headings in the first column, and a column for each record.
+func sideBySide(headings []cell, records [][]cell) grid {
+	var g grid
+	for i, heading := range headings {
+		row := []cell{heading}
+		for _, record := range records {
+			row = append(row, record[i])
+		}
+		g.rows = append(g.rows, row)
+	}
+	return g
+}
+
+// measure returns the width of each column without wrapping, and the least width at which no piece overflows.
+func (g grid) measure() (natural, least []int) {
+	natural = make([]int, len(g.rows[0]))
+	least = make([]int, len(g.rows[0]))
+	for _, row := range g.rows {
+		for i, c := range row {
+			natural[i] = max(natural[i], cellWidth(c.text))
+			least[i] = max(least[i], min(natural[i], minColumnWidth))
+			for _, piece := range c.pieces() {
+				least[i] = max(least[i], cellWidth(strings.TrimRight(piece, " ")))
+			}
+		}
+	}
+	return natural, least
 }
 
 // total returns the width of a table with these columns.
@@ -67,81 +193,86 @@ func total(widths []int) (sum int) {
 	return sum - len(gap)
 }
 
-// fit returns column widths that fit a terminal of the given width, by narrowing the widest columns. It returns nil if
-// the table doesn't fit even then.
-func (t *table) fit(columns int) []int {
-	widths := t.widths()
+// allowOverflow lowers the least widths of up to so many columns, the widest first, until their total fits.
+func allowOverflow(least []int, columns, overflowing int) {
+	for ; overflowing > 0 && total(least) > columns; overflowing-- {
+		widest := slices.Index(least, slices.Max(least))
+		least[widest] = min(least[widest], minColumnWidth)
+	}
+}
+
+// fits reports whether the grid fits the terminal if the pieces of so many columns may overflow.
+func (g grid) fits(columns, overflowing int) bool {
+	_, least := g.measure()
+	allowOverflow(least, columns, overflowing)
+	return total(least) <= columns
+}
+
+// widths returns the width of each column. It narrows the widest ones until the grid fits, as far as that is possible.
+func (g grid) widths(columns int) []int {
+	widths, least := g.measure()
+	if columns == 0 {
+		return widths
+	}
+	allowOverflow(least, columns, maxOverflowingColumns)
 	for total(widths) > columns {
-		widest := 0
+		widest := -1
 		for i, n := range widths {
-			if n >= widths[widest] {
+			if n > least[i] && (widest < 0 || n >= widths[widest]) {
 				widest = i
 			}
 		}
-		if widths[widest] <= minColumnWidth {
-			return nil
+		if widest < 0 {
+			break
 		}
 		widths[widest]--
 	}
 	return widths
 }
 
-// transposed returns the table with rows and columns swapped.
-func (t *table) transposed() *table {
-	names := t.names()
-	out := newTable(names[0])
-	for _, row := range t.rows {
-		out.header = append(out.header, row[0])
-	}
-	for i, name := range names[1:] {
-		line := []string{name}
-		for _, row := range t.rows {
-			line = append(line, row[i+1])
+// lines returns the grid as text.
+func (g grid) lines(columns int) (lines []string) {
+	widths := g.widths(columns)
+	for _, row := range g.rows {
+		wrapped := make([][]string, len(row))
+		height := 0
+		for i, c := range row {
+			wrapped[i] = fill(c.pieces(), widths[i])
+			height = max(height, len(wrapped[i]))
 		}
-		out.rows = append(out.rows, line)
-	}
-	return out
-}
-
-// wrap breaks a cell into lines of at most so many columns, at spaces if there are some.
-func wrap(cell string, columns int) (lines []string) {
-	for {
-		// The line ends at the byte offset at. space is the offset after its last space.
-		var at, space, used int
-		escaped := false // within an escape sequence, which takes no columns and ends with 'm'
-	scan:
-		for i, r := range cell {
-			switch {
-			case r == '\x1b':
-				escaped = true
-			case escaped:
-				escaped = r != 'm'
-			default:
-				used += cellWidth(string(r))
-				if used > columns {
-					break scan
+		for at := range height {
+			texts := make([]string, len(row))
+			for i := range row {
+				if at < len(wrapped[i]) {
+					texts[i] = wrapped[i][at]
 				}
 			}
-			at = i + len(string(r))
-			if r == ' ' {
-				space = at
-			}
+			lines = append(lines, g.align(texts, widths, columns)...)
 		}
-		if at == len(cell) {
-			break
-		}
-		if cell[at] == ' ' { // the last word ends exactly at the limit
-			space = at
-		}
-		// Break at the last space, unless that would leave half of the line empty. Then cut the long word instead.
-		if space > at/2 {
-			at = space
-		}
-		if at == 0 {
-			break // not even one character fits
-		}
-		lines = append(lines, strings.TrimRight(cell[:at], " "))
-		cell = strings.TrimLeft(cell[at:], " ")
 	}
-	return append(lines, cell)
+	return lines
+}
+
+// align puts each text into its column. That takes several lines if a text overflows: those after it move to the next
+// line, and so does the text itself if it would pass the terminal's edge.
+func (g grid) align(texts []string, widths []int, columns int) (lines []string) {
+	line := ""
+	for i, text := range texts {
+		if text == "" {
+			continue
+		}
+		start := total(widths[:i]) + len(gap)
+		if g.rightAligned[i] {
+			start += max(0, widths[i]-cellWidth(text))
+		}
+		if columns > 0 {
+			start = max(0, min(start, columns-cellWidth(text)))
+		}
+		if line != "" && cellWidth(line)+len(gap) > start {
+			lines = append(lines, line)
+			line = ""
+		}
+		line += strings.Repeat(" ", start-cellWidth(line)) + text
+	}
+	return append(lines, line)
 }

@@ -69,7 +69,7 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 	source := sourceOf(hit)
 	text := readSnippet(hit.Content, source.Format, source.line(hit.Index))
 	words := foundWords(hit.Highlights)
-	rows := wrapStyled(p.location(hit, source, text.page), p.columns)
+	rows := closeStyles(fill(p.location(hit, source, text.page), p.columns))
 
 	headings := text.headings
 	// The title leads the headings, unless the hit shows the same words already.
@@ -94,29 +94,31 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 	return append(rows, p.passage(text.lines, words)...)
 }
 
-// location returns the first line of a hit. It begins with FILE:LINE, which terminals and editors can open.
-func (p hitPage) location(hit *wire.Hit, source hitSource, page string) string {
-	text := fileStyle + display.Clean(hit.ID) + noStyle
+// location returns the first line of a hit, in pieces that must not be broken. It begins with FILE:LINE, which
+// terminals and editors can open.
+func (p hitPage) location(hit *wire.Hit, source hitSource, page string) []string {
+	place := []string{fileStyle + display.Clean(hit.ID) + noStyle}
 	var facts []string
 	switch line := source.line(hit.Index); {
 	case line > 0:
-		text += ":" + lineStyle + strconv.Itoa(line) + noStyle
+		place[0] += ":" + lineStyle + strconv.Itoa(line) + noStyle
 	case page != "":
-		text += ", " + lineStyle + "page " + page + noStyle
+		place = append(place, ", ", lineStyle+"page "+page+noStyle)
 	case hit.Index > 0:
-		facts = append(facts, fmt.Sprintf("index %d", hit.Index))
+		facts = append(facts, fmt.Sprintf("index %d ", hit.Index), "· ")
 	}
 	if file := cmp.Or(source.Path, source.Import.File); !strings.Contains(hit.ID, file) {
-		facts = append(facts, "in "+file)
+		facts = append(facts, "in ", display.Clean(file)+" ", "· ")
 	}
 	if p.owners && hit.Owner != nil {
-		facts = append(facts, "owner "+display.Owner(hit.Owner))
+		facts = append(facts, "owner ", display.Clean(display.Owner(hit.Owner))+" ", "· ")
 	}
 	facts = append(facts, fmt.Sprintf("relevance %.2f", hit.Relevance))
 	if hit.Relevance < wire.WeakRelevance {
-		facts = append(facts, "weak match")
+		facts = append(facts, " ", "· weak match")
 	}
-	return text + gap + faintStyle + display.Clean(strings.Join(facts, " · ")) + noStyle
+	facts[0] = faintStyle + facts[0]
+	return slices.Concat(place, []string{gap}, facts, []string{noStyle})
 }
 
 // passage returns the rows of a text around its best matches. Source code has its line numbers.
@@ -196,9 +198,10 @@ func bestRows(rows []string) (from, to int) {
 	return from, from + passageRows
 }
 
-// wrapStyled is like wrap, but each row begins and ends its own styles, so that rows can be left out.
-func wrapStyled(text string, columns int) []string {
-	rows := wrap(text, columns)
+func wrapStyled(text string, columns int) []string { return closeStyles(wrap(text, columns)) }
+
+// closeStyles makes each row begin and end its own styles, so that rows can be left out.
+func closeStyles(rows []string) []string {
 	open := "" // the style that is in effect at the end of the previous row
 	for i, row := range rows {
 		row = open + row

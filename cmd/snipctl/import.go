@@ -266,7 +266,7 @@ func reportFields(report *ingest.Report) *table {
 		t.add("passed over", counts(report.PassedOver))
 	}
 	if report.ContinueFrom > 0 {
-		t.add("continue with", fmt.Sprintf("--continue-from %d", report.ContinueFrom))
+		t.add("continue with", whole(fmt.Sprintf("--continue-from %d", report.ContinueFrom)))
 	}
 	return t
 }

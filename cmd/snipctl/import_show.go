@@ -67,7 +67,7 @@ func (a *app) printShown(shown []wire.DocumentInput) error {
 		return a.printJSON(map[string]any{"documents": shown})
 	}
 	for i, doc := range shown {
-		t := fields("id", doc.ID, "title", orDash(doc.Title), "metadata", orDash(string(doc.Metadata)),
+		t := fields("id", whole(doc.ID), "title", orDash(doc.Title), "metadata", orDash(string(doc.Metadata)),
 			"snippets", len(doc.Snippets))
 		if len(doc.Snippets) > 0 {
 			t.add("text", clip(display.OneSpace(doc.Snippets[0].Content), shownText))

@@ -89,7 +89,7 @@ func (a *app) docCount() *cobra.Command {
 		}
 		t := newTable(">DOCUMENTS", "VALUE")
 		for _, g := range count.Groups {
-			t.add(g.Documents, string(g.Value))
+			t.add(g.Documents, whole(g.Value))
 		}
 		return t.render(a.stdout)
 	})

@@ -126,7 +126,7 @@ func (a *app) memberChange(use, short string, change memberChange, done string) 
 }
 
 func (a *app) changed(what, id string) error {
-	return a.print(map[string]string{what: id}, fields(what, id))
+	return a.print(map[string]string{what: id}, fields(what, whole(id)))
 }
 
 func (a *app) transferCommand() *cobra.Command {

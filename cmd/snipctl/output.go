@@ -14,7 +14,7 @@ import (
 // table is text in columns. A column whose name starts with '>' is right-aligned.
 type table struct {
 	header []string
-	rows   [][]string
+	rows   [][]cell
 }
 
 func newTable(header ...string) *table { return &table{header: header} }
@@ -23,71 +23,39 @@ func newTable(header ...string) *table { return &table{header: header} }
 // column, because they have no width.
 type styled string
 
-func (t *table) add(cells ...any) {
-	row := make([]string, len(cells))
-	for i, c := range cells {
-		if text, ok := c.(styled); ok {
-			row[i] = string(text)
-			continue
+// whole is a cell that people copy and that may have spaces, such as a document's id or a path. It stays on one line.
+type whole string
+
+func (t *table) add(values ...any) {
+	row := make([]cell, len(values))
+	for i, value := range values {
+		switch value := value.(type) {
+		case styled:
+			row[i] = cell{text: string(value)}
+		case whole:
+			row[i] = cell{text: display.Clean(string(value)), whole: true}
+		default:
+			row[i] = cell{text: display.Clean(fmt.Sprint(value))}
 		}
-		row[i] = display.Clean(fmt.Sprint(c))
 	}
 	t.rows = append(t.rows, row)
 }
 
-// render writes the table. If it is wider than the terminal, long cells are wrapped; with too many columns for that,
-// each row becomes a column.
+// render writes the table so that it fits the terminal: see grid.arrange.
 func (t *table) render(w io.Writer) error {
-	columns := terminalWidth(w)
-	if columns > 0 && len(t.rows) > 0 && t.fit(columns) == nil {
-		t = t.transposed()
-	}
-	width := t.widths()
-	if fitted := t.fit(columns); columns > 0 && fitted != nil {
-		width = fitted
-	}
-	var b strings.Builder
-	for _, row := range append([][]string{t.names()}, t.rows...) {
-		t.renderRow(&b, row, width)
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
-}
-
-func (t *table) names() []string {
-	names := make([]string, len(t.header))
+	headings := make([]cell, len(t.header))
+	rightAligned := map[int]bool{}
 	for i, name := range t.header {
-		names[i] = strings.TrimPrefix(name, ">")
+		headings[i].text, rightAligned[i] = strings.CutPrefix(name, ">")
 	}
-	return names
-}
-
-func (t *table) renderRow(b *strings.Builder, row []string, width []int) {
-	cells := make([][]string, len(row))
-	height := 1
-	for i, cell := range row {
-		cells[i] = wrap(cell, width[i])
-		height = max(height, len(cells[i]))
+	columns := terminalWidth(w)
+	all := grid{rows: append([][]cell{headings}, t.rows...), rightAligned: rightAligned}
+	var parts []string
+	for _, part := range all.arrange(columns) {
+		parts = append(parts, strings.Join(part.lines(columns), "\n")+"\n")
 	}
-	for at := range height {
-		var line strings.Builder
-		for i, lines := range cells {
-			cell := ""
-			if at < len(lines) {
-				cell = lines[at]
-			}
-			pad := strings.Repeat(" ", max(0, width[i]-cellWidth(cell)))
-			if i > 0 {
-				line.WriteString(gap)
-			}
-			if strings.HasPrefix(t.header[i], ">") {
-				line.WriteString(pad + cell)
-			} else {
-				line.WriteString(cell + pad)
-			}
-		}
-		b.WriteString(strings.TrimRight(line.String(), " ") + "\n")
-	}
+	_, err := io.WriteString(w, strings.Join(parts, "\n"))
+	return err
 }
 
 // print writes value as JSON or the table, depending on --output.

@@ -134,7 +134,7 @@ func (a *app) collectionUsage() *cobra.Command {
 		}
 		t := newTable("OWNER", ">DOCUMENTS", ">BYTES")
 		for _, u := range all.Items {
-			t.add(display.Owner(&u.Owner), u.Documents, display.Size(u.Bytes))
+			t.add(whole(display.Owner(&u.Owner)), u.Documents, display.Size(u.Bytes))
 		}
 		return a.print(all, t)
 	})

@@ -303,10 +303,11 @@ func (a *app) hitTable(hits []wire.Hit, withOwners bool) error {
 	bold := terminal(a.stdout) && a.colors()
 	for _, hit := range hits {
 		row := []any{
-			fmt.Sprintf("%.4f", hit.Score), hit.ID, hit.Index, fmt.Sprintf("%.2f", hit.Relevance), hitText(&hit, bold),
+			fmt.Sprintf("%.4f", hit.Score), whole(hit.ID), hit.Index, fmt.Sprintf("%.2f", hit.Relevance),
+			hitText(&hit, bold),
 		}
 		if withOwners {
-			row = slices.Insert(row, ownerColumn, any(orDash(display.Owner(hit.Owner))))
+			row = slices.Insert(row, ownerColumn, any(whole(orDash(display.Owner(hit.Owner)))))
 		}
 		t.add(row...)
 	}

@@ -247,8 +247,8 @@ func withShards(t *table, s *wire.Status) *table {
 	out := newTable(append([]string{"SHARD"}, t.header...)...)
 	for _, shard := range append([]wire.ShardStatus{{Name: "-"}}, s.Shards...) {
 		for _, row := range t.rows {
-			if cmp.Or(shardOf(s, row[0]), "-") == shard.Name {
-				out.rows = append(out.rows, append([]string{shard.Name}, row...))
+			if cmp.Or(shardOf(s, row[0].text), "-") == shard.Name {
+				out.rows = append(out.rows, append([]cell{{text: shard.Name}}, row...))
 			}
 		}
 	}
