@@ -4,7 +4,7 @@ import { ask, at, documentKey, Failure, ownedBy, ownerIn, query } from "./api.js
 import { loadOne, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
 import * as filters from "./filter.js";
-import { ago, count, counted, duration, ownerName } from "./format.js";
+import { ago, count, counted, duration, nameClass, ownerName } from "./format.js";
 import { address, beginning, excerpts, list } from "./hits.js";
 import { resting } from "./live.js";
 import { requestAsCode } from "./request.js";
@@ -493,7 +493,7 @@ export function collectionPage(name, params, tools) {
           h(
             "li",
             { key: documentKey(one) },
-            h("a.hit", { href: address(name, one), dir: "auto" }, one.title || one.id),
+            h("a.hit", { href: address(name, one), dir: "auto", class: nameClass(one) }, one.title || one.id),
             one.title && one.title !== one.id && h("small", null, one.id),
             one.owner && h("small", { dir: "auto" }, ownerName(one.owner)),
             h("small.number", null, `${counted(one.snippet_count, "snippet")} · ${ago(one.updated_at)}`),

@@ -57,3 +57,9 @@ export function ago(time) {
 
 /** @param {string} time */
 export const moment = (time) => exact.format(new Date(time));
+
+/**
+ * The CSS class for the name of a document, which is its title or else its id. Only a title may be cut.
+ * @param {{ id: string, title: string }} one
+ */
+export const nameClass = ({ id, title }) => (title && title !== id ? "title" : "");

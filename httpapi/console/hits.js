@@ -2,7 +2,7 @@
 
 import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
-import { ownerName } from "./format.js";
+import { nameClass, ownerName } from "./format.js";
 import { inline, markdown, mayBeMarkdown } from "./markdown.js";
 
 /** @typedef {import("./api.js").Hit} Hit */
@@ -160,7 +160,7 @@ function place(hit, split) {
   const file = hit.metadata?.format ? hit.metadata.path : undefined;
   const source = typeof file === "string" ? file !== name && file : hit.id !== name && `id ${hit.id}`;
   const where = [source, line && `line ${line}`, page && `page ${page}`].filter(Boolean);
-  const path = headings.slice(headings[0] === hit.title ? 1 : 0).join(" › ");
+  const path = beginning(headings.slice(headings[0] === hit.title ? 1 : 0).join(" › "));
   return (
     (where.length > 0 || path !== "") &&
     h(
@@ -231,7 +231,7 @@ export function list(collection, hits, narrow) {
           null,
           h(
             "h3",
-            { dir: "auto" },
+            { dir: "auto", class: nameClass(hit) },
             h("a.hit", { href: address(collection, hit) }, hit.title || hit.id),
           ),
           textOf(hit),

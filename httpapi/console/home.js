@@ -29,7 +29,7 @@ function cluster() {
     h("h1", { id: "cluster" }, now.long),
     status && h("p.sub", null, leadership(status)),
     (status || !live.failure) && figures(),
-    status && table(),
+    status && h("div.scrolls", { tabindex: 0, role: "group", "aria-label": "Nodes" }, table()),
   );
 }
 

@@ -119,7 +119,7 @@ function row(n, mixed) {
         h("span.dot", { "aria-hidden": "true" }),
         h("b", null, n.id),
         n.id === live.node && h("span.tag", null, "this node"),
-        h("small.address", { title: n.http }, n.http.replace(/^https?:\/\//, "")),
+        h("small.address", null, n.http),
         mixed && h("small", null, `release ${n.version || "unknown"}`),
       ),
     ),

@@ -405,14 +405,43 @@ await go(phone, "#/", "The node is healthy");
 await phone.getByRole("link", { name: "notes" }).waitFor();
 await check(phone, "the first page on a phone");
 
-// An address doesn't wrap, however narrow its column is.
-await phone.setViewportSize({ width: 650, height: 740 });
-const addressLines = await phone.locator(".node small").evaluate((address) => {
-  address.textContent = "snipdb-0.snipdb-nodes.a-long-name-of-a-namespace.svc.cluster.local:8001";
-  return Math.round(address.clientHeight / parseFloat(getComputedStyle(address).lineHeight));
+// Addresses and ids are whole. An address wraps only if it is wider than a phone.
+const longAddress = "https://snipdb-0.snipdb-nodes.a-long-name-of-a-namespace.svc.cluster.local:8001";
+const linesIfWhole = (locator) =>
+  locator.evaluate((element) => {
+    const isCut = element.scrollWidth > element.clientWidth || element.scrollHeight > element.clientHeight;
+    return isCut ? "cut" : Math.round(element.clientHeight / parseFloat(getComputedStyle(element).lineHeight));
+  });
+let shownAddress;
+await phone.route("**/v1/cluster/status*", async (route) => {
+  const json = await (await route.fetch()).json();
+  json.nodes[0].http = shownAddress;
+  await route.fulfill({ json });
 });
-assert.equal(addressLines, 1);
-await check(phone, "a long address");
+for (const [width, address, wraps] of [
+  [650, longAddress, false],
+  [360, "https://192.168.100.200:8001", false],
+  [360, longAddress, true],
+]) {
+  shownAddress = address;
+  await phone.setViewportSize({ width, height: 740 });
+  const lines = await linesIfWhole(phone.getByText(address));
+  assert.ok(wraps ? lines > 1 : lines === 1, `${address} at ${width} pixels: ${lines}`);
+  await check(phone, "an address");
+}
+await phone.unrouteAll({ behavior: "wait" });
+const longID = "a-long-name-of-a-folder/".repeat(8) + "notes";
+await api("PUT", `paths/docs/${encodeURIComponent(longID)}`, { content: "gantry" });
+await api("PUT", "paths/docs/file", { title: "File", content: "boom", metadata: { format: "text", path: longID } });
+for (const [hash, selector] of [
+  ["#/paths", ".documents a"],
+  ["#/paths?q=gantry", ".hits h3"],
+  ["#/paths?q=boom", ".place"],
+]) {
+  await go(phone, hash, "paths");
+  assert.notEqual(await linesIfWhole(phone.locator(selector, { hasText: longID })), "cut", selector);
+}
+await go(phone, "#/", "The node is healthy");
 
 // The node goes away.
 await phone.route("**/*", (route) => route.abort());
