@@ -3,6 +3,7 @@ package importer
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -67,6 +68,9 @@ func (r ignoreRules) read(dir, name string) {
 var literalBraces = strings.NewReplacer(`\\`, `\\`, `\{`, `\{`, `\}`, `\}`, "{", `\{`, "}", `\}`)
 
 // parseIgnoreRule returns false for an empty line, a comment, and a pattern that is not valid.
+// manyStars matches what git reads as two stars, and doublestar doesn't.
+var manyStars = regexp.MustCompile(`\*{3,}`)
+
 func parseIgnoreRule(line string) (rule ignoreRule, ok bool) {
 	trimmed := strings.TrimRight(line, " ")
 	if strings.HasSuffix(trimmed, `\`) && trimmed != line {
@@ -77,6 +81,7 @@ func parseIgnoreRule(line string) (rule ignoreRule, ok bool) {
 	}
 	line, rule.negated = strings.CutPrefix(trimmed, "!")
 	line, rule.foldersOnly = strings.CutSuffix(line, "/")
+	line = manyStars.ReplaceAllString(line, "**")
 	rule.anchored = strings.Contains(line, "/")
 	if strings.HasSuffix(line, "/**") {
 		line += "/*" // for git it means what is inside the folder, without the folder

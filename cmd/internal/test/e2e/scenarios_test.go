@@ -129,6 +129,12 @@ func whatIsWalked() []fileScenario {
 			want: withIDs("draft.md", "out/keep.md", "a/z.md", "logs/a.md"),
 		}},
 	}, {
+		name: "gitignore: everything is ignored, except for some files",
+		runs: []folderRun{{
+			files: textFiles("a.txt", "d/a.txt", "d/a.md", "d/old.md").ignoring("/**", "!*/", "!*.md", "old.md***"),
+			want:  withIDs("d/a.md"),
+		}},
+	}, {
 		name: "gitignore: wildcards and sets",
 		runs: []folderRun{{
 			files: textFiles("a1.md", "a12.md", "b1.md", "b2.md", "c5.md", "d].md", "ed.md", "f].md",

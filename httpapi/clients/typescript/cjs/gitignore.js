@@ -40,7 +40,7 @@ function translate(part, offset, glob) {
     if (part.startsWith("*")) {
         if (part.endsWith("/"))
             return "(?:.*/)?";
-        const isAllInside = part.length > 1 && glob.slice(Math.max(offset - 1, 0)) === `/${part}`;
+        const isAllInside = part.length > 1 && `/${glob}`.slice(offset) === `/${part}`;
         return isAllInside ? ".+" : "[^/]*";
     }
     if (part === "[" || part === "\\")

@@ -82,7 +82,7 @@ function translate(part, offset, glob) {
   if (part === "?") return "[^/]";
   if (part.startsWith("*")) {
     if (part.endsWith("/")) return "(?:.*/)?";
-    const isAllInside = part.length > 1 && glob.slice(Math.max(offset - 1, 0)) === `/${part}`;
+    const isAllInside = part.length > 1 && `/${glob}`.slice(offset) === `/${part}`; // the whole last name
     return isAllInside ? ".+" : "[^/]*";
   }
   if (part === "[" || part === "\\") return "(?!)"; // for git, an open set or escape matches nothing

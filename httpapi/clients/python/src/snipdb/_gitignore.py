@@ -81,7 +81,7 @@ def _translate(match: re.Match[str]) -> str:
     if part.startswith("*"):
         if part.endswith("/"):
             return "(?:.*/)?"
-        is_all_inside = len(part) > 1 and match.string[max(match.start() - 1, 0) :] == "/" + part
+        is_all_inside = len(part) > 1 and f"/{match.string}"[match.start() :] == "/" + part  # the whole last name
         return ".+" if is_all_inside else "[^/]*"
     if part in ("[", "\\"):
         return "(?!)"  # for git, an open set or escape matches nothing
