@@ -80,7 +80,6 @@ func whatIsWalked() []fileScenario {
 		runs: []folderRun{{
 			files: packages,
 			want:  withIDs("a.md", "my_node_modules/a.md"),
-			known: knownFault{bySnipctl | byUploads, "the importer walks node_modules and site-packages"},
 		}},
 	}, {
 		name:   "a folder of installed packages is stored if it is given itself",

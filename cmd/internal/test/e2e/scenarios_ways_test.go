@@ -100,7 +100,11 @@ func importWithSnipctl(ctx context.Context, snipctl string, node *proctest.Node,
 
 // uploadEachFile is a Go program that uses the HTTP API. That has no folders, so the importer lists the files.
 func uploadEachFile(ctx context.Context, node *proctest.Node, r storeRequest) (result storeResult, err error) {
-	files, err := importer.List(r.Folder, importer.Options{NoIgnore: r.NoIgnore})
+	options := importer.Options{NoIgnore: r.NoIgnore}
+	if !r.NoIgnore {
+		options.SkipFolders = []string{"node_modules", "site-packages"}
+	}
+	files, err := importer.List(r.Folder, options)
 	if err != nil {
 		return result, err
 	}
