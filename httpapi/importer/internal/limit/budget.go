@@ -22,8 +22,8 @@ var ErrUnpacked = fmt.Errorf("after decompression it has more than %d MiB plus %
 type Budget struct {
 	read  *atomic.Int64 // the bytes read of the whole input
 	start int64         // of the file in read
-	// Size is that of the file if it isn't read in order. Otherwise only the bytes read so far count, so that the
-	// refusal comes early.
+	// Size is the file's size if it is read with random access. If it is 0, only the bytes read so far count, so that
+	// a decompression bomb is refused early.
 	Size int64
 	// Used counts the bytes produced. A reader adds what it repeats, such as the shared texts of a workbook.
 	Used int64

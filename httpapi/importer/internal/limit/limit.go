@@ -9,7 +9,7 @@ const (
 	// MaxMade is how many bytes of text a reader may make for one document. The text of a cell or a note counts more
 	// than once.
 	MaxMade = 2 * MaxTextFile
-	// CellBytes is what an empty cell counts for towards a limit: its size in memory.
+	// CellBytes is the size of an empty cell in memory, which is charged to the limits.
 	CellBytes = 16
 	// MaxMarkup is the size limit of an HTML or Markdown file or a mail message, in bytes. They may have inline images.
 	MaxMarkup = 64 << 20

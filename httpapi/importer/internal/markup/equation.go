@@ -17,9 +17,9 @@ const MaxEquationDepth = 32
 // MathPart is a part of an equation. Its text may depend on its neighbours, which it must not run into.
 type MathPart struct {
 	Text   string
-	beside func(before, after string) string // nil if it doesn't
-	// Row replaces the other fields in an element that only encloses parts, such as a box. They have the element's
-	// neighbours as their own.
+	beside func(before, after string) string // returns the text between its neighbours; nil if they don't matter
+	// Row is set instead of the other fields for an element that only encloses parts, such as a box. Those parts are
+	// spliced into the enclosing row, so that they see the element's neighbours.
 	Row []MathPart
 }
 
@@ -35,7 +35,8 @@ func AppendMathPart(parts []MathPart, part MathPart) []MathPart {
 func JoinMathParts(parts []MathPart) string {
 	var out strings.Builder
 	for i, part := range parts {
-		if after := ""; part.beside != nil {
+		if part.beside != nil {
+			after := ""
 			if i+1 < len(parts) {
 				after = parts[i+1].Text
 			}
@@ -68,7 +69,7 @@ func WordPart(text string) MathPart {
 // PlainMathLetter replaces the italic letters in which PowerPoint stores variables, and drops invisible operators.
 func PlainMathLetter(r rune) rune {
 	switch {
-	case r >= 0x1d400 && r <= 0x1d7ff, r == 'ℎ':
+	case r >= 0x1d400 && r <= 0x1d7ff, r == 'ℎ': // Mathematical Alphanumeric Symbols, which lack the italic h
 		r, _ = utf8.DecodeRuneInString(norm.NFKC.String(string(r)))
 	case unicode.Is(unicode.Cf, r):
 		return -1
@@ -87,7 +88,8 @@ func Scripts(index, exponent, after string) string {
 // ScriptedPart returns a base with its index and exponent.
 func ScriptedPart(base, index, exponent string) MathPart {
 	base = Grouped(base)
-	if exponent != "" && strings.Trim(exponent, "′″'") == "" {
+	onlyPrimes := exponent != "" && strings.Trim(exponent, "′″'") == ""
+	if onlyPrimes { // they are raised by themselves: f′, not f^′
 		return MathPart{Text: base + Script("_", index, "") + exponent}
 	}
 	return DependentPart(func(_, after string) string { return base + Scripts(index, exponent, after) })

@@ -45,8 +45,9 @@ func EndsWithDigit(text string) bool {
 
 // JoinsOperand reports whether a text would be read as more of the number or name before it.
 func JoinsOperand(after string) bool {
-	if len(after) > 1 && (after[0] == '.' || after[0] == ',') {
-		return '0' <= after[1] && after[1] <= '9'
+	hasDecimalMark := strings.HasPrefix(after, ".") || strings.HasPrefix(after, ",")
+	if hasDecimalMark && len(after) > 1 {
+		return isDigit(after[1])
 	}
 	r, _ := utf8.DecodeRuneInString(after)
 	return unicode.IsDigit(r) || unicode.In(r, unicode.Latin, unicode.Greek, unicode.Cyrillic)
@@ -64,7 +65,8 @@ func InsideSpaces(text string, mark func(core string) string) string {
 
 // Grouped returns a part of a formula, in parentheses unless it is a single operand or has them already.
 func Grouped(text string) string {
-	if text = strings.TrimSpace(text); text == "" || operand.MatchString(text) || IsParenthesized(text) {
+	text = strings.TrimSpace(text)
+	if text == "" || operand.MatchString(text) || IsParenthesized(text) {
 		return text
 	}
 	return "(" + text + ")"
@@ -94,7 +96,9 @@ func Script(sign, text, after string) string {
 	if text == "" {
 		return ""
 	}
-	if IsParenthesized(text) || (unsigned == "" || operand.MatchString(unsigned)) && !JoinsOperand(after) {
+	isSingle := unsigned == "" || operand.MatchString(unsigned)
+	endsClearly := isSingle && !JoinsOperand(after)
+	if endsClearly || IsParenthesized(text) {
 		return sign + text
 	}
 	return sign + "(" + text + ")"
@@ -103,11 +107,14 @@ func Script(sign, text, after string) string {
 // Superscript returns raised text: 10^6, 10^-3, x^(n+1). Ordinals (1st) and signs such as ® and [1] stay as they are.
 func Superscript(before, text, after string) string {
 	return InsideSpaces(text, func(core string) string {
+		trailingSpace := text[strings.Index(text, core)+len(core):]
+		following := trailingSpace + after[:min(len(after), nearText)]
+		inBrackets := core[0] == '[' && core[len(core)-1] == ']'
+		onlySigns := strings.Trim(core, "®™℠©°ºª*†‡§¶′″'’,.") == ""
 		switch {
-		case isOrdinal(before, core, text[strings.Index(text, core)+len(core):]+after[:min(len(after), nearText)]),
-			core[0] == '[' && core[len(core)-1] == ']', strings.Trim(core, "®™℠©°ºª*†‡§¶′″'’,.") == "":
+		case isOrdinal(before, core, following), inBrackets, onlySigns:
 			return core
-		case strings.HasSuffix(text, core):
+		case strings.HasSuffix(text, core): // no space separates it from the text after it
 			return Script("^", core, after)
 		}
 		return Script("^", core, "")
@@ -121,8 +128,11 @@ const nearText = 24
 func isOrdinal(before, ending, after string) bool {
 	before = before[max(len(before)-nearText, 0):]
 	if strings.EqualFold(ending, "e") {
+		if articleAndNumber.MatchString(before) {
+			return true
+		}
 		isNumber := EndsWithDigit(before) || strings.ContainsRune("IVX", lastRune(before))
-		return articleAndNumber.MatchString(before) || isNumber && countedNoun.MatchString(after)
+		return isNumber && countedNoun.MatchString(after)
 	}
 	return ending == "th" || ordinal.MatchString(before+"^"+ending)
 }
@@ -131,13 +141,15 @@ func isOrdinal(before, ending, after string) bool {
 func Subscript(before, text, after string) string {
 	before = before[max(len(before)-nearText, 0):]
 	return InsideSpaces(text, func(core string) string {
-		if !strings.HasSuffix(text, core) {
+		if !strings.HasSuffix(text, core) { // a space separates it from the text after it
 			after = ""
 		}
-		chemical := chemicalIndex.MatchString(core) && chemicalEnd.MatchString(before) ||
-			core == "x" && strings.HasSuffix(before, "O")
-		if first, _ := utf8.DecodeRuneInString(after); chemical && !unicode.IsDigit(first) ||
-			strings.Trim(core, ",.;:") == "" {
+		countsAtoms := chemicalIndex.MatchString(core) && chemicalEnd.MatchString(before)
+		isOxide := core == "x" && strings.HasSuffix(before, "O") // NOx
+		next, _ := utf8.DecodeRuneInString(after)
+		isFormula := (countsAtoms || isOxide) && !unicode.IsDigit(next) // a digit would join the index
+		onlyPunctuation := strings.Trim(core, ",.;:") == ""
+		if isFormula || onlyPunctuation {
 			return core
 		}
 		return Script("_", core, after)
@@ -146,7 +158,8 @@ func Subscript(before, text, after string) string {
 
 // Fraction returns 1/2 or (a+b)/c. It stays apart from a whole number before it (3 1/2) and a factor after it: (1/2)x.
 func Fraction(before, numerator, denominator, after string) string {
-	if denominator = Grouped(denominator); shortProduct.MatchString(denominator) {
+	denominator = Grouped(denominator)
+	if shortProduct.MatchString(denominator) { // a/bc could be read as (a/b)c
 		denominator = "(" + denominator + ")"
 	}
 	text := Grouped(numerator) + "/" + denominator
@@ -173,8 +186,10 @@ var urlEscapes = strings.NewReplacer(" ", "%20", "(", "%28", ")", "%29", "\n", "
 
 // Hyperlink returns [text](url), or only the text if that is the address, or if the address is of no use to a reader.
 func Hyperlink(text, url string) string {
-	scheme, _, _ := strings.Cut(strings.ToLower(url[:min(len(url), MaxLink)]), ":")
-	if url == "" || url[0] == '#' || len(url) > MaxLink || scheme == "javascript" || scheme == "data" {
+	if url == "" || url[0] == '#' || len(url) > MaxLink {
+		return text
+	}
+	if scheme, _, _ := strings.Cut(strings.ToLower(url), ":"); scheme == "javascript" || scheme == "data" {
 		return text
 	}
 	return InsideSpaces(text, func(core string) string {
@@ -227,7 +242,8 @@ func (t *InlineText) Len() int { return len(t.runs) }
 // Add appends a run.
 func (t *InlineText) Add(text string, format RunFormat) {
 	if t.afterEquation && text != "" {
-		if t.afterEquation = false; JoinsOperand(text) {
+		t.afterEquation = false
+		if JoinsOperand(text) {
 			text = " " + text
 		}
 	}
@@ -252,7 +268,8 @@ func (t *InlineText) AddEquation(text string, format RunFormat) {
 func (t *InlineText) String() string {
 	var out, link, part strings.Builder // a link consists of parts, which are struck out or not
 	for i := 0; i < len(t.runs) && out.Len() <= limit.MaxMade; i++ {
-		run, before := t.runs[i], t.textAt(i-1)
+		run := t.runs[i]
+		before := t.textAt(i - 1)
 		switch {
 		case t.isFraction(i):
 			part.WriteString(Fraction(before, t.textAt(i), t.textAt(i+2), t.textAt(i+3)))
@@ -298,8 +315,11 @@ func (t *InlineText) baselineTextAt(i int) string {
 
 // isFraction reports whether a fraction begins at a run that was typed as raised text, a slash and lowered text.
 func (t *InlineText) isFraction(i int) bool {
-	return i+2 < len(t.runs) && t.runs[i].Baseline == Raised && t.runs[i+2].Baseline == Lowered &&
-		(t.textAt(i+1) == "/" || t.textAt(i+1) == "⁄")
+	if i+2 >= len(t.runs) || t.runs[i].Baseline != Raised || t.runs[i+2].Baseline != Lowered {
+		return false
+	}
+	between := t.textAt(i + 1)
+	return between == "/" || between == "⁄"
 }
 
 // Tail returns the last character so far, or "".

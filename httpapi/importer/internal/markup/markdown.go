@@ -19,11 +19,12 @@ var blockMarkup = regexp.MustCompile("^(#+(\\s|$)|[-=]+$|```|~~~|<[A-Za-z/!?])")
 // IsBlockMarkup reports whether Markdown takes a line for a heading or its underline, a code fence or HTML.
 func IsBlockMarkup(line string) bool { return blockMarkup.MatchString(line) }
 
-// Literal returns lines of plain text in a form that Markdown takes for no heading, code or HTML.
+// Literal escapes the lines of plain text that Markdown would take for a heading, code or HTML. It drops blank lines.
 func Literal(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		if out.Len() > 0 {

@@ -60,7 +60,7 @@ var alphabets = map[string][]rune{
 
 // FormatNumeral returns a number in a format of Word (ST_NumberFormat). Unknown formats are decimal.
 func FormatNumeral(n int, format string) string {
-	const mostRepeats = 30
+	const mostRepeats = 30 // of a letter; the length grows with the number
 	switch format {
 	case "none", "bullet":
 		return ""
@@ -83,7 +83,8 @@ func FormatNumeral(n int, format string) string {
 	case "cardinalText", "ordinalText":
 		text := englishNumeral(n, format == "ordinalText")
 		return strings.ToUpper(text[:1]) + text[1:]
-	case "chineseCounting", "chineseCountingThousand", "japaneseCounting", "taiwaneseCounting", "taiwaneseCountingThousand":
+	case "chineseCounting", "chineseCountingThousand", "japaneseCounting", "taiwaneseCounting",
+		"taiwaneseCountingThousand":
 		return chineseNumeral(n)
 	case "aiueo", "iroha":
 		format += "FullWidth"
@@ -91,23 +92,30 @@ func FormatNumeral(n int, format string) string {
 		format = "decimalEnclosedCircle"
 	}
 	letters := alphabets[format]
-	if n < 1 || n > mostRepeats*len(letters) || n > len(letters) && format == "decimalEnclosedCircle" {
+	largest := mostRepeats * len(letters)  // 0 for an unknown format
+	if format == "decimalEnclosedCircle" { // these are numbers, so ①① can't follow ⑳
+		largest = len(letters)
+	}
+	if n < 1 || n > largest {
 		return strconv.Itoa(n)
 	}
 	return strings.Repeat(string(letters[(n-1)%len(letters)]), (n-1)/len(letters)+1)
 }
 
 func ordinalEnding(n int) string {
-	if last := n % 10; last >= 1 && last <= 3 && n/10%10 != 1 {
+	isTeen := n/10%10 == 1 // 11th, 12th and 13th
+	if last := n % 10; last >= 1 && last <= 3 && !isTeen {
 		return []string{"st", "nd", "rd"}[last-1]
 	}
 	return "th"
 }
 
 var (
-	englishNumbers = strings.Fields(`zero one two three four five six seven eight nine ten eleven twelve thirteen fourteen
-		fifteen sixteen seventeen eighteen nineteen twenty thirty forty fifty sixty seventy eighty ninety`)
-	irregularOrdinals = map[int]string{1: "first", 2: "second", 3: "third", 5: "fifth", 8: "eighth", 9: "ninth", 12: "twelfth"}
+	englishNumbers = strings.Fields(`zero one two three four five six seven eight nine ten eleven twelve thirteen
+		fourteen fifteen sixteen seventeen eighteen nineteen twenty thirty forty fifty sixty seventy eighty ninety`)
+	irregularOrdinals = map[int]string{
+		1: "first", 2: "second", 3: "third", 5: "fifth", 8: "eighth", 9: "ninth", 12: "twelfth",
+	}
 )
 
 // englishNumeral returns a number below 100 in words, and any other in digits.
@@ -120,7 +128,7 @@ func englishNumeral(n int, ordinal bool) string {
 	case ordinal && irregularOrdinals[n] != "":
 		return irregularOrdinals[n]
 	}
-	word := englishNumbers[min(n, 20)+max(n/10-2, 0)]
+	word := englishNumbers[min(n, 20)+max(n/10-2, 0)] // after twenty, the list has only the tens
 	if ordinal {
 		return strings.Replace(word, "ty", "tie", 1) + "th"
 	}

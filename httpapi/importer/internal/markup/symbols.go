@@ -60,7 +60,7 @@ func FromSymbolFont(font, text string) string {
 	if len(font) > longestName {
 		return text
 	}
-	table := symbolFonts[strings.TrimSuffix(strings.ToLower(strings.TrimSpace(font)), " mt")]
+	table := symbolFonts[strings.TrimSuffix(strings.ToLower(strings.TrimSpace(font)), " mt")] // as in "Symbol MT"
 	if table == nil {
 		return text
 	}

@@ -29,7 +29,8 @@ func (w *officeWriter) chart(part string) []officeBlock {
 		}
 		return nil
 	}
-	series, filtered := plot.all("ser"), map[*element]bool{}
+	series := plot.all("ser")
+	filtered := map[*element]bool{}
 	for _, extensions := range plot.all("extLst") {
 		for _, e := range extensions.all("ser") { // the chart's filter hides it
 			filtered[e] = true
@@ -59,7 +60,8 @@ func (w *officeWriter) chart(part string) []officeBlock {
 
 // captioned returns "caption: a, b", or "" if all texts are empty.
 func captioned(caption string, texts ...string) string {
-	if texts = slices.DeleteFunc(texts, func(text string) bool { return text == "" }); len(texts) == 0 {
+	texts = slices.DeleteFunc(texts, func(text string) bool { return text == "" })
+	if len(texts) == 0 {
 		return ""
 	}
 	return caption + ": " + strings.Join(texts, ", ")
@@ -84,10 +86,16 @@ func (w *officeWriter) chartTables(series []*element, epoch time.Time) (tables [
 	endTable := func() {
 		// Some libraries leave it to Excel to copy the values and names.
 		hasValues := slices.ContainsFunc(columns, func(c map[int]string) bool { return len(c) > 0 })
-		if hasValues || len(columns) > 0 && len(categories) > 0 {
+		hasCategories := len(columns) > 0 && len(categories) > 0
+		if hasValues || hasCategories {
 			tables = append(tables, w.chartRows(append([]string{""}, names...), slices.Insert(columns, 0, categories)))
 		}
-		names, columns = nil, nil
+		names = nil
+		columns = nil
+	}
+	addColumn := func(name string, points map[int]string) {
+		names = append(names, name)
+		columns = append(columns, points)
 	}
 	for i, e := range series {
 		own := w.chartPoints(cmp.Or(e.child("cat"), e.child("xVal")), "", epoch)
@@ -97,18 +105,19 @@ func (w *officeWriter) chartTables(series []*element, epoch time.Time) (tables [
 		}
 		name := cmp.Or(w.chartText(e.child("tx")), "Series "+strconv.Itoa(i+1))
 		values := w.chartPoints(cmp.Or(e.child("val"), e.child("yVal")), labelFormat(e.child("dLbls")), epoch)
-		names, columns = append(names, name), append(columns, values)
+		addColumn(name, values)
 		if sizes := e.child("bubbleSize"); sizes != nil {
-			names, columns = append(names, name+" (size)"), append(columns, w.chartPoints(sizes, "", epoch))
+			addColumn(name+" (size)", w.chartPoints(sizes, "", epoch))
 		}
 		if labels := e.first("dlblRangeCache"); labels != nil {
-			names, columns = append(names, name+" (label)"), append(columns, w.chartPoints(labels, "", epoch))
+			addColumn(name+" (label)", w.chartPoints(labels, "", epoch))
 		}
 	}
 	endTable()
 	return tables
 }
 
+// chartRows returns the header, and a row for each index at which a column has a point.
 func (w *officeWriter) chartRows(header []string, columns []map[int]string) [][]string {
 	used := map[int]bool{}
 	for _, column := range columns {
@@ -140,7 +149,8 @@ func labelFormat(labels *element) string {
 
 // chartPoints returns the categories or values of a series by their index. code replaces their own number format.
 func (w *officeWriter) chartPoints(data *element, code string, epoch time.Time) map[int]string {
-	points, levels := map[int]string{}, data.all("lvl")
+	points := map[int]string{}
+	levels := data.all("lvl") // of nested categories, the innermost first
 	if len(levels) == 0 {
 		levels = []*element{data}
 	}
@@ -150,12 +160,14 @@ func (w *officeWriter) chartPoints(data *element, code string, epoch time.Time) 
 	for depth, level := range levels[:min(len(levels), listLevels)] {
 		texts := map[int]string{}
 		for _, point := range level.all("pt") {
-			switch at, text := point.number("idx", 0), markup.OneLine(point.child("v").content()); {
+			at := point.number("idx", 0)
+			text := markup.OneLine(point.child("v").content())
+			switch {
 			case at < 0 || at >= maxChartPoints:
 				w.remarks.LeaveOut("values of charts", 1)
 			case isNumber:
 				pointCode := cmp.Or(code, point.attr("formatCode"), usual)
-				w.budget.Used += int64(len(pointCode)) // sharing a format is a compression, too
+				w.budget.Used += int64(len(pointCode)) // a shared format is parsed again for each point
 				format := parseNumberFormat(pointCode)
 				texts[at] = Cell{Value: format.value(text, epoch)}.Display()
 			default:
@@ -168,7 +180,8 @@ func (w *officeWriter) chartPoints(data *element, code string, epoch time.Time) 
 		}
 		outer := "" // an outer category, such as the year of a quarter, holds until the next one
 		for _, at := range slices.Sorted(maps.Keys(points)) {
-			if outer = cmp.Or(texts[at], outer); w.spend(len(outer)) {
+			outer = cmp.Or(texts[at], outer)
+			if w.spend(len(outer)) {
 				points[at] = strings.TrimSpace(outer + " " + points[at])
 			}
 		}

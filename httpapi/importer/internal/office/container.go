@@ -44,6 +44,7 @@ type Container struct {
 	err error
 }
 
+// partName normalises the name of a part. Such names are case-insensitive, and some programs write backslashes.
 func partName(name string) string {
 	return strings.ToLower(path.Clean("/" + strings.ReplaceAll(name, `\`, "/")))
 }
@@ -79,10 +80,16 @@ func (c *Container) Err() error { return c.err }
 
 func (c *Container) has(part string) bool { return c.parts[partName(part)] != nil }
 
+// fail records the first error. A file that is beyond a limit isn't reported as damaged.
 func (c *Container) fail(part string, err error) {
-	if c.err == nil && (errors.Is(err, limit.ErrUnpacked) || errors.Is(err, limit.ErrElements) || errors.Is(err, limit.ErrTooMuchText)) {
+	if c.err != nil {
+		return
+	}
+	isLimit := errors.Is(err, limit.ErrUnpacked) || errors.Is(err, limit.ErrElements) ||
+		errors.Is(err, limit.ErrTooMuchText)
+	if isLimit {
 		c.err = err
-	} else if c.err == nil {
+	} else {
 		c.err = fmt.Errorf("the file is damaged: %s: %w", part, err)
 	}
 }
@@ -111,7 +118,7 @@ func (c *Container) read(part string, use func(io.Reader) error) {
 	}
 }
 
-// partOverhead is what opening a part counts for, so that a tiny part can't be read again and again.
+// partOverhead is charged to the budget for opening a part, so that a tiny part can't be read again and again.
 const partOverhead = 4 << 10
 
 // element is an XML element. Namespaces are ignored, so that the strict and the transitional form of Office Open XML
@@ -149,7 +156,8 @@ func (e *element) flag(name string) bool { return e.attr(name) == "1" || e.attr(
 // on reports whether a property exists and isn't switched off by its attribute val.
 func (e *element) on() bool {
 	value := e.attr("val")
-	return e != nil && value != "0" && value != "false" && value != "off"
+	isOff := value == "0" || value == "false" || value == "off"
+	return e != nil && !isOff
 }
 
 // relationship returns the attribute r:id, which differs from id only by its namespace.
@@ -225,7 +233,11 @@ func (c *Container) optional(part, name string) (found *element) {
 		return nil
 	}
 	c.read(part, func(r io.Reader) error {
-		err := scanXML(r, []string{name}, func(e *element) bool { found = e; return false })
+		err := scanXML(r, []string{name}, func(e *element) bool {
+			found = e
+			return false
+		})
+		// The budget is that of the whole file, so exceeding it is fatal even in an optional part.
 		if err != nil && !errors.Is(err, limit.ErrUnpacked) {
 			c.remarks.LeaveOut("parts that are damaged or too large", 1)
 			return nil
@@ -242,6 +254,7 @@ func (c *Container) elements(part string, names ...string) iter.Seq[*element] {
 	}
 }
 
+// scanXML streams XML. For each outermost element that has one of the names, it builds the tree and yields it.
 func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 	guard := &limit.Reader{R: textenc.UTF8(r)}
 	dec := xml.NewDecoder(guard)
@@ -252,10 +265,13 @@ func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 		}
 		return charset.NewReaderLabel(label, r)
 	}
-	var open []*element
-	// skipBelow is the depth of the current Fallback element, which repeats its sibling for older programs, or of the
-	// outline of a drawn shape, which may be large and has no text.
-	depth, count, skipBelow := 0, 0, 0
+	var (
+		open  []*element // the path from the root of the current tree to the current element
+		depth int        // in the whole part
+		count int        // the elements of the current tree
+		// skipBelow is the depth of the element that is being skipped, or 0.
+		skipBelow int
+	)
 	for {
 		guard.Left = maxXMLToken
 		token, err := dec.RawToken()
@@ -273,16 +289,22 @@ func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
-			if depth++; depth > maxXMLDepth {
+			depth++
+			if depth > maxXMLDepth {
 				return fmt.Errorf("its elements are nested more than %d levels deep", maxXMLDepth)
 			}
-			if skipBelow == 0 && (t.Name.Local == "Fallback" || t.Name.Local == "custGeom") {
+			// Fallback repeats its sibling for older programs. custGeom is the outline of a drawn shape, which may be
+			// large and has no text.
+			isSkipped := t.Name.Local == "Fallback" || t.Name.Local == "custGeom"
+			if skipBelow == 0 && isSkipped {
 				skipBelow = depth
 			}
-			if skipBelow > 0 || len(open) == 0 && !slices.Contains(names, t.Name.Local) {
+			isWanted := len(open) > 0 || slices.Contains(names, t.Name.Local)
+			if skipBelow > 0 || !isWanted {
 				continue
 			}
-			if count += 1 + len(t.Attr)/4; count > limit.MaxElements {
+			count += 1 + len(t.Attr)/4 // attributes take memory, too
+			if count > limit.MaxElements {
 				return limit.ErrElements
 			}
 			e := &element{name: t.Name.Local, attrs: t.Attr}
@@ -297,7 +319,8 @@ func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 				e.text = append(e.text, t...)
 			}
 		case xml.EndElement:
-			switch depth--; {
+			depth--
+			switch {
 			case depth < 0:
 				return errors.New("an element ends that has not begun")
 			case skipBelow > 0:
@@ -308,7 +331,8 @@ func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 				if !yield(open[0]) {
 					return nil
 				}
-				open, count = open[:0], 0
+				open = open[:0]
+				count = 0
 			case len(open) > 1:
 				open = open[:len(open)-1]
 			}
@@ -327,7 +351,8 @@ func (c *Container) links(part string) (found []link) {
 		return nil
 	}
 	for e := range c.elements(rels, "Relationship") {
-		switch l := (link{id: e.attr("Id"), kind: path.Base(e.attr("Type"))}); {
+		l := link{id: e.attr("Id"), kind: path.Base(e.attr("Type"))}
+		switch {
 		case e.attr("TargetMode") != "External":
 			l.part = c.resolve(part, e.attr("Target"))
 			found = append(found, l)
@@ -364,9 +389,11 @@ func linksByID(links []link) map[string]link {
 
 // resolve returns the part that a URL in another part refers to.
 func (c *Container) resolve(from, target string) string {
-	if target = strings.ReplaceAll(target, `\`, "/"); !strings.HasPrefix(target, "/") {
+	target = strings.ReplaceAll(target, `\`, "/")
+	if !strings.HasPrefix(target, "/") {
 		target = path.Dir(from) + "/" + target
 	}
+	// The archive may have the name with or without the URL's percent-encoding.
 	if plain, err := url.PathUnescape(target); err == nil && !c.has(target) {
 		target = plain
 	}
@@ -383,7 +410,7 @@ func (c *Container) mainPart() string {
 			return usual
 		}
 	}
-	return "the main part"
+	return "the main part" // no part has this name, so reading it fails with "the main part: it is missing"
 }
 
 // document returns a text with the title and the metadata from a part of an Office file or EPUB package, which both use
@@ -394,7 +421,8 @@ func (c *Container) document(text, part string) markup.Document {
 		return doc
 	}
 	for e := range c.elements(part, "title", "creator", "language", "keywords") {
-		name, value := strings.Replace(e.name, "creator", "author", 1), markup.OneLine(e.content())
+		name := strings.Replace(e.name, "creator", "author", 1)
+		value := markup.OneLine(e.content())
 		if _, ok := doc.Metadata[name]; !ok && value != "" {
 			doc.Metadata[name] = value
 		}
@@ -407,7 +435,7 @@ func (c *Container) document(text, part string) markup.Document {
 // coreProperties is the part of an Office file with its title and author.
 const coreProperties = "docProps/core.xml"
 
-// countMedia counts what a part embeds that is no text.
+// countMedia counts the pictures and other objects that a part embeds as left out.
 func (c *Container) countMedia(links []link) {
 	for _, l := range links {
 		switch l.kind {

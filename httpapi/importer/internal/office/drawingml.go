@@ -19,8 +19,9 @@ func (w *officeWriter) drawingText(p *element, links map[string]link) string {
 			properties := e.child("rPr")
 			format := drawingFormat(properties)
 			format.URL = w.address(links[properties.child("hlinkClick").relationship()].url)
-			text.Add(markup.Typed(markup.InFonts(properties.child("latin").attr("typeface"), properties.child("sym").attr("typeface"),
-				e.child("t").content())), format)
+			font := properties.child("latin").attr("typeface")
+			symbolFont := properties.child("sym").attr("typeface")
+			text.Add(markup.Typed(markup.InFonts(font, symbolFont, e.child("t").content())), format)
 		case "br":
 			text.Add("\n", markup.RunFormat{})
 		default:
@@ -38,7 +39,7 @@ func (w *officeWriter) drawingText(p *element, links map[string]link) string {
 func drawingFormat(properties *element) markup.RunFormat {
 	format := markup.RunFormat{Struck: cmp.Or(properties.attr("strike"), "noStrike") != "noStrike"}
 	switch offset := properties.attr("baseline"); { // "30000" or "30%"
-	case strings.Trim(offset, "-0.%") == "":
+	case strings.Trim(offset, "-0.%") == "": // missing or zero
 	case offset[0] == '-':
 		format.Baseline = markup.Lowered
 	default:
@@ -68,16 +69,25 @@ func (w *officeWriter) graphic(reference *element, links map[string]link) []offi
 // any order, and connections from each to its children.
 func (w *officeWriter) diagram(part string) (items []officeBlock) {
 	model := w.optional(part, "dataModel")
-	connections := slices.DeleteFunc(model.all("cxn"), func(e *element) bool { return cmp.Or(e.attr("type"), "parOf") != "parOf" })
-	slices.SortStableFunc(connections, func(a, b *element) int { return cmp.Compare(a.number("srcOrd", 0), b.number("srcOrd", 0)) })
-	children, hasParent := map[string][]string{}, map[string]bool{}
+	// Connections of the default type, "parent of", form the tree. The others are for the layout.
+	connections := slices.DeleteFunc(model.all("cxn"), func(e *element) bool {
+		return cmp.Or(e.attr("type"), "parOf") != "parOf"
+	})
+	slices.SortStableFunc(connections, func(a, b *element) int {
+		return cmp.Compare(a.number("srcOrd", 0), b.number("srcOrd", 0))
+	})
+	children := map[string][]string{}
+	hasParent := map[string]bool{}
 	for _, e := range connections {
 		// The labels of the lines to a point and to its next sibling are points, too.
 		parent := e.attr("srcId")
-		children[parent] = append(children[parent], e.attr("parTransId"), e.attr("destId"), e.attr("sibTransId"))
-		hasParent[e.attr("parTransId")], hasParent[e.attr("destId")], hasParent[e.attr("sibTransId")] = true, true, true
+		for _, child := range []string{e.attr("parTransId"), e.attr("destId"), e.attr("sibTransId")} {
+			children[parent] = append(children[parent], child)
+			hasParent[child] = true
+		}
 	}
-	points, unread := model.all("pt"), map[string]*element{}
+	points := model.all("pt")
+	unread := map[string]*element{} // each point is visited once, even if the connections have a cycle
 	for _, point := range points {
 		unread[point.attr("modelId")] = point
 	}

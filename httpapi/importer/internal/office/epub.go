@@ -20,8 +20,8 @@ func ReadEPUB(c *Container, encoding string) (markup.Document, error) {
 	for e := range c.elements("META-INF/container.xml", "rootfile") {
 		root = cmp.Or(root, c.resolve("", e.attr("full-path"))) // further ones are other renditions
 	}
-	root = cmp.Or(root, "the package document")
-	encrypted := map[string]bool{} // fonts are often encrypted in books without DRM, too
+	root = cmp.Or(root, "the package document") // no part has this name, so the error says that it is missing
+	encrypted := map[string]bool{}              // fonts are often encrypted in books without DRM, too
 	if part := "META-INF/encryption.xml"; c.has(part) {
 		for e := range c.elements(part, "CipherReference") {
 			encrypted[c.resolve("", e.attr("URI"))] = true
@@ -41,7 +41,7 @@ func ReadEPUB(c *Container, encoding string) (markup.Document, error) {
 	}
 	for e := range c.elements(root, "itemref") {
 		switch part := chapters[e.attr("idref")]; {
-		case part == "":
+		case part == "": // a page that is only an image
 			c.remarks.LeaveOut(report.Pictures, 1)
 		case encrypted[part]:
 			return markup.Document{}, errors.New("the book is protected by DRM")
@@ -81,7 +81,8 @@ func (b *book) page(part string) (text string) {
 func (b *book) addChapter(part string) {
 	b.chapter = part
 	chapter, err := html.ConvertLinked(html.FromXHTML(b.page(part)), b.remarks, b)
-	if b.block(chapter.Text); err != nil {
+	b.block(chapter.Text)
+	if err != nil {
 		b.fail(part, err)
 	}
 }
@@ -91,13 +92,14 @@ func (b *book) linked(part string) string {
 	var raw []byte
 	if b.has(part) {
 		b.read(part, func(r io.Reader) error {
-			raw, _ = io.ReadAll(io.LimitReader(r, html.MaxStyleSheet)) // a damaged one counts as far as it goes
+			raw, _ = io.ReadAll(io.LimitReader(r, html.MaxStyleSheet)) // of a damaged part, use what could be read
 			return nil
 		})
 	}
 	return strings.ToValidUTF8(strings.TrimPrefix(string(raw), textenc.BOM), "")
 }
 
+// StyleSheet returns a style sheet that the current chapter links to.
 func (b *book) StyleSheet(href string) html.StyleSheet {
 	part := partName(b.resolve(b.chapter, href))
 	if b.sheets[part] == nil {
@@ -112,6 +114,7 @@ func (b *book) StyleSheet(href string) html.StyleSheet {
 // maxBookSheets bounds the style sheets that are kept. Some books have one for each chapter.
 const maxBookSheets = 16
 
+// Drawing returns the labels of an SVG file that the current chapter shows, or "" for any other picture.
 func (b *book) Drawing(src string) string {
 	if strings.ToLower(path.Ext(src)) != ".svg" {
 		return ""

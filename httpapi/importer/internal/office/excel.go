@@ -30,21 +30,25 @@ func OpenWorkbook(c *Container) *Workbook {
 	links := c.links(main)
 	w := &Workbook{Container: c, epoch: dateEpoch(false)}
 	w.readTables(links)
-	byID, grids := linksByID(links), 0
+	byID := linksByID(links)
+	worksheets := 0
 	for e := range c.elements(main, "workbookPr", "sheet") {
-		if e.flag("date1904") {
+		l := byID[e.relationship()]
+		isChart := l.kind == "chartsheet" && c.has(l.part)
+		switch {
+		case e.flag("date1904"):
 			w.epoch = dateEpoch(true)
-		} else if l := byID[e.relationship()]; l.kind == "worksheet" || l.kind == "chartsheet" && c.has(l.part) {
+		case l.kind == "worksheet" || isChart:
 			hidden := cmp.Or(e.attr("state"), "visible") != "visible"
 			w.sheets = append(w.sheets, Sheet{Workbook: w, Name: e.attr("name"), part: l.part, Hidden: hidden})
 			if l.kind == "worksheet" {
-				grids++
+				worksheets++
 			}
-		} else if e.name == "sheet" {
+		case e.name == "sheet": // another kind, such as a dialog or a macro sheet
 			c.remarks.LeaveOut(report.Embedded, 1)
 		}
 	}
-	w.HasSeveralSheets = grids > 1
+	w.HasSeveralSheets = worksheets > 1
 	return w
 }
 

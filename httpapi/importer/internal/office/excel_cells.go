@@ -88,7 +88,8 @@ type cellRun struct {
 func (w *Workbook) readTables(links []link) {
 	for _, part := range w.linked(links, "sharedStrings") {
 		for e := range w.elements(part, "si") {
-			if w.strings = append(w.strings, richTextOf(e)); len(w.strings) > maxSharedStrings {
+			w.strings = append(w.strings, richTextOf(e))
+			if len(w.strings) > maxSharedStrings {
 				w.err = fmt.Errorf("the workbook has more than %d different texts; save it as CSV", maxSharedStrings)
 				return
 			}
@@ -98,7 +99,8 @@ func (w *Workbook) readTables(links []link) {
 	if part == "" {
 		return
 	}
-	codes, formats := map[string]string{}, map[string]*numberFormat{}
+	codes := map[string]string{}          // by numFmtId
+	formats := map[string]*numberFormat{} // by numFmtId; each is parsed once
 	var fonts []cellFont
 	for e := range w.elements(part, "numFmts", "fonts", "cellXfs") {
 		for _, child := range e.children {
@@ -151,12 +153,15 @@ func richTextOf(e *element) (text richText) {
 		if child.name == "t" {
 			run.text = child.content()
 		}
-		if run.text != "" && (child.name == "t" || child.name == "r") {
+		isText := child.name == "t" || child.name == "r" // and not rPh, the phonetic reading
+		if isText && run.text != "" {
 			plain.WriteString(run.text)
-			text.runs, hasFonts = append(text.runs, run), hasFonts || run.font != nil
+			text.runs = append(text.runs, run)
+			hasFonts = hasFonts || run.font != nil
 		}
 	}
-	if text.plain = cellText(plain.String()); !hasFonts {
+	text.plain = cellText(plain.String())
+	if !hasFonts {
 		text.runs = nil
 	}
 	return text
@@ -165,7 +170,8 @@ func richTextOf(e *element) (text richText) {
 // cell returns a text in a style. What applies to the whole cell is only in Shown, so that filters still find it.
 func (t richText) cell(style *cellStyle) Cell {
 	c := Cell{Value: textValue(t.plain)}
-	if c.Plain = c.Text; c.Plain == "" {
+	c.Plain = c.Text
+	if c.Plain == "" {
 		return c
 	}
 	if t.runs == nil {
@@ -187,7 +193,8 @@ func (c *Cell) show(text string, struck bool) {
 	if struck {
 		text = markup.StruckOut(text)
 	}
-	if c.Shown = ""; text != c.Text {
+	c.Shown = ""
+	if text != c.Text {
 		c.Shown = text
 	}
 }
@@ -208,28 +215,29 @@ func (w *Workbook) cell(e *element, url string) Cell {
 	if url != "" && c.Text != "" {
 		c.show(markup.Hyperlink(c.Display(), url), false)
 	}
-	w.budget.Used += int64(len(c.Shown)) // formats and links are shared, which is a compression, too
+	w.budget.Used += int64(len(c.Shown)) // the file has a format or link once, but each cell repeats it
 	return c
 }
 
+// value returns a cell without its link. The attribute t has its type (ST_CellType).
 func (w *Workbook) value(e *element, style *cellStyle) (c Cell) {
 	text := e.child("v").content()
 	switch kind := e.attr("t"); {
 	case kind == "inlineStr":
 		return richTextOf(e.child("is")).cell(style)
 	case text == "":
-		if e.child("f") != nil && kind != "str" {
+		if e.child("f") != nil && kind != "str" { // the result of a formula may be the empty string
 			w.remarks.LeaveOut("formulas without a stored result", 1)
 		}
 		return c
-	case kind == "s":
+	case kind == "s": // a shared string
 		index, err := strconv.Atoi(strings.TrimSpace(text))
 		if err != nil || index < 0 || index >= len(w.strings) {
 			w.fail("a cell", errors.New("it refers to a text that doesn't exist"))
 			return c
 		}
 		shared := w.strings[index]
-		w.budget.Used += int64(len(shared.plain)) // sharing texts is a compression, too
+		w.budget.Used += int64(len(shared.plain)) // the file has the text once, but each cell repeats it
 		for _, run := range shared.runs {
 			w.budget.Used += int64(len(run.text))
 		}
@@ -241,14 +249,15 @@ func (w *Workbook) value(e *element, style *cellStyle) (c Cell) {
 	case kind == "b":
 		checked := text == "1" || text == "true"
 		c.Text = strconv.FormatBool(checked)
-		if c.JSON = jsontext.Value(c.Text); style.checkBox {
+		c.JSON = jsontext.Value(c.Text)
+		if style.checkBox {
 			c.Shown = markup.CheckBox(checked)
 		}
 	case kind == "d":
 		c.Value = textValue(strings.TrimSuffix(text, "T00:00:00"))
 	case kind == "" || kind == "n":
 		c.Value = style.format.value(text, w.epoch)
-	default:
+	default: // an error such as #N/A, or the text that a formula returned
 		return richText{plain: strings.TrimSpace(text)}.cell(style)
 	}
 	c.Plain = c.Text
@@ -261,6 +270,7 @@ func dateEpoch(date1904 bool) time.Time {
 	if date1904 {
 		return time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
 	}
+	// Day 1 is 1900-01-01, but Excel also counts 1900-02-29, which didn't exist. This is right for all later dates.
 	return time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
 }
 
@@ -278,19 +288,25 @@ func (f *numberFormat) value(text string, epoch time.Time) Value {
 		v.JSON = jsontext.AppendFloat(nil, n, 64)
 	}
 	v.Text = string(v.JSON)
+	onlyClock := f.clock && !f.date && math.Abs(n) <= lastDay
+	isDuration := f.elapsed || n <= year
+	afterLastDay := n > lastDay && f.digits == 0
 	switch {
-	case f.clock && !f.date && math.Abs(n) <= lastDay && (f.elapsed || n <= year):
+	case onlyClock && isDuration:
 		return Value{Text: clockTime(n, f.decimals)}
-	case n < 0 || n > lastDay && f.digits == 0:
+	case n < 0 || afterLastDay: // it can't be a date, so it stays a number
 	case f.date || f.clock:
 		return Value{Text: tabular.ISODate(time.Unix(epoch.Unix()+int64(math.Round(n*secondsPerDay)), 0).UTC())}
-	case f.digits > 0 && whole:
+	case f.digits > 0 && whole: // a code such as 01234, which is text
 		v = Value{Text: strings.Repeat("0", max(f.digits-len(text), 0)) + text}
 	}
-	if whole && (f.sections == nil || len(text) > excelDigits) { // a long code keeps all its digits
+	// A whole number stays as it is if it has no format, or more digits than Excel shows, as a long code does.
+	staysAsWritten := f.sections == nil || len(text) > excelDigits
+	if whole && staysAsWritten {
 		return v
 	}
-	if v.Shown = f.show(n); v.Shown == "" && n != 0 {
+	v.Shown = f.show(n)
+	if v.Shown == "" && n != 0 { // the format hides the number, as ";;;" does
 		v.Shown = tabular.MarkHidden(v.Text, true)
 	}
 	return v

@@ -56,6 +56,7 @@ func builtInFormat(id string) numberFormat {
 	if code, ok := builtInFormats[n]; ok {
 		return parseNumberFormat(code)
 	}
+	// The other dates and times, including the East Asian ones from 27 on. Only their kind matters.
 	return numberFormat{
 		date:  n >= 14 && n <= 17 || n == 22 || n >= 27 && n <= 31 || n >= 34 && n <= 36 || n >= 50 && n <= 58,
 		clock: n >= 18 && n <= 21 || n == 32 || n == 33 || n == 45,
@@ -82,52 +83,65 @@ func parseNumberFormat(code string) numberFormat {
 	if seconds := formatSeconds.FindStringSubmatch(first); seconds != nil {
 		f.decimals = len(seconds[1])
 	}
-	// Libraries write a currency without quotes. Beside the places of digits, the D of USD is no day.
+	// Libraries write a currency without quotes. In a format with digit placeholders, the D of USD isn't a day.
 	if f.elapsed || !strings.ContainsAny(first, "0#") || formatDateParts.MatchString(first) {
 		f.clock = f.elapsed || strings.ContainsAny(bare, "hs")
-		f.date = strings.ContainsAny(bare, "yd") || !f.clock && strings.Contains(bare, "m")
+		hasMonth := !f.clock && strings.Contains(bare, "m") // beside hours or seconds, m stands for minutes
+		f.date = strings.ContainsAny(bare, "yd") || hasMonth
 	}
 	if len(bare) > 1 && len(bare) <= longestCode && strings.Trim(bare, "0") == "" {
 		f.digits = len(bare)
 	}
-	if !f.date && !f.clock && code != "" && len(code) <= maxFormat && !strings.EqualFold(code, "general") {
+	isGeneral := code == "" || strings.EqualFold(code, "general")
+	isDateOrTime := f.date || f.clock
+	if !isDateOrTime && !isGeneral && len(code) <= maxFormat {
 		f.sections = formatSections(code)
 	}
 	return f
 }
 
+// formatSections tokenises a format.
 func formatSections(code string) []formatSection {
 	sections := make([]formatSection, 1)
 	for code != "" {
 		s := &sections[len(sections)-1]
 		_, size := utf8.DecodeRuneInString(code)
-		token, rest := formatToken{text: code[:size]}, code[size:]
-		_, next := utf8.DecodeRuneInString(rest)
+		token := formatToken{text: code[:size]}
+		rest := code[size:]
+		_, next := utf8.DecodeRuneInString(rest) // the length of the next character
 		switch c := code[0]; {
 		case c == ';':
-			sections, code = append(sections, formatSection{}), rest
+			sections = append(sections, formatSection{})
+			code = rest
 			continue
 		case c == '"':
 			token.text, rest, _ = strings.Cut(rest, `"`)
 		case c == '\\':
-			token.text, rest = rest[:next], rest[next:]
+			token.text = rest[:next]
+			rest = rest[next:]
 		case c == '_' || c == '*': // space as wide as the next character, or that character as a filler
 			last := len(s.tokens) - 1
-			if token.text = ""; rest[:next] == " " && (c == '_' || last >= 0 && endsWithLetter(s.tokens[last].text)) {
-				token.text = " " // EUR 4, but $4
+			afterLetter := last >= 0 && endsWithLetter(s.tokens[last].text)
+			separates := c == '_' || afterLetter // a filler is kept in EUR 4, but not in $4
+			token.text = ""
+			if rest[:next] == " " && separates {
+				token.text = " "
 			}
 			rest = rest[next:]
 		case c == '[':
 			token.text, rest, _ = strings.Cut(rest, "]")
 			token.text = s.bracket(token.text)
-		case c|0x20 == 'e' && strings.IndexAny(rest, "+-") == 0:
-			token, rest = formatToken{'E', code[:2]}, rest[1:]
+		case c|0x20 == 'e' && strings.IndexAny(rest, "+-") == 0: // E+, E-, e+ or e-
+			token = formatToken{'E', code[:2]}
+			rest = rest[1:]
 		case len(code) >= len("general") && strings.EqualFold(code[:len("general")], "general"):
-			token, rest = formatToken{kind: 'G'}, code[len("general"):]
+			token = formatToken{kind: 'G'}
+			rest = code[len("general"):]
 		case strings.IndexByte("0#?.,%/@", c) >= 0:
 			token.kind = c
 		}
-		if code = rest; token != (formatToken{}) {
+		code = rest
+		if token != (formatToken{}) {
 			s.tokens = append(s.tokens, token)
 		}
 	}
@@ -158,34 +172,56 @@ func (s *formatSection) has(kind byte) bool {
 	return slices.ContainsFunc(s.tokens, func(t formatToken) bool { return t.kind == kind })
 }
 
+// accepts reports whether a number meets the section's condition, if it has one.
 func (s *formatSection) accepts(n float64) bool {
-	return s.operator == "" || n < s.operand && strings.Contains(s.operator, "<") ||
-		n > s.operand && strings.Contains(s.operator, ">") || n == s.operand && strings.Contains(s.operator, "=")
+	switch {
+	case s.operator == "":
+		return true
+	case n < s.operand:
+		return strings.Contains(s.operator, "<")
+	case n > s.operand:
+		return strings.Contains(s.operator, ">")
+	}
+	return strings.Contains(s.operator, "=")
 }
 
 // section returns the section for a number, or nil, and whether that section is only for negative numbers.
 func (f *numberFormat) section(n float64) (_ *formatSection, negative bool) {
-	all := f.sections[:min(len(f.sections), 3)]
+	all := f.sections[:min(len(f.sections), 3)] // the fourth is for texts, and so is a last one with @
 	if last := len(all) - 1; last >= 0 && all[last].has('@') {
 		all = all[:last]
 	}
+	secondHasCondition := len(all) > 1 && all[1].operator != ""
 	switch {
 	case len(all) == 0:
 		return nil, false
-	case all[0].operator != "" || len(all) > 1 && all[1].operator != "":
-		for i := range all {
-			if s := &all[i]; s.accepts(n) && (i > 0 || s.operator != "" || n > 0) {
-				return s, s.operand <= 0 && (s.operator == "<" || s.operator == "<=") ||
-					i == 1 && len(all) == 3 && s.operator == ""
-			}
-		}
-		return nil, false
+	case all[0].operator != "" || secondHasCondition:
+		return conditionalSection(all, n)
 	case n < 0 && len(all) > 1:
 		return &all[1], true
 	case n == 0 && len(all) > 2:
 		return &all[2], false
 	}
 	return &all[0], false
+}
+
+// conditionalSection is numberFormat.section for a format with conditions. A section without one keeps its usual role:
+// the first is for positive numbers, and the second of three for negative ones.
+func conditionalSection(all []formatSection, n float64) (_ *formatSection, negative bool) {
+	for i := range all {
+		s := &all[i]
+		onlyPositive := i == 0 && s.operator == ""
+		if onlyPositive && n <= 0 {
+			continue
+		}
+		if s.accepts(n) {
+			isUpperBound := s.operator == "<" || s.operator == "<="
+			negativeByCondition := isUpperBound && s.operand <= 0
+			negativeByPosition := i == 1 && len(all) == 3 && s.operator == ""
+			return s, negativeByCondition || negativeByPosition
+		}
+	}
+	return nil, false
 }
 
 // show returns a number as Excel shows it. That is "" if the format hides it.
@@ -197,7 +233,9 @@ func (f *numberFormat) show(n float64) string {
 	text := markup.OneLine(s.show(math.Abs(n)))
 	// A text has no colours, so a number that only its colour shows to be negative gets its sign.
 	onlyColour := s.coloured && !strings.ContainsAny(text, "-−(▲▼△")
-	if n < 0 && strings.ContainsAny(text, "123456789") && (!negative || onlyColour) {
+	needsSign := !negative || onlyColour
+	roundsToZero := !strings.ContainsAny(text, "123456789")
+	if n < 0 && needsSign && !roundsToZero {
 		return "-" + text
 	}
 	return text
@@ -211,7 +249,7 @@ func (f *numberFormat) showText(text string) string {
 	tokens := f.sections[len(f.sections)-1].tokens
 	at := slices.IndexFunc(tokens, func(t formatToken) bool { return t.kind == '@' })
 	if at < 0 {
-		const forTexts = 4
+		const forTexts = 4 // an empty fourth section hides texts
 		return tabular.MarkHidden(text, len(f.sections) == forTexts && len(tokens) == 0)
 	}
 	return strings.TrimSpace(fillIn(tokens[:at], "") + text + fillIn(tokens[at+1:], ""))
@@ -220,6 +258,7 @@ func (f *numberFormat) showText(text string) string {
 // excelDigits is the precision with which Excel shows numbers.
 const excelDigits = 15
 
+// generalNumber returns a number in the format "General". Fractions down to 1e-9 are written without an exponent.
 func generalNumber(n float64) string {
 	text := strconv.FormatFloat(n, 'g', excelDigits, 64)
 	if size := math.Abs(n); size >= 1e-9 && size < 1 {
@@ -231,14 +270,17 @@ func generalNumber(n float64) string {
 
 // show formats a number that isn't negative.
 func (s *formatSection) show(n float64) string {
-	tokens, grouped := make([]formatToken, 0, len(s.tokens)), false
+	tokens := make([]formatToken, 0, len(s.tokens))
+	grouped := false
 	for i, t := range s.tokens {
 		last := len(tokens) - 1
-		switch afterDigit := last >= 0 && (tokens[last].isPlaceholder() || tokens[last].kind == '.'); {
-		case t.kind == ',' && afterDigit && i+1 < len(s.tokens) && s.tokens[i+1].isPlaceholder():
+		afterDigit := last >= 0 && (tokens[last].isPlaceholder() || tokens[last].kind == '.')
+		beforeDigit := i+1 < len(s.tokens) && s.tokens[i+1].isPlaceholder()
+		switch {
+		case t.kind == ',' && afterDigit && beforeDigit: // #,##0 groups thousands
 			grouped = true
 			continue
-		case t.kind == ',' && afterDigit:
+		case t.kind == ',' && afterDigit: // 0, shows thousands, and 0,, millions
 			n /= 1000
 			continue
 		case t.kind == '%':
@@ -252,14 +294,27 @@ func (s *formatSection) show(n float64) string {
 			return fillIn(tokens[:i], "") + generalNumber(n) + fillIn(tokens[i+1:], "")
 		case t.kind == 'E':
 			return showScientific(tokens[:i], t.text, tokens[i+1:], n)
-		case t.kind == '/' && i > 0 && tokens[i-1].isPlaceholder() && i+1 < len(tokens) &&
-			(tokens[i+1].kind == '?' || tokens[i+1].kind == '#' || tokens[i-1].kind != '0'):
+		case isFractionBar(tokens, i):
 			return showFraction(tokens[:i], tokens[i+1:], n)
 		}
 	}
 	return showDecimal(tokens, n, grouped)
 }
 
+// isFractionBar reports whether tokens[i] is the slash of a fraction, as in ?/? and ?/8. In 00/00, it is literal text.
+func isFractionBar(tokens []formatToken, i int) bool {
+	if tokens[i].kind != '/' || i == 0 || i+1 == len(tokens) {
+		return false
+	}
+	before := tokens[i-1]
+	after := tokens[i+1]
+	if before.kind == '0' {
+		return after.kind == '?' || after.kind == '#'
+	}
+	return before.isPlaceholder()
+}
+
+// placeholders counts the tokens that stand for a digit.
 func placeholders(tokens []formatToken) (n int) {
 	for _, t := range tokens {
 		if t.isPlaceholder() {
@@ -287,23 +342,28 @@ func rounded(n float64, decimals int) (whole, fraction string) {
 
 // fillIn puts digits into the placeholders from the right. The first placeholder takes all that are left.
 func fillIn(tokens []formatToken, digits string) string {
-	parts, first := make([]string, len(tokens)), slices.IndexFunc(tokens, formatToken.isPlaceholder)
+	parts := make([]string, len(tokens))
+	first := slices.IndexFunc(tokens, formatToken.isPlaceholder)
 	for i, t := range slices.Backward(tokens) {
+		isPadding := digits == "" && t.kind == '0'
 		switch {
-		case !t.isPlaceholder() || digits == "" && t.kind == '0':
+		case !t.isPlaceholder() || isPadding:
 			parts[i] = t.text
 		case i == first:
 			parts[i] = digits
 		case digits != "":
-			parts[i], digits = digits[len(digits)-1:], digits[:len(digits)-1]
+			parts[i] = digits[len(digits)-1:]
+			digits = digits[:len(digits)-1]
 		}
 	}
 	return strings.Join(parts, "")
 }
 
+// showDecimal writes 1234.50, or 1,234.50 if grouped is set.
 func showDecimal(tokens []formatToken, n float64, grouped bool) string {
 	before, after := atPoint(tokens)
 	whole, fraction := rounded(n, placeholders(after))
+	// fillIn would pad with zeros too, but only after the commas are placed: 12 in 0,000 is 0,012.
 	if zeros := slices.IndexFunc(before, func(t formatToken) bool { return t.kind == '0' }); grouped && zeros >= 0 {
 		whole = strings.Repeat("0", max(placeholders(before[zeros:])-len(whole), 0)) + whole
 	}
@@ -311,14 +371,15 @@ func showDecimal(tokens []formatToken, n float64, grouped bool) string {
 		whole = whole[:at] + "," + whole[at:]
 	}
 	text := fillIn(before, whole)
-	if placeholders(before) == 0 && placeholders(after) > 0 {
+	if placeholders(before) == 0 && placeholders(after) > 0 { // .00 shows the whole part all the same
 		text += whole
 	}
 	fraction = strings.TrimRight(fraction, "0")
 	for _, t := range after {
 		switch {
 		case t.isPlaceholder() && fraction != "":
-			text, fraction = text+fraction[:1], fraction[1:]
+			text += fraction[:1]
+			fraction = fraction[1:]
 		case !t.isPlaceholder() || t.kind == '0':
 			text += t.text
 		}
@@ -337,10 +398,13 @@ func showScientific(mantissa []formatToken, e string, exponent []formatToken, n 
 	n, _ = strconv.ParseFloat(digits+"e"+strconv.Itoa(shift), 64)
 	power -= shift
 	if whole, _ := rounded(n, placeholders(after)); len(whole) > step { // 9.999 has become 10.00
-		n, power = 1, power+step
+		n = 1
+		power += step
 	}
-	if e = strings.TrimSuffix(e, "-"); power < 0 {
-		e, power = e[:1]+"-", -power
+	e = strings.TrimSuffix(e, "-") // E+ always shows the exponent's sign, and E- only a minus
+	if power < 0 {
+		e = e[:1] + "-"
+		power = -power
 	}
 	return showDecimal(mantissa, n, false) + e + fillIn(exponent, strconv.Itoa(power))
 }
@@ -348,31 +412,37 @@ func showScientific(mantissa []formatToken, e string, exponent []formatToken, n 
 // showFraction writes 3 1/2 or 7/2. left and right are the tokens on both sides of the slash.
 func showFraction(left, right []formatToken, n float64) string {
 	const maxDenominatorDigits = 3 // as in Excel's own formats; the search below tries each denominator
-	start := len(left)
+	start := len(left)             // of the numerator's placeholders
 	for start > 0 && left[start-1].isPlaceholder() {
 		start--
 	}
-	end, written := 0, ""
-	for ; end < len(right) && len(right[end].text) == 1 && strings.Contains("0123456789#?", right[end].text); end++ {
+	end := 0 // of the denominator
+	written := ""
+	for end < len(right) && len(right[end].text) == 1 && strings.Contains("0123456789#?", right[end].text) {
 		written += right[end].text
+		end++
 	}
 	whole, part := math.Modf(n)
 	denominator, _ := strconv.ParseFloat(written, 32)
 	if denominator < 1 || math.IsInf(denominator, 0) {
+		// The format fixes no denominator, as ?/8 would. Take the smallest of those that come closest.
 		distance := func(d float64) float64 { return math.Abs(part - math.Round(part*d)/d) }
 		denominator = 1
-		for d, limit := 2.0, math.Pow10(min(end, maxDenominatorDigits)); d < limit; d++ {
+		limit := math.Pow10(min(end, maxDenominatorDigits))
+		for d := 2.0; d < limit; d++ {
 			if distance(d) < distance(denominator)-1e-12 {
 				denominator = d
 			}
 		}
 	}
-	numerator, suffix := math.Round(part*denominator), fillIn(right[end:], "")
+	numerator := math.Round(part * denominator)
+	suffix := fillIn(right[end:], "")
 	mixed := placeholders(left[:start]) > 0
 	switch {
 	case !mixed:
-		numerator, whole = numerator+whole*denominator, 0
-	case numerator == 0 || numerator == denominator:
+		numerator += whole * denominator
+		whole = 0
+	case numerator == 0 || numerator == denominator: // it rounds to a whole number
 		return strings.TrimSpace(fillIn(left[:start], generalNumber(whole+numerator/denominator))) + suffix
 	}
 	digits, _ := rounded(whole, 0)

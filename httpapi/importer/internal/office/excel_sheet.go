@@ -31,6 +31,7 @@ func parseAddress(text string) cellAddress {
 	letters := strings.TrimRight(text, "0123456789")
 	row, _ := strconv.ParseInt(text[len(letters):], 10, 32)
 	at := cellAddress{int(row), -1}
+	// The letters are a number in bijective base 26. Four are already beyond the last column, and can't overflow.
 	for _, letter := range []byte(strings.ToUpper(letters[:min(len(letters), 4)])) {
 		at.column = (at.column+1)*26 + int(letter) - 'A'
 	}
@@ -81,9 +82,12 @@ const maxLinkedCells = 100
 
 // readEnd reads the merged cells and links. They follow the rows, so the sheet is read twice.
 func (s *Sheet) readEnd(links map[string]link) {
-	s.mergedTo, s.urls, s.merged = map[cellAddress]int{}, map[cellAddress]string{}, map[int]Cell{}
+	s.mergedTo = map[cellAddress]int{}
 	s.mergedAcross = map[cellAddress]int{}
-	before, held := s.budget.Used, int64(0)
+	s.urls = map[cellAddress]string{}
+	s.merged = map[int]Cell{}
+	before := s.budget.Used
+	var held int64 // about how many bytes s.urls takes
 	s.read(s.part, func(r io.Reader) error {
 		err := scanXML(afterRows(r), []string{"mergeCell", "hyperlink"}, func(e *element) bool {
 			first, last := parseRange(e.attr("ref"))
@@ -98,9 +102,12 @@ func (s *Sheet) readEnd(links map[string]link) {
 				url += "#" + place
 				held += int64(len(url))
 			}
-			for at, n := first, 0; url != "" && at.row <= last.row && n < maxLinkedCells; n++ {
-				s.urls[at], held = url, held+4*limit.CellBytes
-				if at.column++; at.column > last.column {
+			at := first
+			for n := 0; url != "" && at.row <= last.row && n < maxLinkedCells; n++ {
+				s.urls[at] = url
+				held += 4 * limit.CellBytes
+				at.column++
+				if at.column > last.column {
 					at = cellAddress{at.row + 1, first.column}
 				}
 			}
@@ -124,7 +131,9 @@ func afterRows(sheet io.Reader) io.Reader {
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return r
 		}
-		if name, _, _ := bytes.Cut(tag, []byte(">")); tag[0] == '/' && bytes.HasSuffix(name, []byte("sheetData")) {
+		name, _, _ := bytes.Cut(tag, []byte(">"))
+		if tag[0] == '/' && bytes.HasSuffix(name, []byte("sheetData")) { // the name may have a namespace prefix
+			// Put back the root, whose end tag is still to come, and the "<" that ReadSlice has consumed.
 			return io.MultiReader(strings.NewReader("<worksheet><"), r)
 		}
 	}
@@ -177,14 +186,15 @@ func (s *Sheet) IsHidden(column int) bool {
 
 // row reads a row. One without values of its own has no cells, even if merged cells reach it.
 func (s *Sheet) row(e *element) Row {
-	s.number = e.number("r", s.number+1)
+	s.number = e.number("r", s.number+1) // a row or cell without an address follows the one before it
 	row := Row{Number: s.number, Hidden: e.flag("hidden")}
 	column := -1
 	for _, child := range e.children {
 		if child.name != "c" {
 			continue
 		}
-		if column++; child.attr("r") != "" {
+		column++
+		if child.attr("r") != "" {
 			column = parseAddress(child.attr("r")).column
 		}
 		if column < 0 || column >= limit.MaxTableColumns {
@@ -199,7 +209,7 @@ func (s *Sheet) row(e *element) Row {
 		s.placeBoxes(&row)
 		s.repeatMerged(&row)
 	}
-	s.budget.Used += int64(len(row.Cells)) * 4 // empty cells aren't stored, which is a compression, too
+	s.budget.Used += int64(len(row.Cells)) * 4 // empty cells take no room in the file, but do in the row
 	if s.budget.Exceeded() {
 		s.fail("a row", limit.ErrUnpacked)
 	}
@@ -223,12 +233,14 @@ func (s *Sheet) repeatMerged(row *Row) {
 		}
 	}
 	for column, c := range row.Cells {
-		if c.Plain != "" && len(c.Display()) <= tabular.MaxMergedCell && s.mergedTo[cellAddress{row.Number, column}] > 0 {
+		isRepeatable := c.Plain != "" && len(c.Display()) <= tabular.MaxMergedCell
+		if isRepeatable && s.mergedTo[cellAddress{row.Number, column}] > 0 {
 			s.merged[column] = Cell{Value: c.Value, MergedFrom: row.Number}
 		}
 	}
 }
 
+// placeBoxes writes the check boxes that lie on a row before the texts of their cells.
 func (s *Sheet) placeBoxes(row *Row) {
 	texts := map[int][]string{}
 	for _, box := range s.boxes[row.Number] {
@@ -257,12 +269,16 @@ func (s *Sheet) readBoxes(part string) {
 			n, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 24)
 			anchor[i] = int(n)
 		}
-		middle := (anchor[2] + anchor[6] + (min(anchor[3], rowHeight)+min(anchor[7], rowHeight))/rowHeight) / 2
+		// A box often reaches into the neighbouring rows, so it belongs to the row of its middle.
+		top, bottom := anchor[2], anchor[6]
+		offsets := min(anchor[3], rowHeight) + min(anchor[7], rowHeight)
+		row := (top+bottom+offsets/rowHeight)/2 + 1 // the anchor counts from 0
+		column := min(anchor[0], limit.MaxTableColumns-1)
 		text := markup.CheckBox(strings.TrimSpace(data.child("Checked").content()) == "1")
 		for _, font := range shape.child("textbox").all("font") {
 			text += " " + font.content()
 		}
-		s.boxes[middle+1] = append(s.boxes[middle+1], placedBox{min(anchor[0], limit.MaxTableColumns-1), markup.OneLine(text)})
+		s.boxes[row] = append(s.boxes[row], placedBox{column, markup.OneLine(text)})
 	}
 }
 

@@ -51,20 +51,23 @@ func (w equationWriter) part(e *element) markup.MathPart {
 		return markup.MathPart{Text: w.run(e)}
 	case "del":
 		w.remarks.LeaveOut(deletions, 1)
-	case "moveFrom":
+	case "moveFrom": // the text is also at the place that it was moved to
 	case "f":
-		numerator, denominator := argument("num"), argument("den")
+		numerator := argument("num")
+		denominator := argument("den")
 		if properties.child("type").attr("val") == "noBar" { // a binomial coefficient
 			return markup.MathPart{Text: numerator + "; " + denominator}
 		}
-		return markup.DependentPart(func(before, after string) string { return markup.Fraction(before, numerator, denominator, after) })
+		return markup.DependentPart(func(before, after string) string {
+			return markup.Fraction(before, numerator, denominator, after)
+		})
 	case "sSub", "sSup", "sSubSup":
 		return markup.ScriptedPart(argument("e"), argument("sub"), argument("sup"))
 	case "limLow":
 		return markup.ScriptedPart(argument("e"), argument("lim"), "")
 	case "limUpp":
 		return markup.ScriptedPart(argument("e"), "", argument("lim"))
-	case "sPre":
+	case "sPre": // scripts before their base
 		base := argument("e")
 		return markup.MathPart{Text: " " + markup.Scripts(argument("sub"), argument("sup"), base) + base}
 	case "rad":
@@ -72,46 +75,52 @@ func (w equationWriter) part(e *element) markup.MathPart {
 			return markup.WordPart("root(" + degree + ", " + argument("e") + ")")
 		}
 		return markup.WordPart("sqrt(" + argument("e") + ")")
-	case "nary":
-		return markup.WordPart(mathCharacter(properties, "chr", "∫") + markup.Scripts(argument("sub"), argument("sup"), "") + " " + argument("e"))
+	case "nary": // a sum, product or integral
+		operator := mathCharacter(properties, "chr", "∫")
+		limits := markup.Scripts(argument("sub"), argument("sup"), "")
+		return markup.WordPart(operator + limits + " " + argument("e"))
 	case "func":
-		name, of := argument("fName"), argument("e")
-		if !markup.IsParenthesized(of) {
-			of = "(" + of + ")"
+		name := argument("fName")
+		operand := argument("e")
+		if !markup.IsParenthesized(operand) {
+			operand = "(" + operand + ")"
 		}
-		if strings.ContainsAny(name, "_^") {
+		if strings.ContainsAny(name, "_^") { // in log_2(x), the operand would look like a part of the index
 			name += " "
 		}
-		return markup.WordPart(name + of)
-	case "d":
-		return markup.MathPart{Text: mathCharacter(properties, "begChr", "(") + w.joined(e, mathCharacter(properties, "sepChr", "|")) +
-			mathCharacter(properties, "endChr", ")")}
-	case "eqArr":
+		return markup.WordPart(name + operand)
+	case "d": // delimiters
+		inside := w.joined(e, mathCharacter(properties, "sepChr", "|"))
+		opening := mathCharacter(properties, "begChr", "(")
+		closing := mathCharacter(properties, "endChr", ")")
+		return markup.MathPart{Text: opening + inside + closing}
+	case "eqArr": // an array of equations
 		return markup.MathPart{Text: strings.ReplaceAll(w.joined(e, "; "), "&", "")} // & aligns the lines
-	case "m":
+	case "m": // a matrix
 		var rows []string
 		for _, row := range e.all("mr") {
 			rows = append(rows, w.joined(row, ", "))
 		}
 		return markup.MathPart{Text: "[" + strings.Join(rows, "; ") + "]"}
-	case "acc":
+	case "acc": // an accent, by default a combining circumflex
 		return markup.MathPart{Text: markup.Grouped(argument("e")) + mathCharacter(properties, "chr", "\u0302")}
-	case "bar":
+	case "bar": // a combining line above or below
 		if properties.child("pos").attr("val") == "top" {
 			return markup.MathPart{Text: markup.Grouped(argument("e")) + "\u0305"}
 		}
 		return markup.MathPart{Text: markup.Grouped(argument("e")) + "\u0332"}
 	case "borderBox":
-		if slices.ContainsFunc([]string{"strikeH", "strikeBLTR", "strikeTLBR"}, func(line string) bool { return properties.child(line).on() }) {
+		isDrawn := func(line string) bool { return properties.child(line).on() }
+		if slices.ContainsFunc([]string{"strikeH", "strikeBLTR", "strikeTLBR"}, isDrawn) {
 			return markup.MathPart{Text: markup.StruckOut(markup.OneLine(argument("e")))}
 		}
 		return markup.MathPart{Row: w.parts(e.child("e"))}
-	case "phant":
+	case "phant": // a phantom takes up space, and may be invisible
 		if show := properties.child("show"); show == nil || show.on() {
 			return markup.MathPart{Row: w.parts(e.child("e"))}
 		}
 	default:
-		if !strings.HasSuffix(e.name, "Pr") {
+		if !strings.HasSuffix(e.name, "Pr") { // properties have no text
 			return markup.MathPart{Row: w.parts(e)}
 		}
 	}
@@ -126,7 +135,8 @@ func (w equationWriter) run(e *element) string {
 		case "rPr": // there are two: that of the equation and that of the document
 			style = runStyleOf(child).over(style)
 		case "t":
-			out.WriteString(strings.Map(markup.PlainMathLetter, markup.InFonts(style.font, style.symbolFont, child.content())))
+			text := markup.InFonts(style.font, style.symbolFont, child.content())
+			out.WriteString(strings.Map(markup.PlainMathLetter, text))
 		case "sym":
 			out.WriteString(w.symbol(child))
 		case "del":

@@ -17,17 +17,23 @@ type slideReader struct {
 
 // ReadPowerPoint reads the slides in the order in which they are shown, each under a heading with its number.
 func ReadPowerPoint(c *Container) (markup.Document, error) {
-	r, main := &slideReader{officeWriter{Container: c}, map[string]*slideLayout{}}, c.mainPart()
+	r := &slideReader{officeWriter{Container: c}, map[string]*slideLayout{}}
+	main := c.mainPart()
 	slides := linksByID(c.links(main))
 	var titles []string
 	for presentation := range c.elements(main, "presentation") {
 		for _, e := range presentation.all("sldId") {
-			if e.relationship() != "" && r.err == nil { // sections list their slides again, without one
-				titles = append(titles, r.slide(presentation.number("firstSlideNum", 1)+len(titles), slides[e.relationship()].part))
+			// Sections list their slides again, but without a relationship.
+			if e.relationship() != "" && r.err == nil {
+				number := presentation.number("firstSlideNum", 1) + len(titles)
+				titles = append(titles, r.slide(number, slides[e.relationship()].part))
 			}
 		}
 	}
-	return r.finish(cmp.Or(titles[:min(len(titles), 1)]...))
+	if len(titles) == 0 {
+		return r.finish("")
+	}
+	return r.finish(titles[0])
 }
 
 // slide appends a slide with its speaker's notes, and returns its title.
@@ -35,11 +41,13 @@ func (r *slideReader) slide(number int, part string) (title string) {
 	links := r.links(part)
 	s := slide{slideReader: r, links: linksByID(links), layout: r.layout(r.firstLinked(links, "slideLayout"), true)}
 	for root := range r.elements(part, "sld") {
-		blocks, heading := s.blocks(root), "Slide "+strconv.Itoa(number)
+		blocks := s.blocks(root) // this also collects s.titles
+		heading := "Slide " + strconv.Itoa(number)
 		if show := root.attr("show"); show == "0" || show == "false" {
 			heading += " (hidden)"
 		}
-		if title = markup.OneLine(strings.Join(s.titles, " ")); title != "" {
+		title = markup.OneLine(strings.Join(s.titles, " "))
+		if title != "" {
 			heading += ": " + title
 		}
 		r.heading(1, heading)
@@ -71,33 +79,36 @@ func (s *slide) blocks(root *element) []officeBlock {
 	return append(blocks, s.unplaced...)
 }
 
-// shapes returns the shapes in an element that have text. to converts their positions to those on the slide.
-func (s *slide) shapes(parent *element, to groupTransform) (shapes []slideShape) {
+// shapes returns the shapes in an element that have text. transform converts their positions to those on the slide.
+func (s *slide) shapes(parent *element, transform groupTransform) (shapes []slideShape) {
 	for _, e := range parent.children {
+		isShape := e.name == "sp" || e.name == "grpSp" || e.name == "graphicFrame"
 		switch {
 		case s.err != nil:
-		case e.name != "sp" && e.name != "grpSp" && e.name != "graphicFrame":
-			shapes = append(shapes, s.shapes(e, to)...)
+		case !isShape:
+			shapes = append(shapes, s.shapes(e, transform)...)
 		case e.first("cNvPr").flag("hidden"):
 			if e.first("t") != nil || e.name == "graphicFrame" {
 				s.remarks.LeaveOut(report.HiddenText, 1)
 			}
 		case e.name == "grpSp":
-			if members := s.shapes(e, to.inside(e.child("grpSpPr", "xfrm"))); len(members) > 0 {
+			if members := s.shapes(e, transform.inside(e.child("grpSpPr", "xfrm"))); len(members) > 0 {
 				shapes = append(shapes, slideShape{frame: frameAround(members), members: members})
 			}
 		default:
 			look := lookOf(e).over(s.layout.inherited(e.first("ph")))
-			if blocks := s.content(e, look); !look.placed {
+			blocks := s.content(e, look)
+			if !look.placed {
 				s.unplaced = append(s.unplaced, blocks...)
 			} else if len(blocks) > 0 {
-				shapes = append(shapes, slideShape{frame: to.apply(look.frame), blocks: blocks})
+				shapes = append(shapes, slideShape{frame: transform.apply(look.frame), blocks: blocks})
 			}
 		}
 	}
 	return shapes
 }
 
+// content returns the blocks of a shape. A title goes to s.titles instead, for the slide's heading.
 func (s *slide) content(shape *element, look shapeLook) []officeBlock {
 	switch shape.first("ph").attr("type") {
 	case "sldNum", "dt":
@@ -123,16 +134,19 @@ func (s *slide) paragraphs(e *element, look shapeLook) (blocks []officeBlock) {
 	)
 	endLines := func() {
 		if len(lines) > 0 {
-			blocks, lines = append(blocks, officeBlock{text: strings.Join(lines, "\n")}), nil
+			blocks = append(blocks, officeBlock{text: strings.Join(lines, "\n")})
+			lines = nil
 		}
 	}
 	for _, p := range e.all("p") {
-		text, level := s.drawingText(p, s.links), levelIndex(p.child("pPr").attr("lvl"))
+		text := s.drawingText(p, s.links)
 		if strings.TrimSpace(text) == "" || !s.spend(len(text)) { // an empty paragraph shows no number
 			continue
 		}
+		level := levelIndex(p.child("pPr").attr("lvl"))
 		b := bulletOf(p.child("pPr")).over(look.bullets[level])
-		if label := numbering.next(level, b); b.kind == "buNone" || b.kind == "" {
+		label := numbering.next(level, b) // also without a bullet, which restarts the numbers
+		if b.kind == "buNone" || b.kind == "" {
 			lines = append(lines, text)
 		} else {
 			endLines()
@@ -168,22 +182,26 @@ type groupTransform struct{ scale, shift [2]float64 }
 
 func (t groupTransform) apply(f frame) frame {
 	for axis, e := range f {
-		from, to := e.from*t.scale[axis]+t.shift[axis], e.to*t.scale[axis]+t.shift[axis]
-		f[axis] = extent{min(from, to), max(from, to)}
+		from := e.from*t.scale[axis] + t.shift[axis]
+		to := e.to*t.scale[axis] + t.shift[axis]
+		f[axis] = extent{min(from, to), max(from, to)} // a flipped group has a negative scale
 	}
 	return f
 }
 
 // inside returns the transform for the members of a group, which have coordinates of their own.
 func (t groupTransform) inside(xfrm *element) groupTransform {
-	outer, inner := frameOf(xfrm.child("off"), xfrm.child("ext")), frameOf(xfrm.child("chOff"), xfrm.child("chExt"))
+	outer := frameOf(xfrm.child("off"), xfrm.child("ext"))
+	inner := frameOf(xfrm.child("chOff"), xfrm.child("chExt"))
 	for axis, flip := range []string{"flipH", "flipV"} {
 		if inner[axis].length() == 0 || outer[axis].length() == 0 {
 			continue
 		}
-		scale, origin := outer[axis].length()/inner[axis].length(), outer[axis].from
+		scale := outer[axis].length() / inner[axis].length()
+		origin := outer[axis].from
 		if xfrm.flag(flip) {
-			scale, origin = -scale, outer[axis].to
+			scale = -scale
+			origin = outer[axis].to
 		}
 		t.shift[axis] += t.scale[axis] * (origin - scale*inner[axis].from)
 		t.scale[axis] *= scale
@@ -192,6 +210,9 @@ func (t groupTransform) inside(xfrm *element) groupTransform {
 }
 
 func frameOf(offset, size *element) frame {
-	x, y := float64(offset.number("x", 0)), float64(offset.number("y", 0))
-	return frame{{x, x + float64(max(size.number("cx", 0), 0))}, {y, y + float64(max(size.number("cy", 0), 0))}}
+	x := float64(offset.number("x", 0))
+	y := float64(offset.number("y", 0))
+	width := float64(max(size.number("cx", 0), 0))
+	height := float64(max(size.number("cy", 0), 0))
+	return frame{{x, x + width}, {y, y + height}}
 }

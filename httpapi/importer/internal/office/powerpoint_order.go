@@ -9,6 +9,7 @@ import (
 // A slide has its shapes in the order in which they are drawn, which says nothing about how they are read. This file
 // orders them by the recursive XY-cut: into rows, each row into columns, and so on.
 
+// These are the two axes of a frame.
 const (
 	across = iota
 	down
@@ -59,27 +60,33 @@ func inReadingOrder(shapes []slideShape) (blocks []officeBlock) {
 	const mostCompared = 100 // comparing all shapes with each other takes quadratic time
 	var units []slideShape
 	for i, s := range shapes {
-		if len(s.members) > 0 && len(shapes) <= mostCompared && (slices.ContainsFunc(shapes[:i], s.overlapsShape) ||
-			slices.ContainsFunc(shapes[i+1:], s.overlapsShape)) {
+		mayUngroup := len(s.members) > 0 && len(shapes) <= mostCompared
+		if mayUngroup && overlapsAnother(shapes, i) {
 			units = append(units, s.members...)
 		} else {
 			units = append(units, s)
 		}
 	}
 	for _, s := range xyCut(units, 0) {
-		blocks = append(append(blocks, s.blocks...), inReadingOrder(s.members)...)
+		blocks = append(blocks, s.blocks...)
+		blocks = append(blocks, inReadingOrder(s.members)...)
 	}
 	return blocks
 }
 
-func (s slideShape) overlapsShape(o slideShape) bool { return s.overlaps(o.frame) }
+// overlapsAnother reports whether shapes[i] overlaps one of the other shapes.
+func overlapsAnother(shapes []slideShape, i int) bool {
+	overlaps := func(other slideShape) bool { return shapes[i].overlaps(other.frame) }
+	return slices.ContainsFunc(shapes[:i], overlaps) || slices.ContainsFunc(shapes[i+1:], overlaps)
+}
 
+// xyCut orders shapes by cutting them into rows or, if there is only one row, into columns.
 func xyCut(shapes []slideShape, depth int) (ordered []slideShape) {
 	if len(shapes) < 2 {
 		return shapes
 	}
 	parts := withHeadingsJoined(withGridsAsTables(cutAtGaps(shapes, down)))
-	if len(parts) == 1 && len(parts[0]) == 1 {
+	if len(parts) == 1 && len(parts[0]) == 1 { // all shapes have become one table
 		return parts[0]
 	}
 	if len(parts) == 1 {
@@ -87,7 +94,10 @@ func xyCut(shapes []slideShape, depth int) (ordered []slideShape) {
 	}
 	if len(parts) == 1 || depth == maxCuts {
 		return slices.SortedStableFunc(slices.Values(shapes), func(a, b slideShape) int {
-			return cmp.Or(cmp.Compare(a.frame[down].from, b.frame[down].from), cmp.Compare(a.frame[across].from, b.frame[across].from))
+			return cmp.Or(
+				cmp.Compare(a.frame[down].from, b.frame[down].from),
+				cmp.Compare(a.frame[across].from, b.frame[across].from),
+			)
 		})
 	}
 	for _, part := range parts {
@@ -98,15 +108,18 @@ func xyCut(shapes []slideShape, depth int) (ordered []slideShape) {
 
 // cutAtGaps divides shapes into rows (down) or columns (across).
 func cutAtGaps(shapes []slideShape, axis int) (parts [][]slideShape) {
-	end := 0.0
-	for _, s := range slices.SortedStableFunc(slices.Values(shapes), func(a, b slideShape) int {
+	sorted := slices.SortedStableFunc(slices.Values(shapes), func(a, b slideShape) int {
 		return cmp.Compare(a.frame[axis].core().from, b.frame[axis].core().from)
-	}) {
+	})
+	end := 0.0 // of the last part
+	for _, s := range sorted {
 		core := s.frame[axis].core()
 		if len(parts) == 0 || core.from > end {
-			parts, end = append(parts, nil), core.to
+			parts = append(parts, nil)
+			end = core.to
 		}
-		parts[len(parts)-1], end = append(parts[len(parts)-1], s), max(end, core.to)
+		parts[len(parts)-1] = append(parts[len(parts)-1], s)
+		end = max(end, core.to)
 	}
 	return parts
 }
@@ -124,23 +137,38 @@ func withHeadingsJoined(rows [][]slideShape) (joined [][]slideShape) {
 	return joined
 }
 
-// areHeadings reports whether two rows have the same columns, and the lower row is clearly higher or has
-// longer texts than labels.
+// areHeadings reports whether the upper row has the headings of the lower one: both have the same columns, and the
+// lower row is clearly taller, or has longer texts below labels.
 func areHeadings(upper, lower []slideShape) bool {
-	const higher = 1.4
-	columns := len(cutAtGaps(slices.Concat(upper, lower), across))
-	return columns > 1 && len(upper) == columns && len(cutAtGaps(lower, across)) == columns &&
-		(frameAround(lower)[down].length() > higher*frameAround(upper)[down].length() ||
-			areLabels(upper) && !areLabels(lower))
+	const taller = 1.4
+	columns := countColumns(slices.Concat(upper, lower))
+	sameColumns := columns > 1 && len(upper) == columns && countColumns(lower) == columns
+	if !sameColumns {
+		return false
+	}
+	if frameAround(lower)[down].length() > taller*frameAround(upper)[down].length() {
+		return true
+	}
+	return areLabels(upper) && !areLabels(lower)
+}
+
+func countColumns(shapes []slideShape) int {
+	return len(cutAtGaps(shapes, across))
 }
 
 // areLabels reports whether each shape has one short line of text.
 func areLabels(shapes []slideShape) bool {
 	const longest = 60 // bytes
-	return !slices.ContainsFunc(shapes, func(s slideShape) bool {
-		return len(s.members) > 0 || len(s.blocks) != 1 || s.blocks[0].rows != nil ||
-			len(s.blocks[0].text) > longest || strings.Contains(strings.TrimSpace(s.blocks[0].text), "\n")
-	})
+	for _, s := range shapes {
+		isOneText := len(s.members) == 0 && len(s.blocks) == 1 && s.blocks[0].rows == nil
+		if !isOneText {
+			return false
+		}
+		if text := s.blocks[0].text; len(text) > longest || strings.Contains(strings.TrimSpace(text), "\n") {
+			return false
+		}
+	}
+	return true
 }
 
 // withGridsAsTables replaces rows of labels that have the same columns by a table. Nothing shows whether such a grid
@@ -152,7 +180,8 @@ func withGridsAsTables(rows [][]slideShape) (out [][]slideShape) {
 			n++
 		}
 		if n == 1 {
-			out, rows = append(out, rows[0]), rows[1:]
+			out = append(out, rows[0])
+			rows = rows[1:]
 			continue
 		}
 		cells := make([][]string, n)
@@ -162,7 +191,8 @@ func withGridsAsTables(rows [][]slideShape) (out [][]slideShape) {
 			}
 		}
 		table := slideShape{frame: frameAround(slices.Concat(rows[:n]...)), blocks: []officeBlock{{rows: cells}}}
-		out, rows = append(out, []slideShape{table}), rows[n:]
+		out = append(out, []slideShape{table})
+		rows = rows[n:]
 	}
 	return out
 }
@@ -170,7 +200,12 @@ func withGridsAsTables(rows [][]slideShape) (out [][]slideShape) {
 // areGrid reports whether two rows have a label in each of the same columns, and the upper ones aren't headings.
 func areGrid(upper, lower []slideShape) bool {
 	n := len(upper)
-	return n > 1 && len(lower) == n && areLabels(upper) && areLabels(lower) && !areHeadings(upper, lower) &&
-		len(cutAtGaps(upper, across)) == n && len(cutAtGaps(lower, across)) == n &&
-		len(cutAtGaps(slices.Concat(upper, lower), across)) == n
+	if n < 2 || len(lower) != n {
+		return false
+	}
+	onlyLabels := areLabels(upper) && areLabels(lower) && !areHeadings(upper, lower)
+	if !onlyLabels {
+		return false
+	}
+	return countColumns(upper) == n && countColumns(lower) == n && countColumns(slices.Concat(upper, lower)) == n
 }

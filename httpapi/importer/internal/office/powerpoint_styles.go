@@ -23,15 +23,19 @@ func bulletOf(properties *element) bullet {
 	b := bullet{font: properties.child("buFont").attr("typeface")}
 	for _, kind := range []string{"buNone", "buChar", "buBlip", "buAutoNum"} {
 		if e := properties.child(kind); e != nil {
-			b.kind, b.text, b.start = kind, cmp.Or(e.attr("char"), e.attr("type")), e.number("startAt", 1)
+			b.kind = kind
+			b.text = cmp.Or(e.attr("char"), e.attr("type"))
+			b.start = e.number("startAt", 1)
 		}
 	}
 	b.text = b.text[:min(len(b.text), maxLabel)]
 	return b
 }
 
+// over returns b with what it inherits from base. The font is inherited independently of the kind of bullet.
 func (b bullet) over(base bullet) bullet {
-	if base.font = cmp.Or(b.font, base.font); b.kind == "" {
+	base.font = cmp.Or(b.font, base.font)
+	if b.kind == "" {
 		return base
 	}
 	b.font = base.font
@@ -48,16 +52,18 @@ type autoNumbering [listLevels]struct {
 // next counts a paragraph and returns its label.
 func (n *autoNumbering) next(level int, b bullet) string {
 	clear(n[level+1:])
-	now := &n[level]
+	counter := &n[level]
 	if b.kind != "buAutoNum" {
 		clear(n[level : level+1])
 		return bulletLabel(b.font, b.text)
 	}
-	if now.scheme != b.text || now.start != b.start {
-		now.scheme, now.start, now.count = b.text, b.start, 0
+	if counter.scheme != b.text || counter.start != b.start {
+		counter.scheme = b.text
+		counter.start = b.start
+		counter.count = 0
 	}
-	now.count++
-	return autoNumber(now.start+now.count-1, b.text)
+	counter.count++
+	return autoNumber(counter.start+counter.count-1, b.text)
 }
 
 // autoNumberFormats has Word's formats for the beginnings of PowerPoint's schemes.
@@ -108,9 +114,11 @@ func bulletsOf(style *element) (bullets [listLevels]bullet) {
 	return bullets
 }
 
+// over returns l with what it inherits from base.
 func (l shapeLook) over(base shapeLook) shapeLook {
 	if !l.placed {
-		l.frame, l.placed = base.frame, base.placed
+		l.frame = base.frame
+		l.placed = base.placed
 	}
 	for level, b := range l.bullets {
 		l.bullets[level] = b.over(base.bullets[level])
@@ -127,15 +135,17 @@ type slideLayout struct {
 // maxPlaceholders bounds the placeholders that are kept of a layout.
 const maxPlaceholders = 256
 
-// layout returns a layout, which has a master, or a master.
+// layout returns the layout in a part or, if hasMaster is false, the master. Each is read only once.
 func (r *slideReader) layout(part string, hasMaster bool) *slideLayout {
 	key := fmt.Sprint(hasMaster, part) // a part that is used as both must not chain layouts
 	if l, ok := r.layouts[key]; ok || part == "" {
 		return l
 	}
-	l, name := &slideLayout{byIndex: map[string]*shapeLook{}, byType: map[string]*shapeLook{}}, "sldMaster"
+	l := &slideLayout{byIndex: map[string]*shapeLook{}, byType: map[string]*shapeLook{}}
+	name := "sldMaster"
 	if hasMaster {
-		l.master, name = r.layout(r.firstLinked(r.links(part), "slideMaster"), false), "sldLayout"
+		l.master = r.layout(r.firstLinked(r.links(part), "slideMaster"), false)
+		name = "sldLayout"
 	}
 	root := r.optional(part, name)
 	body := shapeLook{bullets: bulletsOf(root.child("txStyles", "bodyStyle"))}
@@ -149,7 +159,8 @@ func (r *slideReader) layout(part string, hasMaster bool) *slideLayout {
 		if kind == "body" {
 			look = look.over(body)
 		}
-		l.byIndex[placeholder.attr("idx")], l.byType[kind] = &look, cmp.Or(l.byType[kind], &look)
+		l.byIndex[placeholder.attr("idx")] = &look
+		l.byType[kind] = cmp.Or(l.byType[kind], &look) // the first of its type wins
 	}
 	if !hasMaster {
 		l.byType["body"] = cmp.Or(l.byType["body"], &body)

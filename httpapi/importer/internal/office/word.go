@@ -32,7 +32,8 @@ func ReadWord(c *Container) (markup.Document, error) {
 	for e := range c.elements(main, "p", "tbl", "oMathPara", "oMath") {
 		body.read(e)
 		r.add(body.blocks)
-		if body.blocks = body.blocks[:0]; r.err != nil {
+		body.blocks = body.blocks[:0]
+		if r.err != nil {
 			break
 		}
 	}
@@ -44,7 +45,8 @@ func ReadWord(c *Container) (markup.Document, error) {
 	return r.finish(r.title)
 }
 
-// section appends a section with the different texts of the named elements in parts.
+// section appends a section with the texts of the named elements in parts. A text that occurs several times, such as
+// the same header for odd and even pages, is written once.
 func (r *wordReader) section(heading string, parts []string, names ...string) {
 	seen := map[string]bool{}
 	for _, part := range parts {
@@ -118,27 +120,41 @@ func (s *story) paragraph(e *element) {
 	properties := e.child("pPr")
 	style := s.styles.ofParagraph(properties)
 	isTitle := s.isBody && style.title && s.title == ""
-	s.para.style, s.para.isHeading = style.run, isTitle || style.heading > 0
+	s.para.style = style.run
+	s.para.isHeading = isTitle || style.heading > 0
 	s.children(e, "")
-	if s.para.text.Len()+len(s.para.anchored) > limit.MaxElements { // only paragraphs that continue each other have so many
+	// scanXML bounds one paragraph, so only paragraphs that continue each other can exceed the limit here.
+	if s.para.text.Len()+len(s.para.anchored) > limit.MaxElements {
 		s.err = cmp.Or(s.err, limit.ErrElements)
 	}
 
 	// A drop cap is a paragraph of its own in the file. It continues in the next one, as does a paragraph whose end is
-	// deleted. Neither has a number, nor has a paragraph that is hidden or only ends a section.
-	mark, empty := properties.child("rPr"), s.para.text.Len() == 0
+	// deleted. Neither takes a number from its list.
+	mark := properties.child("rPr") // the properties of the paragraph mark
 	dropCap := properties.child("framePr").attr("dropCap")
-	if dropCap == "drop" || dropCap == "margin" || mark.child("del") != nil || mark.child("moveFrom") != nil ||
-		empty && (s.styles.ofRun(style.run, mark).hidden == on || properties.child("sectPr") != nil) {
+	isDropCap := dropCap == "drop" || dropCap == "margin"
+	endIsDeleted := mark.child("del") != nil || mark.child("moveFrom") != nil
+	if isDropCap || endIsDeleted {
 		return
+	}
+	// Nor does an empty paragraph that is hidden or only ends a section.
+	if s.para.text.Len() == 0 {
+		isHidden := s.styles.ofRun(style.run, mark).hidden == on
+		if isHidden || properties.child("sectPr") != nil {
+			return
+		}
 	}
 	var b officeBlock
 	b.label, b.level, b.item = s.numbering.next(style)
 	switch {
 	case isTitle:
-		s.title, b.heading = markup.OneLine(s.para.text.String()), 1
+		s.title = markup.OneLine(s.para.text.String())
+		b.heading = 1
 	case style.heading > 0:
-		b.heading = min(style.heading, maxHeading) + min(len(s.title), 1) // the title is above all headings
+		b.heading = min(style.heading, maxHeading)
+		if s.title != "" { // the title is above all headings
+			b.heading++
+		}
 	}
 	s.endParagraph(b)
 }
@@ -146,7 +162,8 @@ func (s *story) paragraph(e *element) {
 // endParagraph appends a block with the text so far, and then the text boxes and charts that are anchored in it.
 func (s *story) endParagraph(b officeBlock) {
 	b.text = s.para.text.String()
-	if s.spend(len(b.label)+len(b.text)) && (b.label != "" || strings.TrimSpace(b.text) != "") {
+	isBlank := b.label == "" && strings.TrimSpace(b.text) == ""
+	if s.spend(len(b.label)+len(b.text)) && !isBlank {
 		s.blocks = append(s.blocks, b)
 	}
 	s.blocks = append(s.blocks, s.para.anchored...)
@@ -159,8 +176,8 @@ const maxGridColumns = 128
 func (s *story) table(e *element) {
 	var (
 		rows     [][]string
-		contents []officeBlock
-		columns  int
+		contents []officeBlock // of all cells
+		columns  int           // the most cells in a row
 	)
 	for _, tr := range e.all("tr") {
 		switch {
@@ -171,23 +188,32 @@ func (s *story) table(e *element) {
 			s.remarks.LeaveOut("hidden rows", 1)
 			continue
 		}
-		row, cells := s.emptyCells(tr.child("trPr", "gridBefore").number("val", 0)), tr.all("tc")
+		row := s.emptyCells(tr.child("trPr", "gridBefore").number("val", 0))
+		cells := tr.all("tc")
 		for _, tc := range cells {
-			text, merge := "", tc.child("tcPr", "vMerge")
-			if merge != nil && merge.attr("val") != "restart" && !slices.ContainsFunc(tc.all("t"), hasCharacters) {
+			text := ""
+			merge := tc.child("tcPr", "vMerge")
+			continuesAbove := merge != nil && merge.attr("val") != "restart"
+			if continuesAbove && !slices.ContainsFunc(tc.all("t"), hasCharacters) {
 				text = s.mergedCell(rows, len(row))
 			} else if blocks := s.blocksOf(tc); s.err == nil {
-				text, contents = lineOfBlocks(blocks), append(contents, blocks...)
+				text = lineOfBlocks(blocks)
+				contents = append(contents, blocks...)
 				if tc.first("tbl") != nil { // each level of nested tables copies the text
 					s.spend(len(text))
 				}
 			}
-			row = append(append(row, text), s.emptyCells(tc.child("tcPr", "gridSpan").number("val", 1)-1)...)
+			// A cell that spans columns has its text in the first of them.
+			span := tc.child("tcPr", "gridSpan").number("val", 1)
+			row = append(row, text)
+			row = append(row, s.emptyCells(span-1)...)
 		}
-		rows, columns = append(rows, row), max(columns, len(cells))
+		rows = append(rows, row)
+		columns = max(columns, len(cells))
 	}
 	// A single column around headings or tables is only a frame.
-	if columns == 1 && slices.ContainsFunc(contents, func(b officeBlock) bool { return b.heading > 0 || b.rows != nil }) {
+	isHeadingOrTable := func(b officeBlock) bool { return b.heading > 0 || b.rows != nil }
+	if columns == 1 && slices.ContainsFunc(contents, isHeadingOrTable) {
 		s.blocks = append(s.blocks, contents...)
 	} else if len(rows) > 0 {
 		s.blocks = append(s.blocks, officeBlock{rows: rows})
@@ -197,7 +223,8 @@ func (s *story) table(e *element) {
 func hasCharacters(t *element) bool { return strings.TrimSpace(t.content()) != "" }
 
 func (s *story) emptyCells(n int) []string {
-	if n = min(n, maxGridColumns); n <= 0 || !s.spend(n*limit.CellBytes) {
+	n = min(n, maxGridColumns)
+	if n <= 0 || !s.spend(n*limit.CellBytes) {
 		return nil
 	}
 	return make([]string, n)
@@ -220,7 +247,7 @@ func newNoteSeries(settings *element) map[string]*noteSeries {
 			marks:  map[string]string{},
 		}
 	}
-	if series["endnote"].format == series["footnote"].format {
+	if series["endnote"].format == series["footnote"].format { // both would have a note [1]
 		series["endnote"].prefix = "e"
 	}
 	return series

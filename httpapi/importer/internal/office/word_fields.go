@@ -21,6 +21,7 @@ const (
 	maxInstruction = 1 << 10
 )
 
+// wordField is a field that has begun and not yet ended.
 type wordField struct {
 	instruction         string
 	form                *element // the state of a check box or list
@@ -51,6 +52,7 @@ func fieldSwitch(words []string, name string) string {
 	return ""
 }
 
+// simpleField reads a field that is one element, with its instruction in an attribute and its result as children.
 func (s *story) simpleField(e *element, url string) {
 	if len(s.fields) == maxOpenFields {
 		s.children(e, url)
@@ -67,11 +69,11 @@ func (s *story) simpleField(e *element, url string) {
 func (s *story) fieldPart(e *element, format markup.RunFormat, hidden bool) {
 	switch kind := e.attr("fldCharType"); {
 	case kind == "begin":
-		if len(s.fields) == maxOpenFields { // the outermost has no end
+		if len(s.fields) == maxOpenFields { // assume that the end of the outermost is missing
 			s.fields = slices.Delete(s.fields, 0, 1)
 		}
 		s.fields = append(s.fields, &wordField{form: e.child("ffData")})
-	case len(s.fields) == 0:
+	case len(s.fields) == 0: // it belongs to no field
 	case kind == "separate":
 		s.beginResult()
 	case kind == "end":
@@ -89,8 +91,12 @@ func (s *story) beginResult() {
 		return
 	}
 	f.inResult = true
-	if kind, words := f.arguments(); kind == "HYPERLINK" && len(words) > 0 && !strings.HasPrefix(words[0], `\`) {
-		f.url = s.address(withAnchor(strings.ReplaceAll(words[0], `\\`, `\`), fieldSwitch(words, `\l`)))
+	kind, words := f.arguments()
+	// A link that begins with a switch, such as \l, leads to a place in the same file and has no address.
+	hasAddress := kind == "HYPERLINK" && len(words) > 0 && !strings.HasPrefix(words[0], `\`)
+	if hasAddress {
+		url := strings.ReplaceAll(words[0], `\\`, `\`) // instructions escape backslashes
+		f.url = s.address(withAnchor(url, fieldSwitch(words, `\l`)))
 	}
 }
 
@@ -99,7 +105,9 @@ func (s *story) endField(format markup.RunFormat, hidden bool) {
 		return
 	}
 	f := s.fields[len(s.fields)-1]
-	if text := s.computedResult(f); !f.hasResult && !hidden {
+	// Compute it even if a result is stored: a SEQ field must advance its sequence for the fields after it.
+	text := s.computedResult(f)
+	if !f.hasResult && !hidden {
 		s.write(text, format)
 	}
 	s.fields = s.fields[:len(s.fields)-1]
@@ -107,7 +115,8 @@ func (s *story) endField(format markup.RunFormat, hidden bool) {
 
 // sequenceFormats has the formats of numbers by their names in fields.
 var sequenceFormats = map[string]string{
-	"roman": "lowerRoman", "ROMAN": "upperRoman", "Roman": "upperRoman", "alphabetic": "lowerLetter", "ALPHABETIC": "upperLetter",
+	"roman": "lowerRoman", "ROMAN": "upperRoman", "Roman": "upperRoman",
+	"alphabetic": "lowerLetter", "ALPHABETIC": "upperLetter",
 }
 
 // computedResult returns what Word shows for a field without a stored result.
@@ -117,24 +126,25 @@ func (s *story) computedResult(f *wordField) string {
 		return markup.CheckBox(cmp.Or(box.child("checked"), box.child("default")).on())
 	}
 	if list := f.form.child("ddList"); list != nil {
-		entries, at := list.all("listEntry"), cmp.Or(list.child("result"), list.child("default")).number("val", 0)
-		if at >= 0 && at < len(entries) {
-			return entries[at].attr("val")
+		entries := list.all("listEntry")
+		selected := cmp.Or(list.child("result"), list.child("default")).number("val", 0)
+		if selected >= 0 && selected < len(entries) {
+			return entries[selected].attr("val")
 		}
 	}
 	switch {
 	case kind == "AUTONUM" || kind == "AUTONUMLGL":
 		s.sequences[kind]++
 		return strconv.Itoa(s.sequences[kind]) + "."
-	case len(words) == 0:
+	case len(words) == 0: // the kinds below need an argument
 	case kind == "SYMBOL":
 		code, _ := strconv.ParseInt(words[0], 0, 32)
 		return s.symbolIn(fieldSwitch(words, `\f`), rune(code))
-	case kind == "MACROBUTTON":
+	case kind == "MACROBUTTON": // the name of the macro, and then the text that is shown
 		return strings.Join(words[1:], " ")
 	case kind == "EQ":
 		return s.equationField(strings.TrimSpace(f.instruction)[len("EQ"):])
-	case kind == "SEQ":
+	case kind == "SEQ": // \r resets the sequence, \c repeats its last number, and \h hides the number
 		if start, err := strconv.ParseInt(fieldSwitch(words, `\r`), 10, 32); err == nil {
 			s.sequences[words[0]] = int(start)
 		} else if !slices.Contains(words, `\c`) {
@@ -148,7 +158,9 @@ func (s *story) computedResult(f *wordField) string {
 }
 
 var (
-	rubyField     = regexp.MustCompile(`\\o(?:\\a\w)?\(\\s\\up ?\d+\([^()]*\)[,;]([^()]*)\)`)
+	// rubyField matches \o\ad(\s\up 9(reading),base), which prints the raised reading over its base.
+	rubyField = regexp.MustCompile(`\\o(?:\\a\w)?\(\\s\\up ?\d+\([^()]*\)[,;]([^()]*)\)`)
+	// fractionField matches \f(1,2). The separator depends on the locale.
 	fractionField = regexp.MustCompile(`^\s*\\[fF] ?\(([^()\\;]*)[,;]([^()\\]*)\)\s*$`)
 )
 

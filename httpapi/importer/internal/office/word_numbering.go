@@ -20,7 +20,7 @@ type listLevel struct {
 	format, pattern, font string // in the pattern, %1 stands for the number of the first level
 	style                 string // the id of the paragraph style that has this level
 	start                 int
-	restartAfter          int  // a paragraph at one of so many first levels restarts this one
+	restartAfter          int  // a paragraph at one of the first restartAfter levels restarts this one
 	legal                 bool // all numbers in the pattern are decimal
 }
 
@@ -64,7 +64,8 @@ type wordNumbering struct {
 
 func newWordNumbering(root *element, styles wordStyles) *wordNumbering {
 	n := &wordNumbering{lists: map[string]*wordList{}, counters: map[string]*[listLevels]listCounter{}}
-	levels, styleLinks := map[string][listLevels]*listLevel{}, map[string]string{}
+	levels := map[string][listLevels]*listLevel{} // by abstractNumId
+	styleLinks := map[string]string{}             // by abstractNumId
 	for _, e := range root.all("abstractNum") {
 		var own [listLevels]*listLevel
 		for _, level := range e.all("lvl") {
@@ -73,7 +74,7 @@ func newWordNumbering(root *element, styles wordStyles) *wordNumbering {
 		levels[e.attr("abstractNumId")] = own
 		styleLinks[e.attr("abstractNumId")] = e.child("numStyleLink").attr("val")
 	}
-	abstracts := map[string]string{}
+	abstracts := map[string]string{} // by numId
 	for _, e := range root.all("num") {
 		abstracts[e.attr("numId")] = e.child("abstractNumId").attr("val")
 	}
@@ -102,9 +103,10 @@ func (l *wordList) override(e *element) {
 		l.levels[at] = listLevelOf(level)
 	}
 	if start := e.child("startOverride"); start != nil && l.levels[at] != nil {
-		level := *l.levels[at]
+		level := *l.levels[at] // a copy, because the other instances share the level
 		level.start = start.number("val", 0)
-		l.levels[at], l.restarts[at] = &level, level.start
+		l.levels[at] = &level
+		l.restarts[at] = level.start
 	}
 }
 
@@ -113,13 +115,15 @@ func (n *wordNumbering) restart() { n.counters = map[string]*[listLevels]listCou
 
 // next counts a paragraph. It returns its label and level, and whether it is in a list.
 func (n *wordNumbering) next(style wordStyle) (label string, at int, inList bool) {
-	if style.list == "" || style.list == "0" {
+	if style.list == "" || style.list == "0" { // 0 switches off the numbering that a style gives
 		return "", 0, false
 	}
-	list, at := n.lists[style.list], levelIndex(style.level)
+	list := n.lists[style.list]
+	at = levelIndex(style.level)
 	if list == nil {
 		return "", at, true
 	}
+	// A paragraph that gets its list from a style is at the level which names that style.
 	for i, level := range list.levels {
 		if level != nil && style.listStyle != "" && level.style == style.listStyle {
 			at = i
@@ -135,6 +139,7 @@ func (n *wordNumbering) next(style wordStyle) (label string, at int, inList bool
 	return list.label(at, n.counters[list.abstract]), at, true
 }
 
+// count advances the counter of a level, and restarts the deeper ones.
 func (l *wordList) count(at int, counters *[listLevels]listCounter) {
 	for i, level := range l.levels {
 		start, restarts := l.restarts[i]
@@ -154,6 +159,7 @@ func (l *wordList) count(at int, counters *[listLevels]listCounter) {
 	}
 }
 
+// label returns the bullet of a level, or its pattern with the current numbers filled in.
 func (l *wordList) label(at int, counters *[listLevels]listCounter) string {
 	own := l.levels[at]
 	if own.format == "bullet" {

@@ -15,12 +15,12 @@ const deletions = "tracked deletions"
 
 // wordParagraph is the paragraph that is being read.
 type wordParagraph struct {
-	text      markup.InlineText
-	anchored  []officeBlock // text boxes, charts and diagrams, which follow the paragraph
-	style     runStyle
-	isHeading bool // it has no links, because each snippet repeats it
-	hiding    bool // the last run is hidden
-	level     bool // a run has been at the normal position
+	text            markup.InlineText
+	anchored        []officeBlock // text boxes, charts and diagrams, which follow the paragraph
+	style           runStyle
+	isHeading       bool // it has no links, because each snippet repeats it
+	hiding          bool // the last run is hidden
+	hasBaselineText bool // a run has been at the normal position
 }
 
 // children reads the runs in an element. url is that of the hyperlink around it.
@@ -34,7 +34,8 @@ func (s *story) children(e *element, url string) {
 
 func (s *story) inline(e *element, url string) {
 	switch e.name {
-	case "pPr", "sdtPr", "moveFrom":
+	case "pPr", "sdtPr": // properties have no text
+	case "moveFrom": // the text is also at the place that it was moved to
 	case "del":
 		s.remarks.LeaveOut(deletions, 1)
 	case "r":
@@ -73,7 +74,8 @@ func (s *story) write(text string, format markup.RunFormat) {
 		if !f.inResult && f != s.fields[len(s.fields)-1] {
 			return // it is an argument of the outer field
 		}
-		f.hasResult, format.URL = f.hasResult || text != "", cmp.Or(f.url, format.URL)
+		f.hasResult = f.hasResult || text != ""
+		format.URL = cmp.Or(f.url, format.URL)
 	}
 	if s.para.isHeading {
 		format.URL = ""
@@ -84,11 +86,13 @@ func (s *story) write(text string, format markup.RunFormat) {
 func (s *story) run(e *element, url string) {
 	style := s.styles.ofRun(s.para.style, e.child("rPr"))
 	format := markup.RunFormat{Struck: style.strike == on || style.doubleStrike == on, URL: url}
-	if cmp.Or(e.child("t"), e.child("sym"), e.child("noBreakHyphen")) != nil {
-		if style.hidden == on && !s.para.hiding {
+	hasText := cmp.Or(e.child("t"), e.child("sym"), e.child("noBreakHyphen")) != nil
+	if hasText {
+		if style.hidden == on && !s.para.hiding { // adjacent hidden runs count as one passage
 			s.remarks.LeaveOut(report.HiddenText, 1)
 		}
-		s.para.hiding, format.Baseline = style.hidden == on, s.para.baselineOf(style)
+		s.para.hiding = style.hidden == on
+		format.Baseline = s.para.baselineOf(style)
 	}
 	for _, child := range e.children {
 		switch {
@@ -111,12 +115,12 @@ func (p *wordParagraph) baselineOf(style runStyle) markup.Baseline {
 	const visible = 4 // half points
 	position, _ := strconv.Atoi(style.position)
 	switch {
-	case style.vertAlign == "superscript", p.level && position >= visible:
+	case style.vertAlign == "superscript", p.hasBaselineText && position >= visible:
 		return markup.Raised
-	case style.vertAlign == "subscript", p.level && position <= -visible:
+	case style.vertAlign == "subscript", p.hasBaselineText && position <= -visible:
 		return markup.Lowered
 	}
-	p.level = p.level || position == 0
+	p.hasBaselineText = p.hasBaselineText || position == 0
 	return markup.OnBaseline
 }
 
@@ -133,7 +137,7 @@ func (s *story) runContent(e *element, style runStyle, format markup.RunFormat) 
 	case "noBreakHyphen":
 		s.write("-", format)
 	case "footnoteReference", "endnoteReference":
-		if !e.flag("customMarkFollows") {
+		if !e.flag("customMarkFollows") { // a custom mark is ordinary text, and takes no number
 			s.write(" "+s.notes[strings.TrimSuffix(e.name, "Reference")].refer(e.attr("id")), markup.RunFormat{})
 		}
 	case "ruby":

@@ -47,6 +47,7 @@ func runStyleOf(properties *element) runStyle {
 	}
 }
 
+// over returns s with what it inherits from base.
 func (s runStyle) over(base runStyle) runStyle {
 	return runStyle{
 		vertAlign:    cmp.Or(s.vertAlign, base.vertAlign),
@@ -70,9 +71,11 @@ type wordStyle struct {
 	run         runStyle
 }
 
+// over returns s with what it inherits from base.
 func (s wordStyle) over(base wordStyle) wordStyle {
 	s.heading = cmp.Or(s.heading, base.heading)
-	s.list, s.level = cmp.Or(s.list, base.list), cmp.Or(s.level, base.level)
+	s.list = cmp.Or(s.list, base.list)
+	s.level = cmp.Or(s.level, base.level)
 	s.listStyle = cmp.Or(s.listStyle, base.listStyle)
 	s.run = s.run.over(base.run)
 	return s
@@ -80,7 +83,7 @@ func (s wordStyle) over(base wordStyle) wordStyle {
 
 // with returns the style as the properties of a paragraph change it.
 func (s wordStyle) with(properties *element) wordStyle {
-	const bodyText = 9
+	const bodyText = 9 // the outline levels 0 to 8 are headings
 	if level := properties.child("outlineLvl").number("val", -1); level >= bodyText {
 		s.heading = -1
 	} else if level >= 0 {
@@ -88,7 +91,8 @@ func (s wordStyle) with(properties *element) wordStyle {
 	}
 	s.list = cmp.Or(properties.child("numPr", "numId").attr("val"), s.list)
 	if level := properties.child("numPr", "ilvl").attr("val"); level != "" {
-		s.level, s.listStyle = level, ""
+		s.level = level
+		s.listStyle = "" // an explicit level wins over the one that names the style
 	}
 	return s
 }
@@ -96,6 +100,7 @@ func (s wordStyle) with(properties *element) wordStyle {
 // nameSeparators removes what may stand between the words of the name of a style.
 var nameSeparators = strings.NewReplacer("_", "", "-", "", " ", "", ".", "")
 
+// styleNamed returns what the name of a built-in style implies, such as "heading 1" or "Title".
 func styleNamed(name string) (style wordStyle) {
 	name = strings.ToLower(nameSeparators.Replace(name))
 	if level, ok := strings.CutPrefix(name, "heading"); ok {
@@ -116,7 +121,8 @@ func (c *Container) wordStyles(links []link) wordStyles {
 	for _, part := range c.linked(links, "styles") {
 		for e := range c.elements(part, "style") {
 			style := styleNamed(e.child("name").attr("val")).with(e.child("pPr"))
-			style.basedOn, style.run = e.child("basedOn").attr("val"), runStyleOf(e.child("rPr")).over(style.run)
+			style.basedOn = e.child("basedOn").attr("val")
+			style.run = runStyleOf(e.child("rPr")).over(style.run)
 			if e.child("pPr", "numPr") != nil {
 				style.listStyle = e.attr("styleId")
 			}
@@ -125,7 +131,8 @@ func (c *Container) wordStyles(links []link) wordStyles {
 	}
 	styles := make(wordStyles, len(own))
 	for id, style := range own {
-		for i, base := 0, style; i < maxBases && base.basedOn != ""; i++ {
+		base := style
+		for i := 0; i < maxBases && base.basedOn != ""; i++ {
 			base = own[base.basedOn]
 			style = style.over(base)
 		}
@@ -134,6 +141,7 @@ func (c *Container) wordStyles(links []link) wordStyles {
 	return styles
 }
 
+// named returns the style that an element refers to. If the file doesn't define it, its id is taken for its name.
 func (styles wordStyles) named(reference *element) wordStyle {
 	if style, ok := styles[reference.attr("val")]; ok {
 		return style

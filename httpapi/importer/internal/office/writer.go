@@ -34,7 +34,8 @@ type officeBlock struct {
 // spend counts bytes of text as they are made, and reports whether the reader may go on. Numbers, links and merged
 // cells repeat a text, so a small file can make much of it before any is written.
 func (w *officeWriter) spend(bytes int) bool {
-	if w.made += bytes; w.made > limit.MaxMade {
+	w.made += bytes
+	if w.made > limit.MaxMade {
 		w.err = cmp.Or(w.err, limit.ErrTooMuchText)
 	}
 	return w.err == nil
@@ -60,23 +61,29 @@ func (w *officeWriter) write(line string) {
 const maxHeading = 6
 
 func (w *officeWriter) heading(level int, text string) {
-	if text = markup.OneLine(text); text != "" {
+	text = markup.OneLine(text)
+	if text != "" {
 		w.block(strings.Repeat("#", min(level, maxHeading)) + " " + text)
 	}
 }
 
+// item appends an item of a list. Markdown nests it under an outer item only if it is indented as far as that item's
+// text, so the indentation depends on the outer markers, and not on the level alone.
 func (w *officeWriter) item(b officeBlock) {
-	marker, text := "-", b.line()
+	text := b.line()
 	if text == "" {
 		return
 	}
+	marker := "-"
 	if markup.IsListMarker(b.label) {
-		marker, text = b.label, markup.OneLine(b.text)
+		marker = b.label
+		text = markup.OneLine(b.text)
 	}
 	if len(w.list) == 0 {
-		w.write("")
+		w.write("") // a blank line before the list
 	}
-	level, spaces := min(b.level, markup.MaxIndents), 0
+	level := min(b.level, markup.MaxIndents)
+	spaces := 0
 	w.list = slices.DeleteFunc(w.list, func(outer listIndent) bool { return outer.level >= level })
 	if len(w.list) > 0 {
 		spaces = w.list[len(w.list)-1].spaces

@@ -27,7 +27,7 @@ var errParquetSizes = errors.New("it is damaged or incomplete")
 
 // checkFooter checks that the footer, and each list in it, is as long as it claims.
 func checkFooter(file *io.SectionReader) error {
-	var tail [4 + len(parquetMagic)]byte
+	var tail [4 + len(parquetMagic)]byte // the footer's length, and the magic bytes
 	end := file.Size() - int64(len(tail))
 	if _, err := file.ReadAt(tail[:], max(end, 0)); err != nil || string(tail[4:]) != parquetMagic {
 		return fmt.Errorf("%w, or encrypted", errParquetSizes)
@@ -60,20 +60,24 @@ func checkParquet(file *io.SectionReader, meta *format.FileMetaData, budget *lim
 	}
 	left := budget.Left()
 	for _, group := range meta.RowGroups {
-		// One row may have all values of its group's lists, and is read at once. Real values take a bit each, at least.
-		listed := int64(limit.MaxObjects)
+		// A row is read at once, and may have all values of its group's lists. Run-length encoding lets a few bytes
+		// stand for any number of values, so allow MaxObjects of them, plus one for each bit that is really stored.
+		allowance := int64(limit.MaxObjects)
 		for _, column := range group.Columns {
-			size, values := column.MetaData.TotalUncompressedSize, column.MetaData.NumValues
-			if size < 0 || size > left || values < 0 || values > left {
+			size := column.MetaData.TotalUncompressedSize
+			values := column.MetaData.NumValues
+			if min(size, values) < 0 || max(size, values) > left {
 				return limit.ErrUnpacked
 			}
 			if err := checkPages(file, &column.MetaData); err != nil {
 				return err
 			}
 			left -= max(size, values)
-			listed += 8*min(column.MetaData.TotalCompressedSize, size) - max(values-group.NumRows, 0)
+			storedBits := 8 * min(column.MetaData.TotalCompressedSize, size)
+			inLists := max(values-group.NumRows, 0) // beyond the one value that each row has
+			allowance += storedBits - inLists
 		}
-		if listed < 0 {
+		if allowance < 0 {
 			return fmt.Errorf("it has lists of more than %d repeated values", limit.MaxObjects)
 		}
 	}
@@ -82,17 +86,27 @@ func checkParquet(file *io.SectionReader, meta *format.FileMetaData, budget *lim
 
 // checkPages checks that the pages of a column chunk have no more bytes and values than the footer says.
 func checkPages(file *io.SectionReader, chunk *format.ColumnMetaData) error {
-	at, bytes, values := firstPage(chunk), chunk.TotalUncompressedSize, chunk.NumValues
-	if at < 0 || at > file.Size() || chunk.TotalCompressedSize < 0 || chunk.TotalCompressedSize > file.Size()-at {
+	at := firstPage(chunk)
+	beginsInFile := at >= 0 && at <= file.Size()
+	endsInFile := chunk.TotalCompressedSize >= 0 && chunk.TotalCompressedSize <= file.Size()-at
+	if !beginsInFile || !endsInFile {
 		return errParquetSizes
 	}
+	bytesLeft := chunk.TotalUncompressedSize
+	valuesLeft := chunk.NumValues
 	for end := at + chunk.TotalCompressedSize; at < end; {
 		header, n, err := pageHeader(file, at, end)
-		size, inPage := int64(header.UncompressedPageSize), int64(header.DataPageHeader.V.NumValues)
-		inPage = max(inPage, int64(header.DataPageHeaderV2.V.NumValues))
-		at, bytes, values = at+n+int64(header.CompressedPageSize), bytes-size, values-inPage
-		if err != nil || header.CompressedPageSize < 0 || size < 0 || at > end || bytes < 0 || values < 0 ||
-			int64(header.DictionaryPageHeader.V.NumValues) > 8*size {
+		if err != nil || header.CompressedPageSize < 0 || header.UncompressedPageSize < 0 {
+			return errParquetSizes
+		}
+		size := int64(header.UncompressedPageSize)
+		at += n + int64(header.CompressedPageSize)
+		bytesLeft -= size
+		valuesLeft -= int64(max(header.DataPageHeader.V.NumValues, header.DataPageHeaderV2.V.NumValues))
+		exceedsChunk := at > end || bytesLeft < 0 || valuesLeft < 0
+		// The footer doesn't count the values of a dictionary. Each of them takes at least a bit.
+		exceedsPage := int64(header.DictionaryPageHeader.V.NumValues) > 8*size
+		if exceedsChunk || exceedsPage {
 			return errParquetSizes
 		}
 		if chunk.Codec == format.Lz4Raw && !isLZ4(file, at, &header) {
@@ -109,6 +123,7 @@ func firstPage(chunk *format.ColumnMetaData) int64 {
 // pageHeader returns the header of the page at an offset, and its length. end is that of the column chunk.
 func pageHeader(file *io.SectionReader, at, end int64) (header format.PageHeader, n int64, err error) {
 	err = errParquetSizes
+	// The length of a header isn't stored, so try larger and larger windows.
 	for window := int64(256); err != nil && window <= maxPageHeader; window *= 16 {
 		n, err = decodeThrift(file, at, min(window, end-at), &header)
 	}

@@ -31,20 +31,26 @@ func withoutOldLZ4(file *io.SectionReader, meta *format.FileMetaData) (*io.Secti
 	out := []byte(parquetMagic)
 	for _, group := range meta.RowGroups {
 		for i := range group.Columns {
-			chunk, start := &group.Columns[i].MetaData, int64(len(out))
+			chunk := &group.Columns[i].MetaData
+			start := int64(len(out))
 			var err error
-			if out, err = appendPages(out, file, chunk); err != nil {
+			out, err = appendPages(out, file, chunk)
+			if err != nil {
 				return nil, err
 			}
 			// The library reads the pages in order, and recognises a dictionary by its header.
-			chunk.DataPageOffset, chunk.DictionaryPageOffset, chunk.TotalCompressedSize = start, 0, int64(len(out))-start
+			chunk.DataPageOffset = start
+			chunk.DictionaryPageOffset = 0
+			chunk.TotalCompressedSize = int64(len(out)) - start
 			if chunk.Codec == format.Lz4 {
 				chunk.Codec = format.Snappy
 			}
 		}
 	}
 	footer, err := thrift.Marshal(new(thrift.CompactProtocol), meta)
-	out = append(binary.LittleEndian.AppendUint32(append(out, footer...), uint32(len(footer))), parquetMagic...)
+	out = append(out, footer...)
+	out = binary.LittleEndian.AppendUint32(out, uint32(len(footer)))
+	out = append(out, parquetMagic...)
 	return io.NewSectionReader(bytes.NewReader(out), 0, int64(len(out))), err
 }
 
@@ -64,6 +70,7 @@ func appendPages(out []byte, file *io.SectionReader, chunk *format.ColumnMetaDat
 		if _, err := file.ReadAt(page, at+n); err != nil {
 			return nil, err
 		}
+		// A converted page loses its checksum, so the library can't verify it later.
 		if header.CRC != 0 && uint32(header.CRC) != crc32.ChecksumIEEE(page) {
 			return nil, errParquetSizes
 		}
@@ -81,7 +88,8 @@ func appendPages(out []byte, file *io.SectionReader, chunk *format.ColumnMetaDat
 				return nil, err
 			}
 			page = append(page[:levels], values...)
-			header.CompressedPageSize, header.CRC = int32(len(page)), 0
+			header.CompressedPageSize = int32(len(page))
+			header.CRC = 0
 		}
 		encoded, err := thrift.Marshal(new(thrift.CompactProtocol), &header)
 		if err != nil {
@@ -92,8 +100,8 @@ func appendPages(out []byte, file *io.SectionReader, chunk *format.ColumnMetaDat
 	return out, nil
 }
 
-// decodeOldLZ4 fills plain, and reports whether data had just so much. Programs have written three formats under the
-// codec's name: Hadoop's, a bare block, and an LZ4 frame.
+// decodeOldLZ4 decompresses data into plain, and reports whether that filled it. Programs have written three formats
+// under the codec's name: Hadoop's, a bare block, and an LZ4 frame.
 func decodeOldLZ4(plain, data []byte) bool {
 	if decodeHadoopLZ4(plain, data) {
 		return true
@@ -110,7 +118,8 @@ func decodeOldLZ4(plain, data []byte) bool {
 func decodeHadoopLZ4(plain, data []byte) bool {
 	for left := 0; len(data) >= 4; { // left is what the group still has
 		size := int64(binary.BigEndian.Uint32(data))
-		switch data = data[4:]; {
+		data = data[4:]
+		switch {
 		case left == 0 && size <= int64(len(plain)):
 			left = int(size)
 		case left > 0 && size <= int64(len(data)):
@@ -118,7 +127,9 @@ func decodeHadoopLZ4(plain, data []byte) bool {
 			if err != nil {
 				return false
 			}
-			plain, data, left = plain[n:], data[size:], left-n
+			plain = plain[n:]
+			data = data[size:]
+			left -= n
 		default:
 			return false
 		}

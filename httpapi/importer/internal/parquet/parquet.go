@@ -41,7 +41,8 @@ func Read(file *io.SectionReader, remarks report.Remarks, budget *limit.Budget, 
 		if isDeeper(opened.Schema(), limit.MaxDepth) {
 			return limit.ErrTooDeep
 		}
-		reader, halves = parquet.NewGenericReader[any](opened), halfColumns(opened.Metadata())
+		reader = parquet.NewGenericReader[any](opened)
+		halves = halfColumns(opened.Metadata())
 		return nil
 	})
 	if err != nil {
@@ -58,8 +59,9 @@ func Read(file *io.SectionReader, remarks report.Remarks, budget *limit.Budget, 
 			}
 			return err
 		})
-		// Dictionaries and run lengths are a compression, too.
-		switch budget.Used += int64(len(w.out)); {
+		// Dictionary and run-length encoding expand like any compression, so the output is charged to the budget.
+		budget.Used += int64(len(w.out))
+		switch {
 		case len(w.out) > limit.MaxValue:
 			return limit.ErrLarge
 		case budget.Exceeded():
@@ -90,7 +92,8 @@ func openParquet(file *io.SectionReader, budget *limit.Budget) (*parquet.File, e
 	if err := checkParquet(file, opened.Metadata(), budget); err != nil || !hasOldLZ4(opened.Metadata()) {
 		return opened, err
 	}
-	if file, err = withoutOldLZ4(file, opened.Metadata()); err != nil {
+	file, err = withoutOldLZ4(file, opened.Metadata())
+	if err != nil {
 		return nil, err
 	}
 	return open(file)
@@ -160,17 +163,19 @@ func (w *rowWriter) node(node parquet.Node, at levels, columns [][]parquet.Value
 		w.out = append(w.out, '[')
 		element := make([][]parquet.Value, len(columns))
 		for len(columns[0]) > 0 && len(w.out) <= limit.MaxValue {
+			// In each column, an element has one value and those after it that repeat at a deeper level.
 			for i, values := range columns {
 				n := 1
 				for n < len(values) && values[n].RepetitionLevel() > at.repetition {
 					n++
 				}
-				element[i], columns[i] = values[:n], values[n:]
+				element[i] = values[:n]
+				columns[i] = values[n:]
 			}
 			w.present(node, at, element, inList)
 			w.out = append(w.out, ',')
 		}
-		w.out[len(w.out)-1] = ']'
+		w.out[len(w.out)-1] = ']' // replaces the last comma
 	}
 }
 
@@ -212,6 +217,7 @@ func isDeeper(node parquet.Node, levels int) bool {
 		slices.ContainsFunc(node.Fields(), func(child parquet.Field) bool { return isDeeper(child, levels-1) })
 }
 
+// leaves counts the columns below a node.
 func leaves(node parquet.Node) (n int) {
 	if node.Leaf() {
 		return 1
@@ -270,6 +276,7 @@ func (w *rowWriter) leaf(t parquet.Type, v parquet.Value) {
 	}
 }
 
+// physical writes a value by its physical type.
 func (w *rowWriter) physical(v parquet.Value) {
 	const unixEpochJulianDay = 2440588
 	switch v.Kind() {
@@ -279,9 +286,11 @@ func (w *rowWriter) physical(v parquet.Value) {
 		w.out = strconv.AppendInt(w.out, int64(v.Int32()), 10)
 	case parquet.Int64:
 		w.out = strconv.AppendInt(w.out, v.Int64(), 10)
-	case parquet.Int96: // the timestamps of Spark and Hive
+	case parquet.Int96: // the timestamps of Spark and Hive: the nanoseconds of the day, and the Julian day
 		parts := v.Int96()
-		at := time.Unix((int64(parts[2])-unixEpochJulianDay)*24*60*60, int64(parts[1])<<32|int64(parts[0]))
+		nanoseconds := int64(parts[1])<<32 | int64(parts[0])
+		days := int64(parts[2]) - unixEpochJulianDay
+		at := time.Unix(days*24*60*60, nanoseconds)
 		w.text(at.UTC().Format(time.RFC3339Nano))
 	case parquet.Float:
 		w.float(float64(v.Float()), 32)
@@ -310,14 +319,16 @@ func (w *rowWriter) float(f float64, bits int) {
 
 // halfFloat converts an IEEE 754 number of 16 bits.
 func halfFloat(bits uint16) float64 {
-	exponent, fraction, sign := int(bits>>10&0x1f), float64(bits&0x3ff), 1-2*float64(bits>>15)
+	sign := 1 - 2*float64(bits>>15)
+	exponent := int(bits >> 10 & 0x1f)
+	fraction := float64(bits & 0x3ff)
 	switch exponent {
-	case 0:
+	case 0: // subnormal
 		return sign * math.Ldexp(fraction, -24)
-	case 0x1f:
+	case 0x1f: // NaN or infinite; both are left out
 		return math.NaN()
 	}
-	return sign * math.Ldexp(1024+fraction, exponent-25)
+	return sign * math.Ldexp(1024+fraction, exponent-25) // the bias is 15, and the fraction has 10 bits
 }
 
 // decimal writes an integer with so many digits after the point.
@@ -331,10 +342,12 @@ func (w *rowWriter) decimal(v parquet.Value, scale int) {
 		n.SetInt64(v.Int64())
 	default: // two's complement, big-endian
 		raw := v.ByteArray()
-		if n.SetBytes(raw); len(raw) > 0 && raw[0] >= 0x80 {
+		n.SetBytes(raw)
+		if len(raw) > 0 && raw[0] >= 0x80 {
 			n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(raw))))
 		}
 	}
+	// The file chooses the scale and the length, so bound the arithmetic. A digit takes less than 4 bits.
 	if scale < 0 || scale > maxDecimalDigits || n.BitLen() > 4*maxDecimalDigits {
 		w.float(math.NaN(), 64)
 		return

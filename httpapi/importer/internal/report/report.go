@@ -25,7 +25,8 @@ func (r Remarks) LeaveOut(what string, n int) {
 
 // Note counts a decision that the user may want to know of. text is a sentence.
 func (r Remarks) Note(text string) {
-	if r.Notes != nil && (len(r.Notes) < maxNotes || r.Notes[text] > 0) {
+	hasRoom := len(r.Notes) < maxNotes || r.Notes[text] > 0
+	if r.Notes != nil && hasRoom {
 		r.Notes[text]++
 	}
 }

@@ -44,7 +44,8 @@ func (s *codeSplitter) splitTOML(text string) {
 	from := 0
 	for _, at := range tomlTable.FindAllStringSubmatchIndex(text, maxMarkdownBlocks) {
 		s.add(text[from:at[0]], path)
-		from, path = at[0], []string{definitionName(text[at[2]:at[3]])}
+		from = at[0]
+		path = []string{definitionName(text[at[2]:at[3]])}
 	}
 	s.add(text[from:], path)
 }
@@ -60,8 +61,9 @@ func (s *codeSplitter) split(text string, path []string, outer, depth int) {
 	if len(path) > 0 {
 		frame = frame.plus(sizeOf("# " + strings.Join(path, " > ")))
 	}
-	target, largest := s.target.minus(frame), s.largest.minus(frame)
-	from, at := 0, 0 // text[from:at] has the definitions that wait to be joined with others
+	target := s.target.minus(frame)
+	largest := s.largest.minus(frame)
+	var from, at int // text[from:at] has the definitions that wait to be joined with others
 	flush := func() {
 		s.add(text[from:at], path)
 		from = at
@@ -71,12 +73,16 @@ func (s *codeSplitter) split(text string, path []string, outer, depth int) {
 		case !largest.holds(d.text):
 			flush()
 			inner := path
-			if isDeclaration(d.name) || depth == 0 && d.declares {
+			// Inside a function, an "if" or a loop has a body too, but makes no heading.
+			isTopLevelBlock := depth == 0 && d.declares
+			if isDeclaration(d.name) || isTopLevelBlock {
 				inner = append(slices.Clip(path), d.name)
 			}
 			s.split(d.text, inner, level, depth+1)
 			from += len(d.text)
-		case !target.holds(text[from : at+len(d.text)]), d.declares && at-from > target.bytes/4:
+		case !target.holds(text[from : at+len(d.text)]):
+			flush()
+		case d.declares && at-from > target.bytes/4: // it begins a snippet, unless little is waiting
 			flush()
 		}
 		at += len(d.text)
@@ -85,7 +91,8 @@ func (s *codeSplitter) split(text string, path []string, outer, depth int) {
 }
 
 func (s *codeSplitter) add(code string, path []string) {
-	if code = strings.Trim(strings.TrimRight(code, " \t\n"), "\n"); strings.TrimSpace(code) == "" {
+	code = trimLines(code)
+	if strings.TrimSpace(code) == "" {
 		return
 	}
 	b := block{kind: codeBlock, text: s.head + code + s.foot, head: s.head, foot: s.foot}
@@ -102,16 +109,17 @@ type definition struct {
 
 // definitions divides code, without gaps, at the statements that are indented by level.
 func definitions(code string, level int) (out []definition) {
-	var now definition
-	start, at := 0, 0
-	comments := -1 // where the comments above the next line begin
+	var current definition
+	var start, at int // the offsets of the current definition and of the current line
+	comments := -1    // where the comments above the next line begin
 	for line := range strings.Lines(code) {
 		indent, text := indentOf(line)
 		switch {
 		case text == "":
 		case indent > level:
 			if !precedes(text) {
-				now.declares, comments = true, -1
+				current.declares = true
+				comments = -1
 			}
 		case continues(text):
 			comments = -1
@@ -124,30 +132,36 @@ func definitions(code string, level int) (out []definition) {
 			if comments >= 0 {
 				begin = comments
 			}
-			if now.name != "" {
-				now.text = code[start:begin]
-				out, start = append(out, now), begin
+			if current.name != "" {
+				current.text = code[start:begin]
+				out = append(out, current)
+				start = begin
 			}
-			now, comments = definition{name: definitionName(text)}, -1
+			current = definition{name: definitionName(text)}
+			comments = -1
 		default:
 			comments = -1
 		}
 		at += len(line)
 	}
-	now.text, now.name = code[start:], cmp.Or(now.name, "…")
-	return append(out, now)
+	current.text = code[start:]
+	current.name = cmp.Or(current.name, "…")
+	return append(out, current)
 }
 
-// leastIndent returns the least indentation of a statement that is above the given one; len(code) if there is none.
+// leastIndent returns the least indentation of a statement that is greater than above; len(code) if there is none.
 func leastIndent(code string, above int) int {
 	least := len(code)
 	for line := range strings.Lines(code) {
-		if indent, text := indentOf(line); indent > above && text != "" && !continues(text) && !precedes(text) {
+		indent, text := indentOf(line)
+		if indent > above && beginsStatement(text) {
 			least = min(least, indent)
 		}
 	}
 	return least
 }
+
+func beginsStatement(line string) bool { return line != "" && !continues(line) && !precedes(line) }
 
 func indentOf(line string) (indent int, text string) {
 	text = strings.TrimLeft(line, " \t")
@@ -160,7 +174,7 @@ func continues(line string) bool {
 	switch word {
 	case "end", "else", "elif", "elsif", "except", "catch", "finally", "rescue", "fi", "done", "esac", "then", "do",
 		"where", "begin":
-		return !strings.HasPrefix(line[len(word):], "_")
+		return !strings.HasPrefix(line[len(word):], "_") // end_time is a name
 	}
 	return strings.IndexByte(")]}{", line[0]) >= 0
 }
@@ -186,7 +200,10 @@ var (
 
 // isDeclaration reports whether a line begins a type or a function, rather than a statement inside one.
 func isDeclaration(line string) bool {
-	return !controlWord.MatchString(line) && (declaringWord.MatchString(line) || method.MatchString(line))
+	if controlWord.MatchString(line) {
+		return false
+	}
+	return declaringWord.MatchString(line) || method.MatchString(line)
 }
 
 // definitionName shortens the first line of a definition for a heading.

@@ -22,10 +22,12 @@ func startLines(text string, line int, own [][]string) []int {
 			if !found {
 				return nil
 			}
-			if line += strings.Count(before, "\n"); j == 0 {
+			line += strings.Count(before, "\n")
+			if j == 0 {
 				lines[i] = line
 			}
-			text, line = after, line+strings.Count(part, "\n")
+			line += strings.Count(part, "\n")
+			text = after
 		}
 	}
 	return lines

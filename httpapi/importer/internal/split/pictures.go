@@ -3,6 +3,7 @@ package split
 import (
 	"regexp"
 	"strings"
+	"unicode/utf8"
 )
 
 // minPicture is the length of the shortest embedded picture that is removed. A shorter one may be an example in a text
@@ -29,8 +30,11 @@ func withoutSVG(text string) (_ string, pictures int) {
 	}
 	var out strings.Builder
 	for part := range strings.SplitAfterSeq(text, closing) {
-		if at := strings.LastIndex(part, "<svg "); at >= 0 && len(part)-at >= minSVG && strings.HasSuffix(part, closing) {
-			part, pictures = part[:at]+"<svg>…"+closing, pictures+1
+		at := strings.LastIndex(part, "<svg ")
+		isElement := at >= 0 && strings.HasSuffix(part, closing)
+		if isElement && len(part)-at >= minSVG {
+			part = part[:at] + "<svg>…" + closing
+			pictures++
 		}
 		out.WriteString(part)
 	}
@@ -40,7 +44,7 @@ func withoutSVG(text string) (_ string, pictures int) {
 func withoutDataURLs(text string) (_ string, pictures int) {
 	const longestPrefix = 160
 	var out strings.Builder
-	done := 0
+	done := 0 // text[:done] has been copied or left out
 	for at := 0; ; {
 		next := strings.Index(text[at:], "data:")
 		if next < 0 {
@@ -57,7 +61,8 @@ func withoutDataURLs(text string) (_ string, pictures int) {
 		if n >= minPicture {
 			out.WriteString(text[done:at])
 			out.WriteString("…")
-			done, pictures = at+n, pictures+1
+			done = at + n
+			pictures++
 		}
 		at += n
 	}
@@ -77,15 +82,19 @@ func dataLength(text string, base64 bool) int {
 		return len(text)
 	}
 	isData := func(r rune) bool {
-		return r|0x20 >= 'a' && r|0x20 <= 'z' || r >= '0' && r <= '9' || strings.ContainsRune("+/=%_-", r)
+		isAlphanumeric := r < utf8.RuneSelf && isLetterOrDigit(byte(r))
+		return isAlphanumeric || strings.ContainsRune("+/=%_-", r)
 	}
 	rest := strings.TrimLeftFunc(text, isData)
 	for len(text)-len(rest) >= wrapped/2 {
 		line, ok := strings.CutPrefix(strings.TrimPrefix(rest, "\r"), "\n")
 		after := strings.TrimLeftFunc(line, isData)
 		n := len(line) - len(after)
-		last := n > 0 && (line[n-1] == '=' || after != "" && strings.IndexByte(`)>"'`, after[0]) >= 0)
-		if !ok || n < wrapped && !last {
+		// Only the last line may be short. Padding or the end of the URL tells it from a word of the text.
+		isPadded := n > 0 && line[n-1] == '='
+		endsURL := n > 0 && after != "" && strings.IndexByte(`)>"'`, after[0]) >= 0
+		isDataLine := n >= wrapped || isPadded || endsURL
+		if !ok || !isDataLine {
 			break
 		}
 		rest = after

@@ -29,32 +29,34 @@ func MarkdownSections(text string) []Section {
 		return PlainSections(text, Options{})
 	}
 	var (
-		out    []Section
-		now    Section
-		levels []int   // of now.path
-		empty  []block // headings without text, before the first section
+		out     []Section
+		current Section
+		levels  []int   // of current.path
+		empty   []block // headings without text that wait for a section to join
 	)
+	// end finishes the current section. nextLevel is that of the heading after it, or 0 at the end of the text.
 	end := func(nextLevel int) {
 		switch {
-		case len(now.blocks) > 0:
-			out = append(out, now)
-		case len(now.path) == 0, nextLevel > now.level: // the heading is in the paths of its subsections
+		case len(current.blocks) > 0:
+			out = append(out, current)
+		case len(current.path) == 0, nextLevel > current.level: // the heading is in the paths of its subsections
 			return
 		default:
-			text := strings.Repeat("#", now.level) + " " + strings.Join(now.path[now.shown:], " > ")
+			text := strings.Repeat("#", current.level) + " " + strings.Join(current.path[current.shown:], " > ")
 			empty = append(empty, block{kind: headingBlock, text: text})
 		}
-		now.shown = len(now.path)
+		current.shown = len(current.path)
 		if len(out) > 0 {
 			last := &out[len(out)-1]
-			last.blocks, empty = append(last.blocks, empty...), nil
+			last.blocks = append(last.blocks, empty...)
+			empty = nil
 		}
 	}
 	root := markdownParser.Parse(gtext.NewReader([]byte(text)))
 	for _, span := range children(root, text, 0, len(text)) {
 		heading, ok := span.node.(*ast.Heading)
 		if !ok {
-			now.blocks = append(now.blocks, span.blocks(text)...)
+			current.blocks = append(current.blocks, span.blocks(text)...)
 			continue
 		}
 		name := headingText(heading, text)
@@ -62,10 +64,10 @@ func MarkdownSections(text string) []Section {
 			continue
 		}
 		end(heading.Level)
-		outer, _ := slices.BinarySearch(levels, heading.Level)
+		outer, _ := slices.BinarySearch(levels, heading.Level) // how many headings enclose this one
 		levels = append(levels[:outer], heading.Level)
-		path := append(slices.Clip(now.path[:outer]), name)
-		now = Section{path: path, level: heading.Level, shown: min(now.shown, outer)}
+		path := append(slices.Clip(current.path[:outer]), name)
+		current = Section{path: path, level: heading.Level, shown: min(current.shown, outer)}
 	}
 	end(0)
 	if len(empty) > 0 {
@@ -88,7 +90,7 @@ func headingText(heading *ast.Heading, source string) string {
 func tooIntricate(text string) bool {
 	blocks := 0
 	for line := range strings.Lines(text) {
-		depth, indent := 0, 0
+		var depth, indent int
 	markers:
 		for i := 0; i < len(line); i++ {
 			switch c := line[i]; {
@@ -102,11 +104,14 @@ func tooIntricate(text string) bool {
 				break markers
 			}
 		}
-		if blocks += 1 + 2*depth; blocks > maxMarkdownBlocks {
+		blocks += 1 + 2*depth // each marker may open a list and an item
+		if blocks > maxMarkdownBlocks {
 			return true
 		}
-		if depth > maxMarkdownNesting && strings.Trim(line, "-*_ \n") != "" || depth > 4*maxMarkdownNesting ||
-			depth > 0 && indent > 8*maxMarkdownNesting {
+		// A thematic break such as "- - - -" nests nothing, so it may have more markers.
+		manyMarkers := depth > maxMarkdownNesting && strings.Trim(line, "-*_ \n") != ""
+		deeplyIndented := depth > 0 && indent > 8*maxMarkdownNesting
+		if manyMarkers || deeplyIndented || depth > 4*maxMarkdownNesting {
 			return true
 		}
 	}
@@ -134,6 +139,7 @@ func children(parent ast.Node, source string, from, to int) (spans []span) {
 		if at <= last.from {
 			continue
 		}
+		// A span begins at the start of a line. A node that begins in the first line of the last span stays in that.
 		if start := last.from + strings.LastIndexByte(source[last.from:at], '\n') + 1; start > last.from {
 			last.to = start
 			spans = append(spans, span{node, start, to})
@@ -145,7 +151,9 @@ func children(parent ast.Node, source string, from, to int) (spans []span) {
 // blocks returns the blocks of a span.
 func (s span) blocks(source string) []block {
 	text := strings.TrimRight(source[s.from:s.to], " \t\n")
-	text = text[strings.LastIndexByte(text[:len(text)-len(strings.TrimLeft(text, " \t\n"))], '\n')+1:]
+	// Drop leading blank lines, but keep the indentation of the first line.
+	leadingSpace := text[:len(text)-len(strings.TrimLeft(text, " \t\n"))]
+	text = text[strings.LastIndexByte(leadingSpace, '\n')+1:]
 	if strings.TrimSpace(text) == "" {
 		return nil
 	}
@@ -192,19 +200,26 @@ func fences(code string) (head, foot string) {
 // withTable returns a paragraph, or the table in it and the text before that. goldmark's table extension is not used,
 // because it pads each row to the width of the header, which takes quadratic memory.
 func withTable(b block) []block {
-	header, at := 0, 0
+	var header, at int // the offsets of the previous line and of the current one
 	for line := range strings.Lines(b.text) {
-		if at > 0 && strings.Contains(line, "|") && strings.Contains(line, "-") && strings.Trim(line, "|-: \t>\n") == "" {
+		if at > 0 && isDelimiterRow(line) {
 			table := block{kind: tableBlock, text: b.text[header:], head: b.text[header : at+len(line)], tight: b.tight}
-			if b.text = strings.TrimRight(b.text[:header], " \t\n"); strings.TrimSpace(b.text) == "" {
+			b.text = strings.TrimRight(b.text[:header], " \t\n")
+			if strings.TrimSpace(b.text) == "" {
 				return []block{table}
 			}
 			table.tight = true
 			return []block{b, table}
 		}
-		header, at = at, at+len(line)
+		header = at
+		at += len(line)
 	}
 	return []block{b}
+}
+
+// isDelimiterRow reports whether a line is the one below the header of a table: |---|:-:|.
+func isDelimiterRow(line string) bool {
+	return strings.Contains(line, "|") && strings.Contains(line, "-") && strings.Trim(line, "|-: \t>\n") == ""
 }
 
 // PageSections returns a section for each page of a text with form feeds.

@@ -103,12 +103,14 @@ func (s size) holds(text string) bool { return len(text) <= s.bytes && sizeOf(te
 // limits returns the size that snippets should have, and the size that they never exceed. Like sizeOf, both include a
 // blank line.
 func (o Options) limits() (target, largest size) {
-	bytes, tokens := min(o.Target, unlimited), unlimited
+	bytes := min(o.Target, unlimited)
+	tokens := unlimited
 	if bytes <= 0 {
 		bytes = DefaultTarget
 	}
 	if o.Window > 0 {
 		window := min(o.Window, unlimited)
+		// However long the title is, a snippet keeps a share of the window.
 		tokens = max(window-reservedTokens-estimateTokens(o.Title), window/contextShare, 1)
 	}
 	return size{bytes + 2, tokens}, size{maxFactor*bytes + 2, tokens}
@@ -148,15 +150,17 @@ func (s *Section) heading(room size) (heading string, rest []string) {
 	}
 	marks := strings.Repeat("#", max(s.level, 1)) + " "
 	for from := range s.path {
-		if length(s.path[from:]) > room.bytes {
+		if length(s.path[from:]) > room.bytes { // don't join long headings only to find that they don't fit
 			continue
 		}
-		if heading = marks + strings.Join(s.path[from:], " > "); room.holds(heading) {
+		heading = marks + strings.Join(s.path[from:], " > ")
+		if room.holds(heading) {
 			return heading, s.path[min(s.shown, from):from]
 		}
 	}
 	first, _ := cutFirst(s.path[len(s.path)-1], room.minus(sizeOf(marks)), true)
-	if heading = marks + strings.TrimSpace(first); !room.holds(heading) {
+	heading = marks + strings.TrimSpace(first)
+	if !room.holds(heading) {
 		heading = ""
 	}
 	return heading, s.path[s.shown:]
@@ -196,7 +200,8 @@ func (p *packer) add(blocks []block, intro string) {
 		}
 		p.addBlock(b, next, cmp.Or(own, intro))
 		if next != nil {
-			own, p.open = lastSentence(b.text, p.largest.share(contextShare)), true
+			own = lastSentence(b.text, p.largest.share(contextShare))
+			p.open = true
 		}
 	}
 }
@@ -238,20 +243,26 @@ func (p *packer) addBlock(b block, next *block, intro string) {
 
 // place appends a block that fits into a snippet. If it begins a snippet, intro is repeated before it.
 func (p *packer) place(b block, intro string) {
-	n, limit := sizeOf(b.text), p.target
+	needed := sizeOf(b.text)
+	limit := p.target
 	if p.open || b.kind == headingBlock {
 		limit = p.largest
 	}
-	if !p.used.plus(n).within(limit) {
+	if !p.used.plus(needed).within(limit) {
 		p.flush()
 	}
-	if len(p.blocks) == 0 && intro != "" && sizeOf(intro).plus(n).within(p.largest) {
-		p.blocks, p.used = append(p.blocks, block{text: intro, repeated: true}), sizeOf(intro)
+	if len(p.blocks) == 0 && intro != "" && sizeOf(intro).plus(needed).within(p.largest) {
+		p.blocks = append(p.blocks, block{text: intro, repeated: true})
+		p.used = sizeOf(intro)
 		b.tight = false
 	}
 	// Code at the start of a section is explained by the text after it.
-	p.open = len(p.blocks) == 0 && (b.kind == codeBlock && !p.begun || b.kind == headingBlock)
-	p.blocks, p.used, p.begun = append(p.blocks, b), p.used.plus(n), true
+	isLeadingCode := b.kind == codeBlock && !p.begun
+	needsNext := isLeadingCode || b.kind == headingBlock
+	p.open = len(p.blocks) == 0 && needsNext
+	p.blocks = append(p.blocks, b)
+	p.used = p.used.plus(needed)
+	p.begun = true
 }
 
 // flush ends the current snippet.
@@ -281,24 +292,32 @@ func (p *packer) flush() {
 		}
 		text.WriteString(b.text)
 	}
-	p.out, p.own = append(p.out, text.String()), append(p.own, own)
-	p.blocks, p.used, p.open = p.blocks[:0], size{}, false
+	p.out = append(p.out, text.String())
+	p.own = append(p.own, own)
+	p.blocks = p.blocks[:0]
+	p.used = size{}
+	p.open = false
 }
 
 // cut divides a block into parts that fit into room, each with the block's head and foot.
 func (b *block) cut(room size) (parts []block) {
-	head, foot, rest := b.head, b.foot, b.text
+	head := b.head
+	foot := b.foot
+	rest := b.text
 	frame := sizeOf(head).plus(sizeOf(foot))
+	leavesRoom := frame.within(room.minus(room.share(contextShare))) // for a share of the body in each part
 	switch {
-	case frame.within(room.minus(room.share(contextShare))) && strings.TrimSpace(b.body()) != "":
-		rest, room = b.body(), room.minus(frame)
+	case leavesRoom && strings.TrimSpace(b.body()) != "":
+		rest = b.body()
+		room = room.minus(frame)
 	case b.kind == tableBlock && room.share(2).bytes > len(tableCut):
 		// The header is too long to be repeated in full.
 		head, _ = cutFirst(head, room.share(2).minus(sizeOf(tableCut)), false)
 		head += tableCut
 		room = room.minus(sizeOf(head))
 	default:
-		head, foot = "", ""
+		head = ""
+		foot = ""
 	}
 	for rest != "" {
 		var text string
@@ -307,7 +326,8 @@ func (b *block) cut(room size) (parts []block) {
 		} else {
 			text, rest = cutFirst(rest, room, b.kind == paragraphBlock)
 		}
-		if text = strings.Trim(strings.TrimRight(text, " \t\n"), "\n"); strings.TrimSpace(text) == "" {
+		text = trimLines(text)
+		if strings.TrimSpace(text) == "" {
 			continue
 		}
 		if head == "" && b.kind != codeBlock {
@@ -318,6 +338,11 @@ func (b *block) cut(room size) (parts []block) {
 		})
 	}
 	return parts
+}
+
+// trimLines removes leading empty lines and trailing white space, but keeps the indentation of the first line.
+func trimLines(text string) string {
+	return strings.TrimLeft(strings.TrimRight(text, " \t\n"), "\n")
 }
 
 // tableCut ends the shortened header of a table.
@@ -338,6 +363,7 @@ func cutFirst(text string, room size, prose bool) (first, rest string) {
 	}
 	limit, _ = fitTokens(text[:limit], max(room.tokens, 0))
 	at := CutPoint(text, limit)
+	// A lower-case letter after the cut shows that it is inside a sentence.
 	if next, _ := utf8.DecodeRuneInString(text[at:]); prose && unicode.IsLower(next) {
 		if end := max(strings.LastIndex(text[:at], ". "), strings.LastIndex(text[:at], ".\n")); end >= limit/2 {
 			at = end + len(". ")
@@ -385,7 +411,8 @@ func lastSentence(text string, room size) string {
 	for _, end := range []string{". ", ".\n", "。", " "} {
 		for rest := text; ; {
 			var found bool
-			if _, rest, found = strings.Cut(rest, end); !found || rest == "" {
+			_, rest, found = strings.Cut(rest, end)
+			if !found || rest == "" {
 				break
 			}
 			if room.holds(rest) {
@@ -411,7 +438,7 @@ func Tidy(text string) string {
 
 // paragraphs splits plain text at blank lines.
 func paragraphs(text string) (blocks []block) {
-	start, at := 0, 0
+	var start, at int // text[start:at] is the current paragraph
 	flush := func() {
 		if p := strings.TrimRight(text[start:at], " \t\n"); p != "" {
 			blocks = append(blocks, block{text: p})
@@ -437,7 +464,7 @@ func PlainSections(text string, _ Options) []Section {
 // a word, or between two runes.
 func CutPoint(p string, limit int) int {
 	window := p[:limit]
-	low := limit / 2
+	low := limit / 2 // a better boundary isn't worth a part of less than half the size
 	if at := strings.LastIndexByte(window, '\n'); at >= low {
 		return at + 1
 	}

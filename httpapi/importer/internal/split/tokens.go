@@ -36,19 +36,22 @@ var functionWords = func() map[string]bool {
 
 // estimateTokens returns the estimated number of tokens of a text.
 func estimateTokens(text string) int {
-	_, tokens := fitTokens(text, len(text)*3)
+	_, tokens := fitTokens(text, len(text)*3) // no text reaches this limit
 	return tokens
 }
 
 // fitTokens returns the length of the longest prefix of text that has at most limit tokens, and its tokens.
 func fitTokens(text string, limit int) (length, tokens int) {
-	left, english := limit*oneToken, 0
+	left := limit * oneToken
+	english := 0 // how many more words count as English
 	for length < len(text) {
-		n, cost := wordLength(text[length:]), 0
+		var cost int
+		n := wordLength(text[length:])
 		if n > 0 {
 			word := text[length : length+n]
 			if functionWords[word] || word == "The" {
-				cost, english = oneToken, englishRun
+				cost = oneToken
+				english = englishRun
 			} else {
 				cost = wordCost(word, english > 0)
 				english--
@@ -61,7 +64,8 @@ func fitTokens(text string, limit int) (length, tokens int) {
 		if cost > left {
 			break
 		}
-		length, left = length+n, left-cost
+		length += n
+		left -= cost
 	}
 	return length, limit - left/oneToken
 }
@@ -70,7 +74,7 @@ func fitTokens(text string, limit int) (length, tokens int) {
 // so that it can be cut.
 func wordLength(text string) (n int) {
 	const longest = 32
-	for n < min(len(text), longest) && (text[n]|0x20 >= 'a' && text[n]|0x20 <= 'z' || isDigit(text[n])) {
+	for n < min(len(text), longest) && isLetterOrDigit(text[n]) {
 		n++
 	}
 	return n
@@ -78,8 +82,15 @@ func wordLength(text string) (n int) {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
+// isLetterOrDigit tests for ASCII only. Setting the bit 0x20 turns a letter to lower case.
+func isLetterOrDigit(c byte) bool {
+	isLetter := c|0x20 >= 'a' && c|0x20 <= 'z'
+	return isLetter || isDigit(c)
+}
+
+// wordCost returns the cost of a word of ASCII letters and digits. english says whether the text around it is English.
 func wordCost(word string, english bool) int {
-	digits, capitals, vowels := 0, 0, 0
+	var digits, capitals, vowels int // a capital at the start doesn't count
 	for i := range len(word) {
 		switch c := word[i]; {
 		case isDigit(c):
@@ -91,8 +102,11 @@ func wordCost(word string, english bool) int {
 			vowels++
 		}
 	}
-	switch n := len(word); {
-	case digits > 0, vowels*4 < n && (!english || vowels == 0):
+	n := len(word)
+	// A word with few vowels is probably an abbreviation or a code. In English text, one vowel is enough: "string".
+	unpronounceable := vowels*4 < n && (!english || vowels == 0)
+	switch {
+	case digits > 0, unpronounceable:
 		return max(oneToken, n*perCodeLetter)
 	case english && capitals == 0 && n <= longWord:
 		return oneToken + max(0, n-3)*perEnglishLetter

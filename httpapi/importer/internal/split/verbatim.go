@@ -12,7 +12,8 @@ func Cut(text string, o Options) (snippets []string) {
 			first, _ := cutFirst(text, target, true)
 			at = blockEnd(first)
 		}
-		snippets, text = append(snippets, text[:at]), text[at:]
+		snippets = append(snippets, text[:at])
+		text = text[at:]
 	}
 	return snippets
 }

@@ -61,7 +61,7 @@ func Markdown(rows [][]string) string {
 			}
 		}
 		table.EndRow()
-		width = 0
+		width = 0 // only the header is padded
 	}
 	return table.String()
 }

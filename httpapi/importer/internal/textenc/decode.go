@@ -28,13 +28,15 @@ func Decode(raw []byte, named string) (text, from string, err error) {
 	var enc encoding.Encoding
 	switch {
 	case DetectUTF16(raw) != nil:
-		from, enc = "utf-16", DetectUTF16(raw)
+		from = "utf-16"
+		enc = DetectUTF16(raw)
 	case utf8.Valid(raw) && !bytes.Contains(raw, []byte{0}):
 		return strings.TrimPrefix(string(raw), "\uFEFF"), "", nil
 	default:
 		if from, enc, err = Lookup(named); err != nil {
 			return "", "", err
 		}
+		// The default is only a guess. Applied to damaged UTF-8, it would garble every valid non-ASCII character.
 		if at, damaged := damagedUTF8(raw); damaged && from == DefaultEncoding {
 			return "", "", fmt.Errorf("it is %w, the first at offset %d", ErrDamaged, at)
 		}
@@ -57,9 +59,9 @@ func UTF8(r io.Reader) io.Reader {
 // damagedUTF8 reports whether most of what isn't ASCII is valid UTF-8, as in a file that was truncated or put
 // together from several. at is the offset of the first invalid byte.
 func damagedUTF8(raw []byte) (at int, damaged bool) {
-	valid, invalid := 0, 0
+	var valid, invalid int
 	if bytes.HasPrefix(raw, []byte(BOM)) {
-		valid = len(raw)
+		valid = len(raw) // the mark outweighs any number of invalid bytes
 	}
 	for i := 0; i < len(raw); {
 		r, size := utf8.DecodeRune(raw[i:])
@@ -77,9 +79,12 @@ func damagedUTF8(raw []byte) (at int, damaged bool) {
 	return at, invalid > 0 && valid > invalid
 }
 
-// NeverInText reports whether a rune is a sign of a wrong encoding: a replacement character, or a control
+// NeverInText reports whether a rune is a sign of a wrong encoding: the replacement character, NUL, or a C1 control
 // character.
-func NeverInText(r rune) bool { return r == utf8.RuneError || r == 0 || r >= 0x80 && r < 0xa0 }
+func NeverInText(r rune) bool {
+	isC1 := r >= 0x80 && r < 0xa0
+	return r == utf8.RuneError || r == 0 || isC1
+}
 
 // Lookup returns the canonical name of an encoding, and the encoding. "" means DefaultEncoding.
 func Lookup(name string) (string, encoding.Encoding, error) {
@@ -105,14 +110,14 @@ func DetectUTF16(raw []byte) encoding.Encoding {
 		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM)
 	}
 	const enough = 8
-	var zeros [2]int
+	var zeros [2]int // at even and at odd offsets
 	head := raw[:min(len(raw), 1<<10)]
 	for i, b := range head {
 		if b == 0 {
 			zeros[i%2]++
 		}
 	}
-	most := len(head) / 2 * 3 / 4
+	most := len(head) / 2 * 3 / 4 // three quarters of the code units
 	switch {
 	case len(head) < enough:
 	case zeros[1] >= most && zeros[0] == 0:

@@ -10,21 +10,22 @@ import (
 func WithUnixLineEnds(r io.Reader) io.Reader { return &lineEndReader{r: r} }
 
 type lineEndReader struct {
-	r     io.Reader
-	after bool // the last byte was a carriage return
+	r       io.Reader
+	afterCR bool // the last byte was a carriage return
 }
 
 func (l *lineEndReader) Read(b []byte) (int, error) {
 	for {
 		n, err := l.r.Read(b)
-		if n > 0 && (l.after || bytes.IndexByte(b[:n], '\r') >= 0) {
+		needsChange := l.afterCR || bytes.IndexByte(b[:n], '\r') >= 0
+		if n > 0 && needsChange {
 			out := b[:0]
 			for _, c := range b[:n] {
-				second := l.after && c == '\n'
-				l.after = c == '\r'
+				endsCRLF := l.afterCR && c == '\n'
+				l.afterCR = c == '\r'
 				switch {
-				case second:
-				case l.after:
+				case endsCRLF: // the carriage return has already become a line feed
+				case l.afterCR:
 					out = append(out, '\n')
 				default:
 					out = append(out, c)
@@ -32,6 +33,7 @@ func (l *lineEndReader) Read(b []byte) (int, error) {
 			}
 			n = len(out)
 		}
+		// If the only byte was the end of a CR LF, read on: callers take repeated empty reads for a stuck reader.
 		if n > 0 || err != nil || len(b) == 0 {
 			return n, err
 		}
