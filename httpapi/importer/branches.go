@@ -48,9 +48,11 @@ func leafOf(chat fields) string {
 	}
 	leaf := ""
 	for _, message := range list {
-		if leaf = message.ID; message.Chat != list[0].Chat { // the first messages of all chats have the same parent
+		// The first messages of all chats have the same parent, so in a list of several chats they look like versions.
+		if message.Chat != list[0].Chat {
 			return ""
 		}
+		leaf = message.ID
 	}
 	return leaf
 }
@@ -58,7 +60,8 @@ func leafOf(chat fields) string {
 // discardedIn returns the ids of the messages in a list or object that branch off the chat as it is shown: answers that
 // were generated again, questions that were edited, and what followed them. leaf is the last message shown, or "".
 func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
-	parents, children := map[string]string{}, map[string][]string{}
+	parents := map[string]string{}
+	children := map[string][]string{}
 	models := map[string]string{} // Open WebUI shows the answers of several models side by side
 	add := func(id string, raw jsontext.Value) (parentField string) {
 		f, _ := jsonFields(raw) // what is no object has no parent
@@ -66,7 +69,8 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 		parentField = f.find(parentNames, func(v value) bool { return isScalar(v) || v.empty })
 		if id != "" && parentField != "" {
 			parent := f[parentField].text // "" for the versions of the first question
-			parents[id], children[parent] = parent, append(children[parent], id)
+			parents[id] = parent
+			children[parent] = append(children[parent], id)
 			models[id] = cmp.Or(f["modelIdx"].text, "0")
 		}
 		return parentField
@@ -80,8 +84,9 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 		add(id, raw)
 	}
 	for i, raw := range list {
-		// Claude's export names no leaf. Its messages are in the order of time, so the chat went on with the last one.
-		if add("", raw) == claudeParent && i == len(list)-1 && leaf == "" {
+		parentField := add("", raw)
+		// Claude's export names no leaf. Its messages are in chronological order, so the chat ends with the last one.
+		if parentField == claudeParent && i == len(list)-1 && leaf == "" {
 			if f, _ := jsonFields(raw); parents[f[claudeParent].text] != "" { // or else they may be placeholders
 				leaf = f.id()
 			}
@@ -92,7 +97,8 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 	if slices.ContainsFunc(children[""], func(id string) bool { return len(children[id]) == 0 }) {
 		delete(children, "")
 	}
-	shown, discarded := map[string]bool{}, map[string]bool{}
+	// Walk from the leaf to the root, and collect the siblings of each message on the way.
+	shown := map[string]bool{}
 	var branches []string
 	for id := leaf; id != "" && !shown[id]; id = parents[id] {
 		if _, known := parents[id]; !known {
@@ -105,9 +111,12 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 			}
 		}
 	}
+	// Those that aren't shown are discarded, and so are their descendants, which a breadth-first search finds.
+	discarded := map[string]bool{}
 	for i := 0; i < len(branches); i++ {
 		if id := branches[i]; !shown[id] && !discarded[id] {
-			discarded[id], branches = true, append(branches, children[id]...)
+			discarded[id] = true
+			branches = append(branches, children[id]...)
 		}
 	}
 	return discarded
@@ -128,9 +137,10 @@ func markRepeated(list, earlier []record) {
 	seen := map[key]bool{}
 	for _, rec := range earlier {
 		byID, byText := keys(rec)
-		seen[byID], seen[byText] = true, true
+		seen[byID] = true
+		seen[byText] = true
 	}
-	delete(seen, key{})
+	delete(seen, key{}) // messages without an id must not match each other
 	for i, rec := range list {
 		if byID, byText := keys(rec); seen[cmp.Or(byID, byText)] {
 			list[i].leftOutAs = repeatedMessages
@@ -182,7 +192,8 @@ func (t *messageTree) object(list string) ([]byte, error) {
 	for err == nil && t.dec.PeekKind() != '}' {
 		var name, value jsontext.Value
 		name, err = t.dec.ReadValue()
-		if name = name.Clone(); err == nil && string(name) == `"`+list+`"` && t.dec.PeekKind() == '[' {
+		name = name.Clone() // the decoder reuses its buffer
+		if err == nil && string(name) == `"`+list+`"` && t.dec.PeekKind() == '[' {
 			err = t.list()
 		} else if err == nil {
 			value, err = t.dec.ReadValue()
@@ -198,11 +209,12 @@ func (t *messageTree) object(list string) ([]byte, error) {
 	return slices.Concat([]byte("{"), bytes.Join(members, []byte(",")), []byte("}")), err
 }
 
+// list collects the messages of the next list, and their descendants.
 func (t *messageTree) list() error {
 	_, err := t.dec.ReadToken()
 	for err == nil && t.dec.PeekKind() != ']' {
 		at := len(t.messages)
-		t.messages = append(t.messages, nil)
+		t.messages = append(t.messages, nil) // reserve its place before those of its children
 		var message []byte
 		message, err = t.object("children")
 		t.messages[at] = message

@@ -64,13 +64,17 @@ func (e *evidence) add(o *evidence) {
 	e.month = e.month || o.month
 }
 
+// exceedsMonths reports whether a number of one or two digits is too large for a month.
+func exceedsMonths(number string) bool { return len(number) == 2 && number > "12" }
+
+// observe adds what a cell shows. where is its position, for the error about an ambiguous value.
 func (e *evidence) observe(cell, where string) {
 	cell = width.Fold.String(cell)
 	if parts := shortDate.FindStringSubmatch(cell); parts != nil {
 		switch {
-		case parts[1] > "12" && len(parts[1]) == 2 || parts[2] == ".":
+		case exceedsMonths(parts[1]), parts[2] == ".": // dates with dots have the day first
 			e.day = true
-		case parts[3] > "12" && len(parts[3]) == 2:
+		case exceedsMonths(parts[3]):
 			e.month = true
 		case parts[1] != parts[3] && e.ambiguousDate == "":
 			e.ambiguousDate = fmt.Sprintf("%s: %q", where, cell)
@@ -80,9 +84,10 @@ func (e *evidence) observe(cell, where string) {
 	if !strings.ContainsAny(cell, ".,") {
 		return
 	}
-	asPoint, asComma := pointNumber.MatchString(cell), commaNumber.MatchString(cell)
+	asPoint := pointNumber.MatchString(cell)
+	asComma := commaNumber.MatchString(cell)
 	switch {
-	case asPoint && asComma || oneSeparator.MatchString(cell):
+	case asPoint && asComma, oneSeparator.MatchString(cell):
 		if e.ambiguousNumber == "" {
 			e.ambiguousNumber = fmt.Sprintf("%s: %q", where, cell)
 		}
@@ -108,13 +113,13 @@ func (in *input) inferFormats(l *layout) ([]columnFormat, error) {
 			formats[i].raw = true
 			continue
 		}
-		numbers, days := 0, 0
+		var filled, days int
 		for _, at := range rows {
 			cell := l.sample[at][i]
 			if cell == "" {
 				continue
 			}
-			numbers++
+			filled++
 			if dayNumber.MatchString(cell) {
 				days++
 			}
@@ -126,8 +131,8 @@ func (in *input) inferFormats(l *layout) ([]columnFormat, error) {
 		if codeColumn.MatchString(name) {
 			formats[i].decimals = AsText
 		}
-		formats[i].serial = numbers > 0 && days == numbers && dateColumn.MatchString(name)
-		if formats[i].decimals == "" {
+		formats[i].serial = filled > 0 && days == filled && dateColumn.MatchString(name)
+		if formats[i].decimals == "" { // codes say nothing about the other columns
 			all.add(&found[i])
 		}
 	}
@@ -156,6 +161,8 @@ func (o *Options) isRaw(name string) bool {
 
 // chooseFormat decides the format of a column, or returns an error that names an ambiguous value.
 func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator rune) error {
+	// choose picks one of two formats: the one that the user has chosen, or else the only one seen in the column, or
+	// else the only one seen in the table. value is an ambiguous value of the column; without one, either format will do.
 	choose := func(chosen, first, second string, own, all [2]bool, value, advice string) (string, error) {
 		switch {
 		case chosen != "":
@@ -168,16 +175,18 @@ func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator ru
 		switch {
 		case all[1] && !all[0]:
 			return second, nil
-		case all[0] && !all[1] || value == "":
+		case all[0] && !all[1], value == "":
 			return first, nil
 		}
 		return "", fmt.Errorf("%s may be %s", value, advice)
 	}
-	number, comma := own.ambiguousNumber, all.comma
+	number := own.ambiguousNumber
+	comma := all.comma
 	if separator == ',' {
 		comma = false // "1,2" in another column may be a list
 	}
-	if separator != ';' && !comma && strings.Contains(number[strings.LastIndex(number, ":")+1:], ".") {
+	hasPoint := strings.Contains(number[strings.LastIndex(number, ":")+1:], ".") // in the value, after its position
+	if separator != ';' && !comma && hasPoint {
 		number = "" // in comma- or tab-separated files, 1.234 has a decimal point
 	}
 	var err error
@@ -211,7 +220,7 @@ func (c *columnFormat) value(cell string) (value, error) {
 	case lower == "true", lower == "false":
 		v.json = jsontext.Value(lower)
 	case c.serial && dayNumber.MatchString(cell):
-		days, err := time.ParseDuration(cell + "h")
+		days, err := time.ParseDuration(cell + "h") // there is no unit for days, so this is multiplied by 24 below
 		if err == nil {
 			v.text = tabular.ISODate(time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC).Add((days * 24).Round(time.Second)))
 		}
@@ -251,13 +260,20 @@ func plainNumber(text string) jsontext.Value {
 }
 
 // dateLayouts are the unambiguous date formats. shortDate handles those with a numeric day or month first.
-var dateLayouts = []string{"2006/1/2", "2006-1-2", "2006.1.2", "2 Jan 2006", "2-Jan-2006", "Jan 2, 2006", "2 January 2006",
-	"January 2, 2006", "2. January 2006"}
+var dateLayouts = []string{
+	"2006/1/2", "2006-1-2", "2006.1.2",
+	"2 Jan 2006", "2-Jan-2006", "Jan 2, 2006", "2 January 2006", "January 2, 2006", "2. January 2006",
+}
 
-var timeLayouts = []string{"", " 15:04", " 15:04:05", "T15:04", "T15:04:05", " 3:04 PM", " 3:04:05 PM", ", 15:04", ", 15:04:05"}
+// timeLayouts may follow a date.
+var timeLayouts = []string{
+	"", " 15:04", " 15:04:05", "T15:04", "T15:04:05", " 3:04 PM", " 3:04:05 PM", ", 15:04", ", 15:04:05",
+}
 
 // instants are times with an offset from UTC. Those with "T" and a colon are RFC 3339.
-var instants = []string{"2006-01-02T15:04:05Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02 15:04:05Z0700"}
+var instants = []string{
+	"2006-01-02T15:04:05Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02 15:04:05Z0700",
+}
 
 // date returns a date in the form of RFC 3339; "" if the cell has none.
 func (c *columnFormat) date(cell string) (string, error) {

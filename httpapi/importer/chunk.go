@@ -11,9 +11,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The sizes of one group. Smaller writes hold up others less, and a server of the first
-// release takes no more than 512 KiB; a quarter is left for what the estimate below does
-// not see.
+// These bound one group of snippets. Smaller writes hold up others less, and a server of the first release takes no
+// more than 512 KiB. A quarter of that is left for what the estimate in Divide misses.
 const (
 	maxChunkBytes = 384 << 10
 	maxChunkCount = snippet.MaxBatch
@@ -54,8 +53,7 @@ func (d *Document) IsContinuedIn(id string) bool {
 	return full && ok && suffix != "" && continuation.MatchString(suffix)
 }
 
-// Divide returns the item's document, or why it can't be imported. It turns the
-// shorthand Content into Snippets.
+// Divide returns the item's document, or why it can't be imported. It turns the shorthand Content into Snippets.
 func (i Item) Divide() (Document, error) {
 	doc := i.Doc
 	if i.Err != nil {
@@ -83,7 +81,8 @@ func (i Item) Divide() (Document, error) {
 			return out, fmt.Errorf("snippet %d has %d bytes; at most %d", at, len(s.Content), snippet.MaxContentBytes)
 		}
 		n := snippetOverhead + len(s.Content) + len(s.Model) + 4*len(s.Vector) + len(s.VectorBase64)*3/4
-		if at > begin && (size+n > maxChunkBytes || at-begin == maxChunkCount) {
+		isFull := size+n > maxChunkBytes || at-begin == maxChunkCount
+		if isFull && at > begin {
 			groups = append(groups, doc.Snippets[begin:at:at])
 			begin = at
 			size = len(doc.ID)

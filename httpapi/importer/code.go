@@ -35,13 +35,13 @@ func languageOf(name string) string {
 	return languages[strings.ToLower(path.Base(name))]
 }
 
-// errGenerated is the error of source code that nobody wrote. A folder's import passes over it.
+// errGenerated is the error for source code that a program wrote. The import of a folder skips such a file.
 var errGenerated = errors.New("it is generated or minified code; to import it all the same, say --kind text")
 
 // generatedCode matches the comments by which generators mark their output.
 var generatedCode = regexp.MustCompile(`(?m)^\W*(Code generated .* DO NOT EDIT|@generated\b)`)
 
-// minifiedLine is the average length of the lines of minified code, at least.
+// minifiedLine is the average line length, in bytes, above which code counts as minified.
 const minifiedLine = 500
 
 func readCode(in *input, yield func(record) bool) error {
@@ -53,7 +53,9 @@ func readCode(in *input, yield func(record) bool) error {
 	if strings.TrimSpace(text) == "" {
 		return errNothing
 	}
-	if len(text) > minifiedLine*(strings.Count(text, "\n")+4) || generatedCode.MatchString(text[:min(len(text), 1<<10)]) {
+	// The 4 extra lines keep a small file with one long line from counting as minified.
+	isMinified := len(text) > minifiedLine*(strings.Count(text, "\n")+4)
+	if isMinified || generatedCode.MatchString(text[:min(len(text), 1<<10)]) {
 		return errGenerated
 	}
 	language := cmp.Or(languageOf(in.path), configLanguages[extension(in.path)])

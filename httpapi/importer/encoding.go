@@ -62,10 +62,12 @@ func (t *textReader) Read(b []byte) (int, error) {
 		return 0, err
 	}
 	if wide := textenc.DetectUTF16(head); wide != nil && !t.started {
-		in.from, t.rest = "utf-16", transform.NewReader(in.raw, wide.NewDecoder())
+		in.from = "utf-16"
+		t.rest = transform.NewReader(in.raw, wide.NewDecoder())
 		return t.rest.Read(b)
 	}
 	t.started = true
+	// ASCII says nothing about the encoding, so pass it through until the head begins with another byte.
 	switch ascii := bytes.IndexFunc(head, func(r rune) bool { return r >= utf8.RuneSelf }); {
 	case ascii < 0:
 		return in.raw.Read(b)
@@ -77,21 +79,22 @@ func (t *textReader) Read(b []byte) (int, error) {
 		_, err = in.raw.Discard(len(textenc.BOM))
 		return 0, err
 	}
-	if err == nil {
+	if err == nil { // the file goes on, so the head may end inside a character
 		head = textenc.WholeRunes(head)
 	}
 	if utf8.Valid(head) {
 		return t.rest.Read(b)
 	}
 	_, from, err := Decode(head, in.Encoding)
-	if errors.Is(err, textenc.ErrDamaged) {
+	if errors.Is(err, textenc.ErrDamaged) { // checkText then fails only the records with invalid bytes
 		return t.rest.Read(b)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("%w; name its encoding with --encoding", err)
 	}
 	_, enc, err := textenc.Lookup(from)
-	in.from, t.rest = from, transform.NewReader(in.raw, enc.NewDecoder())
+	in.from = from
+	t.rest = transform.NewReader(in.raw, enc.NewDecoder())
 	return 0, err
 }
 

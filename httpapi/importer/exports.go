@@ -27,6 +27,7 @@ var errTooManyJSON = fmt.Errorf("it has more than %d objects, or values in one l
 
 // checkShape returns an error if JSON is beyond limit.MaxDepth or limit.MaxObjects. Its syntax is checked later.
 func checkShape(raw []byte) error {
+	// Most values are too small to exceed a limit, which shows without parsing them.
 	if len(raw) <= limit.MaxObjects && bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) <= limit.MaxDepth {
 		return nil
 	}
@@ -98,7 +99,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return fail(errors.New("not a document: it must be a JSON object"))
 	}
 	native, nativeErr := in.nativeRecord(raw, givenID, depth)
-	if native != nil && around.speaker == "" {
+	if native != nil && around.speaker == "" { // otherwise it is the body of a message, which needs its speaker
 		if native.doc.CreatedAt == nil && !around.created.IsZero() {
 			native.doc.CreatedAt = &wire.Time{Time: around.created}
 		}
@@ -108,7 +109,9 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 	if err != nil {
 		return fail(notDocument(err))
 	}
-	if v, ok := f["snippets"]; ok && !v.empty && nativeErr != nil && f.isNative() {
+	snippets, ok := f["snippets"]
+	hasSnippets := ok && !snippets.empty
+	if hasSnippets && nativeErr != nil && f.isNative() {
 		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
 	}
 	wrapped := f.unwrap()
@@ -118,7 +121,8 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		rec.plain = f["metadata"].json.Kind() != '{' && f["meta"].json.Kind() != '{'
 	}
 	if in.ID == "" { // take the id before flatten, which may add an unrelated id from the metadata
-		rec.id, rec.hasID = givenID, true
+		rec.id = givenID
+		rec.hasID = true
 		if givenID == "" {
 			rec.id = f.takeID()
 		}
@@ -145,13 +149,16 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		if inner := in.inside(f, around, depth); len(inner) > 0 {
 			if wrapped {
 				for i := range inner {
-					inner[i].plain, inner[i].speaker = false, ""
+					inner[i].plain = false
+					inner[i].speaker = ""
 				}
 			}
 			return in.withEnclosing(rec, inner, wrapped || givenID != "")
 		}
 	}
-	if depth == 0 && nativeErr != nil && f.isNative() && f.find(titleNames, hasText) == "" {
+	// It was probably meant to have the form of the HTTP API, so say why it doesn't, unless its title can be its text.
+	isMalformedNative := depth == 0 && nativeErr != nil && f.isNative()
+	if isMalformedNative && f.find(titleNames, hasText) == "" {
 		return fail(notDocument(nativeErr))
 	}
 	return []record{rec}
@@ -171,8 +178,10 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 	exported := depth == 0 && doc.Snippets != nil
 	hasContent := slices.ContainsFunc(doc.Content, func(text string) bool { return strings.TrimSpace(text) != "" })
 	if !exported && !hasContent && len(doc.Snippets) == 0 {
-		if doc.Title == "" || depth > 0 || len(doc.Metadata) > 0 && doc.CreatedAt == nil && doc.ExpiresAt == nil {
-			return nil, nil // its text may be in the metadata
+		hasTimes := doc.CreatedAt != nil || doc.ExpiresAt != nil
+		textMayBeInMetadata := len(doc.Metadata) > 0 && !hasTimes
+		if doc.Title == "" || depth > 0 || textMayBeInMetadata {
+			return nil, nil
 		}
 		doc.Content = wire.Content{doc.Title}
 		in.Note(titleAsText)
@@ -187,8 +196,11 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 // withEnclosing returns the records inside of outer, and outer itself if it has a text of its own. If outer is one
 // document of another database, and only its text is nested, the result is that document.
 func (in *input) withEnclosing(outer record, inner []record, isDocument bool) []record {
-	if only := &inner[0]; isDocument && len(inner) == 1 && only.id == "" && only.doc == nil && only.err == nil {
-		only.id, only.partOf = outer.id, outer.partOf
+	only := &inner[0]
+	isBareText := only.id == "" && only.doc == nil && only.err == nil
+	if isDocument && len(inner) == 1 && isBareText {
+		only.id = outer.id
+		only.partOf = outer.partOf
 		for name, v := range outer.fields {
 			if v.text != only.title || v.text == "" {
 				only.fields.keep(name, v)
@@ -206,7 +218,8 @@ func (in *input) withEnclosing(outer record, inner []record, isDocument bool) []
 		in.LeaveOut("fields of objects that enclose documents", len(own))
 		return inner
 	}
-	outer.enclosing, outer.optional = true, false
+	outer.enclosing = true
+	outer.optional = false
 	return append(inner, outer)
 }
 
@@ -245,29 +258,37 @@ func notDocument(err error) error {
 // these from its fields. A list is ignored if none of its objects has a text.
 func (in *input) inside(f fields, around record, depth int) (out []record) {
 	names := slices.Sorted(maps.Keys(f))
-	for _, name := range slices.Backward(names) {
+	for _, name := range slices.Backward(names) { // so that the first name in alphabetical order wins
 		around.remember(name, f[name])
 	}
 	var guessed []record // their texts have no usual name
 	var guessedIn []string
-	speaker, discarded, leaf, repeats := around.speaker, around.branches, leafOf(f), hasHistory(f)
+	// The loop overwrites these two in around, for each field.
+	speaker := around.speaker
+	discarded := around.branches
+	leaf := leafOf(f)
+	repeats := hasHistory(f)
 	for _, name := range names {
 		v := f[name]
-		if v.json == nil || v.json.Kind() != '{' && v.json.Kind() != '[' {
+		if kind := v.json.Kind(); kind != '{' && kind != '[' {
 			continue
 		}
-		if around.branches = nil; leaf != "" || name == "chat_messages" {
+		around.branches = nil
+		if leaf != "" || name == "chat_messages" { // Claude's export may name no leaf
 			around.branches = discardedIn(v.json, leaf)
 		}
-		if around.speaker = ""; slices.Contains(textNames, normalizeName(name)) {
+		around.speaker = ""
+		if slices.Contains(textNames, normalizeName(name)) {
 			around.speaker = speaker // Matrix and Teams have the text in an object of its own
 		}
 		all := in.records(v.json, around, depth+1)
-		if markDiscarded(all, discarded[name]); repeats && name == "messages" {
+		markDiscarded(all, discarded[name])
+		if repeats && name == "messages" {
 			markRepeated(all, out)
 		}
 		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool {
-			return rec.doc == nil && !rec.enclosing && !rec.listed && !in.hasTextField(rec)
+			isKnownDocument := rec.doc != nil || rec.enclosing || rec.listed
+			return !isKnownDocument && !in.hasTextField(rec)
 		})
 		if len(found) > 0 && v.json.Kind() == '[' {
 			found = all // so that those without a text are reported
@@ -276,14 +297,16 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 			out = append(out, found...)
 			delete(f, name)
 		} else if v.json.Kind() == '[' && len(in.Text) == 0 && slices.ContainsFunc(all, isEntry) {
-			guessed, guessedIn = append(guessed, all...), append(guessedIn, name)
+			guessed = append(guessed, all...)
+			guessedIn = append(guessedIn, name)
 		}
 	}
 	if len(out) > 0 || around.title != "" || len(f.prose(sentenceWords)) > 0 {
 		return out // without nested documents, the object itself is the document
 	}
 	for i := range guessed {
-		guessed[i].listed, guessed[i].optional = true, false
+		guessed[i].listed = true
+		guessed[i].optional = false
 	}
 	for _, name := range guessedIn {
 		delete(f, name)
@@ -302,7 +325,10 @@ func markDiscarded(records []record, discarded bool) {
 // isEntry reports whether a record without a known text field is worth a document: it has a sentence, or a title of the
 // kind that settings don't have.
 func isEntry(rec record) bool {
-	return rec.err == nil && (len(rec.fields.prose(sentenceWords-2)) > 0 || hasText(rec.fields["title"]))
+	if rec.err != nil {
+		return false
+	}
+	return len(rec.fields.prose(sentenceWords-2)) > 0 || hasText(rec.fields["title"])
 }
 
 // hasTextField reports whether a record has a text field, even an empty one.
@@ -321,7 +347,13 @@ func (f fields) unwrap() (wrapped bool) {
 	}
 	for _, name := range wrappers {
 		inner := f[name].json
-		if inner == nil || inner.Kind() != '{' || name != "_additional" && f.find(textNames, hasText) != "" {
+		if inner.Kind() != '{' {
+			continue
+		}
+		// Weaviate's "_additional" stands beside the document's fields. The others enclose them, so an object that has
+		// a text of its own is no wrapper.
+		enclosesDocument := name != "_additional"
+		if enclosesDocument && f.find(textNames, hasText) != "" {
 			continue
 		}
 		members, err := jsonFields(inner)
@@ -331,8 +363,10 @@ func (f fields) unwrap() (wrapped bool) {
 		wrapped = true
 		delete(f, name)
 		id := f.takeID()
-		for outer, v := range f { // scores and the like are not the document's
-			if name != "_additional" && (strings.HasPrefix(outer, "_") || v.empty || outer == "sort" || outer == "id") {
+		for outer, v := range f {
+			isBookkeeping := strings.HasPrefix(outer, "_") || outer == "sort" || outer == "id" // such as "_score"
+			isUnwanted := isBookkeeping || v.empty
+			if enclosesDocument && isUnwanted {
 				delete(f, outer)
 			}
 		}

@@ -45,8 +45,8 @@ const (
 	maxFailures = 1000
 )
 
-// ReadFile returns the documents of one file or archive. name determines the format and the ids, and may have folders in
-// it. An error means that the file is damaged, of an unknown format or beyond a limit. Its text is for the user.
+// ReadFile returns the documents of one file or archive. name determines the format and the ids, and may have folders
+// in it. An error means that the file is damaged, of an unknown format or beyond a limit. Its text is for the user.
 func ReadFile(name string, data []byte, o Options) (*Result, error) {
 	return ReadFileWithin(name, data, o, maxResultBytes)
 }
@@ -60,11 +60,13 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 		return nil, err
 	}
 	f := newFiles(o)
-	f.single, f.file = !o.InFolder, name
+	f.single = !o.InFolder
+	f.file = name
 	source := f.source(func() error {
 		return f.seekable(name, io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))))
 	})
-	result, held := &Result{Documents: []wire.DocumentInput{}}, 0
+	result := &Result{Documents: []wire.DocumentInput{}}
+	held := 0 // bytes
 	for item := range source.Items {
 		var stopped *inputError
 		switch {
@@ -77,7 +79,8 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 		case item.Err != nil:
 			result.Failures = append(result.Failures, Failure{item.Number, item.Doc.ID, item.Err.Error()})
 		default:
-			if held += item.Size(); held > maxBytes {
+			held += item.Size()
+			if held > maxBytes {
 				return nil, fmt.Errorf("%w: more than %d MiB", ErrResultTooLarge, maxBytes>>20)
 			}
 			if guess := Guessed(item.From); guess != "" {

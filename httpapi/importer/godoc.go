@@ -26,8 +26,7 @@ import (
 // maxSignature is the maximum size of a declaration in bytes. Of a long table, the first lines are enough.
 const maxSignature = 4 << 10
 
-// goContext chooses the files of one platform, always the same one, so that
-// the same tree gives the same documents on every machine.
+// goContext selects the files of one fixed platform, so that a tree gives the same documents on every machine.
 func goContext() build.Context {
 	return build.Context{
 		GOOS: "linux", GOARCH: "amd64", Compiler: "gc", CgoEnabled: true,
@@ -56,9 +55,11 @@ func Godoc(dir string, o Options, internal bool) (Source, error) {
 			return nil
 		}
 		base := entry.Name()
-		_, noModule := os.Stat(filepath.Join(name, "go.mod"))
-		leftOut := base == "testdata" || base == "vendor" || base == "internal" && !internal ||
-			strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_") || noModule == nil
+		_, err = os.Stat(filepath.Join(name, "go.mod"))
+		isModule := err == nil
+		ignoredByGo := base == "testdata" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_")
+		isUnwantedInternal := base == "internal" && !internal
+		leftOut := isModule || ignoredByGo || isUnwantedInternal || base == "vendor"
 		if leftOut && name != dir {
 			return filepath.SkipDir
 		}
@@ -85,9 +86,8 @@ func Godoc(dir string, o Options, internal bool) (Source, error) {
 	}), nil
 }
 
-// importRoot returns the import path of dir: from the module it is in, or, for
-// a tree without go.mod or the standard library's (module "std"), the path
-// below src, or "" if dir is the root itself.
+// importRoot returns the import path of dir, from the module that it is in. The standard library's module "std" adds no
+// prefix. Without a go.mod in dir or above it, the result is "".
 func importRoot(dir string) (string, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -191,16 +191,13 @@ func parsePackage(dir string) (*token.FileSet, []*ast.File, error) {
 	return set, byName[best], nil
 }
 
-// declarations returns two texts or more for every exported declaration with a
-// comment, in the order of go doc: constants, variables, functions, types with
-// theirs.
+// declarations returns two or more snippets for each exported declaration that has a comment, in the order of go doc:
+// constants, variables, functions, and then each type with its own.
 //
-// The first has only the first sentence of the comment, which says what it is
-// for: both kinds of search find a short text about one thing best, and
-// embedding models for language get worse with each line of code. Then come the
-// source without the body and the rest of the comment, split into
-// snippets. Each begins with the name, because hits are shown without their
-// neighbours.
+// The first snippet has only the comment's first sentence, which says what the declaration is for. Text search and
+// vector search both do best on a short text about one thing, and embedding models for prose get worse with each line
+// of code. The source without its body and the rest of the comment follow. Each snippet begins with the name, because
+// hits are shown without their neighbours.
 func declarations(set *token.FileSet, pkg *doc.Package, o split.Options) []string {
 	var out []string
 	add := func(name, comment string, node ast.Node) {
@@ -230,7 +227,8 @@ func declarations(set *token.FileSet, pkg *doc.Package, o split.Options) []strin
 	}
 	functions := func(prefix string, list []*doc.Func) {
 		for _, f := range list {
-			f.Decl.Doc, f.Decl.Body = nil, nil
+			f.Decl.Doc = nil
+			f.Decl.Body = nil
 			add(prefix+f.Name, f.Doc, f.Decl)
 		}
 	}
@@ -248,8 +246,7 @@ func declarations(set *token.FileSet, pkg *doc.Package, o split.Options) []strin
 	return out
 }
 
-// sentenceEnd is where a sentence of a comment ends. After an abbreviation comes a
-// lower case letter.
+// sentenceEnd matches the end of a sentence. It requires a capital letter, so that "e.g. one" doesn't end one.
 var sentenceEnd = regexp.MustCompile(`[.:]\s+\p{Lu}|\n\n`)
 
 // cutSentence cuts a comment after its first sentence.

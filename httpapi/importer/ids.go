@@ -58,7 +58,8 @@ func FitID(id string) string {
 
 // Key returns what identifies a document in the collection: its id and, if ids are per owner, its owner.
 func (o *Options) Key(id string, owner *wire.Owner) string {
-	if owner = cmp.Or(owner, o.Owner); !o.IDsPerOwner || owner == nil {
+	owner = cmp.Or(owner, o.Owner)
+	if !o.IDsPerOwner || owner == nil {
 		return id
 	}
 	return snippet.DocumentKey(id, snippet.Owner{Type: owner.Type, ID: owner.ID})
@@ -67,13 +68,17 @@ func (o *Options) Key(id string, owner *wire.Owner) string {
 // uniqueID returns the id under which a document is stored, so that it replaces no other document of the import. If
 // another file has the id, it becomes "PATH#ID".
 func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number int) (string, error) {
-	id, key := doc.ID, func(id string) string { return f.Key(id, doc.Owner) }
+	id := doc.ID
+	key := func(id string) string { return f.Key(id, doc.Owner) }
+	canBeNumbered := in.path != "" || in.Prefix != ""
 	qualified := FitID(in.Prefix + in.path + "#" + strings.TrimPrefix(id, in.Prefix))
 	if rec.doc == nil || len(id) > snippet.MaxIDBytes {
 		id = FitID(id)
 	}
 	first, taken := f.seen.find(key(id))
-	if taken && first.input != in.serial || !taken && f.reserved(key(id), key(qualified)) {
+	takenByOtherFile := taken && first.input != in.serial
+	reserved := !taken && f.reserved(key(id), key(qualified))
+	if takenByOtherFile || reserved {
 		in.Note(`the id is "PATH#ID", because another file has the same id`)
 		id = qualified
 		first, taken = f.seen.find(key(id))
@@ -81,7 +86,7 @@ func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number
 	owner := cmp.Or(doc.Owner, f.Owner)
 	switch {
 	case !taken:
-	case rec.nested && (in.path != "" || in.Prefix != ""):
+	case rec.nested && canBeNumbered:
 		in.Note(`the id is "PATH:NUMBER", because another part of the file has the same id`)
 		id = FitID(in.numberedID(rec))
 	case rec.doc != nil && first.keepsOut(owner):

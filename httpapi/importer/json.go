@@ -61,7 +61,10 @@ func readJSON(in *input, yield func(record) bool) error {
 // perLine reports whether a file has one value per line. A syntax error then affects only that line.
 func perLine(head []byte, extension string) bool {
 	head = bytes.TrimSpace(head)
-	if bytes.IndexByte(head, '\n') < 0 && (extension == ".json" || len(head) >= lineBytes-1) {
+	// A .json file of one line, or a first line longer than the head, may be one large value. Only the name tells.
+	isOneLine := bytes.IndexByte(head, '\n') < 0
+	mayBeOneValue := extension == ".json" || len(head) >= lineBytes-1
+	if isOneLine && mayBeOneValue {
 		return extension == ".ndjson" || extension == ".jsonl"
 	}
 	for line := range bytes.Lines(head) {
@@ -69,12 +72,14 @@ func perLine(head []byte, extension string) bool {
 		if len(line) == 0 {
 			continue
 		}
-		if line[0] == '[' || line[0] == '{' && len(line) < 3 {
+		onlyOpensObject := line[0] == '{' && len(line) < 3
+		if line[0] == '[' || onlyOpensObject {
 			return false
 		}
 		if line[0] == '{' && jsontext.Value(line).IsValid() {
 			return true
 		}
+		// The first line is no valid object. It is a damaged record, unless it looks like the start of a longer value.
 		return extension != ".json" && line[len(line)-1] != ',' && line[len(line)-1] != '['
 	}
 	return false
@@ -92,7 +97,8 @@ func readLines(in *input, r *bufio.Reader, yield func(record) bool) error {
 			in.LeaveOut("delete actions of a bulk file", 1)
 			text = nil
 		} else if action != "" {
-			bulkID, text = id, nil
+			bulkID = id // for the document in the next line
+			text = nil
 		}
 		if len(text) > 0 {
 			for _, rec := range in.topRecords(text, record{id: bulkID}) {
@@ -123,9 +129,11 @@ func bulkAction(line []byte) (action, id string) {
 			action = name
 		}
 	}
+	if action == "" || len(line) > longest {
+		return "", ""
+	}
 	var members map[string]map[string]jsontext.Value
-	if action == "" || len(line) > longest || json.Unmarshal(line, &members) != nil || len(members) != 1 ||
-		members[action] == nil {
+	if json.Unmarshal(line, &members) != nil || len(members) != 1 || members[action] == nil {
 		return "", ""
 	}
 	for name := range members[action] {
@@ -175,7 +183,7 @@ func newValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) *v
 // nested in that object.
 func readValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) error {
 	v := newValues(in, r, maxBytes, yield)
-	v.guard.Replay = &bytes.Buffer{}
+	v.guard.Replay = &bytes.Buffer{} // only for the first value, which may have to be read again
 	for {
 		kind := v.dec.PeekKind()
 		if kind == '[' {
@@ -214,12 +222,14 @@ func readValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) e
 			return v.explain(err)
 		}
 		found := in.topRecords(value, record{})
-		if !v.any && v.held == nil && len(found) == 1 && in.lacksText(found[0]) {
+		isFirst := !v.any && v.held == nil
+		if isFirst && len(found) == 1 && in.lacksText(found[0]) {
 			v.held = found
 			continue
 		}
 		if v.held != nil {
-			found, v.held = append(v.held, found...), nil
+			found = append(v.held, found...)
+			v.held = nil
 		}
 		if !v.emit(found) {
 			return nil
@@ -227,14 +237,16 @@ func readValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) e
 	}
 }
 
-// sentenceWords is how many words make a text of a value that would otherwise be left out, such as a setting.
+// sentenceWords is how many words a value needs to count as a text where it might also be a mere setting.
 const sentenceWords = 8
 
 // lacksText reports whether a record has no text, summary, title or sentence to search.
 func (in *input) lacksText(rec record) bool {
-	return rec.err == nil && rec.doc == nil && !in.findText(rec.fields, hasText) &&
-		rec.fields.find(summaryNames, hasText) == "" && rec.fields.find(titleNames, hasText) == "" &&
-		len(rec.fields.prose(sentenceWords)) == 0
+	if rec.err != nil || rec.doc != nil || in.findText(rec.fields, hasText) {
+		return false
+	}
+	f := rec.fields
+	return f.find(summaryNames, hasText) == "" && f.find(titleNames, hasText) == "" && len(f.prose(sentenceWords)) == 0
 }
 
 // explain adds the position and a hint to a JSON syntax error.
@@ -342,7 +354,8 @@ func (v *values) object(around record, depth int) error {
 			err = v.object(around, depth+1)
 		default:
 			var value jsontext.Value
-			if value, err = v.next(); err == nil {
+			value, err = v.next()
+			if err == nil {
 				around.remember(name, jsonValue(value))
 			}
 		}
@@ -372,6 +385,7 @@ type columns map[string][]jsontext.Value
 
 var columnNames = []string{"ids", "documents", "metadatas", "embeddings", "uris"}
 
+// column reads one of the parallel lists into memory. No document is complete before the last list has been read.
 func (v *values) column(lists columns, name string) error {
 	size := 0
 	if _, err := v.dec.ReadToken(); err != nil {
@@ -385,7 +399,8 @@ func (v *values) column(lists columns, name string) error {
 		if err := checkShape(value); err != nil {
 			return err
 		}
-		if size += len(value); size > maxColumns {
+		size += len(value)
+		if size > maxColumns {
 			return fmt.Errorf("the list %q has more than %d bytes; export fewer documents at a time", name, maxColumns)
 		}
 		lists[name] = append(lists[name], value.Clone())
@@ -408,7 +423,8 @@ func columnsOf(f fields) columns {
 
 // records zips the parallel lists into one record per document.
 func (c columns) records() (out []record) {
-	ids, texts := c["ids"], c["documents"]
+	ids := c["ids"]
+	texts := c["documents"]
 	if len(ids) == 0 || len(texts)+len(c["metadatas"]) == 0 {
 		return nil
 	}

@@ -160,7 +160,8 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	if advice := unreadable[ext]; advice != "" {
 		return nil, fmt.Errorf("%s files can't be read; %s", ext, advice)
 	}
-	if found := kindOfName(in.path); found != nil && !(single && maybeText[ext]) {
+	contentDecides := single && maybeText[ext]
+	if found := kindOfName(in.path); found != nil && !contentDecides {
 		return found, nil
 	}
 	if in.ConfigFiles && configLanguages[ext] != "" {
@@ -171,8 +172,9 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 		return nil, nil
 	}
 	text, _, err := Decode(textenc.WholeRunes(head), in.Encoding)
-	if errors.Is(err, textenc.ErrDamaged) {
-		text, err = strings.TrimPrefix(string(head), textenc.BOM), nil
+	if errors.Is(err, textenc.ErrDamaged) { // it is text all the same; the reader reports the invalid bytes
+		text = strings.TrimPrefix(string(head), textenc.BOM)
+		err = nil
 	}
 	if err != nil {
 		if single {

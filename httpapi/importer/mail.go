@@ -43,9 +43,13 @@ func readMail(in *input, yield func(record) bool) error {
 		return nil
 	}
 	var mail []byte
-	blank, large := true, false
+	afterBlank := true // a separator must follow an empty line, or begin the file
+	large := false     // the current message is beyond the limit, so the rest of it is skipped
 	flush := func() bool {
-		defer func() { mail, large = mail[:0], false }()
+		defer func() {
+			mail = mail[:0]
+			large = false
+		}()
 		if large {
 			return yield(record{err: errLargeMail})
 		}
@@ -58,7 +62,7 @@ func readMail(in *input, yield func(record) bool) error {
 			return err
 		}
 		switch {
-		case blank && betweenMails.Match(line):
+		case afterBlank && betweenMails.Match(line):
 			if !flush() {
 				return nil
 			}
@@ -70,7 +74,7 @@ func readMail(in *input, yield func(record) bool) error {
 			}
 			mail = append(mail, line...)
 		}
-		blank = whole && len(bytes.TrimSpace(line)) == 0
+		afterBlank = whole && len(bytes.TrimSpace(line)) == 0
 		if errors.Is(err, io.EOF) {
 			flush()
 			return nil
@@ -89,7 +93,8 @@ var (
 	errLargeMail = fmt.Errorf("the message has more than %d bytes", limit.MaxMarkup)
 	// betweenMails matches the mbox separator line. Requiring a time rules out sentences that begin with "From".
 	betweenMails = regexp.MustCompile(`^From .*\d\d:\d\d`)
-	quoted       = regexp.MustCompile(`^>+From `)
+	// quoted matches a line that got a ">" when it was written to the mailbox, so as not to look like a separator.
+	quoted = regexp.MustCompile(`^>+From `)
 )
 
 // message returns the record of one message: its first text, and the fields that people search by.
@@ -101,11 +106,14 @@ func (in *input) message(raw []byte) record {
 		return record{err: fmt.Errorf("the message has more than %d groups of parts", maxMultiparts)}
 	}
 	r, err := mail.CreateReader(bytes.NewReader(raw))
-	if err != nil && !message.IsUnknownCharset(err) && !message.IsUnknownEncoding(err) || r == nil {
+	// With an unknown charset or transfer encoding, the library can still return a usable reader.
+	isUsable := err == nil || message.IsUnknownCharset(err) || message.IsUnknownEncoding(err)
+	if !isUsable || r == nil {
 		return record{err: fmt.Errorf("not a message: %w", err)}
 	}
 	defer r.Close()
-	f, sender := fields{}, ""
+	f := fields{}
+	sender := ""
 	for _, name := range []string{"From", "To", "Cc"} {
 		if list, err := r.Header.AddressList(name); err == nil && len(list) > 0 {
 			if name == "From" {
@@ -113,7 +121,8 @@ func (in *input) message(raw []byte) record {
 			}
 			texts := make([]string, len(list))
 			for i, one := range list {
-				if texts[i] = one.Address; one.Name != "" {
+				texts[i] = one.Address
+				if one.Name != "" {
 					texts[i] = one.Name + " <" + one.Address + ">"
 				}
 			}
@@ -143,7 +152,9 @@ func (in *input) message(raw []byte) record {
 	id, _ := r.Header.MessageID()
 	id = cmp.Or(id, strings.Trim(r.Header.Get("Message-Id"), "<> "))
 	rec := in.textRecord("mail", cmp.Or(strings.TrimSpace(subject), path.Base(in.path)), text, f)
-	rec.id, rec.isFile, rec.sections = id, false, split.TextSections
+	rec.id = id
+	rec.isFile = false
+	rec.sections = split.TextSections
 	if len(in.Text) == 0 {
 		rec.speaker = textValue(cmp.Or(sender, f["from"].text)).person(0)
 	}

@@ -31,7 +31,8 @@ func frontMatter(text string) *matter {
 		at := len(text) - len(rest)
 		for line := range strings.Lines(rest) {
 			end := strings.TrimRight(line, " \t\r\n")
-			if end == fence || fence == "---" && end == "..." {
+			endsYAML := fence == "---" && end == "..." // YAML's own marker for the end of a document
+			if end == fence || endsYAML {
 				m := &matter{text: text[len(first)+1 : at], size: at + len(line), toml: fence == "+++"}
 				if !m.toml && !strings.Contains(m.text, ":") {
 					return nil // a horizontal rule, not front matter
@@ -72,7 +73,8 @@ func (m *matter) fields() (fields, error) {
 			return nil, errors.New("the front matter is not one YAML document")
 		}
 		c := yamlConverter{anchors: map[string]ast.Node{}, left: snippet.MaxMetadataBytes}
-		if values = c.value(file.Docs[0].Body, "", 0); c.left < 0 {
+		values = c.value(file.Docs[0].Body, "", 0)
+		if c.left < 0 {
 			return nil, errLargeMatter
 		}
 		if values == nil {
@@ -89,8 +91,8 @@ func (m *matter) fields() (fields, error) {
 	return jsonFields(raw)
 }
 
-// yamlConverter converts YAML to values for JSON. Unlike the library's conversion, it keeps the digits of numbers, and
-// takes 01234 and 0x1F for codes, and it bounds what aliases expand to.
+// yamlConverter converts YAML to values for JSON. Unlike the library's conversion, it keeps the digits of numbers,
+// treats 01234 and 0x1F as codes, and bounds what aliases expand to.
 type yamlConverter struct {
 	anchors map[string]ast.Node
 	left    int // bytes; negative if the result is too large
@@ -98,7 +100,8 @@ type yamlConverter struct {
 
 // value converts the node that is the value of key.
 func (c *yamlConverter) value(node ast.Node, key string, depth int) any {
-	if c.left--; depth > limit.MaxDepth {
+	c.left-- // even an empty node costs something, or aliases could repeat it without bound
+	if depth > limit.MaxDepth {
 		c.left = -1
 	}
 	if node == nil || c.left < 0 {
@@ -142,8 +145,8 @@ func (c *yamlConverter) value(node ast.Node, key string, depth int) any {
 	text := node.GetToken().Value
 	c.left -= len(text)
 	// As a number, version 1.10 would equal version 1.1.
-	if raw := jsontext.Value(text); raw.Kind() == '0' && raw.IsValid() &&
-		!(codeColumn.MatchString(key) && strings.Contains(text, ".")) {
+	isCode := strings.Contains(text, ".") && codeColumn.MatchString(key)
+	if raw := jsontext.Value(text); raw.Kind() == '0' && raw.IsValid() && !isCode {
 		return raw
 	}
 	return text

@@ -61,9 +61,7 @@ func (f fields) speaker() (name, field string) {
 // person returns the name in a text, or in an object that has it at most so many levels deep.
 func (v value) person(levels int) string {
 	if v.json == nil {
-		isName := strings.ContainsFunc(v.text, unicode.IsLetter) || strings.HasPrefix(v.text, "+") // a phone number
-		if !isName || len(v.text) > maxSpeaker || tabular.NumberOrDate.MatchString(v.text) && v.text[0] != '+' ||
-			strings.Contains(v.text, " ") && !parseTime(v.text, DayFirst).IsZero() { // "from" may begin a period
+		if !isPersonName(v.text) {
 			return ""
 		}
 		return markup.OneLine(v.text)
@@ -76,6 +74,22 @@ func (v value) person(levels int) string {
 		return f[name].person(levels - 1)
 	}
 	return ""
+}
+
+// isPersonName reports whether a text may name a person. A phone number may, but a date may not: a field "from" can
+// also be the start of a period.
+func isPersonName(text string) bool {
+	if len(text) > maxSpeaker {
+		return false
+	}
+	isPhoneNumber := strings.HasPrefix(text, "+")
+	if !isPhoneNumber {
+		if !strings.ContainsFunc(text, unicode.IsLetter) || tabular.NumberOrDate.MatchString(text) {
+			return false
+		}
+	}
+	isDateInWords := strings.Contains(text, " ") && !parseTime(text, DayFirst).IsZero()
+	return !isDateInWords
 }
 
 // saidBy begins each snippet of a message with its speaker.
@@ -94,7 +108,10 @@ func saidBy(speaker string, snippets []string) []string {
 
 // created returns when a record was written, or the zero time. dates is Options.Dates.
 func (f fields) created(dates string) time.Time {
-	name := f.find(timeNames, func(v value) bool { _, ok := v.time(dates); return ok })
+	name := f.find(timeNames, func(v value) bool {
+		_, ok := v.time(dates)
+		return ok
+	})
 	if name == "" {
 		return time.Time{}
 	}
@@ -110,8 +127,8 @@ func (f fields) created(dates string) time.Time {
 	return at
 }
 
-// time returns a value as the time at which something was written. That is not in the future, where it would make
-// all other documents look old, and is none of the zeros that programs write for "unknown".
+// time parses a value as the time at which something was written. It rejects a time in the future, which would make all
+// other documents look old, and the zero times that programs write for "unknown".
 func (v value) time(dates string) (at time.Time, ok bool) {
 	if v.text == "" && v.json.Kind() == '{' && len(v.json) <= longestTyped { // of MongoDB and Firestore
 		f, _ := jsonFields(v.json)
@@ -169,7 +186,8 @@ func parseTime(text, dates string) time.Time {
 		return at
 	}
 	var seen evidence
-	switch seen.observe(text, ""); {
+	seen.observe(text, "")
+	switch {
 	case seen.month:
 		dates = MonthFirst
 	case seen.day:

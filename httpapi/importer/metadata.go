@@ -7,8 +7,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// SetMetadata sets a field of a document's metadata to a value that JSON can hold. Metadata that is no object stays as
-// it is, for the node to refuse.
+// SetMetadata sets a field of a document's metadata to a value that JSON can hold. Metadata that isn't an object is
+// left unchanged, so that the node refuses it.
 func SetMetadata(doc *wire.DocumentInput, field string, value any) {
 	var metadata map[string]json.RawMessage
 	if len(doc.Metadata) > 0 && json.Unmarshal(doc.Metadata, &metadata) != nil {

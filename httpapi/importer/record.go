@@ -106,20 +106,27 @@ var (
 // normalizeName lowercases a field name and removes separators, so that "page_content" equals "Page Content".
 func normalizeName(name string) string {
 	return strings.Map(func(r rune) rune {
-		if r == '_' || r == '-' || r == ' ' || r == '.' {
+		if strings.ContainsRune("_- .", r) {
 			return -1
 		}
 		return unicode.ToLower(r)
 	}, name)
 }
 
-// find returns the name of the first field that has one of the names, and for which ok returns true.
+// find returns the field whose name comes first in names, among those for which ok returns true. If several have that
+// name in different spellings, the alphabetically first wins, so that the result doesn't depend on map order.
 func (f fields) find(names []string, ok func(value) bool) string {
-	best, at := "", len(names)
+	best := ""
+	bestRank := len(names)
 	for name, v := range f {
-		i := slices.Index(names[:min(at+1, len(names))], normalizeName(name))
-		if i >= 0 && (i < at || name < best) && ok(v) {
-			best, at = name, i
+		rank := slices.Index(names[:min(bestRank+1, len(names))], normalizeName(name))
+		if rank < 0 {
+			continue
+		}
+		isBetter := rank < bestRank || name < best
+		if isBetter && ok(v) {
+			best = name
+			bestRank = rank
 		}
 	}
 	return best
@@ -153,7 +160,10 @@ func isScalar(v value) bool { return v.text != "" }
 
 // isID accepts a text, a number, and an object such as MongoDB's {"$oid": "…"}, but no list.
 func isID(v value) bool {
-	return v.text != "" || len(v.json) > 0 && v.json.Kind() == '{' && v.plain() != ""
+	if v.text != "" {
+		return true
+	}
+	return v.json.Kind() == '{' && v.plain() != ""
 }
 
 // plain returns the text of a field: a string, or a list of paragraphs, pages or parts.
@@ -233,7 +243,7 @@ const proseWords = 3
 func isProse(text string, words int) bool {
 	halves := 0
 	for word := range strings.FieldsSeq(text) {
-		letters, unspaced := 0, 0
+		var letters, unspaced int
 		for _, r := range word {
 			if unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai) {
 				unspaced++
@@ -241,7 +251,11 @@ func isProse(text string, words int) bool {
 				letters++
 			}
 		}
-		if halves += unspaced + min(letters/2, 1)*2; halves >= 2*words {
+		halves += unspaced
+		if letters >= 2 { // a single letter is no word
+			halves += 2
+		}
+		if halves >= 2*words {
 			return true
 		}
 	}
@@ -294,7 +308,9 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 				cmp.Or(rec.fields.names(), "no others"))
 		}
 		// Searches find only snippets.
-		rec.text, rec.sections, rec.firstLine = rec.title, split.PlainSections, 0
+		rec.text = rec.title
+		rec.sections = split.PlainSections
+		rec.firstLine = 0
 		if rec.isFile && rec.title == path.Base(in.path) {
 			rec.text = stem(in.path)
 		}
@@ -309,6 +325,7 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	if rec.partOf != "" {
 		rec.fields["part_of"] = value{text: rec.partOf}
 	}
+	// FitID will shorten such an id, so keep the whole of it in the metadata.
 	if len(doc.ID) > snippet.MaxIDBytes && !rec.isFile && rec.id != "" {
 		rec.fields.keep("id", textValue(rec.id))
 	}
@@ -345,8 +362,8 @@ func stem(name string) string {
 func nameIsMissing(name, title, text string) bool {
 	var lower string
 	for word := range strings.FieldsFuncSeq(strings.ToLower(norm.NFC.String(stem(name))), isSeparator) {
-		if len(word) < len("abc") || word == "readme" || word == "index" ||
-			strings.Contains(strings.ToLower(title), word) {
+		saysNothing := len(word) < len("abc") || word == "readme" || word == "index"
+		if saysNothing || strings.Contains(strings.ToLower(title), word) {
 			continue
 		}
 		if lower == "" {
@@ -472,13 +489,15 @@ func (v value) sentences() (found []string) {
 
 // keep adds a field. If the name is taken by another value, the field gets "_2" or a higher number after it.
 func (f fields) keep(name string, v value) {
-	for n, free := 2, name; ; n++ {
+	free := name
+	for n := 2; ; n++ {
 		old, taken := f[free]
 		if !taken || old.empty {
 			f[free] = v
 			return
 		}
-		if v.empty || old.text == v.text && bytes.Equal(old.json, v.json) {
+		isSame := old.text == v.text && bytes.Equal(old.json, v.json)
+		if v.empty || isSame {
 			return
 		}
 		free = name + "_" + strconv.Itoa(n)
@@ -497,7 +516,8 @@ func cutTitle(title string) string {
 // fill sets the snippets and the metadata. A text with a vector stays in one piece.
 func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 	f := rec.fields
-	text, vector, owner := in.withoutPictures(rec.text), in.vector(f), f["owner"]
+	text := in.withoutPictures(rec.text)
+	vector := in.vector(f)
 	if vector != nil && len(text) <= snippet.MaxContentBytes {
 		doc.Snippets = []wire.SnippetInput{{Content: text, Vector: vector}}
 	} else {
@@ -506,6 +526,7 @@ func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 		}
 		doc.Content = saidBy(rec.speaker, in.split(rec, text, doc.Title))
 	}
+	owner := f["owner"] // it stays metadata unless it has the form of the HTTP API
 	if owner.json != nil && owner.json.Kind() == '{' &&
 		json.Unmarshal(owner.json, &doc.Owner, json.RejectUnknownMembers(true)) == nil {
 		delete(f, "owner")
@@ -531,8 +552,10 @@ func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 // isRole reports whether a field would be the id, the title, the text or the vector if it weren't empty.
 func isRole(name string) bool {
 	name = normalizeName(name)
-	return slices.Contains(idNames, name) || slices.Contains(titleNames, name) || slices.Contains(textNames, name) ||
-		name == "vector" || name == "embedding"
+	if name == "vector" || name == "embedding" {
+		return true
+	}
+	return slices.Contains(idNames, name) || slices.Contains(titleNames, name) || slices.Contains(textNames, name)
 }
 
 // split returns the snippets of a record's text.
@@ -553,7 +576,7 @@ func (in *input) split(rec *record, text, title string) []string {
 	if rec.isFile && in.path != "" && nameIsMissing(in.path, title, text) {
 		sections[0].AddLine("File: " + stem(in.path))
 	}
-	// A picture may have taken several lines.
+	// The lines are those of the file only if no picture of several lines was removed.
 	if rec.firstLine > 0 && textenc.LineBreaks(text) == textenc.LineBreaks(rec.text) {
 		snippets, lines := o.SnippetsWithLines(sections, text, rec.firstLine)
 		rec.lines = lines
@@ -590,7 +613,8 @@ func (in *input) vector(f fields) (vector wire.Floats) {
 		for _, one := range all {
 			var floats wire.Floats
 			if one.Kind() == '[' && json.Unmarshal(one, &floats) == nil && len(floats) > 1 {
-				found, vector = append(found, name), floats
+				found = append(found, name)
+				vector = floats
 			}
 		}
 	}
@@ -612,7 +636,7 @@ func (f *files) record(in *input, rec record) bool {
 	if !rec.enclosing {
 		in.count++
 	}
-	if rec.leftOutAs != "" { // it has a number all the same, so that the ids of the others don't depend on the branch
+	if rec.leftOutAs != "" { // it was counted above, so that the ids of the others don't depend on the branch
 		in.LeaveOut(rec.leftOutAs, 1)
 		return true
 	}
@@ -627,21 +651,24 @@ func (f *files) record(in *input, rec record) bool {
 	if item.Err == nil {
 		item.Doc.ID, item.Err = f.uniqueID(in, &rec, &item.Doc, item.Number)
 	}
-	if item.Err != nil && !errors.Is(item.Err, ErrSkip) && rec.line > 0 && !f.single {
+	failed := item.Err != nil && !errors.Is(item.Err, ErrSkip)
+	if failed && rec.line > 0 && !f.single { // in a single file, the item's number is its line
 		item.Err = fmt.Errorf("line %d: %w", rec.line, item.Err)
 	}
 	if item.Err != nil && item.Doc.ID == "" && !f.single {
 		item.Doc.ID = path.Join(f.Prefix, in.path)
 	}
 	// A text with more snippets than a document may have is continued in further documents.
-	for id, part := item.Doc.ID, 2; item.Err == nil && len(item.Doc.Content) > snippet.MaxSnippets; part++ {
-		item.Hash = ""
+	id := item.Doc.ID
+	for part := 2; item.Err == nil && len(item.Doc.Content) > snippet.MaxSnippets; part++ {
+		item.Hash = "" // only a file that is one document has a hash
 		first := item
 		first.Doc.Content = item.Doc.Content[:snippet.MaxSnippets]
 		if !f.emit(first) {
 			return false
 		}
-		item.Doc.ID, item.Doc.Content = FitID(id+"#"+strconv.Itoa(part)), item.Doc.Content[snippet.MaxSnippets:]
+		item.Doc.ID = FitID(id + "#" + strconv.Itoa(part))
+		item.Doc.Content = item.Doc.Content[snippet.MaxSnippets:]
 	}
 	return f.emit(item)
 }

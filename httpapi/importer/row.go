@@ -29,14 +29,22 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 		return ""
 	}
 	hasOwnText := len(texts) > 0 && slices.Contains(textNames, normalizeName(texts[0]))
-	// A note is about something, and a row without a text is no message. Some chats have no usual name for the text.
-	if !hasOwnText && (len(texts) > 0 || rec.row || !slices.Contains(senderNames, normalizeName(rec.speakerField))) {
-		rec.speaker, rec.speakerField = "", ""
+	// Only a message has a speaker: a record with a text, and not merely a summary or note. The exception is a JSON
+	// object with a sender, because some chats have no usual name for the text.
+	hasSender := slices.Contains(senderNames, normalizeName(rec.speakerField))
+	isUnusualMessage := len(texts) == 0 && !rec.row && hasSender
+	if !hasOwnText && !isUnusualMessage {
+		rec.speaker = ""
+		rec.speakerField = ""
 	}
 	guessed := len(texts) == 0 && len(f.prose(proseWords)) > 0
 	// A JSON object is like a row unless it is a document with metadata, or has nothing to read at all.
-	likeRow := rec.plain && !hasOwnText && rec.speaker == "" && (len(texts) > 0 || guessed || title != "")
-	if !rec.row && !likeRow || rec.optional && len(texts) == 0 {
+	isReadable := len(texts) > 0 || guessed || title != ""
+	isDocument := !rec.plain || hasOwnText || rec.speaker != ""
+	likeRow := isReadable && !isDocument
+	addsCells := rec.row || likeRow
+	isSkipped := rec.optional && len(texts) == 0
+	if !addsCells || isSkipped {
 		return ""
 	}
 	columns := rec.columns
@@ -46,17 +54,20 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 		}
 	}
 	// A row that has nothing else, such as a total, is found by its numbers too.
-	all := rec.columns != nil && len(texts) == 0 && !guessed && title == ""
+	all := rec.columns != nil && !isReadable
 	var lines []string
 	for _, c := range columns {
 		v := f[c.name]
 		text := markup.OneLine(cmp.Or(v.shown, v.plain()))
+		isIDOrTitle := c.name == id || c.name == title
 		switch {
 		case text == "" || slices.Contains(texts, c.name) || c.name == rec.speakerField:
-		case v.text != "" && v.text == rec.text:
-		case c.name == title && v.shown == "" || c.name == id && !isProse(text, 2):
-		case len(texts) == 0 && c.name != id && c.name != title && len(v.sentences()) > 0: // guessText takes it
+		case v.text != "" && v.text == rec.text: // it repeats the text
+		case c.name == title && v.shown == "": // the title has all of it
+		case c.name == id && !isProse(text, 2): // an id is searched for only if it has several words
+		case len(texts) == 0 && !isIDOrTitle && len(v.sentences()) > 0: // guessText takes it
 		case all || v.saysMoreThanANumber(text):
+			// A label may end with a colon already, or be empty.
 			lines = append(lines, strings.TrimPrefix(strings.TrimSuffix(c.label, ":")+": ", ": ")+text)
 		}
 	}
@@ -85,6 +96,8 @@ func (v value) saysMoreThanANumber(text string) bool {
 		return strings.Trim(v.shown, "0123456789.,-") != ""
 	}
 	isTyped := v.text != "" && v.json != nil
-	return !isTyped && strings.ContainsFunc(text, unicode.IsLetter) && !tabular.NumberOrDate.MatchString(text) &&
-		!machineText.MatchString(text)
+	if isTyped || !strings.ContainsFunc(text, unicode.IsLetter) {
+		return false
+	}
+	return !tabular.NumberOrDate.MatchString(text) && !machineText.MatchString(text)
 }

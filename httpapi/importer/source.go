@@ -47,12 +47,10 @@ type Item struct {
 	Err error
 }
 
-// Source yields the documents of an input in a fixed order. It may be ranged
-// over once.
+// Source yields the documents of an input in a fixed order. It may be ranged over once.
 type Source struct {
 	Items iter.Seq[Item]
-	// Share returns how much of the input is done after so many items, 0 to 1; 0 if
-	// that is not known.
+	// Share returns how much of the input is done after so many items, from 0 to 1; 0 if that is not known.
 	Share func(items int) float64
 	// PassedOver counts the files that hold no documents, by reason. It grows while Items is read.
 	PassedOver map[string]int
@@ -245,7 +243,9 @@ func (f *files) source(read func() error) Source {
 		Items: func(yield func(Item) bool) {
 			f.yield = yield
 			err := read()
-			if err == nil && f.number == 0 && !f.single && f.Previous == nil && !f.InFolder {
+			// A folder that is synchronised may have become empty, and one file of a folder may be skipped.
+			mayBeEmpty := f.single || f.Previous != nil || f.InFolder
+			if err == nil && f.number == 0 && !mayBeEmpty {
 				err = fmt.Errorf("there is no file that can be imported (%s)", f.reasons())
 			}
 			if err != nil && !errors.Is(err, errStopped) && !errors.Is(err, errSkipArchive) {
@@ -274,7 +274,8 @@ func hidden(base string) bool {
 
 // disk reads a file on disk. name is its path below the folder.
 func (f *files) disk(name, local string) error {
-	f.file, f.hash = name, ""
+	f.file = name
+	f.hash = ""
 	if f.folder != nil && f.skipUnchanged(local) {
 		if !f.emit(Item{Err: ErrUnchanged}) {
 			return errStopped
@@ -300,7 +301,7 @@ func (f *files) disk(name, local string) error {
 func (f *files) seekable(name string, file *io.SectionReader) error {
 	before := f.done.Load()
 	f.unpacked = limit.NewBudget(&f.done)
-	defer f.done.Store(before + file.Size())
+	defer f.done.Store(before + file.Size()) // also if the reader skips a part, or uses random access
 	return f.stream(name, &seekableReader{countingReader{file, &f.done}, file}, 0)
 }
 
@@ -325,7 +326,8 @@ type seekableReader struct {
 // emit numbers an item and yields it. It returns false if the consumer has stopped.
 func (f *files) emit(item Item) bool {
 	f.number = max(f.number+1, item.Number)
-	item.Number, item.File = f.number, f.file
+	item.Number = f.number
+	item.File = f.file
 	f.stopped = !f.yield(item)
 	return !f.stopped
 }
@@ -455,12 +457,14 @@ func (f *files) fileError(name string, err error) error {
 	if !f.emit(item) {
 		return errStopped
 	}
+	// The files of an archive share one budget, so all the remaining ones would fail in the same way.
 	if f.unpacked.Exceeded() && name != f.file {
 		return errSkipArchive
 	}
 	return nil
 }
 
+// isTar looks for the magic bytes, which are in the middle of the first header.
 func isTar(head []byte) bool { return len(head) > 262 && string(head[257:262]) == "ustar" }
 
 // inArchive reads a file of an archive.
@@ -489,7 +493,8 @@ func (f *files) within(archive, name string) string {
 }
 
 func (f *files) tar(in *input, depth int) error {
-	archive, alone := tar.NewReader(in.raw), f.single
+	archive := tar.NewReader(in.raw)
+	alone := f.single // the archive is the whole input
 	for {
 		entry, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -533,7 +538,7 @@ func (f *files) zip(in *input, depth int) error {
 	if err != nil {
 		return f.fileError(name, err)
 	}
-	alone := f.single
+	alone := f.single // the archive is the whole input
 	f.single = false
 	for _, entry := range archive.File {
 		if entry.FileInfo().IsDir() {
@@ -547,8 +552,11 @@ func (f *files) zip(in *input, depth int) error {
 			inside = f.within(name, inside)
 		}
 		var r io.ReadCloser
-		if err = limit.ErrUnpacked; f.unpacked.Allows(entry) || kindOfName(inside) == nil { // others are hardly read
+		// Of a file of no known format, only the head is read, so its size doesn't matter.
+		if f.unpacked.Allows(entry) || kindOfName(inside) == nil {
 			r, err = entry.Open()
+		} else {
+			err = limit.ErrUnpacked
 		}
 		if err == nil {
 			err = f.inArchive(inside, entry.Mode().IsRegular(), depth, f.unpacked.Limit(r))
@@ -559,7 +567,7 @@ func (f *files) zip(in *input, depth int) error {
 		if err != nil {
 			return err
 		}
-		if depth == 1 && f.unpacked.Size > 0 {
+		if depth == 1 && f.unpacked.Size > 0 { // random access bypasses the countingReader
 			f.done.Add(int64(entry.CompressedSize64))
 		}
 	}

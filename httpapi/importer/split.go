@@ -19,8 +19,8 @@ type SplitOptions struct {
 //
 //   - A heading begins a snippet, and each snippet begins with the path of its headings: "## Backups > Restore".
 //   - No snippet is only a heading.
-//   - Paragraphs, lists, tables and code stay whole if they fit. Otherwise they are cut at the end of a line, a sentence
-//     or a word. Code is cut at an empty line, so that a comment stays with its command.
+//   - Paragraphs, lists, tables and code stay whole if they fit. Otherwise they are cut at the end of a line, a
+//     sentence or a word. Code is cut at an empty line, so that a comment stays with its command.
 //   - The parts of a table repeat its header. Code and lists stay with the sentence that introduces them, or repeat it.
 //   - Embedded pictures (data: URLs and SVG) are left out.
 //

@@ -19,7 +19,7 @@ func (in *input) textRecord(format, title, text string, f fields) record {
 	if f == nil {
 		f = fields{}
 	}
-	if in.path == "" && title == path.Base("") {
+	if in.path == "" && title == path.Base("") { // callers fall back to the file's name, and a stream has none
 		title = ""
 	}
 	for name, one := range map[string]string{"path": in.path, "format": format, "converted_from": in.from} {
@@ -30,6 +30,7 @@ func (in *input) textRecord(format, title, text string, f fields) record {
 	return record{isText: true, isFile: true, id: in.path, title: title, text: text, fields: f}
 }
 
+// readText reads plain text. A file beyond limit.MaxTextFile is cut into several documents, at a paragraph if possible.
 func readText(in *input, yield func(record) bool) error {
 	r := in.lines(headBytes)
 	rest := ""
@@ -48,15 +49,19 @@ func readText(in *input, yield func(record) bool) error {
 			if at < limit.MaxTextFile/2 {
 				at = split.CutPoint(text, limit.MaxTextFile-1)
 			}
-			text, rest = text[:at], text[at:]
+			rest = text[at:]
+			text = text[:at]
 		}
 		rec := in.textRecord("text", path.Base(in.path), text, nil)
-		rec.sections, rec.firstLine = split.TextSections, 1
+		rec.sections = split.TextSections
+		rec.firstLine = 1
 		if extension(in.path) == ".log" {
 			rec.sections = split.PlainSections
 		}
 		if part > 1 {
-			rec.id, rec.isFile, rec.firstLine = fmt.Sprintf("%s:%d", in.path, part), false, 0
+			rec.id = fmt.Sprintf("%s:%d", in.path, part)
+			rec.isFile = false
+			rec.firstLine = 0
 		}
 		if !yield(rec) || rest == "" {
 			return nil
@@ -70,7 +75,8 @@ func readMarkdown(in *input, yield func(record) bool) error {
 		return err
 	}
 	breaks := textenc.LineBreaks(text)
-	if text = textenc.UnixLineEnds(in.withoutPictures(text)); len(text) > limit.MaxTextFile {
+	text = textenc.UnixLineEnds(in.withoutPictures(text))
+	if len(text) > limit.MaxTextFile {
 		return limit.ErrTooMuchText
 	}
 	keepsLines := textenc.LineBreaks(text) == breaks // a picture may have taken several lines
@@ -78,7 +84,8 @@ func readMarkdown(in *input, yield func(record) bool) error {
 	if matter := frontMatter(text); matter != nil {
 		// Front matter that can't be parsed stays in the text, so that nothing is lost.
 		if found, err := matter.fields(); err == nil {
-			f, text = found, text[matter.size:]
+			f = found
+			text = text[matter.size:]
 		} else {
 			text = matter.text + "\n" + text[matter.size:]
 		}
@@ -96,7 +103,7 @@ func firstHeading(text string) string {
 	first, rest, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	if title, ok := strings.CutPrefix(first, "# "); ok {
 		title = strings.TrimSpace(title)
-		if open := strings.TrimRight(title, "#"); strings.HasSuffix(open, " ") {
+		if open := strings.TrimRight(title, "#"); strings.HasSuffix(open, " ") { // "# Title #", but not "# C#"
 			title = open
 		}
 		return strings.TrimSpace(title)
@@ -107,7 +114,7 @@ func firstHeading(text string) string {
 	return ""
 }
 
-// split.WithoutPictures removes embedded pictures from a text, and counts them.
+// withoutPictures removes embedded pictures from a text, and counts them.
 func (in *input) withoutPictures(text string) string {
 	text, n := split.WithoutPictures(text)
 	in.LeaveOut(report.Pictures, n)

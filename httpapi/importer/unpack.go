@@ -56,7 +56,9 @@ func openXZ(r *bufio.Reader) (io.Reader, error) {
 		block := head[streamHeader:]
 		block = block[:min(len(block), 4*int(block[0]))] // without its checksum
 		if at := bytes.LastIndex(block, []byte(lzma2)); at >= 0 && at+len(lzma2) < len(block) {
-			if code := block[at+len(lzma2)] & 0x3f; int64(2|code&1)<<(code/2+11) > maxWindow {
+			code := block[at+len(lzma2)] & 0x3f
+			size := int64(2|code&1) << (code/2 + 11) // a mantissa of 2 or 3, and an exponent
+			if size > maxWindow {
 				return nil, fmt.Errorf("its dictionary has more than %d MiB; unpack it first", maxWindow>>20)
 			}
 		}
@@ -106,7 +108,8 @@ type decompressor struct {
 
 func (p *decompressor) Read(b []byte) (int, error) {
 	n, err := p.Reader.Read(b)
-	if err != nil && err != io.EOF && !errors.Is(err, limit.ErrUnpacked) { //nolint:errorlint // readers return io.EOF itself
+	isEnd := err == io.EOF //nolint:errorlint // readers return io.EOF itself
+	if err != nil && !isEnd && !errors.Is(err, limit.ErrUnpacked) {
 		err = fmt.Errorf("the %s data is damaged or incomplete: %w", p.name, err)
 	}
 	return n, err

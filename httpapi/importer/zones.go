@@ -34,7 +34,7 @@ var (
 )
 
 // parseMailTime reads a time in the form of a mail's Date. It returns the zero time if the zone is ambiguous or
-// unknown. It gives net/mail only offsets, because that takes each name but the local zone's for UTC.
+// unknown. It replaces a zone's name with its offset, because net/mail treats all names but the local zone's as UTC.
 func parseMailTime(text string) time.Time {
 	parts := timeAndZone.FindStringSubmatch(markup.OneLine(text))
 	if parts == nil {

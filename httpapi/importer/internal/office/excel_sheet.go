@@ -270,7 +270,8 @@ func (s *Sheet) readBoxes(part string) {
 			anchor[i] = int(n)
 		}
 		// A box often reaches into the neighbouring rows, so it belongs to the row of its middle.
-		top, bottom := anchor[2], anchor[6]
+		top := anchor[2]
+		bottom := anchor[6]
 		offsets := min(anchor[3], rowHeight) + min(anchor[7], rowHeight)
 		row := (top+bottom+offsets/rowHeight)/2 + 1 // the anchor counts from 0
 		column := min(anchor[0], limit.MaxTableColumns-1)
