@@ -8,8 +8,9 @@ import (
 )
 
 // The styles of richWorkbook, by their index.
-const richStyles = `<styleSheet><fonts><font/><font><strike/></font><font><name val="Wingdings"/></font></fonts><cellXfs>` +
-	`<xf/><xf numFmtId="10"/><xf fontId="1"/><xf fontId="2"/><xf><extLst><xfpb:xfComplement i="0"/></extLst></xf></cellXfs></styleSheet>`
+const richStyles = `<styleSheet><fonts><font/><font><strike/></font><font><name val="Wingdings"/></font></fonts>` +
+	`<cellXfs><xf/><xf numFmtId="10"/><xf fontId="1"/><xf fontId="2"/>` +
+	`<xf><extLst><xfpb:xfComplement i="0"/></extLst></xf></cellXfs></styleSheet>`
 
 // richWorkbook returns the parts of a workbook with one sheet, which has a link, a check box and a drawing.
 func richWorkbook(sheet, state string) []string {
@@ -19,7 +20,8 @@ func richWorkbook(sheet, state string) []string {
 		"xl/_rels/workbook.xml.rels", relationships("worksheet", "0.xml", "styles", "styles.xml"),
 		"xl/styles.xml", richStyles,
 		"xl/0.xml", "<x:worksheet>" + sheet + "</x:worksheet>",
-		"xl/_rels/0.xml.rels", strings.Replace(relationships("hyperlink", "https://a.example/", "vmlDrawing", "v.vml", "drawing", "d.xml"),
+		"xl/_rels/0.xml.rels",
+		strings.Replace(relationships("hyperlink", "https://a.example/", "vmlDrawing", "v.vml", "drawing", "d.xml"),
 			"/>", ` TargetMode="External"/>`, 1),
 	}
 }
@@ -67,12 +69,14 @@ func TestNumberFormats(t *testing.T) {
 	const accounting = `_("$"* #,##0.00_);_("$"* \(#,##0.00\);_("$"* "-"??_);_(@_)`
 	for _, c := range [][3]string{
 		{"General", "0.30000000000000004", "0.3"}, {"0.00", "1.005", "1.01"}, {"0.0", "-0.01", "0.0"}, {"0%", "0.07", "7%"},
-		{"#,##0.00", "-1234567.891", "-1,234,567.89"}, {"0,000", "12", "0,012"}, {"#.##", "0.5", ".5"}, {`0.0,,"M"`, "1250000", "1.3M"},
+		{"#,##0.00", "-1234567.891", "-1,234,567.89"}, {"0,000", "12", "0,012"}, {"#.##", "0.5", ".5"},
+		{`0.0,,"M"`, "1250000", "1.3M"},
 		{`#,##0.00\ [$€-407]`, "19.9", "19.90 €"}, {`[$£-809]#,##0`, "-5", "-£5"}, {`0 "days"`, "3", "3 days"},
 		{accounting, "1234.5", "$1,234.50"}, {accounting, "-2", "$(2.00)"}, {accounting, "0", "$-"},
 		{"0;[Red]0", "-4", "-4"}, {`"yes";;"no"`, "0", "no"}, {";;;", "7", "7 (hidden)"}, {`General" kg"`, "2.5", "2.5 kg"},
 		{"0.00E+00", "0.000123456", "1.23E-04"}, {"0.0E+0", "9999", "1.0E+4"}, {"##0.0E+0", "12345", "12.3E+3"},
-		{"# ?/?", "3.5", "3 1/2"}, {"# ??/??", "0.3333", "1/3"}, {"?/8", "1.25", "10/8"}, {"# ?/?", "2", "2"}, {"# ?/10", "0.3", "3/10"},
+		{"# ?/?", "3.5", "3 1/2"}, {"# ??/??", "0.3333", "1/3"}, {"?/8", "1.25", "10/8"}, {"# ?/?", "2", "2"},
+		{"# ?/10", "0.3", "3/10"},
 		{"000-00-0000", "12345678", "012-34-5678"}, {`[<=9999999]###-####;(###) ###-####`, "2125551234", "(212) 555-1234"},
 		{`[>=1000]0.0,"k";0`, "-12", "-12"}, {"@", "12", "12"}, {"0", "12345678901234567", "12345678901234567"},
 		{"#,##0.00 CHF", "4", "4.00 CHF"}, {"0 USD", "4", "4 USD"}, {`_("EUR"* 0_)`, "4", "EUR 4"},
@@ -93,17 +97,20 @@ func TestNumberFormats(t *testing.T) {
 // layoutSheet has a hidden column and row, merged cells and a link.
 func layoutSheet(text string) string {
 	return `<cols><col min="4" max="4" hidden="1"/></cols>` + sheetData(sheetRow("ID", "Site", text, "Rate"),
-		sheetRow("7", "Harbour", "seal", `<c s="1"><v>0.5</v></c>`), hiddenRow("", "", "bearing"), sheetRow(), sheetRow("", "", "hose")) +
+		sheetRow("7", "Harbour", "seal", `<c s="1"><v>0.5</v></c>`), hiddenRow("", "", "bearing"), sheetRow(),
+		sheetRow("", "", "hose")) +
 		`<mergeCell ref="A2:A3"/><mergeCell ref="B2:B4"/><hyperlink ref="B2" r:id="r1"/>`
 }
 
 func TestLayoutOfASheet(t *testing.T) {
 	const site = "[Harbour](https://a.example/)"
 	for _, c := range []struct{ sheet, state, want string }{
-		{layoutSheet("Text"), "visible", "7||seal⏎⏎Site: " + site + `⏎Rate (hidden): 50.00%|{"hidden_columns":["rate"],"rate":0.5,"site":"Harbour"}` +
+		{layoutSheet("Text"), "visible", "7||seal⏎⏎Site: " + site +
+			`⏎Rate (hidden): 50.00%|{"hidden_columns":["rate"],"rate":0.5,"site":"Harbour"}` +
 			"\nf.xlsx:2||bearing⏎⏎Site: " + site + `⏎(hidden)|{"hidden":true,"id":"7","site":"Harbour"}` + "\nf.xlsx:3||hose|"},
-		{layoutSheet("Part"), "veryHidden", "f.xlsx|f.xlsx|# S (hidden)⏎⏎| ID | Site | Part | Rate (hidden) |⏎|-|-|-|-|⏎| 7 | " + site +
-			" | seal | 50.00% |⏎| 7 | " + site + ` | bearing (hidden row) |⏎|  |  | hose ||{"format":"excel","path":"f.xlsx"}`},
+		{layoutSheet("Part"), "veryHidden",
+			"f.xlsx|f.xlsx|# S (hidden)⏎⏎| ID | Site | Part | Rate (hidden) |⏎|-|-|-|-|⏎| 7 | " + site +
+				" | seal | 50.00% |⏎| 7 | " + site + ` | bearing (hidden row) |⏎|  |  | hose ||{"format":"excel","path":"f.xlsx"}`},
 		{sheetData(sheetRow("a", "b"), sheetRow("c", "d", "e")), "",
 			`f.xlsx|f.xlsx|# S⏎⏎| a | b |  |⏎|-|-|-|⏎| c | d | e ||{"format":"excel","path":"f.xlsx"}`},
 	} {
@@ -141,7 +148,8 @@ func TestLowerRowsOfAHeaderNameTheColumns(t *testing.T) {
 			`f.xlsx:3||seal the pump|{"cost_labour":"3","cost_parts_gross":"2","cost_parts_net":"1"}`},
 		{"no column becomes the id", "Text,Doc\n,Kind,ID\nseal the pump,1,2\n", "A1:A2 B1:C1", "f.xlsx:2||seal the pump|"},
 		{"numbers are data", "Text,Size\n,1,2\nseal the pump,3,4\n", "B1:C1", "f.xlsx:1||"},
-		{"a sentence below a wide cell", "Pumps,Text,\n,The lamp is out\n,The door is stuck\n", "A1:A2 B1:C1", "f.xlsx:1||The lamp"},
+		{"a sentence below a wide cell", "Pumps,Text,\n,The lamp is out\n,The door is stuck\n", "A1:A2 B1:C1",
+			"f.xlsx:1||The lamp"},
 		{"a caption beside the only row", "Pumps,Text,Date\n,seal,today\n", "A1:A2", "f.xlsx:1||seal"},
 	} {
 		sheet := sheetData(sheetOf(c.table))
@@ -164,7 +172,8 @@ func drawnWorkbook() []string {
 		"xl/v.vml", "<xml>"+box(5, "<x:Checked>1</x:Checked>")+box(9, "")+"</xml>",
 		"xl/d.xml", `<xdr:wsDr><xdr:sp><a:p><a:r><a:t>Draft</a:t></a:r></a:p></xdr:sp><c:chart r:id="r1"/></xdr:wsDr>`,
 		"xl/_rels/d.xml.rels", relationships("chart", "c.xml"),
-		"xl/c.xml", `<c:chartSpace><c:chart><c:title><c:tx><c:rich><a:p><a:r><a:t>Faults</a:t></a:r></a:p></c:rich></c:tx></c:title>`+
+		"xl/c.xml",
+		`<c:chartSpace><c:chart><c:title><c:tx><c:rich><a:p><a:r><a:t>Faults</a:t></a:r></a:p></c:rich></c:tx></c:title>`+
 			`<c:plotArea/></c:chart></c:chartSpace>`)
 }
 

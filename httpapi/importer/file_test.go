@@ -20,7 +20,8 @@ func TestReadFile(t *testing.T) {
 		len(got.Notes) != 1 || !strings.Contains(got.Notes[0], "windows-1252") {
 		t.Errorf("got %+v", got)
 	}
-	if _, err := ReadFile("a.odt", []byte(archive), Options{}); err == nil || !strings.HasPrefix(err.Error(), ".odt files") {
+	_, err = ReadFile("a.odt", []byte(archive), Options{})
+	if err == nil || !strings.HasPrefix(err.Error(), ".odt files") {
 		t.Errorf("an unknown format: %v", err)
 	}
 }

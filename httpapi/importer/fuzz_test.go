@@ -15,12 +15,15 @@ func FuzzStream(f *testing.F) {
 		`{"id":"a","snippets":[{"vector":[1,2],"content":null}]}`,
 		`{"ids":[["a"]],"documents":[["x"]],"metadatas":[[null]],"embeddings":null}`,
 		`[{"page_content":"x","metadata":{"id":1e999}},{"hits":[{"_id":"1","_source":{"text":["a",{"text":"b"}]}}]}]`,
-		`{"current_node":"a","m":{"a":{"parent":"b","message":{"author":{"role":"user"},"ts":1e9,"text":"x"}},"c":{"parent":"b"}}}`,
+		`{"current_node":"a","m":{"a":{"parent":"b","message":{"author":{"role":"user"},"ts":1e9,"text":"x"}},` +
+			`"c":{"parent":"b"}}}`,
 		"id;text;price\n1;x;1,5\n2;\"y;1.234,5\n",
 		"sep=|\nText|date\na|31/01/2024\nb|01/31/2024\n",
-		"From a Mon Jan  1 10:00:00 2024\nSubject: =?utf-8?q?x?=\nMessage-ID: <1@a>\n\n>From x\n\nFrom b Mon Jan  1 10:00:00 2024\n\ny",
+		"From a Mon Jan  1 10:00:00 2024\nSubject: =?utf-8?q?x?=\nMessage-ID: <1@a>\n\n>From x\n\n" +
+			"From b Mon Jan  1 10:00:00 2024\n\ny",
 		"Subject: x\nMIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=a\n\n--a\nContent-Type: text/html\n\n<p>x",
-		"---\ntitle: [x\n---\n# y\n", "+++\na=1\n+++\nx", "<html><title>x</title><table><tr><td>y", "\xff\xfea\x00", "\x1f\x8b\x08x",
+		"---\ntitle: [x\n---\n# y\n", "+++\na=1\n+++\nx", "<html><title>x</title><table><tr><td>y", "\xff\xfea\x00",
+		"\x1f\x8b\x08x",
 	} {
 		f.Add([]byte(text))
 	}
@@ -79,7 +82,8 @@ func FuzzParts(f *testing.F) {
 func FuzzNamedFile(f *testing.F) {
 	names := []string{"f.html", "f.md", "f.ipynb", "f.py", "f.csv", "f.json"}
 	for i, content := range []string{
-		"<h1><a href=#>¶</a></h1><table><caption>c<tr><td rowspan=2 colspan=2><b>x<td><img alt=y><tr><td><ul><li>z</table><pre>a",
+		"<h1><a href=#>¶</a></h1><table><caption>c<tr><td rowspan=2 colspan=2><b>x<td><img alt=y><tr><td><ul>" +
+			"<li>z</table><pre>a",
 		"---\na: &x [1, {b: !!str 01}]\nc: *x\n? d\n: |\n  e\n---\n# T\n![](data:a/b;base64,AAAA)",
 		`{"cells":[{"cell_type":"code","source":["x"]}]}`,
 		"@a\nclass B:\n  # c\n  def d(e):\n    f\n",

@@ -66,15 +66,18 @@ func TestKindsOfFiles(t *testing.T) {
 		{"a document per line", "f.ndjson", `{"id":"a","title":"A","text":"x","n":1}` + "\n" + `{"id":"b","text":"y"}`, two},
 		{"an array", "f.json", `[{"id":"a","name":"A","body":"x","n":1},
 			{"_id":"b","page_content":"y"}]`, two},
-		{"objects one after the other", "f.json", "{\n\"id\":\"a\",\"title\":\"A\",\"text\":\"x\",\"n\":1\n}\n{\n\"id\":\"b\",\"text\":\"y\"}", two},
-		{"the form of the HTTP API", "f.json", `[{"id":"a","title":"A","content":"x","metadata":{"n":1}},{"id":"b","content":"y"}]`, two},
+		{"objects one after the other", "f.json",
+			"{\n\"id\":\"a\",\"title\":\"A\",\"text\":\"x\",\"n\":1\n}\n{\n\"id\":\"b\",\"text\":\"y\"}", two},
+		{"the form of the HTTP API", "f.json",
+			`[{"id":"a","title":"A","content":"x","metadata":{"n":1}},{"id":"b","content":"y"}]`, two},
 		{"an array without ids", "f.json", `[{"text":"x"},{"text":"y"}]`, "f.json:1||x|\nf.json:2||y|"},
 		{"an id that is a number", "f.json", `[{"id":18446744073709551615,"text":"x","big":18446744073709551615}]`,
 			`18446744073709551615||x|{"big":18446744073709551615}`},
 		{"a record without a text", "f.json", `[{"id":"a","text":"x"},{"id":"b","n":1}]`,
 			"a||x|\nerror: it has no text; name the field that has it with --text (there are n)"},
 		{"a damaged array", "f.json", `[{"id":"a","text":"x"},{"id":"b","text":NaN}]`,
-			"a||x|\nerror: reading stopped: the JSON is wrong after byte 40, at \"/1/text\": invalid character 'N' at start of value; " +
+			"a||x|\nerror: reading stopped: the JSON is wrong after byte 40, at \"/1/text\": " +
+				"invalid character 'N' at start of value; " +
 				"NaN and Infinity are not JSON, so write null"},
 		{"a comma at the end of an array", "f.json", `[{"id":"a","text":"x"},]`,
 			"a||x|\nerror: reading stopped: the JSON is wrong after byte 22, " +
@@ -91,31 +94,46 @@ func TestKindsOfFiles(t *testing.T) {
 			{"_index":"i","_id":"a","_score":1,"_source":{"title":"A","text":"x","n":1,"id":"other"}},
 			{"_index":"i","_id":"b","_score":1,"_source":{"text":"y"}}]}}`, "a|A|x|{\"id\":\"other\",\"n\":1}\nb||y|"},
 		{"Elasticsearch, a document per line", "f.jsonl",
-			`{"_index":"i","_id":"a","_source":{"title":"A","text":"x","n":1}}` + "\n" + `{"_index":"i","_id":"b","_source":{"text":"y"}}`, two},
-		{"Elasticsearch, for the bulk API", "f.json", `{"index":{"_index":"i","_id":"a"}}` + "\n" + `{"title":"A","text":"x","n":1}` + "\n" +
-			`{"create":{"_id":"b"}}` + "\n" + `{"text":"y"}` + "\n", two},
-		{"Elasticsearch, for the bulk API, in the form of the HTTP API", "f.ndjson", `{"index":{"_id":"a"}}` + "\n" + `{"title":"A","content":"x"}`, "a|A|x|"},
+			`{"_index":"i","_id":"a","_source":{"title":"A","text":"x","n":1}}` + "\n" +
+				`{"_index":"i","_id":"b","_source":{"text":"y"}}`, two},
+		{"Elasticsearch, for the bulk API", "f.json",
+			`{"index":{"_index":"i","_id":"a"}}` + "\n" + `{"title":"A","text":"x","n":1}` + "\n" +
+				`{"create":{"_id":"b"}}` + "\n" + `{"text":"y"}` + "\n", two},
+		{"Elasticsearch, for the bulk API, in the form of the HTTP API", "f.ndjson",
+			`{"index":{"_id":"a"}}` + "\n" + `{"title":"A","content":"x"}`, "a|A|x|"},
 		{"a mistake in the form of the HTTP API", "f.ndjson", `{"id":"a","snippets":[{"content":"x","vectr":[1,2]}]}`,
-			`error: not a document: json: cannot unmarshal JSON string: unknown object member name "vectr" within "/snippets/0"`},
-		{"JSON in a log", "f.log", `{"id":"a","content":"a PDF file begins with %PDF-1.7"}`, "a||a PDF file begins with %PDF-1.7|"},
+			`error: not a document: json: cannot unmarshal JSON string: ` +
+				`unknown object member name "vectr" within "/snippets/0"`},
+		{"JSON in a log", "f.log", `{"id":"a","content":"a PDF file begins with %PDF-1.7"}`,
+			"a||a PDF file begins with %PDF-1.7|"},
 		{"MongoDB", "f.json", `[{"_id":{"$oid":"a"},"title":"A","text":"x","n":1},{"_id":{"$oid":"b"},"text":"y"}]`, two},
 		{"Pinecone", "f.json", `{"matches":[{"id":"a","values":[1,2],"metadata":{"text":"x"}}]}`, "a||x[1 2]|"},
-		{"WordPress", "f.json", `[{"id":7,"title":{"rendered":"A"},"content":{"rendered":"<p>x <b>y</b></p>"}}]`, "7|A|x **y**|"},
+		{"WordPress", "f.json", `[{"id":7,"title":{"rendered":"A"},"content":{"rendered":"<p>x <b>y</b></p>"}}]`,
+			"7|A|x **y**|"},
 		{"Qdrant", "f.json", `{"result":{"points":[{"id":"a","payload":{"title":"A","text":"x","n":1},"vector":null},
 			{"id":"b","payload":{"page_content":"y","metadata":{}},"vector":[0.5,1]}],"next_page_offset":null},"status":"ok"}`,
 			"a|A|x|{\"n\":1}\nb||y[0.5 1]|"},
-		{"Qdrant, with a sparse vector", "f.json", `[{"id":"a","payload":{"text":"x"},"vector":{"":[1,2],"sparse":{"indices":[7],"values":[1]}}}]`, "a||x[1 2]|"},
-		{"Weaviate", "f.json", `{"objects":[{"class":"C","id":"a","properties":{"title":"A","text":"x","n":1},"vector":[1,2]}]}`,
+		{"Qdrant, with a sparse vector", "f.json",
+			`[{"id":"a","payload":{"text":"x"},"vector":{"":[1,2],"sparse":{"indices":[7],"values":[1]}}}]`, "a||x[1 2]|"},
+		{"Weaviate", "f.json",
+			`{"objects":[{"class":"C","id":"a","properties":{"title":"A","text":"x","n":1},"vector":[1,2]}]}`,
 			`a|A|x[1 2]|{"class":"C","n":1}`},
-		{"Weaviate, an answer of GraphQL", "f.json", `{"data":{"Get":{"C":[{"title":"A","text":"x","tags":["t"],"_additional":{"id":"a"}}]}}}`,
+		{"Weaviate, an answer of GraphQL", "f.json",
+			`{"data":{"Get":{"C":[{"title":"A","text":"x","tags":["t"],"_additional":{"id":"a"}}]}}}`,
 			`a|A|x|{"tags":["t"]}`},
-		{"Chroma", "f.json", `{"ids":["a","b"],"documents":["x","y"],"metadatas":[{"title":"A","n":1},null],"embeddings":null,"uris":null}`, two},
-		{"Chroma, an answer", "f.json", `{"ids":[["a","b"]],"documents":[["x","y"]],"metadatas":[[{"title":"A","n":1},null]],"distances":[[0,1]]}`, two},
-		{"LangChain", "f.json", `[{"id":null,"page_content":"x","metadata":{"source":"s","id":"of the source"},"type":"Document"}]`,
+		{"Chroma", "f.json",
+			`{"ids":["a","b"],"documents":["x","y"],"metadatas":[{"title":"A","n":1},null],"embeddings":null,"uris":null}`, two},
+		{"Chroma, an answer", "f.json",
+			`{"ids":[["a","b"]],"documents":[["x","y"]],"metadatas":[[{"title":"A","n":1},null]],"distances":[[0,1]]}`, two},
+		{"LangChain", "f.json",
+			`[{"id":null,"page_content":"x","metadata":{"source":"s","id":"of the source"},"type":"Document"}]`,
 			`f.json:1||x|{"id":"of the source","source":"s","type":"Document"}`},
 		{"LangChain, serialized", "f.json", `[{"lc":1,"type":"constructor","id":["langchain","schema","document","Document"],
-			"kwargs":{"page_content":"x","metadata":{"source":"s"}}}]`, `f.json:1||x|{"lc":1,"source":"s","type":"constructor"}`},
-		{"LangChain, a store in memory", "f.json", `{"a":{"id":"a","vector":[1,2],"text":"x","metadata":{"n":1}},"b":{"id":"b","vector":[3,4],"text":"y","metadata":{}}}`,
+			"kwargs":{"page_content":"x","metadata":{"source":"s"}}}]`,
+			`f.json:1||x|{"lc":1,"source":"s","type":"constructor"}`},
+		{"LangChain, a store in memory", "f.json",
+			`{"a":{"id":"a","vector":[1,2],"text":"x","metadata":{"n":1}},"b":{"id":"b","vector":[3,4],` +
+				`"text":"y","metadata":{}}}`,
 			"a||x[1 2]|{\"n\":1}\nb||y[3 4]|"},
 		// Names of objects may repeat, so they are no ids.
 		{"pairs of documents", "f.json", `[{"ask":{"text":"a"},"say":{"text":"b"}},{"ask":{"text":"c"},"say":{"text":"d"}}]`,
@@ -125,7 +143,8 @@ func TestKindsOfFiles(t *testing.T) {
 			"f.json:1||a|\nf.json:2||b|\nf.json:3||c|"},
 		{"a chat with parts", "f.json", `[{"title":"Chat","conversation_id":"c","mapping":{
 			"r":{"id":"r","message":null,"children":["m"]},
-			"m":{"id":"m","parent":"r","message":{"id":"m1","author":{"role":"user"},"content":{"content_type":"text","parts":["Hi","there"]}}}}}]`,
+			"m":{"id":"m","parent":"r","message":{"id":"m1","author":{"role":"user"},
+			"content":{"content_type":"text","parts":["Hi","there"]}}}}}]`,
 			`m1|Chat|user: Hi⏎⏎there|{"author":{"role":"user"},"part_of":"c"}`},
 		{"a chat with links", "f.json", `{"name":"Chat","id":7,"messages":[
 			{"id":1,"type":"service","text":""},{"id":2,"from":"Ann","text":["see ",{"type":"link","text":"a.example"},"."]}]}`,
@@ -135,7 +154,8 @@ func TestKindsOfFiles(t *testing.T) {
 		{"a table without ids", "f.tsv", "text\tn\nx\t1\n\"y\ty\"\t2\n", "f.tsv:1||x|{\"n\":1}\nf.tsv:2||y\ty|{\"n\":2}"},
 		{"a quotation mark that isn't closed", "f.csv", "id,text\na,x\nb,\"y\nc,z\n",
 			"a||x|\nerror: a quotation mark is not closed, or not doubled, so the row goes from line 3 to 4"},
-		{"a quotation mark that isn't doubled", "f.csv", "id,text\na,5\" tube\nb,\"y, \"\"z\"\"\"\n", "a||5\" tube|\nb||y, \"z\"|"},
+		{"a quotation mark that isn't doubled", "f.csv", "id,text\na,5\" tube\nb,\"y, \"\"z\"\"\"\n",
+			"a||5\" tube|\nb||y, \"z\"|"},
 		{"a table saved as text", "f.txt", "id\ttitle\ttext\tn\na\tA\tx\t1\nb\t\ty\t\n", two},
 		{"a quotation mark that isn't doubled, over rows", "f.tsv", "id\ttext\na\t5\" tube\nb\t\"y\" z\nc\t\"w\"\n",
 			"a||5\" tube|\nerror: a quotation mark is not closed, or not doubled, so the row goes from line 3 to 4"},
@@ -144,7 +164,8 @@ func TestKindsOfFiles(t *testing.T) {
 			"a||x|\nerror: the row has 3 values for 2 columns; put quotation marks around values with ','"},
 		{"a table with one column", "f.csv", "text\nsee http://a b\ny\n", "f.csv:1||see http://a b|\nf.csv:2||y|"},
 		{"a table without texts", "f.csv", "id,n\na,1\n",
-			"error: reading stopped: no column has the usual name of a text; name it with --text (the first row of the table has id, n)"},
+			"error: reading stopped: no column has the usual name of a text; " +
+				"name it with --text (the first row of the table has id, n)"},
 		{"a table in another encoding", "f.csv", "id,\xf2\xe5\xea\xf1\xf2\na,x\n",
 			"error: reading stopped: no column has the usual name of a text; name it with --text " +
 				"(the first row of the table has id, òåêñò). It is not Unicode and was read as windows-1252: " +
@@ -158,27 +179,41 @@ func TestKindsOfFiles(t *testing.T) {
 		{"Markdown", "f.md", "# Crane\n\nx\n", `f.md|Crane|# Crane⏎⏎x|{"format":"markdown","path":"f.md"}`},
 		{"Markdown with front matter", "f.md", "---\ntitle: Crane\ntags: [a, b]\ndate: 2024-01-31\nid: 7\n---\nx\n",
 			`f.md|Crane|x|{"date":"2024-01-31","format":"markdown","id":7,"path":"f.md","tags":["a","b"]}`},
-		{"Markdown with TOML", "f.md", "+++\ntitle = \"Crane\"\nn = 1\n+++\nx\n", `f.md|Crane|x|{"format":"markdown","n":1,"path":"f.md"}`},
+		{"Markdown with TOML", "f.md", "+++\ntitle = \"Crane\"\nn = 1\n+++\nx\n",
+			`f.md|Crane|x|{"format":"markdown","n":1,"path":"f.md"}`},
 		{"Markdown with a rule", "f.md", "---\nx\n\n---\n", `f.md|f.md|x|{"format":"markdown","path":"f.md"}`},
-		{"Markdown with front matter that is no YAML", "f.md", "---\ntitle: A: b\n---\nx\n", `f.md|f.md|title: A: b⏎⏎x|{"format":"markdown","path":"f.md"}`},
-		{"HTML", "f.html", "<title> Crane\n test</title><meta name=author content=Ann><nav>menu</nav><script>x()</script><h1>One</h1><p>a <b>b</b><ul><li>c</ul>",
+		{"Markdown with front matter that is no YAML", "f.md", "---\ntitle: A: b\n---\nx\n",
+			`f.md|f.md|title: A: b⏎⏎x|{"format":"markdown","path":"f.md"}`},
+		{"HTML", "f.html",
+			"<title> Crane\n test</title><meta name=author content=Ann><nav>menu</nav><script>x()</script>" +
+				"<h1>One</h1><p>a <b>b</b><ul><li>c</ul>",
 			`f.html|Crane test|# One⏎⏎a **b**⏎⏎- c|{"author":"Ann","format":"html","path":"f.html"}`},
 		{"HTML that names its encoding", "f.html", "<meta charset=koi8-r><title>\xfa\xd2\xc9</title>\xfa\xd2\xc9",
 			`f.html|Зри|Зри|{"converted_from":"koi8-r","format":"html","path":"f.html"}`},
 		{"text with a number in brackets", "f.txt", "[1] x", `f.txt|f.txt|[1] x|{"format":"text","path":"f.txt"}`},
-		{"text whose last character is the first from Windows", "f.txt", "caf\xe9", `f.txt|f.txt|café|{"converted_from":"windows-1252","format":"text","path":"f.txt"}`},
+		{"text whose last character is the first from Windows", "f.txt", "caf\xe9",
+			`f.txt|f.txt|café|{"converted_from":"windows-1252","format":"text","path":"f.txt"}`},
 		{"text", "f.txt", "x\n\ny\n", `f.txt|f.txt|x⏎⏎y|{"format":"text","path":"f.txt"}`},
-		{"a message", "f.eml", "From: Ann <a@b.example>\nTo: c@b.example\nSubject: =?iso-8859-1?q?Z=FCrich?=\nDate: Wed, 31 Jan 2024 10:00:00 +0100\nMessage-ID: <1@b>\n" +
-			"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=x\n\n--x\nContent-Type: text/html\n\n<p>no\n--x\nContent-Type: text/plain; charset=iso-8859-1\n" +
-			"Content-Transfer-Encoding: quoted-printable\n\nf=FCr\n--x\nContent-Disposition: attachment; filename=a.pdf\n\nz\n--x--\n",
-			`1@b|Zürich|Ann: für|{"attachments":["a.pdf"],"date":"2024-01-31T09:00:00Z","format":"mail","from":"Ann <a@b.example>","path":"f.eml","to":"c@b.example"}`},
-		{"a mailbox", "f.mbox", "From a@b Wed Jan 31 10:00:00 2024\nSubject: A\nMessage-ID: <a>\n\nx\nFrom here on\n>From there\n\n" +
-			"From a@b Wed Jan 31 10:00:00 2024\nSubject: B\n\ny\n",
-			`a|A|x⏎From here on⏎From there|{"format":"mail","path":"f.mbox"}` + "\n" + `f.mbox:2|B|y|{"format":"mail","path":"f.mbox"}`},
+		{"a message", "f.eml",
+			"From: Ann <a@b.example>\nTo: c@b.example\nSubject: =?iso-8859-1?q?Z=FCrich?=\n" +
+				"Date: Wed, 31 Jan 2024 10:00:00 +0100\nMessage-ID: <1@b>\n" +
+				"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=x\n\n--x\nContent-Type: text/html\n\n<p>no\n" +
+				"--x\nContent-Type: text/plain; charset=iso-8859-1\n" +
+				"Content-Transfer-Encoding: quoted-printable\n\nf=FCr\n--x\n" +
+				"Content-Disposition: attachment; filename=a.pdf\n\nz\n--x--\n",
+			`1@b|Zürich|Ann: für|{"attachments":["a.pdf"],` +
+				`"date":"2024-01-31T09:00:00Z","format":"mail","from":"Ann <a@b.example>","path":"f.eml","to":"c@b.example"}`},
+		{"a mailbox", "f.mbox",
+			"From a@b Wed Jan 31 10:00:00 2024\nSubject: A\nMessage-ID: <a>\n\nx\nFrom here on\n>From there\n\n" +
+				"From a@b Wed Jan 31 10:00:00 2024\nSubject: B\n\ny\n",
+			`a|A|x⏎From here on⏎From there|{"format":"mail","path":"f.mbox"}` + "\n" +
+				`f.mbox:2|B|y|{"format":"mail","path":"f.mbox"}`},
 		{"an empty file", "f.json", "", ""},
 		{"an empty line", "f.ndjson", "\uFEFF\r\n", ""},
-		{"a document for another program", "f.odt", "PK\x03\x04", "error: reading stopped: .odt files can't be read; save it as .docx first"},
-		{"a picture", "f.png", "\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x01\x81", "error: reading stopped: it is no text, and no kind of file that can be read: it is neither UTF-8 nor windows-1252"},
+		{"a document for another program", "f.odt", "PK\x03\x04",
+			"error: reading stopped: .odt files can't be read; save it as .docx first"},
+		{"a picture", "f.png", "\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x01\x81",
+			"error: reading stopped: it is no text, and no kind of file that can be read: it is neither UTF-8 nor windows-1252"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := read(t, c.file, c.content, Options{})
@@ -200,7 +235,8 @@ func TestFormsOfATable(t *testing.T) {
 	}
 	german := strings.NewReplacer(`"x, y"`, "x, y", ",", ";", "x; y", "x, y", "1234.5", "1.234,5", "0.25", "0,25",
 		"2024-01-31", "31.01.2024", "2024-02-01", "1.2.2024").Replace(table)
-	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(table, "\n", "\r\n"))
+	encoder := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder()
+	utf16, err := encoder.String(strings.ReplaceAll(table, "\n", "\r\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,10 +255,13 @@ func TestFormsOfATable(t *testing.T) {
 		"a line for Excel":                 "sep=;\r\n" + german,
 		"a title above the table":          "Cities of Switzerland\n\n" + table,
 		"empty rows and columns":           strings.ReplaceAll(table, "\n", ",,\n,,,,,,\n"),
-		"other letter case and spaces":     strings.Replace(table, "id,title,text,price,day", "ID, Title ,TEXT,Price, Day", 1),
-		"letters with separate accents":    strings.ReplaceAll(table, "ü", "u\u0308"),
-		"American dates and thousands":     strings.NewReplacer("1234.5", `"1,234.5"`, "2024-01-31", "1/31/2024", "2024-02-01", "2/1/2024").Replace(table),
-		"dates in words":                   strings.NewReplacer("2024-01-31", "31 Jan 2024", "2024-02-01", "1 Feb 2024").Replace(table),
+		"other letter case and spaces": strings.Replace(table,
+			"id,title,text,price,day", "ID, Title ,TEXT,Price, Day", 1),
+		"letters with separate accents": strings.ReplaceAll(table, "ü", "u\u0308"),
+		"American dates and thousands": strings.NewReplacer("1234.5", `"1,234.5"`, "2024-01-31", "1/31/2024",
+			"2024-02-01", "2/1/2024").Replace(table),
+		"dates in words": strings.NewReplacer(
+			"2024-01-31", "31 Jan 2024", "2024-02-01", "1 Feb 2024").Replace(table),
 	} {
 		if got := read(t, "f.csv", text, Options{}); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, want)
@@ -233,10 +272,12 @@ func TestFormsOfATable(t *testing.T) {
 func TestTimes(t *testing.T) {
 	for cell, want := range map[string]string{
 		"2024-01-31T10:00:00Z": "2024-01-31T10:00:00Z", "2024-01-31 15:30:00+0530": "2024-01-31T10:00:00Z",
-		"2024-01-31 10:00": "2024-01-31T10:00:00", "31.1.2024, 10:00:00": "2024-01-31T10:00:00", "1/31/2024 10:00 PM": "2024-01-31T22:00:00",
+		"2024-01-31 10:00": "2024-01-31T10:00:00", "31.1.2024, 10:00:00": "2024-01-31T10:00:00",
+		"1/31/2024 10:00 PM":  "2024-01-31T22:00:00",
 		"2024-01-31 00:00:00": "2024-01-31", "99/99/2024 is no date": "99/99/2024 is no date", "soon": "soon",
 	} {
-		if got := read(t, "f.tsv", "text\tSent At\nx\t"+cell+"\n", Options{}); !strings.HasSuffix(got, `|{"sent_at":"`+want+`"}`) {
+		got := read(t, "f.tsv", "text\tSent At\nx\t"+cell+"\n", Options{})
+		if !strings.HasSuffix(got, `|{"sent_at":"`+want+`"}`) {
 			t.Errorf("%s: got %s", cell, got)
 		}
 	}
@@ -264,8 +305,9 @@ func TestUnclearValues(t *testing.T) {
 		o    Options
 		want string
 	}{
-		{dates, Options{}, `error: reading stopped: row 1 below the column names, column created: "01/02/2024" may be of two months; ` +
-			`say --dates day-first or --dates month-first (or --dates text to keep all as they are)`},
+		{dates, Options{},
+			`error: reading stopped: row 1 below the column names, column created: "01/02/2024" may be of two months; ` +
+				`say --dates day-first or --dates month-first (or --dates text to keep all as they are)`},
 		{dates, Options{Dates: DayFirst}, `"2024-02-01"`},
 		{dates, Options{Dates: MonthFirst}, `"2024-01-02"`},
 		{dates, Options{Dates: AsText}, `"01/02/2024"`},
@@ -295,10 +337,12 @@ func TestDropVectors(t *testing.T) {
 
 func TestNamedFields(t *testing.T) {
 	const text = "nr;frage;antwort;text\n1;Wo?;Hier.;no\n"
-	if got := read(t, "f.csv", text, Options{ID: "Nr", Title: "Frage", Text: []string{"frage", "antwort"}, Prefix: "p/"}); got != `p/1|Wo?|Wo?⏎⏎Hier.|{"text":"no"}` {
+	named := Options{ID: "Nr", Title: "Frage", Text: []string{"frage", "antwort"}, Prefix: "p/"}
+	if got := read(t, "f.csv", text, named); got != `p/1|Wo?|Wo?⏎⏎Hier.|{"text":"no"}` {
 		t.Errorf("got %s", got)
 	}
-	if got := read(t, "f.ndjson", `{"a":"x","b":{"c":1}}`, Options{Text: []string{"z"}}); !strings.Contains(got, `there is no field "z" for --text; the fields are a, b`) {
+	got := read(t, "f.ndjson", `{"a":"x","b":{"c":1}}`, Options{Text: []string{"z"}})
+	if !strings.Contains(got, `there is no field "z" for --text; the fields are a, b`) {
 		t.Errorf("got %s", got)
 	}
 }
@@ -355,10 +399,12 @@ func TestCompressedFilesAndArchives(t *testing.T) {
 			t.Errorf("%s: got %s", name, got)
 		}
 	}
-	if got := read(t, "f.ndjson.gz", gz(line)+gz(strings.Replace(line, `"a"`, `"b"`, 1)), Options{}); got != "a||x|\nb||x|" {
+	twoParts := gz(line) + gz(strings.Replace(line, `"a"`, `"b"`, 1))
+	if got := read(t, "f.ndjson.gz", twoParts, Options{}); got != "a||x|\nb||x|" {
 		t.Errorf("two parts: got %s", got)
 	}
-	if got := read(t, "f.ndjson.gz", gz(strings.Repeat(line, 100))[:30], Options{}); !strings.Contains(got, "the gzip data is damaged or incomplete") {
+	got := read(t, "f.ndjson.gz", gz(strings.Repeat(line, 100))[:30], Options{})
+	if !strings.Contains(got, "the gzip data is damaged or incomplete") {
 		t.Errorf("half a file: got %s", got)
 	}
 
@@ -409,7 +455,8 @@ func TestCompressedFilesAndArchives(t *testing.T) {
 func TestWhatAFolderLeavesOut(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"a.txt": "x", "b.odt": "PK\x03\x04", "logo.png": "png", "tsconfig.json": `{"strict":true}`, "Thumbs.db": "\xd0\xcf\x11\xe0", "launch.json": "{\n// a comment\n}", "d.json": `[{"text":"y"}]`,
+		"a.txt": "x", "b.odt": "PK\x03\x04", "logo.png": "png", "tsconfig.json": `{"strict":true}`,
+		"Thumbs.db": "\xd0\xcf\x11\xe0", "launch.json": "{\n// a comment\n}", "d.json": `[{"text":"y"}]`,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -437,7 +484,8 @@ d.json:1||y|`
 	if source, err = Open(empty, Options{}); err != nil {
 		t.Fatal(err)
 	}
-	if got := describe(source); got != "error: reading stopped: there is no file that can be imported (passed over: 1 .png)" {
+	const nothing = "error: reading stopped: there is no file that can be imported (passed over: 1 .png)"
+	if got := describe(source); got != nothing {
 		t.Errorf("got %s", got)
 	}
 }
@@ -451,7 +499,8 @@ func TestPDF(t *testing.T) {
 		if _, err := exec.LookPath("pdftotext"); err != nil {
 			t.Skip("pdftotext is not installed (Debian: poppler-utils)")
 		}
-		want := `f.pdf|Crane test|# Page 1⏎⏎The crane was tested & passed <twice>.|{"author":"Ann","format":"pdf","path":"f.pdf"}`
+		want := `f.pdf|Crane test|# Page 1⏎⏎The crane was tested & passed <twice>.|` +
+			`{"author":"Ann","format":"pdf","path":"f.pdf"}`
 		if got := read(t, "f.pdf", string(page), Options{}); !strings.HasPrefix(got, want) {
 			t.Errorf("got %s", got)
 		}

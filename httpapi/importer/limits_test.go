@@ -55,7 +55,8 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"link.docx", zipOf(t, longLink...), limit.ErrTooMuchText.Error()},
 		{"struck.docx", zipOf(t, wordParts(wordLine("<m:oMath>"+struck+"</m:oMath>"))...), ""},
 		{"cell.html", `<table><tr><th>a<th>b<tr><td colspan="20000" rowspan="20000">x</table>`, ""},
-		{"spans.html", "<table><tr>" + r("<td colspan=32 rowspan=0>x", 2000) + r("<tr>", 20_000), limit.ErrTooMuchText.Error()},
+		{"spans.html", "<table><tr>" + r("<td colspan=32 rowspan=0>x", 2000) + r("<tr>", 20_000),
+			limit.ErrTooMuchText.Error()},
 		{"selectors.html", "<style>" + r("x "+r("div ", 40)+"{display:none}", 100) + "</style>" + r("<div>", 400) + "x", ""},
 		{"counters.html", `<style>p::before {content: "` + r("x", 240) + `"}</style>` + r("<p>", 5000), ""},
 		{"lists.html", r("<ul><li>", 2500) + "x", "512"},
@@ -63,9 +64,11 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"attributes.html", "<p><b" + numbered(" a%d=1", 12_000) + ">" + r("<p>x", 25_000), "elements"},
 		{"sloppy.html", "<table>" + numbered("<tr><td><font size=%d>x<td><b>y", 2000), ""},
 		{"objects.json", `{"a":[` + r("{},", limit.MaxObjects) + "{}]}", "objects"},
-		{"separators.csv", "text,a\n" + r("x,1\n", 10) + `"` + r("x", sampleBytes) + `"` + r(",", 2*limit.MaxObjects), "separators"},
+		{"separators.csv", "text,a\n" + r("x,1\n", 10) + `"` + r("x", sampleBytes) + `"` + r(",", 2*limit.MaxObjects),
+			"separators"},
 		{"dictionary.xz", "\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46\x02\x00\x21\x01\x28\x00\x00\x00crc.", "dictionary"},
-		{"list.parquet", parquetOf(t, []struct{ List []bool }{{make([]bool, limit.MaxObjects+100_000)}}, parquet.Compression(&parquet.Zstd)), "lists"},
+		{"list.parquet", parquetOf(t, []struct{ List []bool }{{make([]bool, limit.MaxObjects+100_000)}},
+			parquet.Compression(&parquet.Zstd)), "lists"},
 		{"lists.json", r("[", 2500) + `{"text":"` + r("a b ", 50_000) + `"}` + r("]", 2500), "nested"},
 		{"quotes.md", r(">", 100_000) + " x\n" + r("y\n", 50_000), ""},
 		{"aliases.md", laughs + "---\nx", ""},
@@ -76,7 +79,8 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"tables.docx", zipOf(t, wordParts(r("<w:tbl><w:tr><w:tc>", 80)+paragraph("", r("abcdefg ", 50_000))+
 			r("</w:tc><w:tc/></w:tr></w:tbl>", 80))...), limit.ErrTooMuchText.Error()},
 		{"spans.docx", zipOf(t, wordParts("<w:tbl><w:tr>"+
-			r(`<w:tc><w:tcPr><w:gridSpan w:val="2000000000"/></w:tcPr></w:tc>`, 20_000)+"</w:tr></w:tbl>")...), limit.ErrTooMuchText.Error()},
+			r(`<w:tc><w:tcPr><w:gridSpan w:val="2000000000"/></w:tcPr></w:tc>`, 20_000)+"</w:tr></w:tbl>")...),
+			limit.ErrTooMuchText.Error()},
 		{"merged.xlsx", zipOf(t, richWorkbook(sheetData(sheetRow("a"), sheetRow("", "b"))+
 			r(`<mergeCell ref="A1:XFD2000000000"/><hyperlink ref="A1:XFD2000000000" r:id="r1"/>`, 1000), "")...), ""},
 		{"wide.xlsx", zipOf(t, excelParts(sheetRow(`<c r="ZZZZZZ1"><v>1</v></c>`))...), "columns"},

@@ -31,14 +31,24 @@ func textsAndTimes(t *testing.T, name, content string, o Options) string {
 func TestMessagesHaveTheirSpeakerAndTime(t *testing.T) {
 	const said, unsaid = "Ana: x @2020-03-03T10:00:00Z", "x @2020-03-03T10:00:00Z"
 	for _, c := range []struct{ name, file, content, want string }{
-		{"Telegram", "f.json", `{"name":"C","messages":[{"date":"2020-03-03T11:00:00","date_unixtime":"1583229600","from":"Ana","text":"x"}]}`, said},
+		{"Telegram", "f.json",
+			`{"name":"C","messages":[{"date":"2020-03-03T11:00:00","date_unixtime":"1583229600","from":"Ana",` +
+				`"text":"x"}]}`, said},
 		{"Slack", "f.json", `[{"user":"U1","user_profile":{"real_name":"Ana"},"text":"x","ts":"1583229600.000100"}]`, said},
-		{"Discord", "f.json", `{"messages":[{"timestamp":"2020-03-03T11:00:00+01:00","content":"x","author":{"name":"a1","nickname":"Ana"}}]}`, said},
-		{"Messenger", "f.json", `{"title":"C","messages":[{"sender_name":"Ana","timestamp_ms":1583229600000,"content":"x"}]}`, said},
-		{"Teams", "f.json", `{"value":[{"createdDateTime":"2020-03-03T10:00:00Z","from":{"user":{"displayName":"Ana"}},"body":{"content":"x"}}]}`, said},
+		{"Discord", "f.json",
+			`{"messages":[{"timestamp":"2020-03-03T11:00:00+01:00","content":"x","author":{"name":"a1",` +
+				`"nickname":"Ana"}}]}`, said},
+		{"Messenger", "f.json",
+			`{"title":"C","messages":[{"sender_name":"Ana","timestamp_ms":1583229600000,"content":"x"}]}`, said},
+		{"Teams", "f.json",
+			`{"value":[{"createdDateTime":"2020-03-03T10:00:00Z","from":{"user":{"displayName":"Ana"}},` +
+				`"body":{"content":"x"}}]}`, said},
 		{"Matrix", "f.json", `{"messages":[{"sender":"Ana","origin_server_ts":1583229600000,"content":{"body":"x"}}]}`, said},
-		{"Google Chat", "f.json", `{"messages":[{"creator":{"name":"Ana"},"created_date":"Tuesday, March 3, 2020 at 10:00:00` + "\u202f" + `AM UTC","text":"x"}]}`, said},
-		{"the time of the chat", "f.json", `{"title":"C","create_time":1583229600.2,"messages":[{"role":"user","name":"Ana","content":"x"}]}`, said},
+		{"Google Chat", "f.json",
+			`{"messages":[{"creator":{"name":"Ana"},"created_date":"Tuesday, March 3, 2020 at 10:00:00` + "\u202f" +
+				`AM UTC","text":"x"}]}`, said},
+		{"the time of the chat", "f.json",
+			`{"title":"C","create_time":1583229600.2,"messages":[{"role":"user","name":"Ana","content":"x"}]}`, said},
 		{"ShareGPT", "f.json", `[{"from":"human","value":"one two three"}]`, "human: one two three"},
 		{"a table", "f.csv", "Time,Speaker,Text\n3.3.2020 10:00,Ana,x\n", said},
 		{"a mail", "f.eml", "From: Ana <a@b.example>\nDate: Tue, 3 Mar 2020 11:00:00 +0100\nSubject: S\n\nx", said},
@@ -49,18 +59,23 @@ func TestMessagesHaveTheirSpeakerAndTime(t *testing.T) {
 		{"a long message", "f.json", `[{"from":"Ana","text":"x\n\n# H\n\ny"}]`, "Ana: x¶Ana:\n# H\n\ny"},
 		{"a text that has the name", "f.json", `[{"from":"Ana","text":"Ana: x"}]`, "Ana: x"},
 
-		{"an article", "f.json", `[{"title":"T","author":"Ana","text":"x","published":"Tue, 03 Mar 2020 10:00:00 GMT"}]`, unsaid},
-		{"a vector", "f.json", `[{"from":"Ana","text":"x","vector":[1,2],"created":{"$date":"2020-03-03T10:00:00Z"}}]`, unsaid},
-		{"another database", "f.json", `[{"_source":{"from":"Ana","text":"x","@timestamp":"2020-03-03 10:00:00+00"}}]`, unsaid},
+		{"an article", "f.json",
+			`[{"title":"T","author":"Ana","text":"x","published":"Tue, 03 Mar 2020 10:00:00 GMT"}]`, unsaid},
+		{"a vector", "f.json", `[{"from":"Ana","text":"x","vector":[1,2],"created":{"$date":"2020-03-03T10:00:00Z"}}]`,
+			unsaid},
+		{"another database", "f.json", `[{"_source":{"from":"Ana","text":"x","@timestamp":"2020-03-03 10:00:00+00"}}]`,
+			unsaid},
 		{"LangChain", "f.json", `[{"page_content":"x","metadata":{"author":"Ana","date":"2020-03-03 10:00"}}]`, unsaid},
 		{"no speakers", "f.json", `[{"from":"3 March 2020","role":"cook","user":7,"text":"x"}]`, "x"},
-		{"no times", "f.json", `[{"text":"x","time":12.5,"date":"01/02/2020","created":"0001-01-01T00:00:00Z","ts":0,"sent":"2999-01-01"}]`, "x"},
+		{"no times", "f.json",
+			`[{"text":"x","time":12.5,"date":"01/02/2020","created":"0001-01-01T00:00:00Z","ts":0,"sent":"2999-01-01"}]`, "x"},
 	} {
 		if got := textsAndTimes(t, c.file, c.content, Options{}); got != c.want {
 			t.Errorf("%s:\n got %q\nwant %q", c.name, got, c.want)
 		}
 	}
-	if got := textsAndTimes(t, "f.csv", "from,said,ts\nAna,x,1583229600\n", Options{Text: []string{"said"}}); got != unsaid {
+	got := textsAndTimes(t, "f.csv", "from,said,ts\nAna,x,1583229600\n", Options{Text: []string{"said"}})
+	if got != unsaid {
 		t.Errorf("a text that the user names: got %q", got)
 	}
 }
@@ -83,22 +98,27 @@ func TestDiscardedMessagesAreLeftOut(t *testing.T) {
 		"no current message": {`{"title":"C",` + mapping, all},
 		"an unknown one":     {`{"title":"C","current_node":"?",` + mapping, all},
 		"Claude":             {`{"name":"C","chat_messages":[` + list + `]}`, "a; z"},
-		"Claude, no tree":    {`{"name":"C","chat_messages":[` + strings.NewReplacer(`:"a","text`, `:"root","text`, `:"old","text`, `:"root","text`).Replace(list) + `]}`, all},
-		"Open WebUI":         {`{"currentId":"z","messages":{` + messages(`%[1]q:{"parentId":%[2]q,"content":%[1]q}`) + `}}`, "a; z"},
+		"Claude, no tree": {`{"name":"C","chat_messages":[` + strings.NewReplacer(`:"a","text`, `:"root","text`,
+			`:"old","text`, `:"root","text`).Replace(list) + `]}`, all},
+		"Open WebUI": {`{"currentId":"z","messages":{` + messages(`%[1]q:{"parentId":%[2]q,"content":%[1]q}`) +
+			`}}`, "a; z"},
 		"an edited first question": {`{"currentId":"z","m":[{"id":"typo","parentId":null,"text":"typo"},` +
 			`{"id":"what","parentId":"typo","text":"what"},` +
 			`{"id":"a","parentId":null,"text":"a"},{"id":"z","parentId":"a","text":"z"}]}`, "a; z"},
 		"a flat chat with a reply": {`{"current_message_id":"z","m":[{"id":"a","parent_id":null,"text":"a"},` +
 			`{"id":"b","parent_id":null,"text":"b"},{"id":"z","parent_id":"b","text":"z"}]}`, "a; b; z"},
-		"a missing parent": {`{"currentId":"z","m":[{"id":"a","parentId":null,"text":"a"},{"id":"z","parentId":"?","text":"z"}]}`, "a; z"},
-		"a thread":         {`{"name":"C","replies":[` + messages(`{"id":%[1]q,"parent_id":%[2]q,"text":%[1]q}`) + `]}`, all},
-		"a cycle":          {`{"current_node":"a","m":[{"id":"a","parent":"b","text":"a"},{"id":"b","parent":"a","text":"b"}]}`, "a; b"},
+		"a missing parent": {`{"currentId":"z","m":[{"id":"a","parentId":null,"text":"a"},` +
+			`{"id":"z","parentId":"?","text":"z"}]}`, "a; z"},
+		"a thread": {`{"name":"C","replies":[` + messages(`{"id":%[1]q,"parent_id":%[2]q,"text":%[1]q}`) + `]}`, all},
+		"a cycle": {`{"current_node":"a","m":[{"id":"a","parent":"b","text":"a"},` +
+			`{"id":"b","parent":"a","text":"b"}]}`, "a; b"},
 	} {
 		if got := textsAndTimes(t, "f.json", c[0], Options{}); got != c[1] {
 			t.Errorf("%s: got %q, want %q", name, got, c[1])
 		}
 	}
-	const want = "f.json:1|C|a|\nf.json:5|C|z|\nleft out: [discarded messages of branching chats:3 fields of objects that enclose documents:6]"
+	const want = "f.json:1|C|a|\nf.json:5|C|z|\n" +
+		"left out: [discarded messages of branching chats:3 fields of objects that enclose documents:6]"
 	if got := remarked(t, "f.json", `{"title":"C","current_node":"z",`+mapping); got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
@@ -128,7 +148,8 @@ func TestOpenWebUIHasEachMessageOnce(t *testing.T) {
 
 func TestLibreChatHasItsNewestBranch(t *testing.T) {
 	message := func(id, parent string, children ...string) string {
-		return fmt.Sprintf(`{"_id":"_%s","messageId":%[1]q,"parentMessageId":%q,"isCreatedByUser":false,"children":[%s],"text":%[1]q}`,
+		return fmt.Sprintf(`{"_id":"_%s","messageId":%[1]q,"parentMessageId":%q,"isCreatedByUser":false,`+
+			`"children":[%s],"text":%[1]q}`,
 			id, parent, strings.Join(children, ","))
 	}
 	long := message("m", "m49")
@@ -139,7 +160,8 @@ func TestLibreChatHasItsNewestBranch(t *testing.T) {
 		file := fmt.Sprintf(`{"conversationId":"c","title":"C",%q:[%s]}`, name, strings.Join(messages, ","))
 		return textsAndTimes(t, "f.json", file, Options{})
 	}
-	if got := chat("messages", message("typo", "0"), message("q", "0"), message("old", "q"), message("a", "q")); got != "q; a" {
+	got := chat("messages", message("typo", "0"), message("q", "0"), message("old", "q"), message("a", "q"))
+	if got != "q; a" {
 		t.Errorf("a list: got %q", got)
 	}
 	if got := chat("messagesTree", message("typo", "0"), message("q", "0", message("old", "q", message("older", "old")),

@@ -34,7 +34,8 @@ func wordParts(body string) []string {
 		"[Content_Types].xml", "<Types/>",
 		"_rels/.rels", relationships("officeDocument", "word/document.xml"),
 		"word/document.xml", "<w:document><w:body>" + body + "</w:body></w:document>",
-		"word/_rels/document.xml.rels", relationships("styles", "styles.xml", "footnotes", "/word/notes.xml", "image", "a.png"),
+		"word/_rels/document.xml.rels",
+		relationships("styles", "styles.xml", "footnotes", "/word/notes.xml", "image", "a.png"),
 		"word/styles.xml", `<w:styles><w:style w:styleId="berschrift1"><w:name w:val="heading 1"/></w:style>` +
 			`<w:style w:styleId="Own"><w:name w:val="Own"/><w:basedOn w:val="berschrift1"/></w:style></w:styles>`,
 		"word/notes.xml", `<w:footnotes><w:footnote w:id="0"><w:p/></w:footnote><w:footnote w:id="2">` +
@@ -43,21 +44,26 @@ func wordParts(body string) []string {
 }
 
 var wordBody = paragraph("Title", "Report") + paragraph("berschrift1", "Kräne") +
-	`<w:p><w:r><w:t>It was tes</w:t></w:r><w:del><w:r><w:delText>not</w:delText></w:r></w:del><w:ins><w:r><w:t>ted.</w:t>` +
+	`<w:p><w:r><w:t>It was tes</w:t></w:r><w:del><w:r><w:delText>not</w:delText></w:r></w:del>` +
+	`<w:ins><w:r><w:t>ted.</w:t>` +
 	`<w:footnoteReference w:id="2"/></w:r></w:ins><w:r><w:instrText>PAGE</w:instrText></w:r></w:p>` +
 	paragraph("", "# 7 is no heading") + paragraph("Own", "Pumps") +
 	`<w:sdt><w:p><w:pPr><w:numPr><w:numId w:val="1"/></w:numPr></w:pPr><w:r><w:t>one</w:t></w:r></w:p></w:sdt>` +
-	`<w:tbl><w:tr><w:tc>` + paragraph("", "a") + paragraph("", "b") + `</w:tc><w:tc>` + paragraph("", "c") + `</w:tc></w:tr></w:tbl>` +
+	`<w:tbl><w:tr><w:tc>` + paragraph("", "a") + paragraph("", "b") + `</w:tc><w:tc>` + paragraph("", "c") +
+	`</w:tc></w:tr></w:tbl>` +
 	`<w:p><mc:AlternateContent><mc:Choice>` + paragraph("", "box") + `</mc:Choice><mc:Fallback>` + paragraph("", "box") +
 	`</mc:Fallback></mc:AlternateContent></w:p>`
 
 func excelParts(sheets ...string) []string {
 	parts := []string{
 		"[Content_Types].xml", "<Types/>",
-		"xl/strings.xml", `<sst><si><t>text</t></si><si><r><t>Zü</t></r><r><t>rich_x000D_` + "\n" + `x</t></r><rPh><t>no</t></rPh></si></sst>`,
+		"xl/strings.xml", `<sst><si><t>text</t></si><si><r><t>Zü</t></r><r><t>rich_x000D_` + "\n" +
+			`x</t></r><rPh><t>no</t></rPh></si></sst>`,
 		"xl/styles.xml", `<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/>` +
-			`<numFmt numFmtId="165" formatCode="0.0 &quot;days&quot;;[Red]0"/><numFmt numFmtId="166" formatCode="dd\.mm\.yyyy hh:mm"/></numFmts>` +
-			`<cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/></cellXfs></styleSheet>`,
+			`<numFmt numFmtId="165" formatCode="0.0 &quot;days&quot;;[Red]0"/>` +
+			`<numFmt numFmtId="166" formatCode="dd\.mm\.yyyy hh:mm"/></numFmts>` +
+			`<cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="164"/><xf numFmtId="165"/>` +
+			`<xf numFmtId="166"/></cellXfs></styleSheet>`,
 	}
 	list, links := "", []string{}
 	for i, rows := range sheets {
@@ -80,7 +86,8 @@ func sheetRow(cells ...string) string {
 }
 
 var (
-	recordSheet = sheetRow("Repairs") + sheetRow("ID", `<c t="s"><v>0</v></c>`, "day", "zip", "n", "at", "code", "ok", `<c r="K2" t="str"><v>far</v></c>`) +
+	recordSheet = sheetRow("Repairs") + sheetRow("ID", `<c t="s"><v>0</v></c>`, "day", "zip", "n", "at", "code", "ok",
+		`<c r="K2" t="str"><v>far</v></c>`) +
 		sheetRow(`<c><v>7</v></c>`, `<c t="s"><v>1</v></c>`, `<c s="1"><v>45322</v></c>`, `<c s="2"><v>1234</v></c>`,
 			`<c s="3"><v>1.1000000000000001</v></c>`, `<c s="4"><v>45322.4375</v></c>`, "1.10", `<c t="b"><v>1</v></c>`,
 			`<c><f>1+1</f></c>`, `<c r="K3"><v>12345678901234567</v></c>`)
@@ -88,12 +95,14 @@ var (
 )
 
 func shape(kind, text string) string {
-	return `<p:sp><p:nvSpPr><p:nvPr><p:ph type="` + kind + `"/></p:nvPr></p:nvSpPr><a:p><a:r><a:t>` + text + `</a:t></a:r></a:p></p:sp>`
+	return `<p:sp><p:nvSpPr><p:nvPr><p:ph type="` + kind + `"/></p:nvPr></p:nvSpPr><a:p><a:r><a:t>` + text +
+		`</a:t></a:r></a:p></p:sp>`
 }
 
 var slideParts = []string{
 	"[Content_Types].xml", "<Types/>",
-	"ppt/presentation.xml", `<p:presentation><p:sldId id="1" r:id="r2"/><p:sldId id="2" r:id="r1"/><p14:sldId id="1"/></p:presentation>`,
+	"ppt/presentation.xml",
+	`<p:presentation><p:sldId id="1" r:id="r2"/><p:sldId id="2" r:id="r1"/><p14:sldId id="1"/></p:presentation>`,
 	"ppt/_rels/presentation.xml.rels", relationships("slide", "slides/1.xml", "slide", "slides/2.xml"),
 	"ppt/slides/1.xml", "<p:sld><p:grpSp>" + shape("body", "Grüße") + "</p:grpSp>" + shape("sldNum", "2") + "</p:sld>",
 	"ppt/slides/2.xml", "<p:sld>" + shape("body", "by Ann") + shape("ctrTitle", "The plan") + "</p:sld>",
@@ -114,11 +123,13 @@ var bookParts = []string{
 func TestOfficeFilesAndTheirForms(t *testing.T) {
 	utf16 := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
 	forms := map[string]func(name, content string) (string, string){
-		"as it is":                      func(n, c string) (string, string) { return n, c },
-		"backslashes from Windows":      func(n, c string) (string, string) { return strings.ReplaceAll(n, "/", `\`), c },
-		"names of parts in upper case":  func(n, c string) (string, string) { return strings.ToUpper(n), c },
-		"a byte order mark":             func(n, c string) (string, string) { return n, textenc.BOM + c },
-		"indented, with CR LF":          func(n, c string) (string, string) { return n, strings.ReplaceAll(c, "><w:", ">\r\n  <w:") },
+		"as it is":                     func(n, c string) (string, string) { return n, c },
+		"backslashes from Windows":     func(n, c string) (string, string) { return strings.ReplaceAll(n, "/", `\`), c },
+		"names of parts in upper case": func(n, c string) (string, string) { return strings.ToUpper(n), c },
+		"a byte order mark":            func(n, c string) (string, string) { return n, textenc.BOM + c },
+		"indented, with CR LF": func(n, c string) (string, string) {
+			return n, strings.ReplaceAll(c, "><w:", ">\r\n  <w:")
+		},
 		"other prefixes for namespaces": func(n, c string) (string, string) { return n, strings.ReplaceAll(c, "w:", "ns0:") },
 		"UTF-16": func(n, c string) (string, string) {
 			c, _ = utf16.NewEncoder().String(`<?xml version="1.0" encoding="UTF-16"?>` + c)
@@ -133,10 +144,12 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 		{"f.docx", wordParts(wordBody), `f.docx|Report|## Report > Kräne⏎⏎It was tested. [1]⏎⏎\# 7 is no heading¶` +
 			`## Report > Pumps⏎⏎- one⏎⏎| a b | c |⏎|-|-|⏎⏎box¶# Notes⏎⏎[1] In May.|{"format":"word","path":"f.docx"}` +
 			"\nleft out: [pictures:1 tracked deletions:1]"},
-		{"f.xlsx", excelParts(recordSheet, otherSheet), `7||Zürich⏎x⏎⏎n: 1.1 days|{"at":"2024-01-31T10:30:00","code":"1.10",` +
-			`"day":"2024-01-31","far":12345678901234567,"n":1.1,"ok":true,"sheet":"S1","zip":"01234"}` + "\n" +
-			`f.xlsx|f.xlsx|# S2⏎⏎Stock⏎⏎| Item | Qty | Place |⏎|-|-|-|⏎| Winch | 3 | Oslo ||{"format":"excel","path":"f.xlsx"}` +
-			"\nleft out: [formulas without a stored result:1 rows above the header of a table:1]"},
+		{"f.xlsx", excelParts(recordSheet, otherSheet),
+			`7||Zürich⏎x⏎⏎n: 1.1 days|{"at":"2024-01-31T10:30:00","code":"1.10",` +
+				`"day":"2024-01-31","far":12345678901234567,"n":1.1,"ok":true,"sheet":"S1","zip":"01234"}` + "\n" +
+				`f.xlsx|f.xlsx|# S2⏎⏎Stock⏎⏎| Item | Qty | Place |⏎|-|-|-|⏎| Winch | 3 | Oslo ||` +
+				`{"format":"excel","path":"f.xlsx"}` +
+				"\nleft out: [formulas without a stored result:1 rows above the header of a table:1]"},
 		{"f.pptx", slideParts, `f.pptx|The plan|# Slide 1: The plan⏎⏎by Ann⏎⏎Slowly.¶# Slide 2⏎⏎Grüße|` +
 			`{"format":"powerpoint","path":"f.pptx"}` + "\nleft out: [embedded objects:1]"},
 		{"f.epub", bookParts, `f.epub|Harbour|# One⏎⏎first¶# Two⏎⏎später|{"author":"Jörg","format":"epub","path":"f.epub"}`},
@@ -152,8 +165,9 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 		}
 		file := zipOf(t, c.parts...)
 		for name, content := range map[string]string{
-			"all.zip":               zipOf(t, c.file, file, "~$"+c.file, "the lock file of Office"),
-			c.file + ".gz":          compress(t, func(w io.Writer) (*gzip.Writer, error) { return gzip.NewWriter(w), nil }, file),
+			"all.zip": zipOf(t, c.file, file, "~$"+c.file, "the lock file of Office"),
+			c.file + ".gz": compress(t,
+				func(w io.Writer) (*gzip.Writer, error) { return gzip.NewWriter(w), nil }, file),
 			strings.ToUpper(c.file): file,
 			"f.zip":                 file,
 			"f.doc":                 file,
@@ -178,9 +192,12 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 }
 
 func TestDatesThatWereTypedIntoASheet(t *testing.T) {
-	for typed, want := range map[string]string{"31.01.2024": "2024-01-31", "1/31/2024": "2024-01-31", "1/2/2024": "1/2/2024"} {
+	for typed, want := range map[string]string{
+		"31.01.2024": "2024-01-31", "1/31/2024": "2024-01-31", "1/2/2024": "1/2/2024",
+	} {
 		file := zipOf(t, excelParts(sheetRow("text", "day", "n")+sheetRow("x", typed, "12")+sheetRow("", "", "Total"))...)
-		if got := read(t, "f.xlsx", file, Options{}); got != `f.xlsx:1||x|{"day":"`+want+`","n":"12"}`+"\n"+`f.xlsx:2||n: Total|{"n":"Total"}` {
+		got := read(t, "f.xlsx", file, Options{})
+		if got != `f.xlsx:1||x|{"day":"`+want+`","n":"12"}`+"\n"+`f.xlsx:2||n: Total|{"n":"Total"}` {
 			t.Errorf("%s: got %s", typed, got)
 		}
 	}
@@ -211,8 +228,9 @@ type parquetRow struct {
 
 func parquetRows() []parquetRow {
 	code := "007"
-	first := parquetRow{ID: 1<<64 - 1, Text: "x", Embedding: []float32{0.1, 2}, Day: 19753, Price: -1234567890123456789 / 10,
-		At: time.Date(2024, 1, 31, 10, 0, 0, 5e6, time.UTC), Raw: []byte{0xff}}
+	first := parquetRow{ID: 1<<64 - 1, Text: "x", Embedding: []float32{0.1, 2}, Day: 19753,
+		Price: -1234567890123456789 / 10,
+		At:    time.Date(2024, 1, 31, 10, 0, 0, 5e6, time.UTC), Raw: []byte{0xff}}
 	first.Parts = slices.Grow(first.Parts, 2)[:2]
 	first.Parts[0].Sizes, first.Parts[1].Code = []int32{1, 2}, &code
 	return []parquetRow{first, {ID: 2, Text: "y", At: time.Unix(0, 0), Raw: []byte("ok")}}

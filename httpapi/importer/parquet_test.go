@@ -42,7 +42,8 @@ func hadoopLZ4(plain []byte) []byte {
 }
 
 func oldLZ4File(tb testing.TB, encode func([]byte) []byte, pageVersion int) string {
-	return parquetOf(tb, parquetRows(), parquet.Compression(&oldLZ4{&parquet.Lz4Raw, encode}), parquet.DataPageVersion(pageVersion))
+	return parquetOf(tb, parquetRows(), parquet.Compression(&oldLZ4{&parquet.Lz4Raw, encode}),
+		parquet.DataPageVersion(pageVersion))
 }
 
 func TestParquetWithTheDeprecatedLZ4(t *testing.T) {

@@ -24,17 +24,23 @@ func deckParts(slide string) []string {
 		"ppt/1.xml", slide,
 		"ppt/_rels/1.xml.rels", relationships("slideLayout", "layout.xml", "chart", "chart.xml", "diagramData", "data.xml"),
 		"ppt/layout.xml", "<p:sldLayout>" + boxAt(0, 50, 10, `<p:ph idx="1"/>`) + "</p:sldLayout>",
-		"ppt/chart.xml", "<c:chartSpace><c:chart><c:title><c:tx><c:rich>" + slideLine("", "Share") + "</c:rich></c:tx></c:title>" +
-			`<c:plotArea><c:ser><c:tx><c:v>2024</c:v></c:tx><c:cat><c:strRef><c:pt idx="0"><c:v>North</c:v></c:pt></c:strRef></c:cat>` +
-			`<c:val><c:numRef><c:formatCode>0%</c:formatCode><c:pt idx="0"><c:v>0.28999999999999998</c:v></c:pt></c:numRef></c:val>` +
+		"ppt/chart.xml",
+		"<c:chartSpace><c:chart><c:title><c:tx><c:rich>" + slideLine("", "Share") + "</c:rich></c:tx></c:title>" +
+			`<c:plotArea><c:ser><c:tx><c:v>2024</c:v></c:tx><c:cat><c:strRef><c:pt idx="0"><c:v>North</c:v></c:pt>` +
+			`</c:strRef></c:cat>` +
+			`<c:val><c:numRef><c:formatCode>0%</c:formatCode><c:pt idx="0"><c:v>0.28999999999999998</c:v></c:pt>` +
+			`</c:numRef></c:val>` +
 			"</c:ser></c:plotArea></c:chart></c:chartSpace>",
-		"ppt/data.xml", `<d:dataModel><d:pt modelId="0"/><d:pt modelId="2">` + slideLine("", "Crew") + `</d:pt><d:pt modelId="1">` +
+		"ppt/data.xml",
+		`<d:dataModel><d:pt modelId="0"/><d:pt modelId="2">` + slideLine("", "Crew") + `</d:pt><d:pt modelId="1">` +
 			slideLine("", "Captain") + `</d:pt><d:cxn srcId="0" destId="1"/><d:cxn srcId="1" destId="2"/></d:dataModel>`,
 	}
 }
 
-var slideShapes = "<p:sld>" + textAt(0, 200, 10, "four") + `<p:grpSp><p:grpSpPr><a:xfrm><a:off x="0" y="100"/><a:ext cx="90" cy="10"/>` +
-	`<a:chOff x="0" y="900"/><a:chExt cx="90" cy="10"/></a:xfrm></p:grpSpPr>` + textAt(0, 900, 10, "three") + "</p:grpSp>" +
+var slideShapes = "<p:sld>" + textAt(0, 200, 10, "four") +
+	`<p:grpSp><p:grpSpPr><a:xfrm><a:off x="0" y="100"/><a:ext cx="90" cy="10"/>` +
+	`<a:chOff x="0" y="900"/><a:chExt cx="90" cy="10"/></a:xfrm></p:grpSpPr>` + textAt(0, 900, 10, "three") +
+	"</p:grpSp>" +
 	`<p:sp><p:ph idx="1"/>` + slideLine("", "two") + "</p:sp>" + textAt(0, 0, 10, "one") +
 	`<p:graphicFrame><c:chart r:id="r2"/></p:graphicFrame><p:graphicFrame><d:relIds r:dm="r3"/></p:graphicFrame></p:sld>`
 
@@ -46,21 +52,27 @@ func TestSlidesAreStoredAsTheyAreShown(t *testing.T) {
 	for _, c := range []struct{ name, slide, want string }{
 		{"groups, placeholders, a chart and SmartArt", slideShapes,
 			"# Slide 1⏎⏎one⏎⏎two⏎⏎three⏎⏎four⏎⏎Chart: Share⏎⏎|  | 2024 |⏎|-|-|⏎| North | 29% |⏎⏎- Captain⏎  - Crew"},
-		{"columns with headings", "<p:sld>" + textAt(100, 0, 10, "Cons") + textAt(0, 0, 10, "Pros") + textAt(0, 10, 80, "fast") +
-			textAt(100, 10, 80, "loud") + "</p:sld>", "# Slide 1⏎⏎Pros⏎⏎fast⏎⏎Cons⏎⏎loud"},
+		{"columns with headings",
+			"<p:sld>" + textAt(100, 0, 10, "Cons") + textAt(0, 0, 10, "Pros") + textAt(0, 10, 80, "fast") +
+				textAt(100, 10, 80, "loud") + "</p:sld>", "# Slide 1⏎⏎Pros⏎⏎fast⏎⏎Cons⏎⏎loud"},
 		{"a grid of labels", "<p:sld>" + textAt(0, 0, 10, "Team") + textAt(0, 20, 10, "Ana") + textAt(100, 20, 10, "Bo") +
-			textAt(0, 32, 10, "CEO") + textAt(100, 32, 10, "CTO") + textAt(0, 44, 10, "51") + textAt(100, 44, 10, "52") + "</p:sld>",
+			textAt(0, 32, 10, "CEO") + textAt(100, 32, 10, "CTO") + textAt(0, 44, 10, "51") +
+			textAt(100, 44, 10, "52") + "</p:sld>",
 			"# Slide 1⏎⏎Team⏎⏎| Ana | Bo |⏎|-|-|⏎| CEO | CTO |⏎| 51 | 52 |"},
 		{"headings as high as their texts", "<p:sld>" + textAt(0, 0, 10, "Pros") + textAt(100, 0, 10, "Cons") +
 			boxAt(0, 10, 10, slideLine("", "fast")+slideLine("", "new")) + textAt(100, 10, 10, "loud") + "</p:sld>",
 			"# Slide 1⏎⏎Pros⏎⏎fast⏎new⏎⏎Cons⏎⏎loud"},
-		{"numbers and markup", "<p:sld>" + boxAt(0, 0, 9, slideLine(lettered, "x")+"<a:p>"+lettered+`<a:r><a:t>10</a:t></a:r>`+
-			`<a:r><a:rPr baseline="30000"/><a:t>6</a:t></a:r><a:r><a:rPr strike="sngStrike"/><a:t> 40</a:t></a:r></a:p>`) + "</p:sld>",
+		{"numbers and markup",
+			"<p:sld>" + boxAt(0, 0, 9, slideLine(lettered, "x")+"<a:p>"+lettered+`<a:r><a:t>10</a:t></a:r>`+
+				`<a:r><a:rPr baseline="30000"/><a:t>6</a:t></a:r><a:r><a:rPr strike="sngStrike"/><a:t> 40</a:t>`+
+				`</a:r></a:p>`) + "</p:sld>",
 			"# Slide 1⏎⏎- b) x⏎- c) 10^6 ~~40~~"},
-		{"merged cells", "<p:sld><p:graphicFrame><a:tbl><a:tr>" + cell(`rowSpan="2"`, "Quay") + cell("", "a") + "</a:tr><a:tr>" +
-			cell(`vMerge="1"`, "") + cell("", "b") + "</a:tr></a:tbl></p:graphicFrame></p:sld>",
+		{"merged cells",
+			"<p:sld><p:graphicFrame><a:tbl><a:tr>" + cell(`rowSpan="2"`, "Quay") + cell("", "a") + "</a:tr><a:tr>" +
+				cell(`vMerge="1"`, "") + cell("", "b") + "</a:tr></a:tbl></p:graphicFrame></p:sld>",
 			"# Slide 1⏎⏎| Quay | a |⏎|-|-|⏎| Quay | b |"},
-		{"what is hidden", `<p:sld show="0">` + textAt(0, 0, 9, "old") + `<p:sp><p:cNvPr hidden="1"/>` + slideLine("", "x") + "</p:sp></p:sld>",
+		{"what is hidden", `<p:sld show="0">` + textAt(0, 0, 9, "old") + `<p:sp><p:cNvPr hidden="1"/>` +
+			slideLine("", "x") + "</p:sp></p:sld>",
 			"# Slide 1 (hidden)⏎⏎old left out: [hidden texts:1]"},
 	} {
 		if got := shownText(t, "f.pptx", deckParts(c.slide)); got != c.want {

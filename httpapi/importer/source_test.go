@@ -36,11 +36,13 @@ func TestGodoc(t *testing.T) {
 		"tree.MaxDepth\n\nMaxDepth bounds a tree.",
 		"tree.MaxDepth\n\nconst MaxDepth = 10",
 		"tree.Node\n\nNode is one node.",
-		"tree.Node\n\ntype Node struct {\n\t// Value is what it holds.\n\tValue int\n\t// contains filtered or unexported fields\n}",
+		"tree.Node\n\ntype Node struct {\n\t// Value is what it holds.\n\tValue int\n" +
+			"\t// contains filtered or unexported fields\n}",
 		"tree.New\n\nNew makes a node.",
 		"tree.New\n\nfunc New(value int) *Node",
 		"tree.Node.Walk\n\nWalk visits each node.",
-		"tree.Node.Walk\n\nfunc (n *Node) Walk(visit func(*Node) bool) error\n\nIt stops at the first error,\ne.g. one of visit.",
+		"tree.Node.Walk\n\nfunc (n *Node) Walk(visit func(*Node) bool) error\n\nIt stops at the first error,\n" +
+			"e.g. one of visit.",
 	}
 	if len(doc.Content) != len(want) {
 		t.Fatalf("got %d snippets, want %d: %+v", len(doc.Content), len(want), doc.Content)

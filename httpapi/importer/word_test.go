@@ -22,7 +22,8 @@ func wordRun(properties, text string) string {
 func wordLine(runs ...string) string { return "<w:p>" + strings.Join(runs, "") + "</w:p>" }
 
 func wordItem(list, level int, text string) string {
-	return wordLine(fmt.Sprintf(`<w:pPr><w:numPr><w:ilvl w:val="%d"/><w:numId w:val="%d"/></w:numPr></w:pPr>`, level, list),
+	return wordLine(fmt.Sprintf(`<w:pPr><w:numPr><w:ilvl w:val="%d"/><w:numId w:val="%d"/></w:numPr></w:pPr>`, level,
+		list),
 		wordRun("", text))
 }
 
@@ -31,8 +32,10 @@ func wordCell(properties, text string) string {
 }
 
 func fieldRuns(form, instruction, result string) string {
-	return `<w:r><w:fldChar w:fldCharType="begin"><w:ffData>` + form + `</w:ffData></w:fldChar><w:instrText>` + instruction +
-		`</w:instrText><w:fldChar w:fldCharType="separate"/></w:r>` + wordRun("", result) + `<w:r><w:fldChar w:fldCharType="end"/></w:r>`
+	return `<w:r><w:fldChar w:fldCharType="begin"><w:ffData>` + form + `</w:ffData></w:fldChar><w:instrText>` +
+		instruction +
+		`</w:instrText><w:fldChar w:fldCharType="separate"/></w:r>` + wordRun("", result) +
+		`<w:r><w:fldChar w:fldCharType="end"/></w:r>`
 }
 
 func mathOf(name string, arguments ...string) string {
@@ -55,15 +58,20 @@ func numberedParts(body string) []string {
 	return []string{
 		"[Content_Types].xml", "<Types/>",
 		"word/document.xml", "<w:document><w:body>" + body + "</w:body></w:document>",
-		"word/_rels/document.xml.rels", strings.Replace(relationships("styles", "s.xml", "numbering", "n.xml"), "</", `<Relationship Id="web" Type="a/hyperlink" Target="https://example.org/a" TargetMode="External"/></`, 1),
+		"word/_rels/document.xml.rels", strings.Replace(relationships("styles", "s.xml", "numbering", "n.xml"), "</",
+			`<Relationship Id="web" Type="a/hyperlink" Target="https://example.org/a" TargetMode="External"/></`, 1),
 		"word/s.xml", `<w:styles><w:style w:styleId="Up"><w:rPr><w:vertAlign w:val="superscript"/></w:rPr></w:style>` +
 			`<w:style w:styleId="Power"><w:basedOn w:val="Up"/></w:style>` +
-			`<w:style w:styleId="H1"><w:name w:val="heading 1"/><w:pPr><w:numPr><w:numId w:val="3"/></w:numPr></w:pPr></w:style>` +
-			`<w:style w:styleId="H2"><w:name w:val="heading 2"/><w:pPr><w:numPr><w:numId w:val="3"/></w:numPr></w:pPr></w:style></w:styles>`,
+			`<w:style w:styleId="H1"><w:name w:val="heading 1"/><w:pPr><w:numPr><w:numId w:val="3"/></w:numPr>` +
+			`</w:pPr></w:style>` +
+			`<w:style w:styleId="H2"><w:name w:val="heading 2"/><w:pPr><w:numPr><w:numId w:val="3"/></w:numPr>` +
+			`</w:pPr></w:style></w:styles>`,
 		"word/n.xml", `<w:numbering><w:abstractNum w:abstractNumId="0">` + level(0, "decimal", "%1.", "") +
-			level(1, "decimal", "%1.%2", "") + level(2, "lowerLetter", "(%3)", "") + `</w:abstractNum><w:abstractNum w:abstractNumId="1">` +
+			level(1, "decimal", "%1.%2", "") + level(2, "lowerLetter", "(%3)", "") +
+			`</w:abstractNum><w:abstractNum w:abstractNumId="1">` +
 			level(0, "upperRoman", "Article %1", "") + level(1, "decimalZero", "%1.%2", `<w:isLgl/><w:pStyle w:val="H2"/>`) +
-			`</w:abstractNum><w:num w:numId="1"><w:abstractNumId w:val="0"/></w:num><w:num w:numId="2"><w:abstractNumId w:val="0"/>` +
+			`</w:abstractNum><w:num w:numId="1"><w:abstractNumId w:val="0"/></w:num><w:num w:numId="2">` +
+			`<w:abstractNumId w:val="0"/>` +
 			`<w:lvlOverride w:ilvl="0"><w:startOverride w:val="7"/></w:lvlOverride></w:num>` +
 			`<w:num w:numId="3"><w:abstractNumId w:val="1"/></w:num></w:numbering>`,
 	}
@@ -78,10 +86,12 @@ var (
 		fieldRuns("", `HYPERLINK "https://example.org/" \l "b"`, "there"), wordRun("", " "),
 		fieldRuns(`<w:checkBox><w:default w:val="0"/><w:checked/></w:checkBox>`, "FORMCHECKBOX", ""), wordRun("", " 3"),
 		"<m:oMath>"+mathOf("f", "num", "1", "den", "2")+"</m:oMath>")
-	wordClauses = wordItem(1, 0, "a") + wordItem(1, 1, "b") + wordItem(1, 2, "c") + wordItem(1, 1, "d") + wordItem(1, 2, "e") +
+	wordClauses = wordItem(1, 0, "a") + wordItem(1, 1, "b") + wordItem(1, 2, "c") + wordItem(1, 1, "d") +
+		wordItem(1, 2, "e") +
 		wordItem(1, 0, "f") + wordItem(2, 0, "g") + wordItem(2, 0, "h")
 	wordMerged = "<w:tbl><w:tr>" + wordCell("", "Site") + wordCell("", "Fault") + "</w:tr><w:tr>" +
-		wordCell(`<w:vMerge w:val="restart"/>`, "Quay") + wordCell("", "seal") + "</w:tr><w:tr><w:tc><w:tcPr><w:vMerge/></w:tcPr><w:p/></w:tc>" +
+		wordCell(`<w:vMerge w:val="restart"/>`, "Quay") + wordCell("", "seal") +
+		"</w:tr><w:tr><w:tc><w:tcPr><w:vMerge/></w:tcPr><w:p/></w:tc>" +
 		"<w:tc><w:tbl><w:tr>" + wordCell("", "a") + wordCell("", "b") + "</w:tr></w:tbl></w:tc></w:tr>" +
 		`<w:tr><w:trPr><w:gridBefore w:val="1"/></w:trPr>` + wordCell("", "hose") + "</w:tr></w:tbl>"
 )
@@ -93,14 +103,17 @@ func TestWordIsStoredAsItIsShown(t *testing.T) {
 		{"clauses", wordClauses, "1. a⏎   - 1.1 b⏎     - (a) c⏎   - 1.2 d⏎     - (a) e⏎2. f⏎7. g⏎8. h"},
 		{"headings that styles number", paragraph("H1", "Rent") + paragraph("H2", "Due") + paragraph("", "x"),
 			"## Article I Rent > 1.01 Due⏎⏎x"},
-		{"merged, nested and skipped cells", wordMerged, "| Site | Fault |⏎|-|-|⏎| Quay | seal |⏎| Quay | a, b |⏎|  | hose |"},
+		{"merged, nested and skipped cells", wordMerged,
+			"| Site | Fault |⏎|-|-|⏎| Quay | seal |⏎| Quay | a, b |⏎|  | hose |"},
 		{"a merged cell with an empty run", strings.Replace(wordMerged, "<w:p/>", paragraph("", ""), 1),
 			"| Site | Fault |⏎|-|-|⏎| Quay | seal |⏎| Quay | a, b |⏎|  | hose |"},
 		{"a drop cap", wordLine(`<w:pPr><w:framePr w:dropCap="drop"/></w:pPr>`, wordRun(`<w:position w:val="-9"/>`, "O")) +
 			paragraph("", "nce"), "Once"},
-		{"a check box as a content control", wordLine(`<w:sdt><w:sdtPr><w14:checkbox><w14:checked w14:val="0"/></w14:checkbox>`+
-			"</w:sdtPr>"+wordRun("", "☐")+"</w:sdt>", wordRun("", " no")), "[ ] no"},
-		{"an equation", wordLine("<m:oMath>" + mathOf("f", "num", mathOf("rad", "e", mathOf("sSup", "e", "b", "sup", "2")), "den", "2a") +
+		{"a check box as a content control",
+			wordLine(`<w:sdt><w:sdtPr><w14:checkbox><w14:checked w14:val="0"/></w14:checkbox>`+
+				"</w:sdtPr>"+wordRun("", "☐")+"</w:sdt>", wordRun("", " no")), "[ ] no"},
+		{"an equation", wordLine("<m:oMath>" +
+			mathOf("f", "num", mathOf("rad", "e", mathOf("sSup", "e", "b", "sup", "2")), "den", "2a") +
 			"</m:oMath>"), "(sqrt(b^2))/(2a)"},
 	} {
 		if got := shownText(t, "f.docx", numberedParts(c.body)); got != c.want {

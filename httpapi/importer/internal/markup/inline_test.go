@@ -52,7 +52,10 @@ func TestListNumber(t *testing.T) {
 	for _, c := range []struct {
 		n           int
 		style, want string
-	}{{3, "a", "c"}, {28, "A", "AB"}, {1994, "I", "MCMXCIV"}, {4, "i", "iv"}, {0, "a", "0"}, {1 << 30, "i", "1073741824"}} {
+	}{
+		{3, "a", "c"}, {28, "A", "AB"}, {1994, "I", "MCMXCIV"}, {4, "i", "iv"}, {0, "a", "0"},
+		{1 << 30, "i", "1073741824"},
+	} {
 		if got := ListNumber(c.n, c.style); got != c.want {
 			t.Errorf("%d as %s: got %s, want %s", c.n, c.style, got, c.want)
 		}
@@ -61,7 +64,8 @@ func TestListNumber(t *testing.T) {
 
 func TestNumeralsOfWord(t *testing.T) {
 	for format, want := range map[string]string{
-		"lowerLetter": "bb", "ordinal": "28th", "ordinalText": "Twenty-eighth", "chineseCounting": "二十八", "001": "028", "other": "28",
+		"lowerLetter": "bb", "ordinal": "28th", "ordinalText": "Twenty-eighth", "chineseCounting": "二十八", "001": "028",
+		"other": "28",
 	} {
 		if got := FormatNumeral(28, format); got != want {
 			t.Errorf("%s: got %s, want %s", format, got, want)
