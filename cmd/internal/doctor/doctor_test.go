@@ -1,6 +1,9 @@
 package doctor
 
 import (
+	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -219,6 +222,26 @@ func TestDisk(t *testing.T) {
 	}
 	if got := Disk(t.Context(), "/does/not/exist")[0]; got.Verdict != Fail || got.Advice == "" {
 		t.Errorf("a missing directory: %+v", got)
+	}
+}
+
+// Whichever of the log and the state has a disk of its own, the free space of both disks is checked.
+func TestDiskChecksTheDisksOfLogAndState(t *testing.T) {
+	const otherDisk = "/dev/shm"
+	for _, folder := range []string{"log", "state"} {
+		dir := t.TempDir()
+		if !onDifferentDisks(dir, otherDisk) {
+			t.Skip("there is no second file system")
+		}
+		mounted := filepath.Join(dir, folder)
+		if err := os.Symlink(otherDisk, mounted); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // so that no time is spent on measuring fsync
+		checks := Disk(ctx, dir)
+		find(t, checks, "disk space", dir)
+		find(t, checks, "disk space", mounted)
 	}
 }
 

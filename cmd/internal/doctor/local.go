@@ -20,8 +20,9 @@ const (
 // is left. The log and the state may have disks of their own.
 func Disk(ctx context.Context, dir string) []Check {
 	log := diskOf(dir, "log")
-	checks := []Check{fsync(ctx, log), space(diskOf(dir, "state"))}
-	if log != dir {
+	state := diskOf(dir, "state")
+	checks := []Check{fsync(ctx, log), space(state)}
+	if log != state {
 		checks = append(checks, space(log))
 	}
 	return checks
