@@ -12,7 +12,7 @@
 //   - model.go: config.json, and the steps that both kinds share.
 //   - architecture.go, modernbert.go: the table of architectures, and the tensors of each.
 //   - tensors.go: reads tensors, which safetensors.go or pytorch.go and pickle.go have located in the file.
-//   - words.go: the word embeddings, which are in memory or, if they are many, stay in the file.
+//   - words.go: the word embeddings, which are copied into memory unless their table is large.
 //
 // Running:
 //

@@ -9,8 +9,9 @@ import (
 	"unsafe"
 )
 
-// maxWordTableBytes is the largest table of word embeddings that is copied into memory. Those of English models are
-// smaller. That of a multilingual model is four fifths of its weights, and a text needs only one row for each token.
+// maxWordTableBytes is the largest table of word embeddings that is copied into memory. The tables of English BERT
+// models are smaller. That of a small multilingual model is four fifths of its weights, and a text needs only one row
+// for each token.
 const maxWordTableBytes = 128 << 20
 
 // errWeightsChanged means that the file of a loaded model no longer has the values that it had.
@@ -44,7 +45,7 @@ type wordsInFile struct {
 func (w *wordsInFile) read(row []float32, id int) error {
 	raw := make([]byte, len(row)*floatBytes[w.tensor.Type])
 	if _, err := w.file.data.ReadAt(raw, w.tensor.Offsets[0]+int64(id*len(raw))); err != nil {
-		return fmt.Errorf("read the model's weights file, which must stay as it is while the node runs: %w", err)
+		return fmt.Errorf("read the model's weights file (if it was overwritten, restart the node): %w", err)
 	}
 	if err := decodeWeights(row, raw, w.tensor.Type); err != nil || checksum(row) != w.checksums[id] {
 		return errWeightsChanged
