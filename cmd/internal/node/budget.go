@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// rocksDBShare is the fraction of the memory limit that RocksDB's budget may take if --memory is not set: one in
-	// two. The rest is for vectors, indexes, models and requests.
+	// rocksDBShare divides the memory limit to give the most that RocksDB's budget may be if --memory is not set.
+	// The rest is for vectors, indexes, models and requests.
 	rocksDBShare = 2
 	// baseMemory is what a node takes besides its budgets and models: the Go runtime, Raft, and a few requests.
 	baseMemory = 64 << 20
