@@ -19,8 +19,9 @@ func startBackup(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	if in.To == "" {
-		store, err := c.defaultStore(in)
+	// Pruning has no default: keeping only the last few would delete the schedule's daily and weekly backups.
+	if in.To == "" && in.Action != wire.BackupPrune {
+		store, err := c.defaultStore()
 		if err != nil {
 			return nil, err
 		}
@@ -43,7 +44,7 @@ type backupScheduler interface {
 }
 
 // defaultStore returns the store for a request that names none.
-func (c *call) defaultStore(in wire.BackupInput) (string, error) {
+func (c *call) defaultStore() (string, error) {
 	store := ""
 	if scheduler, ok := c.s.admin.(backupScheduler); ok {
 		store = scheduler.Scheduled()
@@ -51,11 +52,6 @@ func (c *call) defaultStore(in wire.BackupInput) (string, error) {
 	if store == "" {
 		return "", apierr.Field("to", "is missing, and the settings of node %s have no backup section. "+
 			"Give the URL of the store, such as file:///mnt/backups", c.s.admin.Identity().NodeID)
-	}
-	// Keeping only the last few would delete the daily and weekly backups that the schedule keeps there.
-	if in.Action == wire.BackupPrune && in.Cluster == "" {
-		return "", apierr.Field("to", "is missing. The schedule prunes the store in the settings by its own rules. "+
-			"To delete more, including its daily and weekly backups, give the store's URL")
 	}
 	return store, nil
 }

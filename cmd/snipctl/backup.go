@@ -35,8 +35,8 @@ Only files that the store doesn't have yet are copied.`
 
 	prune := wire.BackupInput{Action: wire.BackupPrune}
 	pruneCmd := a.backupTask(&prune, "prune", "Delete old backups of this cluster")
-	pruneCmd.Long = `Keeps the newest backups of this cluster, and deletes the others. It needs --to unless --cluster is
-given, because a schedule prunes the store in the nodes' settings by its own rules.`
+	pruneCmd.Long = `Keeps the newest backups of this cluster, and deletes the others. It always needs --to:
+in the store of a schedule, it would also delete the daily and weekly backups.`
 	pruneCmd.Flags().IntVar(&prune.Keep, "keep", 7, "how many to keep; 0 only with --cluster")
 	pruneCmd.Flags().StringVar(&prune.Cluster, "cluster", "",
 		"id of another cluster, one that is gone: delete its backups instead")
@@ -48,10 +48,17 @@ given, because a schedule prunes the store in the nodes' settings by its own rul
 // backupTask returns a command that runs a task on a node and waits for its end.
 func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short}
-	cmd.Flags().StringVar(&in.To, "to", "",
-		"URL of the store, as nodes reach it, such as file:///mnt/backups or s3://bucket/folder "+
-			"(default: the store in the nodes' settings)")
+	hasDefaultStore := in.Action != wire.BackupPrune
+	help := "URL of the store, as nodes reach it, such as file:///mnt/backups or s3://bucket/folder"
+	if hasDefaultStore {
+		help += " (default: the store in the nodes' settings)"
+	}
+	cmd.Flags().StringVar(&in.To, "to", "", help)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
+		if in.To == "" && !hasDefaultStore {
+			return usagef("--to is missing: the URL of the store, such as file:///mnt/backups. Prune doesn't use " +
+				"the store in the nodes' settings by itself, because it would delete the daily and weekly backups")
+		}
 		status, _, err := cl.Status(ctx)
 		if err != nil {
 			return err

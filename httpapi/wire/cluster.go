@@ -184,7 +184,7 @@ type Ready struct {
 // BackupInput is the body of POST /v1/cluster/backup.
 type BackupInput struct {
 	// To is the URL of the store, such as file:///mnt/backups or s3://bucket/folder. Default: the store in the node's
-	// settings, except for pruning this cluster's backups.
+	// settings, except for prune.
 	To     string `json:"to,omitempty"`
 	Action string `json:"action,omitempty"` // create (default), list, verify, prune, log
 	Backup string `json:"backup,omitempty"` // verify: its id; default: the whole store

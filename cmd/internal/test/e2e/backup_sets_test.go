@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -166,31 +167,34 @@ func TestDoctorFindsAShardWithoutBackups(t *testing.T) {
 	wantText(t, out, "no backups are being made: it is the turn of m1, which has no backup section")
 }
 
-// Without --to, the commands use the store in the nodes' settings, but never to delete this cluster's backups.
+// Without --to, the commands use the store in the nodes' settings, but never to delete backups.
 func TestBackupCommandsUseTheStoreInTheSettings(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	_, config := scheduledBackups(t)
 	nodes := startBothShards(t, "--config", config)
-	pruneOther := []string{"prune", "--cluster", "gone", "--keep", "0"}
-	for _, command := range [][]string{{"create"}, {"list"}, {"verify"}, pruneOther} {
-		proctest.Eventually(t, command[0]+" succeeds between two scheduled backups", func() error {
-			code, out := snipctl(t, nodes, append([]string{"backup"}, command...)...)
+	for _, command := range []string{"create", "list", "verify"} {
+		proctest.Eventually(t, command+" succeeds between two scheduled backups", func() error {
+			code, out := snipctl(t, nodes, "backup", command)
 			if code == 2 {
 				t.Fatal(out)
 			}
 			if code != 0 {
 				return errors.New(out)
 			}
-			if command[0] != "prune" {
-				wantText(t, out, " default ", " b ")
-			}
+			wantText(t, out, " default ", " b ")
 			return nil
 		})
 	}
-	code, out := snipctl(t, nodes, "backup", "prune", "--keep", "1")
+	// The cluster that is named may be the one that runs here.
+	code, out := snipctl(t, nodes, "backup", "prune", "--cluster", "any", "--keep", "1")
 	if code != 2 {
 		t.Errorf("prune without --to: exit code %d", code)
 	}
 	wantText(t, out, "--to is missing", "daily and weekly")
+	status, text := nodetest.Send(t, http.MethodPost, nodes[0].URL+"/v1/cluster/backup",
+		`{"action":"prune","cluster":"any","keep":1}`)
+	if status != http.StatusUnprocessableEntity {
+		t.Errorf("prune without a store: status %d, %s", status, text)
+	}
 }
