@@ -87,6 +87,21 @@ func TestS3(t *testing.T) {
 	}
 }
 
+func TestErrorsNameAStoreWithoutItsParameters(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "<ListBucketResult></ListBucketResult>")
+	}))
+	t.Cleanup(server.Close)
+	t.Setenv("AWS_ACCESS_KEY_ID", "backup")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	endpoint := "http://user:password@" + server.Listener.Addr().String()
+	s := open(t, "s3://backups/daily?region=us-east-1&use_path_style=true&endpoint="+endpoint)
+	_, err := s.Find(t.Context(), Target{})
+	if want := "backup: there is no backup in s3://backups/daily"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
 // The SDK prints a line for each object without a checksum, unless it is told not to look for one.
 func TestS3PrintsNothing(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

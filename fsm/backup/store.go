@@ -126,6 +126,8 @@ func Open(ctx context.Context, location string, bytesPerSecond int64, now func()
 	if err != nil {
 		return nil, err
 	}
+	// Errors name the store without its parameters, because an endpoint may have credentials in it.
+	location, _, _ = strings.Cut(location, "?")
 	s := &Store{bucket: b, location: location, limit: rate.NewLimiter(rate.Inf, chunkBytes), now: now}
 	if bytesPerSecond > 0 {
 		s.limit.SetLimit(rate.Limit(bytesPerSecond))
