@@ -234,6 +234,11 @@ func (c *commit) remove(gone *Text) error {
 		c.smallOwners.apply(x.ownerID(counts.number), ownerChange{number: gone.Number, deletedAt: c.at})
 		c.key = x.tombstoneKey(c.key[:0], gone.Number)
 		c.rows.Put(c.key, nil, binary.BigEndian.AppendUint64(nil, c.at))
+		// Without new texts no delta fills, and nothing else would make the goroutine rewrite segments.
+		x.removed.Add(1)
+		if x.removed.Load()%max(c.fewTombstones(), 1) == 0 {
+			c.wake()
+		}
 	}
 	return nil
 }
@@ -257,10 +262,24 @@ func (c *commit) counts(x *Index, o snippet.Owner) (*Counts, error) {
 	} else {
 		x.owners++
 		counts.number = x.owners
+		if x.owners >= maxOwnerNumber {
+			c.renumber(x)
+		}
 	}
 	c.owned[at] = counts
 	c.order = append(c.order, at)
 	return counts, nil
+}
+
+// maxOwnerNumber is the number of owners that may come and go before an index is rebuilt, which numbers those that are
+// left from 1 again. As many more can come during the rebuild.
+const maxOwnerNumber = 1 << 31
+
+// renumber has an index rebuilt, unless that has begun.
+func (w *Indexes) renumber(x *Index) {
+	if indexes := w.of(x.coll); len(indexes) == 1 {
+		w.MarkDamaged(x.coll)
+	}
 }
 
 // keepOldTitles marks the indexes in which snippets stay indexed with an old title.
@@ -279,7 +298,14 @@ func (c *commit) write() {
 	totals := map[*Index]bool{}
 	for _, at := range c.order {
 		c.key = at.x.ownerKey(c.key[:0], at.o)
-		c.rows.Put(c.key, nil, c.owned[at].append(nil))
+		// The row of an owner who has nothing left goes, and the owner gets a new number with the next snippet. During
+		// a rebuild, the counts still lack the old texts.
+		if counts := c.owned[at]; counts.empty() && !at.x.building.Load() {
+			c.rows.Delete(c.key)
+			c.smallOwners.dropOwner(at.x.ownerID(counts.number))
+		} else {
+			c.rows.Put(c.key, nil, counts.append(nil))
+		}
 		if !totals[at.x] {
 			totals[at.x] = true
 			total := at.x.total

@@ -94,7 +94,10 @@ func (r memoryRows) Put(key, head, tail []byte) {
 	r.db.rows[string(key)], r.db.sorted = slices.Concat(head, tail), nil
 }
 
-func (r memoryRows) Delete(key []byte) { r.DeleteRange(key, append(slices.Clone(key), 0)) }
+func (r memoryRows) Delete(key []byte) {
+	r.db.sorted = nil
+	delete(r.db.rows, string(key))
+}
 
 func (r memoryRows) DeleteRange(lo, hi []byte) {
 	r.db.sorted = nil
@@ -135,9 +138,11 @@ func (f *fixture) commit(changes *Changes) {
 	f.must(f.Commit(changes, f.db.index, f.db.NewRows()))
 	f.Committed(changes)
 	f.db.texts = append(f.db.texts, changes.Added...)
-	for _, gone := range changes.Removed {
-		f.db.texts = slices.DeleteFunc(f.db.texts, func(t Text) bool { return t.Number == gone.Number })
+	gone := map[uint64]bool{}
+	for _, t := range changes.Removed {
+		gone[t.Number] = true
 	}
+	f.db.texts = slices.DeleteFunc(f.db.texts, func(t Text) bool { return gone[t.Number] })
 }
 
 // add commits n texts. snippetOf returns the owner and the text for a snippet number.

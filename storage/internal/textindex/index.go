@@ -59,8 +59,11 @@ type Counts struct {
 	Snippets, tokens, Embedded int64
 }
 
-// Owners returns how many owners have ever had a document. It is only meaningful for the total.
+// Owners returns at least the number of the owners that have a snippet. It is only meaningful for the total.
 func (c *Counts) Owners() int64 { return int64(c.number) }
+
+// empty reports whether an owner has nothing but a number.
+func (c *Counts) empty() bool { return *c == Counts{number: c.number} }
 
 func (c *Counts) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(c.number))
@@ -153,7 +156,7 @@ type Indexes struct {
 // collectionIndexes are the text indexes of a collection. Indexes.mu guards the fields.
 type collectionIndexes struct {
 	analyzer string // of the collection; an index may still have the previous one
-	// damaged is true if a verification found that current doesn't match the texts.
+	// damaged is true if a verification found that current doesn't match the texts, or it runs out of owner numbers.
 	damaged bool
 	// current is used by searches. It is nil until an index is complete.
 	current *Index
@@ -186,6 +189,8 @@ type Index struct {
 	// A rebuild must index the texts with numbers below old, and has indexed those below done.
 	old  uint64
 	done atomic.Uint64
+	// removed counts the snippets that were deleted since the index was opened.
+	removed atomic.Uint64
 
 	singles    singles
 	signatures signatureCache

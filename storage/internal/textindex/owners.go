@@ -367,6 +367,16 @@ func (c *ownerCache) drop(e *ownerEntry) {
 	c.postings.setOwnerIndexBytes(min(c.bytes, c.limit))
 }
 
+// dropOwner removes the entry of an owner, if there is one.
+func (c *ownerCache) dropOwner(id ownerID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.candidates, id)
+	if e := c.entries[id]; e != nil {
+		c.drop(e)
+	}
+}
+
 // dropCollection removes the entries of a collection.
 func (c *ownerCache) dropCollection(coll uint32) {
 	c.mu.Lock()

@@ -81,8 +81,8 @@ func (w *Indexes) rewriteSegments(ctx context.Context, x *Index) error {
 	return nil
 }
 
-// dropUnusedRows deletes what an interrupted merge has left, and the counts of the owners without snippets. Such an
-// owner gets a new number with its next snippet.
+// dropUnusedRows deletes what an interrupted merge has left, and the counts of the owners without snippets. Commits
+// delete those too, but not during a rebuild, and not in earlier releases.
 func (w *Indexes) dropUnusedRows(ctx context.Context, x *Index) error {
 	v, err := w.db.View()
 	if err != nil {
@@ -129,5 +129,5 @@ func (w *Indexes) dropOwners(keys [][]byte) error {
 
 func isEmptyOwner(row []byte) bool {
 	counts, err := parseCounts(row)
-	return err == nil && counts == Counts{number: counts.number}
+	return err == nil && counts.empty()
 }

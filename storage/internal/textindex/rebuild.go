@@ -28,6 +28,7 @@ func (w *Indexes) rebuild(ctx context.Context, id uint32, c *collectionIndexes, 
 	err = r.run()
 	w.mu.Lock()
 	c.building = nil
+	c.damaged = c.damaged || err != nil // newRebuild has reset it, and the next attempt needs a reason
 	old := c.current
 	if err == nil && w.colls[id] == c {
 		c.current = r.x

@@ -24,7 +24,7 @@ func (w *Indexes) Swaps() uint64 { return w.swaps.Load() }
 type Search struct {
 	// Counts are those of the searched owners together.
 	Counts
-	// Known are the searched owners that have ever had a document. It is nil if the whole collection is searched.
+	// Known are the searched owners that have counts in the index. It is nil if the whole collection is searched.
 	Known []snippet.Owner
 
 	indexes *Indexes

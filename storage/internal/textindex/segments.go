@@ -11,6 +11,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/internal/portable"
@@ -32,6 +33,8 @@ const (
 	maxSegmentSnippets = 1 << 20
 	// segmentBatchBytes is how much of a segment is written at once, while commits wait.
 	segmentBatchBytes = 1 << 20
+	// retryAfter is when flushes, merges and rebuilds are tried again after one has failed.
+	retryAfter = time.Minute
 )
 
 // full reports whether a delta must be written. There are several deltas only if a flush has begun and not ended.
@@ -309,6 +312,7 @@ func (x *Index) texts(
 // run is the background goroutine. It ends when the database is closed.
 func (w *Indexes) run(ctx context.Context) {
 	defer close(w.done)
+	var retry <-chan time.Time // nil unless maintain has failed
 	// A signal on work and a purge are followed by maintain. The other requests only fill caches, so they skip it, and
 	// their failure is only logged.
 	for {
@@ -316,6 +320,7 @@ func (w *Indexes) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-w.work:
+		case <-retry:
 		case request := <-w.purgeRequests:
 			w.servePurge(ctx, request)
 		case request := <-w.signatureRequests:
@@ -344,10 +349,12 @@ func (w *Indexes) run(ctx context.Context) {
 			}
 			continue
 		}
+		retry = nil
 		if err := w.maintain(ctx); err != nil && ctx.Err() == nil {
 			// Searches still work with what is in memory. If RocksDB can't write at all, the state
 			// machine will notice and stop the process.
-			w.log.Error("the text index can't be written; trying again after the next write", "err", err)
+			w.log.Error("the text index can't be written; it will be retried", "err", err)
+			retry = time.After(retryAfter)
 		}
 	}
 }
@@ -395,8 +402,11 @@ func (w *Indexes) maintainCollection(ctx context.Context, id uint32, c *collecti
 		err = w.rebuild(ctx, id, c, wanted)
 	default:
 		from, to := w.mergeable(x)
-		if to-from < 1 {
-			return false, nil
+		if from == to {
+			from, to, err = w.rewritable(x)
+		}
+		if from == to {
+			return false, err
 		}
 		err = w.merge(ctx, x, from, to)
 	}
@@ -532,14 +542,16 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	}
 	failpoint.Hit(failpoint.WordsInstalled)
 	w.swap(x, &next)
-	w.requestSegmentSignatures(x, out.record)
+	if out.record.Bytes > 0 { // otherwise the segment isn't in the state
+		w.requestSegmentSignatures(x, out.record)
+	}
+	x.signatures.dropUnused(&next)
 	x.dropStaleVocabulary(&next)
 	return nil
 }
 
 // mergeable is the merge policy. It returns the range of segments to merge, [from, to), which may be empty. It chooses
-// adjacent segments of similar size (a tiered policy), so that each posting is rewritten only a few times, or a single
-// segment with many tombstones.
+// adjacent segments of similar size (a tiered policy), so that each posting is rewritten only a few times.
 func (w *Indexes) mergeable(x *Index) (from, to int) {
 	state := x.state.Load()
 	// A segment's level is about how many merges have made it. The factor 2 keeps a segment that is somewhat too small
@@ -559,14 +571,44 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 		}
 		to = from + 1
 	}
-	// No run is long enough. Rewrite a segment alone if more than a quarter of it is deleted, and that is more than a
-	// few snippets.
+	return 0, 0
+}
+
+// fewTombstones is the number of deleted snippets that aren't worth rewriting a segment.
+func (w *Indexes) fewTombstones() uint64 { return uint64(w.segmentSnippets / 8) }
+
+// rewritable returns a range with one segment that should be rewritten without its deleted snippets, or an empty range.
+func (w *Indexes) rewritable(x *Index) (from, to int, err error) {
+	state := x.state.Load()
+	var all uint64 // the tombstones of all segments
+	worst := 0     // the segment with the most tombstones for its size
+	worstDensity := 0.0
 	for i, s := range state.segments {
-		if gone := state.tombstones.Count(s.From, s.To); gone > uint64(w.segmentSnippets/8) && gone > (s.To-s.From)/4 {
-			return i, i + 1
+		gone := state.tombstones.Count(s.From, s.To)
+		if gone > w.fewTombstones() && gone > (s.To-s.From)/4 {
+			return i, i + 1, nil
+		}
+		all += gone
+		if density := float64(gone) / float64(s.Bytes); density > worstDensity {
+			worst = i
+			worstDensity = density
 		}
 	}
-	return 0, 0
+	if all <= w.fewTombstones() {
+		return 0, 0, nil
+	}
+	// A segment doesn't know how many snippets it has. One that was rewritten before may have less than a quarter of
+	// its numbers, and would then stay forever. So the tombstones of all segments are limited too, to a third of the
+	// snippets that exist.
+	row, err := w.db.Get(x.key(nil, rowTotal))
+	if err != nil || row == nil {
+		return 0, 0, err
+	}
+	total, err := parseCounts(row)
+	if err != nil || int64(all) <= total.Snippets/3 {
+		return 0, 0, err
+	}
+	return worst, worst + 1, nil
 }
 
 // merge replaces neighbouring segments by one.

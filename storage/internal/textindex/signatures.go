@@ -2,6 +2,7 @@ package textindex
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -139,6 +140,19 @@ func (w *Indexes) keepSignatures(x *Index, delta *text.PhraseSignatures) {
 		}
 		cache.put(at, &signatureBlock{PhraseSignatures: longer, complete: end%SignatureBlockSize == 0, used: old.used})
 	}
+}
+
+// dropUnused drops the blocks that no part of a state overlaps, because all their snippets are deleted.
+func (s *signatureCache) dropUnused(state *indexState) {
+	unused := func(at uint64) bool {
+		from, to := at*SignatureBlockSize, (at+1)*SignatureBlockSize
+		overlaps := func(segment *SegmentRecord) bool { return segment.From < to && from < segment.To }
+		return to <= state.deltas[0].First && !slices.ContainsFunc(state.segments, overlaps)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.blocks, func(at uint64, _ *signatureBlock) bool { return unused(at) })
+	maps.DeleteFunc(s.reads, func(at uint64, _ int) bool { return unused(at) })
 }
 
 // put adds or replaces a block. The caller holds mu.

@@ -125,7 +125,7 @@ func (v *verifier) counts() error {
 	if err != nil {
 		return err
 	}
-	if highest > total.number { // it is lower if a purge has removed the last owner
+	if highest > total.number { // it is lower if the last owner has no snippets left
 		return damaged("an owner has the number %d, the total says %d", highest, total.number)
 	}
 	total.number = 0 // it isn't a sum

@@ -22,12 +22,21 @@ type vocabulary struct {
 	loading chan struct{}
 	// used is the time of the last use, in Unix seconds.
 	used atomic.Int64
+	// base is nil until the first flush or merge with this vocabulary. Only the background goroutine uses it.
+	base *vocabularyBase
 
 	mu sync.Mutex
 	// segments has the ids of the segments whose words were added.
 	segments map[uint32]bool
 	// deltas says how many terms of each delta were added, by the delta's first number.
 	deltas map[uint64]int
+}
+
+// vocabularyBase is the size of a vocabulary at some time, with the numbers of snippets that its index had flushed and
+// removed by then.
+type vocabularyBase struct {
+	bytes            int
+	flushed, removed uint64
 }
 
 // When all vocabularies together take more than 1/vocabularyShare of Options.CacheBytes, those that no search has used
@@ -168,10 +177,13 @@ func (x *Index) keepVocabularyOfMerge(merged []*SegmentRecord, segment *SegmentR
 	}
 }
 
-// dropStaleVocabulary drops a vocabulary in which most words must be those of deleted snippets, because it is much
-// larger than the index. A word takes less than four times as much in the vocabulary as its row does in a segment.
+// dropStaleVocabulary drops a vocabulary in which many words must be those of deleted snippets.
 func (x *Index) dropStaleVocabulary(state *indexState) {
 	const factor, least = 8, 1 << 20
+	v := x.vocabulary.Load()
+	if v == nil {
+		return
+	}
 	indexBytes := 0
 	for _, segment := range state.segments {
 		indexBytes += int(segment.Bytes)
@@ -179,9 +191,24 @@ func (x *Index) dropStaleVocabulary(state *indexState) {
 	for _, delta := range state.deltas {
 		indexBytes += delta.Bytes()
 	}
-	if v := x.vocabulary.Load(); v != nil && v.Bytes() > max(factor*indexBytes, least) {
+	now := vocabularyBase{bytes: v.Bytes(), flushed: state.deltas[0].First, removed: x.removed.Load()}
+	if v.base == nil && v.hasSegments(state.segments) {
+		v.base = &now
+	}
+	// A word takes less than four times as much in the vocabulary as its row does in a segment.
+	largerThanIndex := now.bytes > factor*indexBytes
+	if now.bytes > least && (largerThanIndex || v.base.outgrownByTurnover(now)) {
 		x.vocabulary.CompareAndSwap(v, nil)
 	}
+}
+
+// outgrownByTurnover reports whether a vocabulary has doubled while new snippets have mostly replaced others. That
+// happens if texts have ids or hashes, each of which is a new word.
+func (base *vocabularyBase) outgrownByTurnover(now vocabularyBase) bool {
+	if base == nil || now.bytes < 2*base.bytes {
+		return false
+	}
+	return now.removed-base.removed > (now.flushed-base.flushed)/2
 }
 
 // dropIdleVocabularies drops the idle vocabularies if all together are above their limit. It visits every collection,
