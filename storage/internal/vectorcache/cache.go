@@ -38,7 +38,7 @@ type Cache struct {
 	loads map[setKey]*load
 	// lru has the sets, the most recently searched first.
 	lru *list.List
-	// seen are the collections whose vectors a commit has changed since the start.
+	// seen are the existing collections whose vectors a commit has changed since the start.
 	seen map[uint32]bool
 	// used is the memory of the sets, and that reserved for running loads and index builds.
 	used int64
@@ -145,23 +145,39 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 					indexed = append(indexed, set)
 				}
 				c.apply(set, index, change)
+				// A search would have started this earlier. A set that only gets writes would grow to the memory
+				// limit, and its spill file beyond that.
+				if mostlyDeleted := set.Deleted() > set.Len()/2; mostlyDeleted {
+					c.reloadIfNeeded(set)
+				}
 			}
 		}
 	}
 	c.dropped = append(c.dropped, dropped...)
-	for _, coll := range dropped { // the sets of single owners are no longer searched, and will be evicted
-		if set := c.sets[setKey{coll: coll, all: true}]; set != nil {
-			c.remove(set)
-		}
-		if load := c.loads[setKey{coll: coll, all: true}]; load != nil {
-			load.abandoned = true
-		}
+	for _, coll := range dropped {
+		c.forget(coll)
 	}
 	c.shrink()
 	for _, set := range indexed {
 		c.maintainIndex(set, false)
 	}
 	return nil
+}
+
+// forget removes all that the cache knows of a deleted collection, except for its files.
+func (c *Cache) forget(coll uint32) {
+	for key, set := range c.sets {
+		if key.coll == coll {
+			c.remove(set)
+		}
+	}
+	for key, load := range c.loads {
+		if key.coll == coll {
+			load.abandoned = true
+		}
+	}
+	delete(c.seen, coll)
+	delete(c.unstored, coll)
 }
 
 // cachedOrLoading reports whether a set is in the cache, or on its way there.

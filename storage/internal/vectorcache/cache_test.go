@@ -158,3 +158,36 @@ func TestSnapshotsDuringCommits(t *testing.T) {
 		}
 	}
 }
+
+// Nobody searches, as on a follower that clients don't use.
+func TestASetThatOnlyGetsWritesDoesNotGrow(t *testing.T) {
+	const vectors = 200
+	db := newDB(t)
+	c := db.embed("c", vectors, 1, 8)
+	for range 20 {
+		var deletions []Change
+		for key := range db.state.Load().colls[c.ID] {
+			deletions = append(deletions, Change{Key: key})
+		}
+		db.embedMore(c, vectors, 1)
+		db.commit(c, deletions)
+		db.background.Wait()
+	}
+	if rows := db.sets[setKey{coll: c.ID, all: true}].Len(); rows > 2*vectors {
+		t.Errorf("the set has %d rows for %d vectors", rows, vectors)
+	}
+	s, v := db.snapshot(c)
+	checkSnapshot(t, s, v, c, nil)
+}
+
+func TestADeletedCollectionLeavesNothingInMemory(t *testing.T) {
+	db := newDB(t)
+	c := db.embed("c", 10, 2, 8)
+	db.restart()
+	db.embedMore(c, 10, 2)
+	db.snapshot(c, owner(0)) // loads a set for this owner
+	db.commit(c, nil, c.ID)
+	if len(db.sets)+len(db.seen)+len(db.unstored) > 0 || db.used != 0 {
+		t.Errorf("left are %d bytes, the sets %v, seen %v and unstored %v", db.used, db.sets, db.seen, db.unstored)
+	}
+}
