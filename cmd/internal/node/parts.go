@@ -119,6 +119,7 @@ func (s *server) backupOptions() backups.Options {
 }
 
 func (s *server) purgeOptions() purge.Options {
+	const ticksPerSweep = 360 // an hour by default
 	return purge.Options{
 		NodeID:    s.config.NodeID,
 		Store:     s.store,
@@ -129,6 +130,8 @@ func (s *server) purgeOptions() purge.Options {
 		Backups:   s.backups,
 		Now:       s.now,
 		Logger:    s.log,
+
+		SweepInterval: ticksPerSweep * s.config.TickInterval,
 	}
 }
 

@@ -130,6 +130,7 @@ func (r *Runner) job(in request) (*jobs.Job[jobState], error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.notePurge(in)
 	if job := r.jobs.Find(in); job != nil && !r.outdated(in, job.Status()) {
 		return job, nil
 	}
