@@ -187,7 +187,15 @@ func (b *Batch) Rollback(savepoint int) {
 	b.saves = b.saves[:savepoint+1]
 }
 
-// fail records the first error of a write.
+// failRead fails the batch after a read has failed, and returns the error. Even a caller that mistakes the error for a
+// missing row can then commit nothing.
+func (b *Batch) failRead(verb string, cf int, err error) error {
+	err = fmt.Errorf("storage: %s %s: %w", verb, familyName(cf), err)
+	b.fail(err)
+	return err
+}
+
+// fail records the first error.
 func (b *Batch) fail(err error) {
 	if b.failed == nil {
 		b.failed = err
@@ -230,7 +238,7 @@ func (b *Batch) get(cf int, key []byte) ([]byte, error) {
 	}
 	v, err := b.db.n.get(cf, nil, key, b.valueBuf)
 	if err != nil {
-		return nil, fmt.Errorf("storage: read %s: %w", familyName(cf), err)
+		return nil, b.failRead("read", cf, err)
 	}
 	if cap(v) > cap(b.valueBuf) && cap(v) <= maxKeptValue {
 		b.valueBuf = v
@@ -352,6 +360,7 @@ func (b *Batch) writeRows(at uint64) {
 				b.rep.put(id, key, b.value(r))
 			} else {
 				b.rep.delete(id, key)
+				b.db.n.suspects.deleted(cf, key)
 			}
 		}
 	}
@@ -388,6 +397,8 @@ func (b *Batch) scanMerged(cf int, lo, hi []byte, fn func(key, value []byte) (bo
 	dbKey, dbValue, dbOK := sc.next()
 	for more && err == nil {
 		switch {
+		case !dbOK && sc.err != nil: // first, because the batch's next row may follow rows that weren't read
+			return b.failRead("scan", cf, sc.err)
 		case len(own) > 0 && (!dbOK || o.rows[own[0]].key <= string(dbKey)):
 			key := []byte(o.rows[own[0]].key)
 			own = own[1:]
@@ -406,8 +417,6 @@ func (b *Batch) scanMerged(cf int, lo, hi []byte, fn func(key, value []byte) (bo
 				more, err = fn(dbKey, dbValue)
 			}
 			dbKey, dbValue, dbOK = sc.next()
-		case sc.err != nil:
-			return fmt.Errorf("storage: scan %s: %w", familyName(cf), sc.err)
 		default:
 			return nil
 		}

@@ -54,6 +54,11 @@ type DB struct {
 	snippetPermits SearchQueue
 	// batches keeps the buffers of destroyed batches for reuse.
 	batches sync.Pool
+	// stopCompacting ends the goroutine that compacts tombstones; nil if the database is read-only.
+	stopCompacting func()
+	// damaged is true if Store.Damage has last returned an error.
+	damaged atomic.Bool
+
 	closing sync.Once
 	closed  error
 }
@@ -109,6 +114,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		LimitBytes: o.filterBytes(),
 		Log:        db.log.With("component", "storage"),
 	})
+	db.stopCompacting = db.startCompactingTombstones()
 	return db, nil
 }
 
@@ -184,6 +190,7 @@ func (db *DB) Position() Position { return *db.position.Load() }
 func (db *DB) Close() error {
 	db.closing.Do(func() {
 		if db.words != nil {
+			db.stopCompacting()
 			db.words.Close()
 			db.vectors.Close()
 			db.filters.Close()

@@ -38,6 +38,8 @@
 //	native*        the calls into RocksDB, and the C++ that its C API lacks
 //	stats.go       statistics, with counters.go
 //	space.go       writes that wait on a full disk
+//	damage.go      reads that keep failing
+//	tombstones.go  compacting the ranges that are mostly tombstones
 //	reclaim*.go    giving the space of deleted data back
 //	purge.go       removing deleted rows from all files
 //

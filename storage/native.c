@@ -46,8 +46,36 @@ struct snip_scan {
   rocksdb_readoptions_t* ro;
   rocksdb_iterator_t* it;
   int flags;
+  char* failure;  // the first failed read, of which the iterator may not know
+  uint64_t tombstones;
   char bounds[];
 };
+
+// enter and leave enclose the calls that move the iterator. RocksDB keeps what
+// they collect per thread, and the next call from Go may be on another one.
+static void enter(snip_scan* s) {
+  snip_watch_reads(&s->failure);
+  s->tombstones -= snip_skipped_tombstones();
+}
+
+static void leave(snip_scan* s) {
+  s->tombstones += snip_skipped_tombstones();
+  snip_watch_reads(NULL);
+}
+
+// valid reports whether the iterator is at a row. After a failed read it may be
+// at a wrong one. Without a row, *err says whether that is the end.
+static int valid(snip_scan* s, char** err) {
+  if (s->failure != NULL) {
+    *err = strdup(s->failure);
+    return 0;
+  }
+  if (!rocksdb_iter_valid(s->it)) {
+    rocksdb_iter_get_error(s->it, err);
+    return 0;
+  }
+  return 1;
+}
 
 snip_scan* snip_scan_open(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
                           const rocksdb_snapshot_t* snapshot, const char* lo,
@@ -58,6 +86,8 @@ snip_scan* snip_scan_open(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
     abort();  // as the Go and C++ allocators do
   }
   s->flags = flags;
+  s->failure = NULL;
+  s->tombstones = 0;
   s->ro = rocksdb_readoptions_create();
   if (snapshot != NULL) {
     rocksdb_readoptions_set_snapshot(s->ro, snapshot);
@@ -74,6 +104,7 @@ snip_scan* snip_scan_open(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
   if (flags & SNIP_NO_FILL) {
     rocksdb_readoptions_set_fill_cache(s->ro, 0);
   }
+  enter(s);
   s->it = rocksdb_create_iterator_cf(db, s->ro, cf);
   if (flags & SNIP_REVERSE) {
     rocksdb_iter_seek_to_last(s->it);
@@ -82,6 +113,7 @@ snip_scan* snip_scan_open(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
   } else {
     rocksdb_iter_seek_to_first(s->it);
   }
+  leave(s);
   return s;
 }
 
@@ -101,11 +133,13 @@ static void put32(char* p, uint32_t n) {
 }
 
 int snip_scan_fill(snip_scan* s, char* buf, size_t cap, int max_rows,
-                   size_t* used, size_t* need, char** err) {
+                   size_t* used, size_t* need, uint64_t* tombstones,
+                   char** err) {
   int rows = 0;
   *used = 0;
   *need = 0;
-  while (rows < max_rows && rocksdb_iter_valid(s->it)) {
+  enter(s);
+  while (valid(s, err) && rows < max_rows) {
     size_t klen, vlen = 0;
     const char* value = NULL;
     const char* key = rocksdb_iter_key(s->it, &klen);
@@ -117,7 +151,7 @@ int snip_scan_fill(snip_scan* s, char* buf, size_t cap, int max_rows,
       if (rows == 0) {
         *need = size;
       }
-      return rows;
+      break;
     }
     char* p = buf + *used;
     put32(p, (uint32_t)klen);
@@ -130,28 +164,27 @@ int snip_scan_fill(snip_scan* s, char* buf, size_t cap, int max_rows,
     rows++;
     step(s);
   }
-  if (!rocksdb_iter_valid(s->it)) {
-    rocksdb_iter_get_error(s->it, err);
-  }
+  leave(s);
+  *tombstones = s->tombstones;
   return rows;
 }
 
 int snip_scan_drain(snip_scan* s, int max_rows, char** err) {
   int rows = 0;
-  while (rows < max_rows && rocksdb_iter_valid(s->it)) {
+  enter(s);
+  while (valid(s, err) && rows < max_rows) {
     size_t n;
     (void)rocksdb_iter_value(s->it, &n);
     rows++;
     step(s);
   }
-  if (!rocksdb_iter_valid(s->it)) {
-    rocksdb_iter_get_error(s->it, err);
-  }
+  leave(s);
   return rows;
 }
 
 void snip_scan_close(snip_scan* s) {
   rocksdb_iter_destroy(s->it);
   rocksdb_readoptions_destroy(s->ro);
+  free(s->failure);
   free(s);
 }

@@ -1,6 +1,8 @@
 package storage
 
 // #cgo LDFLAGS: -Wl,--wrap=_ZN7rocksdb6crc32c6ExtendEjPKcm -Wl,--as-needed
+// #cgo LDFLAGS: -Wl,--wrap=_ZN7rocksdb12BlockFetcher17ReadBlockContentsEv
+// #cgo LDFLAGS: -Wl,--wrap=_ZN7rocksdb24NewErrorInternalIteratorINS_5SliceEEEPNS_20InternalIteratorBaseIT_EERKNS_6StatusEPNS_5ArenaE
 // #cgo LDFLAGS: -l:librocksdb.a -l:libsnappy.a -l:liblz4.a -l:libzstd.a -l:libz.a -l:libbz2.a -l:libstdc++.a
 // #cgo noescape snip_get
 // #cgo nocallback snip_get
@@ -66,16 +68,8 @@ func rocksError(text string) error {
 	if strings.HasPrefix(text, "Corruption") || strings.Contains(text, "checksum mismatch") {
 		return fmt.Errorf("%w: %s", ErrCorrupt, text)
 	}
-	// A strict block cache is full of pinned blocks.
-	if strings.Contains(text, "Memory limit reached") || strings.Contains(text, "cache being full") {
-		return fmt.Errorf("%w: %s", errCacheFull, text)
-	}
 	return errors.New(text)
 }
-
-// errCacheFull is the error of a read for which the block cache has no room. The read is
-// repeated without the cache.
-var errCacheFull = errors.New("the block cache is full of blocks in use")
 
 // bytePointer returns the address of the bytes, or nil if there are none. C must not keep it.
 func bytePointer(b []byte) *C.char {
@@ -92,9 +86,12 @@ type family struct {
 type native struct {
 	db       *grocksdb.DB
 	families []family
-	read     *grocksdb.ReadOptions // fills the block cache
-	readPast *grocksdb.ReadOptions // doesn't fill the block cache
+	read     *grocksdb.ReadOptions
 	write    *grocksdb.WriteOptions
+	// suspects is nil if the database is read-only.
+	suspects *suspects
+	// failedRead is the last one, or nil.
+	failedRead atomic.Pointer[failedRead]
 }
 
 // openNative opens a database. The options may be freed afterwards. A family
@@ -116,16 +113,17 @@ func openNative(
 		return nil, rocksError(err.Error())
 	}
 	n := &native{
-		db:       db,
-		read:     grocksdb.NewDefaultReadOptions(),
-		readPast: grocksdb.NewDefaultReadOptions(),
-		write:    grocksdb.NewDefaultWriteOptions(),
+		db:    db,
+		read:  grocksdb.NewDefaultReadOptions(),
+		write: grocksdb.NewDefaultWriteOptions(),
 	}
-	n.readPast.SetFillCache(false)
+	if !readOnly {
+		n.suspects = newSuspects()
+	}
 	for _, h := range handles {
 		n.families = append(n.families, family{h: h, id: h.ID()})
 	}
-	live.Add(int64(4 + len(handles)))
+	live.Add(int64(3 + len(handles)))
 	return n, nil
 }
 
@@ -135,10 +133,9 @@ func (n *native) close() {
 		f.h.Destroy()
 	}
 	n.read.Destroy()
-	n.readPast.Destroy()
 	n.write.Destroy()
 	n.db.Close()
-	live.Add(-int64(4 + len(n.families)))
+	live.Add(-int64(3 + len(n.families)))
 	n.families = nil
 }
 
@@ -153,7 +150,7 @@ func (n *native) cf(cf int) *C.rocksdb_column_family_handle_t {
 type snapshot struct {
 	s        *grocksdb.Snapshot
 	read     *grocksdb.ReadOptions
-	readPast *grocksdb.ReadOptions
+	readPast *grocksdb.ReadOptions // doesn't fill the block cache
 }
 
 func (n *native) newSnapshot() *snapshot {
@@ -179,15 +176,10 @@ func (n *native) releaseSnapshot(s *snapshot) {
 // get reads one value, into scratch if it fits. The result is Go-owned, and nil only if the key is
 // absent. Without a snapshot it reads the newest state.
 func (n *native) get(cf int, snap *snapshot, key, scratch []byte) ([]byte, error) {
-	ro, past := n.read, n.readPast
 	if snap != nil {
-		ro, past = snap.read, snap.readPast
+		return n.getWith(snap.read, cf, key, scratch)
 	}
-	v, err := n.getWith(ro, cf, key, scratch)
-	if err != nil && errors.Is(err, errCacheFull) {
-		return n.getWith(past, cf, key, scratch)
-	}
-	return v, err
+	return n.getWith(n.read, cf, key, scratch)
 }
 
 func (n *native) getWith(ro *grocksdb.ReadOptions, cf int, key, scratch []byte) ([]byte, error) {
@@ -204,6 +196,7 @@ func (n *native) getWith(ro *grocksdb.ReadOptions, cf int, key, scratch []byte) 
 		bytePointer(key), C.size_t(len(key)),
 		bytePointer(scratch), C.size_t(len(scratch)), &size, &rest, &cErr)
 	if cErr != nil {
+		n.noteFailedGet(cf, string(key))
 		return nil, cError(cErr)
 	}
 	switch found {
@@ -235,17 +228,17 @@ const (
 type scan struct {
 	n      *native
 	cf     int
-	snap   *snapshot
 	lo, hi []byte
 	flags  int
 
 	c    *C.snip_scan
 	buf  []byte
 	rest []byte // rows of buf not handed out yet
-	// last is the key of the last row in buf, if any was read. The scan continues there if it
-	// must be opened again.
+	// last is the key of the last row in buf, or empty if none was read. No row has an empty key.
 	last []byte
-	any  bool
+	// tombstones counts those that the scan has stepped over. It tells suspects where they were many.
+	tombstones int
+	suspects   *suspects
 	// fill is how many rows the next cgo call reads. It grows, so that a short scan reads little
 	// in advance, and a long one needs few calls.
 	fill int
@@ -270,19 +263,16 @@ func (n *native) newScan(cf int, snap *snapshot, lo, hi []byte, flags int, buf [
 	if cap(buf) < scanBufBytes {
 		buf = make([]byte, scanBufBytes)
 	}
-	s := &scan{n: n, cf: cf, snap: snap, lo: lo, hi: hi, flags: flags, buf: buf[:cap(buf)], fill: scanFirstFill}
-	s.open()
-	return s
-}
-
-func (s *scan) open() {
-	var snap *C.rocksdb_snapshot_t
-	if s.snap != nil {
-		snap = (*C.rocksdb_snapshot_t)(handle(s.snap.s))
+	s := &scan{n: n, cf: cf, lo: lo, hi: hi, flags: flags, buf: buf[:cap(buf)], fill: scanFirstFill}
+	s.suspects = n.suspects
+	var state *C.rocksdb_snapshot_t
+	if snap != nil {
+		state = (*C.rocksdb_snapshot_t)(handle(snap.s))
 	}
-	s.c = C.snip_scan_open(s.n.rocks(), s.n.cf(s.cf), snap, bytePointer(s.lo), C.size_t(len(s.lo)),
-		bytePointer(s.hi), C.size_t(len(s.hi)), C.int(s.flags))
+	s.c = C.snip_scan_open(n.rocks(), n.cf(cf), state, bytePointer(lo), C.size_t(len(lo)),
+		bytePointer(hi), C.size_t(len(hi)), C.int(flags))
 	live.Add(1)
+	return s
 }
 
 // next returns the next row. ok is false at the end, and after an error (see err). Key and value
@@ -324,31 +314,53 @@ func (s *scan) more() bool {
 	for s.err == nil {
 		var (
 			used, need C.size_t
+			tombstones C.uint64_t
 			cErr       *C.char
 		)
-		rows := C.snip_scan_fill(s.c, bytePointer(s.buf), C.size_t(len(s.buf)), C.int(s.fill), &used, &need, &cErr)
-		err := cError(cErr)
+		rows := C.snip_scan_fill(s.c, bytePointer(s.buf), C.size_t(len(s.buf)), C.int(s.fill),
+			&used, &need, &tombstones, &cErr)
+		s.err = cError(cErr)
 		s.fill = min(2*s.fill, scanMaxFill)
+		if int(tombstones)-s.tombstones >= manyTombstones {
+			s.suspects.skipped(s.cf, s.place())
+		}
+		s.tombstones = int(tombstones)
 		if rows > 0 {
 			s.rest = s.buf[:int(used)]
 			s.remember()
 		}
-		switch {
-		case errors.Is(err, errCacheFull) && s.flags&scanPast == 0:
-			s.reopenPast()
-		case err != nil:
-			s.err = err
+		if s.err != nil {
+			s.noteFailure()
 		}
 		if rows > 0 {
 			return true
 		}
-		if need > 0 {
-			s.buf = make([]byte, int(need)+scanBufBytes)
-		} else if err == nil {
+		if need == 0 {
 			return false
 		}
+		s.buf = make([]byte, int(need)+scanBufBytes)
 	}
 	return false
+}
+
+// place returns the key up to which the scan has read.
+func (s *scan) place() []byte {
+	switch {
+	case len(s.last) > 0:
+		return s.last
+	case s.flags&scanReverse != 0:
+		return s.hi
+	}
+	return s.lo
+}
+
+// noteFailure tells the database which keys the scan has failed to read.
+func (s *scan) noteFailure() {
+	lo, hi := s.place(), s.hi
+	if s.flags&scanReverse != 0 {
+		lo, hi = s.lo, s.place()
+	}
+	s.n.noteFailedScan(s.cf, bytes.Clone(lo), bytes.Clone(hi), s.flags)
 }
 
 // remember stores the last key of the rows in rest.
@@ -358,22 +370,9 @@ func (s *scan) remember() {
 		end := 8 + int(k) + int(binary.LittleEndian.Uint32(b[4:]))
 		if end == len(b) {
 			s.last = append(s.last[:0], b[8:8+k]...)
-			s.any = true
 		}
 		b = b[end:]
 	}
-}
-
-// reopenPast continues after the last row, without filling the block cache.
-func (s *scan) reopenPast() {
-	s.close()
-	s.flags |= scanPast
-	if s.any && s.flags&scanReverse != 0 {
-		s.hi = bytes.Clone(s.last) // not included
-	} else if s.any {
-		s.lo = append(bytes.Clone(s.last), 0)
-	}
-	s.open()
 }
 
 // drain reads up to limit rows without returning them, which checks their checksums.

@@ -43,12 +43,20 @@ snip_scan* snip_scan_open(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
 // snip_scan_fill copies rows to buf, each as
 //   u32 key length | u32 value length | key | value   (lengths little-endian)
 // and returns how many; 0 means the end, or an error in *err, or a row that
-// needs *need bytes in an empty buffer.
+// needs *need bytes in an empty buffer. *tombstones is how many the scan has
+// stepped over since it was opened.
 int snip_scan_fill(snip_scan* s, char* buf, size_t cap, int max_rows,
-                   size_t* used, size_t* need, char** err);
+                   size_t* used, size_t* need, uint64_t* tombstones,
+                   char** err);
 // snip_scan_drain reads up to max_rows rows, which checks their checksums.
 int snip_scan_drain(snip_scan* s, int max_rows, char** err);
 void snip_scan_close(snip_scan* s);
+
+// snip_watch_reads makes the first failed read of this thread set *failure,
+// until it is called with NULL. See native_reads.cc.
+void snip_watch_reads(char** failure);
+// snip_skipped_tombstones counts those that this thread's scans stepped over.
+uint64_t snip_skipped_tombstones(void);
 
 // What the databases of one process share: block cache, write buffer manager
 // (the limit for all memtables) and rate limiter. RocksDB counts references, so
@@ -90,7 +98,12 @@ int snip_add_levels(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
 // share of its blob files, the oldest, whose values are copied to new ones.
 void snip_compact(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
                   double blobs, char** err);
-// snip_compact_allow(db, 0) makes snip_compact fail, also while it runs, until
+// snip_compact_range compacts the keys from lo to hi, including both, down to
+// the last level that has some. An empty bound means no bound.
+void snip_compact_range(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
+                        const char* lo, size_t lolen, const char* hi,
+                        size_t hilen, char** err);
+// snip_compact_allow(db, 0) makes both fail, also while they run, until
 // snip_compact_allow(db, 1).
 void snip_compact_allow(rocksdb_t* db, int on);
 

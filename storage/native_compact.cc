@@ -26,6 +26,22 @@ void snip_compact(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
   }
 }
 
+void snip_compact_range(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
+                        const char* lo, size_t lolen, const char* hi,
+                        size_t hilen, char** err) {
+  CompactRangeOptions o;
+  o.max_subcompactions = 1;
+  // Otherwise a file that overlaps no other moves to the last level as it is,
+  // with its tombstones.
+  o.bottommost_level_compaction = BottommostLevelCompaction::kForceOptimized;
+  Slice first(lo, lolen), last(hi, hilen);
+  Status s = db->rep->CompactRange(o, cf->rep, lolen > 0 ? &first : nullptr,
+                                   hilen > 0 ? &last : nullptr);
+  if (!s.ok()) {
+    *err = strdup(s.ToString().c_str());
+  }
+}
+
 void snip_compact_allow(rocksdb_t* db, int on) {
   if (on) {
     db->rep->EnableManualCompaction();

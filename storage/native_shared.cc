@@ -1,6 +1,6 @@
 // What RocksDB's C API lacks: one write buffer manager and one rate limiter for
-// several databases, a strict block cache with a chosen number of shards, and
-// the version of the linked library.
+// several databases, a block cache with a chosen number of shards, and the
+// version of the linked library.
 
 #include <cstdio>
 #include <cstring>
@@ -20,9 +20,9 @@ snip_shared* snip_shared_new(size_t cache_bytes, int shard_bits,
                              size_t memtable_bytes,
                              int64_t rate_bytes_per_sec) {
   auto* s = new snip_shared;
-  s->cache = NewLRUCache(cache_bytes, shard_bits, true);
-  // The memtables are not charged to the cache: with a strict limit a full
-  // cache would then refuse them, and the state machine would stop.
+  // The limit isn't strict: a full cache would then fail reads, and an iterator
+  // may drop that error like any other (native_reads.cc).
+  s->cache = NewLRUCache(cache_bytes, shard_bits, false);
   s->memtables = std::make_shared<WriteBufferManager>(memtable_bytes);
   if (rate_bytes_per_sec > 0) {
     s->limiter.reset(NewGenericRateLimiter(rate_bytes_per_sec));

@@ -113,7 +113,7 @@ func TestScanReadsAllRowsInOrder(t *testing.T) {
 	}
 }
 
-// Reads must bypass a strict block cache that is full.
+// Reads succeed although the block cache is full of blocks in use, and the cache keeps its limit afterwards.
 func TestReadsWithAFullBlockCache(t *testing.T) {
 	o := small()
 	o.Overrides = map[string]string{
@@ -139,19 +139,14 @@ func TestReadsWithAFullBlockCache(t *testing.T) {
 		pins = append(pins,
 			db.n.newScan(cfMeta, nil, appendSystemKey(nil, fmt.Sprintf("k%06d", i)), nil, scanKeysOnly, nil))
 	}
-	full := false
-	for i := range n {
-		key := appendSystemKey(nil, fmt.Sprintf("k%06d", i))
-		if _, err := db.n.getWith(db.n.read, cfMeta, key, nil); errors.Is(err, errCacheFull) {
-			full = true
-		}
-		v, err := db.n.get(cfMeta, nil, key, nil)
-		if err != nil || len(v) != 1000 {
-			t.Fatalf("read %d past the cache: %d bytes, %v", i, len(v), err)
-		}
+	if stats := s.Stats(); stats.BlockCachePinnedBytes < stats.BlockCacheCapacityBytes {
+		t.Errorf("the cache isn't full: %+v", stats)
 	}
-	if !full {
-		t.Error("the cache was never full")
+	for i := range n {
+		v, err := db.n.get(cfMeta, nil, appendSystemKey(nil, fmt.Sprintf("k%06d", i)), nil)
+		if err != nil || len(v) != 1000 {
+			t.Fatalf("read %d: %d bytes, %v", i, len(v), err)
+		}
 	}
 	for _, flags := range []int{0, scanReverse} {
 		sc := db.n.newScan(cfMeta, nil, []byte{metaSystem}, []byte{metaSystem + 1}, flags, nil)
@@ -160,15 +155,15 @@ func TestReadsWithAFullBlockCache(t *testing.T) {
 			rows++
 		}
 		if rows != n || sc.err != nil {
-			t.Errorf("the scan past the cache (flags %d) gave %d rows, %v", flags, rows, sc.err)
-		}
-		if sc.flags&scanPast == 0 {
-			t.Error("the scan didn't bypass the cache")
+			t.Errorf("the scan (flags %d) gave %d rows, %v", flags, rows, sc.err)
 		}
 		sc.close()
 	}
 	for _, p := range pins {
 		p.close()
+	}
+	if stats := s.Stats(); stats.BlockCacheBytes > stats.BlockCacheCapacityBytes {
+		t.Errorf("the cache stays above its limit: %+v", stats)
 	}
 	must(t, db.Close())
 }

@@ -19,7 +19,7 @@ type Shared struct {
 }
 
 // minShardBytes is the minimum size of a shard of the block cache. Each has its own lock
-// and strict limit, so it must have room for many of the largest blocks.
+// and limit, so it must have room for many of the largest blocks.
 const minShardBytes = 16 << 20
 
 // maxShardBits limits the block cache to 64 shards.

@@ -106,6 +106,9 @@ func (db *DB) Stats() (Stats, error) {
 		Families:            make(map[string]FamilyStats, familyCount),
 		Options:             maps.Clone(db.effective),
 	}
+	if db.damaged.Load() { // so that the alert and the doctor report a node that goes on with damaged data
+		s.BackgroundErrors++
+	}
 	if db.words != nil {
 		s.Stats = db.words.Stats()
 		s.Filters = db.filters.Stats()

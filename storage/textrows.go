@@ -75,9 +75,13 @@ type wordRows struct {
 func (w *wordRows) family() uint32 { return w.n.families[cfWords].id }
 
 func (w *wordRows) Put(key, head, tail []byte) { w.rep.putTwo(w.family(), key, head, tail) }
-func (w *wordRows) Delete(key []byte)          { w.rep.delete(w.family(), key) }
 func (w *wordRows) DeleteRange(lo, hi []byte)  { w.rep.deleteRange(w.family(), lo, hi) }
 func (w *wordRows) Len() int                   { return len(w.rep.b) }
+
+func (w *wordRows) Delete(key []byte) {
+	w.rep.delete(w.family(), key)
+	w.n.suspects.deleted(cfWords, key)
+}
 
 func (w *wordRows) Write() error {
 	if w.rep.count == 0 {

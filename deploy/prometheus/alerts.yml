@@ -424,7 +424,7 @@ groups:
           severity: critical
         annotations:
           summary: "RocksDB on {{ $labels.instance }} had {{ $value }} background errors"
-          description: "A flush or compaction failed, probably because of the disk. Writes may fail until the node restarts."
+          description: "A flush or compaction failed, or a read keeps failing, probably because of the disk."
           runbook_url: deploy/manual/ALERTS.md#snipdbstorageerrors
       - alert: SnipdbStorageClosed
         expr: snipdb_storage_up == 0

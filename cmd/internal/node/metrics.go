@@ -157,7 +157,8 @@ func collectStats(send sender, s *storage.Stats) {
 		float64(s.BlobGarbageBytes))
 	send.gauge("snipdb_storage_running_compactions", "Running compactions.", float64(s.RunningCompactions))
 	send.gauge("snipdb_storage_running_flushes", "Running flushes.", float64(s.RunningFlushes))
-	send.gauge("snipdb_storage_background_errors", "Errors of RocksDB's background work since the start.",
+	send.gauge("snipdb_storage_background_errors",
+		"Errors of RocksDB's background work since the start, plus 1 while a read keeps failing.",
 		float64(s.BackgroundErrors))
 	send.gauge("snipdb_storage_open_views", "Open read views.", float64(s.Snapshots))
 	send.gauge("snipdb_storage_oldest_view_timestamp_seconds",

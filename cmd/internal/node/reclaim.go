@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -15,28 +16,31 @@ const (
 	maxReclaimBackoff = time.Hour
 )
 
-// startReclaiming starts the loop that returns the space of deleted data to the file system. stop ends it.
-func (s *server) startReclaiming() (stop func()) {
+// startUpkeep starts the loops that look after the database's files. stop ends them.
+func (s *server) startUpkeep() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		for pause := reclaimInterval; contract.Pause(ctx, pause); {
-			begun := time.Now()
-			tried, freed := s.reclaim(ctx)
-			switch {
-			case !tried:
-				pause = reclaimInterval
-			case freed: // pause as long as the compaction took, so that it runs at most half of the time
-				pause = max(reclaimInterval, time.Since(begun))
-			default: // the attempt was in vain, and the next one may well be too
-				pause = max(min(2*pause, maxReclaimBackoff), time.Since(begun))
-			}
-		}
-	}()
+	var loops sync.WaitGroup
+	loops.Go(func() { s.keepReclaiming(ctx) })
+	loops.Go(func() { s.watchForDamage(ctx) })
 	return func() {
 		cancel()
-		<-ended
+		loops.Wait()
+	}
+}
+
+// keepReclaiming returns the space of deleted data to the file system, until ctx ends.
+func (s *server) keepReclaiming(ctx context.Context) {
+	for pause := reclaimInterval; contract.Pause(ctx, pause); {
+		begun := time.Now()
+		tried, freed := s.reclaim(ctx)
+		switch {
+		case !tried:
+			pause = reclaimInterval
+		case freed: // pause as long as the compaction took, so that it runs at most half of the time
+			pause = max(reclaimInterval, time.Since(begun))
+		default: // the attempt was in vain, and the next one may well be too
+			pause = max(min(2*pause, maxReclaimBackoff), time.Since(begun))
+		}
 	}
 }
 

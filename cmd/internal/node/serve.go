@@ -71,7 +71,7 @@ type server struct {
 	dir           *datadir.Dir
 	listener      net.Listener
 	stopSpace     func()
-	stopReclaim   func()
+	stopUpkeep    func()
 	shared        *storage.Shared
 	resetGoMemory func()
 	store         *storage.Store
@@ -186,7 +186,7 @@ func (s *server) start(ctx context.Context) (err error) {
 	s.registerEmbedderChecks()
 	s.backups = backups.Start(s.backupOptions())
 	s.purge = purge.Start(s.purgeOptions())
-	s.stopReclaim = s.startReclaiming()
+	s.stopUpkeep = s.startUpkeep()
 	// Answer requests when everything they need is there.
 	return s.serveAPI()
 }
@@ -239,8 +239,8 @@ func (s *server) stop() error {
 	if s.backups != nil {
 		s.backups.Close()
 	}
-	if s.stopReclaim != nil {
-		s.stopReclaim()
+	if s.stopUpkeep != nil {
+		s.stopUpkeep()
 	}
 	if s.shards != nil {
 		errs = append(errs, s.shards.Close(ctx))

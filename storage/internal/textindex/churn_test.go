@@ -14,7 +14,8 @@ func (f *fixture) remove(gone func(number uint64) bool) {
 	for len(f.work) > 0 {
 		<-f.work
 	}
-	f.commit(&Changes{Removed: slices.DeleteFunc(slices.Clone(f.db.texts), func(t Text) bool { return !gone(t.Number) })})
+	removed := slices.DeleteFunc(slices.Clone(f.db.texts), func(t Text) bool { return !gone(t.Number) })
+	f.commit(&Changes{Removed: removed})
 	if len(f.work) > 0 {
 		f.must(f.maintain(f.tb.Context()))
 	}

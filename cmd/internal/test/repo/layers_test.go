@@ -59,6 +59,7 @@ var mayImport = map[string][]string{
 	"storage/internal/searchqueue": {"storage/snippet"},
 	"storage/internal/docindex":    {"storage/snippet", "storage/internal/bitset"},
 	"storage/internal/rowcache":    {},
+	"storage/internal/faulttest":   {},
 	"storage/search": {
 		"storage/internal/searchqueue", "storage/internal/dates",
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",

@@ -1,0 +1,48 @@
+package storage
+
+// This file tells a read that has failed once from data that can't be read any more.
+
+// failedRead is a read that RocksDB has answered with an error.
+type failedRead struct {
+	// repeat does it again, on the newest state.
+	repeat func() error
+}
+
+// noteFailedGet remembers a point read that has failed.
+func (n *native) noteFailedGet(cf int, key string) {
+	n.failedRead.Store(&failedRead{func() error {
+		_, err := n.get(cf, nil, []byte(key), nil)
+		return err
+	}})
+}
+
+// noteFailedScan remembers a scan that has failed. [lo, hi) is the part that it has not read.
+func (n *native) noteFailedScan(cf int, lo, hi []byte, flags int) {
+	n.failedRead.Store(&failedRead{func() error {
+		sc := n.newScan(cf, nil, lo, hi, flags, nil)
+		defer sc.close()
+		_, err := sc.drain(scanMaxFill)
+		return err
+	}})
+}
+
+// Damage repeats the last read that has failed, and returns its error if it fails again. It returns nil at no cost if
+// no read has failed since the last call that returned nil.
+func (st *Store) Damage() error {
+	db, release := st.DB()
+	defer release()
+	if db.enter("check") != nil {
+		return nil
+	}
+	defer db.pins.release()
+	last := db.n.failedRead.Load()
+	if last == nil {
+		return nil
+	}
+	err := last.repeat()
+	db.damaged.Store(err != nil)
+	if err == nil {
+		db.n.failedRead.CompareAndSwap(last, nil) // another read may have failed meanwhile
+	}
+	return err
+}

@@ -1,0 +1,226 @@
+package storage
+
+// #include "native.h"
+import "C"
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// This file compacts the ranges of keys that are mostly tombstones, which every scan would have to step over. These are
+// RocksDB's deletion markers, not the tombstones of the change feed. DESIGN.md says why RocksDB doesn't do it alone.
+//
+// Commits report a sample of the keys that they delete, and scans report where they have met many tombstones. A
+// goroutine probes the rows around each of these suspects, and has RocksDB compact the ranges that are worth it.
+
+const (
+	// manyTombstones, among the rows of one call into RocksDB, make a range worth compacting. That is at least four for
+	// each row, and stepping over them takes about a millisecond.
+	manyTombstones = 4096
+	// One in deletionsPerSample deleted keys is a suspect, so a run of manyTombstones has about 16.
+	deletionsPerSample = 256
+	// maxSuspects limits the suspects of a column family, and with that the probes of a round.
+	maxSuspects = 256
+
+	// A round begins when there has been no new suspect for quietTime, so that it doesn't compete with a mass deletion
+	// and repeat its work. It begins after maxDelay in any case.
+	quietTime = time.Second
+	maxDelay  = 15 * time.Second
+	// Rounds take one part in tombstoneDuty of the time. This is a token bucket: after a long pause, rounds that take
+	// tombstoneBurst together follow each other at once.
+	tombstoneDuty  = 20
+	tombstoneBurst = 3 * time.Second
+	// maxTombstonePause bounds the pause after a long round.
+	maxTombstonePause = time.Hour
+)
+
+// suspects are keys around which there may be many tombstones. A nil value ignores what it is told.
+type suspects struct {
+	// added has an element if there is a suspect that the goroutine doesn't know of.
+	added chan struct{}
+
+	mu   sync.Mutex // guards what follows
+	keys [familyCount][]string
+	// sampled counts the samples of deleted keys since the last take.
+	sampled [familyCount]int
+}
+
+func newSuspects() *suspects { return &suspects{added: make(chan struct{}, 1)} }
+
+// deleted is told every key that is deleted. It samples them by their hash, because the keys of a deletion follow a
+// pattern, of which every n-th one could always be of the same listing.
+func (s *suspects) deleted(cf int, key []byte) {
+	if s == nil || xxhash.Sum64(key)%deletionsPerSample != 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sampled[cf]++
+	// This is reservoir sampling: however many keys are deleted, each has the same chance to stay.
+	s.put(cf, rand.IntN(s.sampled[cf]), key)
+}
+
+// skipped is told a key near which a scan has stepped over manyTombstones. This finds those that no commit has reported
+// since the start, and those that the sample has missed.
+func (s *suspects) skipped(cf int, key []byte) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.keys[cf], string(key)) { // a client that repeats its request must not delay the round
+		s.put(cf, rand.IntN(maxSuspects), key)
+	}
+}
+
+// put adds a suspect. If there is no room, it replaces the one at a place, if there is such a place. The caller holds
+// mu.
+func (s *suspects) put(cf, place int, key []byte) {
+	switch {
+	case len(s.keys[cf]) < maxSuspects:
+		s.keys[cf] = append(s.keys[cf], string(key))
+	case place < maxSuspects:
+		s.keys[cf][place] = string(key)
+	}
+	select {
+	case s.added <- struct{}{}:
+	default:
+	}
+}
+
+// take removes the suspects of a column family, and returns them in order.
+func (s *suspects) take(cf int) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	keys := s.keys[cf]
+	s.keys[cf] = nil
+	s.sampled[cf] = 0
+	slices.Sort(keys)
+	return keys
+}
+
+// await waits until a round is due. It returns false if ctx has ended.
+func (s *suspects) await(ctx context.Context, notBefore time.Time) bool {
+	select {
+	case <-time.After(time.Until(notBefore)):
+	case <-ctx.Done():
+		return false
+	}
+	select {
+	case <-s.added:
+	case <-ctx.Done():
+		return false
+	}
+	overdue := time.After(maxDelay)
+	for {
+		select {
+		case <-s.added: // the quiet time begins again
+		case <-time.After(quietTime):
+			return true
+		case <-overdue:
+			return true
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// startCompactingTombstones starts the goroutine. It has a pin, so Close waits for it after it has called stop.
+func (db *DB) startCompactingTombstones() (stop func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	db.pins.acquire()
+	go func() {
+		defer db.pins.release()
+		var notBefore time.Time
+		for db.n.suspects.await(ctx, notBefore) {
+			begun := time.Now()
+			if err := db.compactTombstones(ctx); err != nil && ctx.Err() == nil {
+				db.log.Warn("can't compact deleted rows, so reads near them stay slow", "component", "storage",
+					"err", err)
+			}
+			notBefore = nextRound(notBefore, begun, time.Since(begun))
+		}
+	}()
+	return stop
+}
+
+// nextRound returns when a round may follow one that was allowed from notBefore on, and has taken some time.
+func nextRound(notBefore, begun time.Time, took time.Duration) time.Time {
+	if fullBucket := begun.Add(-tombstoneDuty * tombstoneBurst); notBefore.Before(fullBucket) {
+		notBefore = fullBucket
+	}
+	return notBefore.Add(min(tombstoneDuty*took, maxTombstonePause))
+}
+
+// compactTombstones is one round.
+func (db *DB) compactTombstones(ctx context.Context) error {
+	// The Raft snapshot keeps the files that a compaction replaces. On a disk that is nearly low, only Reclaim
+	// compacts, after which the node replaces the snapshot.
+	if spare, err := db.opts.spareBytes(db.dir); err != nil || spare < 0 {
+		return err
+	}
+	defer db.watchCompaction(func() bool { return ctx.Err() == nil && db.room() > 0 })()
+	for cf := range familyCount {
+		var probed []byte // the end of the last probe
+		for _, key := range db.n.suspects.take(cf) {
+			if probed != nil && key <= string(probed) {
+				continue
+			}
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			around, tombstones, err := db.n.probe(cf, []byte(key))
+			if err == nil && tombstones >= manyTombstones {
+				err = db.n.compactRange(cf, around)
+			}
+			if err != nil {
+				return err
+			}
+			if around.hi == nil { // the probe has reached the end of the family
+				break
+			}
+			probed = around.hi
+		}
+	}
+	return nil
+}
+
+// probe reads scanMaxFill rows before a key, and as many from it on. It returns the keys of the outermost two, and the
+// number of tombstones between them. A key is nil if the family ends before that row.
+func (n *native) probe(cf int, key []byte) (around keyRange, tombstones int, err error) {
+	outermost := func(lo, hi []byte, direction int) (last []byte, err error) {
+		sc := n.newScan(cf, nil, lo, hi, direction|scanPast|scanKeysOnly, nil)
+		defer sc.close()
+		sc.suspects = nil // a probe must not cause another one
+		sc.fill = scanMaxFill
+		ok := true
+		for rows := 0; ok && rows < scanMaxFill; rows++ {
+			last, _, ok = sc.next()
+		}
+		tombstones += sc.tombstones
+		return bytes.Clone(last), scanError(cf, sc)
+	}
+	if len(key) > 0 { // no row is before the empty key, and as a bound it would mean none
+		if around.lo, err = outermost(nil, key, scanReverse); err != nil {
+			return around, 0, err
+		}
+	}
+	around.hi, err = outermost(key, nil, 0)
+	return around, tombstones, err
+}
+
+// compactRange flushes the memtable if it has keys of a range, and compacts the files that have some. The range
+// includes both ends.
+func (n *native) compactRange(cf int, r keyRange) error {
+	var text *C.char
+	C.snip_compact_range(n.rocks(), n.cf(cf), bytePointer(r.lo), C.size_t(len(r.lo)),
+		bytePointer(r.hi), C.size_t(len(r.hi)), &text)
+	return cError(text)
+}

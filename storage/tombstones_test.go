@@ -1,0 +1,151 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// tombstonesIn returns how many tombstones a scan of a whole column family steps over, without reporting them.
+func tombstonesIn(t *testing.T, db *DB, cf int) int {
+	t.Helper()
+	sc := db.n.newScan(cf, nil, nil, nil, scanKeysOnly, nil)
+	defer sc.close()
+	sc.suspects = nil
+	for ok := true; ok; {
+		_, _, ok = sc.next()
+	}
+	must(t, sc.err)
+	return sc.tombstones
+}
+
+// withoutRounds opens a database in which only the test compacts tombstones.
+func withoutRounds(t *testing.T, dir string) *DB {
+	db := openDB(t, dir, small())
+	db.stopCompacting()
+	return db
+}
+
+// putAndDelete commits system rows, and then deletes those for which gone is true, in commits of step rows. It calls
+// afterCommit after each.
+func putAndDelete(t *testing.T, db *DB, rows, step int, gone func(i int) bool, afterCommit func()) {
+	key := func(i int) string { return fmt.Sprintf("k%06d", i) }
+	commit(t, db, func(b *Batch) {
+		for i := range rows {
+			b.PutSystem(key(i), nil)
+		}
+	})
+	for first := 0; first < rows; first += step {
+		commit(t, db, func(b *Batch) {
+			for i := first; i < first+step; i++ {
+				if gone(i) {
+					b.DeleteSystem(key(i))
+				}
+			}
+		})
+		afterCommit()
+	}
+}
+
+// Nothing reads or writes after the deletions, which all fit into the memtables.
+func TestAnIdleDatabaseCompactsTheTombstonesOfAllFamilies(t *testing.T) {
+	const n = 3 * manyTombstones / 2
+	o := small()
+	o.MemoryBytes = 256 * mib
+	o.SegmentSnippets = n
+	db := openDB(t, t.TempDir(), o)
+	var c *snippet.Collection
+	var docs []*snippet.Document
+	commit(t, db, func(b *Batch) {
+		c = newCollection(t, b, "c")
+		for i := range n {
+			docs = append(docs, newDocument(t, b, c, fmt.Sprint("d", i), owner(i), 1, 4))
+			b.PutSystem(fmt.Sprint("row", i), nil)
+			must(t, b.PutIdempotency([32]byte{byte(i), byte(i >> 8)}, 1, 1, uint32(i), nil))
+		}
+		must(t, b.PutCollection(c))
+	})
+	commit(t, db, func(b *Batch) {
+		for _, d := range docs[10:] {
+			must(t, b.DeleteDocument(c.ID, d))
+		}
+		must(t, b.DeleteSystemPrefix("row"))
+		_, err := b.ExpireIdempotency(2, n, n)
+		must(t, err)
+	})
+	for cf := range familyCount {
+		eventually(t, familyName(cf)+" has few tombstones", func() bool { return tombstonesIn(t, db, cf) < n/10 })
+	}
+}
+
+func TestWhichTombstonesAreCompacted(t *testing.T) {
+	const rows = 40_000
+	for _, test := range []struct {
+		name      string
+		step      int
+		gone      func(i int) bool
+		compacted bool
+	}{
+		{"a run among many more rows", rows, func(i int) bool { return i > 10_000 && i < 16_000 }, true},
+		{"a run that grows slowly", 500, func(i int) bool { return i < 20_000 }, true},
+		{"nine rows in ten", rows, func(i int) bool { return i%10 != 0 }, true},
+		{"every other row", rows, func(i int) bool { return i%2 == 0 }, false},
+		{"a short run", rows, func(i int) bool { return i < 2_000 }, false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			db := withoutRounds(t, t.TempDir())
+			files := db.fileBytes(cfMeta)
+			putAndDelete(t, db, rows, test.step, test.gone, func() { must(t, db.compactTombstones(t.Context())) })
+			left := tombstonesIn(t, db, cfMeta)
+			if test.compacted && left >= manyTombstones {
+				t.Errorf("%d tombstones are left", left)
+			}
+			if !test.compacted && db.fileBytes(cfMeta) != files {
+				t.Errorf("files were written, and %d tombstones are left", left)
+			}
+		})
+	}
+}
+
+// After a start, no commit has reported the tombstones that are in the files.
+func TestAScanHasOldTombstonesCompacted(t *testing.T) {
+	for _, direction := range []int{0, scanReverse} {
+		dir := t.TempDir()
+		db := withoutRounds(t, dir)
+		putAndDelete(t, db, 10_000, 10_000, func(i int) bool { return i > 700 && i < 9_300 }, func() {})
+		must(t, db.Flush())
+		must(t, db.Close())
+
+		db = withoutRounds(t, dir)
+		must(t, db.compactTombstones(t.Context()))
+		before := tombstonesIn(t, db, cfMeta)
+		_, err := digestOfRows(db.n, cfMeta, direction)
+		must(t, err)
+		must(t, db.compactTombstones(t.Context()))
+		if after := tombstonesIn(t, db, cfMeta); before < manyTombstones || after > 0 {
+			t.Errorf("direction %d: %d tombstones before the scan, and %d after it", direction, before, after)
+		}
+	}
+}
+
+func TestRoundsTakeTheirShareOfTheTime(t *testing.T) {
+	const took = time.Second
+	start := time.Unix(1_000_000, 0)
+	var notBefore time.Time
+	rounds := 0
+	for now := start; now.Sub(start) < time.Hour; rounds++ {
+		notBefore = nextRound(notBefore, now, took)
+		now = now.Add(took)
+		if notBefore.After(now) {
+			now = notBefore
+			if rounds < int(tombstoneBurst/took) {
+				t.Errorf("round %d is followed by a pause", rounds)
+			}
+		}
+	}
+	if want := int((time.Hour/tombstoneDuty + tombstoneBurst) / took); rounds != want {
+		t.Errorf("%d rounds in an hour, want %d", rounds, want)
+	}
+}
