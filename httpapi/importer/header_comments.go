@@ -20,7 +20,7 @@ var (
 	usualComment = regexp.MustCompile(`^ *"?((#|//|%|--) |##|%%|#$)`)
 )
 
-// topRow is one of the first rows of a table, which is empty or begins with commentMark.
+// topRow is one of the first rows of a table, which is empty, begins with commentMark, or is a title above those.
 type topRow struct {
 	cells []string
 	// likeComment is set if it matches usualComment.
@@ -34,9 +34,15 @@ func (r topRow) mayBeData() bool { return !r.likeComment && tabular.Filled(r.cel
 
 // markedLines returns the lines at the top of a CSV file that may be comments, with the empty ones among them.
 func markedLines(head []byte, separator rune) (marked []topRow) {
+	hasTitle := false
 	// All rows of a table may begin with a mark, so only as many of those are taken as show its header.
 	for end, data := 0, 0; end < len(head) && data < sampleSheetRows; {
 		row, ok := markedLine(head[end:], separator)
+		if !ok && end == 0 {
+			row.cells = tabular.TrimCells(strings.Split(string(head[:row.end]), string(separator)))
+			ok = isTitle(row.cells)
+			hasTitle = ok
+		}
 		if !ok {
 			break
 		}
@@ -47,7 +53,18 @@ func markedLines(head []byte, separator rune) (marked []topRow) {
 			data++
 		}
 	}
+	if hasTitle && !hasWideComment(marked) {
+		return nil
+	}
 	return marked
+}
+
+// isTitle reports whether the first row of a table may be a title, below which there may be comments.
+func isTitle(cells []string) bool { return tabular.Filled(cells) == 1 && usualNames(cells) == 0 }
+
+// hasWideComment reports whether a comment has several cells. Below a title, findHeader passes over the others itself.
+func hasWideComment(marked []topRow) bool {
+	return slices.ContainsFunc(marked, func(r topRow) bool { return r.likeComment && tabular.Filled(r.cells) > 1 })
 }
 
 // markedLine reads the first line of a text, if it is empty or has a mark.
@@ -82,14 +99,23 @@ func markedLine(text []byte, separator rune) (topRow, bool) {
 
 // markedRows is markedLines for the rows of a sheet.
 func markedRows(found [][]string) (marked []topRow) {
-	for _, cells := range found {
-		if len(cells) == 0 || !commentMark.MatchString(cells[0]) {
-			break
+	hasTitle := false
+	for at, cells := range found {
+		if !beginsWithMark(cells) {
+			if at > 0 || !isTitle(cells) {
+				break
+			}
+			hasTitle = true
 		}
 		marked = append(marked, topRow{cells: cells, likeComment: isLikeComment(cells)})
 	}
+	if hasTitle && !hasWideComment(marked) {
+		return nil
+	}
 	return marked
 }
+
+func beginsWithMark(cells []string) bool { return len(cells) > 0 && commentMark.MatchString(cells[0]) }
 
 // isLikeComment reports whether a row of a sheet matches usualComment, as its line in a CSV file would.
 func isLikeComment(cells []string) bool {
@@ -122,9 +148,7 @@ func (o *Options) countComments(marked []topRow, rest [][]string) int {
 		return 0
 	}
 
-	hasMark := func(at int) bool {
-		return at >= len(table) || len(table[at]) > 0 && commentMark.MatchString(table[at][0])
-	}
+	hasMark := func(at int) bool { return at >= len(table) || beginsWithMark(table[at]) }
 	// The limit bounds the time for a file with thousands of comments. Its header is among the last of them.
 	highest := max(len(marked)-2*sampleSheetRows, 0)
 	for at := min(header, len(marked)) - 1; at >= highest; at-- {

@@ -21,6 +21,7 @@ func TestCommentsAreNoHeader(t *testing.T) {
 		"# a; b; c | d | e",
 		"# / # This file has a comment / #",
 		"# exported,by us,today / Repairs",
+		"Repairs / ,, / # exported,by us,today",
 		strings.Repeat("# a licence,in many,lines / ", 200) + "#",
 	} {
 		for name, content := range tableFiles(t, comments+" / "+table) {
@@ -63,6 +64,9 @@ func TestCommentsAboveOtherTables(t *testing.T) {
 	sheet := zipOf(t, excelParts(sheetOf("# a,b,c,d\nItem,Qty\nWinch,3\n"))...)
 	for _, c := range []struct{ name, file, content, text, want string }{
 		{"a sheet without texts", "f.xlsx", sheet, "", "| Item | Qty |"},
+		{"below a title", "f.csv", "Repairs\n# by us,today\nwho,what\nAna,It makes a noise\n", "", `"who":"Ana"`},
+		{"a line of spaces", "f.csv", "# by us\nwho,what\n  \nAna,It makes a noise\n", "", `"who":"Ana"`},
+		{"a value below the only name", "f.csv", "text\n\"# a, b\"\nlate\n", "", "f.csv:2||late|"},
 		{"one column", "f.csv", "# by us, today\ntext\nlate\n", "", "f.csv:1||late|"},
 		{"below Excel's hint", "f.csv", "sep=;\n# by us; today\nid;text\na;late\n", "", "a||late|"},
 		{"in quotation marks", "f.csv", "\"# by us, today\",x\nid,text\na,late\n", "", "a||late|"},

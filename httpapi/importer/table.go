@@ -117,13 +117,17 @@ func (l *layout) hasCommonSeparator() bool {
 
 // fit returns the share of the rows that have a value for each column.
 func (l *layout) fit() float64 {
-	same := 1
+	same, all := 1, 1 // the header
 	for _, row := range l.sample {
+		if len(row) == 1 && row[0] == "" { // a line of spaces is no row
+			continue
+		}
+		all++
 		if len(row) == len(l.names) {
 			same++
 		}
 	}
-	return float64(same) / float64(len(l.sample)+1)
+	return float64(same) / float64(all)
 }
 
 // score is higher if the column names are known and more rows have a value for each.
