@@ -18,10 +18,10 @@ import (
 // has the rules.
 
 const (
-	// maxVanished is how much a run deletes without proof: so many files that a copy lacks, and so many documents of
-	// empty files and folders or of replaced subfolders. More are rather a copy in progress, or an unmounted drive.
+	// maxVanished bounds what a run deletes without proof: the files that a copy lacks, and the documents of empty
+	// files and folders or of replaced subfolders. A larger number suggests a copy in progress, or an unmounted drive.
 	maxVanished = 20
-	// sameShare is the share of its files, one in so many, by which a folder is recognised, and which a copy may lack.
+	// A folder is recognised by 1/sameShare of its files, and a copy may lack at most that share.
 	sameShare = 3
 )
 
@@ -103,7 +103,9 @@ func (s *folderSync) skippedFolderOf(file string) (outermost string) {
 // documents of one folder.
 func (s *folderSync) holdBackInCopy(ctx context.Context, docs []*storedDocument) error {
 	unseen := filter(docs, func(doc *storedDocument) bool { return !s.wasSeenHere(doc) })
-	if len(unseen) == 0 || !s.isFolder(".") { // a single file has no inode on record, and lacks nothing
+	// A single file has no inode on record. It lacks files only if it was taken for a small folder that has moved.
+	isCompleteFile := !s.isFolder(".") && !slices.ContainsFunc(docs, s.isGone)
+	if len(unseen) == 0 || isCompleteFile {
 		return nil
 	}
 	missing, err := s.findMissing(ctx, unseen)

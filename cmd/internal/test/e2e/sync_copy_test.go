@@ -43,7 +43,6 @@ func (f *syncedFolder) revisions() map[string]string {
 }
 
 func TestSyncOfACopy(t *testing.T) {
-	needInodes(t)
 	base, stop := nodetest.StartIn(t, t.TempDir())
 	defer stop()
 	count := 0
@@ -60,6 +59,7 @@ func TestSyncOfACopy(t *testing.T) {
 
 	for where, name := range map[string]string{"at the same path ": "notes", "at another path ": "copy"} {
 		run(where+"it grows until it is complete, and then stands for the folder", func(f *syncedFolder) {
+			needInodes(f.t)
 			hundredNotes(f)
 			f.patch("99.md", `{"tag":1}`)
 			c := f.copyTo(name, below(40))
@@ -77,6 +77,7 @@ func TestSyncOfACopy(t *testing.T) {
 			c.succeed("0 11 90 0")
 		})
 		run(where+"the original still deletes most files", func(f *syncedFolder) {
+			needInodes(f.t)
 			hundredNotes(f)
 			c := f.copyTo(name, below(40))
 			c.write("0.md", "Edited")
@@ -189,6 +190,24 @@ func TestSyncOfACopy(t *testing.T) {
 		f.succeed("0 98 2 0")
 		f.deleteNotes("%d.md", 40, 98)
 		f.run("0 40 0 0", "--sync")
+	})
+
+	run("only one file has arrived, and is named itself", func(f *syncedFolder) {
+		f.notes("%d.md", 3)
+		f.succeed("3 0 0 0")
+		c := f.copyTo("copy", below(1))
+		c.dir = filepath.Join(c.dir, "0.md")
+		wantText(f.t, c.run("1 0 0 0", "--sync"), "2 documents are held back")
+	})
+
+	run("it was stored a second time, and is recognised before it is complete", func(f *syncedFolder) {
+		needInodes(f.t)
+		hundredNotes(f)
+		c := f.copyTo("copy", below(10))
+		c.run("10 0 0 0", "--sync")
+		c.receive(below(40))
+		wantText(f.t, c.run("0 40 10 0", "--sync"), "60 documents are held back")
+		c.has("Note number", 100)
 	})
 
 	run("it is watched", func(f *syncedFolder) {
