@@ -10,13 +10,10 @@ import (
 )
 
 // A folder that snipctl of 5a00bf7 has synchronised loses nothing, and nothing is stored twice.
-func TestSyncAfterAnEarlierRelease(t *testing.T) {
+func TestUpgradeOfASyncedFolder(t *testing.T) {
 	skipIfShort(t)
 	needInodes(t)
-	sources := proctest.Checkout(t, "5a00bf7")
-	released := filepath.Join(sources, "snipctl")
-	args := append([]string{"-C", sources, "build", "-o", released}, proctest.BuildFlags()...)
-	output(t, nil, "go", append(args, "./cmd/snipctl")...)
+	released := proctest.ReleasedProgram(t, "snipctl", "5a00bf7")
 	base, stop := nodetest.StartIn(t, t.TempDir())
 	defer stop()
 

@@ -21,11 +21,17 @@ func Released(tb testing.TB) string {
 // Release is Released for any tag or commit.
 func Release(tb testing.TB, release string) string {
 	tb.Helper()
+	return ReleasedProgram(tb, "snipdb", release)
+}
+
+// ReleasedProgram is Release for any command. All tests share one build of it.
+func ReleasedProgram(tb testing.TB, name, release string) string {
+	tb.Helper()
 	built.mu.Lock()
 	defer built.mu.Unlock()
-	key := "snipdb-" + strings.ReplaceAll(release, "/", "-")
+	key := name + "-" + strings.ReplaceAll(release, "/", "-")
 	if built.paths[key] == "" {
-		path, err := build(key, "snipdb", nil, Checkout(tb, release), "-ldflags=-X main.version="+release)
+		path, err := build(key, name, nil, Checkout(tb, release), "-ldflags=-X main.version="+release)
 		if err != nil {
 			tb.Fatal(err)
 		}
