@@ -237,6 +237,7 @@ func ownersMCP(s shell) {
 
 // A token for one owner needs no --owner, and what it has imported is not another's to delete.
 func ownersTokens(admin shell) {
+	needInodes(admin.t)
 	token := func(flags string) string {
 		return decode[wire.Token](admin.t, []byte(regexp.MustCompile(`(?s)\{.*\}`).FindString(
 			admin.run(0, "", "token create -o json "+flags)))).Token

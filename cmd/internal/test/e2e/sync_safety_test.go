@@ -174,10 +174,11 @@ func (f *syncedFolder) asReleased() {
 // needInodes skips a test unless the file system records when a folder was created. Without that, a sync takes every
 // folder for a copy, and holds more back.
 func needInodes(t *testing.T) {
+	t.Helper()
 	var info unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, t.TempDir(), 0, unix.STATX_BTIME, &info)
-	if err != nil || info.Mask&unix.STATX_BTIME == 0 {
-		t.Skip("this file system's inodes don't identify a folder")
+	if err != nil || info.Mask&unix.STATX_BTIME == 0 || info.Btime.Sec == 0 {
+		t.Skip("this file system doesn't record when a folder was created; set TMPDIR to one that does, such as ext4")
 	}
 }
 
@@ -213,7 +214,6 @@ var asOwner = []string{"--sync", "--owner", "user/u1"}
 const unreadableEnd = "\x00\x01"
 
 func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
-	needInodes(t)
 	base, stop := nodetest.StartIn(t, t.TempDir())
 	defer stop()
 	count := 0
@@ -281,6 +281,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a folder moves at the quota, and then lacks a drive", func(f *syncedFolder) {
+		needInodes(f.t)
 		f.write("a.md", "A")
 		f.notes("mnt/%d.md", 30)
 		f.run("31 0 0 0", asOwner...)
@@ -305,6 +306,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a copy takes the folder's path, and both are synchronised", func(f *syncedFolder) {
+		needInodes(f.t)
 		f.notes("%d.md", 3)
 		f.run("3 0 0 0", "--sync")
 		backup := f.moveTo("backup")
@@ -326,6 +328,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a drive below the folder", func(f *syncedFolder) {
+		needInodes(f.t)
 		f.write("a.md", "A", "b.md", "B")
 		f.notes("mnt/d/%d.md", 40)
 		f.run("42 0 0 0", "--sync")
@@ -361,6 +364,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a file is renamed and can't be read", func(f *syncedFolder) {
+		needInodes(f.t)
 		const text = "The gate opens at six in the morning, except on Sundays."
 		f.write("a.md", text, "b.md", "Unrelated", "c.md", "C")
 		f.run("3 0 0 0", "--sync")
@@ -372,6 +376,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a table is renamed and edited, and can't be read", func(f *syncedFolder) {
+		needInodes(f.t)
 		f.write("a.csv", "text,n\nfirst row text,1\n", "note.md", "Unrelated", "c.md", "C")
 		f.run("3 0 0 0", "--sync")
 		f.write("a.csv", "", "note.md", "", "b.csv", "text,n\nfirst row text,1\nnew row text,\"1,234\"\n")
@@ -390,6 +395,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("several small drives, and files that have shrunk to nothing", func(f *syncedFolder) {
+		needInodes(f.t)
 		f.write("a.md", "A", "t.csv", numberedRows(1, 15), "u.csv", numberedRows(16, 45))
 		f.notes("m1/%d.md", 15)
 		f.notes("m2/%d.md", 15)
@@ -409,6 +415,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 
 	for _, name := range []string{"%d.md", "other%d.md"} {
 		run("a small folder is renamed, and a new one has "+name, func(f *syncedFolder) {
+			needInodes(f.t)
 			f.notes("%d.md", 3)
 			f.run("3 0 0 0", "--sync")
 			f.patch("1.md", `{"tag":1}`)

@@ -91,7 +91,6 @@ func (f *syncedFolder) want(texts string) {
 }
 
 func TestSyncOfAFolder(t *testing.T) {
-	needInodes(t)
 	model := newModelServer(t)
 	base, stop := runningWith(t, model.config("words"), t.TempDir(), &lockedBuffer{})
 	defer stop()
@@ -137,6 +136,7 @@ func TestSyncOfAFolder(t *testing.T) {
 	})
 
 	t.Run("leaves what came from elsewhere", func(t *testing.T) {
+		needInodes(t)
 		f := folder(t, "shared", "a.md", "A", "b.md", "B", "c.md", "C")
 		other := folder(t, "shared", "a.md", "other", "o.md", "O")
 		nodetest.Request(t, "PUT", f.url()+"/docs/b.md", `{"content":"typed"}`)
@@ -172,6 +172,7 @@ func TestSyncOfAFolder(t *testing.T) {
 	})
 
 	t.Run("skips installed packages, and keeps those that are stored", func(t *testing.T) {
+		needInodes(t)
 		f := &syncedFolder{t, base, "packages", filepath.Join(t.TempDir(), "project")}
 		f.write("a.md", "A", "venv/site-packages/p.md", "P")
 		f.notes("node_modules/p/%d.md", 30)
@@ -227,12 +228,12 @@ func TestSyncOfAFolder(t *testing.T) {
 	})
 
 	t.Run("watches", func(t *testing.T) {
-		f := folder(t, "watched", "a.md", "A", "t.csv", "id,text\n1,one\n")
+		f := folder(t, "watched", "a.md", "A", "c.md", "C", "t.csv", "id,text\n1,one\n")
 		command := f.command("--watch")
 		if err := command.Start(); err != nil {
 			t.Fatal(err)
 		}
-		for _, want := range []string{"1=one a.md=A", "1=one d/b.md=B"} {
+		for _, want := range []string{"1=one a.md=A c.md=C", "1=one c.md=C d/b.md=B"} {
 			proctest.Eventually(t, "the collection follows the folder", func() error {
 				if got := f.texts(); got != want {
 					return fmt.Errorf("it has %s, want %s", got, want)
@@ -250,7 +251,6 @@ func TestSyncOfAFolder(t *testing.T) {
 
 func TestSyncWithShardsAndAnOwnersToken(t *testing.T) {
 	skipIfShort(t)
-	needInodes(t)
 	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Nodes: 1, TLS: true})
 	c.AddShard("b", 1)
@@ -264,11 +264,11 @@ func TestSyncWithShardsAndAnOwnersToken(t *testing.T) {
 	for prefix, token := range map[string]string{"root/": root, "agent/": agent} {
 		flags := []string{"--sync", "--prefix", prefix, "--token", token, "--certs-dir", c.CertsDir()}
 		f := &syncedFolder{t, n.URL, "c", filepath.Join(t.TempDir(), "notes")}
-		f.write("a.md", "A", "t.csv", "id,text\n"+rows.String())
-		f.run("1201 0 0 0", flags...)
+		f.write("a.md", "A", "b.md", "B", "t.csv", "id,text\n"+rows.String())
+		f.run("1202 0 0 0", flags...)
 		f = f.moveTo("moved") // which is recorded in all shards
-		f.run("0 1201 0 0", flags...)
+		f.run("0 1202 0 0", flags...)
 		f.write("t.csv", "")
-		f.run("0 1 1200 0", flags...)
+		f.run("0 2 1200 0", flags...)
 	}
 }
