@@ -50,7 +50,8 @@
 //
 // The inode doesn't show what is mounted below the folder, or whether a file was written in full. So in any folder, the
 // documents of empty subfolders and files are held back if there are more than 20 in all. So are more than 20 of
-// replaced subfolders: those that have less than a third of their file names, and no unchanged or renamed file.
+// replaced subfolders: those that have less than a third of their file names, and no unchanged or renamed file. An
+// empty note is the exception: the importer gives its name as its text, which replaces the document like any edit.
 //
 // # Which documents wait for their replacement
 //
