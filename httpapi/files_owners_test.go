@@ -75,10 +75,14 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 			firstQuery: asAnn, first: "-/a -/b", second: "-/a", want: "-/a ann/a ann/b", note: "other owners",
 		},
 		{
-			name: "an owner's upload reaches only the owners that it names", settings: perOwner,
-			first: "bob/a bob/b eve/c", secondQuery: asAnn, second: "bob/a", want: "bob/a eve/c", deleted: 1,
-			note: "other owners",
+			name: "an owner's upload leaves the rows of another uploader", settings: perOwner,
+			first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/a bob/b eve/c", note: "other owners",
 		},
+		{
+			name: "an owner's upload names another owner", settings: perOwner,
+			firstQuery: asAnn, first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/b", deleted: 2,
+		},
+		{name: "no row names an owner any more", settings: global, first: "ann/a", second: "-/b", want: "-/b", deleted: 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n := startNode(t, nil)
@@ -94,6 +98,58 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 				t.Errorf("got %+v", got)
 			}
 		})
+	}
+}
+
+// The files of bob and eve have the name of the one for several owners, whose rows name bob too.
+func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
+	const file = "name=f.jsonl"
+	withSync := func(t *testing.T, n *node, rows string) { n.upload(t, file+"&sync=true", ownedRows(rows)) }
+	as5a00bf7 := func(t *testing.T, n *node, rows string) { // it writes the mark, but not the uploader
+		n.upload(t, file, strings.ReplaceAll(ownedRows(rows), `{"text"`, `{"_upload":"f.jsonl","text"`))
+	}
+	for name, store := range map[string]func(*testing.T, *node, string){"with sync": withSync, "5a00bf7": as5a00bf7} {
+		for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+			t.Run(name+", "+ids, func(t *testing.T) {
+				n := startNode(t, nil)
+				n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+ids+`"}`)
+				n.upload(t, file+"&sync=true&owner_type=user&owner_id=bob", ownedRows("bob/x"))
+				n.upload(t, file+"&sync=true&owner_type=user&owner_id=eve", ownedRows("-/y"))
+				store(t, n, "bob/a bob/b ann/c")
+				got := n.upload(t, file+"&sync=true", strings.ReplaceAll(ownedRows("bob/a"), "A row", "An edited row"))
+				if stored := n.ownersAndIDs(t); stored != "bob/a bob/x eve/y" {
+					t.Errorf("the collection has %s", stored)
+				}
+				if got.Deleted != 2 || len(got.Notes) != 1 || !strings.HasSuffix(got.Notes[0], "another file: 2") {
+					t.Errorf("got %+v", got)
+				}
+			})
+		}
+	}
+}
+
+// Uploads without sync write no mark. The second one counts the stale rows, so the third must find them too.
+func TestSyncFindsTheUnmarkedRowsOfOtherOwners(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`)
+	n.upload(t, "name=f.jsonl&owner_type=user&owner_id=eve", ownedRows("- -"))
+	n.upload(t, "name=f.jsonl", ownedRows("ann ann bob"))
+	if got := n.upload(t, "name=f.jsonl", ownedRows("ann")); got.Stale != 2 {
+		t.Errorf("without sync: %+v", got)
+	}
+	n.upload(t, "name=f.jsonl&sync=true", ownedRows("ann"))
+	if stored := n.ownersAndIDs(t); stored != "ann/f.jsonl:1 eve/f.jsonl:1 eve/f.jsonl:2" {
+		t.Errorf("the collection has %s", stored)
+	}
+}
+
+func TestAnOwnersFileDoesNotKeepTheUploaderOfAnExport(t *testing.T) {
+	n := startNode(t, nil)
+	const exported = `{"id":"x","snippets":[{"content":"A row."}],"metadata":{"_upload":"g.jsonl","_upload_by":""}}`
+	n.upload(t, "name=f.jsonl&sync=true&owner_type=user&owner_id=eve", exported)
+	n.upload(t, "name=f.jsonl&sync=true", ownedRows("ann/a"))
+	if stored := n.ownersAndIDs(t); stored != "ann/a eve/x" {
+		t.Errorf("the collection has %s", stored)
 	}
 }
 

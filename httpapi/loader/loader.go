@@ -14,7 +14,7 @@
 //   - Only snipctl swaps in several steps. Those steps depend on what is stored, so a retry would not find their keys.
 //   - Only snipctl writes a document in parts, if it is too large for one request. An upload sends no requests.
 //   - Each finds stale rows by its own mark. snipctl's _import names a folder, so a row or text can be followed to
-//     another file. An upload's _upload names only the file.
+//     another file. An upload's _upload names only the file, and _upload_by the uploader.
 //
 // The package is importable only because two top-level folders need it. It must stay free of cgo.
 //

@@ -22,7 +22,8 @@ import (
 //     the snippets that are too long for the collection's model.
 //   - upload_replaced.go compares the file with what it is going to replace.
 //   - upload_store.go stores the documents in steps, and upload_quota.go deals with those that a quota refuses.
-//   - upload_stale.go counts or deletes what an earlier version of the file has left.
+//   - upload_stale.go counts or deletes what an earlier version of the file has left. upload_owners.go tells its
+//     rows from other owners' files of the same name.
 //
 // Long texts and quotas follow the rules of package loader, which reaches the node through upload_collection.go.
 
@@ -65,6 +66,9 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 		return &u.result, nil
 	}
 	if err := u.findMark(ctx); err != nil {
+		return nil, err
+	}
+	if err := u.findEarlierBatches(ctx); err != nil {
 		return nil, err
 	}
 	if err := u.findReplaced(ctx); err != nil {
@@ -113,6 +117,8 @@ type upload struct {
 	ownIDs bool
 	// marked is set if the file's earlier version has the mark of upload_stale.go.
 	marked bool
+	// earlierBatches wrote the stored versions of the file's rows: see upload_owners.go.
+	earlierBatches map[batchID]bool
 	// replaced is set once a step has replaced a document.
 	replaced bool
 	// mixture is the warning about a long text at which an error has ended the upload.

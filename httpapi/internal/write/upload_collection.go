@@ -38,7 +38,8 @@ func (u *upload) view(ctx context.Context, use func(query.View, *snippet.Collect
 // storedDocument is a document in a view that is still open.
 type storedDocument struct {
 	*snippet.Document
-	readSnippets func() ([]snippet.Snippet, error)
+	// readSnippets returns the first n snippets.
+	readSnippets func(n int) ([]snippet.Snippet, error)
 }
 
 // lookUp calls use for each of the keys that has a document which the request's token may see.
@@ -59,7 +60,7 @@ func (u *upload) lookUp(ctx context.Context, keys []snippet.Key, use func(stored
 			if visible.Missing(d) {
 				continue
 			}
-			read := func() ([]snippet.Snippet, error) { return v.Snippets(ctx, coll.ID, d, 0, d.SnippetCount, false) }
+			read := func(n int) ([]snippet.Snippet, error) { return v.Snippets(ctx, coll.ID, d, 0, n, false) }
 			if err := use(storedDocument{d, read}); err != nil {
 				return err
 			}
@@ -77,7 +78,7 @@ func (u *upload) Read(ctx context.Context, keys []string, withTexts bool, use fu
 	return u.lookUp(ctx, typed, func(stored storedDocument) error {
 		doc := headerOf(stored.Document)
 		if withTexts {
-			snippets, err := stored.readSnippets()
+			snippets, err := stored.readSnippets(stored.SnippetCount)
 			if err != nil {
 				return err
 			}
@@ -158,6 +159,7 @@ func (u *upload) Delete(ctx context.Context, docs []loader.Stored) (int, error) 
 // headerOf returns a stored document without its snippets.
 func headerOf(d *snippet.Document) *wire.Document {
 	doc := &wire.Document{ID: d.Key().ID(), Title: d.Title, Metadata: d.Metadata, Revision: d.Revision}
+	doc.CreatedAt.Time = time.UnixMilli(d.CreatedMs)
 	doc.UpdatedAt.Time = time.UnixMilli(d.UpdatedMs)
 	doc.Owner = wireOwner(d.Owner)
 	return doc

@@ -21,7 +21,7 @@ func (u *upload) findReplaced(ctx context.Context) error {
 			u.result.Replaced = true
 			return nil
 		}
-		old, err := stored.readSnippets()
+		old, err := stored.readSnippets(stored.SnippetCount)
 		u.result.Replaced = !slices.EqualFunc(old, doc.Whole().Snippets, sameText)
 		return err
 	})

@@ -26,7 +26,7 @@ import (
 // metadata. Only an upload with File.Sync begins to write the mark, because other clients expect the metadata of their
 // file. Later uploads of the file keep it.
 //
-// Neither tells who has uploaded the earlier file, so the owners decide whose documents are meant: see reaches.
+// Neither tells who has uploaded the earlier file, which matters for other owners' documents: see upload_owners.go.
 
 // uploadField is the metadata field with the mark: File.IDPrefix and File.Name.
 const uploadField = "_upload"
@@ -35,6 +35,10 @@ const uploadField = "_upload"
 var madeSuffix = regexp.MustCompile(`(:\d+(:parent)?)?(#\d+)?$`)
 
 func (f *File) fullName() string { return f.IDPrefix + f.Name }
+
+func (f *File) isMarkIn(metadata []byte) bool {
+	return metadataField(metadata, uploadField) == f.fullName()
+}
 
 // isNameInIDs reports whether the importer may begin the file's ids with a text. It leaves out a compression's
 // extension, as in faq.csv.gz.
@@ -66,9 +70,7 @@ func (u *upload) findMark(ctx context.Context) error {
 	})
 	u.ownIDs = len(sample) > 0
 	return u.readVersions(ctx, sample, func(_ *importer.Document, stored storedDocument) error {
-		var metadata map[string]any
-		_ = json.Unmarshal(stored.Metadata, &metadata) // without metadata, it stays empty
-		if metadata[uploadField] == u.file.fullName() {
+		if u.file.isMarkIn(stored.Metadata) {
 			u.marked = true
 		}
 		return nil
@@ -90,9 +92,9 @@ func (u *upload) handleStale(ctx context.Context) error {
 	}
 	u.result.Deleted += deleted
 	u.result.Stale = len(found.stale) - deleted
-	if u.file.Sync && found.unreached > 0 {
+	if u.file.Sync && found.unproven > 0 {
 		u.note("documents of other owners that came from a file with this name stay, because it may be another file: %d",
-			found.unreached)
+			found.unproven)
 	}
 	switch {
 	case err != nil && u.file.Sync:
@@ -121,10 +123,6 @@ func (u *upload) note(format string, args ...any) {
 // staleFinder decides which of the documents that came from a file with the upload's name are stale.
 type staleFinder struct {
 	u *upload
-	// owner is the one that the request or its token names; zero if there is none.
-	owner snippet.Owner
-	// named has the other owners that rows of the file name. It is empty with a token for one owner.
-	named map[snippet.Owner]bool
 	// beganMs is when the upload has stored its first document, or now if it has stored none.
 	beganMs int64
 	// inFile has the ids and owners of the file's documents, and seen the keys of the stored ones that were judged.
@@ -132,16 +130,14 @@ type staleFinder struct {
 	seen   map[string]bool
 
 	stale []loader.Stored
-	// unreached counts the documents that would be stale if the upload reached their owners.
-	unreached int
+	// unproven counts the documents that would be stale if they were known to be from the uploader's file.
+	unproven int
 }
 
 // findStale returns a finder with the stale documents. After an error, it may have only some.
 func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	f := &staleFinder{
 		u:       u,
-		owner:   u.ownerOf(u.file.Owner),
-		named:   map[snippet.Owner]bool{},
 		beganMs: cmp.Or(u.firstWriteMs, time.Now().UnixMilli()),
 		inFile:  make(map[snippet.Key]bool, len(u.items)),
 		seen:    map[string]bool{},
@@ -151,9 +147,6 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	for i := range u.items {
 		doc := &u.items[i].Document
 		f.inFile[u.idAndOwner(doc)] = true
-		if named := doc.First.Owner; named != nil && u.ownerOf(named) != f.owner && u.o.Scope.IsZero() {
-			f.named[u.ownerOf(named)] = true
-		}
 		name, suffix := u.file.splitID(doc.First.ID)
 		if name != "" && suffix == "" {
 			texts[strings.TrimPrefix(name, u.file.IDPrefix)] = doc.First.Owner
@@ -202,8 +195,8 @@ func (f *staleFinder) findMarked(ctx context.Context) error {
 // each visits the documents of a query in the order of their ids, until visit returns false.
 func (f *staleFinder) each(ctx context.Context, q snippet.ListQuery, visit func(*snippet.Document) bool) error {
 	q.Order = snippet.ByID
-	if len(f.named) == 0 {
-		q.Owner = f.owner
+	if !f.u.namesOtherOwners() { // thousands of owners may have a file with this name
+		q.Owner = f.u.uploader()
 	}
 	q.NowMs = f.beganMs
 	q.Limit = 1 // most files have no stale documents, so the first page only has to show that
@@ -246,22 +239,11 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 		return false
 	}
 	f.seen[key] = true
-	if !f.reaches(owner) {
-		f.unreached++
+	if !f.u.isFromUploader(doc) {
+		f.unproven++
 		return false
 	}
 	return true
-}
-
-// reaches reports whether an owner's documents may be from an earlier version of this file, rather than from a file of
-// the same name that was uploaded for that owner.
-//
-// A request without an owner whose rows name theirs is a file for many owners. It reaches all, because an owner's last
-// row may be gone from it. A request for one owner reaches others only if its rows name them. Otherwise one user's file
-// could delete the files that all other users have under that name.
-func (f *staleFinder) reaches(owner snippet.Owner) bool {
-	forManyOwners := f.owner.IsZero() && len(f.named) > 0
-	return forManyOwners || owner == f.owner || f.named[owner]
 }
 
 // deleteUnchanged deletes documents unless they have changed. That is safe to repeat, so it needs no idempotency keys.

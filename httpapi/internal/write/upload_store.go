@@ -69,7 +69,7 @@ func (u *upload) storeItems(ctx context.Context) error {
 			continue
 		}
 		if u.usesMark() {
-			importer.SetMetadata(&doc.First, uploadField, u.file.fullName())
+			u.mark(doc)
 		}
 		if !mayJoin(pending, pendingBytes, doc) {
 			if err := u.storeTogether(ctx, pending); err != nil {

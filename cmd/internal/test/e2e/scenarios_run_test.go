@@ -62,7 +62,7 @@ type wantedDocument struct {
 	id       string // "r1 of user/ana" if it has an owner
 	title    string
 	text     string // of the first snippet
-	metadata string // without the marks _import and _upload
+	metadata string // without the marks _import, _upload and _upload_by
 	snippets int
 }
 
@@ -179,6 +179,7 @@ func (r *scenarioRunner) export(t *testing.T, way waySet, collection, folder str
 		doc := decode[exportedDocument](t, line)
 		delete(doc.Metadata, "_import")
 		delete(doc.Metadata, "_upload")
+		delete(doc.Metadata, "_upload_by")
 		if len(doc.Metadata) == 0 {
 			doc.Metadata = nil
 		}

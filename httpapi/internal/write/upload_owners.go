@@ -1,0 +1,132 @@
+package write
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The rows of a file may name other owners than the uploader, who is the owner that the request or its token names, or
+// nobody. Such an owner may also have uploaded a file of the same name, whose documents have the same kind of ids and
+// the same mark. So another owner's document counts as a row of this file only with proof:
+//
+//   - Its uploaderField names the uploader.
+//   - Or it has no such field, but was written in one batch with a row that the file still has. That is for the rows
+//     of uploads without the mark, and of 5a00bf7, which doesn't write the field.
+
+// uploaderField is the metadata field that has the uploader as TYPE/ID, or "" for nobody. It accompanies uploadField in
+// rows that name another owner.
+const uploaderField = "_upload_by"
+
+// batchID identifies the batch that wrote a document, within its shard. A revision alone doesn't: shards count
+// separately, and a change by filter gives one revision to unrelated documents.
+type batchID struct {
+	createdMs int64
+	revision  uint64
+}
+
+func (u *upload) uploader() snippet.Owner { return u.ownerOf(u.file.Owner) }
+
+// uploaderName returns the value of uploaderField.
+func (u *upload) uploaderName() string {
+	uploader := u.uploader()
+	if uploader.IsZero() {
+		return ""
+	}
+	return uploader.Type + "/" + uploader.ID
+}
+
+// namesOtherOwner reports whether a row is for another owner than the uploader. With a token for one owner none is,
+// because such a row is refused.
+func (u *upload) namesOtherOwner(doc *importer.Document) bool {
+	return u.o.Scope.IsZero() && u.ownerOf(doc.First.Owner) != u.uploader()
+}
+
+func (u *upload) namesOtherOwners() bool {
+	for i := range u.items {
+		if u.namesOtherOwner(&u.items[i].Document) {
+			return true
+		}
+	}
+	return false
+}
+
+// mark adds the fields to a document by which later uploads find it.
+func (u *upload) mark(doc *importer.Document) {
+	// A row of an export may bring the uploader of another file along, which must not stay.
+	hasUploader := bytes.Contains(doc.First.Metadata, []byte(`"`+uploaderField+`":`))
+	if u.namesOtherOwner(doc) || hasUploader {
+		importer.SetMetadata(&doc.First, uploaderField, u.uploaderName())
+	}
+	importer.SetMetadata(&doc.First, uploadField, u.file.fullName())
+}
+
+// findEarlierBatches sets u.earlierBatches. Call it before the rows are stored, which gives them new revisions.
+func (u *upload) findEarlierBatches(ctx context.Context) error {
+	// A file for nobody may have lost the last of the rows that named an owner.
+	mayFindOthers := u.namesOtherOwners() || u.file.Sync && u.uploader().IsZero()
+	if !mayFindOthers {
+		return nil
+	}
+	var rows []*importer.Document
+	for i := range u.items {
+		doc := &u.items[i].Document
+		if name, _ := u.file.splitID(doc.First.ID); name != "" || u.usesMark() {
+			rows = append(rows, doc)
+		}
+	}
+	u.earlierBatches = map[batchID]bool{}
+	for some := range slices.Chunk(rows, FileBatchDocuments) {
+		if err := u.readVersions(ctx, some, u.addEarlierBatch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addEarlierBatch records the batches that wrote the stored version of a row, if that came from a file with this name.
+func (u *upload) addEarlierBatch(doc *importer.Document, stored storedDocument) error {
+	name, _ := u.file.splitID(doc.First.ID)
+	isFromFile := name != "" || u.file.isMarkIn(stored.Metadata)
+	last := batchID{stored.CreatedMs, stored.Revision}
+	if !isFromFile || u.earlierBatches[last] {
+		return nil
+	}
+	u.earlierBatches[last] = true
+
+	// An upload in between may have written the row again and left the stale ones, for example without File.Sync. An
+	// unchanged snippet still has the revision of the batch before. It is read for one row of each batch, which rules
+	// out rows with creation times of their own.
+	if stored.UpdatedMs == stored.CreatedMs || doc.First.CreatedAt != nil {
+		return nil
+	}
+	snippets, err := stored.readSnippets(min(stored.SnippetCount, 1))
+	if len(snippets) > 0 {
+		u.earlierBatches[batchID{stored.CreatedMs, snippets[0].Revision}] = true
+	}
+	return err
+}
+
+// isFromUploader reports whether a document that came from a file with the upload's name belongs to the uploader's
+// file, rather than to one of its owner's.
+func (u *upload) isFromUploader(doc *wire.Document) bool {
+	if u.ownerOf(doc.Owner) == u.uploader() {
+		return true
+	}
+	if name, ok := metadataField(doc.Metadata, uploaderField).(string); ok {
+		return name == u.uploaderName()
+	}
+	return u.earlierBatches[batchID{doc.CreatedAt.UnixMilli(), doc.Revision}]
+}
+
+// metadataField returns the value of a field, or nil.
+func metadataField(metadata []byte, name string) any {
+	var fields map[string]any
+	_ = json.Unmarshal(metadata, &fields) // without metadata, it stays empty
+	return fields[name]
+}
