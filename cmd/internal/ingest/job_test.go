@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -101,5 +102,20 @@ func TestTheWindowWithAnOwnersToken(t *testing.T) {
 		if o, err := j.collectionOptions(t.Context()); err != nil || o.Window != c.want {
 			t.Errorf("%+v: got %d, %v", c, o.Window, err)
 		}
+	}
+}
+
+// A sync keeps refused documents in memory up to maxHeldBytes, so it needs their sizes.
+func TestADocumentBeyondALimitIsRefusedWithItsSize(t *testing.T) {
+	const size = 4 << 20
+	var refused int64
+	r := &importRun{onRefusal: func(doc sentDocument, _ Failure) bool {
+		refused = doc.Bytes
+		return true
+	}}
+	r.report.failedFiles = map[string]bool{}
+	r.prepare(importer.Item{Doc: wire.DocumentInput{ID: "a", Content: wire.Content{strings.Repeat("x", size)}}}, 0)
+	if refused < size {
+		t.Errorf("the refused document has %d bytes, want at least %d", refused, size)
 	}
 }

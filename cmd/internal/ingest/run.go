@@ -225,7 +225,8 @@ func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, 
 		r.fail(item.File, Failure{Number: item.Number, ID: item.Doc.ID, Detail: item.Err.Error()})
 	case err != nil: // it exceeds a limit. A sync must hear of its text, to keep the documents that it replaces
 		failure := Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()}
-		r.refuse(sentDocument{importer.Document{First: item.Doc}, item.File}, failure)
+		undivided := importer.Document{First: item.Doc, Bytes: int64(item.Size())}
+		r.refuse(sentDocument{undivided, item.File}, failure)
 	case r.dryRun:
 		fmt.Fprintln(r.stderr, "would import "+describeKey(r.keyOf(&doc.First)))
 		r.countImported(doc)
