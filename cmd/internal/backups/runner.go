@@ -38,8 +38,7 @@ import (
 const (
 	// taskLimit is how long a task on a backup store may take.
 	taskLimit = 24 * time.Hour
-	// resultKept is how long a scheduled backup waits for the client of the previous task to read that task's result,
-	// which the backup would replace.
+	// resultKept is how long a client has to read its task's result, before a scheduled backup may replace it.
 	resultKept = 5 * time.Second
 	// catchUpLimit is how long a backup waits for the newest writes.
 	catchUpLimit = 10 * time.Second
@@ -100,8 +99,8 @@ type Runner struct {
 
 	mu     sync.Mutex // guards what follows
 	newest *task
-	// working is the task that gets progress reports. It differs from newest only if newest is a listing that was
-	// started beside it.
+	// working is the last task other than a listing, and gets the progress reports. The two differ if newest is a
+	// listing, or if its result was still awaited when a scheduled backup started.
 	working *task
 	unread  bool // a client requested the newest task, and has not read its result yet
 	closed  bool
@@ -218,21 +217,21 @@ func (b *Runner) StartBackup(in wire.BackupInput) (now wire.BackupTask, started 
 // is true for a client's task and false for a scheduled one.
 //
 // A listing may run beside a scheduled backup, which no client waits for. With several shards, that backup lasts until
-// the slowest shard is done, and the next may follow at once.
+// the slowest shard is done, and the next may follow at once. A scheduled backup may also start beside a listing, or a
+// client that lists the store in a loop would postpone it for ever.
 func (b *Runner) start(
 	in wire.BackupInput, requested bool, do func(context.Context) ([]wire.Backup, error),
 ) (now wire.BackupTask, started bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	scheduledIsRunning := b.working.running() && !b.working.requested
-	beside := scheduledIsRunning && requested && in.Action == wire.BackupList
+	isListing := in.Action == wire.BackupList
+	beside := scheduledIsRunning && isListing
 	listingIsRunning := b.newest.running() && b.newest != b.working
 	switch {
 	case b.working.running() && !beside:
 		return b.working.BackupTask, false
-	case b.closed, listingIsRunning:
-		return b.newest.BackupTask, false
-	case !requested && b.resultIsAwaited():
+	case b.closed, requested && listingIsRunning:
 		return b.newest.BackupTask, false
 	}
 	t := &task{requested: requested, BackupTask: wire.BackupTask{
@@ -242,9 +241,11 @@ func (b *Runner) start(
 		To:      Redact(in.To),
 		Started: &wire.Time{Time: b.now()},
 	}}
-	b.newest = t
-	b.unread = requested
-	if !beside {
+	if requested || !b.resultIsAwaited() {
+		b.newest = t
+		b.unread = requested
+	}
+	if !isListing {
 		b.working = t
 	}
 	b.wait.Go(func() {
@@ -256,10 +257,12 @@ func (b *Runner) start(
 	return t.BackupTask, true
 }
 
-// resultIsAwaited reports whether a client may still come for the result of the newest task, which has ended. b.mu is
-// held.
+// resultIsAwaited reports whether a client may still come for the result of the newest task. b.mu is held.
 func (b *Runner) resultIsAwaited() bool {
-	return b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept
+	if !b.unread {
+		return false
+	}
+	return b.newest.running() || b.now().Sub(b.newest.Ended.Time).Abs() < resultKept
 }
 
 // end records the result of a task.

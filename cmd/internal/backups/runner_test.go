@@ -10,36 +10,46 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// A client reads its task's result shortly after the task has ended. A scheduled backup must not replace the result
-// before that.
-func TestAScheduledBackupWaitsUntilAResultIsRead(t *testing.T) {
-	for _, read := range []bool{true, false} {
+// A client that lists the store in a loop nearly always has a listing that is running or unread. A scheduled backup
+// must start all the same, without replacing the result that the client comes for.
+func TestAScheduledBackupNeitherWaitsForAResultNorReplacesIt(t *testing.T) {
+	const takes = time.Second
+	for _, row := range []struct {
+		name, action string
+		after        time.Duration // from the start of the client's task to that of the scheduled backup
+		read         bool
+		wantShown    string
+	}{
+		{"a running listing", wire.BackupList, takes / 2, false, "client"},
+		{"an unread listing", wire.BackupList, 2 * takes, false, "client"},
+		{"an unread check", wire.BackupVerify, 2 * takes, false, "client"},
+		{"a listing that was read", wire.BackupList, 2 * takes, true, "schedule"},
+		{"a listing whose client is gone", wire.BackupList, takes + resultKept + 1, false, "schedule"},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := &Runner{clock: time.Now, log: slog.New(slog.DiscardHandler), ctx: t.Context()}
-			start := func(requested bool) bool {
-				defer b.wait.Wait()
-				_, started := b.start(wire.BackupInput{}, requested, func(context.Context) ([]wire.Backup, error) {
-					return nil, nil
-				})
+			start := func(action, by string) bool {
+				do := func(context.Context) ([]wire.Backup, error) {
+					time.Sleep(takes)
+					return []wire.Backup{{ID: by}}, nil
+				}
+				_, started := b.start(wire.BackupInput{Action: action}, by == "client", do)
 				return started
 			}
-			for i := range 2 {
-				if !start(true) {
-					t.Fatalf("task %d, which a client requested, didn't start", i)
-				}
-			}
-			if start(false) {
-				t.Fatal("the result is gone")
-			}
-			if read {
+			start(row.action, "client")
+			time.Sleep(row.after)
+			if row.read {
 				b.Backup()
-			} else {
-				time.Sleep(resultKept)
 			}
-			for i := range 2 {
-				if !start(false) {
-					t.Errorf("read %v: scheduled backup %d didn't start", read, i)
-				}
+			if !start(wire.BackupCreate, "schedule") {
+				t.Errorf("%s keeps the scheduled backup from starting", row.name)
+			}
+			if start(wire.BackupCreate, "schedule") || start(wire.BackupCreate, "client") {
+				t.Errorf("after %s, two backups run", row.name)
+			}
+			b.wait.Wait()
+			if shown := b.Backup().Backups[0].ID; shown != row.wantShown {
+				t.Errorf("after %s, the task of the %s is shown", row.name, shown)
 			}
 		})
 	}

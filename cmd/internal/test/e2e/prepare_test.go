@@ -135,7 +135,6 @@ func TestClusterPage(t *testing.T) {
 	o.follow(section("Replace a node"))
 	o.expect("snipctl members list -o json | grep -c '\"voter\": true'", "3")
 	o.expect("snipctl --endpoints 10.0.0.4:8001 doc get notes second --consistency local", "Written without n3.")
-	// The logs are polled, because a scheduled backup waits while a client lists the store.
 	proctest.Eventually(t, "the schedule makes a backup", func() error {
 		for _, node := range append(firstNodes, o.nodes["10.0.0.4"]) {
 			if backupDone.MatchString(node.output()) {
