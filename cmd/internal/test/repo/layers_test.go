@@ -179,12 +179,13 @@ var mayImport = map[string][]string{
 	"httpapi/client": {"httpapi/wire", "cluster/certs"},
 
 	// Only for tests.
-	"httpapi/apitest":            {},
-	"cmd/internal/test/gotest":   {},
-	"cmd/internal/test/proctest": {"cluster/certs", "httpapi/wire"},
-	"cmd/internal/test/nodetest": {"cmd/internal/node", "cmd/internal/test/proctest"},
-	"cmd/internal/test/workload": {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
-	"cmd/internal/test/chaos":    {"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire", "storage/failpoint"},
+	"httpapi/apitest":              {},
+	"cmd/internal/node/malloctest": {},
+	"cmd/internal/test/gotest":     {},
+	"cmd/internal/test/proctest":   {"cluster/certs", "httpapi/wire"},
+	"cmd/internal/test/nodetest":   {"cmd/internal/node", "cmd/internal/test/proctest"},
+	"cmd/internal/test/workload":   {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
+	"cmd/internal/test/chaos":      {"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire", "storage/failpoint"},
 
 	"cmd/internal/cgroup":   {},
 	"cmd/internal/notices":  {},
