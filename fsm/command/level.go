@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// ErrLevel means that a command needs a higher format level than the cluster has.
-var ErrLevel = errors.New("this needs all nodes to run the new release: finish the upgrade first, " +
-	"and start the nodes that are down")
+// ErrLevel means that a command needs a higher format level than the cluster has. Its text must not change: that
+// is how a node recognizes the error when another shard, which may run another release, returns it.
+var ErrLevel = errors.New("this needs all nodes to run the new release: finish the upgrade first")
 
 // newFields has the fields of command.proto that came after format level 1, with the level that brought them.
 // Older releases stop at a field that they don't know, so Encode refuses it until the cluster has the level.

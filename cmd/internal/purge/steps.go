@@ -44,7 +44,7 @@ func (r *Runner) begin(ctx context.Context, _ request, doing func(string)) (uint
 	}
 	// A shard that was opened on old data keeps that data's level until its leader has raised it.
 	if level, _ := r.o.FSM.Level(); level < command.PurgeLevel {
-		return index, command.ErrLevel
+		return index, fmt.Errorf("%w, and start the nodes that are down", command.ErrLevel)
 	}
 	return index, nil
 }

@@ -94,7 +94,7 @@ var sentinels = []struct {
 		"a batch has at most 2 MiB as stored, and so has any other write but the put of one document, " +
 			"which may have 64 MiB once all nodes are upgraded. Write less at once, put a large document on its own, " +
 			"or send the documents to /import, one a line"},
-	{command.ErrLevel, wire.CodeNotReady, command.ErrLevel.Error()},
+	{command.ErrLevel, wire.CodeNotReady, command.ErrLevel.Error() + ", and start the nodes that are down"},
 	{contract.ErrNotReady, wire.CodeNotReady, "this node is starting, restoring, or not a member yet; ask another node"},
 	{contract.ErrOldRelease, wire.CodeNotReady,
 		"an upgrade is in progress: another node runs an older release, which doesn't support this request; " +
