@@ -41,7 +41,6 @@ type folderRun struct {
 	// refused is the file or id that each way must report; "" if nothing may fail.
 	refused string
 	except  exception
-	known   knownFault
 }
 
 // exception is a difference between the ways that UPLOADS.md documents. These ways may also report a refusal.
@@ -49,12 +48,6 @@ type exception struct {
 	ways waySet
 	why  string
 	want []wantedDocument
-}
-
-// knownFault marks ways that are known to get a run wrong. The test fails once they get it right.
-type knownFault struct {
-	ways waySet
-	what string
 }
 
 // wantedDocument is what a scenario says of a document. Fields that it leaves out only have to be equal for all ways.
@@ -103,7 +96,7 @@ func (r *scenarioRunner) run(t *testing.T, s fileScenario) {
 			return err
 		})
 
-		// The first way that is as the scenario says is the reference for all that the scenario leaves open.
+		// The first way that passes is the reference for everything that the scenario leaves open.
 		var reference []string
 		for i, way := range r.ways {
 			documents := r.export(t, way.id, collections[i], folder)
@@ -115,11 +108,7 @@ func (r *scenarioRunner) run(t *testing.T, s fileScenario) {
 				}
 				problems = firstDifference(contents, reference)
 			}
-			isKnown := run.known.ways.has(way.id)
-			switch {
-			case isKnown && len(problems) == 0:
-				t.Errorf("run %d: %s gets it right, so remove the mark %q", number+1, way.name, run.known.what)
-			case !isKnown && len(problems) > 0:
+			if len(problems) > 0 {
 				t.Errorf("run %d, %s: %s\nIt reported: %.1000s",
 					number+1, way.name, strings.Join(problems, "; "), results[i].Report)
 			}
@@ -284,7 +273,7 @@ func firstDifference(got, want []string) (problems []string) {
 		}
 	}
 	if len(got) != len(want) {
-		return []string{"its last document has another length than with another way"}
+		return []string{"its last document is longer or shorter than that of another way"}
 	}
 	return nil
 }
