@@ -388,7 +388,7 @@ func TestAnUploadListsAllIDsOnRequest(t *testing.T) {
 
 func TestAFileOfAFolderIsSkippedUnlessItsFormatIsKnown(t *testing.T) {
 	n := startNode(t, nil)
-	for name, file := range map[string]string{"key.pem": "secret", "app.yaml": "password: x"} {
+	for name, file := range map[string]string{"key.pem": "secret", "app.yaml": "password: x", "empty.md": ""} {
 		if got := n.upload(t, "in_folder=true&name="+name, file); got.Documents != 0 || len(got.Notes) != 1 {
 			t.Errorf("%s: %+v", name, got)
 		}
