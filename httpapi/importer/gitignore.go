@@ -67,10 +67,10 @@ func (r ignoreRules) read(dir, name string) {
 // literalBraces escapes braces, which are alternatives for doublestar, but plain characters for git.
 var literalBraces = strings.NewReplacer(`\\`, `\\`, `\{`, `\{`, `\}`, `\}`, "{", `\{`, "}", `\}`)
 
-// parseIgnoreRule returns false for an empty line, a comment, and a pattern that is not valid.
-// manyStars matches what git reads as two stars, and doublestar doesn't.
+// manyStars matches three or more stars. git reads them as two, but doublestar doesn't.
 var manyStars = regexp.MustCompile(`\*{3,}`)
 
+// parseIgnoreRule returns false for an empty line, a comment, and a pattern that is not valid.
 func parseIgnoreRule(line string) (rule ignoreRule, ok bool) {
 	trimmed := strings.TrimRight(line, " ")
 	if strings.HasSuffix(trimmed, `\`) && trimmed != line {
