@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -45,6 +46,13 @@ func expandPlaceholders(nodes map[string]ast.Node, file string) error {
 		return fmt.Errorf("find the folder of %s: %w", file, err)
 	}
 	folders := expander{ConfigDir: dir, DataDir: dataDirFor(dir)}
+	// To a release without placeholders, "data-dir: ${DATA_DIR}" is a relative path. A node that has stored its data
+	// there must not start with an empty directory after an upgrade.
+	for placeholder := range folders {
+		if _, err := os.Stat(placeholder); err == nil {
+			delete(folders, placeholder)
+		}
+	}
 	for _, node := range nodes {
 		if node != nil {
 			ast.Walk(folders, node)

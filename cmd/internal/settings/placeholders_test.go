@@ -44,6 +44,24 @@ func TestPlaceholdersStandForTheFolderOfTheFile(t *testing.T) {
 	}
 }
 
+func TestAFolderWithTheNameOfAPlaceholderIsKept(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.Mkdir(DataDir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile("snipdb.yaml", []byte("path: ${DATA_DIR}/n1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	values, err := Read("SNIPDB", nil, "snipdb.yaml", nil, "path")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got string
+	if _, err := values.Nested("path", &got); err != nil || got != "${DATA_DIR}/n1" {
+		t.Errorf("the path is %q, %v", got, err)
+	}
+}
+
 func TestThePackagedSettingsHaveThePackagedDataDirectory(t *testing.T) {
 	for configDir, want := range map[string]string{
 		"/etc/snipdb":    "/var/lib/snipdb",
