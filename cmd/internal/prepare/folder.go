@@ -47,6 +47,7 @@ func (f folder) caKey() string { return f.path(caFolder, "ca.key") }
 type plan struct {
 	*request
 	inventory *inventory
+	previous  []member      // the nodes before the request
 	shared    *userSettings // nil on Kubernetes
 	// settings has the text of each generated settings file, by its path.
 	settings map[string][]byte
@@ -102,7 +103,8 @@ func newPlan(r *request) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	isNew := len(inv.Nodes) == 0
+	previous := slices.Clone(inv.Nodes)
+	isNew := len(previous) == 0
 	if err := inv.apply(r); err != nil {
 		return nil, err
 	}
@@ -117,7 +119,13 @@ func newPlan(r *request) (*plan, error) {
 			return nil, err
 		}
 	}
-	p := &plan{request: r, inventory: inv, settings: map[string][]byte{}, changed: map[string]bool{}}
+	p := &plan{
+		request:   r,
+		inventory: inv,
+		previous:  previous,
+		settings:  map[string][]byte{},
+		changed:   map[string]bool{},
+	}
 	if err := p.planAdminSettings(); err != nil {
 		return nil, err
 	}

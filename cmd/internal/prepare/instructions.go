@@ -40,12 +40,30 @@ func (p *plan) instructions() string {
 	if p.formsShard() && p.targetShard() == shards.Default {
 		s.command("snipctl token create --role write")
 	}
+	p.sayRemove(s)
+	return s.String()
+}
+
+// sayRemove is about the nodes that leave. If they are all that a shard has, its data must move to the others first.
+func (p *plan) sayRemove(s *steps) {
+	var emptied []string
 	for _, id := range p.remove {
-		if find(p.inventory.Nodes, id) == nil { // otherwise it has only moved
+		if find(p.inventory.Nodes, id) != nil {
+			continue // it has only moved
+		}
+		removed := find(p.previous, id) // nil if the request is repeated
+		isLastOfShard := removed != nil && len(p.inventory.inShard(removed.Shard)) == 0
+		if !isLastOfShard {
 			s.command("snipctl members remove %s    # then stop it, and delete %s", id, p.dir.path(id))
+		} else if !slices.Contains(emptied, removed.Shard) {
+			emptied = append(emptied, removed.Shard)
 		}
 	}
-	return s.String()
+	for _, shard := range emptied {
+		s.say("No node is left for the shard %s. Stop its nodes only when it is drained:", shard)
+		s.command("snipctl shards drain %s    # unless you have done that", shard)
+		s.command("snipctl shards --watch")
+	}
 }
 
 func (p *plan) formsShard() bool { return len(p.nodes) > 0 && !p.add }

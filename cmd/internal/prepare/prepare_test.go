@@ -377,6 +377,7 @@ func TestInstructions(t *testing.T) {
 		{"prod --add n2=10.0.0.9 --remove n2", "members remove", []string{"scp -r prod/n2 10.0.0.9:"}},
 		{"prod --shard b n5=10.0.0.5", "scp -r prod/n1", []string{"scp -r prod/n5", "while the cluster runs"}},
 		{"prod --renew", "snipdb serve", []string{"scp -r prod/n1", "scp -r prod/n5"}},
+		{"prod --remove n5", "members remove", []string{"snipctl shards drain b"}},
 		{"k8s --kubernetes", "scp", []string{"apply -f k8s/snipdb-certs.yaml", "deploy/kubernetes.yaml"}},
 	} {
 		output := prepare(t, step.line)
