@@ -91,7 +91,10 @@ check_rocksdb_version() {
 }
 
 # rocksdb_candidate prints the version of RocksDB that apt would install, or nothing if apt knows none.
-rocksdb_candidate() { apt-cache policy librocksdb-dev | awk '$1 == "Candidate:" && $2 != "(none)" { print $2 }'; }
+# Without LC_ALL, apt would translate the words that this looks for.
+rocksdb_candidate() {
+  LC_ALL=C apt-cache policy librocksdb-dev | awk '$1 == "Candidate:" && $2 != "(none)" { print $2 }'
+}
 
 # debian_mirror prints the address from which apt gets Debian's packages, or nothing on another system.
 debian_mirror() {

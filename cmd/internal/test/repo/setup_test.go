@@ -65,7 +65,7 @@ func TestSetupWithoutApt(t *testing.T) {
 func TestSetupWithoutRocksDBPointsToDockerFirst(t *testing.T) {
 	const (
 		succeeds  = "exit 0"
-		offers8   = `echo '  Candidate: 8.9.1-2'`
+		offers8   = `{ [ "$LC_ALL" != C ] || echo '  Candidate: 8.9.1-2'; }` // in English only with LC_ALL
 		version8  = "#define ROCKSDB_MAJOR 8\n#define ROCKSDB_MINOR 9\n#define ROCKSDB_PATCH 1\n"
 		isOffline = `echo 'E: Failed to fetch' >&2; exit 100`
 	)
