@@ -170,7 +170,8 @@ func (s *Search) step(ctx context.Context) (stage string, err error) {
 		return "forming the cluster", nil
 	case len(found.voters) > s.o.Expect:
 		return "forming the cluster", fmt.Errorf("%d new nodes are at the join addresses, "+
-			"--bootstrap-expect is %d: the two must agree on all nodes",
+			"--bootstrap-expect is %d: the two must agree on all nodes. "+
+			"Stop the nodes that only join until the others have formed the cluster",
 			len(found.voters), s.o.Expect)
 	case len(found.voters) < s.o.Expect:
 		return fmt.Sprintf("waiting for %d nodes to form the cluster, %d are here", s.o.Expect,
