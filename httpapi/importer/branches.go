@@ -64,7 +64,7 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 	children := map[string][]string{}
 	models := map[string]string{} // Open WebUI shows the answers of several models side by side
 	add := func(id string, raw jsontext.Value) (parentField string) {
-		f, _ := jsonFields(raw) // what is no object has no parent
+		f, _ := jsonFields(raw) // a value that isn't an object has no parent
 		id = cmp.Or(id, f.messageID())
 		parentField = f.find(parentNames, func(v value) bool { return isScalar(v) || v.empty })
 		if id != "" && parentField != "" {
@@ -85,9 +85,11 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 	}
 	for i, raw := range list {
 		parentField := add("", raw)
-		// Claude's export names no leaf. Its messages are in chronological order, so the chat ends with the last one.
+		// Claude's export may name no leaf. Its messages are in chronological order, so the last one is the leaf.
 		if parentField == claudeParent && i == len(list)-1 && leaf == "" {
-			if f, _ := jsonFields(raw); parents[f[claudeParent].text] != "" { // or else they may be placeholders
+			// Unless its parent is a message of the list, the parents may all be one placeholder. All other messages
+			// would then be discarded as its siblings.
+			if f, _ := jsonFields(raw); parents[f[claudeParent].text] != "" {
 				leaf = f.id()
 			}
 		}
@@ -140,8 +142,9 @@ func markRepeated(list, earlier []record) {
 		seen[byID] = true
 		seen[byText] = true
 	}
-	delete(seen, key{}) // messages without an id must not match each other
+	delete(seen, key{}) // a message without id, speaker and text repeats nothing
 	for i, rec := range list {
+		// A message is compared by its id, and by its speaker and text only if it has none.
 		if byID, byText := keys(rec); seen[cmp.Or(byID, byText)] {
 			list[i].leftOutAs = repeatedMessages
 		}
@@ -153,7 +156,7 @@ func hasHistory(chat fields) bool {
 	if chat["history"].json.Kind() != '{' || chat["messages"].json.Kind() != '[' {
 		return false
 	}
-	history, _ := jsonFields(chat["history"].json) // an error is among the records
+	history, _ := jsonFields(chat["history"].json) // input.records reports the error
 	return history["messages"].json.Kind() == '{'
 }
 
@@ -170,7 +173,7 @@ func flattenMessageTree(raw jsontext.Value) jsontext.Value {
 		return raw
 	}
 	flat := slices.Concat([]byte(`{"messages":[`), bytes.Join(t.messages, []byte(",")), []byte("],"), chat[1:])
-	if !jsontext.Value(flat).IsValid() { // it has nothing else, or "messages" too
+	if !jsontext.Value(flat).IsValid() { // the chat has no other member, or already has "messages"
 		return raw
 	}
 	return flat

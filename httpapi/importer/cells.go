@@ -47,7 +47,8 @@ var (
 
 	shortDate  = regexp.MustCompile(`^(\d{1,2})([./-])(\d{1,2})[./-](\d{4})\b`)
 	dateColumn = regexp.MustCompile(`(^|_)(date|datum|fecha|created|updated|modified)(_at|_on)?$`)
-	dayNumber  = regexp.MustCompile(`^[2-6]\d{4}(\.\d+)?$`)
+	// dayNumber matches the serial numbers of the days from 1954 to 2091.
+	dayNumber = regexp.MustCompile(`^[2-6]\d{4}(\.\d+)?$`)
 )
 
 // evidence records which number and date formats were seen in one column, or in all columns.
@@ -103,7 +104,7 @@ func (in *input) inferFormats(l *layout) ([]columnFormat, error) {
 	formats := make([]columnFormat, len(l.names))
 	found := make([]evidence, len(l.names))
 	var all evidence
-	rows := make([]int, len(l.sample)) // those that reach the current column
+	rows := make([]int, len(l.sample)) // the rows that are long enough to have the current column
 	for at := range rows {
 		rows[at] = at
 	}

@@ -49,6 +49,7 @@ var continuation = regexp.MustCompile(`^(:\d+)?(#\d+)?$`)
 // A quota then refuses it before the stored beginning is replaced, and the documents that were created can be deleted.
 func (d *Document) IsContinuedIn(id string) bool {
 	suffix, ok := strings.CutPrefix(id, d.First.ID)
+	// A text is continued after MaxSnippets snippets, or where readText cuts it: in the second half of MaxTextFile.
 	full := len(d.Rest) > 0 && (d.Snippets >= snippet.MaxSnippets || d.Bytes >= limit.MaxTextFile/2)
 	return full && ok && suffix != "" && continuation.MatchString(suffix)
 }

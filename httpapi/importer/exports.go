@@ -27,7 +27,7 @@ var errTooManyJSON = fmt.Errorf("it has more than %d objects, or values in one l
 
 // checkShape returns an error if JSON is beyond limit.MaxDepth or limit.MaxObjects. Its syntax is checked later.
 func checkShape(raw []byte) error {
-	// Most values are too small to exceed a limit, which shows without parsing them.
+	// Fast path: most values have too few bytes and brackets to exceed either limit.
 	if len(raw) <= limit.MaxObjects && bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) <= limit.MaxDepth {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		for _, one := range list {
 			found := in.records(one, around, depth+1)
 			if len(around.branches) > 0 {
-				f, _ := jsonFields(one) // an error is among the records
+				f, _ := jsonFields(one) // records has reported the error in found
 				markDiscarded(found, around.branches[f.messageID()])
 			}
 			out = append(out, found...)
@@ -87,7 +87,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return out
 	case '"':
 		if depth > 0 {
-			return nil // a tag or the like
+			return nil // a string in a list, such as a tag, is no document
 		}
 		rec.fields = fields{"text": jsonValue(raw)}
 		return []record{rec}
@@ -127,7 +127,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 			rec.id = f.takeID()
 		}
 	}
-	rec.textField = f.find(textNames, hasText) // likewise
+	rec.textField = f.find(textNames, hasText) // also before flatten, which may add a text from the metadata
 	f.flatten()
 	f.unwrapNode()
 	rec.fields = f
@@ -138,7 +138,9 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return lists
 	}
 	if depth < maxNesting {
-		isChat := f.find(titleNames, isScalar) != "" // and not one of the objects inside
+		// An object with a title, such as a chat, passes its id and time on. The untitled objects between it and its
+		// messages don't.
+		isChat := f.find(titleNames, isScalar) != ""
 		if isChat {
 			around.partOf = cmp.Or(rec.id, around.partOf)
 		}
@@ -202,7 +204,8 @@ func (in *input) withEnclosing(outer record, inner []record, isDocument bool) []
 		only.id = outer.id
 		only.partOf = outer.partOf
 		for name, v := range outer.fields {
-			if v.text != only.title || v.text == "" {
+			isInheritedTitle := v.text != "" && v.text == only.title
+			if !isInheritedTitle {
 				only.fields.keep(name, v)
 			}
 		}
@@ -263,11 +266,11 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 	}
 	var guessed []record // their texts have no usual name
 	var guessedIn []string
+	leaf := leafOf(f)
+	repeats := hasHistory(f)
 	// The loop overwrites these two in around, for each field.
 	speaker := around.speaker
 	discarded := around.branches
-	leaf := leafOf(f)
-	repeats := hasHistory(f)
 	for _, name := range names {
 		v := f[name]
 		if kind := v.json.Kind(); kind != '{' && kind != '[' {
@@ -322,8 +325,8 @@ func markDiscarded(records []record, discarded bool) {
 	}
 }
 
-// isEntry reports whether a record without a known text field is worth a document: it has a sentence, or a title of the
-// kind that settings don't have.
+// isEntry reports whether a record without a known text field is worth a document: it has a sentence, or a field
+// "title". The other titleNames don't count, because settings have a "name", too.
 func isEntry(rec record) bool {
 	if rec.err != nil {
 		return false

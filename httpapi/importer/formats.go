@@ -93,9 +93,10 @@ var errNoContainer = errors.New("it isn't what its name says; rename it, or name
 
 func readHTML(in *input, yield func(record) bool) error {
 	if in.Encoding == "" || in.Encoding == DefaultEncoding {
-		head, _ := in.raw.Peek(1 << 10)                                   // an error comes again with the next read
-		own := *in.Options                                                // a copy, because the other files share the options
-		_, own.Encoding, _ = charset.DetermineEncoding(head, "text/html") // the charset that the page declares
+		// Use the charset that the page declares. The other files share the options, so change a copy.
+		head, _ := in.raw.Peek(1 << 10) // an error comes again with the next read
+		own := *in.Options
+		_, own.Encoding, _ = charset.DetermineEncoding(head, "text/html")
 		in.Options = &own
 	}
 	page, err := in.all(limit.MaxMarkup)

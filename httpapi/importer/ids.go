@@ -72,6 +72,7 @@ func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number
 	key := func(id string) string { return f.Key(id, doc.Owner) }
 	canBeNumbered := in.path != "" || in.Prefix != ""
 	qualified := FitID(in.Prefix + in.path + "#" + strings.TrimPrefix(id, in.Prefix))
+	// In the form of the HTTP API, only an id that is too long is changed. The node refuses other invalid ones.
 	if rec.doc == nil || len(id) > snippet.MaxIDBytes {
 		id = FitID(id)
 	}

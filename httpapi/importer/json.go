@@ -26,7 +26,7 @@ const (
 	maxNesting = 12
 )
 
-// beginsJSON reports whether a text begins like JSON.
+// beginsJSON reports whether a text begins like a JSON object or array, judging by its first three tokens.
 func beginsJSON(head []byte) bool {
 	dec := jsontext.NewDecoder(bytes.NewReader(head), jsontext.AllowDuplicateNames(true))
 	kind := dec.PeekKind()
@@ -123,6 +123,7 @@ var bulkParameters = []string{"routing", "pipeline", "version", "version_type", 
 // Elasticsearch's bulk API. action is "" for any other line.
 func bulkAction(line []byte) (action, id string) {
 	const longest = 4 << 10
+	// This is called for every line, so parse only a short one that has the name of an action at its start.
 	start := line[:min(len(line), 16)]
 	for _, name := range []string{"index", "create", "update", "delete"} {
 		if bytes.Contains(start, []byte(`"`+name+`"`)) {
@@ -409,7 +410,7 @@ func (v *values) column(lists columns, name string) error {
 	return err
 }
 
-// columnsOf returns the lists among the fields; nil if there are none.
+// columnsOf returns the lists among the fields that have one of the columnNames.
 func columnsOf(f fields) columns {
 	lists := columns{}
 	for _, name := range columnNames {

@@ -82,8 +82,8 @@ func readMail(in *input, yield func(record) bool) error {
 	}
 }
 
-// maxMailParts bounds the parts of a message, and maxMultiparts the parts that consist of others. Each level of those
-// reads all that is inside it again.
+// maxMailParts bounds the parts of a message, and maxMultiparts the parts that contain others. Each level of nesting
+// scans all that is inside it again.
 const (
 	maxMailParts  = 1000
 	maxMultiparts = 100
@@ -99,16 +99,15 @@ var (
 
 // message returns the record of one message: its first text, and the fields that people search by.
 func (in *input) message(raw []byte) record {
-	if bytes.IndexByte(raw, '\n') < 0 { // old Macs
+	if bytes.IndexByte(raw, '\n') < 0 { // old Macs end lines with CR alone
 		raw = bytes.ReplaceAll(raw, []byte("\r"), []byte("\n"))
 	}
 	if bytes.Count(bytes.ToLower(raw), []byte("multipart/")) > maxMultiparts {
 		return record{err: fmt.Errorf("the message has more than %d groups of parts", maxMultiparts)}
 	}
 	r, err := mail.CreateReader(bytes.NewReader(raw))
-	// With an unknown charset or transfer encoding, the library can still return a usable reader.
-	isUsable := err == nil || message.IsUnknownCharset(err) || message.IsUnknownEncoding(err)
-	if !isUsable || r == nil {
+	// With an unknown charset, the library returns a usable reader and leaves the text as it is, for Decode.
+	if err != nil && !message.IsUnknownCharset(err) {
 		return record{err: fmt.Errorf("not a message: %w", err)}
 	}
 	defer r.Close()

@@ -27,7 +27,7 @@ var (
 	// chatRoles are the values of "role" in a chat with a model.
 	chatRoles = []string{"user", "assistant", "system", "developer", "tool", "function", "human", "ai", "model", "bot",
 		"agent", "customer"}
-	// timeNames begin with the fields that have a time zone where an export has several, as Telegram's does.
+	// timeNames prefer a field with a time zone to one without: Telegram exports "date_unixtime" and a local "date".
 	timeNames = []string{"createdat", "created", "createtime", "createdtime", "createddate", "createddatetime",
 		"createdon", "createdutc", "creationdate", "creationtime", "creationtimeunix", "datecreated", "createat",
 		"dateunixtime", "sentat", "sentdatetime", "datesent", "sent", "timestamp", "@timestamp", "timestampms", "ts",
@@ -130,7 +130,7 @@ func (f fields) created(dates string) time.Time {
 // time parses a value as the time at which something was written. It rejects a time in the future, which would make all
 // other documents look old, and the zero times that programs write for "unknown".
 func (v value) time(dates string) (at time.Time, ok bool) {
-	if v.text == "" && v.json.Kind() == '{' && len(v.json) <= longestTyped { // of MongoDB and Firestore
+	if v.text == "" && v.json.Kind() == '{' && len(v.json) <= longestTyped { // MongoDB and Firestore wrap times
 		f, _ := jsonFields(v.json)
 		if name := f.find([]string{"$date", "$numberlong", "seconds"}, func(value) bool { return true }); name != "" {
 			return f[name].time(dates)

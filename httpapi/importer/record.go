@@ -57,7 +57,8 @@ type record struct {
 	partOf string
 	// optional makes a record without a text a silent skip instead of an error.
 	optional bool
-	// plain marks an object that is no document of another database, whose text would have to stay as it is.
+	// plain marks an ordinary object, as opposed to a document of another database. Only a plain object's other fields
+	// may be added to its text.
 	plain bool
 	// row marks a row of a table, which is found by all its cells with words. columns is nil if they have no order.
 	row     bool
@@ -70,7 +71,7 @@ type record struct {
 	created time.Time
 	// leftOutAs is set for a message that was discarded or is repeated, to its name in Source.LeftOut.
 	leftOutAs string
-	// branches has the ids of the discarded messages inside it.
+	// branches has the ids of the discarded messages that are nested in this record.
 	branches map[string]bool
 	err      error
 }
@@ -106,7 +107,8 @@ var (
 // normalizeName lowercases a field name and removes separators, so that "page_content" equals "Page Content".
 func normalizeName(name string) string {
 	return strings.Map(func(r rune) rune {
-		if strings.ContainsRune("_- .", r) {
+		switch r {
+		case '_', '-', ' ', '.':
 			return -1
 		}
 		return unicode.ToLower(r)
@@ -241,7 +243,7 @@ const proseWords = 3
 
 // isProse reports whether a text has at least so many words. In scripts without spaces, two characters count as a word.
 func isProse(text string, words int) bool {
-	halves := 0
+	halves := 0 // of words
 	for word := range strings.FieldsSeq(text) {
 		var letters, unspaced int
 		for _, r := range word {

@@ -38,7 +38,7 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 		rec.speakerField = ""
 	}
 	guessed := len(texts) == 0 && len(f.prose(proseWords)) > 0
-	// A JSON object is like a row unless it is a document with metadata, or has nothing to read at all.
+	// A JSON object is treated like a row unless it is a document or message already, or has nothing to read at all.
 	isReadable := len(texts) > 0 || guessed || title != ""
 	isDocument := !rec.plain || hasOwnText || rec.speaker != ""
 	likeRow := isReadable && !isDocument

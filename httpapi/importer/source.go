@@ -354,7 +354,7 @@ type input struct {
 	// hash is that of Item, if the file is one document.
 	hash     string
 	seekable *io.SectionReader // nil if the file can only be read in order
-	file     *io.SectionReader // its copy in memory then, once randomAccess has made it
+	file     *io.SectionReader // the copy in memory that randomAccess makes if seekable is nil
 	fileErr  error             // why there is no copy
 	unpacked *limit.Budget
 }
@@ -483,10 +483,10 @@ func (f *files) inArchive(name string, regular bool, depth int, r io.Reader) err
 	return nil
 }
 
-// within returns the path of a file in an archive. If the archive is the whole input, its name is left out, so its
-// files get the same ids as in an unpacked folder.
-func (f *files) within(archive, name string) string {
-	if f.single {
+// pathInArchive returns the path of a file in an archive. If the archive is the whole input (alone), its name is left
+// out, so its files get the same ids as in an unpacked folder.
+func pathInArchive(archive, name string, alone bool) string {
+	if alone {
 		return name
 	}
 	return archive + "/" + name
@@ -506,10 +506,7 @@ func (f *files) tar(in *input, depth int) error {
 		if entry.Typeflag == tar.TypeDir {
 			continue
 		}
-		name := entry.Name
-		if !alone {
-			name = f.within(in.path, name)
-		}
+		name := pathInArchive(in.path, entry.Name, alone)
 		f.single = false
 		// The holes of a sparse file aren't stored, so it may have any size.
 		sparse := entry.PAXRecords["GNU.sparse.major"]+entry.PAXRecords["GNU.sparse.map"] != ""
@@ -545,14 +542,14 @@ func (f *files) zip(in *input, depth int) error {
 			continue
 		}
 		inside := entry.Name
-		if entry.NonUTF8 && !utf8.ValidString(inside) { // macOS doesn't say that it is UTF-8
+		// Names without the UTF-8 flag are in code page 437, except that macOS writes UTF-8 without setting it.
+		if entry.NonUTF8 && !utf8.ValidString(inside) {
 			inside, _ = charmap.CodePage437.NewDecoder().String(inside) // it has a character for every byte
 		}
-		if !alone {
-			inside = f.within(name, inside)
-		}
+		inside = pathInArchive(name, inside, alone)
 		var r io.ReadCloser
-		// Of a file of no known format, only the head is read, so its size doesn't matter.
+		// A file whose name is of no known format is usually skipped after its head, so its size isn't held against it.
+		// If it is read after all, as a nested archive is, Limit stops it.
 		if f.unpacked.Allows(entry) || kindOfName(inside) == nil {
 			r, err = entry.Open()
 		} else {

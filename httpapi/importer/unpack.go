@@ -42,6 +42,7 @@ var compressions = []compression{
 		func(r *bufio.Reader) (io.Reader, error) {
 			return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 		}},
+	// "BZh" might begin a text, so the magic of the first block must follow it, after the digit for the block size.
 	{"bzip2", []string{".bz2", ".tbz2"},
 		func(head []byte) bool { return len(head) == 10 && string(head[:3])+string(head[4:]) == "BZh1AY&SY" },
 		func(r *bufio.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},

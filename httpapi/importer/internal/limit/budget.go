@@ -21,7 +21,7 @@ var ErrUnpacked = fmt.Errorf("after decompression it has more than %d MiB plus %
 // Budget limits what all layers of compression in one file produce together.
 type Budget struct {
 	read  *atomic.Int64 // the bytes read of the whole input
-	start int64         // of the file in read
+	start int64         // the value of read when this file began
 	// Size is the file's size if it is read with random access. If it is 0, only the bytes read so far count, so that
 	// a decompression bomb is refused early.
 	Size int64

@@ -6,8 +6,8 @@ const (
 	// MaxTextFile is the size limit of one document's text, in bytes. A longer text would exceed the limit on snippets
 	// per document. A larger plain text file is split into several documents.
 	MaxTextFile = 8 << 20
-	// MaxMade is how many bytes of text a reader may make for one document. The text of a cell or a note counts more
-	// than once.
+	// MaxMade is how many bytes of text a reader may produce for one document. It is above MaxTextFile because the text
+	// of a cell or a note is counted more than once.
 	MaxMade = 2 * MaxTextFile
 	// CellBytes is the size of an empty cell in memory, which is charged to the limits.
 	CellBytes = 16

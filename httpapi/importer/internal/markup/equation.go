@@ -89,7 +89,7 @@ func Scripts(index, exponent, after string) string {
 func ScriptedPart(base, index, exponent string) MathPart {
 	base = Grouped(base)
 	onlyPrimes := exponent != "" && strings.Trim(exponent, "′″'") == ""
-	if onlyPrimes { // they are raised by themselves: f′, not f^′
+	if onlyPrimes { // a prime is already raised: f′, not f^′
 		return MathPart{Text: base + Script("_", index, "") + exponent}
 	}
 	return DependentPart(func(_, after string) string { return base + Scripts(index, exponent, after) })

@@ -38,7 +38,7 @@ func Literal(text string) string {
 	return out.String()
 }
 
-// FenceFor returns a fence for code that the code doesn't contain.
+// FenceFor returns a code fence that doesn't occur in the code. It gives up at ten backticks.
 func FenceFor(code string) string {
 	const longest = 10
 	fence := "```"

@@ -22,7 +22,7 @@ const maxChartPoints = 1000
 func (w *officeWriter) chart(part string) []officeBlock {
 	root := w.optional(part, "chartSpace")
 	plot := root.child("chart", "plotArea")
-	if plot == nil || root.child("chartData") != nil { // the kinds of Office 2016 have another format
+	if plot == nil || root.child("chartData") != nil { // the chart types of Office 2016 have another schema
 		w.remarks.LeaveOut(report.Embedded, 1)
 		if title := w.chartText(root.child("chart", "title", "tx")); title != "" {
 			return []officeBlock{{text: "Chart: " + title}}
@@ -84,7 +84,7 @@ func (w *officeWriter) chartTables(series []*element, epoch time.Time) (tables [
 		columns    []map[int]string
 	)
 	endTable := func() {
-		// Some libraries leave it to Excel to copy the values and names.
+		// Some libraries store no copy of the values and names, and leave that to Excel. Such a chart has no table.
 		hasValues := slices.ContainsFunc(columns, func(c map[int]string) bool { return len(c) > 0 })
 		hasCategories := len(columns) > 0 && len(categories) > 0
 		if hasValues || hasCategories {

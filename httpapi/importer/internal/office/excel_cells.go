@@ -112,11 +112,11 @@ func (w *Workbook) readTables(links []link) {
 			default:
 				if code, ok := codes[id]; formats[id] == nil && ok {
 					formats[id] = new(parseNumberFormat(code))
-					w.budget.Used += int64(len(code)) * limit.CellBytes // its tokens
+					w.budget.Used += int64(len(code)) * limit.CellBytes // the memory of its tokens
 				} else if formats[id] == nil {
 					formats[id] = new(builtInFormat(id))
 				}
-				// So far, Excel complements a style only to show a boolean as a check box.
+				// So far, Excel uses the extension xfComplement only to show a boolean as a check box.
 				style := cellStyle{format: formats[id], checkBox: child.first("xfComplement") != nil}
 				if at := child.number("fontId", 0); at >= 0 && at < len(fonts) {
 					style.font = fonts[at]
@@ -290,11 +290,11 @@ func (f *numberFormat) value(text string, epoch time.Time) Value {
 	v.Text = string(v.JSON)
 	onlyClock := f.clock && !f.date && math.Abs(n) <= lastDay
 	isDuration := f.elapsed || n <= year
-	afterLastDay := n > lastDay && f.digits == 0
+	tooLargeForDate := n > lastDay && f.digits == 0 // a code of any size is still padded below
 	switch {
 	case onlyClock && isDuration:
 		return Value{Text: clockTime(n, f.decimals)}
-	case n < 0 || afterLastDay: // it can't be a date, so it stays a number
+	case n < 0 || tooLargeForDate: // it can't be a date, so it stays a number
 	case f.date || f.clock:
 		return Value{Text: tabular.ISODate(time.Unix(epoch.Unix()+int64(math.Round(n*secondsPerDay)), 0).UTC())}
 	case f.digits > 0 && whole: // a code such as 01234, which is text

@@ -42,7 +42,8 @@ type formatToken struct {
 
 func (t formatToken) isPlaceholder() bool { return t.kind == '0' || t.kind == '#' || t.kind == '?' }
 
-// builtInFormats are those that a file needn't define. Excel does define those with another currency than dollars.
+// builtInFormats are the formats that a file needn't define, by numFmtId. Dollars are right here, because Excel writes a
+// definition into the file for any other currency.
 var builtInFormats = map[int]string{
 	1: "0", 2: "0.00", 3: "#,##0", 4: "#,##0.00", 5: "$#,##0;($#,##0)", 6: "$#,##0;($#,##0)", 7: "$#,##0.00;($#,##0.00)",
 	8: "$#,##0.00;($#,##0.00)", 9: "0%", 10: "0.00%", 11: "0.00E+00", 12: "# ?/?", 13: "# ??/??", 37: "#,##0;(#,##0)",
@@ -277,10 +278,10 @@ func (s *formatSection) show(n float64) string {
 		afterDigit := last >= 0 && (tokens[last].isPlaceholder() || tokens[last].kind == '.')
 		beforeDigit := i+1 < len(s.tokens) && s.tokens[i+1].isPlaceholder()
 		switch {
-		case t.kind == ',' && afterDigit && beforeDigit: // #,##0 groups thousands
+		case t.kind == ',' && afterDigit && beforeDigit: // "#,##0" groups thousands
 			grouped = true
 			continue
-		case t.kind == ',' && afterDigit: // 0, shows thousands, and 0,, millions
+		case t.kind == ',' && afterDigit: // "0," shows thousands, and "0,," millions
 			n /= 1000
 			continue
 		case t.kind == '%':
@@ -394,7 +395,7 @@ func showScientific(mantissa []formatToken, e string, exponent []formatToken, n 
 	step := max(placeholders(before), 1)
 	digits, text, _ := strings.Cut(strconv.FormatFloat(n, 'e', excelDigits-1, 64), "e")
 	power, _ := strconv.Atoi(text)
-	shift := (power%step + step) % step
+	shift := (power%step + step) % step // never negative, so the exponent is rounded down
 	n, _ = strconv.ParseFloat(digits+"e"+strconv.Itoa(shift), 64)
 	power -= shift
 	if whole, _ := rounded(n, placeholders(after)); len(whole) > step { // 9.999 has become 10.00
@@ -425,7 +426,7 @@ func showFraction(left, right []formatToken, n float64) string {
 	whole, part := math.Modf(n)
 	denominator, _ := strconv.ParseFloat(written, 32)
 	if denominator < 1 || math.IsInf(denominator, 0) {
-		// The format fixes no denominator, as ?/8 would. Take the smallest of those that come closest.
+		// Unlike ?/8, this format leaves the denominator open. Take the smallest of those that come closest.
 		distance := func(d float64) float64 { return math.Abs(part - math.Round(part*d)/d) }
 		denominator = 1
 		limit := math.Pow10(min(end, maxDenominatorDigits))

@@ -119,7 +119,7 @@ func (s *Sheet) readEnd(links map[string]link) {
 		return nil // damage is reported when the rows are read
 	})
 	if s.err == nil {
-		s.budget.Used = before + held // the sheet itself counts once
+		s.budget.Used = before + held // Rows reads the sheet again, and charges its size then
 	}
 }
 

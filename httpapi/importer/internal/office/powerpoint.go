@@ -145,7 +145,7 @@ func (s *slide) paragraphs(e *element, look shapeLook) (blocks []officeBlock) {
 		}
 		level := levelIndex(p.child("pPr").attr("lvl"))
 		b := bulletOf(p.child("pPr")).over(look.bullets[level])
-		label := numbering.next(level, b) // also without a bullet, which restarts the numbers
+		label := numbering.next(level, b) // a paragraph without a number restarts the numbering
 		if b.kind == "buNone" || b.kind == "" {
 			lines = append(lines, text)
 		} else {

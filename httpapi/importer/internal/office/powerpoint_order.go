@@ -23,7 +23,7 @@ type extent struct{ from, to float64 }
 
 func (e extent) length() float64 { return e.to - e.from }
 
-// core returns an extent without its edges. Shapes have margins, and often overlap a little.
+// core returns an extent without an eighth at each end. Shapes have margins, and often overlap a little.
 func (e extent) core() extent { return extent{e.from + e.length()/8, e.to - e.length()/8} }
 
 func (e extent) overlaps(o extent) bool {
@@ -55,7 +55,7 @@ func frameAround(shapes []slideShape) frame {
 	return around
 }
 
-// inReadingOrder returns the blocks of shapes. A group is read as a whole, unless another shape lies within it.
+// inReadingOrder returns the blocks of shapes. A group is read as a whole, unless another shape overlaps it.
 func inReadingOrder(shapes []slideShape) (blocks []officeBlock) {
 	const mostCompared = 100 // comparing all shapes with each other takes quadratic time
 	var units []slideShape

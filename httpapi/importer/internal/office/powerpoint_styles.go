@@ -12,11 +12,12 @@ import (
 // This file has the bullets and numbers of a slide's paragraphs, and what its placeholders inherit from the layout and
 // the master.
 
-// bullet says what stands before a paragraph.
+// bullet is the character, picture or number in front of a paragraph.
 type bullet struct {
-	kind       string // the name of its element; "" if it is inherited
-	text, font string // the character, or the scheme of the numbers
-	start      int
+	kind  string // the name of its element; "" if it is inherited
+	text  string // the character, or the scheme of the numbers
+	font  string
+	start int
 }
 
 func bulletOf(properties *element) bullet {
@@ -42,8 +43,8 @@ func (b bullet) over(base bullet) bullet {
 	return b
 }
 
-// autoNumbering counts the paragraphs of a shape. A level goes on until a paragraph at that level has another bullet,
-// or one is at an outer level.
+// autoNumbering numbers the paragraphs of a shape. A level restarts after a paragraph at an outer level, and at one of
+// its own level that has another bullet, scheme or first number.
 type autoNumbering [listLevels]struct {
 	scheme       string
 	start, count int
@@ -66,7 +67,7 @@ func (n *autoNumbering) next(level int, b bullet) string {
 	return autoNumber(counter.start+counter.count-1, b.text)
 }
 
-// autoNumberFormats has Word's formats for the beginnings of PowerPoint's schemes.
+// autoNumberFormats maps the prefixes of PowerPoint's numbering schemes to Word's formats.
 var autoNumberFormats = map[string]string{
 	"alphaLc": "lowerLetter", "alphaUc": "upperLetter", "romanLc": "lowerRoman", "romanUc": "upperRoman",
 	"circleNum": "decimalEnclosedCircle", "ea1": "chineseCounting", "hebrew2": "hebrew2", "arabic1": "arabicAlpha",

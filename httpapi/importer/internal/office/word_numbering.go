@@ -145,12 +145,12 @@ func (l *wordList) count(at int, counters *[listLevels]listCounter) {
 		start, restarts := l.restarts[i]
 		switch {
 		case level == nil:
-		case i > at:
+		case i > at: // a deeper level restarts, unless its lvlRestart says otherwise
 			counters[i].begun = counters[i].begun && at >= level.restartAfter
-		case i == at && restarts:
+		case i == at && restarts: // a startOverride applies once
 			counters[i] = listCounter{start, true}
 			delete(l.restarts, i)
-		case !counters[i].begun: // also a level that was skipped: 1.1.1 is followed by 1.2
+		case !counters[i].begun: // a skipped outer level begins too, so 1.1.1 directly below 1 is followed by 1.2
 			counters[i] = listCounter{level.start, true}
 			delete(l.restarts, i)
 		case i == at:

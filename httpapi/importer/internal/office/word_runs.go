@@ -50,7 +50,7 @@ func (s *story) inline(e *element, url string) {
 		}
 	case "oMath":
 		s.para.text.AddEquation(s.equation(e), markup.RunFormat{})
-	case "p", "tbl":
+	case "p", "tbl": // a block inside a paragraph follows that paragraph, like a text box
 		s.drawing(e)
 	default:
 		if box := e.child("sdtPr", "checkbox"); box != nil {
@@ -99,7 +99,8 @@ func (s *story) run(e *element, url string) {
 		case child.name == "fldChar" || child.name == "instrText":
 			s.fieldPart(child, format, style.hidden == on)
 		case style.hidden == on, child.name == "rPr":
-		case style.noteMark && child.name == "t" && format.Baseline == markup.Raised: // typed, or a cross-reference
+		case style.noteMark && child.name == "t" && format.Baseline == markup.Raised:
+			// The mark of a note was typed, or is a cross-reference. Write it like the others: [1].
 			s.write(markup.InsideSpaces(child.content(), func(mark string) string {
 				return " [" + strings.Trim(mark, "[]") + "]"
 			}), markup.RunFormat{})
@@ -109,8 +110,8 @@ func (s *story) run(e *element, url string) {
 	}
 }
 
-// baselineOf returns where a run stands. Text can also be moved by some points, which counts if the paragraph has
-// text that isn't moved.
+// baselineOf returns whether a run is raised or lowered. Besides superscript and subscript, Word can shift text by some
+// points. That counts only after unshifted text in the same paragraph, so a drop cap is no subscript.
 func (p *wordParagraph) baselineOf(style runStyle) markup.Baseline {
 	const visible = 4 // half points
 	position, _ := strconv.Atoi(style.position)

@@ -111,8 +111,8 @@ func styleNamed(name string) (style wordStyle) {
 	return style
 }
 
-// wordStyles has the styles by id, each with what it inherits. Ids are translated ("berschrift1"), but names aren't
-// ("heading 1").
+// wordStyles has the styles by id, each with what it inherits. Word localises the ids ("berschrift1" in German), but
+// not the names ("heading 1"), so headings are recognised by name.
 type wordStyles map[string]wordStyle
 
 func (c *Container) wordStyles(links []link) wordStyles {

@@ -95,7 +95,8 @@ func appendPages(out []byte, file *io.SectionReader, chunk *format.ColumnMetaDat
 		if err != nil {
 			return nil, err
 		}
-		out = append(append(out, encoded...), page...)
+		out = append(out, encoded...)
+		out = append(out, page...)
 	}
 	return out, nil
 }

@@ -25,7 +25,8 @@ import (
 // parquetMagic begins and ends a Parquet file.
 const parquetMagic = "PAR1"
 
-// Begins reports whether a file begins with the magic bytes and the header of a page.
+// Begins reports whether a file begins with the magic bytes and the header of a page. In Thrift's compact protocol,
+// 0x15 introduces the header's first field, a 32-bit integer.
 func Begins(head []byte) bool { return bytes.HasPrefix(head, []byte(parquetMagic+"\x15")) }
 
 // Read calls yield with each row as a JSON object, until that returns false. It returns limit.ErrLarge at a row that is
@@ -131,8 +132,8 @@ type rowWriter struct {
 	out    []byte
 }
 
-// levels are the definition and repetition level of a node, as in the Dremel paper: how many of the nodes above it,
-// and the node itself, may be absent, and may be repeated.
+// levels are those of a node, as in the Dremel paper. On the path from the root to the node, definition counts the
+// nodes that may be absent, and repetition those that may be repeated.
 type levels struct{ definition, repetition int }
 
 func (w *rowWriter) row(schema parquet.Node, row parquet.Row) {
@@ -331,7 +332,7 @@ func halfFloat(bits uint16) float64 {
 	return sign * math.Ldexp(1024+fraction, exponent-25) // the bias is 15, and the fraction has 10 bits
 }
 
-// decimal writes an integer with so many digits after the point.
+// decimal writes a decimal, which is stored as an integer whose last scale digits follow the point.
 func (w *rowWriter) decimal(v parquet.Value, scale int) {
 	const maxDecimalDigits = 80
 	n := new(big.Int)

@@ -82,7 +82,7 @@ func (s *codeSplitter) split(text string, path []string, outer, depth int) {
 			from += len(d.text)
 		case !target.holds(text[from : at+len(d.text)]):
 			flush()
-		case d.declares && at-from > target.bytes/4: // it begins a snippet, unless little is waiting
+		case d.declares && at-from > target.bytes/4: // a declaration begins a snippet, unless that leaves a tiny one
 			flush()
 		}
 		at += len(d.text)

@@ -110,6 +110,7 @@ func tooIntricate(text string) bool {
 		}
 		// A thematic break such as "- - - -" nests nothing, so it may have more markers.
 		manyMarkers := depth > maxMarkdownNesting && strings.Trim(line, "-*_ \n") != ""
+		// Indentation nests an item in the lists of earlier lines, whose markers this line doesn't repeat.
 		deeplyIndented := depth > 0 && indent > 8*maxMarkdownNesting
 		if manyMarkers || deeplyIndented || depth > 4*maxMarkdownNesting {
 			return true
@@ -239,6 +240,7 @@ func PageSections(text string, _ Options) (sections []Section) {
 // TextSections divides a text that may be plain, or have headings like those of Markdown or reStructuredText.
 func TextSections(text string, o Options) []Section {
 	for _, mark := range []string{"\n\n# ", "\n\n## ", "\n==="} {
+		// At the start of the text, nothing precedes the mark.
 		if strings.Contains(text, mark) || strings.HasPrefix(text, mark[2:]) {
 			return MarkdownSections(text)
 		}

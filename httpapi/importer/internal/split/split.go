@@ -19,7 +19,7 @@ const (
 	maxFactor = 2
 	// reservedTokens is the part of a model's window for its special tokens and a prefix such as "passage: ".
 	reservedTokens = 8
-	// contextShare limits the context that a snippet repeats: its headings take at most this fraction of it, and so
+	// contextShare limits the context that a snippet repeats: its headings take at most 1/contextShare of it, and so
 	// does the sentence that introduces its code.
 	contextShare = 3
 	// unlimited is the number of tokens of a snippet if there is no model.
@@ -383,10 +383,11 @@ func cutCode(code string, room size) (first, rest string) {
 	if empty := strings.LastIndex(code[:at+1], "\n\n"); empty > 0 {
 		at = empty + 1
 	}
+	// Walk back over comments and empty lines, to the end of the last command.
 	for end := at; end > 0 && code[end-1] == '\n'; {
 		start := strings.LastIndexByte(code[:end-1], '\n') + 1
 		if line := strings.TrimSpace(code[start:end]); line != "" && !isComment(line) {
-			if end >= at/2 { // a longer comment is a text of its own
+			if end >= at/2 { // a comment that fills more than half of the part stays in it
 				at = end
 			}
 			break

@@ -13,7 +13,8 @@ import (
 // The estimate counts in twelfths of a token.
 const (
 	oneToken = 12
-	// A word of ASCII letters takes one token, and so much more for each letter after its third or second.
+	// A word of ASCII letters takes one token, plus this much for each letter after the third in English, and after
+	// the second in other languages.
 	perEnglishLetter = 2
 	perForeignLetter = 6
 	// perCodeLetter is the cost of each character of a word with digits, such as a hash.

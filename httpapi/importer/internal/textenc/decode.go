@@ -109,7 +109,7 @@ func DetectUTF16(raw []byte) encoding.Encoding {
 	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) {
 		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM)
 	}
-	const enough = 8
+	const enough = 8 // bytes; fewer are no evidence
 	var zeros [2]int // at even and at odd offsets
 	head := raw[:min(len(raw), 1<<10)]
 	for i, b := range head {

@@ -33,7 +33,7 @@ func (l *lineEndReader) Read(b []byte) (int, error) {
 			}
 			n = len(out)
 		}
-		// If the only byte was the end of a CR LF, read on: callers take repeated empty reads for a stuck reader.
+		// If nothing is left, as when the only byte ended a CR LF, read on: io.Reader discourages returning 0, nil.
 		if n > 0 || err != nil || len(b) == 0 {
 			return n, err
 		}
