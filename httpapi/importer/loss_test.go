@@ -76,6 +76,13 @@ func TestNothingIsLostSilently(t *testing.T) {
 		{"Elasticsearch with a nested text", "f.ndjson",
 			`{"_id":"a","_source":{"n":1,"attachment":{"content":"x","language":"en"}}}`, `a||x|{"language":"en","n":1}`},
 
+		{"the parts of a mail after one in an unknown encoding", "f.eml",
+			"Subject: S\nContent-Type: multipart/mixed; boundary=b\n\n--b\nContent-Type: text/plain\n\nx\n" +
+				"--b\nContent-Transfer-Encoding: x-uuencode\n\nbegin 644 a\n" +
+				"--b\nContent-Type: text/plain\n\ny\n--b--\n",
+			`f.eml|S|x⏎⏎y|{"format":"mail","path":"f.eml"}` +
+				"\nleft out: [parts of messages in an unknown transfer encoding:1]"},
+
 		{"the name of a note", "Sourdough starter.md", "# Feeding\n\nx",
 			`Sourdough starter.md|Feeding|# Feeding⏎⏎x⏎⏎File: Sourdough starter|` +
 				`{"format":"markdown","path":"Sourdough starter.md"}`},

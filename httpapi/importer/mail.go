@@ -172,10 +172,14 @@ func (in *input) mailText(r *mail.Reader) (text string, attached []string, err e
 			break
 		}
 		if part == nil {
-			if text != "" || page != "" {
-				break // the end is missing
+			if text == "" && page == "" {
+				return "", nil, err
 			}
-			return "", nil, err
+			if message.IsUnknownEncoding(err) { // such as x-uuencode; the parts after it can still be read
+				in.LeaveOut("parts of messages in an unknown transfer encoding", 1)
+				continue
+			}
+			break // the end is missing
 		}
 		if attachment, ok := part.Header.(*mail.AttachmentHeader); ok {
 			name, _ := attachment.Filename()
