@@ -53,7 +53,9 @@ func (s *server) mayLeave(ctx context.Context) bool {
 	return err == nil && hasQuorumWithout(status.Nodes, s.config.NodeID)
 }
 
-// hasQuorumWithout reports whether more than half of the voters are up, without counting one node.
+// hasQuorumWithout reports whether more than half of the voters are up, without counting one node. Nor does it count
+// those with storage errors: if one fault strikes several nodes, each would rely on the others, and all would exit. A
+// node shows its damage from the first check on, which is one damageInterval before it may exit.
 func hasQuorumWithout(nodes []wire.NodeStatus, id string) bool {
 	voters, up := 0, 0
 	for _, n := range nodes {
@@ -61,7 +63,8 @@ func hasQuorumWithout(nodes []wire.NodeStatus, id string) bool {
 			continue
 		}
 		voters++
-		if n.ID != id && n.Reachable {
+		sound := n.Reachable && n.Storage.BackgroundErrors == 0
+		if n.ID != id && sound {
 			up++
 		}
 	}

@@ -11,6 +11,7 @@ func TestADamagedNodeLeavesOnlyAQuorumBehind(t *testing.T) {
 	up := wire.NodeStatus{Voter: true, Reachable: true}
 	down := wire.NodeStatus{Voter: true}
 	learner := wire.NodeStatus{Reachable: true}
+	damaged := wire.NodeStatus{Voter: true, Reachable: true, Storage: wire.StorageStatus{BackgroundErrors: 1}}
 	for _, test := range []struct {
 		name  string
 		nodes []wire.NodeStatus
@@ -20,6 +21,8 @@ func TestADamagedNodeLeavesOnlyAQuorumBehind(t *testing.T) {
 		{"there are two voters", []wire.NodeStatus{self, up, learner}, false},
 		{"two others are up", []wire.NodeStatus{self, up, up}, true},
 		{"one of two others is down", []wire.NodeStatus{self, up, down}, false},
+		{"one of two others may exit too", []wire.NodeStatus{self, up, damaged}, false},
+		{"three of four others are sound", []wire.NodeStatus{self, up, up, up, damaged}, true},
 		{"it has no vote", []wire.NodeStatus{{ID: "self", Reachable: true}, up}, true},
 	} {
 		if got := hasQuorumWithout(test.nodes, "self"); got != test.want {
