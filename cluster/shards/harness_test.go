@@ -236,6 +236,12 @@ func (n *node) close(ctx context.Context) error {
 // recover restarts the node as a recovered shard that has kept only the first end commands of its log.
 func (n *node) recover(end int) {
 	n.tb.Helper()
+	n.restoreAlone(end, 0)
+}
+
+// restoreAlone is recover for a shard that is restored to a point in time, while the others keep running.
+func (n *node) restoreAlone(end int, ms int64) {
+	n.tb.Helper()
 	n.stop()
 	n.fault.Store(nil)
 	kept := n.commands[:end]
@@ -246,7 +252,7 @@ func (n *node) recover(end int) {
 			must(n.tb, err)
 		}
 		n.index += recoveryIndexGap
-		n.recoverAs(n.state.ClusterID()+"+", uint64(end))
+		n.restoreAs(n.state.ClusterID()+"+", uint64(end), ms, 0)
 		n.replays = false
 	})
 }

@@ -131,7 +131,7 @@ func (cs *catalogSyncer) admitRecovered(ctx context.Context, in *shardIdentity, 
 
 // adoptCatalog repairs the catalog of a recovered default shard from another node's copy, if the recovery has lost the
 // start of a migration. Otherwise nobody would look for the migrated documents in their new shards. A restored default
-// shard keeps its catalog, because the other shards must be restored to match it.
+// shard keeps its shards and slots, because the other shards must be restored to match them.
 func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 	g, err := cs.client.servingGroup()
 	if err != nil {
@@ -144,11 +144,24 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 	}
 	lostMigration := offered.GetMove() > current.GetMove()
 	restored := cs.o.State.LastRecovery().GetRestoredMs() != 0
-	if !lostMigration || restored || !validCatalog(offered) {
+	if !lostMigration || !validCatalog(offered) {
 		return nil
 	}
+	version := 1 + max(offered.GetVersion(), current.GetVersion())
+	if restored {
+		if !samePlacement(current, offered) {
+			return nil
+		}
+		// FenceIDIndex has raised the move number, and no slot is in another shard. The other shards refuse a lower
+		// number, so a new fence takes the place of the lost one.
+		next := proto.CloneOf(current)
+		next.Version = version
+		next.Move = version
+		_, err = cs.updateCatalog(ctx, next)
+		return err
+	}
 	next := &command.Catalog{
-		Version: 1 + max(offered.GetVersion(), current.GetVersion()), Shards: offered.GetShards(),
+		Version: version, Shards: offered.GetShards(),
 		Slots: offered.GetSlots(), Next: offered.GetNext(), Move: offered.GetMove(),
 	}
 	// For ids and members, this shard's own entries take precedence over the copy. A removal stays.
@@ -165,6 +178,14 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 		"version", offered.GetVersion())
 	_, err = cs.updateCatalog(ctx, next)
 	return err
+}
+
+// samePlacement reports whether two catalogs have the same shards with the same slots, and no migration.
+func samePlacement(a, b *command.Catalog) bool {
+	if migrating(a) || migrating(b) {
+		return false
+	}
+	return len(a.GetShards()) == len(b.GetShards()) && bytes.Equal(a.GetSlots(), b.GetSlots())
 }
 
 // checkAdmissible returns a *contract.MembershipError if a shard that is in the catalog can't take part with the state

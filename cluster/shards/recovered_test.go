@@ -17,15 +17,16 @@ import (
 // recoverAs gives a running shard a new id, as a recovery does.
 func (n *node) recoverAs(cluster string, ended uint64) {
 	n.tb.Helper()
-	n.restoreAs(cluster, ended, 0)
+	n.restoreAs(cluster, ended, 0, 0)
 }
 
-func (n *node) restoreAs(cluster string, ended uint64, ms int64) {
+// restoreAs does the same for a restore to ms. awaitedMs is the time to which the other shards must be restored, or 0.
+func (n *node) restoreAs(cluster string, ended uint64, ms, awaitedMs int64) {
 	n.tb.Helper()
 	init := &command.InitCluster{
 		ClusterId: cluster, Replaces: []string{n.state.ClusterID()}, EndIndex: ended, RestoredMs: ms,
 	}
-	for _, c := range append(RecoveryCommands(n.state.Catalog(), cluster, ms),
+	for _, c := range append(RecoveryCommands(n.state.Catalog(), cluster, awaitedMs),
 		&command.Command{Op: &command.Command_InitCluster{InitCluster: init}}) {
 		r, err := n.apply(c)
 		if err == nil && !r.GetOutcome().Applied() {
@@ -116,7 +117,7 @@ func restored(t *testing.T, from *node, ms int64, join ...*node) *node {
 		}
 		end := n.index
 		n.index += recoveryIndexGap
-		n.restoreAs(n.state.ClusterID()+"+", end, ms)
+		n.restoreAs(n.state.ClusterID()+"+", end, ms, ms)
 		n.replays = false
 	}, join...)
 }
@@ -426,6 +427,56 @@ func TestALostCatalogIsAdoptedAfterReopening(t *testing.T) {
 			return nil
 		})
 	})
+}
+
+// A purge or a sweep has fenced the id index after the last backup of the default shard. No document has moved, so the
+// other shards needn't be restored.
+func TestADefaultShardIsRestoredAloneToBeforeAFence(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	first, other := all[0], all[1]
+	id := first.idIn(Default)
+	first.propose(put(id, "kept", ""))
+	end := len(first.logged())
+	lost, err := other.shards.FenceIDIndex(t.Context())
+	must(t, err)
+	must(t, other.shards.Refresh(t.Context()))
+
+	first.restoreAlone(end, 1)
+	eventually(t, "both shards serve with one move number", func() error {
+		for _, n := range all {
+			if move, settled := n.state.SettledMove(); move <= lost || !settled {
+				return fmt.Errorf("%s has move %d, and move %d was lost", n.id, move, lost)
+			}
+		}
+		return other.shards.Refresh(t.Context())
+	})
+	if got := other.read(contract.Linearizable, id); got != "kept" {
+		t.Errorf("the other shard reads %q", got)
+	}
+}
+
+func TestWhichLostCatalogsHaveOnlyFences(t *testing.T) {
+	catalog := func(shards int, slots, next string) *command.Catalog {
+		return &command.Catalog{Shards: make([]*command.Shard, shards), Slots: []byte(slots), Next: []byte(next)}
+	}
+	settled, moving := catalog(2, "ab", "ab"), catalog(2, "ab", "aa")
+	for _, test := range []struct {
+		name              string
+		restored, offered *command.Catalog
+		want              bool
+	}{
+		{"nothing has moved", settled, settled, true},
+		{"a migration has begun", settled, moving, false},
+		{"a migration has ended", settled, catalog(2, "aa", "aa"), false},
+		{"a migration was running", moving, settled, false},
+		{"a shard has come and gone", settled, catalog(3, "ab", "ab"), false},
+		{"there was one shard", nil, settled, false},
+	} {
+		if got := samePlacement(test.restored, test.offered); got != test.want {
+			t.Errorf("%s: got %v", test.name, got)
+		}
+	}
 }
 
 func testLostCatalog(t *testing.T, before []string, recoverDefault func(all []*node, end int)) {
