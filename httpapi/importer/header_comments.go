@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 )
@@ -16,8 +17,9 @@ import (
 var (
 	// commentMark matches the beginning of a line that may be a comment. Excel puts it in quotation marks.
 	commentMark = regexp.MustCompile(`^ *"?(#+|//|%+|--) *`)
-	// usualComment matches a mark as people and programs write it before a comment: with a space, doubled or alone.
-	usualComment = regexp.MustCompile(`^ *"?((#|//|%|--) |##|%%|#$)`)
+	// usualComment matches a mark as people and programs write it before a comment: with a space, doubled, alone, or
+	// with a key, as in "#Version: 1".
+	usualComment = regexp.MustCompile(`^ *"?((#|//|%|--) |##|%%|#$|#\pL+:([ \t,;|]|$))`)
 )
 
 // topRow is one of the first rows of a table, which is empty, begins with commentMark, or is a title above those.
@@ -168,10 +170,50 @@ func (o *Options) countComments(marked []topRow, rest [][]string) int {
 func (o *Options) isBetterHeader(row topRow, other []string, below [][]string) bool {
 	own := o.headerScore(row.cells, below)
 	others := o.headerScore(other, below)
-	if row.likeComment { // it needs evidence, and the other row must have none
-		return others <= 0 && own > others
+	if !row.likeComment {
+		return others <= 0 || own >= others
 	}
-	return others <= 0 || own >= others
+	// A row that looks like a comment needs more evidence than the other, which must have none of the usual kinds.
+	if others > 0 {
+		return false
+	}
+	if o.namesTextByPlace(len(other)) { // the table has no header, unless it is one that leaves this column unnamed
+		return own > others && o.hasTextColumn(columnNamesOf(row.cells))
+	}
+	if isNameAboveSentences(other, below) {
+		others++
+	}
+	own -= lowerCasePhrases(row.cells)
+	return own >= 0 && own > others
+}
+
+// namesTextByPlace reports whether the user has named the text as in "column_3", in a table with so many columns.
+func (o *Options) namesTextByPlace(columns int) bool {
+	return len(o.Text) > 0 && o.hasTextColumn(columnNamesOf(make([]string, columns)))
+}
+
+// isNameAboveSentences reports whether a row has only a word or two in a column where all rows below have a sentence.
+func isNameAboveSentences(row []string, below [][]string) bool {
+	below = below[:min(len(below), sampleSheetRows)]
+	for i, cell := range row {
+		lacksSentence := func(other []string) bool { return i >= len(other) || !isProse(other[i], proseWords) }
+		isName := cell != "" && lacksSentence(row)
+		if isName && len(below) > 0 && !slices.ContainsFunc(below, lacksSentence) {
+			return true
+		}
+	}
+	return false
+}
+
+// lowerCasePhrases counts the cells that read like the clauses of a sentence: "# exported on 3 May, by the help desk".
+func lowerCasePhrases(cells []string) (n int) {
+	for _, cell := range cells {
+		cell = commentMark.ReplaceAllString(cell, "")
+		if unicode.IsLower(firstRune(cell)) && isProse(cell, proseWords) {
+			n++
+		}
+	}
+	return n
 }
 
 // headerScore is headerVotes for a row without its mark, with more votes for the names of columns.

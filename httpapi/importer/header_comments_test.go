@@ -60,6 +60,35 @@ func TestHeadersAndRowsMayBeginWithAHash(t *testing.T) {
 	}
 }
 
+// Without usual names, only the rows show which line is the header.
+func TestCommentsAboveUnusualNames(t *testing.T) {
+	const (
+		words   = "Ana,Leeds,The parcel never came\nBo,York,The invoice was wrong\n"
+		numbers = "1,Leeds,The parcel never came\n2,York,The invoice was wrong\n"
+		header  = "Kunde,Ort,Problem\n"
+		named   = `"ort":"Leeds"`
+		advice  = "If that row is data, say --text column_3"
+	)
+	for _, c := range []struct{ content, text, want string }{
+		{"# exported, by us, today\n" + header + words, "", named},
+		{"#source:,help desk,v2\n" + header + words, "", named},
+		{"#Version: 1.0,a,b\n#Date: x,y,z\n" + header + words, "", named},
+		{"# " + header + words, "", named},
+		{"#id:text\na:late\n", "", `"#id":"a"`},
+		{"# of parcels sent,Ort,Problem\n" + numbers, "", named},
+		{"# who,town,problem\nCy,Hull,Thanks\n" + words, "", `"town":"Hull"`},
+		{"# exported on 3 May, by the help desk, all towns\n" + words, "", advice},
+		{"# exported on 3 May, by the help desk, all towns\n" + numbers, "", advice},
+		{"# exported,by us,today\n" + words, "column_3", "f.csv|f.csv|\\# exported | by us | today|"},
+		{"# exported,by us,today\n" + words, "column_3", "f.csv:2||The parcel never came|"},
+		{"# who,town,\n" + words, "column_3", `"town":"Leeds"`},
+	} {
+		if got := read(t, "f.csv", c.content, Options{Text: strings.Fields(c.text)}); !strings.Contains(got, c.want) {
+			t.Errorf("%q:\n got %s\nwant %s", c.content, got, c.want)
+		}
+	}
+}
+
 func TestCommentsAboveOtherTables(t *testing.T) {
 	sheet := zipOf(t, excelParts(sheetOf("# a,b,c,d\nItem,Qty\nWinch,3\n"))...)
 	for _, c := range []struct{ name, file, content, text, want string }{
