@@ -191,11 +191,13 @@ func (d drawing) isStrikeOut(r rule, crossed []int) bool {
 		covered += g.right - g.left
 	}
 	mostlyText := 2*covered >= r.right-r.left
-	endsAtText := max(left-r.left, r.right-right) <= maxOverhang*first.size
+	overhang := max(left-r.left, r.right-right)
+	endsAtText := overhang <= maxOverhang*first.size
 	if r.glyphsBefore <= crossed[0] {
 		// The text is painted over the rule. TeX strikes out in this order, but so is a caption put on a line, with a
-		// background that hides the line.
-		return mostlyText && endsAtText
+		// background that hides the line. And TeX's root sign hangs below its baseline, so the bar of a fraction above
+		// it has the height of a strike-out. That bar goes on over the radicand, which is long for so little text.
+		return mostlyText && endsAtText && overhang <= covered/4
 	}
 	return mostlyText || endsAtText
 }
