@@ -147,6 +147,16 @@ func TestTheHyphensOfAWordProcessorAreTyped(t *testing.T) {
 	}
 }
 
+func TestAMadeUpAuthorIsLeftOut(t *testing.T) {
+	needPDFToText(t)
+	for author, own := range map[string]bool{"(anonymous)": false, "anonymous": false, "Anonymous": true} {
+		got := read(t, "f.pdf", pdfOf("Rent)/Author("+author, rentLine), Options{})
+		if strings.Contains(got, `"author"`) != own || !strings.Contains(got, "Rent 400500") {
+			t.Errorf("%s: got %s", author, got)
+		}
+	}
+}
+
 func TestADamagedPDFSaysSo(t *testing.T) {
 	needPDFToText(t)
 	if got := read(t, "f.pdf", "%PDF-1.4\nx", Options{}); !strings.Contains(got, "damaged") || strings.Contains(got,

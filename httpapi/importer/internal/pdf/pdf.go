@@ -71,6 +71,9 @@ func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 	if printedByOffice.MatchString(doc.Title) {
 		doc.Title = ""
 	}
+	if slices.Contains(madeUpAuthors, doc.Metadata["author"]) {
+		delete(doc.Metadata, "author")
+	}
 	text := strings.Join(pages, "\f")
 	if isBlank(text) {
 		return markup.Document{}, errors.New("the PDF file has no text; if it was scanned, " +
@@ -178,5 +181,8 @@ func (b *firstBytes) Write(p []byte) (int, error) {
 
 // printedByOffice matches the title that Office gives a PDF file when it prints: its own name, and that of the file.
 var printedByOffice = regexp.MustCompile(`^Microsoft (Office )?(Word|PowerPoint|Excel|Visio) - `)
+
+// madeUpAuthors are what ReportLab writes if a program names no author.
+var madeUpAuthors = []string{"(anonymous)", "anonymous"}
 
 func isBlank(text string) bool { return strings.TrimSpace(text) == "" }
