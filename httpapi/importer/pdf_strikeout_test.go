@@ -48,6 +48,8 @@ func TestStruckOutTextOfAPDFIsMarked(t *testing.T) {
 		{"a clipping path", "", "q 72 702.5 96 0.6 re W n Q " + rentLine + "0 0 9 9 re f", plain},
 		{"the grid of a chart", "", rentLine + "20 703 m 500 703 l S", plain},
 		{"a caption on a line", "", "40 703 m 200 703 l S 1 g 70 697 100 12 re f 0 g " + rentLine, plain},
+		{"an annotation in a text", "", "BT /F 10 Tf 72 700 Td (<</Type/Annot/Subtype/StrikeOut>> /Image ) Tj ET",
+			"<</Type/Annot/Subtype/StrikeOut>> /Image"},
 		{"operators in a text", "", "BT /F 10 Tf 72 700 Td (72 703 m 168 703 l S) Tj ET", "72 703 m 168 703 l S"},
 	} {
 		got := read(t, "f.pdf", pdfWith("(anonymous)", c.entries, c.page+"\n"), Options{})

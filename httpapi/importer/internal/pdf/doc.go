@@ -3,6 +3,7 @@
 // node starts a process for each file.
 //
 //	pdf.go         running poppler, and the order of the steps
+//	printing.go    preparing a copy of the file for pdftops
 //	postscript.go  reading the glyphs and rules of each page from pdftops
 //	strikeout.go   finding the glyphs that a rule strikes out
 //	lines.go       reading the words and lines of each page from pdftotext, with their positions

@@ -1,7 +1,6 @@
 package pdf
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"math"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"sort"
 	"time"
@@ -49,9 +47,11 @@ func findStrikeOuts(ctx context.Context, file string) ([]struckLines, error) {
 	if err != nil {
 		return nil, errors.New("poppler's pdftops isn't installed")
 	}
-	if err := makeStrikeOutsPrintable(file); err != nil {
+	printed, err := copyForPrinting(file)
+	if err != nil {
 		return nil, err
 	}
+	defer os.Remove(printed)
 	ctx, cancel := context.WithTimeout(ctx, strikeOutTimeout)
 	defer cancel()
 
@@ -67,10 +67,10 @@ func findStrikeOuts(ctx context.Context, file string) ([]struckLines, error) {
 		pages = append(pages, lines)
 	}}
 	cmd := exec.CommandContext(ctx, program, "-q",
-		"-level3", "-passfonts", // copy pictures as they are compressed, and embed no substitute fonts
+		"-level3", "-passfonts", // copy inline pictures as they are compressed, and embed no substitute fonts
 		"-rasterize", "never", // a page with transparency would become one picture
 		"-origpagesizes", "-nocrop", "-noshrink", "-nocenter", // the coordinates of pdftotext
-		file, "-")
+		printed, "-")
 	err = runPoppler(ctx, cmd, reader.read)
 	switch {
 	case room < 0:
@@ -81,38 +81,6 @@ func findStrikeOuts(ctx context.Context, file string) ([]struckLines, error) {
 		return pages, errors.New("pdftops failed")
 	}
 	return pages, nil
-}
-
-var (
-	strikeOutAnnotation = regexp.MustCompile(`<<[^<>]*/Subtype\s*/StrikeOut\b[^<>]*>>`)
-	annotationFlags     = regexp.MustCompile(`/F\s`)
-	annotationType      = regexp.MustCompile(`/Type\s*/Annot\b`)
-)
-
-// makeStrikeOutsPrintable sets the flag Print in the strike-out annotations of our copy of a file. pdftops draws only
-// those that have it. Viewers set it, but some libraries write no flags, and their annotations show on the screen.
-//
-// The flag takes the place of the optional entry /Type, so that all offsets in the file stay valid. Annotations in
-// compressed object streams, and those of large files, stay as they are.
-func makeStrikeOutsPrintable(file string) error {
-	const maxSize = 16 << 20 // bytes; the file is read into memory
-	info, err := os.Stat(file)
-	if err != nil || info.Size() > maxSize {
-		return err
-	}
-	data, err := os.ReadFile(file)
-	if err != nil || !bytes.Contains(data, []byte("/StrikeOut")) {
-		return err
-	}
-	data = strikeOutAnnotation.ReplaceAllFunc(data, func(annotation []byte) []byte {
-		if annotationFlags.Match(annotation) {
-			return annotation
-		}
-		return annotationType.ReplaceAllFunc(annotation, func(entry []byte) []byte {
-			return fmt.Appendf(nil, "%-*s", len(entry), "/F 4")
-		})
-	})
-	return os.WriteFile(file, data, 0o600)
 }
 
 // struckLines marks the glyphs that a rule strikes out, and returns them with the others on their baselines.
