@@ -50,8 +50,8 @@ func TestABookHasItsStyleSheetsAndDrawings(t *testing.T) {
 		`<link rel="stylesheet" href="missing.css"/></head><body><p>10<span class="up">6</span><span class="page"/> ` +
 		`a<br/>` +
 		`<![CDATA[b < c]]><span epub:type="pagebreak">7</span><img src="a.svg"/></p></body></html>`
-	if got := read(t, "f.epub", zipOf(t, parts...), Options{}); !strings.HasPrefix(got,
-		"f.epub|Harbour|10^6 a⏎b < c Q1¶") {
+	got := read(t, "f.epub", zipOf(t, parts...), Options{})
+	if !strings.HasPrefix(got, "f.epub|Harbour|10^6 a⏎b < c Q1¶") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -71,8 +71,8 @@ func TestMadeUpTitlesGiveWayToTheName(t *testing.T) {
 		if own {
 			want = title
 		}
-		if got := read(t, "f.html", "<title>"+title+"</title>x", Options{}); !strings.HasPrefix(got,
-			"f.html|"+want+"|") {
+		got := read(t, "f.html", "<title>"+title+"</title>x", Options{})
+		if !strings.HasPrefix(got, "f.html|"+want+"|") {
 			t.Errorf("%s: got %s", title, got)
 		}
 	}

@@ -159,8 +159,8 @@ func TestAMadeUpAuthorIsLeftOut(t *testing.T) {
 
 func TestADamagedPDFSaysSo(t *testing.T) {
 	needPDFToText(t)
-	if got := read(t, "f.pdf", "%PDF-1.4\nx", Options{}); !strings.Contains(got, "damaged") || strings.Contains(got,
-		"exit status") {
+	got := read(t, "f.pdf", "%PDF-1.4\nx", Options{})
+	if !strings.Contains(got, "damaged") || strings.Contains(got, "exit status") {
 		t.Errorf("got %s", got)
 	}
 }
