@@ -49,6 +49,8 @@ type plan struct {
 	inventory *inventory
 	previous  []member      // the nodes before the request
 	shared    *userSettings // nil on Kubernetes
+	// adoptsCA is true if a new folder has a CA already, such as that of a cluster that was set up by hand.
+	adoptsCA bool
 	// settings has the text of each generated settings file, by its path.
 	settings map[string][]byte
 	// changed has the folders in which this run has written a file.
@@ -123,6 +125,7 @@ func newPlan(r *request) (*plan, error) {
 		request:   r,
 		inventory: inv,
 		previous:  previous,
+		adoptsCA:  isNew && exists(r.dir.path(caFolder)),
 		settings:  map[string][]byte{},
 		changed:   map[string]bool{},
 	}

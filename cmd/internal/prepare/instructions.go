@@ -28,12 +28,16 @@ func (p *plan) instructions() string {
 	if count := len(p.inventory.inShard(p.targetShard())); len(p.nodes) > 0 && count%2 == 0 {
 		s.say("The shard %s has %d nodes, which survive no more failures than %d.", p.targetShard(), count, count-1)
 	}
+	if p.adoptsCA {
+		s.say("The new certificates have only the nodes' addresses. If clients use other names, add them with --host.")
+	}
 	if p.inventory.Kubernetes {
 		p.sayApply(s)
 	} else {
 		p.sayUpdate(s)
 		p.sayStart(s)
 	}
+	p.sayWhoForms(s)
 	s.say("Use the cluster from this machine, or from any with a copy of %s:", p.dir.path(adminFolder))
 	s.command("export SNIPCTL_CONFIG=%s", quote(absolute(p.dir.path(adminFolder, adminFile))))
 	s.command("snipctl wait")
@@ -42,6 +46,29 @@ func (p *plan) instructions() string {
 	}
 	p.sayRemove(s)
 	return s.String()
+}
+
+// sayWhoForms is for a user who moves or removes nodes of a shard that hasn't formed yet, which this command can't see.
+func (p *plan) sayWhoForms(s *steps) {
+	if len(p.remove) == 0 {
+		return
+	}
+	if p.movesFirstNode() {
+		s.say("If the shard %s hasn't formed yet, also start or restart its other nodes, with their new folders.",
+			p.targetShard())
+	}
+	for _, shard := range p.inventory.shardNames() {
+		if len(p.inventory.firstNodes(shard)) == 0 {
+			s.say("The nodes of the shard %s can only join it, and can't form it. If it has never run, %s",
+				shard, p.inventory.howToBeginAgain(p.dir, shard))
+		}
+	}
+}
+
+// movesFirstNode reports whether the request moves a node that may still form its shard.
+func (p *plan) movesFirstNode() bool {
+	isMoved := func(m member) bool { return slices.Contains(p.remove, m.ID) }
+	return slices.ContainsFunc(p.inventory.firstNodes(p.targetShard()), isMoved)
 }
 
 // sayRemove is about the nodes that leave. If they are all that a shard has, its data must move to the others first.
@@ -60,7 +87,8 @@ func (p *plan) sayRemove(s *steps) {
 		}
 	}
 	for _, shard := range emptied {
-		s.say("No node is left for the shard %s. Stop its nodes only when it is drained:", shard)
+		s.say("No node is left for the shard %s. If it has never run, you can prepare it again. "+
+			"Otherwise, stop its nodes only when it is drained:", shard)
 		s.command("snipctl shards drain %s    # unless you have done that", shard)
 		s.command("snipctl shards --watch")
 	}
@@ -90,7 +118,8 @@ func (p *plan) sayStart(s *steps) {
 		return
 	}
 	when := ""
-	if p.add || p.targetShard() != shards.Default {
+	onlyJoin := p.add && !p.movesFirstNode()
+	if onlyJoin || p.targetShard() != shards.Default {
 		when = ", while the cluster runs"
 	}
 	if p.nodes[0].isLoopback() {

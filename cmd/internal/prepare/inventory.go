@@ -70,6 +70,11 @@ func (inv *inventory) inShard(shard string) []member {
 	return slices.DeleteFunc(slices.Clone(inv.Nodes), func(m member) bool { return m.Shard != shard })
 }
 
+// firstNodes returns the nodes that may form a shard.
+func (inv *inventory) firstNodes(shard string) []member {
+	return slices.DeleteFunc(inv.inShard(shard), func(m member) bool { return m.BootstrapExpect == 0 })
+}
+
 // joinURLs returns the join addresses of a shard's nodes: all of that shard, and all of the shard default, which has
 // the catalog. The list is never empty, because a node without join addresses forms a cluster of its own.
 func (inv *inventory) joinURLs(shard string) (urls []string) {
@@ -97,15 +102,22 @@ func (inv *inventory) apply(r *request) error {
 	}
 	// Decide this before the removals. If all nodes of a shard are replaced, the new ones must not form it again.
 	shardExists := len(inv.inShard(r.targetShard())) > 0
+	before := &inventory{Nodes: slices.Clone(inv.Nodes)}
 	for _, id := range r.remove {
 		if err := inv.remove(r, id); err != nil {
 			return err
 		}
 	}
+	if err := inv.checkAddresses(r); err != nil {
+		return err
+	}
 	for _, m := range r.nodes {
 		if err := inv.add(r, m, shardExists); err != nil {
 			return err
 		}
+	}
+	for _, shard := range before.shardNames() {
+		inv.updateFirstNodes(before.firstNodes(shard))
 	}
 	inv.addHosts(r.hosts)
 	return inv.check()
@@ -137,16 +149,69 @@ func (inv *inventory) remove(r *request, id string) error {
 		return fmt.Errorf("%s is in the shard %s: to replace it there, add --shard %[2]s", id, removed.Shard)
 	}
 	inv.Nodes = slices.DeleteFunc(inv.Nodes, func(m member) bool { return m.ID == id })
-	if removed.BootstrapExpect == 0 {
-		return nil
-	}
-	// Only a shard's first nodes may form it, all of them together. Without this one, the others can only join.
-	for i := range inv.Nodes {
-		if inv.Nodes[i].Shard == removed.Shard {
-			inv.Nodes[i].BootstrapExpect = 0
+	return nil
+}
+
+// updateFirstNodes decides whether the nodes that could form a shard before the request still can. They can only all
+// together, and one of them must stay on its machine. If the shard has run, that node has its data and keeps the others
+// from forming a second one. So a mistyped address can be corrected without knowing whether the shard has run.
+func (inv *inventory) updateFirstNodes(first []member) {
+	var remaining []*member
+	oneStays := false
+	for _, old := range first {
+		if m := find(inv.Nodes, old.ID); m != nil && m.Shard == old.Shard {
+			remaining = append(remaining, m)
+			oneStays = oneStays || m.Host == old.Host
 		}
 	}
-	return nil
+	for _, m := range remaining {
+		m.BootstrapExpect = 0
+		if oneStays && len(remaining) == len(first) {
+			m.BootstrapExpect = len(first)
+		}
+	}
+}
+
+// checkAddresses returns an error if the request gives nodes other addresses without removing them. That may be meant
+// for another cluster, so the error names the command that moves them.
+func (inv *inventory) checkAddresses(r *request) error {
+	shard := r.targetShard()
+	var moved []member
+	var addresses, arguments []string
+	for _, m := range r.nodes {
+		if known := find(inv.inShard(shard), m.ID); known != nil && known.address() != m.address() {
+			moved = append(moved, m)
+			addresses = append(addresses, m.ID+" has the address "+known.address())
+			arguments = append(arguments, m.ID+"="+quote(m.address()))
+		}
+	}
+	if len(moved) == 0 {
+		return nil
+	}
+	command := "snipdb prepare " + quote(string(r.dir))
+	if shard != shards.Default {
+		command += " --shard " + shard
+	}
+	command += " --add " + strings.Join(arguments, " ") + " --remove " + idList(moved)
+	stays := func(old member) bool {
+		m := find(moved, old.ID)
+		return m == nil || m.Host == old.Host
+	}
+	if slices.ContainsFunc(inv.firstNodes(shard), stays) {
+		return fmt.Errorf("%s. To correct or change that, run:\n  %s", strings.Join(addresses, ", "), command)
+	}
+	return fmt.Errorf("%s. If the shard %s has run, change that with:\n  %s\nIf it has never run, %s",
+		strings.Join(addresses, ", "), shard, command, inv.howToBeginAgain(r.dir, shard))
+}
+
+// howToBeginAgain returns the advice for a shard that was prepared wrongly and has never run. It deletes nothing,
+// because the CA may be in use.
+func (inv *inventory) howToBeginAgain(dir folder, shard string) string {
+	if shard == shards.Default {
+		return "prepare the cluster in a new folder"
+	}
+	return fmt.Sprintf("remove all its nodes, and then prepare it again:\n  snipdb prepare %s --remove %s",
+		quote(string(dir)), idList(inv.inShard(shard)))
 }
 
 func (inv *inventory) add(r *request, m member, shardExists bool) error {
@@ -155,14 +220,12 @@ func (inv *inventory) add(r *request, m member, shardExists bool) error {
 	switch {
 	case known != nil && known.Shard != m.Shard:
 		return fmt.Errorf("%s is a node of the shard %s; ids must be unique across all shards", m.ID, known.Shard)
-	case known != nil && known.address() != m.address():
-		return fmt.Errorf("%s has the address %s. To move it, use: --add %[1]s=%[3]s --remove %[1]s. If the cluster "+
-			"has never run, delete %[4]s and begin again", m.ID, known.address(), quote(m.address()), r.dir)
 	case known != nil:
 		return nil // the request is repeated
 	case shardExists && !r.add:
 		return fmt.Errorf("%s has a cluster whose shard %s lacks %s. To let that node join, add --add; for another "+
-			"cluster, name another folder", r.dir, m.Shard, m.ID)
+			"cluster, name another folder. If the shard has never run, %s",
+			r.dir, m.Shard, m.ID, inv.howToBeginAgain(r.dir, m.Shard))
 	case !shardExists && r.add:
 		return fmt.Errorf("there is no shard %s: correct --shard, or leave out --add to form it", m.Shard)
 	case !shardExists:
@@ -223,3 +286,6 @@ func ids(nodes []member) string {
 	}
 	return strings.Join(all, ", ")
 }
+
+// idList returns the ids as the value of --remove.
+func idList(nodes []member) string { return strings.ReplaceAll(ids(nodes), " ", "") }

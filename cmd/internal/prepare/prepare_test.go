@@ -160,6 +160,7 @@ func TestAWrongRequestSaysWhatToDoAndChangesNothing(t *testing.T) {
 		"prod --add --shard c n6=10.0.0.6":       "no shard c",
 		"prod --shard c n1=10.0.0.9":             "unique",
 		"prod n3=10.0.0.9":                       "--add n3=10.0.0.9:8001:7001 --remove n3",
+		"prod n1=a n2=b n3=c":                    "in a new folder",
 		"prod --remove n9":                       "n1, n2, n3, n5",
 		"prod --remove n1,n2,n3":                 "without a node",
 		"prod --add n6=10.0.0.6 --remove n5":     "add --shard b",
@@ -186,9 +187,12 @@ func TestOnlyTheFirstNodesOfAShardCanFormIt(t *testing.T) {
 		{three, map[string][2]int{"n1": {3, 3}, "n3": {3, 3}}},
 		{"prod --add n4=10.0.0.4", map[string][2]int{"n1": {3, 4}, "n4": {0, 4}}},
 		{"prod --shard b n5=10.0.0.5", map[string][2]int{"n1": {3, 4}, "n5": {1, 5}}},
-		{"prod --add n3=10.0.0.9 --remove n3", map[string][2]int{"n1": {0, 4}, "n3": {0, 4}, "n5": {1, 5}}},
+		{"prod --add n3=10.0.0.9 --remove n3", map[string][2]int{"n1": {3, 4}, "n3": {3, 4}, "n4": {0, 4}}},
+		{"prod --shard b --add n5=10.0.0.5:8002 --remove n5", map[string][2]int{"n5": {1, 5}}},
+		{"prod --shard b --add n5=10.0.0.55 --remove n5", map[string][2]int{"n1": {3, 4}, "n5": {0, 5}}},
+		{"prod --add n8=10.0.0.8 --remove n3", map[string][2]int{"n1": {0, 4}, "n8": {0, 4}}},
 		{"prod --shard b --add n6=10.0.0.6 --remove n5", map[string][2]int{"n6": {0, 5}}},
-		{"prod --add n7=10.0.0.7 --remove n1,n2,n3,n4,n6 --shard default", map[string][2]int{"n7": {0, 1}}},
+		{"prod --add n7=10.0.0.7 --remove n1,n2,n8,n4,n6 --shard default", map[string][2]int{"n7": {0, 1}}},
 	} {
 		prepare(t, step.line)
 		for id, want := range step.want {
@@ -202,6 +206,50 @@ func TestOnlyTheFirstNodesOfAShardCanFormIt(t *testing.T) {
 		if changed := changedSince(t, before); len(changed) > 0 {
 			t.Errorf("repeating %s changed %q", step.line, changed)
 		}
+	}
+}
+
+// The user repeats a command with the right addresses, and runs the command that the error names for a shard that has
+// never run. If that removes the shard, the user repeats the corrected command once more.
+func TestAMistypedAddressCanBeCorrected(t *testing.T) {
+	const shard = "prod --shard b n5=10.0.0.5 n6=10.0.0.6 n7=10.0.0.7"
+	for _, row := range []struct {
+		before    []string
+		corrected string
+		nodes     []string
+	}{
+		{[]string{three + "3"}, three, []string{"n1", "n2", "n3"}},
+		{[]string{"prod n1=10.0.0.1 n2=10.0.1.2 n3=10.0.1.3"}, three, []string{"n1", "n2", "n3"}},
+		{[]string{three, shard + "7"}, shard, []string{"n5", "n6", "n7"}},
+		{[]string{three, strings.ReplaceAll(shard, "10.0.0", "10.0.1")}, shard, []string{"n5", "n6", "n7"}},
+		{[]string{three, strings.ReplaceAll(shard, "n7", "m7")}, shard, []string{"n5", "n6", "n7"}},
+	} {
+		begin(t, row.before...)
+		_, err := try(row.corrected)
+		if err == nil || strings.Contains(err.Error(), "delete") || !strings.Contains(err.Error(), "snipdb prepare") {
+			t.Errorf("after %q: %v", row.before, err)
+			continue
+		}
+		commands := strings.Split(err.Error(), "snipdb prepare ")
+		prepare(t, commands[len(commands)-1], row.corrected)
+		for _, id := range row.nodes {
+			c := load(t, "prod/"+id, "10.0.0."+id[1:])
+			lacks := func(other string) bool { return !slices.Contains(c.Join, "https://10.0.0."+other[1:]+":8001") }
+			if c.BootstrapExpect != 3 || slices.ContainsFunc(row.nodes, lacks) {
+				t.Errorf("after %q, %s expects %d and joins %q", row.before, id, c.BootstrapExpect, c.Join)
+			}
+		}
+	}
+}
+
+func TestAdoptingACASaysWhichNamesTheCertificatesHave(t *testing.T) {
+	begin(t)
+	must(t, certs.CreateCA("prod/ca", "prod/ca/ca.key", time.Hour))
+	if output := prepare(t, three); !strings.Contains(output, "--host") {
+		t.Errorf("with a CA:\n%s", output)
+	}
+	if output := prepare(t, "new n1=a"); strings.Contains(output, "--host") {
+		t.Errorf("without a CA:\n%s", output)
 	}
 }
 
@@ -373,11 +421,13 @@ func TestInstructions(t *testing.T) {
 		{"it's n1=fd00::1 n2=b", "earlier copies", []string{`scp -r 'it'\''s/n1' '[fd00::1]:'`, "no more failures"}},
 		{"local n1=localhost", "scp", []string{"snipdb serve --config local/n1/snipdb.yaml"}},
 		{three, "earlier copies", []string{"serve --config n2/snipdb.yaml    # on 10.0.0.2", "token create"}},
+		{"prod --add n3=10.0.0.9 --remove n3", "while the cluster runs", []string{"start or restart its other nodes"}},
 		{"prod --add n4=10.0.0.4 --remove n3", "--config n1/", []string{"scp -r prod/n1", "members remove n3"}},
+		{"prod --remove n3", "delete prod ", []string{"can only join", "in a new folder"}},
 		{"prod --add n2=10.0.0.9 --remove n2", "members remove", []string{"scp -r prod/n2 10.0.0.9:"}},
 		{"prod --shard b n5=10.0.0.5", "scp -r prod/n1", []string{"scp -r prod/n5", "while the cluster runs"}},
 		{"prod --renew", "snipdb serve", []string{"scp -r prod/n1", "scp -r prod/n5"}},
-		{"prod --remove n5", "members remove", []string{"snipctl shards drain b"}},
+		{"prod --remove n5", "members remove", []string{"snipctl shards drain b", "never run"}},
 		{"k8s --kubernetes", "scp", []string{"apply -f k8s/snipdb-certs.yaml", "deploy/kubernetes.yaml"}},
 	} {
 		output := prepare(t, step.line)
