@@ -152,8 +152,13 @@ func majority(where string, voters, up int, without []string) Check {
 		found += "; no vote yet: " + strings.Join(without, ", ")
 		advice = "Don't stop a node until all have their votes: `snipctl wait`. Remove those that won't come back."
 	}
-	if up < quorum {
-		advice = "Writes fail until enough are up. If they are lost for good, go on with `snipdb recover`, as the runbook says."
+	switch {
+	case voters == 0: // no node that answers is a member, so there is nothing to recover from
+		advice = "If the cluster is new, start all its first nodes with --bootstrap-expect and the right --join: " +
+			"their logs say what they wait for. If it has run, start the nodes that have its data, or restore a backup."
+	case up < quorum:
+		advice = "Writes fail until enough are up. " +
+			"If they are lost for good, go on with `snipdb recover`, as the runbook says."
 	}
 	return newCheck("majority", where, judge(up < quorum, up == quorum && all > 1), found, advice)
 }
@@ -389,6 +394,11 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 	if resident, ok := values["process_resident_memory_bytes"]; ok {
 		verdict := OK
 		found := bytesText(uint64(resident)) + " resident"
+		// A node doesn't count file pages towards its memory limit.
+		if held := values["snipdb_process_held_memory_bytes"]; held > 0 {
+			resident = held
+			found = bytesText(uint64(held)) + " resident without file pages"
+		}
 		if budget > 0 {
 			// Go's heap, connections and requests come on top of the budget.
 			verdict = judge(false, resident > 2*float64(budget)+1<<30)

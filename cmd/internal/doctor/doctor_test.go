@@ -316,3 +316,21 @@ func TestWrongEmbeddersFail(t *testing.T) {
 		t.Errorf("got %+v, want only the other error", c)
 	}
 }
+
+func TestAClusterThatHasNotFormedIsNotToBeRecovered(t *testing.T) {
+	waiting := wire.NodeStatus{ID: "n1", Reachable: true, Role: "unknown"}
+	got := find(t, Nodes(&wire.Status{Nodes: []wire.NodeStatus{waiting}}), "majority", "cluster")
+	if got.Verdict != Fail || strings.Contains(got.Advice, "recover") || !strings.Contains(got.Advice, "--join") {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestMemoryIsWhatCountsTowardsTheLimit(t *testing.T) {
+	values := map[string]float64{
+		"process_resident_memory_bytes":    136 << 20,
+		"snipdb_process_held_memory_bytes": 90 << 20,
+	}
+	if got := find(t, Metrics("n1", values, 0), "memory", "n1"); got.Found != "90.0MiB resident without file pages" {
+		t.Errorf("got %+v", got)
+	}
+}
