@@ -75,7 +75,7 @@ func create(path string) (*Dir, error) {
 	d := &Dir{path: path}
 	for _, folder := range d.folders() {
 		if err := os.MkdirAll(folder, 0o700); err != nil {
-			return nil, fmt.Errorf("make the data directory: %w", err)
+			return nil, d.explain(fmt.Errorf("make the data directory: %w", err))
 		}
 	}
 	return d, d.takeLock()
@@ -84,7 +84,11 @@ func create(path string) (*Dir, error) {
 // OpenExisting locks an existing data directory, for the offline commands.
 func OpenExisting(path string) (*Dir, error) {
 	d := &Dir{path: path}
-	if _, err := os.Stat(d.Node()); err != nil {
+	_, err := os.Stat(d.Node())
+	if errors.Is(err, os.ErrPermission) {
+		return nil, d.explain(err)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s is not a data directory of snipdb: %w", path, err)
 	}
 	if err := d.takeLock(); err != nil {
@@ -93,12 +97,22 @@ func OpenExisting(path string) (*Dir, error) {
 	return d, d.checkRestored()
 }
 
+// explain adds advice to an error about permissions. A new volume belongs to root, and so do the files of a restore
+// that root has run.
+func (d *Dir) explain(err error) error {
+	if !errors.Is(err, os.ErrPermission) {
+		return err
+	}
+	return fmt.Errorf("%w; run this as the user that runs the node. The directory must exist and belong to that user: "+
+		"sudo chown -R USER %s", err, d.path)
+}
+
 // takeLock locks the directory with flock. The kernel releases that lock when the process ends, so a crash leaves no
 // stale lock behind.
 func (d *Dir) takeLock() error {
 	file, err := os.OpenFile(filepath.Join(d.path, "LOCK"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return fmt.Errorf("lock the data directory: %w", err)
+		return d.explain(fmt.Errorf("lock the data directory: %w", err))
 	}
 	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = file.Close()

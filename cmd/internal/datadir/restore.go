@@ -33,7 +33,7 @@ func BeginRestore(path string) (*Dir, error) {
 		return nil, err
 	}
 	if err := d.markRestoring(); err != nil {
-		return nil, errors.Join(err, d.Close())
+		return nil, errors.Join(d.explain(err), d.Close())
 	}
 	return d, nil
 }

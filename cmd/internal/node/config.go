@@ -136,7 +136,7 @@ func (c *Config) Register(f *pflag.FlagSet) {
 	f.Var(&c.DiskLowBytes, "disk-low-bytes",
 		"refuse writes when less than this is free on the disk (default: 5 % of it, 64MiB to 2GiB)")
 	f.Var(&c.MemoryLimit, "memory-limit",
-		"refuse writes when the process uses 95 % of this "+
+		"refuse writes when the process uses 95 % of this, not counting file pages "+
 			"(default: the limit of the container or service, or 90 % of the machine's memory)")
 
 	f.StringVar(&c.Model, "model", "",

@@ -3,6 +3,7 @@ package node_test
 import (
 	"bytes"
 	"context"
+	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -61,5 +62,24 @@ func TestFailedRunFreesEverything(t *testing.T) {
 	_, stop = nodetest.StartIn(t, dir)
 	if err := stop(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestAnAddressInUseNamesItsSetting(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	for _, flag := range []string{"--http-addr", "--raft-addr"} {
+		config, _, err := nodetest.LoadConfig(t, "", nil, "--data-dir", t.TempDir(), "--http-addr", "127.0.0.1:0",
+			"--raft-addr", "127.0.0.1:0", flag, taken.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = nodetest.Run(t.Context(), config, nodetest.Log(t))
+		if err == nil || !strings.Contains(err.Error(), "another port in "+flag) {
+			t.Errorf("%s: %v", flag, err)
+		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -283,12 +284,26 @@ func (s *server) stop() error {
 func (s *server) listen() (err error) {
 	s.listener, err = net.Listen("tcp", s.config.HTTPAddr)
 	if err != nil {
-		return fmt.Errorf("listen for the API: %w", err)
+		return s.config.explainListen(fmt.Errorf("listen for the API: %w", err), "--http-addr")
 	}
 	if s.config.HTTPAdvertise == "" {
 		s.config.HTTPAdvertise = s.config.scheme() + s.listener.Addr().String()
 	}
 	return nil
+}
+
+// explainListen adds advice to the error of listening on the address in a flag.
+func (c *Config) explainListen(err error, flag string) error {
+	switch {
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return fmt.Errorf("%w; this machine doesn't have that address. Start node %s on the machine that has it, "+
+			"or correct %s. Behind NAT, set it to the machine's own address", err, c.NodeID, flag)
+	case errors.Is(err, syscall.EADDRINUSE):
+		return fmt.Errorf("%w; stop the program that listens there, or set another port in %s", err, flag)
+	case errors.Is(err, syscall.EACCES):
+		return fmt.Errorf("%w; a port below 1024 needs privileges, so set another port in %s", err, flag)
+	}
+	return err
 }
 
 func (s *server) openStorage() (err error) {
@@ -352,7 +367,7 @@ func (s *server) openCluster(ctx context.Context) error {
 		return err
 	}
 	if s.host, err = cluster.NewHost(s.hostOptions()); err != nil {
-		return errors.Join(err, log.Close())
+		return errors.Join(s.config.explainListen(err, "--raft-addr"), log.Close())
 	}
 	if err := s.openShards(ctx); err != nil {
 		return errors.Join(err, log.Close())

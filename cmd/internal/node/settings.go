@@ -46,6 +46,16 @@ func CheckFile(file string) error {
 	return errors.Join(err, embeddersErr, c.loadBackup(values), errors.Join(c.validateWords()...))
 }
 
+// ReadFile returns the settings of a stopped node, for a command that works on its data directory. It doesn't look for
+// the files and variables that only a running node needs, such as the keys of embedders.
+func ReadFile(file string, environ []string) (*Config, error) {
+	c := new(Config)
+	f := pflag.NewFlagSet("serve", pflag.ContinueOnError)
+	c.Register(f)
+	values, err := c.read(f, file, environ)
+	return c, errors.Join(err, c.loadBackup(values))
+}
+
 // read sets the flags that aren't on the command line. It returns the values also with an error, for the nested
 // settings.
 func (c *Config) read(f *pflag.FlagSet, file string, environ []string) (*settings.Values, error) {

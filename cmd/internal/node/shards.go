@@ -50,6 +50,7 @@ func (s *server) checkShard() error {
 	if has == "" || has == s.config.Shard { // "": the directory is new, or doesn't say yet which shard it is of
 		return nil
 	}
-	return fmt.Errorf("%s has the data of shard %s: start the node with --shard %s, or with an empty data directory "+
-		"for shard %s", s.config.DataDir, has, has, s.config.Shard)
+	return fmt.Errorf("%s has the data of shard %s: start the node with --shard %[2]s, or with an empty data "+
+		"directory for shard %[3]s. If you meant to restore shard %[3]s, empty the directory and run snipdb restore "+
+		"with that shard's --cluster", s.config.DataDir, has, s.config.Shard)
 }

@@ -6,17 +6,20 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/raftlog"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/backups"
 	"github.com/snipdb/snipdb/cmd/internal/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/node"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/backup"
@@ -27,17 +30,20 @@ type restoreFlags struct {
 	from, dataDir, nodeID string
 	target                backup.Target
 	alone                 bool // restore only this shard of a cluster that has several
+	// config is the node's settings file, and shard the shard in it. Both are empty without --config.
+	config, shard string
 }
 
 // RestoreCommand returns the command `snipdb restore`.
 func RestoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
-		Use:   "restore --from URL --data-dir DIR --node-id ID",
+		Use:   "restore {--config FILE | --from URL --data-dir DIR --node-id ID}",
 		Short: "Make the first node of a new cluster from a backup",
 		Long: `Restores a backup into an empty data directory, applies the log that was archived after it,
 and verifies the result. It is a new cluster of one node, without the members of the old one.
 
+  snipdb restore --config n1/snipdb.yaml
   snipdb restore --from file:///mnt/backups --data-dir /var/lib/snipdb --node-id n1
   snipdb restore … --to-time 2026-12-18T10:15:00Z       # as it was then
 
@@ -45,11 +51,15 @@ Then start the node, and start the others with empty data directories and --join
 the data. Members of the old cluster that meet the new one stop serving. If the old cluster is
 still in use, the restored node stops instead.`,
 		Args: cobra.NoArgs,
+		// Cobra checks the required flags after this.
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.readConfig(cmd.Flags()) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return restoreNode(cmd.Context(), f, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	flags := cmd.Flags()
+	flags.StringVar(&f.config, "config", "",
+		"the node's settings, as for serve: they set --from, --data-dir and --node-id")
 	flags.StringVar(&f.from, "from", "", "URL of the backup store, such as file:///mnt/backups or s3://bucket/folder")
 	flags.StringVar(&f.target.Cluster, "cluster", "", "id of the cluster, if the store has backups of several")
 	flags.StringVar(&f.target.ID, "backup", "",
@@ -69,6 +79,30 @@ still in use, the restored node stops instead.`,
 	return cmd
 }
 
+// readConfig sets the flags that aren't on the command line to the values with which `snipdb serve --config` would run.
+func (f *restoreFlags) readConfig(flags *pflag.FlagSet) error {
+	if f.config == "" {
+		return nil
+	}
+	config, err := node.ReadFile(f.config, os.Environ())
+	if err != nil {
+		return err
+	}
+	f.shard = config.Shard
+	values := map[string]string{"data-dir": config.DataDir, "node-id": config.NodeID}
+	if config.Backup != nil {
+		values["from"] = config.Backup.To
+	} else if !flags.Changed("from") {
+		return fmt.Errorf("%s has no backup section: name the store with --from", f.config)
+	}
+	for name, value := range values {
+		if !flags.Changed(name) {
+			err = errors.Join(err, flags.Set(name, value))
+		}
+	}
+	return err
+}
+
 func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer) (err error) {
 	if err := settings.CheckNodeID(f.nodeID); err != nil {
 		return err
@@ -78,9 +112,13 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 		return err
 	}
 	found, err := store.Find(ctx, f.target)
-	if err == nil {
-		found, err = f.alignWithShards(ctx, store, found)
+	if err != nil {
+		return err
 	}
+	if err := f.checkShard(found); err != nil {
+		return err
+	}
+	found, err = f.alignWithShards(ctx, store, found)
 	if err != nil {
 		return err
 	}

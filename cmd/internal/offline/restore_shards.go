@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,22 @@ import (
 // maxImplicitLoss bounds how much of this shard's log a restore discards on its own because another shard's backups end
 // earlier. To discard more, the operator must name the time.
 const maxImplicitLoss = 10 * time.Minute
+
+// checkShard returns an error if the backup is of another shard than the node whose settings were given. Without
+// --cluster, a store yields the backup of the default shard.
+func (f *restoreFlags) checkShard(found *backup.Backup) error {
+	shard := cmp.Or(found.Shard, shards.Default) // a cluster of one shard doesn't name it
+	if f.shard == "" || f.shard == shard {
+		return nil
+	}
+	mismatch := fmt.Sprintf("backup %s is of shard %s, and %s is for shard %s", found.ID, shard, f.config, f.shard)
+	if shard != shards.Default {
+		return fmt.Errorf("%s: correct --cluster or --backup", mismatch)
+	}
+	return fmt.Errorf("%s. Restore a node of shard default first, and add here the --cluster and --to-time that it "+
+		"prints. If the other shards still run, add --alone, and --cluster with the id in `snipctl backup list`",
+		mismatch)
+}
 
 // alignWithShards sets the point in time to which all shards are restored, and returns this shard's backup for it. It
 // returns found unchanged if no other shard is to be restored.

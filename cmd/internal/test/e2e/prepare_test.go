@@ -172,6 +172,11 @@ func TestClusterPage(t *testing.T) {
 		_ = node.Wait()
 		o.at(addr).must("mv n?/data old-data")
 	}
+	if output, err := o.at("10.0.0.5").run("snipdb restore --config n5/snipdb.yaml"); err == nil {
+		t.Errorf("a node of shard b has restored another shard:\n%s", output)
+	} else {
+		wantText(t, output, "is of shard default", "is for shard b", "--cluster")
+	}
 	o.follow(backUpAndRestore[restore:])
 	// The empty nodes start first here, which is the order in which they might form a second cluster.
 	for _, addr := range slices.Backward(slices.Sorted(maps.Keys(o.nodes))) {

@@ -110,7 +110,9 @@ func TestWrongShard(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := startTwoShards(t)[0]
-	fails("start the node with --shard default", "--data-dir", dir, "--shard", "b", "--join", first)
+	for _, advice := range []string{"start the node with --shard default", "restore shard b"} {
+		fails(advice, "--data-dir", dir, "--shard", "b", "--join", first)
+	}
 	for _, dir := range slices.Repeat([]string{t.TempDir()}, 2) { // systemd starts it again
 		fails("there is no shard bb, only default, b", "--data-dir", dir, "--shard", "bb", "--join", first)
 	}

@@ -223,7 +223,7 @@ var mayImport = map[string][]string{
 	"cmd/internal/offline": {
 		"storage", "storage/failpoint", "fsm", "fsm/backup", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/raftlog", "httpapi/wire",
-		"cmd/internal/backups", "cmd/internal/datadir", "cmd/internal/settings",
+		"cmd/internal/backups", "cmd/internal/datadir", "cmd/internal/node", "cmd/internal/settings",
 	},
 	"cmd/internal/node": {
 		"storage", "storage/failpoint", "storage/snippet", "storage/feed", "storage/atomicfile",

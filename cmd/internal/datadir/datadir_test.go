@@ -1,0 +1,35 @@
+package datadir
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestADirectoryOfAnotherUserSaysWhatToDo(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Chmod(dir, 0); err != nil {
+		t.Fatal(err)
+	}
+	defer os.Chmod(dir, 0o700)
+	// Root ignores permissions, so this thread accesses files as nobody. For other users, the calls change nothing.
+	const nobody = 65534
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	_ = unix.Setfsuid(nobody)
+	defer unix.Setfsuid(os.Geteuid())
+	if os.Mkdir(filepath.Join(dir, "probe"), 0o700) == nil {
+		t.Skip("this process ignores permissions")
+	}
+	for name, open := range map[string]func(string) (*Dir, error){
+		"Open": Open, "OpenExisting": OpenExisting, "BeginRestore": BeginRestore,
+	} {
+		if _, err := open(dir); err == nil || !strings.Contains(err.Error(), "chown -R USER "+dir) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
