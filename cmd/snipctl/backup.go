@@ -63,6 +63,9 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 		if err != nil {
 			return err
 		}
+		if in.Action == wire.BackupList {
+			a.warnOfFailingSchedule(ctx, cl, status)
+		}
 		task, err := a.backUp(ctx, cl, status, *in)
 		if err != nil {
 			return explainMissingStore(err, in.To)
@@ -77,6 +80,26 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 		return errors.Join(a.print(task, backupTable(task.Backups)), err)
 	})
 	return cmd
+}
+
+// warnOfFailingSchedule tells the reader of a list why backups may be missing from it. It asks the node that makes the
+// backups of the shard that has sent the status.
+func (a *app) warnOfFailingSchedule(ctx context.Context, cl *client.Client, status *wire.Status) {
+	endpoint := backupEndpoint(status)
+	if endpoint == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	text, _, err := cl.NodeMetrics(ctx, endpoint)
+	if err != nil {
+		return // the list doesn't depend on the metrics
+	}
+	for name, value := range parseMetrics(text) {
+		if strings.HasPrefix(name, "snipdb_backup_schedule_failing") && value == 1 {
+			a.warn("scheduled backups are failing; the log of node " + status.BackupNode + " says why")
+		}
+	}
 }
 
 // explainMissingStore turns a node's refusal of a request without a store into advice about --to. It returns other

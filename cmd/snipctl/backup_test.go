@@ -1,6 +1,10 @@
 package main
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -20,5 +24,30 @@ func TestAnOlderReleaseNeedsTheStore(t *testing.T) {
 	}
 	if err := explainMissingStore(refused, "ftp://x"); err != error(refused) {
 		t.Errorf("with a wrong URL: %v", err)
+	}
+}
+
+func TestListingBackupsWarnsOfAFailingSchedule(t *testing.T) {
+	for _, failing := range []int{0, 1} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/metrics" {
+				fmt.Fprintf(w, "snipdb_backup_schedule_failing{group=\"default\"} %d\n", failing)
+				return
+			}
+			w.Header().Set("Content-Type", wire.TypeJSON)
+			if r.Method == http.MethodPost {
+				w.WriteHeader(http.StatusAccepted)
+				_ = json.NewEncoder(w).Encode(wire.BackupTask{Node: "n1", Status: "done"})
+				return
+			}
+			nodes := []wire.NodeStatus{{ID: "n1", HTTPAddr: "http://" + r.Host}}
+			_ = json.NewEncoder(w).Encode(wire.Status{BackupNode: "n1", Nodes: nodes})
+		}))
+		t.Cleanup(node.Close)
+		got := snipctl(t, node.URL, "", "backup", "list")
+		warned := strings.Contains(got.errOut, "scheduled backups are failing")
+		if got.code != 0 || warned != (failing == 1) {
+			t.Errorf("with schedule_failing %d: %+v", failing, got)
+		}
 	}
 }

@@ -275,6 +275,9 @@ func TestNodeWithCertificates(t *testing.T) {
 		if got := snipctl(t, node.Listener.Addr().String(), "", args...); !strings.Contains(got.errOut, "--certs-dir") {
 			t.Errorf("snipctl %q without --certs-dir: %s", args, got.errOut)
 		}
+		if got := snipctl(t, node.URL, "", args...); !strings.Contains(got.errOut, "SNIPCTL_CERTS_DIR") {
+			t.Errorf("snipctl %q with https, and without --certs-dir: %s", args, got.errOut)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -45,6 +46,8 @@ func Cause(err error) string {
 		return e.Problem.Detail
 	case timedOut:
 		return "no answer in time"
+	case errors.As(e.Cause, new(x509.UnknownAuthorityError)):
+		return e.Cause.Error() + "; set --certs-dir or SNIPCTL_CERTS_DIR to a folder with the cluster's ca.crt"
 	case e.Cause != nil:
 		return e.Cause.Error()
 	case e.Problem.Code == wire.CodeUnauthorized && strings.HasSuffix(e.Problem.Detail, "Bearer TOKEN"):

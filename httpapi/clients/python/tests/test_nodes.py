@@ -6,6 +6,7 @@ import socket
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import asdict
 from datetime import datetime, timedelta, timezone
+from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
@@ -349,6 +350,13 @@ def test_a_vector_that_was_read_stays_the_embedders() -> None:
 def test_wrong_addresses(endpoints: Any) -> None:
     with pytest.raises(ValueError, match="address"):
         snipdb.Client(endpoints)
+
+
+@pytest.mark.parametrize(("name", "error"), [("ca.crt", NotADirectoryError), ("missing", FileNotFoundError)])
+def test_wrong_certs_dir(tmp_path: Path, name: str, error: type[OSError]) -> None:
+    (tmp_path / "ca.crt").touch()
+    with pytest.raises(error, match=f"certs_dir must be the folder that has ca.crt.*{name}"):
+        snipdb.Client("https://127.0.0.1:8001", certs_dir=tmp_path / name)
 
 
 def test_no_node_answers() -> None:

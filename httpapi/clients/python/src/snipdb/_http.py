@@ -28,7 +28,11 @@ def options(endpoints: Sequence[str], certs_dir: str | Path | None) -> dict[str,
     verify: ssl.SSLContext | bool = False  # without https, loading certificates would only take time
     if certs_dir is not None:
         folder = Path(certs_dir)
-        verify = ssl.create_default_context(cafile=folder / "ca.crt")
+        try:
+            verify = ssl.create_default_context(cafile=folder / "ca.crt")
+        except (FileNotFoundError, NotADirectoryError) as error:  # ssl names no path
+            advice = "certs_dir must be the folder that has ca.crt"
+            raise type(error)(error.errno, advice, str(folder)) from None
         if (folder / "client.crt").exists():
             verify.load_cert_chain(folder / "client.crt", folder / "client.key")
     elif any(urlsplit(url).scheme == "https" for url in endpoints):
