@@ -41,6 +41,9 @@ func (n *node) ownersAndIDs(t *testing.T) string {
 	return strings.Join(all, " ")
 }
 
+// inDoubt is a part of the note about documents that may be from another uploader's file.
+const inDoubt = "may be another uploader's file"
+
 func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 	const (
 		global   = `{"ids":"global"}`
@@ -72,12 +75,31 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		},
 		{
 			name: "a file without owners leaves an owner's file", settings: perOwner,
-			firstQuery: asAnn, first: "-/a -/b", second: "-/a", want: "-/a ann/a ann/b", note: "other owners",
+			firstQuery: asAnn, first: "-/a -/b", second: "-/a", want: "-/a ann/a ann/b", note: inDoubt,
 		},
 		{
 			name: "an owner's upload leaves the rows of another uploader", settings: perOwner,
-			first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/a bob/b eve/c", note: "other owners",
+			first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/a bob/b eve/c", note: inDoubt,
 		},
+		{
+			name: "a row has the number of one in its owner's own file", settings: perOwner,
+			firstQuery: asAnn, first: "- - - -", second: "bob ann",
+			want: "ann/f.jsonl:1 bob/f.jsonl:1 ann/f.jsonl:2 ann/f.jsonl:3 ann/f.jsonl:4", note: inDoubt,
+		},
+		{
+			name: "a row has an id of its owner's own file", settings: global,
+			firstQuery: asAnn, first: "-/a -/b", second: "ann/a", want: "ann/a ann/b", note: inDoubt,
+		},
+		{
+			name: "an owner's own file names another owner too", settings: global,
+			firstQuery: asAnn, first: "-/a -/b bob/c", second: "ann/a bob/c", want: "ann/a ann/b bob/c", note: inDoubt,
+		},
+		{
+			name: "an owner's upload leaves the owner's row in another file", settings: perOwner,
+			first: "ann/a", secondQuery: asAnn, second: "-/b", want: "ann/a ann/b", note: inDoubt,
+		},
+		{name: "one owner", settings: perOwner, first: "ann/a ann/b ann/c", second: "ann/a", want: "ann/a", deleted: 2},
+		{name: "numbered", settings: global, first: "ann ann ann", second: "ann", want: "ann/f.jsonl:1", deleted: 2},
 		{
 			name: "an owner's upload names another owner", settings: perOwner,
 			firstQuery: asAnn, first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/b", deleted: 2,
@@ -120,7 +142,7 @@ func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
 				if stored := n.ownersAndIDs(t); stored != "bob/a bob/x eve/y" {
 					t.Errorf("the collection has %s", stored)
 				}
-				if got.Deleted != 2 || len(got.Notes) != 1 || !strings.HasSuffix(got.Notes[0], "another file: 2") {
+				if got.Deleted != 2 || len(got.Notes) != 1 || !strings.Contains(got.Notes[0], inDoubt+": 2;") {
 					t.Errorf("got %+v", got)
 				}
 			})
@@ -140,6 +162,29 @@ func TestSyncFindsTheUnmarkedRowsOfOtherOwners(t *testing.T) {
 	n.upload(t, "name=f.jsonl&sync=true", ownedRows("ann"))
 	if stored := n.ownersAndIDs(t); stored != "ann/f.jsonl:1 eve/f.jsonl:1 eve/f.jsonl:2" {
 		t.Errorf("the collection has %s", stored)
+	}
+}
+
+// Without the mark, only a batch for several owners shows that rows aren't from their owner's own file.
+func TestSyncAfterAnUploadWithoutSync(t *testing.T) {
+	for first, deleted := range map[string]int{"ann bob eve": 2, "ann bob ann": 2, "ann ann -": 2, "ann ann ann": 0} {
+		t.Run(first, func(t *testing.T) {
+			const withSync = "name=f.jsonl&sync=true"
+			n := startNode(t, nil)
+			n.upload(t, "name=f.jsonl", ownedRows(first))
+			got := n.upload(t, withSync, ownedRows("ann"))
+			hasRemedy := strings.Contains(strings.Join(got.Notes, "\n"), "once more with sync=true")
+			if got.Deleted != deleted || hasRemedy != (deleted == 0) {
+				t.Errorf("got %+v", got)
+			}
+			if hasRemedy {
+				n.upload(t, withSync, ownedRows(first))
+				n.upload(t, withSync, ownedRows("ann"))
+			}
+			if stored := n.ownersAndIDs(t); stored != "ann/f.jsonl:1" {
+				t.Errorf("the collection has %s", stored)
+			}
+		})
 	}
 }
 

@@ -118,7 +118,7 @@ type upload struct {
 	// marked is set if the file's earlier version has the mark of upload_stale.go.
 	marked bool
 	// earlierBatches wrote the stored versions of the file's rows: see upload_owners.go.
-	earlierBatches map[batchID]bool
+	earlierBatches batchOwners
 	// replaced is set once a step has replaced a document.
 	replaced bool
 	// mixture is the warning about a long text at which an error has ended the upload.

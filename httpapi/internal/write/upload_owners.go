@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -16,8 +17,12 @@ import (
 // the same mark. So another owner's document counts as a row of this file only with proof:
 //
 //   - Its uploaderField names the uploader.
-//   - Or it has no such field, but was written in one batch with a row that the file still has. That is for the rows
-//     of uploads without the mark, and of 5a00bf7, which doesn't write the field.
+//   - Or it has no such field, but was written in one batch with a row that the file still has, and that batch wrote
+//     for several owners, which an owner's token can't do. A shared row alone proves nothing, because the numbered rows
+//     of any two files with one name have the same ids. This is for the rows of uploads without the mark, and of
+//     5a00bf7, which doesn't write the field.
+//
+// The uploader's own documents count as rows of this file, unless their uploaderField names somebody else.
 
 // uploaderField is the metadata field that has the uploader as TYPE/ID, or "" for nobody. It accompanies uploadField in
 // rows that name another owner.
@@ -28,6 +33,16 @@ const uploaderField = "_upload_by"
 type batchID struct {
 	createdMs int64
 	revision  uint64
+}
+
+// batchOwners has the owners that batches are known to have written for. Nobody counts as an owner.
+type batchOwners map[batchID]map[snippet.Owner]bool
+
+func (b batchOwners) add(batch batchID, owner snippet.Owner) {
+	if b[batch] == nil {
+		b[batch] = map[snippet.Owner]bool{}
+	}
+	b[batch][owner] = true
 }
 
 func (u *upload) uploader() snippet.Owner { return u.ownerOf(u.file.Owner) }
@@ -80,7 +95,7 @@ func (u *upload) findEarlierBatches(ctx context.Context) error {
 			rows = append(rows, doc)
 		}
 	}
-	u.earlierBatches = map[batchID]bool{}
+	u.earlierBatches = batchOwners{}
 	for some := range slices.Chunk(rows, FileBatchDocuments) {
 		if err := u.readVersions(ctx, some, u.addEarlierBatch); err != nil {
 			return err
@@ -94,34 +109,59 @@ func (u *upload) addEarlierBatch(doc *importer.Document, stored storedDocument) 
 	name, _ := u.file.splitID(doc.First.ID)
 	isFromFile := name != "" || u.file.isMarkIn(stored.Metadata)
 	last := batchID{stored.CreatedMs, stored.Revision}
-	if !isFromFile || u.earlierBatches[last] {
+	// If a batch has written uploaderField, its rows without the field are their owner's own.
+	_, hasUploader := uploaderIn(stored.Metadata)
+	if !isFromFile || hasUploader || u.earlierBatches[last][stored.Owner] {
 		return nil
 	}
-	u.earlierBatches[last] = true
+	u.earlierBatches.add(last, stored.Owner)
 
 	// An upload in between may have written the row again and left the stale ones, for example without File.Sync. An
-	// unchanged snippet still has the revision of the batch before. It is read for one row of each batch, which rules
-	// out rows with creation times of their own.
+	// unchanged snippet still has the revision of the batch before. It is read for one row of each batch and owner,
+	// which rules out rows with creation times of their own.
 	if stored.UpdatedMs == stored.CreatedMs || doc.First.CreatedAt != nil {
 		return nil
 	}
 	snippets, err := stored.readSnippets(min(stored.SnippetCount, 1))
 	if len(snippets) > 0 {
-		u.earlierBatches[batchID{stored.CreatedMs, snippets[0].Revision}] = true
+		u.earlierBatches.add(batchID{stored.CreatedMs, snippets[0].Revision}, stored.Owner)
 	}
 	return err
 }
 
-// isFromUploader reports whether a document that came from a file with the upload's name belongs to the uploader's
-// file, rather than to one of its owner's.
-func (u *upload) isFromUploader(doc *wire.Document) bool {
-	if u.ownerOf(doc.Owner) == u.uploader() {
-		return true
-	}
-	if name, ok := metadataField(doc.Metadata, uploaderField).(string); ok {
+// isFromUploader reports whether a document that came from a file with the upload's name is known to belong to the
+// uploader's file. If only its batch can show that, the document is left to addFromSharedBatches.
+func (f *staleFinder) isFromUploader(key string, doc *wire.Document) bool {
+	u := f.u
+	if name, ok := uploaderIn(doc.Metadata); ok {
 		return name == u.uploaderName()
 	}
-	return u.earlierBatches[batchID{doc.CreatedAt.UnixMilli(), doc.Revision}]
+	owner := u.ownerOf(doc.Owner)
+	batch := batchID{doc.CreatedAt.UnixMilli(), doc.Revision}
+	if u.earlierBatches[batch] != nil {
+		u.earlierBatches.add(batch, owner)
+		if owner != u.uploader() {
+			f.byBatch[batch] = append(f.byBatch[batch], loader.Stored{Key: key, Revision: doc.Revision})
+		}
+	}
+	return owner == u.uploader()
+}
+
+// addFromSharedBatches adds the documents of batches for several owners to the stale ones. Call it after all documents
+// are judged, because the last one may be the first of a second owner.
+func (f *staleFinder) addFromSharedBatches() {
+	for batch, docs := range f.byBatch {
+		if len(f.u.earlierBatches[batch]) > 1 {
+			f.stale = append(f.stale, docs...)
+			f.unproven -= len(docs)
+		}
+	}
+}
+
+// uploaderIn returns the value of uploaderField, if the metadata has it.
+func uploaderIn(metadata []byte) (name string, ok bool) {
+	name, ok = metadataField(metadata, uploaderField).(string)
+	return name, ok
 }
 
 // metadataField returns the value of a field, or nil.

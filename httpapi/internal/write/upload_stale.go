@@ -93,8 +93,9 @@ func (u *upload) handleStale(ctx context.Context) error {
 	u.result.Deleted += deleted
 	u.result.Stale = len(found.stale) - deleted
 	if u.file.Sync && found.unproven > 0 {
-		u.note("documents of other owners that came from a file with this name stay, because it may be another file: %d",
-			found.unproven)
+		u.note("documents that came from a file with this name stay, because it may be another uploader's file: %d; "+
+			"if it was your earlier version, upload that once more with %s=true, and then this one",
+			found.unproven, wire.ParamSync)
 	}
 	switch {
 	case err != nil && u.file.Sync:
@@ -132,6 +133,8 @@ type staleFinder struct {
 	stale []loader.Stored
 	// unproven counts the documents that would be stale if they were known to be from the uploader's file.
 	unproven int
+	// byBatch has those of them that are from one of upload.earlierBatches.
+	byBatch map[batchID][]loader.Stored
 }
 
 // findStale returns a finder with the stale documents. After an error, it may have only some.
@@ -141,6 +144,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 		beganMs: cmp.Or(u.firstWriteMs, time.Now().UnixMilli()),
 		inFile:  make(map[snippet.Key]bool, len(u.items)),
 		seen:    map[string]bool{},
+		byBatch: map[batchID][]loader.Stored{},
 	}
 	texts := map[string]*wire.Owner{}
 	rowPrefix := "" // how the ids of the file's numbered rows begin, if it has any
@@ -162,6 +166,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	if err == nil && u.usesMark() {
 		err = f.findMarked(ctx)
 	}
+	f.addFromSharedBatches()
 	return f, err
 }
 
@@ -239,7 +244,7 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 		return false
 	}
 	f.seen[key] = true
-	if !f.u.isFromUploader(doc) {
+	if !f.isFromUploader(key, doc) {
 		f.unproven++
 		return false
 	}
