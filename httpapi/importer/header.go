@@ -208,23 +208,49 @@ func (l *layout) preamble() (n int) {
 	return n
 }
 
-// maxTitleRows is how many rows with one value each are taken for the title of a table.
-const maxTitleRows = 2
+const (
+	// maxTitleRows is how many rows with one value each are taken for the title of a table.
+	maxTitleRows = 2
+	// maxShortComment is how many bytes of comments are left out. More may describe the data, and are worth finding.
+	maxShortComment = 300
+)
 
-// aboveHeader returns the comments and rows above the header as Markdown, together with the header, which may then be
-// data too. It returns "" if there is only a title or a short comment, which it counts as left out.
+// aboveHeader returns the comments and rows above the header as Markdown, together with the header if that may be data
+// too. It returns "" if there is only a title or a short comment, which it counts as left out.
 func (in *input) aboveHeader(l *layout) string {
-	above := slices.Concat(l.comments, l.top[:max(l.above, 0)])
-	count := len(l.comments) + l.preamble()
-	onlyTitle := widest(above) <= 1 && count <= maxTitleRows
-	if onlyTitle && !l.unclear && !l.likeData {
-		in.LeaveOut(rowsAboveHeader, count)
+	var lines []string
+	var others [][]string // the rows that are no comments
+	commentBytes := 0
+	for _, row := range slices.Concat(l.comments, l.top[:max(l.above, 0)]) {
+		// In a table without a header, a line with several values may be its first row, whatever it begins with.
+		mayBeFirstRow := l.above < 0 && tabular.Filled(row) > 1
+		switch {
+		case isLikeComment(row) && !mayBeFirstRow:
+			line := commentText(row)
+			lines = append(lines, line)
+			commentBytes += len(line)
+		case tabular.Filled(row) > 0:
+			lines = append(lines, tabular.LineOfCells(row))
+			others = append(others, row)
+		}
+	}
+	onlyTitle := widest(others) <= 1 && len(others) <= maxTitleRows
+	switch {
+	case !onlyTitle || l.unclear || l.likeData:
+		in.Note("the first rows of a table, down to its header, are a document of their own, because they may be data")
+		if l.above >= 0 {
+			lines = append(lines, tabular.LineOfCells(l.top[l.above]))
+		}
+	case commentBytes > maxShortComment:
+		in.Note("the long comment above a table is a document of its own")
+	default:
+		in.LeaveOut(rowsAboveHeader, len(lines))
 		return ""
 	}
-	in.Note("the first rows of a table, down to its header, are a document of their own, because they may be data")
-	var lines []string
-	for _, row := range slices.Concat(l.comments, l.top) {
-		lines = append(lines, tabular.LineOfCells(row))
-	}
 	return markup.Literal(strings.Join(lines, "\n"))
+}
+
+// commentText joins the cells into which the table's separator has divided a comment.
+func commentText(cells []string) string {
+	return markup.OneLine(strings.Join(cells[:usedWidth(cells)], ", "))
 }

@@ -38,6 +38,24 @@ func TestCommentsAreNoHeader(t *testing.T) {
 	}
 }
 
+func TestShortCommentsAreLeftOutAndLongOnesAreText(t *testing.T) {
+	const table = "name,text / Ana,The parcel never came / Bo,The invoice was wrong"
+	for _, comments := range []string{"# Customers, exported today", "# one / # two / # three", "Shop / # by us, today"} {
+		for name, content := range tableFiles(t, comments+" / "+table) {
+			got := remarked(t, name, content)
+			if strings.Contains(got, name+"|"+name+"|") || !strings.Contains(got, rowsAboveHeader) {
+				t.Errorf("%s, %s: got %s", comments, name, got)
+			}
+		}
+	}
+	for name, content := range tableFiles(t, strings.Repeat("# a licence,in many lines / ", 30)+table) {
+		got := remarked(t, name, content)
+		if strings.Count(got, "a licence, in many lines") != 30 || strings.Contains(got, "name | text") {
+			t.Errorf("%s: got %s", name, got)
+		}
+	}
+}
+
 func TestHeadersAndRowsMayBeginWithAHash(t *testing.T) {
 	for _, c := range []struct{ table, want string }{
 		{"#,Notes / 1,pays late / 2,closed", `"#":`},
