@@ -136,7 +136,10 @@ func usedWidth(row []string) int {
 // exactly half, it must reach the last column, as the header ",text" of pandas does.
 func (s tableShape) isNarrow(row []string) bool {
 	twice := 2 * tabular.Filled(row)
-	return twice < s.filled || twice == s.filled && usedWidth(row) < s.width
+	if twice == s.filled {
+		return usedWidth(row) < s.width
+	}
+	return twice < s.filled
 }
 
 // isPreamble reports whether rows are titles and notes above a header, and not rows of the same table.
@@ -154,7 +157,10 @@ func (s tableShape) isPreamble(rows [][]string, header []string) bool {
 // usualNames counts the cells that have the common name of an id, a title or a text.
 func usualNames(row []string) (n int) {
 	for _, cell := range row {
-		if len(cell) <= longestTyped && (isRole(cell) || slices.Contains(summaryNames, normalizeName(cell))) {
+		if len(cell) > longestTyped {
+			continue
+		}
+		if isRole(cell) || slices.Contains(summaryNames, normalizeName(cell)) {
 			n++
 		}
 	}
@@ -172,7 +178,8 @@ func (o *Options) isHeader(s tableShape, rows [][]string, at int) bool {
 	}
 	// By their shape alone, pairs such as "Site, Harbour" may be rows of a narrow table.
 	belowPairs := usualNames(row) > 1 && widest(rows[:at]) <= 2
-	return (belowPairs || s.isPreamble(rows[:at], row)) && !o.isLikeData(row, rows[at+1:])
+	belowPreamble := belowPairs || s.isPreamble(rows[:at], row)
+	return belowPreamble && !o.isLikeData(row, rows[at+1:])
 }
 
 // isLikeData reports whether a row with the name of a text column is like the rows below it: it begins with a number

@@ -38,7 +38,8 @@ func (r topRow) mayBeData() bool { return !r.likeComment && tabular.Filled(r.cel
 func markedLines(head []byte, separator rune) (marked []topRow) {
 	hasTitle := false
 	// All rows of a table may begin with a mark, so only as many of those are taken as show its header.
-	for end, data := 0, 0; end < len(head) && data < sampleSheetRows; {
+	data := 0
+	for end := 0; end < len(head) && data < sampleSheetRows; {
 		row, ok := markedLine(head[end:], separator)
 		if !ok && end == 0 {
 			row.cells = tabular.TrimCells(strings.Split(string(head[:row.end]), string(separator)))

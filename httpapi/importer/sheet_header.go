@@ -23,7 +23,8 @@ func (r *recordRows) joinHeader(rows []office.Row) {
 	labels := rows[0].Texts(office.Cell.Display)
 	names := rows[0].Texts(func(c office.Cell) string { return c.Plain })
 	for at := 1; at < min(len(rows), maxHeaderRows) && r.continuesHeader(rows[at-1:]); at++ {
-		above, row := rows[at-1], rows[at]
+		above := rows[at-1]
+		row := rows[at]
 		r.header = row.Number
 		r.lower = at
 		r.extend(len(row.Cells))
@@ -33,7 +34,8 @@ func (r *recordRows) joinHeader(rows []office.Row) {
 		var label, name string // of the nearest cell above
 		for i, c := range row.Cells {
 			if i < len(above.Cells) && above.Cells[i].Text != "" {
-				label, name = labels[i], names[i]
+				label = labels[i]
+				name = names[i]
 			}
 			if c.Plain != "" && len(label) <= tabular.MaxMergedCell {
 				labels[i] = markup.OneLine(label + " " + c.Display())
@@ -52,7 +54,8 @@ func (r *recordRows) joinHeader(rows []office.Row) {
 
 // continuesHeader reports whether the second of some rows belongs to the header, as the first does.
 func (r *recordRows) continuesHeader(rows []office.Row) bool {
-	above, row := rows[0], rows[1]
+	above := rows[0]
+	row := rows[1]
 	isOwn := func(row office.Row, i int) bool { return i < len(row.Cells) && row.Cells[i].Plain != "" }
 	mergedDown := false // a cell of the header reaches into the row
 	divides := true     // all its values are short labels below cells that are merged across
@@ -64,18 +67,24 @@ func (r *recordRows) continuesHeader(rows []office.Row) bool {
 		}
 		isRaw := i < len(r.columns) && r.in.isRaw(r.columns[i].name)
 		switch {
-		case isOwn(row, i) && isRaw && (i > spanEnd || isProse(row.Cells[i].Plain, proseWords)):
-			return false // it has an id, a title or a text
 		case isOwn(row, i):
 			text := row.Cells[i].Plain
+			isBelowSpan := i <= spanEnd
+			if isRaw && !isBelowSpan {
+				return false // it has an id, a title or a text
+			}
+			if isRaw && isProse(text, proseWords) {
+				return false // a sentence is no label, even below merged cells
+			}
 			isNumber := strings.ContainsAny(text[:1], "-0123456789") && !isYear.MatchString(text)
 			isLabel := !isNumber && !isProse(text, proseWords+1)
-			divides = divides && i <= spanEnd && !isRaw && isLabel
+			divides = divides && isBelowSpan && !isRaw && isLabel
 		case i < len(row.Cells) && row.Cells[i].MergedFrom > 0:
 			mergedDown = mergedDown || isRaw || r.MergedDown(row.Cells[i].MergedFrom, i) == row.Number
 		default:
 			leavesGap = leavesGap || isRaw && len(rows) > 2 && isOwn(rows[2], i)
 		}
 	}
-	return mergedDown || divides && leavesGap
+	hasOnlySublabels := divides && leavesGap
+	return mergedDown || hasOnlySublabels
 }

@@ -108,7 +108,8 @@ func separatorLine(head []byte) (separator rune, rest []byte, ok bool) {
 // isAbove reports whether the header of another layout is a row of data in this one, which fits the rows as well. A
 // wrong separator may cut a name such as "message" out of a value.
 func (l *layout) isAbove(other *layout) bool {
-	return l.hasCommonSeparator() && len(l.names) > 1 && l.preamble() < other.preamble() && l.fit() >= other.fit()
+	isTable := l.hasCommonSeparator() && len(l.names) > 1
+	return isTable && l.preamble() < other.preamble() && l.fit() >= other.fit()
 }
 
 func (l *layout) hasCommonSeparator() bool {
@@ -117,7 +118,8 @@ func (l *layout) hasCommonSeparator() bool {
 
 // fit returns the share of the rows that have a value for each column.
 func (l *layout) fit() float64 {
-	same, all := 1, 1 // the header
+	same := 1 // the header counts in both
+	all := 1
 	for _, row := range l.sample {
 		if len(row) == 1 && row[0] == "" { // a line of spaces is no row
 			continue
@@ -148,7 +150,10 @@ func (o *Options) hasTextColumn(names []string) bool {
 	for _, name := range names {
 		f[name] = value{text: name}
 	}
-	return o.findText(f, isScalar) || len(o.Text) == 0 && f.find(summaryNames, isScalar) != ""
+	if o.findText(f, isScalar) {
+		return true
+	}
+	return len(o.Text) == 0 && f.find(summaryNames, isScalar) != ""
 }
 
 // layoutWith returns the layout for a given separator.
@@ -197,7 +202,13 @@ func (o *Options) canGuessText(l *layout) bool {
 	hasProse := func(row []string) bool {
 		return slices.ContainsFunc(row, func(cell string) bool { return isProse(cell, proseWords) })
 	}
-	return len(o.Text) == 0 && (title != "" || id != "" && slices.ContainsFunc(l.sample, hasProse))
+	switch {
+	case len(o.Text) > 0:
+		return false
+	case title != "":
+		return true
+	}
+	return id != "" && slices.ContainsFunc(l.sample, hasProse)
 }
 
 // sentenceColumn returns the index of the first column in which most rows have a sentence, or -1.
