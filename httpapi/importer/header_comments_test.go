@@ -40,7 +40,7 @@ func TestCommentsAreNoHeader(t *testing.T) {
 
 func TestShortCommentsAreLeftOutAndLongOnesAreText(t *testing.T) {
 	const table = "name,text / Ana,The parcel never came / Bo,The invoice was wrong"
-	for _, comments := range []string{"# Customers, exported today", "# one / # two / # three", "Shop / # by us, today"} {
+	for _, comments := range []string{"# Customers, exported today", "# a / # b / # c", "Shop / # by us, today"} {
 		for name, content := range tableFiles(t, comments+" / "+table) {
 			got := remarked(t, name, content)
 			if strings.Contains(got, name+"|"+name+"|") || !strings.Contains(got, rowsAboveHeader) {
