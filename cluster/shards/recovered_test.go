@@ -429,8 +429,8 @@ func TestALostCatalogIsAdoptedAfterReopening(t *testing.T) {
 	})
 }
 
-// A purge or a sweep has fenced the id index after the last backup of the default shard. No document has moved, so the
-// other shards needn't be restored.
+// A purge has fenced the id index after the last backup of the default shard. No document has moved, so the other
+// shards needn't be restored.
 func TestADefaultShardIsRestoredAloneToBeforeAFence(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")

@@ -119,7 +119,6 @@ func (s *server) backupOptions() backups.Options {
 }
 
 func (s *server) purgeOptions() purge.Options {
-	const ticksPerSweep = 360 // an hour by default
 	return purge.Options{
 		NodeID:    s.config.NodeID,
 		Store:     s.store,
@@ -130,8 +129,6 @@ func (s *server) purgeOptions() purge.Options {
 		Backups:   s.backups,
 		Now:       s.now,
 		Logger:    s.log,
-
-		SweepInterval: ticksPerSweep * s.config.TickInterval,
 	}
 }
 

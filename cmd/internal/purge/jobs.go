@@ -130,7 +130,6 @@ func (r *Runner) job(in request) (*jobs.Job[jobState], error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notePurge(in)
 	if job := r.jobs.Find(in); job != nil && !r.outdated(in, job.Status()) {
 		return job, nil
 	}

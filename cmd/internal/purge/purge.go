@@ -12,8 +12,6 @@
 // A node runs a step as a job in the background (jobs.go). One request both starts and polls a job, so a node that has
 // restarted begins its step again. So does a node that has received a snapshot, because the sender may not have been
 // purged yet. The purge is done when the coordinator polls all members, and none has begun again.
-//
-// With several shards, each leader also runs the part that removes id index entries by itself (sweep.go).
 package purge
 
 import (
@@ -45,8 +43,6 @@ type Options struct {
 	Group     *cluster.Group
 	Shards    *shards.Shards
 	Backups   *backups.Runner
-	// SweepInterval is how often a leader checks whether its shard's id index needs a sweep.
-	SweepInterval time.Duration
 	// Now is this node's wall clock.
 	Now    func() time.Time
 	Logger *slog.Logger
@@ -67,8 +63,6 @@ type Runner struct {
 	mu     sync.Mutex // guards what follows, and makes finding and starting a job one step
 	closed bool
 	newest wire.Purge // that this node has coordinated
-	// lastPurge is when this node was last asked for a step of an operator's purge.
-	lastPurge time.Time
 }
 
 // Start returns a Runner that serves the requests of other nodes. Close stops it.
@@ -82,7 +76,6 @@ func Start(o Options) *Runner {
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.jobs = jobs.NewTable[request, jobState](r.ctx, jobLimits)
 	o.Shards.ServePurge(r.serve)
-	r.wait.Go(r.sweepLoop)
 	return r
 }
 

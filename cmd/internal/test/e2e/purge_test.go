@@ -4,13 +4,11 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -313,40 +311,4 @@ func TestAPurgeLeavesNoDeletedDataInAnyShard(t *testing.T) {
 	})
 	p.purge()
 	p.checkRepeatedWrites()
-}
-
-// No operator purges here.
-func TestShardsRemoveTheIDIndexEntriesOfDeletedDocuments(t *testing.T) {
-	skipIfShort(t)
-	c := proctest.Start(t, proctest.Options{Nodes: 1, Args: []string{"--tick-interval", "10ms"}})
-	first := c.Nodes[0]
-	second := c.AddShard("b", 1)[0]
-	path := collectionOf("kept")
-	// All documents are in their one owner's shard, so the other shard has entries for half of them.
-	owner := &wire.Owner{Type: "agent", ID: "a"}
-	const batches, perBatch = 24, 1000
-	id := func(batch, i int) string { return fmt.Sprint("d", batch, "-", i) }
-	for batch := range batches {
-		var puts wire.BatchInput
-		var deleted []string
-		for i := range perBatch {
-			put := wire.Operation{Op: "put_doc", ID: id(batch, i), Doc: &wire.DocumentInput{Owner: owner}}
-			puts.Operations = append(puts.Operations, put)
-			deleted = append(deleted, id(batch, i))
-		}
-		first.Must(http.StatusOK, http.MethodPost, path+"/batch", puts, nil)
-		first.Must(http.StatusOK, http.MethodPost, path+"/delete", map[string]any{"ids": deleted[2:]}, nil)
-	}
-	swept := regexp.MustCompile(`removed the id index entries .* before=\d{5} after=\d{1,4}\n`)
-	proctest.Eventually(t, "a shard sweeps its id index", func() error {
-		if !swept.MatchString(first.Log() + second.Log()) {
-			return errors.New("no log says so")
-		}
-		return nil
-	})
-	for batch := range batches {
-		second.Must(http.StatusOK, http.MethodGet, path+"/docs/"+id(batch, 0)+"?consistency=linearizable", nil, nil)
-		other := wire.DocumentInput{Owner: &wire.Owner{Type: "agent", ID: fmt.Sprint(batch)}}
-		second.Must(http.StatusCreated, http.MethodPut, path+"/docs/"+id(batch, 2), other, nil)
-	}
 }
