@@ -64,7 +64,7 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// Runner runs this node's tasks on backup stores, one at a time, in the background.
+// Runner runs this node's tasks on backup stores in the background, one at a time except for listings: see start.
 type Runner struct {
 	node      string
 	store     *storage.Store
@@ -198,7 +198,7 @@ func (b *Runner) Close() {
 	b.wait.Wait()
 }
 
-// Backup returns the running task, or the last one.
+// Backup returns the newest task. It doesn't show a scheduled backup that began while a client awaited a result.
 func (b *Runner) Backup() wire.BackupTask {
 	b.mu.Lock()
 	defer b.mu.Unlock()

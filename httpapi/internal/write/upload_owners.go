@@ -35,7 +35,7 @@ type batchID struct {
 	revision  uint64
 }
 
-// batchOwners has the owners that batches are known to have written for. Nobody counts as an owner.
+// batchOwners has the owners that batches are known to have written for. The zero owner counts as one.
 type batchOwners map[batchID]map[snippet.Owner]bool
 
 func (b batchOwners) add(batch batchID, owner snippet.Owner) {
@@ -83,7 +83,7 @@ func (u *upload) mark(doc *importer.Document) {
 
 // findEarlierBatches sets u.earlierBatches. Call it before the rows are stored, which gives them new revisions.
 func (u *upload) findEarlierBatches(ctx context.Context) error {
-	// A file for nobody may have lost the last of the rows that named an owner.
+	// If the request names no owner, the file's earlier version may have named some, even if this one doesn't.
 	mayFindOthers := u.namesOtherOwners() || u.file.Sync && u.uploader().IsZero()
 	if !mayFindOthers {
 		return nil
