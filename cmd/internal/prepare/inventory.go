@@ -153,21 +153,24 @@ func (inv *inventory) remove(r *request, id string) error {
 }
 
 // updateFirstNodes decides whether the nodes that could form a shard before the request still can. They can only all
-// together, and one of them must stay on its machine. If the shard has run, that node has its data and keeps the others
-// from forming a second one. So a mistyped address can be corrected without knowing whether the shard has run.
+// together, and one of them must never have left its machine. If the shard has run, that node has its data and keeps
+// the others from forming a second one. So a mistyped address can be corrected without knowing whether it has run.
 func (inv *inventory) updateFirstNodes(first []member) {
 	var remaining []*member
 	oneStays := false
 	for _, old := range first {
 		if m := find(inv.Nodes, old.ID); m != nil && m.Shard == old.Shard {
 			remaining = append(remaining, m)
-			oneStays = oneStays || m.Host == old.Host
+			m.Moved = old.Moved || m.Host != old.Host
+			oneStays = oneStays || !m.Moved
 		}
 	}
 	for _, m := range remaining {
-		m.BootstrapExpect = 0
 		if oneStays && len(remaining) == len(first) {
 			m.BootstrapExpect = len(first)
+		} else {
+			m.BootstrapExpect = 0
+			m.Moved = false
 		}
 	}
 }
@@ -195,7 +198,8 @@ func (inv *inventory) checkAddresses(r *request) error {
 	command += " --add " + strings.Join(arguments, " ") + " --remove " + idList(moved)
 	stays := func(old member) bool {
 		m := find(moved, old.ID)
-		return m == nil || m.Host == old.Host
+		keepsHost := m == nil || m.Host == old.Host
+		return keepsHost && !old.Moved
 	}
 	if slices.ContainsFunc(inv.firstNodes(shard), stays) {
 		return fmt.Errorf("%s. To correct or change that, run:\n  %s", strings.Join(addresses, ", "), command)

@@ -28,6 +28,8 @@ type member struct {
 	RaftPort uint16 `yaml:"raft_port"`
 	// BootstrapExpect is the number of nodes with which this one may form its shard. With 0, it can only join.
 	BootstrapExpect int `yaml:"bootstrap_expect,omitempty"`
+	// Moved is set if a node that may form its shard has been given another host, where it may have no data.
+	Moved bool `yaml:"moved,omitempty"`
 }
 
 var (

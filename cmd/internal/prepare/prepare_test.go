@@ -209,6 +209,20 @@ func TestOnlyTheFirstNodesOfAShardCanFormIt(t *testing.T) {
 	}
 }
 
+// The user may run all three commands before starting any of the new machines, whose disks are empty.
+func TestNodesThatAllMoveInTurnCannotFormASecondCluster(t *testing.T) {
+	begin(t, three, "prod --add n1=10.0.1.1 --remove n1", "prod --add n2=10.0.1.2 --remove n2")
+	if c := load(t, "prod/n1"); c.BootstrapExpect != 3 {
+		t.Errorf("while n3 stays, n1 expects %d", c.BootstrapExpect)
+	}
+	prepare(t, "prod --add n3=10.0.1.3 --remove n3")
+	for _, id := range []string{"n1", "n2", "n3"} {
+		if c := load(t, "prod/"+id); c.BootstrapExpect != 0 {
+			t.Errorf("after all have moved, %s expects %d", id, c.BootstrapExpect)
+		}
+	}
+}
+
 // The user repeats a command with the right addresses, and runs the command that the error names for a shard that has
 // never run. If that removes the shard, the user repeats the corrected command once more.
 func TestAMistypedAddressCanBeCorrected(t *testing.T) {
