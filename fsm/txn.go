@@ -42,6 +42,8 @@ type part struct {
 	// the owner of each document that the part puts; and an ownerDeletionLock for each owner whose documents it
 	// deletes.
 	locks map[target]struct{}
+	// changesCollections is set if the part creates, changes or deletes a collection itself.
+	changesCollections bool
 	// reservations are how the part changes the usage of owners.
 	reservations []*command.QuotaReservation
 }
@@ -66,6 +68,7 @@ func newPart(in *command.PreparedPart) *part {
 		p.locks[target{collection: name, all: true}] = struct{}{}
 		if changesCollection(m) {
 			p.locks[target{collection: name}] = struct{}{}
+			p.changesCollections = true
 		}
 		for _, id := range documentsOf(m) {
 			p.locks[target{collection: name, id: id}] = struct{}{}
@@ -530,14 +533,15 @@ func (v *View) Locked(collection, id string) *PreparedPart {
 
 // TxnState returns this state's dependencies on other shards, its committed transactions, and the prepared ones that
 // change a collection. A reader of several shards compares them to check that it sees each transaction in all shards or
-// in none.
+// in none. Without a name, the prepared ones are those that create, change or delete any collection itself.
 func (v *View) TxnState(collection string) *command.TxnState {
 	if v.shard == nil {
 		return &command.TxnState{}
 	}
 	out := &command.TxnState{After: v.shard.txns.GetAfter()}
 	for _, p := range v.shard.parts {
-		if _, changes := p.locks[target{collection: collection, all: true}]; changes {
+		_, writesTo := p.locks[target{collection: collection, all: true}]
+		if writesTo || (collection == "" && p.changesCollections) {
 			out.Waiting = append(out.Waiting, p.ID)
 			if !slices.Contains(out.Deciders, p.CommitShard) {
 				out.Deciders = append(out.Deciders, p.CommitShard)

@@ -42,7 +42,8 @@ type View interface {
 	// Locked returns the prepared part that locks a document, or nil. The part's transaction may have committed
 	// already.
 	Locked(collection, id string) *PreparedPart
-	// TxnState returns what the view knows of the cross-shard transactions that change a collection.
+	// TxnState returns what the view knows of the cross-shard transactions that change a collection. Without a
+	// name, they are those that create, change or delete any collection itself.
 	TxnState(collection string) *command.TxnState
 	// CursorAt returns the cursor of a page that ends with d. CursorPlace is the inverse: it returns a document in
 	// which only the sort key of q's cursor is set.
@@ -162,9 +163,44 @@ const (
 	lockPollInterval = 2 * time.Millisecond
 )
 
+// Collection implements View. It reads from this node's shard, because every shard has all collections. A collection
+// that exists there is validated later, together with whatever is read from it.
 func (v *view) Collection(name string) (*snippet.Collection, error) {
 	v.collection = name
+	c, err := v.View.Collection(name)
+	if c != nil || err != nil {
+		return c, err
+	}
+	if err := v.awaitCommittedParts(name); err != nil {
+		return nil, err
+	}
 	return v.View.Collection(name)
+}
+
+// Collections implements View.
+func (v *view) Collections(after string, limit int) ([]snippet.Collection, error) {
+	if err := v.awaitCommittedParts(""); err != nil {
+		return nil, err
+	}
+	return v.View.Collections(after, limit)
+}
+
+// awaitCommittedParts reopens the view of this node's shard until it has no prepared part of a committed transaction on
+// a collection; see View.TxnState for the name. Such a transaction may have created the collection, and its client may
+// have been told so.
+func (v *view) awaitCommittedParts(collection string) error {
+	if v.want.Level == contract.Local || len(v.View.TxnState(collection).GetWaiting()) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithDeadline(v.reads.ctx, v.deadline)
+	defer cancel()
+	for {
+		own := map[string]readPosition{v.reads.o.Name: readPositionOf(v.View, collection)}
+		behind, err := v.reads.catchUp(ctx, v.want.Level, collection, own, v.partial)
+		if current, err := v.reopenLagging(ctx, behind, err); current || err != nil {
+			return err
+		}
+	}
 }
 
 // reader returns the reader for a shard.

@@ -106,3 +106,54 @@ func TestAReadOfTwoParticipantsSeesAllOrNothing(t *testing.T) {
 		t.Errorf("shard b shows %q, and shard c %q", inB.Title, inC.Title)
 	}
 }
+
+// The creation of a collection is acknowledged once it has committed, even if a slow shard has only prepared it. A node
+// of that shard must not say that there is no such collection.
+func TestACommittedCollectionIsNeverMissing(t *testing.T) {
+	t.Parallel()
+	var all []*node
+	for _, name := range []string{Default, "b"} {
+		all = append(all, startNodeWith(t, name, func(n *node) {
+			n.orphanAfter = time.Hour // no shard resolves the transaction
+			n.bootstrap()
+		}, all...))
+	}
+	awaitBalanced(t, all)
+	slow := all[1]
+	reads := map[string]func(View) (found bool, err error){
+		"by name": func(v View) (bool, error) {
+			c, err := v.Collection("new")
+			return c != nil, err
+		},
+		"in the list": func(v View) (bool, error) {
+			list, err := v.Collections("", 0)
+			return len(list) == 1, err
+		},
+	}
+	expect := func(when string, within time.Duration, wantFound, wantError bool) {
+		t.Helper()
+		for how, read := range reads {
+			v := slow.view(contract.Linearizable)
+			v.(*view).deadline = time.Now().Add(within)
+			found, err := read(v)
+			v.Close()
+			if found != wantFound || (err != nil) != wantError {
+				t.Errorf("%s, %s: found is %v, and the error %v", when, how, found, err)
+			}
+		}
+	}
+	began := all[0].lastIndex()
+	r := slow.prepareOrphan("j", Default, &command.Mutation{
+		Collection: "new", Op: &command.Mutation_PutCollection{PutCollection: &command.PutCollection{}},
+	})
+	expect("before the commit", time.Minute, false, false)
+	all[0].applyNow(&command.Command{Op: &command.Command_Commit{Commit: &command.Commit{
+		Id: "j", StartIndex: began, Operations: []*command.TxnOperation{{Result: r.GetItems()[0]}},
+		Parts: []*command.Position{{Shard: "b", Index: r.GetIndex()}},
+	}}})
+	expect("after the commit", 50*time.Millisecond, false, true)
+	slow.applyNow(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{
+		Id: "j", CommitRecordIndex: all[0].lastIndex(),
+	}}})
+	expect("at the end", time.Minute, true, false)
+}
