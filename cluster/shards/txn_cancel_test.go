@@ -14,14 +14,7 @@ import (
 // that no document stays locked until the shards look for orphans.
 func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
 	t.Parallel()
-	var all []*node
-	for _, name := range []string{Default, "b"} {
-		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.orphanAfter = time.Hour // no shard resolves the transaction
-			n.bootstrap()
-		}, all...))
-	}
-	awaitBalanced(t, all)
+	all := startShardsThatKeepOrphans(t)
 	ids := []string{all[0].idIn("b"), all[0].idIn(Default)} // b is the commit-record shard
 	for _, id := range ids {
 		all[0].propose(put(id, "before", ""))

@@ -121,3 +121,17 @@ func TestAForgottenCommitIsNotReportedAsNotApplied(t *testing.T) {
 		t.Errorf("the client gets %v, want an unknown outcome", err)
 	}
 }
+
+// startShardsThatKeepOrphans starts the shards default and b, of which neither resolves an unfinished transaction.
+func startShardsThatKeepOrphans(t *testing.T) []*node {
+	t.Helper()
+	var all []*node
+	for _, name := range []string{Default, "b"} {
+		all = append(all, startNodeWith(t, name, func(n *node) {
+			n.orphanAfter = time.Hour
+			n.bootstrap()
+		}, all...))
+	}
+	awaitBalanced(t, all)
+	return all
+}

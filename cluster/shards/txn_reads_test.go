@@ -14,14 +14,7 @@ import (
 // old document without waiting. After the commit in the other shard, it must wait for the part to be finished.
 func TestASingleShardListSeesCommittedTxns(t *testing.T) {
 	t.Parallel()
-	var all []*node
-	for _, name := range []string{Default, "b"} {
-		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.orphanAfter = time.Hour // no shard resolves the transaction
-			n.bootstrap()
-		}, all...))
-	}
-	awaitBalanced(t, all)
+	all := startShardsThatKeepOrphans(t)
 	owner := snippet.Owner{Type: "agent", ID: "a1"}
 	for shardOf(all[0].shards.catalog.current(), command.Slot("c", command.OwnerKey(owner))) != "b" {
 		owner.ID += "1"
@@ -111,14 +104,7 @@ func TestAReadOfTwoParticipantsSeesAllOrNothing(t *testing.T) {
 // of that shard must not say that there is no such collection.
 func TestACommittedCollectionIsNeverMissing(t *testing.T) {
 	t.Parallel()
-	var all []*node
-	for _, name := range []string{Default, "b"} {
-		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.orphanAfter = time.Hour // no shard resolves the transaction
-			n.bootstrap()
-		}, all...))
-	}
-	awaitBalanced(t, all)
+	all := startShardsThatKeepOrphans(t)
 	slow := all[1]
 	reads := map[string]func(View) (found bool, err error){
 		"by name": func(v View) (bool, error) {
