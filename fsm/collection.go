@@ -196,6 +196,9 @@ func (c *change) configure(op *command.PutCollection) error {
 		c.coll.Points = true
 		c.coll.VectorName = op.GetPointVector()
 	}
+	if err := c.patchPointIndexes(op.GetPointIndexes()); err != nil {
+		return err
+	}
 	if op.Quota != nil {
 		c.setQuota(op.GetQuota())
 	}
@@ -209,6 +212,21 @@ func (c *change) configure(op *command.PutCollection) error {
 		}
 		c.coll.StaleBelow = 0 // nobody would replace the vectors
 	}
+	return nil
+}
+
+// patchPointIndexes applies a merge patch, which may be empty, to the indexes that Qdrant's API lists. Unlike a whole
+// list, a patch can't undo what another client has just added.
+func (c *change) patchPointIndexes(patch string) error {
+	if patch == "" {
+		return nil
+	}
+	merged, err := snippet.MergeMetadata([]byte(c.coll.PointIndexes), []byte(patch))
+	if err != nil { // its text may differ between releases of Go, so it must not be in a result
+		return refuse(command.Outcome_LIMIT_EXCEEDED,
+			"point_indexes must stay a JSON object of at most %d bytes: remove some", snippet.MaxMetadataBytes)
+	}
+	c.coll.PointIndexes = string(merged)
 	return nil
 }
 

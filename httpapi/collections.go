@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/url"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // putCollection creates a collection, or changes its settings.
@@ -67,7 +69,8 @@ func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 		isOrAbsent(in.Approximate, out.Approximate) && isOrAbsent(in.Alpha, out.Alpha) &&
 		isOrAbsent(in.Rerank, out.Rerank) && isOrAbsent(in.IDs, out.IDs) &&
 		isOrAbsent(in.Quota, wire.Quota(coll.Quota)) &&
-		(in.PointVector == nil || coll.Points && *in.PointVector == coll.VectorName)
+		(in.PointVector == nil || coll.Points && *in.PointVector == coll.VectorName) &&
+		hasPointIndexes(coll, in.PointIndexes)
 	if !same {
 		return nil, apierr.New(wire.CodeForbidden, "",
 			"the collection %q has other settings, and the token may not change them", c.collection)
@@ -76,6 +79,15 @@ func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 }
 
 func isOrAbsent[T comparable](wanted *T, is T) bool { return wanted == nil || *wanted == is }
+
+// hasPointIndexes reports whether a merge patch, which may be nil, would leave the collection's indexes as they are.
+func hasPointIndexes(coll *snippet.Collection, patch *json.RawMessage) bool {
+	if patch == nil {
+		return true
+	}
+	merged, err := snippet.MergeMetadata([]byte(coll.PointIndexes), *patch)
+	return err == nil && string(merged) == coll.PointIndexes
+}
 
 // reindexCollection changes the analyzer of a collection that has documents. Each
 // node rebuilds its index in the background.

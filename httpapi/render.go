@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/hex"
+	"encoding/json"
 	"net/http"
 	"net/url"
 
@@ -143,6 +144,9 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 		Embedder:    c.Embedder,
 		Normalized:  c.Metric == snippet.Cosine,
 		Quota:       renderQuota(c.Quota.Documents, c.Quota.Bytes),
+	}
+	if c.PointIndexes != "" {
+		out.PointIndexes = new(json.RawMessage(c.PointIndexes))
 	}
 	out.SuggestApproximate = suggestsApproximate(v, c)
 	if now := v.Indexing(c); now != nil {

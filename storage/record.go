@@ -87,6 +87,7 @@ func (r *CollectionRecord) set(c *snippet.Collection) {
 	r.Alpha = c.Alpha
 	r.Rerank = c.Rerank
 	r.PointVector = c.PointVector()
+	r.PointIndexes = c.PointIndexes
 	r.Model = c.Model
 	r.QuotaDocuments = c.Quota.Documents
 	r.QuotaBytes = c.Quota.Bytes
@@ -128,6 +129,7 @@ func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
 		Metered:     r.Metered,
 		Creator:     snippet.Owner{Type: r.CreatorType, ID: r.CreatorId},
 
+		PointIndexes:      r.PointIndexes,
 		FeedSinceCreation: r.FeedSinceCreation,
 		Tombstones:        r.Tombstones,
 		FeedHorizon:       r.FeedHorizon,

@@ -61,6 +61,7 @@ type CollectionRecord struct {
 	FeedHorizon       uint64 `protobuf:"varint,57,opt,name=feed_horizon,json=feedHorizon,proto3" json:"feed_horizon,omitempty"` // the log index of the newest tombstone that was removed
 	// From format level 7 on: it is a collection of points, whose vector has this name.
 	PointVector   *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
+	PointIndexes  string  `protobuf:"bytes,81,opt,name=point_indexes,json=pointIndexes,proto3" json:"point_indexes,omitempty"` // from format level 8 on: a canonical JSON object, or empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,6 +295,13 @@ func (x *CollectionRecord) GetFeedHorizon() uint64 {
 func (x *CollectionRecord) GetPointVector() string {
 	if x != nil && x.PointVector != nil {
 		return *x.PointVector
+	}
+	return ""
+}
+
+func (x *CollectionRecord) GetPointIndexes() string {
+	if x != nil {
+		return x.PointIndexes
 	}
 	return ""
 }
@@ -598,7 +606,7 @@ var File_storage_record_proto protoreflect.FileDescriptor
 
 const file_storage_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\x9f\a\n" +
+	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xc4\a\n" +
 	"\x10CollectionRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -636,7 +644,8 @@ const file_storage_record_proto_rawDesc = "" +
 	"tombstones\x188 \x01(\x04R\n" +
 	"tombstones\x12!\n" +
 	"\ffeed_horizon\x189 \x01(\x04R\vfeedHorizon\x12&\n" +
-	"\fpoint_vector\x18P \x01(\tH\x00R\vpointVector\x88\x01\x01B\x0f\n" +
+	"\fpoint_vector\x18P \x01(\tH\x00R\vpointVector\x88\x01\x01\x12#\n" +
+	"\rpoint_indexes\x18Q \x01(\tR\fpointIndexesB\x0f\n" +
 	"\r_point_vector\"\xc9\x04\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +

@@ -90,6 +90,12 @@ func (rt *router) proposeFor(ctx context.Context, w contract.Write, c *command.C
 	if err != nil {
 		return nil, notApplied(err)
 	}
+	// The indexes of points go to every shard.
+	if slices.ContainsFunc(p.mutations(), changesPointIndexes) {
+		if err := rt.client.requireLevel(ctx, command.PointIndexesLevel); err != nil {
+			return nil, notApplied(err)
+		}
+	}
 	if err := rt.prewriteIDEntry(ctx, w, p); err != nil {
 		return nil, notApplied(err)
 	}
@@ -118,6 +124,10 @@ func (rt *router) proposeFor(ctx context.Context, w contract.Write, c *command.C
 			}
 		}
 	}
+}
+
+func changesPointIndexes(m *command.Mutation) bool {
+	return m.GetPutCollection().GetPointIndexes() != ""
 }
 
 // storeRefusal makes a final refusal idempotent, and returns the result for the client. A repeated request starts at

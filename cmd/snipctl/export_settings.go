@@ -55,6 +55,7 @@ func settingsOf(c *wire.Collection) wire.CollectionInput {
 	in := wire.CollectionInput{
 		IDs: &c.IDs, Quota: c.Quota, Analyzer: &c.Analyzer, Metric: &c.Metric, Embedder: &c.Embedder,
 		Approximate: &c.Approximate, Alpha: &c.Alpha, Rerank: &c.Rerank, PointVector: c.PointVector,
+		PointIndexes: c.PointIndexes,
 	}
 	if c.Dimension > 0 {
 		in.Dimension = &c.Dimension

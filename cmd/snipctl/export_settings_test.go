@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -11,8 +12,10 @@ import (
 func TestExportOfPointsToStandardOutputPrintsAllSettings(t *testing.T) {
 	var stderr strings.Builder
 	a := &app{stderr: &stderr}
-	err := a.exportSettings(&wire.Collection{Metric: "dot", PointVector: new("dense")}, "")
-	if got := stderr.String(); err != nil || !strings.Contains(got, `"point_vector":"dense"`) {
+	indexes := json.RawMessage(`{"user":"keyword"}`)
+	err := a.exportSettings(&wire.Collection{Metric: "dot", PointVector: new("dense"), PointIndexes: &indexes}, "")
+	const want = `"point_vector":"dense","point_indexes":{"user":"keyword"}`
+	if got := stderr.String(); err != nil || !strings.Contains(got, want) {
 		t.Errorf("%v: %s", err, got)
 	}
 }

@@ -167,6 +167,12 @@ func level7Commands() []*Command {
 	}
 }
 
+// level8Commands has what came with format level 8.
+func level8Commands() []*Command {
+	put := &Mutation_PutCollection{PutCollection: &PutCollection{PointIndexes: `{"a":"keyword","b":null}`}}
+	return []*Command{{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: put}}}}
+}
+
 // newCommands has what came with format level 2.
 func newCommands() []*Command {
 	hash := bytes.Repeat([]byte{0xab}, 32)
@@ -200,6 +206,7 @@ func TestEntriesHaveTheBytesOfTheGoldenFiles(t *testing.T) {
 	checkGolden(t, "entry-v5.bin", reassignmentCommands())
 	checkGolden(t, "entry-v6.bin", level6Commands())
 	checkGolden(t, "entry-v7.bin", level7Commands())
+	checkGolden(t, "entry-v8.bin", level8Commands())
 }
 
 func checkGolden(t *testing.T, name string, commands []*Command) {
@@ -226,7 +233,7 @@ func checkGolden(t *testing.T, name string, commands []*Command) {
 func TestNewFieldsHaveAFormatLevel(t *testing.T) {
 	e := &Entry{Commands: slices.Concat(
 		goldenCommands(), newCommands(), settingCommands(), shardCommands(), reassignmentCommands(), level6Commands(),
-		level7Commands(),
+		level7Commands(), level8Commands(),
 	)}
 	seen := map[protoreflect.FullName]bool{}
 	collectFields(e.ProtoReflect(), seen)

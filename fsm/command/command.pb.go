@@ -1330,7 +1330,9 @@ type PutCollection struct {
 	// shard "default" answers WRONG_SHARD if it has another one.
 	DefaultQuota *Quota `protobuf:"bytes,70,opt,name=default_quota,json=defaultQuota,proto3" json:"default_quota,omitempty"`
 	// Makes it a collection of points, whose vector has this name, which may be empty. Absent: unchanged.
-	PointVector   *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
+	PointVector *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
+	// A merge patch for the indexes that Qdrant's API lists: a canonical JSON object. Empty: unchanged.
+	PointIndexes  string `protobuf:"bytes,81,opt,name=point_indexes,json=pointIndexes,proto3" json:"point_indexes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1459,6 +1461,13 @@ func (x *PutCollection) GetDefaultQuota() *Quota {
 func (x *PutCollection) GetPointVector() string {
 	if x != nil && x.PointVector != nil {
 		return *x.PointVector
+	}
+	return ""
+}
+
+func (x *PutCollection) GetPointIndexes() string {
+	if x != nil {
+		return x.PointIndexes
 	}
 	return ""
 }
@@ -6572,7 +6581,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"ifRevision\x123\n" +
 	"\bif_owner\x18( \x01(\v2\x18.snipdb.command.v1.OwnerR\aifOwner\"B\n" +
 	"\x05Batch\x129\n" +
-	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xfe\x04\n" +
+	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xa3\x05\n" +
 	"\rPutCollection\x12!\n" +
 	"\tdimension\x18\x01 \x01(\rH\x00R\tdimension\x88\x01\x01\x12\x1b\n" +
 	"\x06metric\x18\x02 \x01(\tH\x01R\x06metric\x88\x01\x01\x12\x1f\n" +
@@ -6589,7 +6598,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\rids_per_owner\x18( \x01(\bH\aR\vidsPerOwner\x88\x01\x01\x12.\n" +
 	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quota\x12=\n" +
 	"\rdefault_quota\x18F \x01(\v2\x18.snipdb.command.v1.QuotaR\fdefaultQuota\x12&\n" +
-	"\fpoint_vector\x18P \x01(\tH\bR\vpointVector\x88\x01\x01B\f\n" +
+	"\fpoint_vector\x18P \x01(\tH\bR\vpointVector\x88\x01\x01\x12#\n" +
+	"\rpoint_indexes\x18Q \x01(\tR\fpointIndexesB\f\n" +
 	"\n" +
 	"_dimensionB\t\n" +
 	"\a_metricB\v\n" +

@@ -80,6 +80,8 @@ var newFields = map[protoreflect.FullName]uint32{
 
 	"snipdb.command.v1.PutCollection.point_vector":    7,
 	"snipdb.command.v1.ResultCollection.point_vector": 7,
+
+	"snipdb.command.v1.PutCollection.point_indexes": PointIndexesLevel,
 }
 
 // These repeat storage.ShardsLevel and storage.IDReassignmentLevel.
@@ -122,6 +124,9 @@ const RenewalLevel = 7
 // ModelSettingsLevel is the format level from which the name of a local model has a fingerprint of its settings too,
 // and its vectors are made with all of them. From this level, a shard also records the model of vectors that move in.
 const ModelSettingsLevel = 7
+
+// PointIndexesLevel is the format level from which a collection records the indexes that Qdrant's API lists.
+const PointIndexesLevel = 8
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

@@ -92,6 +92,9 @@ type CollectionInput struct {
 	// PointVector makes it a collection of points, which the routes of Qdrant's API can write to. It is the name of the
 	// points' vector, or "" if that has no name.
 	PointVector *string `json:"point_vector,omitempty"`
+	// PointIndexes is a merge patch (RFC 7396) for the indexes that Qdrant's API lists: an object with the field_schema
+	// of each field_name. They change no search.
+	PointIndexes *json.RawMessage `json:"point_indexes,omitempty"`
 }
 
 // Collection is the response for a collection.
@@ -122,6 +125,8 @@ type Collection struct {
 	Quota *Quota `json:"quota,omitempty"`
 	// PointVector is present in a collection of points of Qdrant's API: the name of their vector, which may be "".
 	PointVector *string `json:"point_vector,omitempty"`
+	// PointIndexes are the indexes that Qdrant's API lists. Only reads of collections have them.
+	PointIndexes *json.RawMessage `json:"point_indexes,omitempty"`
 	// Normalized: vectors are returned with length 1, as the metric cosine stores them.
 	Normalized bool `json:"normalized,omitempty"`
 	// Embedding is the progress of the embedder, if there is one.

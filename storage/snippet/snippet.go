@@ -62,6 +62,8 @@ type Collection struct {
 	// Points means that the documents are points of Qdrant's API. VectorName is the name of their vector, or empty.
 	Points     bool   `json:",omitzero"`
 	VectorName string `json:",omitzero"`
+	// PointIndexes are the indexes that Qdrant's API lists, as canonical metadata. They change no search.
+	PointIndexes string `json:",omitzero"`
 	// Model is the model with which the embedder made the stored vectors. It is empty if that is unknown, and has no
 	// meaning while Embedded is 0. Each shard records it when its embedder stores vectors.
 	Model string

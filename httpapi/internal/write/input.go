@@ -271,6 +271,16 @@ func (b *Builder) PutCollection(in *wire.CollectionInput) (*command.Mutation, er
 			return nil, err
 		}
 	}
+	if in.PointIndexes != nil {
+		if len(*in.PointIndexes) > MaxRawMetadata { // parsing takes many times as much memory
+			return nil, b.wrong("point_indexes", "may have at most %d bytes", snippet.MaxMetadataBytes)
+		}
+		patch, err := snippet.CanonicalMetadata(b.field("point_indexes"), *in.PointIndexes)
+		if err != nil {
+			return nil, err
+		}
+		put.PointIndexes = string(patch)
+	}
 	change := collectionChange{metric: in.Metric}
 	if in.Embedder != nil && *in.Embedder != "" {
 		dimension, err := b.embedder(*in.Embedder)
