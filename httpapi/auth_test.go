@@ -171,6 +171,7 @@ var foreignRequests = map[string]struct {
 	"POST /julep/users/:owner/search":      {"", `{"text":"apple"}`, 403},
 
 	// These writes are malformed, since the collection has no points. TestQdrantWithTokensOfOwners has real ones.
+	"GET /healthz":                                        {"", "", 200},
 	"GET /cluster":                                        {"", "", 200},
 	"GET /collections":                                    {"", "", 403},
 	"GET /collections/:collection":                        {"", "", 200},
@@ -180,6 +181,7 @@ var foreignRequests = map[string]struct {
 	"DELETE /collections/:collection":                     {"", "", 403},
 	"PUT /collections/:collection/index":                  {"", `{"field_name":"a"}`, 200},
 	"DELETE /collections/:collection/index/:field":        {"", "", 200},
+	"GET /collections/:collection/points/:point":          {"", "", 404},
 	"POST /collections/:collection/points":                {"", `{"ids":["theirs#0"]}`, 200},
 	"POST /collections/:collection/points/scroll":         {"", `{}`, 200},
 	"POST /collections/:collection/points/count":          {"", `{}`, 200},
@@ -187,6 +189,7 @@ var foreignRequests = map[string]struct {
 	"POST /collections/:collection/points/query":          {"", `{"with_payload":true}`, 200},
 	"POST /collections/:collection/points/query/batch":    {"", `{"searches":[{"with_payload":true}]}`, 200},
 	"POST /collections/:collection/points/search":         {"", `{}`, 400},
+	"POST /collections/:collection/points/search/batch":   {"", `{"searches":[{}]}`, 400},
 	"PUT /collections/:collection/points":                 {"", `{}`, 400},
 	"PUT /collections/:collection/points/vectors":         {"", `{"points":1}`, 400},
 	"POST /collections/:collection/points/delete":         {"", `{}`, 400},
@@ -208,7 +211,7 @@ func (n *securedNode) try(t *testing.T, r *route, token string) answer {
 	}
 	path := strings.NewReplacer(
 		":collection", "notes", ":id", "theirs", ":index", "0", ":node", "n1", ":shard", "b",
-		":token", "none", ":owner", "bob",
+		":token", "none", ":owner", "bob", ":point", "theirs%230",
 	).Replace(r.Path)
 	header := n.as(token)
 	if len(r.Body.Types) > 0 {

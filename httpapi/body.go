@@ -60,6 +60,10 @@ func (x *exchange) checkContentType() error {
 	if x.route.Body.File {
 		return x.checkFileType()
 	}
+	// Qdrant reads any body as JSON, and curl -d calls it a form. Sites.Check has refused the forms of other web sites.
+	if x.route.API == apiQdrant {
+		return nil
+	}
 	types := x.route.Body.Types
 	omitted := x.route.Body.Optional && x.g.Request.ContentLength == 0
 	if len(types) == 0 || omitted {

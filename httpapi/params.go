@@ -275,7 +275,7 @@ func (x *exchange) checkPath() error {
 			x.id, err = text, checkNodeText(p.Key, text)
 		case "shard":
 			x.id, err = text, snippet.ValidateName(p.Key, text)
-		case "token":
+		case "token", "point", "field":
 			x.id = text
 		case "owner":
 			x.pathOwner, err = x.route.julepOwner(text)

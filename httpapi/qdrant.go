@@ -42,17 +42,19 @@ func qdrantRoutes() []route {
 	const coll = "/collections/:collection"
 	drop := write("DELETE", coll, optionalJSON, (*request).DeleteCollection)
 	drop.Whole = true
+	// Some tools send a body with every request, so the routes that need none accept one.
 	return []route{
-		read("GET", "/cluster", body{}, (*request).Cluster),
-		read("GET", "/collections", body{}, (*request).ListCollections),
-		read("GET", coll, body{}, (*request).GetCollection),
-		read("GET", coll+"/exists", body{}, (*request).CollectionExists),
+		read("GET", "/cluster", optionalJSON, (*request).Cluster),
+		read("GET", "/collections", optionalJSON, (*request).ListCollections),
+		read("GET", coll, optionalJSON, (*request).GetCollection),
+		read("GET", coll+"/exists", optionalJSON, (*request).CollectionExists),
 		write("PUT", coll, smallJSON, (*request).CreateCollection),
 		write("PATCH", coll, smallJSON, (*request).UpdateCollection),
 		drop,
 		write("PUT", coll+"/index", smallJSON, (*request).CreateIndex),
 		write("DELETE", coll+"/index/:field", optionalJSON, (*request).DeleteIndex),
 
+		read("GET", coll+"/points/:point", optionalJSON, (*request).GetPoint),
 		read("POST", coll+"/points", searchJSON, (*request).Retrieve),
 		read("POST", coll+"/points/scroll", searchJSON, (*request).Scroll),
 		read("POST", coll+"/points/count", searchJSON, (*request).Count),
@@ -60,6 +62,7 @@ func qdrantRoutes() []route {
 		read("POST", coll+"/points/query", searchJSON, (*request).Query),
 		read("POST", coll+"/points/query/batch", searchJSON, (*request).QueryBatch),
 		read("POST", coll+"/points/search", searchJSON, (*request).Search),
+		read("POST", coll+"/points/search/batch", searchJSON, (*request).SearchBatch),
 
 		write("PUT", coll+"/points", pointsJSON, (*request).Upsert),
 		write("PUT", coll+"/points/vectors", pointsJSON, (*request).UpdateVectors),
@@ -81,14 +84,44 @@ var (
 			return &reply{status: http.StatusOK, body: map[string]string{"title": title, "version": qdrant.Version}}, nil
 		},
 	}
+	// qdrantHealth is /livez with Qdrant's name and text.
+	qdrantHealth = route{
+		Method: "GET", Path: "/healthz", API: apiQdrant, Kind: onThisNode, Class: classHealth, Role: roleNone,
+		Serve: func(*call) (*reply, error) {
+			text := []byte("healthz check passed")
+			return &reply{status: http.StatusOK, raw: text, contentType: "text/plain; charset=utf-8"}, nil
+		},
+	}
 	noQdrantRoute = route{Path: "none", API: apiQdrant, Class: classHealth, Serve: refuseQdrantRoute}
+)
+
+var (
+	// qdrantRoots are the first elements of Qdrant's paths.
+	qdrantRoots = []string{"collections", "cluster", "aliases", "snapshots", "telemetry", "issues", "quotas"}
+	// qdrantProbes are the paths that Qdrant has for health checks.
+	qdrantProbes = []string{"/", "/healthz", "/livez", "/readyz"}
 )
 
 // isQdrantPath reports whether a path belongs to Qdrant's API, served or not.
 func isQdrantPath(path string) bool {
 	first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
-	return slices.Contains([]string{"collections", "cluster", "aliases", "snapshots"}, first) ||
-		strings.HasPrefix(first, "qdrant.")
+	return slices.Contains(qdrantRoots, first) || strings.HasPrefix(first, "qdrant.")
+}
+
+// trimQdrantPath returns a request for one of Qdrant's paths without the surplus slashes at its ends, as Qdrant reads
+// it, or nil if there are none. Those within the path stay: in /collections//points a variable was empty, and "points"
+// must not become the name of the collection.
+func trimQdrantPath(r *http.Request) *http.Request {
+	escaped := "/" + strings.Trim(r.URL.EscapedPath(), "/")
+	path, err := url.PathUnescape(escaped)
+	isQdrants := isQdrantPath(path) || slices.Contains(qdrantProbes, path)
+	if err != nil || !isQdrants || escaped == r.URL.EscapedPath() {
+		return nil
+	}
+	trimmed := r.Clone(r.Context())
+	trimmed.URL.Path = path
+	trimmed.URL.RawPath = escaped
+	return trimmed
 }
 
 func refuseQdrantRoute(c *call) (*reply, error) {
@@ -114,6 +147,10 @@ func (x *exchange) parseQdrantQuery(params url.Values) error {
 			}
 			x.query.timeout = time.Duration(seconds) * time.Second
 		default:
+			// Qdrant ignores other parameters. A GET returns all there is, but elsewhere they may be meant to select.
+			if !isWrite(x.route.Method) {
+				continue
+			}
 			return apierr.New(wire.CodeInvalidParameter, name,
 				"this route has no parameter %.100q; it has consistency, ordering, timeout, wait", name)
 		}
@@ -124,7 +161,7 @@ func (x *exchange) parseQdrantQuery(params url.Values) error {
 func (c *call) serveQdrant(handler func(*qdrant.Request, context.Context) error) (*reply, error) {
 	w := &contentWriter{c: c, contentType: wire.TypeJSON}
 	r := &qdrant.Request{
-		Collection: c.collection, Body: c.body, Scope: c.scope, Allowed: c.who.collections,
+		Collection: c.collection, Element: c.id, Body: c.body, Scope: c.scope, Allowed: c.who.collections,
 		Open: c.openQdrantView, Searcher: c.s.searcher, Write: c.write,
 		Send: func(piece []byte) error {
 			w.buf = piece

@@ -101,7 +101,9 @@ var routes = []route{
 }
 
 // allRoutes returns the routes of all APIs.
-func allRoutes() []route { return slices.Concat(routes, julepRoutes(), qdrantRoutes(), openAIRoutes) }
+func allRoutes() []route {
+	return slices.Concat(routes, julepRoutes(), qdrantRoutes(), []route{qdrantHealth}, openAIRoutes)
+}
 
 // Requests that match no route. They share one path in the metrics, so that a scanner can't create
 // many series.

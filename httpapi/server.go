@@ -84,6 +84,11 @@ func (s *Server) newRouter() *gin.Engine {
 	}
 	unrouted := func(refusal *route) gin.HandlerFunc {
 		return func(g *gin.Context) {
+			if trimmed := trimQdrantPath(g.Request); trimmed != nil {
+				g.Request = trimmed
+				e.HandleContext(g)
+				return
+			}
 			switch r := g.Request; {
 			case console.Serve(g.Writer, r):
 			case r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead):

@@ -21,6 +21,7 @@ type others map[string]jsontext.Value
 // features names the features behind members that aren't served, where the member's name doesn't.
 var features = map[string]string{
 	"context":            "discovery",
+	"datatype":           "vectors of the type uint8",
 	"dbsf":               "fusion",
 	"discover":           "discovery",
 	"geo_bounding_box":   "geo conditions",
@@ -60,10 +61,17 @@ func unserved(field, feature string) error {
 // absent reports whether a value is missing or null.
 func absent(v jsontext.Value) bool { return len(v) == 0 || v.Kind() == 'n' }
 
+// urlParameters belong in the URL. Requests that are written by hand often have them in the body, where Qdrant ignores
+// them.
+var urlParameters = []string{"wait", "ordering", "consistency", "timeout"}
+
 // decode decodes the body. rest is the field of into that gets the other members.
 func (r *Request) decode(into any, rest *others, tuning ...string) error {
 	if err := jsonbody.Decode(r.Body, into); err != nil {
 		return err
+	}
+	for _, name := range urlParameters {
+		delete(*rest, name)
 	}
 	return rest.refuse("", tuning...)
 }

@@ -18,13 +18,16 @@ const droppedSparse = "bm25"
 // distances are Qdrant's names of the metrics.
 var distances = map[snippet.Metric]string{snippet.Cosine: "Cosine", snippet.Dot: "Dot", snippet.Euclidean: "Euclid"}
 
-// collectionTuning and vectorTuning say how Qdrant stores and indexes a collection, which changes no exact result.
+// collectionTuning and vectorTuning are accepted and ignored, and QDRANT.md names each. They say how Qdrant stores and
+// indexes a collection, which changes no exact result. The limits of strict mode would refuse requests that released
+// versions serve.
 var (
 	collectionTuning = []string{
 		"shard_number", "replication_factor", "write_consistency_factor", "on_disk_payload", "payload", "id_tracker",
 		"rescoring_strategy", "hnsw_config", "wal_config", "optimizers_config", "quantization_config", "strict_mode_config",
+		"optimizer_config", "quantization", // other names of optimizers_config and quantization_config
 	}
-	vectorTuning = []string{"hnsw_config", "quantization_config", "on_disk", "memory"}
+	vectorTuning = []string{"hnsw_config", "quantization_config", "quantization", "on_disk", "memory"}
 )
 
 // Cluster says that there is no cluster of Qdrant's kind. AnythingLLM asks before each operation.
@@ -69,6 +72,15 @@ func (r *Request) collection(ctx context.Context) (coll *snippet.Collection, err
 	return coll, err
 }
 
+// existingCollection is collection for a request that fails without one.
+func (r *Request) existingCollection(ctx context.Context) (*snippet.Collection, error) {
+	coll, err := r.collection(ctx)
+	if err == nil && coll == nil {
+		err = r.noCollection()
+	}
+	return coll, err
+}
+
 // CollectionExists reports whether the collection exists.
 func (r *Request) CollectionExists(ctx context.Context) error {
 	coll, err := r.collection(ctx)
@@ -78,7 +90,7 @@ func (r *Request) CollectionExists(ctx context.Context) error {
 	return r.value(map[string]bool{"exists": coll != nil})
 }
 
-// GetCollection describes the collection. The settings of indexes are constants, which clients insist on.
+// GetCollection describes the collection. Its tuning consists of constants, which clients insist on.
 func (r *Request) GetCollection(ctx context.Context) error {
 	type object = map[string]any
 	return r.view(ctx, func(v View) error {
@@ -90,12 +102,16 @@ func (r *Request) GetCollection(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		indexes, err := rd.payloadSchema(ctx, n)
+		if err != nil {
+			return err
+		}
 		vectors := object{"size": rd.coll.Dimension, "distance": distances[rd.coll.Metric]}
 		if rd.coll.VectorName != "" {
 			vectors = object{rd.coll.VectorName: vectors}
 		}
 		return r.value(object{
-			"status": "green", "optimizer_status": "ok", "segments_count": 1, "payload_schema": object{},
+			"status": "green", "optimizer_status": "ok", "segments_count": 1, "payload_schema": indexes,
 			"points_count": n, "vectors_count": n, "indexed_vectors_count": n,
 			"config": object{
 				"params": object{
@@ -214,7 +230,8 @@ func (r *Request) UpdateCollection(ctx context.Context) error {
 		return err
 	}
 	r.text("true")
-	return r.read(ctx, func(*reader) error { return nil }) // fails if the collection doesn't exist
+	_, err := r.existingCollection(ctx)
+	return err
 }
 
 // DeleteCollection deletes a collection of points. The result says whether there was one.
@@ -237,41 +254,4 @@ func (r *Request) DeleteCollection(ctx context.Context) error {
 	}
 	r.text("true")
 	return err
-}
-
-// CreateIndex has nothing to build, because snipdb indexes all fields. It refuses the settings of a text index that
-// would make other texts match.
-func (r *Request) CreateIndex(ctx context.Context) error {
-	var in struct {
-		Name   string         `json:"field_name"`
-		Schema jsontext.Value `json:"field_schema"`
-		Rest   others         `json:",embed"`
-	}
-	if err := r.decode(&in, &in.Rest); err != nil {
-		return err
-	}
-	_, err := parsePath("field_name", in.Name)
-	members(in.Schema, func(name string, value jsontext.Value) bool {
-		served, limited := textIndexSettings[name]
-		if limited && !absent(value) && !slices.Contains(served, string(value)) {
-			err = unserved("field_schema."+name, "this setting for text indexes")
-		}
-		return err == nil
-	})
-	if err != nil {
-		return err
-	}
-	return r.DeleteIndex(ctx) // both only check that the collection exists, and have the same response
-}
-
-// textIndexSettings has the settings of a text index that change what matches, with their values that are accepted.
-// Dify always asks for the multilingual tokenizer, which differs only for languages without spaces.
-var textIndexSettings = map[string][]string{
-	"tokenizer": {`"word"`, `"multilingual"`}, "lowercase": {"true"}, "ascii_folding": {"false"},
-	"stemmer": nil, "stopwords": nil,
-}
-
-// DeleteIndex has nothing to delete.
-func (r *Request) DeleteIndex(ctx context.Context) error {
-	return r.completed(r.read(ctx, func(*reader) error { return nil }))
 }

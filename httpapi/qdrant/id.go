@@ -42,6 +42,16 @@ func (id *pointID) UnmarshalJSON(raw []byte) error {
 	return fmt.Errorf("%.80s is not a valid point ID, which is an unsigned integer or a UUID", raw)
 }
 
+// parseID parses an id in a URL, where it has no quotes.
+func parseID(text string) (id pointID, err error) {
+	raw := []byte(text)
+	if _, err := strconv.ParseUint(text, 10, 64); err != nil {
+		raw = jsonbody.AppendText(nil, strings.ToValidUTF8(text, "\ufffd"))
+	}
+	err = id.UnmarshalJSON(raw)
+	return id, err
+}
+
 // number returns the id if it is a number.
 func (id pointID) number() (n uint64, ok bool) {
 	const length = 1 + 20 // see numberID

@@ -3,7 +3,7 @@
 // routes and checks the requests; other programs have no use for this package. Users read deploy/manual/QDRANT.md.
 //
 //   - qdrant.go: the Request, its response, and its retries. body.go: decoding, which refuses unserved features.
-//   - collections.go: the handlers of collections and indexes.
+//   - collections.go: the handlers of collections. indexes.go: those of indexes, which are only listed.
 //   - read.go, search.go: the handlers that read points. rank.go finds the nearest ones, and render.go writes them.
 //   - upsert.go, update.go: the handlers that write points. apply.go proposes their commands.
 //   - id.go, point.go: how ids and points map to documents and snippets.
@@ -62,7 +62,9 @@ type View interface {
 // Request is an authorized request. Its exported methods are the handlers of the routes.
 type Request struct {
 	Collection string
-	Body       []byte
+	// Element is the last element of a path that names a point, or the field of an index.
+	Element string
+	Body    []byte
 	// Scope is the owner to whose documents the request is limited, or zero.
 	Scope snippet.Owner
 	// Allowed are the collections to which the token is limited; empty: all.

@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -62,6 +63,24 @@ func (r *Request) Retrieve(ctx context.Context) error {
 			}
 			return nil
 		})
+	})
+}
+
+// GetPoint returns the point that the path names, with its payload and its vector.
+func (r *Request) GetPoint(ctx context.Context) error {
+	id, err := parseID(r.Element)
+	if err != nil {
+		return apierr.New(wire.CodeInvalidParameter, "", "%v", err)
+	}
+	return r.read(ctx, func(rd *reader) error {
+		found, err := rd.byID(ctx, []pointID{id})
+		if err != nil {
+			return err
+		}
+		if found[id] == nil {
+			return apierr.New(wire.CodeNotFound, "", "Not found: Point with id %s does not exist", id)
+		}
+		return r.writePoint(ctx, rd, parts{payload: true, vector: true}, found[id], nil)
 	})
 }
 

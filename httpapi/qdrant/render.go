@@ -95,28 +95,36 @@ func (r *Request) writePoints(
 	separator := ""
 	err := each(func(p *point, more []byte) error {
 		r.text(separator)
-		r.text(`{"id":`)
 		separator = ","
-		r.out = append(p.id.appendJSON(r.out, rd.coll.Points), more...)
-		if with.payload {
-			r.text(`,"payload":`)
-			if with.paths == nil {
-				r.out = append(r.out, p.payload...)
-			} else {
-				r.out = with.paths.apply(r.out, p.payload, with.include)
-			}
+		if err := r.writePoint(ctx, rd, with, p, more); err != nil {
+			return err
 		}
-		if with.vector {
-			if err := rd.loadVector(ctx, p); err != nil {
-				return err
-			}
-			r.out = appendVector(append(r.out, `,"vector":`...), rd.coll.VectorName, p.vector)
-		}
-		r.text("}")
 		return r.flush()
 	})
 	r.text("]")
 	return err
+}
+
+// writePoint writes one point. more has further members as JSON.
+func (r *Request) writePoint(ctx context.Context, rd *reader, with parts, p *point, more []byte) error {
+	r.text(`{"id":`)
+	r.out = append(p.id.appendJSON(r.out, rd.coll.Points), more...)
+	if with.payload {
+		r.text(`,"payload":`)
+		if with.paths == nil {
+			r.out = append(r.out, p.payload...)
+		} else {
+			r.out = with.paths.apply(r.out, p.payload, with.include)
+		}
+	}
+	if with.vector {
+		if err := rd.loadVector(ctx, p); err != nil {
+			return err
+		}
+		r.out = appendVector(append(r.out, `,"vector":`...), rd.coll.VectorName, p.vector)
+	}
+	r.text("}")
+	return nil
 }
 
 func appendVector(b []byte, name string, v snippet.Vector) []byte {

@@ -19,6 +19,9 @@ import (
 // maxSearches bounds the searches of one request.
 const maxSearches = 1_000
 
+// searchTuning are the members of params that only tune Qdrant's index. They are accepted and ignored.
+var searchTuning = []string{"hnsw_ef", "quantization", "indexed_only", "acorn"}
+
 // searchInput is the body of a query, which has Query and Using, or of a search, its older form, which has Vector.
 type searchInput struct {
 	Query  queryInput `json:"query"`
@@ -97,7 +100,12 @@ func (r *Request) searchOne(ctx context.Context, isQuery bool) error {
 }
 
 // QueryBatch is Query for several vectors.
-func (r *Request) QueryBatch(ctx context.Context) error {
+func (r *Request) QueryBatch(ctx context.Context) error { return r.searchBatch(ctx, true) }
+
+// SearchBatch is Search for several vectors.
+func (r *Request) SearchBatch(ctx context.Context) error { return r.searchBatch(ctx, false) }
+
+func (r *Request) searchBatch(ctx context.Context, isQuery bool) error {
 	var in struct {
 		Searches []searchInput `json:"searches"`
 		Rest     others        `json:",embed"`
@@ -111,7 +119,7 @@ func (r *Request) QueryBatch(ctx context.Context) error {
 	return r.read(ctx, func(rd *reader) error {
 		// All are checked before the response begins. They are parsed twice, so that only one is in memory.
 		for i := range in.Searches {
-			if _, err := in.Searches[i].parse(rd.coll, true); err != nil {
+			if _, err := in.Searches[i].parse(rd.coll, isQuery); err != nil {
 				return err
 			}
 		}
@@ -120,7 +128,7 @@ func (r *Request) QueryBatch(ctx context.Context) error {
 			if i > 0 {
 				r.text(",")
 			}
-			if err := r.writeSearch(ctx, rd, &in.Searches[i], true); err != nil {
+			if err := r.writeSearch(ctx, rd, &in.Searches[i], isQuery); err != nil {
 				return err
 			}
 		}
@@ -195,7 +203,7 @@ func (in *searchInput) refuseUnserved(q *queryInput) error {
 	if err := q.mmr.validate(); err != nil {
 		return err
 	}
-	return in.Params.Rest.refuse("params.", "hnsw_ef", "quantization", "indexed_only", "acorn")
+	return in.Params.Rest.refuse("params.", searchTuning...)
 }
 
 // scoreOf converts between snipdb's similarity and Qdrant's score, which for Euclid is the distance.
