@@ -209,6 +209,7 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.allowPartial(v)
 	coll, err := c.openCollection(v)
 	if err != nil {
 		return nil, err
@@ -221,7 +222,6 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	w := newContentWriter(c, v, coll, wire.TypeNDJSON)
 	w.pieceTimeout = c.s.opts.ImportIdle
 	q.Order, q.Limit = snippet.ByID, exportPage
-	c.allowPartial(v)
 	for {
 		page, err := query.Documents(c.ctx(), v, coll, q)
 		if err != nil {

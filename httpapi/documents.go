@@ -146,11 +146,11 @@ func listDocuments(c *call, v View) (*reply, error) {
 	if c.query.vectors != noVectors && !c.query.withSnippets {
 		return nil, apierr.Param(wire.ParamWithEmbeddings, "needs with_snippets=true")
 	}
+	c.allowPartial(v)
 	coll, err := c.openCollection(v)
 	if err != nil {
 		return nil, err
 	}
-	c.allowPartial(v)
 	page, err := query.Documents(c.ctx(), v, coll, q)
 	if err != nil {
 		return nil, err

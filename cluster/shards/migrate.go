@@ -330,12 +330,11 @@ func (mg *migrator) startRebalance(ctx context.Context, g Group) error {
 func (mg *migrator) copyCollections(ctx context.Context, g Group) error {
 	after := ""
 	for {
-		v, err := g.ReadView(ctx, contract.Consistency{Level: contract.Linearizable})
-		if err != nil {
+		var list []snippet.Collection
+		err := mg.writes.reads.withView(ctx, "", func(v *view) (err error) {
+			list, err = v.Collections(after, copyPageSize)
 			return err
-		}
-		list, err := v.Collections(after, copyPageSize)
-		v.Close()
+		})
 		if err != nil || len(list) == 0 {
 			return err
 		}

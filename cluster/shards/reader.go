@@ -240,7 +240,7 @@ func (cr *clusterReader) findDocuments(
 				probes[ids[j]] = probe{slot: command.DocumentSlot(collection, ids[j], wanted[i].Owner)}
 			}
 			err := cr.withView(ctx, collection, func(v *view) error {
-				located, err := v.locate(ctx, shard, ids, probes)
+				located, err := v.locateCommitted(ctx, shard, ids, probes)
 				for j, result := range located {
 					// The shard's own state decides, because this node's catalog may be stale.
 					if result.empty() && !result.Slot.authoritative(0) {
@@ -256,6 +256,27 @@ func (cr *clusterReader) findDocuments(
 		}
 	}
 	return found, nil
+}
+
+// locateCommitted is locate in a view that has no prepared part of a committed transaction. Such a part may create a
+// document whose id index entry or stored result is in another shard already.
+func (v *view) locateCommitted(
+	ctx context.Context, shard string, ids []string, probes map[string]probe,
+) ([]*lookupResult, error) {
+	for {
+		located, err := v.locate(ctx, shard, ids, probes)
+		if err != nil {
+			return nil, err
+		}
+		behind, err := v.reads.catchUp(ctx, v.want.Level, v.collection, v.positions([]string{shard}), nil)
+		current, err := v.reopenLagging(ctx, behind, err)
+		if err != nil {
+			return nil, err
+		}
+		if current {
+			return located, nil
+		}
+	}
 }
 
 // settledCollection returns a collection as a shard has it, or nil. It fails while a transaction on the collection is

@@ -39,8 +39,8 @@ type View interface {
 	// IDEntry returns the owner that the id index entry of an id names, or the zero owner if there is no entry. The
 	// entry may be stale.
 	IDEntry(coll uint32, id string) (snippet.Owner, error)
-	// Locked returns the prepared part that locks a document, or nil. The part's transaction may have committed
-	// already.
+	// Locked returns the prepared part that locks a document or its collection, or nil. Without an id, only the
+	// collection counts. The part's transaction may have committed already.
 	Locked(collection, id string) *PreparedPart
 	// TxnState returns what the view knows of the cross-shard transactions that change a collection. Without a
 	// name, they are those that create, change or delete any collection itself.
@@ -163,16 +163,14 @@ const (
 	lockPollInterval = 2 * time.Millisecond
 )
 
-// Collection implements View. It reads from this node's shard, because every shard has all collections. A collection
-// that exists there is validated later, together with whatever is read from it.
+// Collection implements View. It reads from this node's shard, because every shard has all collections.
 func (v *view) Collection(name string) (*snippet.Collection, error) {
 	v.collection = name
-	c, err := v.View.Collection(name)
-	if c != nil || err != nil {
-		return c, err
-	}
-	if err := v.awaitCommittedParts(name); err != nil {
-		return nil, err
+	// Only a part that changes the collection itself matters here. The others are validated with the documents.
+	if v.View.Locked(name, "") != nil {
+		if err := v.awaitCommittedParts(name); err != nil {
+			return nil, err
+		}
 	}
 	return v.View.Collection(name)
 }
@@ -186,8 +184,8 @@ func (v *view) Collections(after string, limit int) ([]snippet.Collection, error
 }
 
 // awaitCommittedParts reopens the view of this node's shard until it has no prepared part of a committed transaction on
-// a collection; see View.TxnState for the name. Such a transaction may have created the collection, and its client may
-// have been told so.
+// a collection; see View.TxnState for the name. Such a transaction may have created, changed or deleted the collection,
+// and its client may have been told so.
 func (v *view) awaitCommittedParts(collection string) error {
 	if v.want.Level == contract.Local || len(v.View.TxnState(collection).GetWaiting()) == 0 {
 		return nil

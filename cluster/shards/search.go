@@ -118,9 +118,11 @@ func (cr *clusterReader) searchOnce(
 	if err != nil {
 		return nil, 0, 0, err
 	}
-	coll, err := own.Collection(collection)
-	index, term = own.AppliedPosition()
-	own.Close()
+	v := cr.clusterView(ctx, c, own).(*view)
+	v.partial = partial
+	coll, err := v.Collection(collection)
+	index, term = v.AppliedPosition()
+	v.Close()
 	if err != nil || coll == nil {
 		return nil, index, term, err
 	}
@@ -165,10 +167,13 @@ func (ss *shardSearch) run(ctx context.Context, request *searchrpc.Request) (res
 	if first {
 		request.Query = &ss.query // later steps name the open search by its id
 	}
-	if ss.shard == ss.reads.o.Name {
-		response, err = ss.runLocal(ctx, request)
-	} else {
-		response, err = ss.runRemote(ctx, request)
+	response, err = ss.send(ctx, request)
+	// A refusal has no position to validate, and may rest on settings that a committed transaction has replaced.
+	if first && refusesQuery(err) && ss.query.Consistency.Level != contract.Local {
+		if err := ss.awaitCommittedParts(ctx); err != nil {
+			return nil, err
+		}
+		response, err = ss.send(ctx, request)
 	}
 	if err != nil || !first {
 		return response, err
@@ -180,6 +185,39 @@ func (ss *shardSearch) run(ctx context.Context, request *searchrpc.Request) (res
 	ss.model = response.Position.Model
 	ss.reads.client.observeIndex(ss.shard, ss.position.Index)
 	return response, nil
+}
+
+// refusesQuery reports whether an error says that a query doesn't fit the collection.
+func refusesQuery(err error) bool {
+	return errors.As(err, new(*snippet.FieldError)) || errors.As(err, new(*snippet.DimensionError))
+}
+
+// awaitCommittedParts closes the search, and waits until its shard has no prepared part of a committed transaction on
+// the collection.
+func (ss *shardSearch) awaitCommittedParts(ctx context.Context) error {
+	ss.close()
+	want := &ss.query.Consistency
+	for {
+		position, err := ss.reads.fetchPosition(ctx, ss.shard, ss.query.Collection, want.Level)
+		if err != nil {
+			return err
+		}
+		if want.Level == contract.Session { // another node of the shard may open the search
+			want.MinIndex = max(want.MinIndex, position.Index)
+		}
+		positions := map[string]readPosition{ss.shard: position}
+		behind, err := ss.reads.catchUp(ctx, want.Level, ss.query.Collection, positions, nil)
+		if len(behind) == 0 || err != nil {
+			return err
+		}
+	}
+}
+
+func (ss *shardSearch) send(ctx context.Context, request *searchrpc.Request) (*searchrpc.Response, error) {
+	if ss.shard == ss.reads.o.Name {
+		return ss.runLocal(ctx, request)
+	}
+	return ss.runRemote(ctx, request)
 }
 
 func (ss *shardSearch) runLocal(ctx context.Context, request *searchrpc.Request) (_ *searchrpc.Response, err error) {
