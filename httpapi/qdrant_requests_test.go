@@ -81,3 +81,32 @@ func TestQdrantIgnoresStrictMode(t *testing.T) {
 		t.Errorf("the collection claims limits that don't hold: %s", described)
 	}
 }
+
+func TestQdrantShorthands(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, `{"points":[{"id":1,"vectors":[1,1],"payload":{"a":["x"]}},
+		{"id":2,"vector":[1,1],"payload":{"a":[]}},{"id":3,"vector":[1,1],"payload":{"a":null}},{"id":4,"vector":[1,1]}]}`)
+	n.result(t, "PUT", pointsPath+"/vectors", `{"points":[{"id":2,"vectors":[2,2]}]}`)
+	n.wantResult(t, pointsPath, `{"ids":[1,2],"with_payload":false,"with_vector":true}`,
+		`[{"id":1,"vector":[1,1]},{"id":2,"vector":[2,2]}]`)
+	for test, want := range map[string]string{
+		`"is_empty":true`:  `{"id":2},{"id":3},{"id":4}`,
+		`"is_empty":false`: `{"id":1}`,
+		`"is_null":true`:   `{"id":3}`,
+		`"is_null":false`:  `{"id":1},{"id":2},{"id":4}`,
+	} {
+		n.wantResult(t, pointsPath+"/scroll", `{"with_payload":false,"filter":{"should":[{"key":"a",`+test+`}]}}`,
+			`{"points":[`+want+`],"next_page_offset":null}`)
+	}
+	for condition, words := range map[string]string{
+		`{"is_empty":true}`:                          "needs a key",
+		`{"key":"a","is_emty":true}`:                 "is_emty",
+		`{"key":"a","is_empty":true,"is_nul":true}`:  "is_nul",
+		`{"key":"a","is_empty":true,"is_null":true}`: "no other test",
+		`{"is_empty":{"key":"a","flag":true}}`:       "flag",
+	} {
+		n.wantRefusal(t, 400, words, "POST", pointsPath+"/delete", `{"filter":{"must":[`+condition+`]}}`)
+	}
+	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":4}`)
+}

@@ -36,6 +36,8 @@ type filter struct {
 // keyed is a condition that needs only a path.
 type keyed struct {
 	Key string `json:"key"`
+	// flag is set instead of Key if the condition is only true or false: see shorthand.go.
+	flag *bool
 }
 
 // idList is a list of ids that can't be null, which would leave a condition that matches everything.
@@ -109,6 +111,10 @@ func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
 		return condition{}, apierr.Field(at, "is no condition")
 	}
 	if err := f.Rest.refuse(at + "."); err != nil {
+		return condition{}, err
+	}
+	f, err := f.withoutShorthand(at)
+	if err != nil {
 		return condition{}, err
 	}
 	clauses, err := c.compileEach(at+".must", f.Must, depth)

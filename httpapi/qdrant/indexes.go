@@ -47,7 +47,7 @@ var indexTypes = map[string]indexType{
 }
 
 // textIndexSettings has the settings of a text index that change what matches, with their values that are accepted.
-// Dify always asks for the multilingual tokenizer, which differs only for languages without spaces.
+// The two tokenizers differ only for languages without spaces.
 var textIndexSettings = map[string][]string{
 	"tokenizer": {`"word"`, `"multilingual"`}, "lowercase": {"true"}, "ascii_folding": {"false"},
 	"stemmer": nil, "stopwords": nil,

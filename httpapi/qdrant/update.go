@@ -313,8 +313,9 @@ func (r *Request) DeletePayload(ctx context.Context) error {
 func (r *Request) UpdateVectors(ctx context.Context) error {
 	var in struct {
 		Points []struct {
-			ID     pointID     `json:"id"`
-			Vector vectorInput `json:"vector"`
+			ID      pointID     `json:"id"`
+			Vector  vectorInput `json:"vector"`
+			Vectors vectorInput `json:"vectors"` // another name of vector
 		} `json:"points"`
 		Rest others `json:",embed"`
 	}
@@ -328,6 +329,7 @@ func (r *Request) UpdateVectors(ctx context.Context) error {
 			if p.ID.document == "" {
 				return apierr.Field(fmt.Sprintf("points[%d].id", i), "is missing")
 			}
+			p.Vector = p.Vector.or(p.Vectors)
 			vector, err := p.Vector.dense(fmt.Sprintf("points[%d].vector", i), rd.coll)
 			if err != nil {
 				return err

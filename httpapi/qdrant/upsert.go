@@ -25,6 +25,7 @@ const noText = "-"
 type pointInput struct {
 	ID      pointID        `json:"id"`
 	Vector  vectorInput    `json:"vector"`
+	Vectors vectorInput    `json:"vectors"` // another name of vector
 	Payload jsontext.Value `json:"payload"`
 }
 
@@ -61,6 +62,14 @@ func (v vectorInput) add(name string, raw jsontext.Value) error {
 	err := parseDense(raw, &values)
 	v[name] = values
 	return err
+}
+
+// or returns v, or other if v is absent.
+func (v vectorInput) or(other vectorInput) vectorInput {
+	if v == nil {
+		return other
+	}
+	return v
 }
 
 // dense returns the vector to store, or nil. snipdb stores no vector of zeros, which programs send for points that
@@ -150,6 +159,9 @@ func (r *Request) Upsert(ctx context.Context) error {
 		Rest   others       `json:",embed"`
 	}
 	err := r.decode(&in, &in.Rest)
+	for i, p := range in.Points {
+		in.Points[i].Vector = p.Vector.or(p.Vectors)
+	}
 	switch {
 	case err != nil:
 	case in.Mode != "" && in.Mode != "upsert":
