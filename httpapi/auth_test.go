@@ -199,6 +199,7 @@ var foreignRequests = map[string]struct {
 	"POST /collections/:collection/points/payload/clear":  {"", `{}`, 400},
 	"POST /v1/embeddings":                                 {"", `{"input":"a"}`, 404},
 	"GET /v1/models":                                      {"", "", 200},
+	"GET /v1/models/*model":                               {"", "", 404},
 }
 
 // try sends the route's foreign request.

@@ -24,6 +24,8 @@ type call struct {
 	route *route
 	// requestID appears in the response and the log, and is stored with the Idempotency-Key.
 	requestID string
+	// timeout is the time that the request may take in all.
+	timeout time.Duration
 
 	// who sent the request, and whose documents it may touch; zero: everybody's.
 	who   principal

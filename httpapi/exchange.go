@@ -19,9 +19,8 @@ type exchange struct {
 	reserved bool
 	// sent is the request as net/http has it. The one in g may be a copy whose
 	// body is unzipped.
-	sent    *http.Request
-	start   time.Time
-	timeout time.Duration
+	sent  *http.Request
+	start time.Time
 	// pathOwner is the owner in Julep's paths.
 	pathOwner snippet.Owner
 

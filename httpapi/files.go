@@ -34,7 +34,7 @@ func (x *exchange) checkFileType() error {
 func (x *exchange) defaultTimeout() time.Duration {
 	largeDocument := x.route.Body.Max > maxCommandBody && x.g.Request.ContentLength > snippet.MaxCommandBytes
 	if x.route.Body.File || largeDocument || x.route.API != apiOwn {
-		return x.s.opts.MaxTimeout
+		return x.maxTimeout()
 	}
 	return x.s.opts.DefaultTimeout
 }

@@ -315,7 +315,7 @@ func TestImportWithErrorsOnly(t *testing.T) {
 // An earlier line for the same document may have ended the import with an unknown outcome, and be applied later.
 func TestAnImportThatHasGivenUpProposesNoLine(t *testing.T) {
 	n := startNode(t, nil)
-	x := &exchange{call: call{s: &n.server.service}, timeout: time.Minute}
+	x := &exchange{call: call{s: &n.server.service, timeout: time.Minute}}
 	x.write = n.server.writer.Begin(t.Context(), write.Request{Collection: "c"})
 	waits, giveUp := context.WithCancelCause(t.Context())
 	giveUp(contract.ErrShutdown)

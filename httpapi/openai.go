@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -33,26 +34,56 @@ var openAIRoutes = []route{
 		Serve: createEmbeddings, Body: searchJSON},
 	{Method: "GET", Path: "/v1/models", API: apiOpenAI, Kind: onThisNode, Class: classRead, Role: roleRead,
 		Serve: listModels},
+	// The name of a model may have slashes, which not all clients escape.
+	{Method: "GET", Path: "/v1/models/*model", API: apiOpenAI, Kind: onThisNode, Class: classRead, Role: roleRead,
+		Serve: getModel},
+}
+
+// openAIModel is an embedder in OpenAI's form.
+type openAIModel struct {
+	ID      string `json:"id"`
+	Object  string `json:"object"`
+	Created int64  `json:"created"` // is unknown, but OpenAI's clients need a number
+	OwnedBy string `json:"owned_by"`
+}
+
+func newOpenAIModel(id string) openAIModel {
+	return openAIModel{ID: id, Object: "model", OwnedBy: "snipdb"}
 }
 
 // listModels lists the embedders that createEmbeddings accepts, which are the same for every token.
 func listModels(c *call) (*reply, error) {
-	type model struct {
-		ID      string `json:"id"`
-		Object  string `json:"object"`
-		Created int64  `json:"created"` // is unknown, but OpenAI's clients need a number
-		OwnedBy string `json:"owned_by"`
-	}
 	list := struct {
-		Object string  `json:"object"`
-		Data   []model `json:"data"`
-	}{"list", []model{}}
+		Object string        `json:"object"`
+		Data   []openAIModel `json:"data"`
+	}{"list", []openAIModel{}}
 	if embedder := c.s.opts.TextEmbedder; embedder != nil {
 		for _, name := range embedder.OfferedNames() {
-			list.Data = append(list.Data, model{ID: name, Object: "model", OwnedBy: "snipdb"})
+			list.Data = append(list.Data, newOpenAIModel(name))
 		}
 	}
 	return &reply{status: http.StatusOK, body: list}, nil
+}
+
+// getModel finds the names that createEmbeddings accepts. Like that, it answers with the name that the client has used.
+func getModel(c *call) (*reply, error) {
+	if _, _, err := c.offeredEmbedder(c.id); err != nil {
+		return nil, err
+	}
+	return &reply{status: http.StatusOK, body: newOpenAIModel(c.id)}, nil
+}
+
+// offeredEmbedder is TextEmbedder.Offered with the errors of the API.
+func (c *call) offeredEmbedder(model string) (name string, dimensions int, err error) {
+	embedder := c.s.opts.TextEmbedder
+	if embedder == nil {
+		return "", 0, apierr.New(wire.CodeNotFound, "model", "this node has no embedder: start it with --model")
+	}
+	name, dimensions, err = embedder.Offered(model)
+	if err != nil {
+		return "", 0, apierr.New(wire.CodeNotFound, "model", "%v", err)
+	}
+	return name, dimensions, nil
 }
 
 type embeddingsInput struct {
@@ -76,20 +107,16 @@ func createEmbeddings(c *call) (*reply, error) {
 	if in.Format != "" && in.Format != "float" && in.Format != "base64" {
 		return nil, apierr.Field("encoding_format", "must be float or base64, it is %.40q", in.Format)
 	}
-	embedder := c.s.opts.TextEmbedder
-	if embedder == nil {
-		return nil, apierr.New(wire.CodeNotFound, "model", "this node has no embedder: start it with --model")
-	}
-	name, dimensions, err := embedder.Offered(in.Model)
+	name, dimensions, err := c.offeredEmbedder(in.Model)
 	if err != nil {
-		return nil, apierr.New(wire.CodeNotFound, "model", "%v", err)
+		return nil, err
 	}
 	if in.Dimensions != nil && *in.Dimensions != dimensions {
 		return nil, apierr.Field("dimensions", "is %d, and the vectors of %q have %d", *in.Dimensions, name, dimensions)
 	}
-	vectors, tokens, err := embedder.Embed(c.ctx(), name, texts)
+	vectors, tokens, err := c.s.opts.TextEmbedder.Embed(c.ctx(), name, texts)
 	if err != nil {
-		return nil, apierr.New(wire.CodeEmbedderFailed, "", "%v", err)
+		return nil, c.embeddingError(err, len(texts))
 	}
 	w := newContentWriter(c, nil, nil, wire.TypeJSON)
 	w.text(`{"object":"list","data":[`)
@@ -109,6 +136,22 @@ func createEmbeddings(c *call) (*reply, error) {
 	w.buf = jsonbody.AppendText(append(w.buf, `],"model":`...), in.Model)
 	w.buf = fmt.Appendf(w.buf, `,"usage":{"prompt_tokens":%d,"total_tokens":%[1]d}}`+"\n", tokens)
 	return w.end()
+}
+
+// embeddingError explains why a request got no vectors. Only the API knows the request's timeout.
+func (c *call) embeddingError(err error, texts int) error {
+	if !errors.Is(c.ctx().Err(), context.DeadlineExceeded) {
+		return apierr.New(wire.CodeEmbedderFailed, "", "%v", err)
+	}
+	remedy := "try again when the model is less busy"
+	if texts > 1 {
+		remedy = "send fewer texts in a request, or " + remedy
+	}
+	if c.timeout < c.maxTimeout() {
+		remedy = "allow it more time, " + remedy
+	}
+	return apierr.New(wire.CodeEmbedderFailed, "", "the input wasn't embedded within the request's timeout of %v; %s",
+		c.timeout, remedy)
 }
 
 // texts returns the input, which is a text or a list of texts.

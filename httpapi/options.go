@@ -104,6 +104,9 @@ type settings struct {
 	// DefaultTimeout is the deadline of a request that names none, MaxTimeout the longest one.
 	DefaultTimeout time.Duration
 	MaxTimeout     time.Duration
+	// EmbedTimeout replaces both for POST /v1/embeddings, whose 2,048 texts can keep a small CPU busy for minutes.
+	// OpenAI's clients wait ten minutes, so with less than that they get to see the error.
+	EmbedTimeout time.Duration
 
 	// ImportWindow is how many lines of one import are in flight, ImportWindowBytes
 	// how many bytes they have; at least one line. All imports together propose
@@ -146,6 +149,7 @@ func newSettings(o Options) settings {
 		QueueWait:           250 * time.Millisecond,
 		DefaultTimeout:      10 * time.Second,
 		MaxTimeout:          time.Minute,
+		EmbedTimeout:        9 * time.Minute,
 		ImportWindow:        1024,
 		ImportWindowBytes:   8 << 20,
 		ImportIdle:          2 * time.Minute,

@@ -215,9 +215,17 @@ func (x *exchange) checkTimeout() (err error) {
 		x.timeout, err = parseDuration(wire.HeaderTimeout, text)
 	}
 	chosen := x.timeout != 0
-	x.timeout = min(cmp.Or(x.timeout, x.defaultTimeout()), x.s.opts.MaxTimeout)
+	x.timeout = min(cmp.Or(x.timeout, x.defaultTimeout()), x.maxTimeout())
 	x.fitMaxWait(chosen)
 	return err
+}
+
+// maxTimeout returns the longest timeout that a request to this route can have.
+func (c *call) maxTimeout() time.Duration {
+	if c.route.Class == classEmbed {
+		return c.s.opts.EmbedTimeout
+	}
+	return c.s.opts.MaxTimeout
 }
 
 // checkConditions parses If-Match and If-None-Match of a write. Where a route
@@ -277,6 +285,8 @@ func (x *exchange) checkPath() error {
 			x.id, err = text, snippet.ValidateName(p.Key, text)
 		case "token", "point", "field":
 			x.id = text
+		case "model": // the rest of the path, with its first slash
+			x.id = strings.TrimPrefix(text, "/")
 		case "owner":
 			x.pathOwner, err = x.route.julepOwner(text)
 		}

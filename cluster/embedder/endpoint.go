@@ -75,7 +75,7 @@ func isSlow(err error) bool {
 
 // post sends a request as JSON, and returns up to limit bytes of the response. The error is a *callError.
 func (p endpoint) post(ctx context.Context, timeout time.Duration, in any, limit int) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errCallTimeout)
 	defer cancel()
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -112,10 +112,21 @@ func timedOut(timeout time.Duration) error {
 	return &callError{text: fmt.Sprintf("it did not answer within %v", timeout), slow: true}
 }
 
+// errCallTimeout is the cause of a call's context that has ended with the call's own timeout.
+var errCallTimeout = errors.New("the call has timed out")
+
+// deadlineError says which deadline has ended the context of a call: its own timeout, or that of its caller.
+func deadlineError(ctx context.Context, timeout time.Duration) error {
+	if context.Cause(ctx) == errCallTimeout {
+		return timedOut(timeout)
+	}
+	return errRequestDeadline
+}
+
 // unreachable explains why there was no response.
 func unreachable(ctx context.Context, timeout time.Duration, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return timedOut(timeout)
+		return deadlineError(ctx, timeout)
 	}
 	var outer *url.Error
 	if errors.As(err, &outer) {

@@ -92,11 +92,11 @@ func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeou
 func encode(
 	ctx context.Context, encoder *bert.Encoder, priority bert.Priority, timeout time.Duration, texts []string,
 ) ([][]float32, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errCallTimeout)
 	defer cancel()
 	embeddings, err := encoder.Embed(ctx, priority, texts)
-	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, timedOut(timeout)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return nil, deadlineError(ctx, timeout)
 	} else if err != nil {
 		return nil, &callError{text: err.Error()}
 	}

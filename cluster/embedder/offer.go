@@ -2,6 +2,7 @@ package embedder
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -50,13 +51,16 @@ func (e *Embedders) OfferedNames() []string {
 func (m *model) offered() bool { return m.local != nil || m.Offer }
 
 // Embed returns the vectors of texts, from an embedder that Offered has returned. It adds no prefix, because it can't
-// tell queries from documents, and truncates long texts. tokens is an estimate for a model server. The error is meant
-// to be shown to clients.
+// tell queries from documents, and truncates long texts. It stops when ctx ends. tokens is an estimate for a model
+// server. The error is meant to be shown to clients.
 func (e *Embedders) Embed(ctx context.Context, name string, texts []string) (
 	vectors []snippet.Vector, tokens int, err error,
 ) {
 	m := e.models[name]
 	for some := range slices.Chunk(texts, m.Batch) {
+		if err := ctx.Err(); err != nil {
+			return nil, 0, err
+		}
 		inputs := make([]string, len(some))
 		for i, text := range some {
 			inputs[i] = cut(text, m.MaxBytes)
@@ -80,10 +84,11 @@ func (m *model) embedForClient(ctx context.Context, texts []string) (vectors []s
 	}
 	defer m.expressSlots.Release(owner, 1)
 	if err := m.batches.closed(); err != nil {
-		return nil, 0, err
+		return nil, 0, pausedError(err, time.Until(m.batches.opens()))
 	}
-	if vectors, err = m.batchForClient(ctx, texts); err != nil {
-		return nil, 0, err
+	vectors, err = m.batchForClient(ctx, texts)
+	if err != nil {
+		return nil, 0, withRemedy(err, len(texts))
 	}
 	for i, text := range texts {
 		switch {
@@ -96,6 +101,34 @@ func (m *model) embedForClient(ctx context.Context, texts []string) (vectors []s
 		}
 	}
 	return vectors, tokens, nil
+}
+
+// pausedError is the error of a request that the circuit breaker holds back. cause is the error of another call, so a
+// timeout in it is not one that this request has reached, and is left out.
+func pausedError(cause error, left time.Duration) error {
+	if isSlow(cause) {
+		cause = errors.New("it did not answer")
+	}
+	return fmt.Errorf("calls to it are paused, because an earlier one has failed: %w; try again in %v",
+		cause, left.Truncate(time.Second)+time.Second)
+}
+
+// withRemedy adds to the error of a call for so many texts what the client or the operator can do about it.
+func withRemedy(err error, texts int) error {
+	switch {
+	case isSlow(err) && texts > 1:
+		return fmt.Errorf("%w, which is its timeout for a call, here of %d texts; send fewer texts in a request, or "+
+			"have the operator lower batch or raise timeout in its configuration", err, texts)
+	case isSlow(err):
+		return fmt.Errorf("%w, which is its timeout for a call; try again later, or have the operator raise timeout "+
+			"in its configuration", err)
+	case isRefused(err):
+		return fmt.Errorf("%w; if the input is too large for it, send fewer or shorter texts, or have the operator "+
+			"lower batch or max_bytes in its configuration", err)
+	case isLimited(err):
+		return fmt.Errorf("%w; try again later, with fewer texts in a request if this goes on", err)
+	}
+	return err
 }
 
 // batchForClient is batch without the special treatment of unknown tokens. Other programs compare the vectors with

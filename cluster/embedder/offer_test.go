@@ -2,7 +2,10 @@ package embedder
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -13,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
 )
 
@@ -72,6 +76,70 @@ func TestClientsTakeTurnsAtAModel(t *testing.T) {
 		requests.Wait()
 		if at := slices.Index(server.calls, "quiet"); at < 0 || at > 2 {
 			t.Errorf("the calls were %s", strings.Join(server.calls, " "))
+		}
+	})
+}
+
+// offering returns embedders whose model server takes perText for each text, and stops when its caller hangs up.
+func offering(perText time.Duration) (*Embedders, *slowServer) {
+	options := Options{URL: "http://model.invalid", Dimensions: 1, Concurrency: 1}
+	e := newEmbedders(nil, map[string]Options{"e": options}, slog.New(slog.DiscardHandler), nil)
+	server := &slowServer{perText: perText}
+	e.models["e"].client.Transport = server
+	return e, server
+}
+
+type slowServer struct {
+	perText time.Duration
+	calls   int
+}
+
+func (s *slowServer) RoundTrip(r *http.Request) (*http.Response, error) {
+	var in embeddingsRequest
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
+		return nil, err
+	}
+	s.calls++
+	if !contract.Pause(r.Context(), s.perText*time.Duration(len(in.Input))) {
+		return nil, r.Context().Err()
+	}
+	body := `{"data":[` + strings.Repeat(`{"embedding":[1]},`, len(in.Input)-1) + `{"embedding":[1]}]}`
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}, nil
+}
+
+func TestAnErrorNamesOnlyATimeoutThatWasReached(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		texts := slices.Repeat([]string{"text"}, 1000)
+		e, _ := offering(65 * time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, _, err := e.Embed(ctx, "e", texts); !errors.Is(err, errRequestDeadline) {
+			t.Errorf("at the request's deadline: %v", err)
+		}
+
+		e, _ = offering(time.Second)
+		for range 2 { // the second failure trips the circuit breaker
+			_, _, err := e.Embed(t.Context(), "e", texts)
+			if text := fmt.Sprint(err); !strings.Contains(text, "within 30s") || !strings.Contains(text, "fewer") {
+				t.Errorf("at the call's timeout: %v", err)
+			}
+		}
+		_, _, err := e.Embed(t.Context(), "e", texts)
+		if text := fmt.Sprint(err); strings.Contains(text, "30s") || !strings.Contains(text, "try again in 1s") {
+			t.Errorf("without a call: %v", err)
+		}
+	})
+}
+
+func TestAClientThatGoesAwayStopsTheWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, server := offering(100 * time.Millisecond)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(5*time.Second, cancel)
+		_, _, err := e.Embed(ctx, "e", slices.Repeat([]string{"text"}, 1000))
+		blamed := e.models["e"].batches.last()
+		if err == nil || server.calls != 2 || blamed != nil {
+			t.Errorf("%d calls, the error %v, and the server's failure %v", server.calls, err, blamed)
 		}
 	})
 }
