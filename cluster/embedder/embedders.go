@@ -156,9 +156,7 @@ func (e *Embedders) CheckQueries(ctx context.Context, c *snippet.Collection, sto
 // CheckCollection returns an error if a collection has vectors that can't be compared with those of an embedder.
 func (o Options) CheckCollection(c *snippet.Collection) error {
 	m := &model{Options: o}
-	if o.formerOptions != nil {
-		m.former = &model{Options: *o.formerOptions}
-	}
+	m.linkFormer()
 	return m.fits(c)
 }
 
@@ -177,7 +175,7 @@ func baseName(model string) string {
 
 // fits is matches for a model with either its present or its former settings.
 func (m *model) fits(c *snippet.Collection) error {
-	if m.former != nil && m.former.matches(c) == nil {
+	if m.former != nil && m.former.fits(c) == nil {
 		return nil
 	}
 	return m.matches(c)

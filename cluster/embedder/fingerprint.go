@@ -61,7 +61,7 @@ func (o Options) HasMade(stored string) bool {
 	if SameModel(stored, o.Model) {
 		return true
 	}
-	return o.formerOptions != nil && SameModel(stored, o.formerOptions.Model)
+	return o.formerOptions != nil && o.formerOptions.HasMade(stored)
 }
 
 // Cluster is implemented by a Node that may have vectors of earlier releases, or other shards.
@@ -102,8 +102,8 @@ func (e *Embedders) forNewCollections(name string) *model {
 		return m
 	}
 	if !e.recordsSettings() {
-		// The vectors would be stored without the fingerprint of the settings, which stands for the former ones.
-		return m.former
+		// The vectors would be stored without the fingerprint of the settings, which stands for the oldest ones.
+		return m.oldest()
 	}
 	return m
 }
@@ -123,24 +123,26 @@ func (e *Embedders) forCollection(ctx context.Context, c *snippet.Collection) (*
 		var err error
 		stored, err = cluster.ModelInOtherShards(ctx, c.Name)
 		if errors.Is(err, command.ErrLevel) {
-			// A shard below the level embeds its part of the collection with the former settings, so all shards must.
-			return m.former, nil
+			// A shard below the level embeds its part of the collection with the oldest settings, so all shards must.
+			return m.oldest(), nil
 		}
 		if err != nil {
 			return nil, fmt.Errorf("ask the other shards for the settings of their vectors: %w", err)
 		}
 	}
 	if stored != "" {
-		if !m.hasMade(stored) && m.former.hasMade(stored) {
-			return m.former, nil
+		for form := m; form != nil; form = form.former {
+			if form.hasMade(stored) {
+				return form, nil
+			}
 		}
 		return m, nil
 	}
 	// No shard has recorded a model, but the dimension shows if the collection was created with the former settings.
 	// A collection that is being embedded again gives those up, and gets its new dimension from DropVectors.
-	hasFormerDimension := c.Dimension != m.Dimensions && c.Dimension == m.former.Dimensions
+	hasFormerDimension := c.Dimension != m.Dimensions && c.Dimension == m.oldest().Dimensions
 	if hasFormerDimension && c.StaleBelow == 0 {
-		return m.former, nil
+		return m.oldest(), nil
 	}
 	return m, nil
 }
@@ -149,7 +151,7 @@ func (e *Embedders) forCollection(ctx context.Context, c *snippet.Collection) (*
 // collections get the same settings.
 func (e *Embedders) FormerDimensions(name string) int {
 	if m := e.forNewCollections(name); m != nil && m.former != nil {
-		return m.former.Dimensions
+		return m.oldest().Dimensions
 	}
 	return 0
 }
@@ -185,13 +187,24 @@ func (e *Embedders) KeepsFormerSettings(ctx context.Context, c *snippet.Collecti
 // Warning returns what clients should know about the vectors of a collection that has an embedder, or "".
 func (e *Embedders) Warning(ctx context.Context, c *snippet.Collection) string {
 	m, _ := e.forCollection(ctx, c) // Query reports the error
-	if m == nil || m.ignored == "" {
+	if m == nil {
 		return ""
 	}
-	remedy := "to apply them, finish any upgrade, and then POST …/reembed, or snipctl collection reembed"
-	if m == e.models[c.Embedder] { // the model runs only without these settings: see bert.LoadFormerEncoder
-		remedy = "they are not supported, so run the model in a model server, or choose another one"
+	const reembed = "finish any upgrade, and then POST …/reembed, or snipctl collection reembed"
+	present := e.models[c.Embedder]
+	var warnings []string
+	if m.ignored != "" {
+		remedy := "to apply them, " + reembed
+		if present.ignored != "" { // the model runs only without these settings: see bert.LoadFormerEncoder
+			remedy = "they are not supported, so run the model in a model server, or choose another one"
+		}
+		warnings = append(warnings, fmt.Sprintf(
+			"the collection is embedded as by earlier releases, without the model's settings %s; %s", m.ignored, remedy))
 	}
-	return fmt.Sprintf("the collection is embedded as by earlier releases, without the model's settings %s; %s",
-		m.ignored, remedy)
+	if !m.hasPrefixesOf(&present.Options) {
+		warnings = append(warnings, fmt.Sprintf("the collection keeps the document_prefix %q and the query_prefix %q "+
+			"that it was embedded with, but its embedder has %q and %q; if those are right, %s",
+			m.DocumentPrefix, m.QueryPrefix, present.DocumentPrefix, present.QueryPrefix, reembed))
+	}
+	return strings.Join(warnings, "; ")
 }

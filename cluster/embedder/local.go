@@ -36,14 +36,37 @@ func (o Options) WithLocal(encoder *bert.Encoder) (Options, error) {
 		return o, fmt.Errorf("dimensions is %d, but the model's vectors have %d; leave it out",
 			o.Dimensions, encoder.Dimensions())
 	}
-	local := o.withEncoder(encoder)
+	// The releases up to 5a00bf7 guessed some prefixes differently, and took an empty one for one that isn't set.
+	released := o.withEncoder(encoder.WithPrefixes(encoder.FormerPrefixes()))
 	if former != nil {
 		// The two forms may differ only in a prefix that the configuration overrides. Then they make the same vectors.
-		if before := o.withEncoder(former); before.Model != local.Model {
-			local.formerOptions = &before
+		if before := o.withEncoder(former); before.Model != released.Model {
+			released.formerOptions = &before
 		}
 	}
+	local := o.withEncoder(o.withoutUnwantedPrefixes(encoder))
+	if local.hasPrefixesOf(&released) {
+		return released, released.Validate() // with the fingerprint that all releases know
+	}
+	local.formerOptions = &released
 	return local, local.Validate()
+}
+
+// withoutUnwantedPrefixes returns an encoder without the prefixes that the options turn off. That changes the
+// fingerprint also if it is only the query's, so that a collection shows whether it was searched with that prefix.
+func (o Options) withoutUnwantedPrefixes(encoder *bert.Encoder) *bert.Encoder {
+	query, document := encoder.Prefixes()
+	if o.NoQueryPrefix {
+		query = ""
+	}
+	if o.NoDocumentPrefix {
+		document = ""
+	}
+	return encoder.WithPrefixes(query, document)
+}
+
+func (o Options) hasPrefixesOf(other *Options) bool {
+	return o.QueryPrefix == other.QueryPrefix && o.DocumentPrefix == other.DocumentPrefix
 }
 
 func (o Options) withEncoder(encoder *bert.Encoder) Options {

@@ -75,9 +75,22 @@ func newModel(name string, o Options, met *metrics) *model {
 	if m.expressSlots = m.bulkSlots; o.local != nil {
 		m.expressSlots = fair.NewSemaphore(slots)
 	}
-	if o.formerOptions != nil {
-		m.former = &model{Options: *o.formerOptions, calls: m.calls, cache: map[string]snippet.Vector{}}
-		m.former.BaselineCosine = o.BaselineCosine
+	m.linkFormer()
+	return m
+}
+
+// linkFormer makes a model of each of the chain of formerOptions.
+func (m *model) linkFormer() {
+	for ; m.formerOptions != nil; m = m.former {
+		m.former = &model{Options: *m.formerOptions, calls: m.calls, cache: map[string]snippet.Vector{}}
+		m.former.BaselineCosine = m.BaselineCosine
+	}
+}
+
+// oldest returns the model with the settings of the releases that recorded none.
+func (m *model) oldest() *model {
+	for m.former != nil {
+		m = m.former
 	}
 	return m
 }

@@ -28,6 +28,8 @@ type Options struct {
 	// DocumentPrefix and QueryPrefix are prepended to snippets and to queries. Some models were trained with such
 	// prefixes, and have a lower recall without them.
 	DocumentPrefix, QueryPrefix string
+	// NoDocumentPrefix and NoQueryPrefix turn off a local model's own prefix, which otherwise replaces an empty one.
+	NoDocumentPrefix, NoQueryPrefix bool
 	// Key is sent with each request, unless it is empty. It must appear nowhere else.
 	Key string
 	// KeyHeader is the header whose value is Key, such as Azure OpenAI's api-key. By default Key is a bearer token in
@@ -54,6 +56,7 @@ type Options struct {
 	// local, if not nil, is called instead of URL. WithLocal sets it.
 	local *bert.Encoder
 	// formerOptions, if not nil, run the local model as earlier releases did, for the collections that they embedded.
+	// They may have formerOptions in turn. The last in that chain stand for vectors without recorded settings.
 	formerOptions *Options
 	// ignored lists the settings of the local model that these options don't apply.
 	ignored string

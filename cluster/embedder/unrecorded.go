@@ -35,14 +35,15 @@ type Stored interface {
 // recorded and whose vectors it doesn't reproduce. After an error, it refuses those that it has found until then.
 func (o Options) WithCheckedVectors(ctx context.Context, name string, state Stored) (Options, error) {
 	o.unreproduced = &[]uint32{}
-	m := &model{Options: o}
-	if o.formerOptions != nil {
-		// Vectors without recorded settings were made with the former ones, so compare with those. The copy keeps the
-		// caller's options unchanged.
-		o.formerOptions = new(*o.formerOptions)
-		o.formerOptions.unreproduced = o.unreproduced
-		m.Options = *o.formerOptions
+	// Vectors without recorded settings were made with the oldest ones, so compare with those. The copies keep the
+	// caller's options unchanged.
+	oldest := &o
+	for oldest.formerOptions != nil {
+		oldest.formerOptions = new(*oldest.formerOptions)
+		oldest = oldest.formerOptions
+		oldest.unreproduced = o.unreproduced
 	}
+	m := &model{Options: *oldest}
 	collections, err := state.Collections("", 0)
 	if err != nil {
 		return o, err

@@ -23,6 +23,9 @@ const (
 	ahead = 2
 	// expressTexts is how many texts an owner may have in the express lane, unless a batch has fewer.
 	expressTexts = 16
+	// levelGrace is how long a new leader waits for the format level to rise, before it lets the level decide the
+	// settings of a collection. A new cluster takes writes a moment before its leader has raised the level.
+	levelGrace = 3 * time.Second
 )
 
 // term is the work of one term as leader. All of it follows from the state: a
@@ -32,11 +35,12 @@ type term struct {
 	*Embedders
 	ctx    context.Context // ends with the term
 	end    context.CancelCauseFunc
+	began  time.Time
 	places map[uint32]*place
 	// backlogs are by the name of the embedder.
 	backlogs map[string]*backlog
 	// chosen says for each collection with work to do whether it gets its embedder's present or former settings. It has
-	// no entry if the embedder has no former settings, and nil if the other shards couldn't be asked.
+	// no entry if the embedder has no former settings, and nil if the choice has to wait.
 	chosen map[uint32]*model
 	polls  uint64
 	// collections is the number of collections at the last poll.
@@ -55,6 +59,7 @@ type term struct {
 func newTerm(e *Embedders) *term {
 	t := &term{
 		Embedders: e, places: map[uint32]*place{}, backlogs: map[string]*backlog{}, finished: make(chan struct{}, 1),
+		began: time.Now(),
 	}
 	for name := range e.models {
 		t.backlogs[name] = &backlog{}
@@ -212,8 +217,15 @@ func (t *term) chooseSettings(ctx context.Context, all []snippet.Collection) {
 		if m := t.models[c.Embedder]; m == nil || m.former == nil || c.Snippets == c.Embedded && c.StaleBelow == 0 {
 			continue
 		}
+		levelMayRise := !t.recordsSettings() && time.Since(t.began) < levelGrace
+		if levelMayRise && c.Embedded == 0 {
+			t.chosen[c.ID] = nil
+			t.wake = t.began.Add(levelGrace)
+			continue
+		}
 		var err error
-		if t.chosen[c.ID], err = t.forCollection(ctx, c); err != nil {
+		t.chosen[c.ID], err = t.forCollection(ctx, c)
+		if err != nil {
 			t.wake = time.Now().Add(otherShardsTimeout)
 		}
 	}

@@ -23,6 +23,8 @@ type Encoder struct {
 	normalize, lowerCase bool
 
 	queryPrefix, documentPrefix string
+	// isE5Instruct says that the prefixes are those of an instruct variant of E5, for FormerPrefixes.
+	isE5Instruct bool
 	// queryTokens is the token limit of a query. That of a document is model.maxTokens.
 	queryTokens int
 	// dimensions is the length of the vectors, which truncate_dim may set below that of the hidden states.
@@ -127,6 +129,10 @@ func readEncoder(ctx context.Context, source *hub.Source, k kernel, mayIgnore bo
 	case len(changed) > 0 && c.Type == "bert": // earlier releases ran no other architecture
 		e.former = &former
 	}
+	if s.model.needsE5Instruction(e.name, e.digest) {
+		e = e.WithPrefixes(e5Instruction, "")
+		e.isE5Instruct = true
+	}
 	return e, nil
 }
 
@@ -208,22 +214,40 @@ type prompts struct {
 // e5-small-v2 also by its weights, in a folder of any name.
 var e5Name = regexp.MustCompile(`(?i)(^|[/_-])e5-(small|base|large)`)
 
-const e5SmallV2 = "45bfa60070649aae2244fbc9d508537779b93b6f353c17b0f95ceccb1c5116c1"
+// e5InstructName matches the instruct variants among them, such as multilingual-e5-large-instruct and its fine-tunes.
+var e5InstructName = regexp.MustCompile(`(?i)(^|[/_-])e5-(small|base|large)[^/]*[_-]instruct([^a-z/][^/]*)?$`)
+
+const (
+	e5SmallV2 = "45bfa60070649aae2244fbc9d508537779b93b6f353c17b0f95ceccb1c5116c1"
+
+	e5Query    = "query: "
+	e5Document = "passage: "
+	// An instruct variant wants a task before a query, and nothing before a document. This task is the one that its
+	// model card gives for retrieval.
+	e5Instruction = "Instruct: Given a web search query, retrieve relevant passages that answer the query\nQuery: "
+)
 
 // document returns the prompt for documents, which has one of three names.
 func (p prompts) document() string {
 	return cmp.Or(p.ByName["document"], p.ByName["passage"], p.ByName["corpus"])
 }
 
-// prefixes returns the prefixes of a model, given its name and the SHA-256 of its weights.
+// prefixes returns the prefixes of a model, given its name and the SHA-256 of its weights. Stored vectors depend on
+// it, so it must not change: needsE5Instruction corrects its guess.
 func (p prompts) prefixes(name, digest string) (query, document string) {
 	query = cmp.Or(p.ByName["query"], p.ByName[p.Default])
 	document = cmp.Or(p.document(), p.ByName[p.Default])
 	isE5 := e5Name.MatchString(name) || digest == e5SmallV2
 	if isE5 && query == "" && document == "" {
-		return "query: ", "passage: "
+		return e5Query, e5Document
 	}
 	return query, document
+}
+
+// needsE5Instruction reports whether a model is an instruct variant of E5 whose files state no prefixes.
+func (p prompts) needsE5Instruction(name, digest string) bool {
+	query, document := p.prefixes("", "") // without a name, nothing is guessed
+	return query+document == "" && digest != e5SmallV2 && e5InstructName.MatchString(name)
 }
 
 // Dimensions returns the length of the vectors.
@@ -231,6 +255,23 @@ func (e *Encoder) Dimensions() int { return e.dimensions }
 
 // Prefixes returns what the model expects before a query and before a document. Embed doesn't add them.
 func (e *Encoder) Prefixes() (query, document string) { return e.queryPrefix, e.documentPrefix }
+
+// FormerPrefixes is Prefixes for the releases up to 5a00bf7, which gave all E5 models the same ones.
+func (e *Encoder) FormerPrefixes() (query, document string) {
+	if e.isE5Instruct {
+		return e5Query, e5Document
+	}
+	return e.Prefixes()
+}
+
+// WithPrefixes returns a copy of the encoder with other prefixes. The two share their weights.
+func (e *Encoder) WithPrefixes(query, document string) *Encoder {
+	changed := *e
+	changed.queryPrefix = query
+	changed.documentPrefix = document
+	changed.isE5Instruct = false
+	return &changed
+}
 
 // CountTokens returns the number of a text's tokens, including the special tokens. The model reads all of the text
 // if that is at most MaxTokens.

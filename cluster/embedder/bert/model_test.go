@@ -154,6 +154,28 @@ func TestPrefixes(t *testing.T) {
 	}
 }
 
+func TestTheInstructVariantsOfE5AreRecognized(t *testing.T) {
+	for name, want := range map[string]bool{
+		"intfloat/multilingual-e5-large-instruct":     true,
+		"intfloat_Multilingual-E5-Large-Instruct":     true,
+		"acme/multilingual-e5-large-instruct-legal.2": true,
+		"e5-base-v2_instruct":                         true,
+		"intfloat/multilingual-e5-large":              false,
+		"intfloat/e5-large-unsupervised":              false,
+		"acme-instruct/e5-base":                       false,
+		"e5-base-instruct/e5-base":                    false,
+		"acme/e5-base-instructions":                   false,
+		"acme/bert-base-instruct":                     false,
+	} {
+		if got := (prompts{}).needsE5Instruction(name, ""); got != want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+	if (prompts{ByName: map[string]string{"query": "Q "}}).needsE5Instruction("e5-large-instruct", "") {
+		t.Error("a guess overrides the prompts in the model's files")
+	}
+}
+
 func TestFingerprintsTellWeightsApart(t *testing.T) {
 	changed := berttest.Encoder(1)
 	changed.Tensors["embeddings.LayerNorm.bias"].Values[0]++

@@ -31,8 +31,8 @@ type EmbedderConfig struct {
 	Model          string         `yaml:"model"`
 	Dimensions     int            `yaml:"dimensions,omitempty"`
 	SendDimensions bool           `yaml:"send_dimensions,omitempty"`
-	DocumentPrefix string         `yaml:"document_prefix,omitempty"`
-	QueryPrefix    string         `yaml:"query_prefix,omitempty"`
+	DocumentPrefix *string        `yaml:"document_prefix,omitempty"`
+	QueryPrefix    *string        `yaml:"query_prefix,omitempty"`
 	APIKeyEnv      string         `yaml:"api_key_env,omitempty"`
 	APIKeyFile     string         `yaml:"api_key_file,omitempty"`
 	APIKeyHeader   string         `yaml:"api_key_header,omitempty"`
@@ -72,8 +72,6 @@ func (c *EmbedderConfig) complete(environ []string) error {
 		Model:          c.Model,
 		Dimensions:     c.Dimensions,
 		SendDimensions: c.SendDimensions,
-		DocumentPrefix: c.DocumentPrefix,
-		QueryPrefix:    c.QueryPrefix,
 		KeyHeader:      c.APIKeyHeader,
 		Batch:          c.Batch,
 		Concurrency:    c.Concurrency,
@@ -82,6 +80,8 @@ func (c *EmbedderConfig) complete(environ []string) error {
 		BaselineCosine: c.BaselineCosine,
 		Offer:          c.EmbeddingsAPI,
 	}
+	o.DocumentPrefix, o.NoDocumentPrefix = prefixOption(c.DocumentPrefix)
+	o.QueryPrefix, o.NoQueryPrefix = prefixOption(c.QueryPrefix)
 	var errs []error
 	if c.Timeout != "" {
 		var err error
@@ -108,6 +108,14 @@ func (c *EmbedderConfig) complete(environ []string) error {
 	c.MaxBytes = settings.Bytes(o.MaxBytes)
 	c.options = o
 	return errors.Join(errs...)
+}
+
+// prefixOption tells an empty prefix, which turns off a local model's own, from one that is left out.
+func prefixOption(setting *string) (prefix string, off bool) {
+	if setting == nil {
+		return "", false
+	}
+	return *setting, *setting == ""
 }
 
 func (c *EmbedderConfig) isLocal() bool { return c.URL == "" }

@@ -158,6 +158,39 @@ func TestModelsInTheFile(t *testing.T) {
 	}
 }
 
+func TestAnEmptyPrefixAppliesOnceACollectionIsEmbeddedAgain(t *testing.T) {
+	t.Parallel()
+	model := berttest.Encoder(1)
+	model.Files["config_sentence_transformers.json"] = berttest.Object{
+		"prompts": berttest.Object{"query": "q ", "document": "q d "},
+	}
+	dir, folder := t.TempDir(), model.Write(t)
+	start := func(settings string) (base string, stop func()) {
+		yaml := fmt.Sprintf("{embedders: {e: {model: %q, %s}}, default-embedder: e}", folder, settings)
+		return startWith(t, modelConfig(t, "n1", dir, yaml))
+	}
+	const empty = `document_prefix: "", query_prefix: ""`
+	// The first write may come before the format level has risen, and still gets the present settings.
+	base, stop := start(empty)
+	nodetest.Request(t, "PUT", base+"/v1/collections/first/docs/a?wait=embedded", `{"content":"crane"}`)
+	wantSameVector(t, base+"/v1/collections/first", "crane")
+	stop()
+
+	base, stop = start("")
+	nodetest.Request(t, "PUT", base+notes+"/docs/a?wait=embedded", `{"content":"crane"}`)
+	stop()
+
+	base, _ = start(empty)
+	wantWarning(t, base+notes, `keeps the document_prefix "q d "`)
+	nodetest.Request(t, "PUT", base+notes+"/docs/a?wait=embedded", `{"content":"ship"}`)
+	wantSameVector(t, base+notes, "d ship")
+	reembed(t, base+notes)
+	wantSameVector(t, base+notes, "ship")
+	if found := request[searchResult](t, "POST", base+notes+"/search", `{"text":"ship"}`); found.Warning != "" {
+		t.Errorf("after it was embedded again: %s", found.Warning)
+	}
+}
+
 func TestANodeWithoutTheEmbedderIsReported(t *testing.T) {
 	t.Parallel()
 	first, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), "", "--model", berttest.Encoder(1).Write(t)))

@@ -378,7 +378,7 @@ func TestTheUsersSettingsReachTheNodes(t *testing.T) {
 	if c.Memory != 1<<30 || c.Backup.To != store || c.Model != "a/b" || c.DataDir != dir+"/data" {
 		t.Errorf("n4 has %+v", c)
 	}
-	if e := c.Embedders["e"]; e.Model != dir+"/e5" || e.QueryPrefix != "query: " {
+	if e := c.Embedders["e"]; e.Model != dir+"/e5" || *e.QueryPrefix != "query: " {
 		t.Errorf("n4 has the embedder %+v", e)
 	}
 	if c := load(t, "prod/n2"); c.Memory != 2<<30 || c.DataDir != "/mnt/disk" {
