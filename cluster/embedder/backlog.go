@@ -94,10 +94,10 @@ func (q *backlog) waitsInBulk(p *place, owner fair.Owner) bool {
 	return q.bulk.newTexts[owner] > 0 || q.bulk.byPlace[p][owner].retries() > 0
 }
 
-// addOld adds texts from before the term.
-func (q *backlog) addOld(p *place, texts []snippet.NumberedText) {
+// addOld adds texts of a collection for which nobody waits, such as those from before the term.
+func (q *backlog) addOld(p *place, c *snippet.Collection, texts []snippet.NumberedText) {
 	for i := range texts {
-		w := q.bulk.pending(p, ownerOf(p.coll, &texts[i]))
+		w := q.bulk.pending(p, ownerOf(c, &texts[i]))
 		w.older = q.bulk.extend(w.older, texts[i].Number)
 	}
 }
@@ -239,7 +239,7 @@ func (k *taker) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, err
 
 	// Retries come first. A group is dropped if all its texts were deleted or got a vector meanwhile.
 	for k.nextRetry(w, &b.group) {
-		b.texts, err = b.group.read(ctx, k.state, b.coll.ID)
+		b.texts, err = b.group.read(ctx, k.state)
 		if err != nil {
 			return nil, err
 		}
@@ -284,7 +284,7 @@ func (k *taker) read(ctx context.Context, l *lane, w *pending, b *batch) error {
 		if s.from == s.to {
 			break
 		}
-		texts, err := k.state.Unembedded(ctx, b.coll.ID, s.from, s.to)
+		texts, err := w.place.read(ctx, k.state, s)
 		if err != nil {
 			return err
 		}

@@ -35,6 +35,19 @@ type batch struct {
 	texts []snippet.NumberedText // those of the group
 	// express is true if the batch comes from the backlog's express lane.
 	express bool
+	// composed has the numbers of the texts that makeInputs had to compose.
+	composed map[uint64]bool
+}
+
+// makeInputs turns the batch's texts into the model's input.
+func (b *batch) makeInputs() {
+	b.composed = map[uint64]bool{}
+	for _, text := range b.texts {
+		if !isComposed(text.Title, text.Content) {
+			b.composed[text.Number] = true
+		}
+	}
+	b.texts = b.inputs(b.texts)
 }
 
 // work embeds a batch and stores the vectors. busy counts the batch until then.
@@ -61,12 +74,30 @@ func (t *term) work(b *batch, busy *atomic.Int64) {
 		return
 	}
 	vectors := t.embed(b)
+	if b.group.place.replaces {
+		for _, v := range vectors {
+			t.replace(b, v)
+		}
+		return
+	}
+	// A command has one name of the model for all its vectors.
+	byModel := map[string][]*command.NumberedVector{}
+	name := t.storedName(b.model)
+	for _, v := range vectors {
+		model := name
+		if b.composed[v.GetNumber()] {
+			model = markComposed(name)
+		}
+		byModel[model] = append(byModel[model], v)
+	}
 	// Small commands of several batches fill a log entry better than large ones.
 	var parts sync.WaitGroup
-	for part := range slices.Chunk(vectors, max(partBytes/(4*b.Dimensions), 1)) {
-		parts.Go(func() {
-			_ = t.store(b, part) // fails only when the term has ended
-		})
+	for model, vectors := range byModel {
+		for part := range slices.Chunk(vectors, max(partBytes/(4*b.Dimensions), 1)) {
+			parts.Go(func() {
+				_ = t.store(b, model, part) // fails only when the term has ended
+			})
+		}
 	}
 	parts.Wait()
 }
@@ -117,8 +148,8 @@ func (t *term) embed(b *batch) []*command.NumberedVector {
 }
 
 // store writes vectors in one command. The only error is the end of the term.
-func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
-	c, model := b.coll, t.storedName(b.model)
+func (t *term) store(b *batch, model string, vectors []*command.NumberedVector) error {
+	c := b.coll
 	set := &command.SetVectors{CollectionId: c.ID, Model: model, Metric: string(c.Metric), Vectors: vectors}
 	r, err := t.propose(&command.Mutation{Collection: c.Name, Op: &command.Mutation_SetVectors{SetVectors: set}})
 	switch {
@@ -129,7 +160,7 @@ func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
 	case !r.GetOutcome().Applied() && len(vectors) > 1:
 		// Finding snippets that have moved within large documents is costly. Write them one by one.
 		for i := range vectors {
-			if err := t.store(b, vectors[i:i+1]); err != nil {
+			if err := t.store(b, model, vectors[i:i+1]); err != nil {
 				return err
 			}
 		}
@@ -140,13 +171,17 @@ func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
 		t.singleFailed(one, one.group, fmt.Errorf("its vector can't be stored: %s", r.GetDetail()), false)
 		return nil
 	}
-	stored := r.GetUpdated()
-	t.met.text(b.name, "stored", int(stored))
-	t.note(c.ID, func(p *progress) {
+	t.noteStored(b, int(r.GetUpdated()))
+	return nil
+}
+
+// noteStored counts vectors of a batch that were stored.
+func (t *term) noteStored(b *batch, stored int) {
+	t.met.text(b.name, "stored", stored)
+	t.note(b.coll.ID, func(p *progress) {
 		p.Stored += uint64(stored)
 		p.rate.add(float64(stored))
 	})
-	return nil
 }
 
 // drop removes the vectors of a collection that is to be embedded again.
@@ -168,7 +203,7 @@ func (t *term) drop(m *model, c *snippet.Collection) {
 }
 
 // propose retries a mutation until it is applied or the term ends. That is safe
-// after an unknown outcome, because existing vectors are left alone.
+// after an unknown outcome, because SetVectors leaves existing vectors alone, and a replacement has a condition.
 func (t *term) propose(mutation *command.Mutation) (*command.Result, error) {
 	for {
 		ctx, cancel := context.WithTimeout(t.ctx, proposeTimeout)

@@ -178,14 +178,16 @@ func (m *model) wrongLength(length int) error {
 	return &callError{text: text}
 }
 
-// inputs turns texts into the model's input, in place: the prefix, the document's title, and the text.
+// inputs turns texts into the model's input, in place: the prefix, then the title and the text, both composed.
 func (m *model) inputs(texts []snippet.NumberedText) []snippet.NumberedText {
 	var title, short string // consecutive texts often have the same title
 	for i := range texts {
 		t := &texts[i]
 		if t.Title != title {
-			title, short = t.Title, m.shortTitle(t.Title)
+			title = t.Title
+			short = m.shortTitle(compose(title))
 		}
+		t.Content = compose(t.Content)
 		if short != "" {
 			t.Content = short + "\n" + t.Content
 		}

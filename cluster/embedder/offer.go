@@ -131,8 +131,8 @@ func withRemedy(err error, texts int) error {
 	return err
 }
 
-// batchForClient is batch without the special treatment of unknown tokens. Other programs compare the vectors with
-// those that they get from the same model elsewhere.
+// batchForClient is batch without the special treatment of unknown tokens, and its texts aren't composed. Other
+// programs compare the vectors with those that they have stored, or get from the same model elsewhere.
 func (m *model) batchForClient(ctx context.Context, texts []string) (_ []snippet.Vector, err error) {
 	if m.local == nil {
 		return m.batch(ctx, bert.Foreground, texts)

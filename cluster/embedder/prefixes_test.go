@@ -38,8 +38,8 @@ func TestACollectionKeepsThePrefixesOfItsVectors(t *testing.T) {
 		instruction = "|Instruct: Given a web search query, retrieve relevant passages that answer the query\nQuery: "
 		// released is the fingerprint that 5a00bf7 records for the tiny model with the usual prefixes of E5, and
 		// releasedWithD that with the document_prefix "d".
-		released      = "RELEASED"
-		releasedWithD = "RELEASEDD"
+		released      = "7265df3d"
+		releasedWithD = "1b89648c"
 	)
 	for _, test := range []struct {
 		name        string

@@ -41,7 +41,7 @@ func newQueryQueue(o Options) *callqueue.Queue {
 
 // query embeds the text of a search when it is its owner's turn, and waits for at most queryTimeout in all.
 func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.Vector, error) {
-	text = cut(m.QueryPrefix+text, m.MaxBytes)
+	text = cut(m.QueryPrefix+compose(text), m.MaxBytes)
 	m.mu.Lock()
 	v := m.cache[text]
 	m.mu.Unlock()

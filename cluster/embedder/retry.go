@@ -53,8 +53,8 @@ func (t *term) retryLater(groups ...group) {
 	t.retries = append(t.retries, groups...)
 }
 
-// read returns those texts of a group that still have no vector.
-func (g *group) read(ctx context.Context, state State, coll uint32) (texts []snippet.NumberedText, err error) {
+// read returns those texts of a group that still need a vector.
+func (g *group) read(ctx context.Context, state State) (texts []snippet.NumberedText, err error) {
 	for i := 0; i < len(g.numbers); {
 		// Each run of consecutive numbers takes one read.
 		from := g.numbers[i]
@@ -63,7 +63,7 @@ func (g *group) read(ctx context.Context, state State, coll uint32) (texts []sni
 			to++
 			i++
 		}
-		found, err := state.Unembedded(ctx, coll, from, to)
+		found, err := g.place.read(ctx, state, span{from, to})
 		if err != nil {
 			return nil, err
 		}
@@ -152,7 +152,7 @@ func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
 	t.retryLater(g)
 }
 
-// giveUp leaves a text without a vector until the next term.
+// giveUp leaves a text without a vector, or with its outdated one, until the next term.
 func (t *term) giveUp(b *batch, err error) {
 	document := b.texts[0].Document
 	var first bool
@@ -164,7 +164,11 @@ func (t *term) giveUp(b *batch, err error) {
 			b.name, snippet.QuoteDocument(document), err)
 	})
 	if first {
-		t.log.Warn("a snippet gets no vector, because the model fails for its text; more of them are only counted",
+		outcome := "gets no vector, because the model fails for its text"
+		if b.group.place.replaces {
+			outcome = "keeps the vector of its decomposed text"
+		}
+		t.log.Warn("a snippet "+outcome+"; more of them are only counted",
 			"embedder", b.name, "collection", b.coll.Name, "document", snippet.DocumentID(document), "error", err)
 	}
 }

@@ -39,6 +39,21 @@ type place struct {
 	deleted bool
 
 	others otherShards
+
+	// checked is how far the collection has been scanned for outdated vectors (compose.go).
+	checked uint64
+	// outdated stands for the collection in the backlog of the texts that have such vectors, so that these get batches
+	// of their own. It is nil until one is found. It has replaces set, and nothing of the scan.
+	outdated *place
+	replaces bool
+}
+
+// read returns the texts in a span that a place's batches are for.
+func (p *place) read(ctx context.Context, state State, s span) ([]snippet.NumberedText, error) {
+	if p.replaces {
+		return readOutdated(ctx, state, p.coll.ID, s)
+	}
+	return state.Unembedded(ctx, p.coll.ID, s.from, s.to)
 }
 
 func newPlace(c *snippet.Collection) *place {
@@ -71,7 +86,7 @@ func (t *term) scan(ctx context.Context, state State, places []*place) (more boo
 			if err != nil {
 				return false, err
 			}
-			q.addOld(p, texts)
+			q.addOld(p, p.coll, texts)
 			p.old = s.from
 		}
 		more = more || t.scansNew(p) || t.scansOld(p)
@@ -91,7 +106,7 @@ func (t *term) scansOld(p *place) bool {
 
 // find returns the texts in a span that are to be embedded.
 func (t *term) find(ctx context.Context, state State, p *place, s span) ([]snippet.NumberedText, error) {
-	found, err := state.Unembedded(ctx, p.coll.ID, s.from, s.to)
+	found, err := p.read(ctx, state, s)
 	for i := range found {
 		if found[i].Number < p.first && p.unfound > 0 {
 			p.unfound--

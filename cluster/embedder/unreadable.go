@@ -11,7 +11,7 @@ import (
 // vocabulary of a model server is unknown, so it is taken to read everything.
 func (e *Embedders) CanRead(name, text string) bool {
 	m := e.models[name]
-	return m == nil || m.local == nil || m.local.CanRead(text)
+	return m == nil || m.local == nil || m.local.CanRead(compose(text))
 }
 
 // scatter turns the vector of a text that the model can't read into one that is unrelated to all others. The model

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -95,14 +96,15 @@ func (m *model) reproduces(ctx context.Context, state Stored, c *snippet.Collect
 		}
 		stored := &snippets[0]
 		// A client's vector proves nothing, because a client can give it the name of any model.
-		madeByModel := stored.ByEmbedder && stored.Model == c.Model && len(stored.Vector) > 0
+		madeByModel := stored.ByEmbedder && stored.Model == strings.TrimPrefix(c.Model, composedMark) &&
+			len(stored.Vector) > 0
 		if !madeByModel {
 			continue
 		}
-		// Earlier releases treated long titles and unknown tokens differently, so such texts prove nothing.
+		// Earlier releases treated long titles, decomposed text and unknown tokens differently, so these prove nothing.
 		input := m.inputs([]snippet.NumberedText{{Title: d.Title, Content: stored.Content}})[0].Content
 		hasLongTitle := m.shortTitle(d.Title) != d.Title
-		if hasLongTitle || !m.readsAllOf(input) {
+		if hasLongTitle || !isComposed(d.Title, stored.Content) || !m.readsAllOf(input) {
 			continue
 		}
 		made, err := encode(ctx, m.local, bert.Foreground, m.Timeout, []string{cut(input, m.MaxBytes)})

@@ -52,6 +52,9 @@ type term struct {
 	// finished has a value if a batch was completed, or the other shards have answered, since the last poll.
 	finished chan struct{}
 	batches  sync.WaitGroup
+	// replacing is held while an outdated vector is replaced. Batches of one document would otherwise keep failing each
+	// other's conditions. Lock it before Embedders.mu.
+	replacing sync.Mutex
 	// retries has the groups that have failed since the last poll. Embedders.mu guards it.
 	retries []group
 }
@@ -128,8 +131,8 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 	}
 }
 
-// poll scans for texts, and starts batches for all models that have free slots. more says that it has stopped at
-// maxScan.
+// poll scans for texts, and starts batches for all models that have free slots. more says that a scan has stopped
+// at its limit.
 func (t *term) poll(applied uint64) (more bool) {
 	ctx, cancel := context.WithTimeout(t.ctx, proposeTimeout)
 	defer cancel()
@@ -166,7 +169,13 @@ func (t *term) poll(applied uint64) (more bool) {
 		}
 		t.wake = earliest(t.wake, k.wake)
 	}
-	return more
+	// This comes last, because nobody waits for it.
+	moreOutdated, err := t.scanOutdated(ctx, state, all)
+	if err != nil {
+		t.end(err)
+		return false
+	}
+	return more || moreOutdated
 }
 
 // pollAgain makes the leader poll at once, although the state may be the same.
@@ -195,7 +204,7 @@ func (t *term) startBatches(ctx context.Context, k *taker, q *backlog) error {
 				break
 			}
 			b.express, q.wasExpress = express, express
-			b.texts = b.inputs(b.texts)
+			b.makeInputs()
 			b.group.numbers = numbersOf(b.texts)
 			busy.Add(1)
 			if b.group.slow {
@@ -214,7 +223,7 @@ func (t *term) chooseSettings(ctx context.Context, all []snippet.Collection) {
 	t.chosen = map[uint32]*model{}
 	for i := range all {
 		c := &all[i]
-		if m := t.models[c.Embedder]; m == nil || m.former == nil || c.Snippets == c.Embedded && c.StaleBelow == 0 {
+		if m := t.models[c.Embedder]; m == nil || m.former == nil || !t.mayHaveWork(c) {
 			continue
 		}
 		levelMayRise := !t.recordsSettings() && time.Since(t.began) < levelGrace
@@ -229,6 +238,12 @@ func (t *term) chooseSettings(ctx context.Context, all []snippet.Collection) {
 			t.wake = time.Now().Add(otherShardsTimeout)
 		}
 	}
+}
+
+// mayHaveWork reports whether texts of a collection lack a vector, or some were found with an outdated one.
+func (t *term) mayHaveWork(c *snippet.Collection) bool {
+	p := t.places[c.ID]
+	return c.Snippets != c.Embedded || c.StaleBelow > 0 || p != nil && p.outdated != nil
 }
 
 // withWork updates the places, and returns those of the collections that have snippets without a vector. It also moves
@@ -257,6 +272,14 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 			continue
 		}
 		pending[c.Embedder] += c.Unembedded()
+		if p != nil && p.outdated != nil {
+			p.outdated.model = chosen
+			p.outdated.coll = nil
+			isChosen := chosen != nil || !hasChoice
+			if isChosen && cmp.Or(chosen, m).matches(c) == nil {
+				p.outdated.coll = c
+			}
+		}
 		if hasChoice {
 			if m = chosen; m == nil {
 				if p != nil {
@@ -290,6 +313,10 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 		if p.lastPoll != t.polls {
 			p.deleted, p.coll = true, nil
 			delete(t.progress, id)
+			if p.outdated != nil {
+				p.outdated.deleted = true
+				p.outdated.coll = nil
+			}
 		}
 		return p.deleted
 	})

@@ -20,6 +20,12 @@ func joinWithAnotherModel(t *testing.T, first string) (base string, stop func())
 	t.Helper()
 	base, stop = startWith(t, modelConfig(t, "n2", t.TempDir(), "",
 		"--model", berttest.Encoder(2).Write(t), "--shard", "b", "--bootstrap-expect", "1", "--join", first))
+	waitForTwoShards(t, first)
+	return base, stop
+}
+
+func waitForTwoShards(t *testing.T, first string) {
+	t.Helper()
 	proctest.Eventually(t, "the new shard has its slots", func() error {
 		shards := request[wire.Status](t, "GET", first+"/v1/cluster/status", "").Shards
 		if len(shards) != 2 || shards[0].Slots != shards[1].Slots || shards[0].Leaving+shards[1].Leaving > 0 {
@@ -27,7 +33,6 @@ func joinWithAnotherModel(t *testing.T, first string) (base string, stop func())
 		}
 		return nil
 	})
-	return base, stop
 }
 
 // idsByShard returns the id of a document in the default shard, and of one in the shard that has joined it.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -84,6 +86,7 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 	if !ok {
 		model = anyVocabulary{}
 	}
+	query = norm.NFC.String(query) // as in textOf
 	if !model.CanRead(query) {
 		return errors.New("the query is mostly unknown tokens for the reranker")
 	}
@@ -152,6 +155,7 @@ func mixScores(hits []snippet.Hit, logits []float32) {
 }
 
 // textOf returns a hit as a model reads it: after the title of its document and the previous turn, if it has these.
+// It is in composed form, because many tokenizers read the decomposed form as another text.
 func textOf(h *snippet.Hit, previous string) string {
 	text := h.Content
 	for _, before := range []string{previous, h.Document.Title} {
@@ -159,5 +163,5 @@ func textOf(h *snippet.Hit, previous string) string {
 			text = before + "\n" + text
 		}
 	}
-	return text
+	return norm.NFC.String(text)
 }
