@@ -14,6 +14,7 @@
 //	selector.go   everything by which a query chooses documents: owners, ids, times and a filter
 //	filter.go     parsing a filter into nodes
 //	match.go      the kinds of nodes, and whether one holds for a document
+//	shape.go      the operator $is, which only nodes use
 //	path.go       finding a field in canonical JSON
 //	value.go      comparing numbers, texts and times; LIKE patterns
 //	terms.go      the values of a document as the filter index in memory stores them

@@ -51,6 +51,10 @@ type node interface {
 // ParseFilter parses a filter. Empty input and null give nil. The error is a *FieldError with the
 // path of the invalid part.
 func ParseFilter(field string, raw []byte) (*Filter, error) {
+	return new(filterParser).parse(field, raw)
+}
+
+func (p *filterParser) parse(field string, raw []byte) (*Filter, error) {
 	raw = bytes.TrimSpace(raw)
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
@@ -61,7 +65,6 @@ func ParseFilter(field string, raw []byte) (*Filter, error) {
 	if !utf8.Valid(raw) {
 		return nil, fieldErrorf(field, "must be valid UTF-8")
 	}
-	p := filterParser{}
 	n, err := p.object(field, raw, 0)
 	if err != nil {
 		return nil, err
@@ -96,7 +99,7 @@ func (f *Filter) UnmarshalJSON(raw []byte) error {
 	all := Filter{source: string(raw)}
 	var nodes allOf
 	for _, part := range wrapped.Parts {
-		n, err := new(filterParser).object("filter", part, 0)
+		n, err := (&filterParser{internal: true}).object("filter", part, 0)
 		if err != nil {
 			return err
 		}
@@ -149,7 +152,10 @@ func (f *Filter) Matches(metadata []byte) bool {
 	return f == nil || f.node.holds(context.Background(), metadata)
 }
 
-type filterParser struct{ conditions int }
+type filterParser struct {
+	conditions int
+	internal   bool // see ParseInternalFilter
+}
 
 // object parses an object of conditions that must all hold.
 func (p *filterParser) object(field string, raw []byte, depth int) (node, error) {
@@ -258,6 +264,9 @@ const operatorList = "$eq, $ne, $gt, $gte, $lt, $lte, $between, $in, $nin, $exis
 func (p *filterParser) compare(field string, path path, operator string, raw []byte) (node, error) {
 	if p.conditions++; p.conditions > MaxFilterConditions {
 		return nil, fieldErrorf(field, "is one condition more than the %d that a filter may have", MaxFilterConditions)
+	}
+	if operator == "$is" && p.internal {
+		return parseShape(field, path, raw)
 	}
 	switch operator {
 	case "$exists":
@@ -376,6 +385,8 @@ func (f *Filter) Fields() []NamedField {
 		case contains:
 			add(n.path)
 		case like:
+			add(n.path)
+		case shape:
 			add(n.path)
 		}
 	}

@@ -145,6 +145,7 @@ func TestFiltersMatchMetadata(t *testing.T) {
 		{`{"a":{"$gt":true}}`, "filter.a.$gt"},
 		{`{"a":{"$in":"x"}}`, "filter.a.$in"},
 		{`{"a":{"$exists":1}}`, "filter.a.$exists"},
+		{`{"a":{"$is":"null"}}`, "filter.a.$is"}, // only nodes may use it
 		{`{"$or":[]}`, "filter.$or"},
 		{`{"$or":[{"a":1},2]}`, "filter.$or[1]"},
 		{`{"$not":5}`, "filter.$not"},

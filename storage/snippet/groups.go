@@ -51,8 +51,11 @@ func (c *Count) Add(metadata []byte, field string) {
 // each document, and then calls Increment for the group of each term. The group is nil for a list, whose elements have
 // terms of their own. ok is false if the term doesn't contain its value, so that the document must be counted with Add.
 func (c *Count) GroupOf(t Term) (g *Group, ok bool) {
+	if t[1] == '[' && !t.element() {
+		return nil, true
+	}
 	if t.opaque() {
-		return nil, t[1] == '[' && !t.element()
+		return nil, false
 	}
 	return c.group(t.value()), true
 }

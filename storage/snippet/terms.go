@@ -13,7 +13,8 @@ import (
 // JSON, with numbers normalized. Terms are never written to disk.
 //
 // Lists, objects and long texts would take too much memory, so their terms are opaque: they have only the first
-// character of the value, and for a text a hash. A condition may be unable to decide on an opaque term.
+// character of the value, and for a text a hash. A condition may be unable to decide on an opaque term. The empty list
+// is not opaque, so that looking for it doesn't read every document with a list.
 type Term []byte
 
 // The flags of a term.
@@ -32,7 +33,7 @@ const (
 
 func appendTerm(dst []byte, v operand, flags byte) Term {
 	switch {
-	case v.kind == kindComposed:
+	case v.kind == kindComposed && string(v.raw) != "[]":
 		return append(dst, flags|termOpaque, v.raw[0])
 	case v.kind == kindText && len(v.raw) > maxTermBytes:
 		return binary.BigEndian.AppendUint64(append(dst, flags|termOpaque, '"'), xxhash.Sum64(v.raw))
@@ -78,7 +79,7 @@ func (v operand) sortKey() (float64, Scale) {
 
 // Terms yields the terms of canonical metadata, each with its field as Condition.Field names it. A field has a term for
 // each value that a filter finds at its path, and for the elements of these values if they are lists. Both slices are
-// valid until the next term.
+// valid until the next term. A top-level key with a dot is also a term itself, of dottedField.
 func Terms(metadata []byte) iter.Seq2[[]byte, Term] {
 	return func(yield func([]byte, Term) bool) {
 		w := termWalk{yield: yield}
@@ -101,6 +102,9 @@ func Terms(metadata []byte) iter.Seq2[[]byte, Term] {
 			}
 			// A filter can name a top-level field with a dot, but nothing below it: nested paths are split at every dot.
 			if !hasDot(name) && !w.children(path, raw) {
+				return
+			}
+			if hasDot(name) && !w.value([]byte(dottedField), name) {
 				return
 			}
 		}

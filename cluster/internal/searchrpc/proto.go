@@ -209,7 +209,7 @@ func searchToProto(q *snippet.Search) *searchpb.Search {
 func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
 	var filter *snippet.Filter
 	for _, source := range m.Filters {
-		part, err := snippet.ParseFilter("filter", source)
+		part, err := snippet.ParseInternalFilter("filter", source)
 		if err != nil {
 			return snippet.Search{}, err
 		}

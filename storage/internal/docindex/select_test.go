@@ -67,7 +67,7 @@ func (g generator) filter(depth int) string {
 	}
 	var operand string
 	operator := pick(g, "$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$between", "$in", "$nin", "$exists", "$contains",
-		"$like", "$ilike")
+		"$like", "$ilike", "$is", "$is")
 	switch operator {
 	case "$eq", "$ne", "$contains":
 		operand = g.value(2)
@@ -75,6 +75,8 @@ func (g generator) filter(depth int) string {
 		operand = "[" + pick(g, ordered...) + "," + pick(g, ordered...) + "]"
 	case "$in", "$nin":
 		operand = "[" + g.several(pick(g, 3, 30), func() string { return g.value(2) }) + "]"
+	case "$is":
+		operand = pick(g, `"null"`, `"list"`, `"object"`, `"dotted"`)
 	case "$exists":
 		operand = pick(g, "true", "false")
 	case "$like", "$ilike":
@@ -109,7 +111,8 @@ func (g generator) period() (p snippet.Period) {
 func (g generator) selector() *snippet.Selector {
 	s := &snippet.Selector{Created: g.period(), Updated: g.period(), NowMs: g.Int64N(20)}
 	for s.Filter == nil && g.IntN(20) > 0 {
-		s.Filter, _ = snippet.ParseFilter("filter", []byte(g.filter(0))) // some are invalid, such as $contains null
+		// Some filters are invalid, such as $contains null.
+		s.Filter, _ = snippet.ParseInternalFilter("filter", []byte(g.filter(0)))
 	}
 	for range g.IntN(2) * g.IntN(3) {
 		if o := g.owner(); !o.IsZero() {
