@@ -12,7 +12,7 @@
 //   - purged.go completes a replayed result, and await.go waits for the vectors of the written texts.
 //
 // Two kinds of writes take several commands: changes by filter (sweep.go) and uploaded files (upload*.go). retry.go has
-// the retry loop of uploads, imports and Qdrant's API.
+// the retry loop of uploads, imports and Qdrant's API, and locks.go the locks with which that API's writes take turns.
 //
 // # A new field of a document
 //
@@ -110,6 +110,7 @@ type Writer struct {
 	node   Backend
 	opts   Options
 	sweeps sweeps
+	locks  locks
 	// creating maps the name of each collection that createCollection is creating to a channel that is closed then.
 	creating sync.Map
 	// written is the highest index of a write that was answered through this node.
