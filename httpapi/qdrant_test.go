@@ -433,13 +433,14 @@ func TestQdrantChangeOfAPointThatExpiresMeanwhile(t *testing.T) {
 	n.wantResult(t, pointsPath+"/scroll", `{}`, `{"points":[{"id":1,"payload":{"a":1}}],"next_page_offset":null}`)
 }
 
-// For all hits, the filter would parse nine million payloads.
+// For all hits, the filter would test 900 million values.
 func TestQdrantSearchEndsAtItsDeadline(t *testing.T) {
 	n := startNode(t, nil)
 	n.result(t, "PUT", "/collections/c", plane)
-	n.result(t, "PUT", pointsPath, manyPoints(1000, 500))
-	const empty = `{"is_empty":{"key":"z"}}`
-	body := `{"query":[1,0],"limit":1000,"filter":{"must":[` + strings.Repeat(empty+",", 9000) + empty + `]}}`
+	point := `{"id":$i,"vector":[1,1],"payload":{"z":[` + joined("0", 99) + `,1]}}`
+	n.result(t, "PUT", pointsPath, `{"points":[`+joined(point, 1000)+`]}`)
+	const notZero = `{"key":"z","match":{"except":[0]}}`
+	body := `{"query":[1,0],"limit":1000,"filter":{"must":[` + joined(notZero, 9000) + `]}}`
 	if a := n.do(t, "POST", pointsPath+"/query", body, wire.HeaderTimeout, "300ms"); a.status == 200 || a.status == 500 {
 		t.Errorf("%d %.200s", a.status, a.body)
 	}

@@ -17,8 +17,8 @@ import (
 
 // A write is a sequence of commands, each of which is full at one of these limits.
 const (
-	// batchBytes leaves room in a log entry for one more point of the largest size.
-	batchBytes = 1 << 20
+	// batchBytes leaves room in a log entry for the command's own fields, and for those of a transaction.
+	batchBytes = snippet.MaxCommandBytes - 32<<10
 	// batchPoints allows for two operations per point.
 	batchPoints = snippet.MaxBatch / 2
 )
@@ -30,6 +30,13 @@ func (r *Request) apply(ctx context.Context, propose func() (*command.Result, er
 	hash := sha256.Sum256([]byte(key))
 	r.Write.Idempotency = &command.Idempotency{Key: key, RequestHash: hash[:], RequestId: r.Write.ID}
 	attempts := write.Retry(ctx, r.retryPolicy(), func() (*command.Result, error) {
+		if !r.locked {
+			unlock, err := r.Write.Lock(ctx, false) // gives way to a sweep that has lost to other writes
+			if err != nil {
+				return nil, err
+			}
+			defer unlock()
+		}
 		// A builder collects the vectors of its mutations, so each attempt needs a new one.
 		r.Write.Build = r.Write.NewBuilder(ctx)
 		return propose()
@@ -50,20 +57,8 @@ func (r *Request) apply(ctx context.Context, propose func() (*command.Result, er
 	return err
 }
 
-// applyPuts applies puts of documents, all or none. They never create the collection. With removeVectors, a put
-// without a vector removes the stored one.
-func (r *Request) applyPuts(ctx context.Context, puts []wire.Operation, removeVectors bool) error {
-	var operations []write.OperationBody
-	for _, put := range puts {
-		if removeVectors && put.Doc.Snippets[0].Vector == nil {
-			// A put keeps the vector of a text that stays the same, so an earlier one removes the text.
-			empty := put
-			empty.Doc = &wire.DocumentInput{Owner: put.Doc.Owner}
-			put.IfRevision = 0 // the first put checks the revision, and changes it
-			operations = append(operations, write.OperationBody{Operation: empty})
-		}
-		operations = append(operations, write.OperationBody{Operation: put})
-	}
+// applyBatch applies operations, all or none. They never create the collection.
+func (r *Request) applyBatch(ctx context.Context, operations []write.OperationBody) error {
 	r.Write.ExistingCollection = true
 	return r.apply(ctx, func() (*command.Result, error) { return r.Write.Batch(ctx, operations) })
 }

@@ -1,13 +1,11 @@
 package qdrant
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -53,29 +51,36 @@ func (l *idList) UnmarshalJSON(raw []byte) error {
 
 // condition is a compiled filter.
 type condition struct {
+	// holds tests a point whose payload the compiler's fields have loaded.
 	holds func(*point) bool
 	// superset is a filter of snipdb that keeps at least the documents of the matching points; nil keeps all. subset keeps
 	// at most those, and nil keeps none. A negation swaps the two.
-	superset, subset pushdown
+	superset, subset *pushdown
 	// documents, if not nil, has the ids of all documents that may match.
 	documents []string
+	// requires are requirements that every matching point meets.
+	requires []requirement
+	// negates is the condition of which this one is the negation, or nil.
+	negates *condition
 }
 
-// pushdown is the JSON of a filter of snipdb.
-type pushdown map[string]any
-
-// selection is the points that a request means.
+// selection is the points that a request means. It belongs to one goroutine.
 type selection struct {
 	holds  func(*point) bool
 	filter *snippet.Filter
+	// withoutShapes returns a filter without the operator $is. It is nil if filter is one.
+	withoutShapes func() *snippet.Filter
 	// documents is condition.documents, sorted and without duplicates.
 	documents []string
 }
 
-// The limits of a filter.
+// The limits of a filter. They bound the memory that it takes when it is compiled.
 const (
 	maxFilterDepth = 32
-	maxConditions  = snippet.MaxFilterConditions
+	// maxConditions counts a list of values or ids as one condition.
+	maxConditions = 100_000
+	// maxQueryBytes bounds the texts of all conditions text and text_any together.
+	maxQueryBytes = 2 << 20
 )
 
 // selection compiles the filter, which may be nil, for a collection of points or another one.
@@ -83,29 +88,64 @@ func (f *filter) selection(points bool) (selection, error) {
 	if f == nil {
 		return selection{holds: func(*point) bool { return true }}, nil
 	}
-	c, err := (&compiler{points: points}).compile("filter", f, 0)
+	c := &compiler{points: points}
+	root, err := c.compile("filter", f, 0)
 	if err != nil {
 		return selection{}, err
 	}
-	slices.Sort(c.documents)
-	s := selection{holds: c.holds, documents: slices.Compact(c.documents)}
-	if raw, err := json.Marshal(c.superset); err == nil {
-		s.filter, _ = snippet.ParseFilter("filter", raw) // beyond snipdb's limits, nothing is pushed down
+	slices.Sort(root.documents)
+	s := selection{filter: root.superset.parse(), documents: slices.Compact(root.documents)}
+	s.holds = func(p *point) bool {
+		c.fields.load(p.payload)
+		return root.holds(p)
+	}
+	if c.usedShapes {
+		s.withoutShapes = func() *snippet.Filter {
+			again, _ := (&compiler{points: points, withoutShapes: true}).compile("filter", f, 0) // it has compiled once
+			return again.superset.parse()
+		}
 	}
 	return s, nil
 }
 
+// fallBack is called after a search or a listing with s.filter has failed. During an upgrade, the cause may be a shard
+// that doesn't know the operator $is. fallBack reports whether it has changed the filter for another attempt.
+func (s *selection) fallBack(ctx context.Context) bool {
+	if s.withoutShapes == nil || ctx.Err() != nil {
+		return false
+	}
+	s.filter = s.withoutShapes()
+	s.withoutShapes = nil
+	return true
+}
+
 // compiler turns one filter into a condition.
 type compiler struct {
-	points     bool // the collection is one of points, so a payload is a document's metadata
-	conditions int  // how many it has compiled
+	points        bool // the collection is one of points, so a payload is a document's metadata
+	withoutShapes bool // pushdowns must not use the operator $is
+	usedShapes    bool // one of them does
+	fields        fields
+	// conditions and queryBytes are how much of their limits the filter has used.
+	conditions, queryBytes int
+}
+
+// field returns the field with a key, which is at a place in the body.
+func (c *compiler) field(at, key string) (*field, error) {
+	p, err := parsePath(at, key)
+	if err != nil {
+		return nil, err
+	}
+	f := c.fields.add(p)
+	if f.target == nil {
+		f.target = newTarget(p, c.points)
+	}
+	return f, nil
 }
 
 // compile compiles a filter, all of whose clauses must hold. at is its place in the body.
 func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
-	c.conditions++
-	if c.conditions > maxConditions || depth > maxFilterDepth {
-		return condition{}, apierr.Field("filter", "may have %d conditions in %d levels", maxConditions, maxFilterDepth)
+	if depth > maxFilterDepth {
+		return condition{}, apierr.Field("filter", "may be nested at most %d levels deep", maxFilterDepth)
 	}
 	if f == nil { // it must not count as an empty filter, which matches everything
 		return condition{}, apierr.Field(at, "is no condition")
@@ -133,200 +173,194 @@ func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
 		if err != nil {
 			return condition{}, err
 		}
-		clauses = append(clauses, anyOf(should))
+		clauses = append(clauses, c.anyOf(should))
 	}
 	if f.HasID != nil {
 		clauses = append(clauses, hasID(f.HasID))
 	}
 	if f.IsEmpty != nil {
-		key, err := parsePath(at+".is_empty.key", f.IsEmpty.Key)
+		key, err := c.field(at+".is_empty.key", f.IsEmpty.Key)
 		if err != nil {
 			return condition{}, err
 		}
-		clauses = append(clauses, isEmpty(key))
+		clauses = append(clauses, c.isEmpty(key))
 	}
 	if f.IsNull != nil {
-		key, err := parsePath(at+".is_null.key", f.IsNull.Key)
+		key, err := c.field(at+".is_null.key", f.IsNull.Key)
 		if err != nil {
 			return condition{}, err
 		}
-		clauses = append(clauses, isNull(key))
+		clauses = append(clauses, c.isNull(key))
 	}
 	if f.Key != nil || f.Match != nil || f.Range != nil {
-		test, err := f.valueTest(at)
+		test, err := c.compileTest(at, f)
 		if err != nil {
 			return condition{}, err
 		}
-		key, err := parsePath(at+".key", *f.Key)
-		if err != nil {
-			return condition{}, err
-		}
-		clauses = append(clauses, c.anyValue(key, test))
+		clauses = append(clauses, test)
 	}
-	return allOf(clauses), nil
+	return c.allOf(clauses), nil
 }
 
 // compileEach compiles the list at a place in the body. depth is that of the filter which has the list.
 func (c *compiler) compileEach(at string, filters []*filter, depth int) ([]condition, error) {
-	var compiled []condition
+	c.conditions += len(filters)
+	if c.conditions > maxConditions {
+		return nil, apierr.Field("filter", "may have at most %d conditions; "+
+			"a list in match.any, match.except or has_id counts as one", maxConditions)
+	}
+	compiled := make([]condition, len(filters))
 	for i, f := range filters {
 		one, err := c.compile(fmt.Sprintf("%s[%d]", at, i), f, depth+1)
 		if err != nil {
 			return nil, err
 		}
-		compiled = append(compiled, one)
+		compiled[i] = one
 	}
 	return compiled, nil
 }
 
-// valueTest returns the test of the values at f.Key.
-func (f *filter) valueTest(at string) (valueTest, error) {
-	switch {
-	case f.Key == nil || (f.Match == nil) == (f.Range == nil):
-		return valueTest{}, apierr.Field(at, "needs a key together with either match or range")
-	case f.Match != nil:
-		return f.Match.test(at + ".match")
+// compileTest compiles the test of the values at f.Key.
+func (c *compiler) compileTest(at string, f *filter) (condition, error) {
+	if f.Key == nil || (f.Match == nil) == (f.Range == nil) {
+		return condition{}, apierr.Field(at, "needs a key together with either match or range")
 	}
-	return f.Range.test(at + ".range")
-}
-
-// anyValue is the condition that a value at the path passes the test.
-func (c *compiler) anyValue(key path, test valueTest) condition {
-	out := condition{holds: func(p *point) bool { return key.anyElement(p.payload, test.passes) }}
-	field, same := c.metadataField(key)
-	if field != "" && test.operators != nil {
-		out.superset = pushdown{field: test.operators}
-		if same && test.exact {
-			out.subset = out.superset
-		}
+	key, err := c.field(at+".key", *f.Key)
+	if err != nil {
+		return condition{}, err
 	}
-	return out
-}
-
-// metadataField returns the field under which snipdb's filters find at least the values at a path of the payload, or ""
-// if there is none. same is true if they find no others; they enter arrays even where the path doesn't.
-func (c *compiler) metadataField(key path) (field string, same bool) {
-	if !c.points {
-		// Here the document's metadata is the payload's member "metadata". Nested paths are left out, because the
-		// metadata may also have the key "a.b", which hides the b in a.
-		if len(key) != 2 || key[0].name != "metadata" || key[1].array {
-			return "", false
-		}
-		key = key[1:]
+	if f.Match != nil {
+		return c.compileMatch(at+".match", f.Match, key)
 	}
-	var names []string
-	for i, s := range key {
-		if s.array {
-			// snipdb enters an array without a step for it, but it doesn't enter arrays in arrays. A final step is
-			// such a case too, because anyElement enters the array that it leads to.
-			last := i == len(key)-1
-			if last || key[i+1].array {
-				return "", false
-			}
-			continue
-		}
-		if s.name == "" || s.name[0] == '$' || strings.Contains(s.name, ".") {
-			return "", false // in snipdb's filters, $ begins an operator and a dot separates names
-		}
-		names = append(names, s.name)
-	}
-	return strings.Join(names, "."), len(key) == 1
+	return f.Range.compile(at+".range", key)
 }
 
 // allOf is the condition that all conditions hold.
-func allOf(conditions []condition) condition {
+func (c *compiler) allOf(all []condition) condition {
+	if len(all) == 1 {
+		return all[0]
+	}
+	// By De Morgan's law, the negations are one negated disjunction, which anyOf can index.
+	var conditions, negated []condition
+	for _, one := range all {
+		if one.negates != nil {
+			negated = append(negated, *one.negates)
+		} else {
+			conditions = append(conditions, one)
+		}
+	}
+	if len(negated) > 0 {
+		conditions = append(conditions, not(c.anyOf(negated)))
+	}
 	if len(conditions) == 1 {
 		return conditions[0]
 	}
 	out := condition{holds: func(p *point) bool {
-		return !slices.ContainsFunc(conditions, func(c condition) bool { return !c.holds(p) })
+		for i := range conditions {
+			if !conditions[i].holds(p) {
+				return false
+			}
+		}
+		return true
 	}}
 	supersets, subsets := pushdowns(conditions)
 	// Leaving a condition out of a conjunction keeps more documents. A superset may do that, but a subset may not.
-	out.superset = join("$and", supersets)
-	if len(subsets) == len(conditions) {
-		out.subset = join("$and", subsets)
-	}
-	// Each list of ids has all points that match, so the shortest is the cheapest to read.
-	for _, c := range conditions {
-		if c.documents == nil {
-			continue
-		}
-		if out.documents == nil || len(c.documents) < len(out.documents) {
-			out.documents = c.documents
+	out.superset, _ = pushAnd(supersets...)
+	out.subset = ifComplete(pushAnd(subsets...))
+	for _, one := range conditions {
+		out.requires = append(out.requires, one.requires...)
+		// Each list of ids has all points that match, so the shortest is the cheapest to read.
+		shortest := out.documents == nil || len(one.documents) < len(out.documents)
+		if one.documents != nil && shortest {
+			out.documents = one.documents
 		}
 	}
+	out.requires = intersectIntervals(out.requires)
 	return out
 }
 
+// fewAlternatives is the number of alternatives up to which testing each of them is quicker than an index.
+const fewAlternatives = 8
+
 // anyOf is the condition that at least one of the conditions holds.
-func anyOf(conditions []condition) condition {
+func (c *compiler) anyOf(conditions []condition) condition {
 	if len(conditions) == 1 {
 		return conditions[0]
 	}
-	out := condition{holds: func(p *point) bool {
-		return slices.ContainsFunc(conditions, func(c condition) bool { return c.holds(p) })
-	}}
+	rarest := rarestRequirements(conditions)
+	out := condition{requires: unionOf(rarest)}
+	if len(conditions) > fewAlternatives {
+		out.holds = newAlternativeIndex(&c.fields, conditions, rarest).holds
+	} else {
+		out.holds = func(p *point) bool {
+			return slices.ContainsFunc(conditions, func(one condition) bool { return one.holds(p) })
+		}
+	}
 	supersets, subsets := pushdowns(conditions)
 	// Leaving a condition out of a disjunction keeps fewer documents. A subset may do that, but a superset may not.
-	out.subset = join("$or", subsets)
-	if len(supersets) == len(conditions) {
-		out.superset = join("$or", supersets)
+	out.subset, _ = pushOr(subsets...)
+	out.superset = ifComplete(pushOr(supersets...))
+	if out.superset == nil {
+		out.superset = pushRequirements(rarest)
+	}
+	if !slices.ContainsFunc(conditions, func(one condition) bool { return one.documents == nil }) {
+		out.documents = []string{} // nil would mean all documents
+		for _, one := range conditions {
+			out.documents = append(out.documents, one.documents...)
+		}
 	}
 	return out
 }
 
 func not(c condition) condition {
-	out := condition{holds: func(p *point) bool { return !c.holds(p) }}
-	if c.subset != nil {
-		out.superset = pushdown{"$not": c.subset}
+	if c.negates != nil {
+		return *c.negates
 	}
-	if c.superset != nil {
-		out.subset = pushdown{"$not": c.superset}
+	return condition{
+		holds:    func(p *point) bool { return !c.holds(p) },
+		superset: pushNot(c.subset),
+		subset:   pushNot(c.superset),
+		negates:  &c,
 	}
-	return out
 }
 
-// pushdowns returns the supersets and subsets that aren't nil.
-func pushdowns(conditions []condition) (supersets, subsets []pushdown) {
+// pushdowns returns the supersets and the subsets of some conditions.
+func pushdowns(conditions []condition) (supersets, subsets []*pushdown) {
 	for _, c := range conditions {
-		if c.superset != nil {
-			supersets = append(supersets, c.superset)
-		}
-		if c.subset != nil {
-			subsets = append(subsets, c.subset)
-		}
+		supersets = append(supersets, c.superset)
+		subsets = append(subsets, c.subset)
 	}
 	return supersets, subsets
-}
-
-func join(operator string, parts []pushdown) pushdown {
-	switch len(parts) {
-	case 0:
-		return nil
-	case 1:
-		return parts[0]
-	}
-	return pushdown{operator: parts}
 }
 
 func hasID(ids []pointID) condition {
 	set := make(map[pointID]bool, len(ids))
 	documents := make([]string, len(ids))
+	terms := make([]term, len(ids))
 	for i, id := range ids {
 		set[id] = true
 		documents[i] = id.document
+		terms[i] = term{value: id}
 	}
-	return condition{holds: func(p *point) bool { return set[p.id] }, documents: documents}
+	return condition{
+		holds:     func(p *point) bool { return set[p.id] },
+		documents: documents,
+		requires:  []requirement{{terms: terms}},
+	}
 }
 
-// isEmpty is the condition that there is nothing at the path but null and [].
-func isEmpty(key path) condition {
-	return condition{holds: func(p *point) bool {
-		return !key.any(p.payload, func(v jsontext.Value) bool { return !absent(v) && string(v) != "[]" })
-	}}
+// isEmpty is the condition that there is nothing in the field but null and [].
+func (c *compiler) isEmpty(f *field) condition {
+	out := condition{holds: func(*point) bool { return !f.filled }}
+	out.superset, out.subset = c.pushEmpty(f.target)
+	return out
 }
 
-func isNull(key path) condition {
-	return condition{holds: func(p *point) bool { return key.anyElement(p.payload, absent) }}
+func (c *compiler) isNull(f *field) condition {
+	out := condition{
+		holds:    f.anyValue(func(v *value) bool { return absent(v.raw) }),
+		requires: []requirement{requireTerm(f, nil)},
+	}
+	out.superset, out.subset = c.pushNull(f.target)
+	return out
 }

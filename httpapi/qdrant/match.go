@@ -2,26 +2,16 @@ package qdrant
 
 import (
 	"cmp"
+	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 )
-
-// valueTest is a condition on one value of a payload.
-type valueTest struct {
-	passes func(jsontext.Value) bool
-	// operators are operators of snipdb's filters that accept at least the values that pass, or nil. With exact they
-	// accept no others.
-	operators pushdown
-	exact     bool
-}
 
 // match has one of its fields.
 type match struct {
@@ -33,24 +23,29 @@ type match struct {
 	Rest    others           `json:",embed"`
 }
 
-func (m *match) test(at string) (valueTest, error) {
+func (c *compiler) compileMatch(at string, m *match, f *field) (condition, error) {
 	if err := m.Rest.refuse(at + "."); err != nil {
-		return valueTest{}, err
+		return condition{}, err
+	}
+	if query := cmp.Or(m.Text, m.TextAny); query != nil {
+		c.queryBytes += len(*query)
+		if c.queryBytes > maxQueryBytes {
+			return condition{}, apierr.Field("filter", "may have at most %d bytes in text and text_any", maxQueryBytes)
+		}
 	}
 	switch {
 	case !absent(m.Value):
-		return oneOf(at+".value", []jsontext.Value{m.Value})
+		return oneOf(at+".value", f, []jsontext.Value{m.Value})
 	case m.Any != nil:
-		return oneOf(at+".any", m.Any)
+		return oneOf(at+".any", f, m.Any)
 	case m.Except != nil:
-		listed, err := oneOf(at+".except", m.Except)
-		return valueTest{passes: func(v jsontext.Value) bool { return !absent(v) && !listed.passes(v) }}, err
+		return noneOf(at+".except", f, m.Except)
 	case m.Text != nil:
-		return wordTest(*m.Text, true), nil
+		return allWords(f, *m.Text), nil
 	case m.TextAny != nil:
-		return wordTest(*m.TextAny, false), nil
+		return anyWord(f, *m.TextAny), nil
 	}
-	return valueTest{}, apierr.Field(at, "needs one of value, any, except, text and text_any")
+	return condition{}, apierr.Field(at, "needs one of value, any, except, text and text_any")
 }
 
 // keyword returns a value that can be matched exactly, as a string, an int64 or a bool. It returns nil for others, such
@@ -70,66 +65,72 @@ func keyword(v jsontext.Value) any {
 	return nil
 }
 
-// oneOf is the test that a value equals one of some keywords.
-func oneOf(at string, values []jsontext.Value) (valueTest, error) {
+// parseKeywords returns the keywords of a list in its order, without duplicates, and the test that a keyword is one of
+// them.
+func parseKeywords(at string, values []jsontext.Value) (keywords []any, listed func(any) bool, err error) {
 	set := make(map[any]bool, len(values))
-	keywords := make([]any, len(values))
-	exact := true
-	for i, v := range values {
+	for _, v := range values {
 		k := keyword(v)
-		switch k := k.(type) {
-		case nil:
-			return valueTest{}, apierr.Field(at, "has %.80s, which is no string, integer or boolean; use range", v)
-		case int64:
-			exact = false // snipdb's $in also accepts 1.0 for 1
-		case string:
-			if strings.Contains(k, ":") {
-				exact = false // it may be a time, for which $in also accepts other spellings
-			}
+		if k == nil {
+			return nil, nil, apierr.Field(at, "has %.80s, which is no string, integer or boolean; use range", v)
 		}
-		set[k] = true
-		keywords[i] = k
+		if !set[k] {
+			set[k] = true
+			keywords = append(keywords, k)
+		}
 	}
-	passes := func(v jsontext.Value) bool { return set[keyword(v)] }
-	return valueTest{passes: passes, operators: pushdown{"$in": keywords}, exact: exact}, nil
+	if len(keywords) == 1 { // a filter may have 100,000 of these, which needn't keep a map each
+		only := keywords[0]
+		return keywords, func(k any) bool { return k == only }, nil
+	}
+	return keywords, func(k any) bool { return set[k] }, nil
 }
 
-// wordTest is the test that a text has all words of a query, or else any of them. A query without words matches
-// nothing.
-func wordTest(query string, all bool) valueTest {
-	want := words(query)
-	test := valueTest{passes: func(v jsontext.Value) bool {
-		text, _ := textOf(v)
-		found := 0
-		for _, word := range words(text) {
-			if _, ok := slices.BinarySearch(want, word); ok {
-				found++
-			}
-		}
-		if found == 0 {
-			return false
-		}
-		return !all || found == len(want)
-	}}
-	if all && len(want) > 0 {
-		// A matching text contains every word, so any of them will do. The longest is likely to exclude the most.
-		longest := slices.MaxFunc(want, func(a, b string) int { return len(a) - len(b) })
-		test.operators = pushdown{"$ilike": "%" + longest + "%"}
+// oneOf is the condition that a value equals one of some keywords.
+func oneOf(at string, f *field, values []jsontext.Value) (condition, error) {
+	keywords, listed, err := parseKeywords(at, values)
+	if err != nil {
+		return condition{}, err
 	}
-	return test
+	terms := make([]term, len(keywords))
+	var list []byte
+	exact := f.target.topLevel() // whether snipdb's $in accepts nothing else
+	for i, k := range keywords {
+		terms[i] = term{f, k}
+		if i > 0 {
+			list = append(list, ',')
+		}
+		list = appendKeyword(list, k)
+		exact = exact && !hasOtherSpellings(k)
+	}
+	out := condition{
+		holds:    f.anyValue(func(v *value) bool { return listed(v.keyword) }),
+		superset: pushIn(f.target.field, string(list), len(keywords)),
+		requires: []requirement{{terms: terms}},
+	}
+	if exact {
+		out.subset = out.superset
+	}
+	return out, nil
 }
 
-// words is Qdrant's default tokenizer: runs of letters and digits, whatever their case. It folds the case as $ilike
-// does. The result is sorted, and has each word once.
-func words(text string) []string {
-	all := strings.FieldsFunc(text, func(r rune) bool {
-		return !unicode.In(r, unicode.Letter, unicode.Number, unicode.Other_Alphabetic)
-	})
-	for i, word := range all {
-		all[i] = strings.ToLower(strings.ToUpper(word))
+// hasOtherSpellings reports whether snipdb's filters may take another value for equal to a keyword: 1.0 for 1, or the
+// same time in another zone.
+func hasOtherSpellings(k any) bool {
+	if text, isText := k.(string); isText {
+		return len(text) > len(time.DateOnly) && text[4] == '-' && strings.Contains(text, ":")
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	_, isInteger := k.(int64)
+	return isInteger
+}
+
+// noneOf is the condition that a value other than null is none of some keywords.
+func noneOf(at string, f *field, values []jsontext.Value) (condition, error) {
+	_, listed, err := parseKeywords(at, values)
+	return condition{
+		holds:    f.anyValue(func(v *value) bool { return !absent(v.raw) && !listed(v.keyword) }),
+		requires: []requirement{requireTerm(f, nil)},
+	}, err
 }
 
 // bounds is a range of numbers or of times.
@@ -141,36 +142,56 @@ type bounds struct {
 	Rest others         `json:",embed"`
 }
 
-func (b *bounds) test(at string) (valueTest, error) {
+func (b *bounds) compile(at string, f *field) (condition, error) {
 	if err := b.Rest.refuse(at + "."); err != nil {
-		return valueTest{}, err
+		return condition{}, err
 	}
+	span := interval{axis: axis{field: f}, low: math.Inf(-1), high: math.Inf(1)}
 	if passes, low, high, ok := within(b, parseNumber, cmp.Compare[float64]); ok {
-		// Qdrant rounds large integers to float64 and snipdb doesn't, so the range is one step wider at each end.
-		between := []float64{-math.MaxFloat64, math.MaxFloat64}
 		if low != nil {
-			between[0] = math.Nextafter(*low, between[0])
+			span.low = *low
 		}
 		if high != nil {
-			between[1] = math.Nextafter(*high, between[1])
+			span.high = *high
 		}
-		return valueTest{passes: passes, operators: pushdown{"$between": between}}, nil
+		// Qdrant rounds large integers to float64 and snipdb doesn't, so the range is one step wider at each end.
+		from := math.Nextafter(span.low, -math.MaxFloat64)
+		to := math.Nextafter(span.high, math.MaxFloat64)
+		return span.condition(passes, fmt.Sprintf("[%g,%g]", from, to)), nil
 	}
 	passes, low, high, ok := within(b, parseTime, time.Time.Compare)
 	if !ok {
-		return valueTest{}, apierr.Field(at, "needs bounds that are all numbers, or all times as in 2026-01-31T12:00:00Z")
+		return condition{}, apierr.Field(at,
+			"needs bounds that are all numbers, or all times as in 2026-01-31T12:00:00Z")
+	}
+	span.times = true
+	if low != nil {
+		span.low = float64(low.Unix())
+	}
+	if high != nil {
+		span.high = float64(high.Unix())
 	}
 	// snipdb compares a date with any text by bytes, and every spelling of a time begins with its local date. That may
 	// differ from the date in UTC, so the range is wider by some days. Without a bound it covers all texts that begin
 	// with a digit, because ":" follows "9". The same goes for a bound whose year might not keep its four digits.
-	between := []string{"0", ":"}
+	from := "0"
+	to := ":"
 	if low != nil && low.Year() > 0 && low.Year() < 9999 {
-		between[0] = low.UTC().AddDate(0, 0, -2).Format(time.DateOnly)
+		from = low.UTC().AddDate(0, 0, -2).Format(time.DateOnly)
 	}
 	if high != nil && high.Year() > 0 && high.Year() < 9999 {
-		between[1] = high.UTC().AddDate(0, 0, 3).Format(time.DateOnly)
+		to = high.UTC().AddDate(0, 0, 3).Format(time.DateOnly)
 	}
-	return valueTest{passes: passes, operators: pushdown{"$between": between}}, nil
+	return span.condition(passes, fmt.Sprintf("[%q,%q]", from, to)), nil
+}
+
+// condition returns the condition of a range. between is the operand of the $between that is pushed down.
+func (in interval) condition(passes func(jsontext.Value) bool, between string) condition {
+	return condition{
+		holds:    in.field.anyValue(func(v *value) bool { return passes(v.raw) }),
+		superset: pushTest(in.field.target.field, "$between", between, 1),
+		requires: []requirement{{intervals: []interval{in}}},
+	}
 }
 
 // within returns the test that a value meets all bounds, and a lower and an upper bound if there are any. ok is false
@@ -207,6 +228,9 @@ func within[T any](b *bounds, parse func(jsontext.Value) (T, bool), compare func
 }
 
 func parseNumber(v jsontext.Value) (float64, bool) {
+	if v.Kind() != '0' { // the error of ParseFloat would copy the value
+		return 0, false
+	}
 	x, err := strconv.ParseFloat(string(v), 64)
 	return x, err == nil
 }

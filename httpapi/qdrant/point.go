@@ -169,6 +169,10 @@ func (r *reader) documents(
 		}
 		for {
 			page, err := query.Documents(ctx, r.view, r.coll, q)
+			if err != nil && q.Cursor == "" && s.fallBack(ctx) { // a cursor is for one filter
+				q.Filter = s.filter
+				continue
+			}
 			if err != nil {
 				yield(nil, err)
 				return

@@ -5,20 +5,23 @@
 //   - qdrant.go: the Request, its response, and its retries. body.go: decoding, which refuses unserved features.
 //   - collections.go: the handlers of collections. indexes.go: those of indexes, which are only listed.
 //   - read.go, search.go: the handlers that read points. rank.go finds the nearest ones, and render.go writes them.
-//   - upsert.go, update.go: the handlers that write points. apply.go proposes their commands.
+//   - upsert.go, update.go: the handlers that write points. edit.go makes the operations for one point, sweep.go
+//     goes through the selected ones, and apply.go proposes the commands.
 //   - id.go, point.go: how ids and points map to documents and snippets.
-//   - filter.go, match.go, path.go: Qdrant's filters, which this package evaluates itself.
+//   - filter.go, match.go, text.go: Qdrant's filters, which this package evaluates itself. path.go parses their keys,
+//     fields.go finds these in a payload, alternatives.go indexes long lists of conditions, and pushdown.go makes the
+//     filters for snipdb's indexes.
 //
 // # A new filter operator
 //
 // One of snipdb's own needs no change here, but match.go may use it to push a condition down to the indexes
-// (valueTest.operators). A new condition of Qdrant's is a field of filter, match or bounds, with a clause in
-// compiler.compile or in their method test. Take its name out of features, and add it to QDRANT.md and to
+// (condition.superset). A new condition of Qdrant's is a field of filter, match or bounds, with a clause in
+// compiler.compile, compileMatch or bounds.compile. Take its name out of features, and add it to QDRANT.md and to
 // tests/test_differential.py.
 //
 // # A new field of a document
 //
-// Copy it in rewrite.add. A point is changed by putting its whole document again, so the field would be lost otherwise.
+// Copy it in reader.wholeDocument. Some changes put a point's whole document again, and would lose the field otherwise.
 // In a collection that wasn't made for points, reader.newPoint chooses the fields that the payload shows.
 package qdrant
 
@@ -81,6 +84,7 @@ type Request struct {
 	out     []byte // what has not been sent of the response
 	sent    bool   // a piece has been sent
 	changed bool   // a command of this request has been applied
+	locked  bool   // the request holds the node's lock on the collection exclusively
 }
 
 // Serve calls a handler, and returns the response, or the rest of it if Send has been called.

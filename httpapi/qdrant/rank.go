@@ -82,6 +82,9 @@ func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]
 			q.IDs = s.documents
 		}
 		result, err := r.Searcher.Search(ctx, where, q)
+		if err != nil && s.fallBack(ctx) {
+			return r.nearest(ctx, rd, s, n)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// pointsAtOnce is how many points are read by id before they are written to the response.
-	pointsAtOnce = 256
+	// pointsAtOnce is how many points are read by id before they are written to the response. With shards, only
+	// points that are read together are sure to show all of an atomic write or nothing.
+	pointsAtOnce = batchPoints
 	// maxFacetBytes bounds the distinct values that a facet counts, each with facetValueBytes for its counter.
 	maxFacetBytes, facetValueBytes = 32 << 20, 64
 )

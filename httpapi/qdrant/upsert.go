@@ -19,6 +19,9 @@ import (
 // textKeys are the keys under which applications keep a point's text. The first that has one is the snippet's text.
 var textKeys = []string{"text", "page_content", "content", "data", "document", "codeChunk"}
 
+// nodeKey is the key under which LlamaIndex keeps its node, with the text, as JSON in a string.
+const nodeKey = "_node_content"
+
 // noText is the text of a point without one. A snippet can't be empty, and no search matches this.
 const noText = "-"
 
@@ -182,18 +185,25 @@ func (r *Request) Upsert(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	puts := make([]wire.Operation, len(in.Points))
+	puts := make([]edit, len(in.Points))
 	for i := range in.Points {
-		if puts[i], err = in.Points[i].put(fmt.Sprintf("points[%d].", i), coll); err != nil {
+		p := &in.Points[i]
+		d, err := p.document(fmt.Sprintf("points[%d].", i), coll)
+		if err != nil {
 			return err
 		}
+		puts[i] = putEdit(coll.Name, p.ID.document, r.Scope, d, true)
 	}
 	for len(puts) > 0 {
+		var operations []write.OperationBody
+		bytes := 0
 		n := 0
-		for bytes := 0; n < min(len(puts), batchPoints) && bytes < batchBytes; n++ {
-			bytes += sizeOf(puts[n].Doc)
+		// One point always fits, because its payload, its text and its vector have limits.
+		for ; n < min(len(puts), batchPoints) && bytes+puts[n].bytes <= batchBytes; n++ {
+			operations = append(operations, puts[n].operations...)
+			bytes += puts[n].bytes
 		}
-		if err := r.applyPuts(ctx, puts[:n], true); err != nil {
+		if err := r.applyBatch(ctx, operations); err != nil {
 			return err
 		}
 		puts = puts[n:]
@@ -201,24 +211,23 @@ func (r *Request) Upsert(ctx context.Context) error {
 	return r.completed(nil)
 }
 
-// put checks a point and returns the operation that stores it. at is its place in the body, with a final dot.
-func (p *pointInput) put(at string, coll *snippet.Collection) (op wire.Operation, err error) {
+// document checks a point and returns its document. at is its place in the body, with a final dot.
+func (p *pointInput) document(at string, coll *snippet.Collection) (*wire.DocumentInput, error) {
 	if _, isNumber := p.ID.number(); !isNumber && !p.ID.isUUID() {
-		return op, apierr.Field(at+"id", "must be an unsigned integer or a UUID")
+		return nil, apierr.Field(at+"id", "must be an unsigned integer or a UUID")
 	}
 	vector, err := p.Vector.dense(at+"vector", coll)
 	if err != nil {
-		return op, err
+		return nil, err
 	}
 	metadata, err := checkPayload(at+"payload", p.Payload)
 	if err != nil {
-		return op, err
+		return nil, err
 	}
-	doc := &wire.DocumentInput{
+	return &wire.DocumentInput{
 		Metadata: metadata,
 		Snippets: []wire.SnippetInput{{Content: textIn(metadata), Vector: vector}},
-	}
-	return wire.Operation{Op: wire.OpPutDoc, ID: p.ID.document, Doc: doc}, nil
+	}, nil
 }
 
 // checkPayload returns a payload as metadata.
@@ -254,20 +263,10 @@ func textIn(payload jsontext.Value) string {
 			return text
 		}
 	}
-	var node struct { // LlamaIndex keeps its node as JSON in a string
+	var node struct {
 		Text string `json:"text"`
 	}
-	encoded, _ := textOf(found["_node_content"])
+	encoded, _ := textOf(found[nodeKey])
 	_ = json.Unmarshal([]byte(encoded), &node)
 	return cmp.Or(node.Text, noText)
-}
-
-// sizeOf returns an upper bound of a document's bytes in a command.
-func sizeOf(d *wire.DocumentInput) int {
-	const perSnippet, perDocument = 256, 2*snippet.MaxKeyBytes + snippet.MaxNameBytes
-	n := perDocument + len(d.Title) + len(d.Metadata)
-	for _, s := range d.Snippets {
-		n += perSnippet + len(s.Content) + 4*len(s.Vector)
-	}
-	return n
 }

@@ -1,7 +1,7 @@
 """Random operations give the same results on snipdb and on the in-memory mode of Qdrant's client.
 
 Each operation goes to a random node, so a read also has to see the writes through other nodes. To repeat a failure or
-to search longer, set QDRANT_SEED and QDRANT_STEPS.
+to search longer, set QDRANT_SEED and QDRANT_STEPS. The operations leave out the differences that QDRANT.md lists.
 """
 
 import os
@@ -39,6 +39,7 @@ INTEGERS = [0, 1, 2, -3, 2**40]
 NUMBERS = [*INTEGERS, 1.0, 1.5, -0.25]
 NAMES = ["a", "b", "c"]
 PATHS = [*NAMES, *NAMES, "a.b", "b.a", "a[]", "a[].b", "b[].a", "b[0]", "a[1].c", "a.b.c", "c[][]", '"x.y"', '"$or"']
+PATHS += ["x.y", "a[].b.c"]
 
 
 class Generator:
@@ -97,7 +98,7 @@ class Generator:
             *[lambda: {"key": key, "match": self.match()}] * 6,
             lambda: {"key": key, "range": self.bounds(NUMBERS)},
             lambda: {"key": key, "range": self.bounds(TIMES[1:6])},
-            lambda: {rng.choice(["is_empty", "is_null"]): {"key": key}},
+            *[lambda: {rng.choice(["is_empty", "is_null"]): {"key": key}}] * 2,
             lambda: {"has_id": self.some(self.id, 0, 15)},
         ]
         if depth < 2:
@@ -112,7 +113,15 @@ class Generator:
         return out
 
     def filter(self) -> object:
-        return models.Filter(**self.clauses(0))
+        return models.Filter(**(self.long_filter() if self.rng.random() < 0.1 else self.clauses(0)))
+
+    def long_filter(self) -> Json:
+        """Return enough alternatives for snipdb to index them, and sometimes more than it pushes down."""
+        rng = self.rng
+        count = rng.choice([12, 12, 150])
+        # The more alternatives there are, the fewer points each may match.
+        alternatives = [{"must": [self.condition(2) for _ in range(2 if count < 100 else 4)]} for _ in range(count)]
+        return {rng.choice(["should", "should", "must_not"]): alternatives}
 
     def points(self) -> object:
         return self.filter() if self.rng.random() < 0.3 else self.some(self.id, 1, 3)
@@ -138,12 +147,14 @@ class Generator:
     def write(self) -> Operation:
         vectors = [models.PointVectors(id=self.id(), vector=self.named(self.vector())) for _ in range(2)]
         operations: list[Operation] = [
-            *[self.upsert()] * 5,
+            *[self.upsert()] * 8,
             ("delete", {"points_selector": self.points()}),
             ("set_payload", {"payload": self.payload(), "points": self.points()}),
-            ("overwrite_payload", {"payload": self.payload(), "points": self.some(self.id, 1, 3)}),
+            ("set_payload", {"payload": {self.rng.choice(NAMES): self.value(3)}, "points": self.points()}),
+            ("overwrite_payload", {"payload": self.payload(), "points": self.points()}),
+            ("delete_payload", {"keys": self.rng.sample([*NAMES, "text"], 2), "points": self.points()}),
             ("delete_payload", {"keys": self.rng.sample(["a", "b.a", "a[].b", '"x.y"'], 2), "points": self.points()}),
-            ("clear_payload", {"points_selector": [self.id()]}),
+            ("clear_payload", {"points_selector": self.points()}),
             ("update_vectors", {"points": vectors}),
         ]
         return self.rng.choice(operations)

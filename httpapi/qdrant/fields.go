@@ -1,0 +1,116 @@
+package qdrant
+
+import (
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// fields are the paths that a filter names, as a trie. One pass over a payload finds the values at all of them, so a
+// payload is parsed once, however many conditions look at it.
+type fields struct {
+	root field
+	// present are the fields that have a value in the loaded payload.
+	present []*field
+}
+
+// field is a node of the trie.
+type field struct {
+	next map[step]*field
+	// target is nil unless a condition names the path that ends here.
+	target *target
+
+	// The rest describes the loaded payload. An array at the path stands for its elements in values.
+	present bool
+	filled  bool // there is something other than null and []
+	values  []value
+}
+
+// value is a value in a payload.
+type value struct {
+	raw     jsontext.Value
+	keyword any   // as the function keyword returns it
+	split   *text // nil until a condition asks for the words
+}
+
+// text returns the words of a string. Other values have none.
+func (v *value) text() *text {
+	if v.split == nil {
+		content, _ := v.keyword.(string)
+		v.split = newText(content)
+	}
+	return v.split
+}
+
+// add returns the field at a path.
+func (s *fields) add(p path) *field {
+	f := &s.root
+	for _, to := range p {
+		if f.next == nil {
+			f.next = map[step]*field{}
+		}
+		if f.next[to] == nil {
+			f.next[to] = &field{}
+		}
+		f = f.next[to]
+	}
+	return f
+}
+
+// load gives the fields their values in a payload.
+func (s *fields) load(payload jsontext.Value) {
+	for _, f := range s.present {
+		f.present = false
+		f.filled = false
+		f.values = nil
+	}
+	s.present = s.present[:0]
+	s.visit(&s.root, payload)
+}
+
+// visit adds a value to a field, and its parts to the fields below. f is nil if no path leads to the value.
+func (s *fields) visit(f *field, v jsontext.Value) {
+	if f == nil {
+		return
+	}
+	if f.target != nil {
+		s.note(f, v)
+	}
+	if f.next == nil {
+		return
+	}
+	members(v, func(name string, member jsontext.Value) bool {
+		s.visit(f.next[step{name: name}], member)
+		return true
+	})
+	for i, element := range elements(v) {
+		s.visit(f.next[step{array: true, index: eachElement}], element)
+		s.visit(f.next[step{array: true, index: i}], element)
+	}
+}
+
+func (s *fields) note(f *field, v jsontext.Value) {
+	if !f.present {
+		f.present = true
+		s.present = append(s.present, f)
+	}
+	if !absent(v) && string(v) != "[]" {
+		f.filled = true
+	}
+	if v.Kind() != '[' {
+		f.values = append(f.values, value{raw: v, keyword: keyword(v)})
+	}
+	for _, element := range elements(v) {
+		f.values = append(f.values, value{raw: element, keyword: keyword(element)})
+	}
+}
+
+// anyValue returns the test that one of the field's values passes.
+func (f *field) anyValue(passes func(*value) bool) func(*point) bool {
+	return func(*point) bool {
+		for i := range f.values {
+			if passes(&f.values[i]) {
+				return true
+			}
+		}
+		return false
+	}
+}
