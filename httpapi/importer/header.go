@@ -228,12 +228,12 @@ func (in *input) aboveHeader(l *layout) string {
 	var lines []string
 	var others [][]string // the rows that are no comments
 	commentBytes := 0
-	for _, row := range slices.Concat(l.comments, l.top[:max(l.above, 0)]) {
+	for at, row := range slices.Concat(l.comments, l.top[:max(l.above, 0)]) {
 		// In a table without a header, a line with several values may be its first row, whatever it begins with.
 		mayBeFirstRow := l.above < 0 && tabular.Filled(row) > 1
 		switch {
 		case isLikeComment(row) && !mayBeFirstRow:
-			line := commentText(row)
+			line := l.commentText(at, row)
 			lines = append(lines, line)
 			commentBytes += len(line)
 		case tabular.Filled(row) > 0:
@@ -257,7 +257,14 @@ func (in *input) aboveHeader(l *layout) string {
 	return markup.Literal(strings.Join(lines, "\n"))
 }
 
-// commentText joins the cells into which the table's separator has divided a comment.
-func commentText(cells []string) string {
-	return markup.OneLine(strings.Join(cells[:usedWidth(cells)], ", "))
+// commentText returns the comment that is a row above the header. The cells can't tell "1,234" from "1, 234", so it
+// takes the line of a CSV file, unless that is divided on purpose, as quotation marks show.
+func (l *layout) commentText(at int, cells []string) string {
+	cells = cells[:usedWidth(cells)]
+	if len(cells) > 1 && at < len(l.written) {
+		if line := markup.OneLine(l.written[at]); !strings.HasPrefix(line, `"`) {
+			return strings.TrimRight(line, " "+string(l.separator)) // Excel fills each line up with empty cells
+		}
+	}
+	return markup.OneLine(strings.Join(cells, ", "))
 }

@@ -49,9 +49,27 @@ func TestShortCommentsAreLeftOutAndLongOnesAreText(t *testing.T) {
 		}
 	}
 	for name, content := range tableFiles(t, strings.Repeat("# a licence,in many lines / ", 30)+table) {
+		between := map[string]string{"f.csv": ",", "f.tsv": " ", "f.xlsx": ", "}[name]
 		got := remarked(t, name, content)
-		if strings.Count(got, "a licence, in many lines") != 30 || strings.Contains(got, "name | text") {
+		if strings.Count(got, "a licence"+between+"in many lines") != 30 || strings.Contains(got, "name | text") {
 			t.Errorf("%s: got %s", name, got)
+		}
+	}
+}
+
+func TestACommentIsStoredAsItIsWritten(t *testing.T) {
+	long := "# " + strings.Repeat("word ", maxShortComment/4) + "\n"
+	for _, c := range []struct{ top, separator, want string }{
+		{long + "# 1,234 rows, of 5,678\n", ",", "# 1,234 rows, of 5,678|"},
+		{long + "\n# rows 1, 234,, and 567,,,\n", ",", "# rows 1, 234,, and 567|"},
+		{long + "# 1,234 rows; a;b\n", ";", "# 1,234 rows; a;b|"},
+		{"sep=;\n" + long + "# a;b\n", ";", "# a;b|"},
+		{long + `"# 1,234 ""rows""",,` + "\n", ",", `# 1,234 "rows"|`},
+		{long + "Shop\n\nRepairs\n# 1,234 rows\n", ",", "# 1,234 rows|"},
+	} {
+		table := strings.ReplaceAll("id,town,kind,day,text\na,Leeds,x,Monday,late\n", ",", c.separator)
+		if got := read(t, "f.csv", c.top+table, Options{}); !strings.Contains(got, c.want) {
+			t.Errorf("%q:\n got %s\nwant %s", strings.Replace(c.top, long, "", 1), got, c.want)
 		}
 	}
 }

@@ -48,6 +48,8 @@ type layout struct {
 	names             []string
 	columns           []column
 	sample            [][]string // rows below
+	// written has the comments and the rows above the header as a CSV file has them. It is empty for a sheet.
+	written []string
 }
 
 // rows returns a CSV reader. With lazy, a quotation mark inside a value is read literally.
@@ -162,10 +164,11 @@ func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 	if marked := markedLines(head, separator); len(marked) > 0 {
 		rest, _ := sampleOf(head[marked[len(marked)-1].end:], separator, all)
 		for _, comment := range marked[:o.countComments(marked, rest)] {
-			l.commentBytes = comment.end
 			if comment.cells != nil {
 				l.comments = append(l.comments, comment.cells)
+				l.written = append(l.written, string(head[l.commentBytes:comment.end]))
 			}
+			l.commentBytes = comment.end
 		}
 	}
 	found, lazy := sampleOf(head[l.commentBytes:], separator, all)
@@ -174,7 +177,19 @@ func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 	if o.Separator != 0 || l.hasCommonSeparator() {
 		o.withoutHeader(l, found)
 	}
+	l.written = append(l.written, l.rowsAsWritten(head[l.commentBytes:], l.above)...)
 	return l
+}
+
+// rowsAsWritten returns the first n rows of a table, without dividing them into cells.
+func (l *layout) rowsAsWritten(head []byte, n int) (written []string) {
+	r := rows(bytes.NewReader(head), l.separator, l.lazy)
+	for range n {
+		begin := r.InputOffset()
+		_, _ = r.Read() // sampleRows counts a row with an error too
+		written = append(written, string(head[begin:r.InputOffset()]))
+	}
+	return written
 }
 
 // sampleOf returns the rows in the first bytes of a table. lazy is set if they can be read only with lazy quotes.
