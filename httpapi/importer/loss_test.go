@@ -82,6 +82,14 @@ func TestNothingIsLostSilently(t *testing.T) {
 				"--b\nContent-Type: text/plain\n\ny\n--b--\n",
 			`f.eml|S|x⏎⏎y|{"format":"mail","path":"f.eml"}` +
 				"\nleft out: [parts of messages in an unknown transfer encoding:1]"},
+		{"the same after the first part", "f.eml",
+			"Subject: S\nContent-Type: multipart/mixed; boundary=b\n\n" +
+				"--b\nContent-Transfer-Encoding: x-uuencode\n\nbegin 644 a\n" +
+				"--b\nContent-Type: text/plain\n\ny\n--b--\n",
+			`f.eml|S|y|{"format":"mail","path":"f.eml"}` +
+				"\nleft out: [parts of messages in an unknown transfer encoding:1]"},
+		{"a mail whose only part has a misspelled encoding", "f.eml",
+			"Subject: S\nContent-Transfer-Encoding: 8-bit\n\nx\n", `f.eml|S|x|{"format":"mail","path":"f.eml"}`},
 
 		{"the name of a note", "Sourdough starter.md", "# Feeding\n\nx",
 			`Sourdough starter.md|Feeding|# Feeding⏎⏎x⏎⏎File: Sourdough starter|` +

@@ -105,11 +105,14 @@ func (in *input) message(raw []byte) record {
 	if bytes.Count(bytes.ToLower(raw), []byte("multipart/")) > maxMultiparts {
 		return record{err: fmt.Errorf("the message has more than %d groups of parts", maxMultiparts)}
 	}
-	r, err := mail.CreateReader(bytes.NewReader(raw))
-	// With an unknown charset, the library returns a usable reader and leaves the text as it is, for Decode.
-	if err != nil && !message.IsUnknownCharset(err) {
+	// With an unknown charset or transfer encoding, the library leaves the text as it is, for Decode.
+	entity, err := message.Read(bytes.NewReader(raw))
+	if message.IsUnknownEncoding(err) { // often a misspelling such as "8-bit", and the message has no other part
+		in.Note("the message is read as it is, because its transfer encoding is unknown")
+	} else if err != nil && !message.IsUnknownCharset(err) {
 		return record{err: fmt.Errorf("not a message: %w", err)}
 	}
+	r := mail.NewReader(entity)
 	defer r.Close()
 	f := fields{}
 	sender := ""
@@ -171,13 +174,13 @@ func (in *input) mailText(r *mail.Reader) (text string, attached []string, err e
 		if errors.Is(err, io.EOF) {
 			break
 		}
+		if message.IsUnknownEncoding(err) { // such as x-uuencode; the parts after it can still be read
+			in.LeaveOut("parts of messages in an unknown transfer encoding", 1)
+			continue
+		}
 		if part == nil {
 			if text == "" && page == "" {
 				return "", nil, err
-			}
-			if message.IsUnknownEncoding(err) { // such as x-uuencode; the parts after it can still be read
-				in.LeaveOut("parts of messages in an unknown transfer encoding", 1)
-				continue
 			}
 			break // the end is missing
 		}
