@@ -40,7 +40,7 @@ type folderRun struct {
 	want []wantedDocument
 	// refused is the file or id that each way must report; "" if nothing may fail.
 	refused string
-	except  exception
+	except  exceptions
 }
 
 // exception is a difference between the ways that UPLOADS.md documents. These ways may also report a refusal.
@@ -48,6 +48,18 @@ type exception struct {
 	ways waySet
 	why  string
 	want []wantedDocument
+}
+
+type exceptions []exception
+
+// of returns the exception for a way, or nil.
+func (all exceptions) of(way waySet) *exception {
+	for i := range all {
+		if all[i].ways.has(way) {
+			return &all[i]
+		}
+	}
+	return nil
 }
 
 // wantedDocument is what a scenario says of a document. Fields that it leaves out only have to be equal for all ways.
@@ -101,7 +113,7 @@ func (r *scenarioRunner) run(t *testing.T, s fileScenario) {
 		for i, way := range r.ways {
 			documents := r.export(t, way.id, collections[i], folder)
 			problems := run.check(way.id, results[i], documents)
-			if len(problems) == 0 && !run.except.ways.has(way.id) {
+			if len(problems) == 0 && run.except.of(way.id) == nil {
 				contents := contentsOf(documents, s.settings.Embedder != nil)
 				if reference == nil {
 					reference = contents
@@ -201,9 +213,10 @@ func (doc *exportedDocument) trimPaths(prefix string) {
 // check returns how the outcome of a way differs from what the run says.
 func (run *folderRun) check(way waySet, result storeResult, documents map[string]exportedDocument) (problems []string) {
 	want := run.want
+	except := run.except.of(way)
 	switch {
-	case run.except.ways.has(way):
-		want = run.except.want
+	case except != nil:
+		want = except.want
 	case run.refused == "" && result.Failed:
 		problems = append(problems, "it failed")
 	case run.refused != "" && !strings.Contains(result.Report, run.refused):
@@ -222,8 +235,8 @@ func (run *folderRun) check(way waySet, result storeResult, documents map[string
 	if len(others) > 0 {
 		problems = append(problems, fmt.Sprintf("it has also stored %q", slices.Sorted(maps.Keys(others))))
 	}
-	if len(problems) > 0 && run.except.ways.has(way) {
-		problems = append(problems, "it should differ from the others, because "+run.except.why)
+	if len(problems) > 0 && except != nil {
+		problems = append(problems, "it should differ from the others, because "+except.why)
 	}
 	return problems
 }

@@ -60,7 +60,7 @@ func whatIsWalked() []fileScenario {
 		runs: []folderRun{{
 			files:  fileTree{"a.md": "A text.", "__init__.py": "", "blank.py": " \n", "e.csv": "", "e.md": ""},
 			want:   withIDs("a.md"),
-			except: exception{bySnipctl, "it stores an empty note by its name", withIDs("a.md", "e.md")},
+			except: exceptions{{bySnipctl, "it stores an empty note by its name", withIDs("a.md", "e.md")}},
 		}},
 	}, {
 		name: "unknown formats, settings and generated code are skipped",
@@ -180,7 +180,7 @@ func whatIsWalked() []fileScenario {
 		runs: []folderRun{{
 			files:  repository,
 			want:   withIDs("a.md"),
-			except: exception{byConsole, "it sees only the dropped folder", withIDs("a.md", "a.log", "private.md")},
+			except: exceptions{{byConsole, "it sees only the dropped folder", withIDs("a.md", "a.log", "private.md")}},
 		}},
 	}, {
 		name:   "gitignore: an ignored folder is stored if it is given itself",
@@ -204,9 +204,12 @@ func whatIsWalked() []fileScenario {
 	}, {
 		name: "a name that is not UTF-8 is read as windows-1252",
 		runs: []folderRun{{
-			files:  textFiles("a.md", "B\xe4r.md", "B\xf6r.md", "\x80/a.md"),
-			want:   withIDs("a.md", "Bär.md", "Bör.md", "€/a.md"),
-			except: exception{byConsole, "a browser can't read such names", withIDs("a.md")},
+			files: textFiles("a.md", "B\xe4r.md", "B\xf6r.md", "\x80/a.md"),
+			want:  withIDs("a.md", "Bär.md", "Bör.md", "€/a.md"),
+			except: exceptions{
+				{byConsole, "a browser can't read such names", withIDs("a.md")},
+				{byPython, "it keeps its released ids", withIDs("a.md", "B\ufffdr.md", "Bör.md", "\ufffd/a.md")},
+			},
 		}},
 	}}
 }
@@ -284,8 +287,8 @@ func whatIsStored(t *testing.T) []fileScenario {
 				"c.csv": "id,text\nr1,Three.\n",
 			},
 			want: []wantedDocument{{id: "r1", text: "One."}, {id: "b.csv#r1", text: "Two."}, {id: "c.csv#r1"}},
-			except: exception{
-				allButSnipctl, "the records replace each other", []wantedDocument{{id: "r1", text: "Three."}},
+			except: exceptions{
+				{allButSnipctl, "the records replace each other", []wantedDocument{{id: "r1", text: "Three."}}},
 			},
 		}},
 	}, {
@@ -332,7 +335,7 @@ func secondRuns(t *testing.T) []fileScenario {
 			remove: "d.md",
 			sync:   true,
 			want:   []wantedDocument{{id: "a.md", text: "Edited."}, {id: "b.md"}, {id: "c.md"}},
-			except: exception{allButSnipctl, "they don't know of other files", withIDs("a.md", "b.md", "c.md", "d.md")},
+			except: exceptions{{allButSnipctl, "they see no other files", withIDs("a.md", "b.md", "c.md", "d.md")}},
 		}},
 	}, {
 		name: "a long text is continued, and loses its continuation when it gets shorter",
@@ -342,11 +345,11 @@ func secondRuns(t *testing.T) []fileScenario {
 		}, {
 			files:  fileTree{"b.md": shortSections(3)},
 			want:   []wantedDocument{{id: "b.md", snippets: 3}},
-			except: exception{allButSnipctl, "an upload deletes only with sync", withIDs("b.md", "b.md#2")},
+			except: exceptions{{allButSnipctl, "an upload deletes only with sync", withIDs("b.md", "b.md#2")}},
 		}, {
 			sync:   true,
 			want:   []wantedDocument{{id: "b.md", snippets: 3}},
-			except: exception{byClients, clientsKeep, withIDs("b.md", "b.md#2")},
+			except: exceptions{{byClients, clientsKeep, withIDs("b.md", "b.md#2")}},
 		}},
 	}, {
 		name: "deleted rows without ids go with sync",
@@ -359,7 +362,7 @@ func secondRuns(t *testing.T) []fileScenario {
 		}, {
 			sync:   true,
 			want:   []wantedDocument{{id: "t.csv:1", text: "Two."}},
-			except: exception{byClients, clientsKeep, withIDs("t.csv:1", "t.csv:2")},
+			except: exceptions{{byClients, clientsKeep, withIDs("t.csv:1", "t.csv:2")}},
 		}},
 	}, {
 		name: "deleted rows with ids, and the deleted files of an archive, go with sync",
@@ -371,7 +374,7 @@ func secondRuns(t *testing.T) []fileScenario {
 			files:  fileTree{"t.csv": "id,text\nr1,One.\n", "z.zip": zipOf(t, textFiles("a.md"))},
 			sync:   true,
 			want:   withIDs("r1", "z.zip/a.md"),
-			except: exception{byClients, clientsKeep, withIDs("r1", "r2", "z.zip/a.md", "z.zip/b.md")},
+			except: exceptions{{byClients, clientsKeep, withIDs("r1", "r2", "z.zip/a.md", "z.zip/b.md")}},
 		}},
 	}, {
 		name: "deleted rows with ids go with the first sync",
@@ -382,7 +385,7 @@ func secondRuns(t *testing.T) []fileScenario {
 			files:  fileTree{"t.csv": "id,text\nr1,One.\n"},
 			sync:   true,
 			want:   withIDs("r1"),
-			except: exception{allButSnipctl, "only an upload with sync marks its rows", withIDs("r1", "r2")},
+			except: exceptions{{allButSnipctl, "only an upload with sync marks its rows", withIDs("r1", "r2")}},
 		}},
 	}, {
 		name: "deleted rows that name their owner go with sync",
@@ -394,7 +397,7 @@ func secondRuns(t *testing.T) []fileScenario {
 			files:  fileTree{"t.jsonl": ownedRows("ana", "r1")},
 			sync:   true,
 			want:   withIDs("r1 of user/ana"),
-			except: exception{byClients, clientsKeep, withIDs("r1 of user/ana", "r2 of user/ana", "r3 of user/bob")},
+			except: exceptions{{byClients, clientsKeep, withIDs("r1 of user/ana", "r2 of user/ana", "r3 of user/bob")}},
 		}},
 	}, {
 		name:     "a deleted row goes with sync although another owner's row has its id",
@@ -407,7 +410,7 @@ func secondRuns(t *testing.T) []fileScenario {
 			files:  fileTree{"t.jsonl": ownedRows("ana", "r1")},
 			sync:   true,
 			want:   withIDs("r1 of user/ana"),
-			except: exception{byClients, clientsKeep, withIDs("r1 of user/ana", "r1 of user/bob")},
+			except: exceptions{{byClients, clientsKeep, withIDs("r1 of user/ana", "r1 of user/bob")}},
 		}},
 	}, {
 		name:     "a full quota refuses an owner's new rows, but not those of others",
@@ -431,7 +434,7 @@ func secondRuns(t *testing.T) []fileScenario {
 			files:  fileTree{"t.jsonl": ownedRows("ana", "r1", "r3")},
 			sync:   true,
 			want:   withIDs("r1 of user/ana", "r3 of user/ana"),
-			except: exception{byClients, clientsKeep, withIDs("r1 of user/ana", "r2 of user/ana")},
+			except: exceptions{{byClients, clientsKeep, withIDs("r1 of user/ana", "r2 of user/ana")}},
 		}},
 	}}
 }

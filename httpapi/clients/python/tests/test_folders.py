@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import sys
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -30,6 +32,14 @@ def test_a_folder_is_stored_by_paths(db: Any, tmp_path: Path) -> None:
     assert (result.documents, [*result.files]) == (2, [*READMES])
     assert result.skipped.keys() == {".env", "key.pem", "build", "loop"}
     assert {doc.id: (doc.text, doc.embedded) for doc in notes.list()} == {id: (READMES[id], True) for id in READMES}
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems refuse such names")
+def test_names_that_are_not_utf8_keep_their_released_ids(notes: Any, tmp_path: Path) -> None:
+    notes.put_file(b"A bear.", name="B\ufffdr.md")  # as 5a00bf7 has stored it
+    write(tmp_path, {os.fsdecode(b"B\xe4r.md"): "A bear.", os.fsdecode(b"B\xf6r.md"): "Another file."})
+    notes.put_folder(tmp_path)
+    assert {doc.id: doc.text for doc in notes.list()} == {"B\ufffdr.md": "A bear.", "Bör.md": "Another file."}
 
 
 def test_a_folder_that_git_ignores_entirely_gives_a_warning(notes: Any, tmp_path: Path) -> None:

@@ -48,24 +48,31 @@ def _wrong_size(name: str, size: int) -> str | None:
     return reason
 
 
-def _decode_name(name: bytes) -> str:
-    """Old shares and archives have names in the encoding of Windows."""
-    try:
-        return name.decode()
-    except UnicodeDecodeError:
-        return name.decode("windows-1252", errors="replace")
+def _unique_name(raw_name: bytes, taken: set[str]) -> str:
+    """Return the name under which a file is stored. `taken` has the earlier ones that aren't UTF-8.
+
+    Invalid bytes become U+FFFD, as in the ids that are stored already: another name would double a folder that is sent
+    again. If that makes two names equal, the second is read as windows-1252, as `snipctl import` reads all of them.
+    """
+    name = raw_name.decode(errors="replace")
+    if name in taken and name.encode() != raw_name:
+        return raw_name.decode("windows-1252", errors="replace")
+    if "\ufffd" in name:
+        taken.add(name)
+    return name
 
 
 def walk(
     folder: Path, skip: Callable[[str], object] | None, skipped: dict[str, str], *, no_ignore: bool
 ) -> Iterator[tuple[str, Path]]:
-    """Go through the files of a folder with their names, which are the ids that `snipctl import` gives them."""
+    """Go through the files of a folder with their names, which are their paths below it."""
+    taken: set[str] = set()
 
     def files(folder: Path, below: bytes, inherited: list[Rule]) -> Iterator[tuple[str, Path]]:
         rules = [] if no_ignore else inherited + read_rules(folder)
         for path in sorted(folder.iterdir()):
             raw_name = below + os.fsencode(path.name)
-            name = _decode_name(raw_name)
+            name = raw_name.decode(errors="replace")
             if path.name.startswith((".", "~$")) or path.name == "__MACOSX":
                 skipped[name] = "hidden"
             elif skip and skip(name):
@@ -81,7 +88,7 @@ def walk(
             elif reason := _wrong_size(name, path.stat().st_size):
                 skipped[name] = reason
             else:
-                yield name, path
+                yield _unique_name(raw_name, taken), path
 
     root = folder.resolve()
     return files(root, b"", rules_above(root))
