@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -37,6 +38,30 @@ func (in *input) numberedID(rec *record) string {
 		id = in.path + ":" + id
 	}
 	return in.Prefix + id
+}
+
+// PartID returns the id of a part of the document with an id, if that has more snippets than one document may have. The
+// parts count from 1.
+func PartID(id string, number int) string {
+	if number == 1 {
+		return id
+	}
+	return FitID(id + "#" + strconv.Itoa(number))
+}
+
+// madeSuffix matches what numberedID, readText and PartID append to a file's path.
+var madeSuffix = regexp.MustCompile(`^(:\d+(:parent)?)?(#\d+)?$`)
+
+// FileInID returns the name with which an id begins if it is made of a file's path, and otherwise "". That is Prefix
+// and the path, which may lack the extension of a compression. numbered is set if a place in the file follows, as in
+// faq.csv:7.
+func (o *Options) FileInID(id, file string) (name string, numbered bool) {
+	for _, name := range []string{o.Prefix + file, o.Prefix + unpackedName(file)} {
+		if suffix, ok := strings.CutPrefix(id, name); ok && madeSuffix.MatchString(suffix) {
+			return name, strings.HasPrefix(suffix, ":")
+		}
+	}
+	return "", false
 }
 
 // FitID returns id if a document may have it. If it is too long or has control characters, FitID returns its beginning

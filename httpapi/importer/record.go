@@ -669,7 +669,7 @@ func (f *files) record(in *input, rec record) bool {
 		if !f.emit(first) {
 			return false
 		}
-		item.Doc.ID = FitID(id + "#" + strconv.Itoa(part))
+		item.Doc.ID = PartID(id, part)
 		item.Doc.Content = item.Doc.Content[snippet.MaxSnippets:]
 	}
 	return f.emit(item)

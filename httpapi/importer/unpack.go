@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 
@@ -99,6 +100,16 @@ func (in *input) unpack() (release func(), err error) {
 		}
 	}
 	return release, nil
+}
+
+// unpackedName returns a file's name without the extension of a compression, if it has one.
+func unpackedName(name string) string {
+	for _, c := range compressions {
+		if slices.Contains(c.extensions, extension(name)) {
+			return strings.TrimSuffix(name, path.Ext(name))
+		}
+	}
+	return name
 }
 
 // decompressor adds the name of the compression format to read errors.

@@ -127,11 +127,7 @@ func (p textPart) id(prefix string) string {
 	if p.section > 1 {
 		id += ":" + strconv.Itoa(p.section)
 	}
-	id = importer.FitID(id)
-	if p.number > 1 {
-		id = importer.FitID(id + "#" + strconv.Itoa(p.number))
-	}
-	return id
+	return importer.PartID(importer.FitID(id), p.number)
 }
 
 // following returns the next n parts of the section and, if p begins a section, the beginnings of the next n sections.

@@ -14,7 +14,7 @@ func TestARecordIsRecognisedWithoutItsSpeakerAndCells(t *testing.T) {
 		"pays late or never": false, "Ana: pays": false,
 	} {
 		item := &importer.Item{File: "f.csv", Doc: wire.DocumentInput{ID: "7", Content: wire.Content{text}}}
-		if got := isEarlierImport(stored, item, ""); got != want {
+		if got := new(folderSync).isEarlierImport(stored, item); got != want {
 			t.Errorf("%q: got %v", text, got)
 		}
 	}

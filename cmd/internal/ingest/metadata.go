@@ -70,7 +70,8 @@ func keepFields(doc *wire.DocumentInput, added map[string]json.RawMessage) {
 
 // isNumbered reports whether an item's id is its place in its file, which changes when a row is inserted above it.
 func (s *folderSync) isNumbered(item *importer.Item) bool {
-	return strings.HasPrefix(item.Doc.ID, s.origin.Prefix+item.File+":")
+	_, numbered := s.options.FileInID(item.Doc.ID, item.File)
+	return numbered
 }
 
 // droppedNote is the note on a document whose added metadata is not passed on to any other.

@@ -308,7 +308,7 @@ func (s *folderSync) isTaken(
 	if from.Source != "" { // it is another folder's, unless this run has written it
 		return from.Source != s.origin.Source || from.Folder != s.origin.Folder, nil
 	}
-	if isEarlierImport(holder, item, s.origin.Prefix) {
+	if s.isEarlierImport(holder, item) {
 		return false, from.addedFields(holder.Metadata)
 	}
 	return true, nil
@@ -349,14 +349,13 @@ func (s *folderSync) otherDocuments(ctx context.Context, items []importer.Item) 
 
 // isEarlierImport reports whether a stored document without an origin came from the same file as an item with its id.
 // Imports of single files leave no origin, and neither did those of the first release.
-func isEarlierImport(doc *wire.Document, item *importer.Item, prefix string) bool {
+func (s *folderSync) isEarlierImport(doc *wire.Document, item *importer.Item) bool {
 	const enough = 100 // bytes of the first snippet
 	var stored, read struct{ Path string }
 	_ = json.Unmarshal(doc.Metadata, &stored) // without a path, it stays empty
 	_ = json.Unmarshal(item.Doc.Metadata, &read)
-	isRowOfFile := strings.HasPrefix(doc.ID, prefix+item.File+":")
 	hasSamePath := stored.Path != "" && stored.Path == read.Path
-	if isRowOfFile || hasSamePath {
+	if s.isNumbered(item) || hasSamePath {
 		return true
 	}
 	// A record with an id of its own doesn't name its file, so its title and the beginning of its text decide.

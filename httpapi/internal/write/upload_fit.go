@@ -3,7 +3,6 @@ package write
 import (
 	"context"
 	"slices"
-	"strconv"
 
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/parser"
@@ -62,7 +61,7 @@ func countParts(items []parser.Item) int {
 	first := &items[0].Document.First
 	for n := 1; n < len(items); n++ {
 		next := &items[n].Document.First
-		follows := items[n-1].Document.Snippets == snippet.MaxSnippets && next.ID == partID(first.ID, n+1)
+		follows := items[n-1].Document.Snippets == snippet.MaxSnippets && next.ID == importer.PartID(first.ID, n+1)
 		if !follows || items[n].Problem != "" || !sameOwner(first.Owner, next.Owner) {
 			return n
 		}
@@ -79,20 +78,12 @@ func divideAgain(parts []parser.Item) (divided []parser.Item) {
 	for some := range slices.Chunk(snippets, snippet.MaxSnippets) {
 		i := len(divided)
 		in := parts[min(i, len(parts)-1)].Document.First // an added part has the title and metadata of the last one
-		in.ID = partID(parts[0].Document.First.ID, i+1)
+		in.ID = importer.PartID(parts[0].Document.First.ID, i+1)
 		in.Snippets = some
 		doc, _ := importer.Item{Doc: in}.Divide() // the parser has checked the other limits, and no snippet has grown
 		divided = append(divided, parser.Item{Document: doc})
 	}
 	return divided
-}
-
-// partID returns the id that the importer gives to a part of the document with an id. The parts count from 1.
-func partID(id string, number int) string {
-	if number == 1 {
-		return id
-	}
-	return importer.FitID(id + "#" + strconv.Itoa(number))
 }
 
 func sameOwner(a, b *wire.Owner) bool {

@@ -91,7 +91,7 @@ func (u *upload) findEarlierBatches(ctx context.Context) error {
 	var rows []*importer.Document
 	for i := range u.items {
 		doc := &u.items[i].Document
-		if name, _ := u.file.splitID(doc.First.ID); name != "" || u.usesMark() {
+		if u.usesMark() || !u.hasOwnID(doc) {
 			rows = append(rows, doc)
 		}
 	}
@@ -106,8 +106,7 @@ func (u *upload) findEarlierBatches(ctx context.Context) error {
 
 // addEarlierBatch records the batches that wrote the stored version of a row, if that came from a file with this name.
 func (u *upload) addEarlierBatch(doc *importer.Document, stored storedDocument) error {
-	name, _ := u.file.splitID(doc.First.ID)
-	isFromFile := name != "" || u.file.isMarkIn(stored.Metadata)
+	isFromFile := !u.hasOwnID(doc) || u.file.isMarkIn(stored.Metadata)
 	last := batchID{stored.CreatedMs, stored.Revision}
 	// If a batch has written uploaderField, its rows without the field are their owner's own.
 	_, hasUploader := uploaderIn(stored.Metadata)

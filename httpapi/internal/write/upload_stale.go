@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -31,32 +29,16 @@ import (
 // uploadField is the metadata field with the mark: File.IDPrefix and File.Name.
 const uploadField = "_upload"
 
-// madeSuffix matches what the importer appends to a file's name: the number of a record, or of a text's continuation.
-var madeSuffix = regexp.MustCompile(`(:\d+(:parent)?)?(#\d+)?$`)
-
 func (f *File) fullName() string { return f.IDPrefix + f.Name }
 
 func (f *File) isMarkIn(metadata []byte) bool {
 	return metadataField(metadata, uploadField) == f.fullName()
 }
 
-// isNameInIDs reports whether the importer may begin the file's ids with a text. It leaves out a compression's
-// extension, as in faq.csv.gz.
-func (f *File) isNameInIDs(text string) bool {
-	unpacked := strings.TrimSuffix(f.Name, path.Ext(f.Name))
-	mayBeCompressed := path.Ext(unpacked) != ""
-	isUnpackedName := mayBeCompressed && text == f.IDPrefix+unpacked
-	return text == f.fullName() || isUnpackedName
-}
-
-// splitID divides an id into the file's name and what the importer has appended. Both are "" for any other id.
-func (f *File) splitID(id string) (name, suffix string) {
-	suffix = madeSuffix.FindString(id)
-	name = strings.TrimSuffix(id, suffix)
-	if !f.isNameInIDs(name) {
-		return "", ""
-	}
-	return name, suffix
+// hasOwnID reports whether a document's id is not made of the file's name.
+func (u *upload) hasOwnID(doc *importer.Document) bool {
+	name, _ := u.options.FileInID(doc.First.ID, u.file.Name)
+	return name == ""
 }
 
 // usesMark reports whether the upload writes the mark, and finds stale documents by it. Call findMark first.
@@ -64,10 +46,7 @@ func (u *upload) usesMark() bool { return u.file.Sync || u.marked }
 
 // findMark sets u.ownIDs and u.marked, from the stored versions of the first documents that have ids of their own.
 func (u *upload) findMark(ctx context.Context) error {
-	sample := u.sample(func(doc *importer.Document) bool {
-		name, _ := u.file.splitID(doc.First.ID)
-		return name == ""
-	})
+	sample := u.sample(u.hasOwnID)
 	u.ownIDs = len(sample) > 0
 	return u.readVersions(ctx, sample, func(_ *importer.Document, stored storedDocument) error {
 		if u.file.isMarkIn(stored.Metadata) {
@@ -151,10 +130,10 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	for i := range u.items {
 		doc := &u.items[i].Document
 		f.inFile[u.idAndOwner(doc)] = true
-		name, suffix := u.file.splitID(doc.First.ID)
-		if name != "" && suffix == "" {
+		name, numbered := u.options.FileInID(doc.First.ID, u.file.Name)
+		if name == doc.First.ID {
 			texts[strings.TrimPrefix(name, u.file.IDPrefix)] = doc.First.Owner
-		} else if strings.HasPrefix(suffix, ":") {
+		} else if numbered {
 			rowPrefix = name + ":"
 		}
 	}
@@ -178,7 +157,7 @@ func (f *staleFinder) findNumberedRows(ctx context.Context, prefix string) error
 		if !strings.HasPrefix(id, prefix) {
 			return false
 		}
-		if name, _ := f.u.file.splitID(id); name+":" == prefix {
+		if name, _ := f.u.options.FileInID(id, f.u.file.Name); name+":" == prefix {
 			f.add(d)
 		}
 		return true

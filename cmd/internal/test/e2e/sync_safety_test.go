@@ -521,6 +521,15 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.wantField("tag", "t.csv:2=4")
 	})
 
+	run("added metadata follows a row of a compressed table", func(f *syncedFolder) {
+		f.write("t.csv.gz", gzipOf(f.t, numberedRows(1, 3)))
+		f.run("3 0 0 0", "--sync")
+		f.patch("t.csv:2", `{"tag":2}`)
+		f.write("t.csv.gz", gzipOf(f.t, numberedRows(2, 3)))
+		f.run("2 0 1 0", "--sync")
+		f.wantField("tag", "t.csv:1=2")
+	})
+
 	run("added metadata follows a renamed file that an earlier release read differently", func(f *syncedFolder) {
 		const page = "<p>10<sup>6</sup></p>"
 		f.write("a.html", page, "t.csv", "text,town\npays late,Leeds\n")
