@@ -74,11 +74,14 @@ func TestSyncFindsRowsWithIDsOfTheirOwn(t *testing.T) {
 func TestSyncKeepsWhatItIsNotSureAbout(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a.txt:1", `{"content":"a client's own part of the text"}`)
-	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a.txt%232", `{"metadata":{"path":"a.txt"}}`) // a continuation
+	const continuation = `{"metadata":{"path":"a.txt","format":"text"}}`
+	const ofClient = `{"metadata":{"path":"a.txt"}}`
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a.txt%232", continuation)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a.txt%233", ofClient)
 	if got := n.upload(t, "name=a.txt&sync=true", "The text."); got.Deleted != 1 {
 		t.Errorf("a text: %+v", got)
 	}
-	n.wantIDs(t, "a.txt a.txt:1")
+	n.wantIDs(t, "a.txt a.txt#3 a.txt:1")
 
 	n = startNode(t, nil)
 	n.upload(t, "name=b.ndjson&sync=true", `{"id":"a","text":"x"}`+"\n"+`{"id":"b","text":"x"}`)

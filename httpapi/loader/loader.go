@@ -13,8 +13,16 @@
 //   - Ordinary documents are lines of a bulk import for snipctl, and batches with idempotency keys for an upload.
 //   - Only snipctl swaps in several steps. Those steps depend on what is stored, so a retry would not find their keys.
 //   - Only snipctl writes a document in parts, if it is too large for one request. An upload sends no requests.
-//   - Each finds stale rows by its own mark. snipctl's _import names a folder, so a row or text can be followed to
-//     another file. An upload's _upload names only the file, and _upload_by the uploader.
+//
+// Stale rows are those that an earlier version of a file had, and the present one lacks. Both callers tell a numbered
+// row by importer.Options.FileInID, and delete after they have written. But they have different evidence, in marks that
+// are stored and can't change, so each finds its own:
+//
+//   - snipctl's _import names a folder, and is on all its documents. A sync lists them before it writes, because it
+//     skips the unchanged ones, and follows rows to other files. Its doubt is whether the folder is complete.
+//   - An upload's _upload names only a file, and only sync=true begins to write it, so rows are also found by their
+//     ids. An upload lists them after it has written, and goes by their times, because a replay must not undo a later
+//     upload. Its file is complete; its doubt is whether a file of the same name was another owner's (_upload_by).
 //
 // The package is importable only because two top-level folders need it. It must stay free of cgo.
 //
@@ -77,11 +85,16 @@ type Result struct {
 type Loader struct {
 	collection Collection
 	options    importer.Options
+	// texts has the texts of NoteText by their paths, and partKeys the keys of all their parts.
+	texts    map[string]notedText
+	partKeys map[string]bool
 }
 
 // New returns the Loader for documents that were read with these options. Only those that make keys matter: Prefix,
 // Owner and IDsPerOwner.
-func New(c Collection, o importer.Options) *Loader { return &Loader{collection: c, options: o} }
+func New(c Collection, o importer.Options) *Loader {
+	return &Loader{collection: c, options: o, texts: map[string]notedText{}, partKeys: map[string]bool{}}
+}
 
 // read is Collection.Read for keys that come from a file. An invalid one has no document, and is left for its write to
 // refuse.

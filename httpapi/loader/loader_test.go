@@ -184,14 +184,23 @@ func TestASwapInStepsDeletesATextWithItsSuccessor(t *testing.T) {
 }
 
 func TestStalePartsAreFoundBehindAGap(t *testing.T) {
+	// Front matter may set the format.
+	metadata := func(path string) []byte { return fmt.Appendf(nil, `{"format":{"html":1},"path":%q}`, path) }
 	c := newFakeCollection()
 	for id, path := range map[string]string{
-		"p/t": "t", "p/t#2": "t", "p/t#5": "t", "p/t:3": "t", "p/t:3#2": "t", "p/t#6": "a client's", "p/u#2": "u",
+		"p/t": "t", "p/t#2": "t", "p/t#4": "t", "p/t#5": "t", "p/t:3": "t", "p/t:3#2": "t", "p/t#6": "a client's",
+		"p/other#2": "other", "p/failed#2": "failed", "p/exported#2": "exported",
 	} {
-		c.docs[id] = &wire.Document{ID: id, Metadata: fmt.Appendf(nil, `{"path":%q}`, path)}
+		c.docs[id] = &wire.Document{ID: id, Metadata: metadata(path)}
 	}
-	isStale := func(key string, _ *wire.Document) bool { return key != "p/t#2" }
-	stale, err := New(c, importer.Options{Prefix: "p/"}).StaleParts(t.Context(), map[string]*wire.Owner{"t": nil}, isStale)
+	c.docs["p/t#7"] = &wire.Document{ID: "p/t#7", Metadata: []byte(`{"path":"t"}`)}
+	l := New(c, importer.Options{Prefix: "p/"})
+	for id, path := range map[string]string{"p/t": "t", "p/t#2": "t", "p/failed": "failed", "p/exported": "exported"} {
+		doc := wire.DocumentInput{ID: id, Metadata: metadata(path)}
+		l.NoteText(&importer.Item{Doc: doc, File: path, Exported: path == "exported"})
+	}
+	mayDelete := func(key string, _ *wire.Document) bool { return key != "p/t#4" }
+	stale, err := l.StaleParts(t.Context(), map[string]bool{"failed": true}, mayDelete)
 	if got := keysOf(stale); err != nil || !slices.Equal(got, []string{"p/t#5", "p/t:3", "p/t:3#2"}) {
 		t.Errorf("of %v, got %v, %v", slices.Sorted(maps.Keys(c.docs)), got, err)
 	}

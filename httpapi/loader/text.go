@@ -1,6 +1,7 @@
 package loader
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -67,27 +68,65 @@ func (l *Loader) StoreText(ctx context.Context, parts []*importer.Document) (Res
 	return result, err
 }
 
+// TextPath returns the path of the text that a document is a part of, or "" for any other document. Clients often have
+// a field "path" too, but seldom beside the importer's "format".
+func TextPath(metadata json.RawMessage) string {
+	var source struct {
+		Path   string
+		Format json.RawMessage // front matter may have given it any type
+	}
+	if bytes.Contains(metadata, []byte(`"path"`)) { // most rows needn't be decoded
+		_ = json.Unmarshal(metadata, &source) // other metadata leaves it empty
+	}
+	if source.Format == nil {
+		return ""
+	}
+	return source.Path
+}
+
+// notedText is a text whose former continuations StaleParts looks for.
+type notedText struct {
+	file  string // on disk; it may be an archive
+	owner *wire.Owner
+}
+
+// NoteText tells StaleParts of an item of the import, if it is a part of a text. Call it also for the items that are
+// not written, or they count as former parts. An export may have only some parts, so it proves nothing about the rest.
+func (l *Loader) NoteText(item *importer.Item) {
+	path := TextPath(item.Doc.Metadata)
+	if path == "" || item.Exported {
+		return
+	}
+	l.partKeys[l.options.Key(item.Doc.ID, item.Doc.Owner)] = true
+	isFirstPart := item.Doc.ID == importer.FitID(l.options.Prefix+path)
+	if item.Err == nil && isFirstPart {
+		l.texts[path] = notedText{item.File, item.Doc.Owner}
+	}
+}
+
 // lookAhead is how many numbers beyond the last known part StaleParts tries, for all of its texts together. An
 // interrupted StoreText leaves the last parts without those before them, so the next number alone may be missing. Many
 // texts get one number each, or the import of a folder would mostly consist of these reads.
 const lookAhead = 16
 
-// StaleParts returns the continuations that earlier versions of texts have left. texts has the owner that each text
-// names, or nil, by its path. isStale is asked about each stored continuation, and must say no to those of the present
-// version.
+// StaleParts returns the continuations that earlier versions of the noted texts have left, except for the texts of
+// failedFiles. mayDelete is asked about each, and says no if its mark shows that it isn't the caller's to delete.
 func (l *Loader) StaleParts(
-	ctx context.Context, texts map[string]*wire.Owner, isStale func(key string, doc *wire.Document) bool,
+	ctx context.Context, failedFiles map[string]bool, mayDelete func(key string, doc *wire.Document) bool,
 ) ([]Stored, error) {
 	var found []textPart
-	for path, owner := range texts {
-		found = append(found, textPart{path: path, owner: owner, section: 1, number: 1})
+	for path, text := range l.texts {
+		if !failedFiles[text.file] {
+			found = append(found, textPart{path: path, owner: text.owner, section: 1, number: 1})
+		}
 	}
+	texts := len(found)
 	var stale []Stored
 	tried := map[string]bool{}
 	for len(found) > 0 {
 		candidates := map[string]textPart{}
 		for _, part := range found {
-			for _, next := range part.following(max(lookAhead/len(texts), 1)) {
+			for _, next := range part.following(max(lookAhead/texts, 1)) {
 				if key := l.options.Key(next.id(l.options.Prefix), next.owner); !tried[key] {
 					tried[key] = true
 					candidates[key] = next
@@ -96,14 +135,11 @@ func (l *Loader) StaleParts(
 		}
 		found = nil
 		err := l.read(ctx, slices.Sorted(maps.Keys(candidates)), false, func(key string, doc *wire.Document) {
-			// A client may have chosen such an id for a document of its own. That lacks the importer's field "path".
-			var metadata struct{ Path string }
-			_ = json.Unmarshal(doc.Metadata, &metadata) // other metadata leaves it empty
-			if metadata.Path != candidates[key].path {
+			if TextPath(doc.Metadata) != candidates[key].path { // a client has chosen the id for a document of its own
 				return
 			}
 			found = append(found, candidates[key])
-			if isStale(key, doc) {
+			if !l.partKeys[key] && mayDelete(key, doc) {
 				stale = append(stale, Stored{Key: key, Revision: doc.Revision})
 			}
 		})

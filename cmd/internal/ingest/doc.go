@@ -7,7 +7,7 @@
 //
 //   - job.go has the entry points, and settings.go creates the collection of an export.
 //   - run.go sends the documents as lines of a bulk import, and keeps the report.
-//   - large.go writes what is too large for a line, and continuations.go deletes the former parts of a shortened text.
+//   - large.go writes what is too large for a line, and deletes the former parts of a shortened text.
 //   - documents.go reads and deletes stored documents.
 //
 // A sync has no local state. All it knows of earlier runs is the metadata field _import (origin.go). Its steps are:
@@ -21,7 +21,8 @@
 //
 // watch.go repeats the sync whenever the size or the modification time of a file has changed.
 //
-// The rules for long texts and quotas are those of package loader, which a node's uploads follow too.
+// The rules for long texts and quotas are those of package loader, which a node's uploads follow too. It says why each
+// finds its stale rows itself.
 //
 // # Which documents are the folder's
 //

@@ -163,13 +163,13 @@ func findPairs(items []importer.Item, replaced []*storedDocument) (pairs [][2]in
 	}
 
 	// The changed parts of one text belong together, also if its first part is unchanged and not among the items.
-	firstPart := map[textSource]int{}
+	firstPart := map[string]int{}
 	for i := range items {
-		source := textSourceOf(items[i].Doc.Metadata)
-		if first, ok := firstPart[source]; ok && items[first].File == items[i].File {
+		path := loader.TextPath(items[i].Doc.Metadata)
+		if first, ok := firstPart[path]; ok && items[first].File == items[i].File {
 			pairs = append(pairs, [2]int{first, i})
-		} else if source.isText() {
-			firstPart[source] = i
+		} else if path != "" {
+			firstPart[path] = i
 		}
 	}
 	return pairs

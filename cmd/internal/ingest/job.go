@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -133,7 +134,7 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	source.Items = s.changes(ctx, source.Items)
 	r := j.newRun(source, o)
 	if !j.DryRun && len(s.own) > 0 { // a first sync replaces nothing, so no refusal can cost a text
-		r.source.Items = s.withoutGroups(ctx, r.loader(), source.Items)
+		r.source.Items = s.withoutGroups(ctx, r.loader, source.Items)
 	}
 	r.onRefusal = s.refuse
 	err = j.write(ctx, r)
@@ -160,7 +161,9 @@ func (j *Job) collection(o importer.Options) collection {
 }
 
 func (j *Job) newRun(source importer.Source, o importer.Options) *importRun {
-	return &importRun{collection: j.collection(o), stderr: j.Stderr, source: source, options: o, dryRun: j.DryRun}
+	r := &importRun{collection: j.collection(o), stderr: j.Stderr, source: source, options: o, dryRun: j.DryRun}
+	r.loader = loader.New(r, o)
+	return r
 }
 
 func (j *Job) write(ctx context.Context, r *importRun) error {

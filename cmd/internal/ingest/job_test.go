@@ -109,10 +109,11 @@ func TestTheWindowWithAnOwnersToken(t *testing.T) {
 func TestADocumentBeyondALimitIsRefusedWithItsSize(t *testing.T) {
 	const size = 4 << 20
 	var refused int64
-	r := &importRun{onRefusal: func(doc sentDocument, _ Failure) bool {
+	r := new(Job).newRun(importer.Source{}, importer.Options{})
+	r.onRefusal = func(doc sentDocument, _ Failure) bool {
 		refused = doc.Bytes
 		return true
-	}}
+	}
 	r.report.failedFiles = map[string]bool{}
 	r.prepare(importer.Item{Doc: wire.DocumentInput{ID: "a", Content: wire.Content{strings.Repeat("x", size)}}}, 0)
 	if refused < size {

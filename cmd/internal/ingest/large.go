@@ -16,9 +16,6 @@ import (
 // vectorPage is how many snippets are read with their vectors at a time.
 const vectorPage = 200
 
-// loader returns the rules for documents that belong together, which snipctl shares with a node's uploads.
-func (r *importRun) loader() *loader.Loader { return loader.New(r, r.options) }
-
 // sendLarge writes r.sent, which is a document that is too large for a line of an import, and its continuations. An
 // error ends the import.
 func (r *importRun) sendLarge(ctx context.Context) error {
@@ -26,7 +23,7 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 	for i := range r.sent {
 		parts[i] = &r.sent[i].Document
 	}
-	result, err := r.loader().StoreText(ctx, parts)
+	result, err := r.loader.StoreText(ctx, parts)
 	if result.Mixture != "" {
 		r.note(result.Mixture + "; import it again")
 	}
@@ -39,6 +36,26 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 		} else {
 			r.answer(wire.ImportResult{Status: refusal.Status, Code: string(refusal.Code), Detail: refusal.Detail})
 		}
+	}
+	return nil
+}
+
+// deleteContinuations deletes the former continuations of the texts that were written. They must go with the version
+// that they belong to, also without --sync. A sync judges the documents with an origin itself, so it passes withOrigin
+// false.
+func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) error {
+	mayDelete := func(_ string, doc *wire.Document) bool { return withOrigin || originOf(doc).Source == "" }
+	stale, err := r.loader.StaleParts(ctx, r.report.failedFiles, mayDelete)
+	if err != nil {
+		return fmt.Errorf("look for the continuations of earlier versions: %w", err)
+	}
+	deleted, err := r.Delete(ctx, stale)
+	if deleted > 0 {
+		r.report.Deleted += deleted
+		r.report.Notes["the document is deleted, because it continued a text that is shorter now"] += deleted
+	}
+	if err != nil {
+		return fmt.Errorf("delete the continuations of earlier versions: %w", err)
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ func (s *folderSync) replace(
 		return false, nil
 	}
 
-	result, err := r.loader().SwapInSteps(ctx, puts, stale)
+	result, err := r.loader.SwapInSteps(ctx, puts, stale)
 	r.report.Deleted += len(result.Deleted)
 	for _, key := range result.Deleted {
 		clear(s.own[key].waitsFor)

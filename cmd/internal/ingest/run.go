@@ -16,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -88,9 +89,8 @@ type importRun struct {
 	begin   time.Time
 	// onRefusal, if set, is told of each document that was read but not stored. It returns true to take over the report.
 	onRefusal func(sentDocument, Failure) bool
-	// texts and textKeys are for deleteContinuations.
-	texts    []importedText
-	textKeys map[string]bool
+	// loader has the rules that snipctl shares with a node's uploads.
+	loader *loader.Loader
 
 	next int // the number of the next document to read
 	// ahead is the item that was read to see where a large document ends, or nil.
@@ -107,7 +107,6 @@ type importRun struct {
 func (r *importRun) run(ctx context.Context, from int) error {
 	r.begin = time.Now()
 	r.next = from
-	r.textKeys = map[string]bool{}
 	r.report.Failures = []Failure{}
 	r.report.PassedOver = r.source.PassedOver
 	r.report.Converted = map[string]int{}
@@ -209,7 +208,7 @@ func (r *importRun) nextItem(next func() (importer.Item, bool)) (importer.Item, 
 
 // prepare returns the document of an item, if it is to be sent. Otherwise it counts the item in the report.
 func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, send bool) {
-	r.noteText(&item) // also if it is skipped, or deleteContinuations would take it for a former part
+	r.loader.NoteText(&item)
 	if item.Number < from || errors.Is(item.Err, importer.ErrSkip) {
 		r.count(func(report *Report) { report.Skipped++ })
 		return importer.Document{}, false

@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -272,7 +273,7 @@ func (s *folderSync) compare(ctx context.Context, item *importer.Item, others ma
 		}
 	}
 	// A new document may be a renamed one. So may a whole file that has a document: it can take another file's name.
-	isWholeFile := textSourceOf(item.Doc.Metadata).Path == item.File
+	isWholeFile := loader.TextPath(item.Doc.Metadata) == item.File
 	if stored == nil || isWholeFile {
 		former, err := s.renames.former(ctx, item)
 		if err != nil {

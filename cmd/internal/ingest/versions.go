@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 )
 
 // Added metadata follows the text. The id of a file or a numbered row doesn't identify that: files take each other's
@@ -86,7 +87,7 @@ func (s *folderSync) readVersions(ctx context.Context) (versions []*version, err
 		if v.stored == nil {
 			v.stored = s.own[other]
 		}
-		ownID := !v.numbered && textSourceOf(item.Doc.Metadata).Path != item.File
+		ownID := !v.numbered && loader.TextPath(item.Doc.Metadata) != item.File
 		isUnchanged := func() bool { // it hashes the document, which a record with its own id doesn't need
 			return v.stored != nil && v.stored.File == item.File && v.stored.Hash == s.origin.of(&item).Hash
 		}

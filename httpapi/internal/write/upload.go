@@ -94,7 +94,9 @@ type upload struct {
 
 	// options make the keys of the file's documents.
 	options importer.Options
-	items   []parser.Item
+	// loader has the rules that an upload shares with snipctl import.
+	loader *loader.Loader
+	items  []parser.Item
 	// used is the memory of the items, and reserved how much was reserved for them.
 	used, reserved int64
 	releases       []func()
@@ -153,6 +155,7 @@ func (u *upload) parse(ctx context.Context) error {
 	}
 	u.options = options
 	u.options.Owner = cmp.Or(f.Owner, wireOwner(o.Scope))
+	u.loader = loader.New(u, u.options)
 	keep := func(item parser.Item) error { return u.keep(ctx, item) }
 	u.result.Notes, err = o.w.opts.Parser.File(ctx, f.Name, f.Data, options, int(o.w.opts.Memory.FileLimit()), keep)
 	if err != nil {
@@ -165,9 +168,6 @@ func (u *upload) parse(ctx context.Context) error {
 	u.items, err = window.fitItems(ctx, u.items)
 	return err
 }
-
-// loader returns the rules for documents that belong together, which an upload shares with snipctl import.
-func (u *upload) loader() *loader.Loader { return loader.New(u, u.options) }
 
 // ownerOf returns the owner that a new document gets if it names this one, which may be nil.
 func (u *upload) ownerOf(named *wire.Owner) snippet.Owner {

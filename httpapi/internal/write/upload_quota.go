@@ -87,7 +87,7 @@ func (u *upload) replaceStale(ctx context.Context) error {
 	if len(found.stale) == 0 && u.o.Idempotency == nil { // with a key, the first attempt may have deleted them
 		return nil
 	}
-	result, err := u.loader().Swap(ctx, u.lastVersions(u.overQuota), found.stale)
+	result, err := u.loader.Swap(ctx, u.lastVersions(u.overQuota), found.stale)
 	if err != nil || result.Refusal != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ import (
 // file. Later uploads of the file keep it.
 //
 // Neither tells who has uploaded the earlier file, which matters for other owners' documents: see upload_owners.go.
+// Package loader says why snipctl import finds its stale rows in another way.
 
 // uploadField is the metadata field with the mark: File.IDPrefix and File.Name.
 const uploadField = "_upload"
@@ -125,19 +126,19 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 		seen:    map[string]bool{},
 		byBatch: map[batchID][]loader.Stored{},
 	}
-	texts := map[string]*wire.Owner{}
 	rowPrefix := "" // how the ids of the file's numbered rows begin, if it has any
 	for i := range u.items {
 		doc := &u.items[i].Document
 		f.inFile[u.idAndOwner(doc)] = true
 		name, numbered := u.options.FileInID(doc.First.ID, u.file.Name)
-		if name == doc.First.ID {
-			texts[strings.TrimPrefix(name, u.file.IDPrefix)] = doc.First.Owner
-		} else if numbered {
+		if name != "" { // the texts in an archive or an export are found by the mark, like rows with ids
+			u.loader.NoteText(&importer.Item{Doc: doc.First})
+		}
+		if numbered {
 			rowPrefix = name + ":"
 		}
 	}
-	parts, err := u.loader().StaleParts(ctx, texts, f.isStale)
+	parts, err := u.loader.StaleParts(ctx, nil, f.isStale)
 	f.stale = parts
 	if err == nil && rowPrefix != "" {
 		err = f.findNumberedRows(ctx, rowPrefix)

@@ -108,7 +108,7 @@ func (u *upload) storeTogether(ctx context.Context, docs []*importer.Document) e
 // storeContinued stores the documents of one long text.
 func (u *upload) storeContinued(ctx context.Context, parts []*importer.Document) error {
 	appliedBefore := u.applied
-	result, err := u.loader().StoreText(ctx, parts)
+	result, err := u.loader.StoreText(ctx, parts)
 	switch {
 	case err != nil:
 		u.mixture = result.Mixture
