@@ -163,7 +163,7 @@ func (o *Options) isRaw(name string) bool {
 // chooseFormat decides the format of a column, or returns an error that names an ambiguous value.
 func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator rune) error {
 	// choose picks one of two formats: the one that the user has chosen, or else the only one seen in the column, or
-	// else the only one seen in the table. value is an ambiguous value of the column; without one, either format will do.
+	// else the only one seen in the table. value is an ambiguous value of the column; without one, either will do.
 	choose := func(chosen, first, second string, own, all [2]bool, value, advice string) (string, error) {
 		switch {
 		case chosen != "":

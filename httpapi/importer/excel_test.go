@@ -68,20 +68,24 @@ func TestCellsAreWhatExcelShows(t *testing.T) {
 func TestNumberFormats(t *testing.T) {
 	const accounting = `_("$"* #,##0.00_);_("$"* \(#,##0.00\);_("$"* "-"??_);_(@_)`
 	for _, c := range [][3]string{
-		{"General", "0.30000000000000004", "0.3"}, {"0.00", "1.005", "1.01"}, {"0.0", "-0.01", "0.0"}, {"0%", "0.07", "7%"},
+		{"General", "0.30000000000000004", "0.3"}, {"0.00", "1.005", "1.01"}, {"0.0", "-0.01", "0.0"},
+		{"0%", "0.07", "7%"},
 		{"#,##0.00", "-1234567.891", "-1,234,567.89"}, {"0,000", "12", "0,012"}, {"#.##", "0.5", ".5"},
 		{`0.0,,"M"`, "1250000", "1.3M"},
 		{`#,##0.00\ [$€-407]`, "19.9", "19.90 €"}, {`[$£-809]#,##0`, "-5", "-£5"}, {`0 "days"`, "3", "3 days"},
 		{accounting, "1234.5", "$1,234.50"}, {accounting, "-2", "$(2.00)"}, {accounting, "0", "$-"},
-		{"0;[Red]0", "-4", "-4"}, {`"yes";;"no"`, "0", "no"}, {";;;", "7", "7 (hidden)"}, {`General" kg"`, "2.5", "2.5 kg"},
+		{"0;[Red]0", "-4", "-4"}, {`"yes";;"no"`, "0", "no"}, {";;;", "7", "7 (hidden)"},
+		{`General" kg"`, "2.5", "2.5 kg"},
 		{"0.00E+00", "0.000123456", "1.23E-04"}, {"0.0E+0", "9999", "1.0E+4"}, {"##0.0E+0", "12345", "12.3E+3"},
 		{"# ?/?", "3.5", "3 1/2"}, {"# ??/??", "0.3333", "1/3"}, {"?/8", "1.25", "10/8"}, {"# ?/?", "2", "2"},
 		{"# ?/10", "0.3", "3/10"},
-		{"000-00-0000", "12345678", "012-34-5678"}, {`[<=9999999]###-####;(###) ###-####`, "2125551234", "(212) 555-1234"},
+		{"000-00-0000", "12345678", "012-34-5678"},
+		{`[<=9999999]###-####;(###) ###-####`, "2125551234", "(212) 555-1234"},
 		{`[>=1000]0.0,"k";0`, "-12", "-12"}, {"@", "12", "12"}, {"0", "12345678901234567", "12345678901234567"},
 		{"#,##0.00 CHF", "4", "4.00 CHF"}, {"0 USD", "4", "4 USD"}, {`_("EUR"* 0_)`, "4", "EUR 4"},
 		{"#_ ?/?", "3.5", "3 1/2"},
-		{"h:mm", "45322.4375", "2024-01-31T10:30:00"}, {"[h]:mm", "400.5", "9612:00:00"}, {"[h]:mm", "-0.5", "-12:00:00"},
+		{"h:mm", "45322.4375", "2024-01-31T10:30:00"}, {"[h]:mm", "400.5", "9612:00:00"},
+		{"[h]:mm", "-0.5", "-12:00:00"},
 		{"yyyy-mm-dd 00:00", "45322", "2024-01-31"}, {"[mm]", "0.0625", "01:30:00"},
 		{"mm:ss.00", "0.000965856", "00:01:23.45"},
 	} {
@@ -107,10 +111,12 @@ func TestLayoutOfASheet(t *testing.T) {
 	for _, c := range []struct{ sheet, state, want string }{
 		{layoutSheet("Text"), "visible", "7||seal⏎⏎Site: " + site +
 			`⏎Rate (hidden): 50.00%|{"hidden_columns":["rate"],"rate":0.5,"site":"Harbour"}` +
-			"\nf.xlsx:2||bearing⏎⏎Site: " + site + `⏎(hidden)|{"hidden":true,"id":"7","site":"Harbour"}` + "\nf.xlsx:3||hose|"},
+			"\nf.xlsx:2||bearing⏎⏎Site: " + site + `⏎(hidden)|{"hidden":true,"id":"7","site":"Harbour"}` +
+			"\nf.xlsx:3||hose|"},
 		{layoutSheet("Part"), "veryHidden",
 			"f.xlsx|f.xlsx|# S (hidden)⏎⏎| ID | Site | Part | Rate (hidden) |⏎|-|-|-|-|⏎| 7 | " + site +
-				" | seal | 50.00% |⏎| 7 | " + site + ` | bearing (hidden row) |⏎|  |  | hose ||{"format":"excel","path":"f.xlsx"}`},
+				" | seal | 50.00% |⏎| 7 | " + site + ` | bearing (hidden row) |⏎|  |  | hose ||` +
+				`{"format":"excel","path":"f.xlsx"}`},
 		{sheetData(sheetRow("a", "b"), sheetRow("c", "d", "e")), "",
 			`f.xlsx|f.xlsx|# S⏎⏎| a | b |  |⏎|-|-|-|⏎| c | d | e ||{"format":"excel","path":"f.xlsx"}`},
 	} {
@@ -146,7 +152,8 @@ func TestLowerRowsOfAHeaderNameTheColumns(t *testing.T) {
 		{"merged only across", years, "C1:D1 E1:F1", halves},
 		{"three rows", "Text,Cost\n,Parts,,Labour\n,net,gross\nseal the pump,1,2,3\n", "A1:A3 B1:D1 B2:C2 D2:D3",
 			`f.xlsx:3||seal the pump|{"cost_labour":"3","cost_parts_gross":"2","cost_parts_net":"1"}`},
-		{"no column becomes the id", "Text,Doc\n,Kind,ID\nseal the pump,1,2\n", "A1:A2 B1:C1", "f.xlsx:2||seal the pump|"},
+		{"no column becomes the id", "Text,Doc\n,Kind,ID\nseal the pump,1,2\n", "A1:A2 B1:C1",
+			"f.xlsx:2||seal the pump|"},
 		{"numbers are data", "Text,Size\n,1,2\nseal the pump,3,4\n", "B1:C1", "f.xlsx:1||"},
 		{"a sentence below a wide cell", "Pumps,Text,\n,The lamp is out\n,The door is stuck\n", "A1:A2 B1:C1",
 			"f.xlsx:1||The lamp"},
@@ -165,7 +172,8 @@ func TestLowerRowsOfAHeaderNameTheColumns(t *testing.T) {
 // drawnWorkbook has check boxes on a row and below the rows, a text box and a chart.
 func drawnWorkbook() []string {
 	box := func(row int, checked string) string {
-		return fmt.Sprintf(`<v:shape><v:textbox><div><font>Paid</font></div></v:textbox><x:ClientData ObjectType="Checkbox">`+
+		return fmt.Sprintf(`<v:shape><v:textbox><div><font>Paid</font></div></v:textbox>`+
+			`<x:ClientData ObjectType="Checkbox">`+
 			`<x:Anchor>1, 5, %d, 18, 2, 0, %d, 1</x:Anchor>%s</x:ClientData></v:shape>`, row-2, row, checked)
 	}
 	return append(richWorkbook(layoutSheet("Part"), ""),
@@ -173,7 +181,8 @@ func drawnWorkbook() []string {
 		"xl/d.xml", `<xdr:wsDr><xdr:sp><a:p><a:r><a:t>Draft</a:t></a:r></a:p></xdr:sp><c:chart r:id="r1"/></xdr:wsDr>`,
 		"xl/_rels/d.xml.rels", relationships("chart", "c.xml"),
 		"xl/c.xml",
-		`<c:chartSpace><c:chart><c:title><c:tx><c:rich><a:p><a:r><a:t>Faults</a:t></a:r></a:p></c:rich></c:tx></c:title>`+
+		`<c:chartSpace><c:chart><c:title><c:tx><c:rich><a:p><a:r><a:t>Faults</a:t></a:r></a:p></c:rich>`+
+			`</c:tx></c:title>`+
 			`<c:plotArea/></c:chart></c:chartSpace>`)
 }
 

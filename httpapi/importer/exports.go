@@ -31,7 +31,8 @@ func checkShape(raw []byte) error {
 	if len(raw) <= limit.MaxObjects && bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) <= limit.MaxDepth {
 		return nil
 	}
-	dec := jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	dec := jsontext.NewDecoder(bytes.NewBuffer(raw),
+		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	for objects := 0; ; {
 		token, err := dec.ReadToken()
 		if err != nil {

@@ -21,7 +21,8 @@ func FuzzStream(f *testing.F) {
 		"sep=|\nText|date\na|31/01/2024\nb|01/31/2024\n",
 		"From a Mon Jan  1 10:00:00 2024\nSubject: =?utf-8?q?x?=\nMessage-ID: <1@a>\n\n>From x\n\n" +
 			"From b Mon Jan  1 10:00:00 2024\n\ny",
-		"Subject: x\nMIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=a\n\n--a\nContent-Type: text/html\n\n<p>x",
+		"Subject: x\nMIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=a\n\n" +
+			"--a\nContent-Type: text/html\n\n<p>x",
 		"---\ntitle: [x\n---\n# y\n", "+++\na=1\n+++\nx", "<html><title>x</title><table><tr><td>y", "\xff\xfea\x00",
 		"\x1f\x8b\x08x",
 	} {

@@ -120,7 +120,8 @@ func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number
 	case rec.doc != nil: // as in the HTTP API, the last line wins
 		in.LeaveOut("documents that a later one with the same id replaces", 1)
 	default:
-		return id, fmt.Errorf("document %d has this id, too; name a field with different values with --id", first.number)
+		return id, fmt.Errorf("document %d has this id, too; name a field with different values with --id",
+			first.number)
 	}
 	f.seen.add(key(id), origin{number, in.serial, hashOwner(owner)})
 	return id, nil

@@ -117,7 +117,8 @@ func readLines(in *input, r *bufio.Reader, yield func(record) bool) error {
 
 // bulkParameters are the members of an action in Elasticsearch's bulk API, other than those that begin with "_".
 var bulkParameters = []string{"routing", "pipeline", "version", "version_type", "if_seq_no", "if_primary_term",
-	"retry_on_conflict", "require_alias", "require_data_stream", "dynamic_templates", "list_executed_pipelines", "parent"}
+	"retry_on_conflict", "require_alias", "require_data_stream", "dynamic_templates",
+	"list_executed_pipelines", "parent"}
 
 // bulkAction parses an action line such as {"index": {"_id": "1"}}, which precedes each document in files for
 // Elasticsearch's bulk API. action is "" for any other line.

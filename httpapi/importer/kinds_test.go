@@ -63,7 +63,8 @@ func describe(source Source) string {
 func TestKindsOfFiles(t *testing.T) {
 	const two = "a|A|x|{\"n\":1}\nb||y|"
 	for _, c := range []struct{ name, file, content, want string }{
-		{"a document per line", "f.ndjson", `{"id":"a","title":"A","text":"x","n":1}` + "\n" + `{"id":"b","text":"y"}`, two},
+		{"a document per line", "f.ndjson",
+			`{"id":"a","title":"A","text":"x","n":1}` + "\n" + `{"id":"b","text":"y"}`, two},
 		{"an array", "f.json", `[{"id":"a","name":"A","body":"x","n":1},
 			{"_id":"b","page_content":"y"}]`, two},
 		{"objects one after the other", "f.json",
@@ -106,15 +107,18 @@ func TestKindsOfFiles(t *testing.T) {
 				`unknown object member name "vectr" within "/snippets/0"`},
 		{"JSON in a log", "f.log", `{"id":"a","content":"a PDF file begins with %PDF-1.7"}`,
 			"a||a PDF file begins with %PDF-1.7|"},
-		{"MongoDB", "f.json", `[{"_id":{"$oid":"a"},"title":"A","text":"x","n":1},{"_id":{"$oid":"b"},"text":"y"}]`, two},
+		{"MongoDB", "f.json",
+			`[{"_id":{"$oid":"a"},"title":"A","text":"x","n":1},{"_id":{"$oid":"b"},"text":"y"}]`, two},
 		{"Pinecone", "f.json", `{"matches":[{"id":"a","values":[1,2],"metadata":{"text":"x"}}]}`, "a||x[1 2]|"},
 		{"WordPress", "f.json", `[{"id":7,"title":{"rendered":"A"},"content":{"rendered":"<p>x <b>y</b></p>"}}]`,
 			"7|A|x **y**|"},
 		{"Qdrant", "f.json", `{"result":{"points":[{"id":"a","payload":{"title":"A","text":"x","n":1},"vector":null},
-			{"id":"b","payload":{"page_content":"y","metadata":{}},"vector":[0.5,1]}],"next_page_offset":null},"status":"ok"}`,
+			{"id":"b","payload":{"page_content":"y","metadata":{}},"vector":[0.5,1]}],
+			"next_page_offset":null},"status":"ok"}`,
 			"a|A|x|{\"n\":1}\nb||y[0.5 1]|"},
 		{"Qdrant, with a sparse vector", "f.json",
-			`[{"id":"a","payload":{"text":"x"},"vector":{"":[1,2],"sparse":{"indices":[7],"values":[1]}}}]`, "a||x[1 2]|"},
+			`[{"id":"a","payload":{"text":"x"},"vector":{"":[1,2],"sparse":{"indices":[7],"values":[1]}}}]`,
+			"a||x[1 2]|"},
 		{"Weaviate", "f.json",
 			`{"objects":[{"class":"C","id":"a","properties":{"title":"A","text":"x","n":1},"vector":[1,2]}]}`,
 			`a|A|x[1 2]|{"class":"C","n":1}`},
@@ -122,13 +126,16 @@ func TestKindsOfFiles(t *testing.T) {
 			`{"data":{"Get":{"C":[{"title":"A","text":"x","tags":["t"],"_additional":{"id":"a"}}]}}}`,
 			`a|A|x|{"tags":["t"]}`},
 		{"Chroma", "f.json",
-			`{"ids":["a","b"],"documents":["x","y"],"metadatas":[{"title":"A","n":1},null],"embeddings":null,"uris":null}`, two},
+			`{"ids":["a","b"],"documents":["x","y"],"metadatas":[{"title":"A","n":1},null],
+			"embeddings":null,"uris":null}`, two},
 		{"Chroma, an answer", "f.json",
-			`{"ids":[["a","b"]],"documents":[["x","y"]],"metadatas":[[{"title":"A","n":1},null]],"distances":[[0,1]]}`, two},
+			`{"ids":[["a","b"]],"documents":[["x","y"]],"metadatas":[[{"title":"A","n":1},null]],"distances":[[0,1]]}`,
+			two},
 		{"LangChain", "f.json",
 			`[{"id":null,"page_content":"x","metadata":{"source":"s","id":"of the source"},"type":"Document"}]`,
 			`f.json:1||x|{"id":"of the source","source":"s","type":"Document"}`},
-		{"LangChain, serialized", "f.json", `[{"lc":1,"type":"constructor","id":["langchain","schema","document","Document"],
+		{"LangChain, serialized", "f.json",
+			`[{"lc":1,"type":"constructor","id":["langchain","schema","document","Document"],
 			"kwargs":{"page_content":"x","metadata":{"source":"s"}}}]`,
 			`f.json:1||x|{"lc":1,"source":"s","type":"constructor"}`},
 		{"LangChain, a store in memory", "f.json",
@@ -136,7 +143,8 @@ func TestKindsOfFiles(t *testing.T) {
 				`"text":"y","metadata":{}}}`,
 			"a||x[1 2]|{\"n\":1}\nb||y[3 4]|"},
 		// Names of objects may repeat, so they are no ids.
-		{"pairs of documents", "f.json", `[{"ask":{"text":"a"},"say":{"text":"b"}},{"ask":{"text":"c"},"say":{"text":"d"}}]`,
+		{"pairs of documents", "f.json",
+			`[{"ask":{"text":"a"},"say":{"text":"b"}},{"ask":{"text":"c"},"say":{"text":"d"}}]`,
 			"f.json:1||a|\nf.json:2||b|\nf.json:3||c|\nf.json:4||d|"},
 		{"pairs in the form of the HTTP API", "f.json",
 			`[{"ask":{"content":"a"},"say":{"content":"b"}},{"ask":{"content":"c"}}]`,
@@ -147,11 +155,13 @@ func TestKindsOfFiles(t *testing.T) {
 			"content":{"content_type":"text","parts":["Hi","there"]}}}}}]`,
 			`m1|Chat|user: Hi⏎⏎there|{"author":{"role":"user"},"part_of":"c"}`},
 		{"a chat with links", "f.json", `{"name":"Chat","id":7,"messages":[
-			{"id":1,"type":"service","text":""},{"id":2,"from":"Ann","text":["see ",{"type":"link","text":"a.example"},"."]}]}`,
+			{"id":1,"type":"service","text":""},
+			{"id":2,"from":"Ann","text":["see ",{"type":"link","text":"a.example"},"."]}]}`,
 			"skipped\n" + `2|Chat|Ann: see a.example.|{"from":"Ann","part_of":"7"}`},
 
 		{"a table", "f.csv", "id,title,text,n\na,A,x,1\nb,,y,\n", two},
-		{"a table without ids", "f.tsv", "text\tn\nx\t1\n\"y\ty\"\t2\n", "f.tsv:1||x|{\"n\":1}\nf.tsv:2||y\ty|{\"n\":2}"},
+		{"a table without ids", "f.tsv", "text\tn\nx\t1\n\"y\ty\"\t2\n",
+			"f.tsv:1||x|{\"n\":1}\nf.tsv:2||y\ty|{\"n\":2}"},
 		{"a quotation mark that isn't closed", "f.csv", "id,text\na,x\nb,\"y\nc,z\n",
 			"a||x|\nerror: a quotation mark is not closed, or not doubled, so the row goes from line 3 to 4"},
 		{"a quotation mark that isn't doubled", "f.csv", "id,text\na,5\" tube\nb,\"y, \"\"z\"\"\"\n",
@@ -197,12 +207,14 @@ func TestKindsOfFiles(t *testing.T) {
 		{"a message", "f.eml",
 			"From: Ann <a@b.example>\nTo: c@b.example\nSubject: =?iso-8859-1?q?Z=FCrich?=\n" +
 				"Date: Wed, 31 Jan 2024 10:00:00 +0100\nMessage-ID: <1@b>\n" +
-				"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=x\n\n--x\nContent-Type: text/html\n\n<p>no\n" +
+				"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=x\n\n" +
+				"--x\nContent-Type: text/html\n\n<p>no\n" +
 				"--x\nContent-Type: text/plain; charset=iso-8859-1\n" +
 				"Content-Transfer-Encoding: quoted-printable\n\nf=FCr\n--x\n" +
 				"Content-Disposition: attachment; filename=a.pdf\n\nz\n--x--\n",
 			`1@b|Zürich|Ann: für|{"attachments":["a.pdf"],` +
-				`"date":"2024-01-31T09:00:00Z","format":"mail","from":"Ann <a@b.example>","path":"f.eml","to":"c@b.example"}`},
+				`"date":"2024-01-31T09:00:00Z","format":"mail",` +
+				`"from":"Ann <a@b.example>","path":"f.eml","to":"c@b.example"}`},
 		{"a mailbox", "f.mbox",
 			"From a@b Wed Jan 31 10:00:00 2024\nSubject: A\nMessage-ID: <a>\n\nx\nFrom here on\n>From there\n\n" +
 				"From a@b Wed Jan 31 10:00:00 2024\nSubject: B\n\ny\n",
@@ -213,7 +225,8 @@ func TestKindsOfFiles(t *testing.T) {
 		{"a document for another program", "f.odt", "PK\x03\x04",
 			"error: reading stopped: .odt files can't be read; save it as .docx first"},
 		{"a picture", "f.png", "\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x01\x81",
-			"error: reading stopped: it is no text, and no kind of file that can be read: it is neither UTF-8 nor windows-1252"},
+			"error: reading stopped: it is no text, and no kind of file that can be read: " +
+				"it is neither UTF-8 nor windows-1252"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := read(t, c.file, c.content, Options{})
@@ -285,7 +298,8 @@ func TestTimes(t *testing.T) {
 
 func TestSeparators(t *testing.T) {
 	for _, separator := range separators {
-		text := strings.ReplaceAll("id,title,text,n\na,A,\"x, y: a/b#c*d!e\",1\nb,,\"y; z | w\",2\n", ",", string(separator))
+		text := strings.ReplaceAll("id,title,text,n\na,A,\"x, y: a/b#c*d!e\",1\nb,,\"y; z | w\",2\n",
+			",", string(separator))
 		text = strings.NewReplacer("x"+string(separator)+" y", "x, y").Replace(text)
 		want := "a|A|x, y: a/b#c*d!e|{\"n\":1}\nb||y; z | w|{\"n\":2}"
 		if got := read(t, "f.csv", text, Options{}); got != want {
@@ -306,13 +320,15 @@ func TestUnclearValues(t *testing.T) {
 		want string
 	}{
 		{dates, Options{},
-			`error: reading stopped: row 1 below the column names, column created: "01/02/2024" may be of two months; ` +
+			`error: reading stopped: row 1 below the column names, column created: ` +
+				`"01/02/2024" may be of two months; ` +
 				`say --dates day-first or --dates month-first (or --dates text to keep all as they are)`},
 		{dates, Options{Dates: DayFirst}, `"2024-02-01"`},
 		{dates, Options{Dates: MonthFirst}, `"2024-01-02"`},
 		{dates, Options{Dates: AsText}, `"01/02/2024"`},
 		{strings.Replace(dates, "03/04", "13/04", 1), Options{}, `"2024-02-01"`},
-		{numbers, Options{}, `"1.234" may be a thousand and more, or a fraction; say --decimals point or --decimals comma`},
+		{numbers, Options{},
+			`"1.234" may be a thousand and more, or a fraction; say --decimals point or --decimals comma`},
 		{numbers, Options{Decimals: Comma}, `{"n":1234}`},
 		{numbers, Options{Decimals: Point}, `{"n":1.234}`},
 		{numbers, Options{Decimals: AsText}, `{"n":"1.234"}`},
@@ -473,7 +489,8 @@ func TestWhatAFolderLeavesOut(t *testing.T) {
 	want := `a.txt|a.txt|x|{"format":"text","path":"a.txt"}
 error: .odt files can't be read; save it as .docx first
 d.json:1||y|`
-	if got := describe(source); got != want || fmt.Sprint(source.PassedOver) != "map[.db:1 .json without texts:2 .png:1]" {
+	got := describe(source)
+	if got != want || fmt.Sprint(source.PassedOver) != "map[.db:1 .json without texts:2 .png:1]" {
 		t.Errorf("got %s, %v", got, source.PassedOver)
 	}
 

@@ -57,7 +57,8 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"cell.html", `<table><tr><th>a<th>b<tr><td colspan="20000" rowspan="20000">x</table>`, ""},
 		{"spans.html", "<table><tr>" + r("<td colspan=32 rowspan=0>x", 2000) + r("<tr>", 20_000),
 			limit.ErrTooMuchText.Error()},
-		{"selectors.html", "<style>" + r("x "+r("div ", 40)+"{display:none}", 100) + "</style>" + r("<div>", 400) + "x", ""},
+		{"selectors.html",
+			"<style>" + r("x "+r("div ", 40)+"{display:none}", 100) + "</style>" + r("<div>", 400) + "x", ""},
 		{"counters.html", `<style>p::before {content: "` + r("x", 240) + `"}</style>` + r("<p>", 5000), ""},
 		{"lists.html", r("<ul><li>", 2500) + "x", "512"},
 		{"reopened.html", "<p>" + numbered("<b id=%d>", 400) + r("<p>x", 50_000), "elements"},
@@ -87,7 +88,8 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 	} {
 		bytes, failure := allocated(c.name, c.content)
 		if bytes > 200<<20 || !strings.Contains(failure, c.want) || c.want == "" && failure != "" {
-			t.Errorf("%s, of %d bytes: %d MiB, and %q instead of %q", c.name, len(c.content), bytes>>20, failure, c.want)
+			t.Errorf("%s, of %d bytes: %d MiB, and %q instead of %q",
+				c.name, len(c.content), bytes>>20, failure, c.want)
 		}
 	}
 }
@@ -113,7 +115,9 @@ func TestDecompressionIsLimited(t *testing.T) {
 		f := newFiles(Options{})
 		f.single = true
 		f.unpacked.Used = f.unpacked.Left() // only the ratio is left, which keeps the files small
-		source := f.source(func() error { return f.stream(name, &countingReader{strings.NewReader(content), &f.done}, 0) })
+		source := f.source(func() error {
+			return f.stream(name, &countingReader{strings.NewReader(content), &f.done}, 0)
+		})
 		if got := describe(source); !strings.HasSuffix(got, limit.ErrUnpacked.Error()) {
 			t.Errorf("%s: got %.200s", name, got)
 		}
@@ -124,23 +128,24 @@ func TestDecompressionIsLimited(t *testing.T) {
 func repetitive(tb testing.TB, n int) map[string]string {
 	r := strings.Repeat
 	return map[string]string{
-		"comments.html":  r("text<!---->", n),
-		"lists.html":     r("<ul><li>", 200) + r("<li>x", n),
-		"siblings.html":  r("<ul><li>x</ul>", n),
-		"bold.html":      r("<b>x</b><i>y</i><code>z</code>", n),
-		"links.html":     r("<span>", 400) + r("<a href=x>y</a><br>", n),
-		"scripts.html":   r("<sup>", 300) + r("1<sub>2</sub><s>3</s>", n),
-		"math.html":      "<math>" + r("<msqrt>", 300) + r("<mn>1</mn>", n),
-		"rules.html":     "<style>" + numbered("p .a%d, p {display: block}", n) + "</style>" + r("<p>x", n),
-		"rows.html":      "<table><tr>" + r("<td>x", n) + r("<tr><td>y", n),
-		"table.md":       r("|a", n) + "\n" + r("|-", n) + "\n" + r("|b\n", n),
-		"heading.md":     "# " + r("long ", n) + "\n" + r("## a\n## b\nx\n", n),
-		"items.md":       "Do:\n" + r("- a\n  - b\n", n),
-		"links.md":       r("[a](", n) + r("*_", n),
-		"pictures.md":    r("data:a/b;", n) + r("data:a/b,", n),
-		"code.md":        r("a. ", n) + "\n" + r("```\nx\n```\n", n),
-		"word.txt":       r("wordwordword", n),
-		"fields.json":    `{"text":"x",` + numbered(`"f%d":1,`, n) + `"metadata":{` + numbered(`"f%d":2,`, n) + `"z":1}}`,
+		"comments.html": r("text<!---->", n),
+		"lists.html":    r("<ul><li>", 200) + r("<li>x", n),
+		"siblings.html": r("<ul><li>x</ul>", n),
+		"bold.html":     r("<b>x</b><i>y</i><code>z</code>", n),
+		"links.html":    r("<span>", 400) + r("<a href=x>y</a><br>", n),
+		"scripts.html":  r("<sup>", 300) + r("1<sub>2</sub><s>3</s>", n),
+		"math.html":     "<math>" + r("<msqrt>", 300) + r("<mn>1</mn>", n),
+		"rules.html":    "<style>" + numbered("p .a%d, p {display: block}", n) + "</style>" + r("<p>x", n),
+		"rows.html":     "<table><tr>" + r("<td>x", n) + r("<tr><td>y", n),
+		"table.md":      r("|a", n) + "\n" + r("|-", n) + "\n" + r("|b\n", n),
+		"heading.md":    "# " + r("long ", n) + "\n" + r("## a\n## b\nx\n", n),
+		"items.md":      "Do:\n" + r("- a\n  - b\n", n),
+		"links.md":      r("[a](", n) + r("*_", n),
+		"pictures.md":   r("data:a/b;", n) + r("data:a/b,", n),
+		"code.md":       r("a. ", n) + "\n" + r("```\nx\n```\n", n),
+		"word.txt":      r("wordwordword", n),
+		"fields.json": `{"text":"x",` + numbered(`"f%d":1,`, n) +
+			`"metadata":{` + numbered(`"f%d":2,`, n) + `"z":1}}`,
 		"nested.json":    r(`{"a":[`, 5) + r(`{"text":"x"},`, n) + `{"text":"x"}` + r("]}", 5),
 		"names.csv":      "text" + r(",a", n/4) + "\n" + r("x\n", n),
 		"indented.py":    numbered("def f%d():\n  if x:\n    y\n", n),

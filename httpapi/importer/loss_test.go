@@ -24,13 +24,15 @@ func TestNothingIsLostSilently(t *testing.T) {
 			`f.html|f.html|| h |  | i |⏎|-|-|-|⏎| a b | c d | e\|f |⏎| a b | g |` + page},
 		{"a table for layout", "f.html", "<table><tr><td>a<td>b<td><h1>H<a href=#h>¶</a></h1>c</table>",
 			"f.html|f.html|a⏎⏎b¶# H⏎⏎c" + page},
-		{"characters that Markdown would escape", "f.html", "<p>a_b &lt; c* &amp;lt;", "f.html|f.html|a_b < c* &lt;" + page},
+		{"characters that Markdown would escape", "f.html", "<p>a_b &lt; c* &amp;lt;",
+			"f.html|f.html|a_b < c* &lt;" + page},
 
 		{"a text with an unknown name", "f.json", `[{"id":1,"title":"T","overview":"one two three","genre":"drama"}]`,
 			`1|T|one two three⏎⏎genre: drama|{"genre":"drama","overview":"one two three"}`},
 		{"the same in a table", "f.csv", "id,title,overview\n1,T,one two three\n",
 			`1|T|one two three|{"overview":"one two three"}`},
-		{"the same in an enclosing object", "f.json", `{"page":1,"results":[{"id":1,"title":"T"},{"id":2,"title":"U"}]}`,
+		{"the same in an enclosing object", "f.json",
+			`{"page":1,"results":[{"id":1,"title":"T"},{"id":2,"title":"U"}]}`,
 			"1|T|T|\n2|U|U|\nleft out: [fields of objects that enclose documents:1]"},
 		{"the same inside an object", "f.json", `[{"id":1,"title":"T","more":{"not a text":1,"plot":"one two three"}}]`,
 			`1|T|one two three|{"more":{"not a text":1,"plot":"one two three"}}`},
@@ -42,7 +44,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 		{"a text beside nested documents", "f.json",
 			`[{"id":"a","title":"T","plot":"aa bb cc dd ee ff gg hh","reviews":[{"text":"x"}]}]`,
 			`f.json:1|T|x|{"part_of":"a"}` + "\n" + `a|T|aa bb cc dd ee ff gg hh|{"plot":"aa bb cc dd ee ff gg hh"}`},
-		{"long content", "f.ndjson", `{"id":"a","content":"` + three + `"}`, "a||" + long + "¶" + long + "¶" + long + "|"},
+		{"long content", "f.ndjson", `{"id":"a","content":"` + three + `"}`,
+			"a||" + long + "¶" + long + "¶" + long + "|"},
 		{"an export stays as it is", "f.ndjson",
 			`{"id":"a","title":"T","snippets":[]}` + "\n" + `{"id":"b","snippets":[{"content":"` + three + `"}]}`,
 			"a|T||\nb||" + strings.ReplaceAll(three, `\n`, "⏎") + "[]|"},
@@ -68,13 +71,16 @@ func TestNothingIsLostSilently(t *testing.T) {
 			`{"ids":["a"],"documents":["x"],"metadatas":[{"content":"report","id":"b"}]}`,
 			`a||x|{"content":"report","id_2":"b"}`},
 		{"LlamaIndex in Qdrant", "f.json",
-			`[{"id":0,"vector":[1,2],"payload":{"_node_content":"{\"text\":\"x\"}","doc_id":"d"}}]`, `0||x[1 2]|{"doc_id":"d"}`},
+			`[{"id":0,"vector":[1,2],"payload":{"_node_content":"{\"text\":\"x\"}","doc_id":"d"}}]`,
+			`0||x[1 2]|{"doc_id":"d"}`},
 		{"Elasticsearch, all actions", "f.ndjson",
 			`{"index":{"_id":"a","routing":"u"}}` + "\n" + `{"id":7,"content":"x"}` + "\n" +
-				`{"delete":{"_id":"b"}}` + "\n" + `{"update":{"_id":"c","retry_on_conflict":3}}` + "\n" + `{"doc":{"text":"y"}}`,
+				`{"delete":{"_id":"b"}}` + "\n" +
+				`{"update":{"_id":"c","retry_on_conflict":3}}` + "\n" + `{"doc":{"text":"y"}}`,
 			"a||x|{\"id\":7}\nc||y|\nleft out: [delete actions of a bulk file:1]"},
 		{"Elasticsearch with a nested text", "f.ndjson",
-			`{"_id":"a","_source":{"n":1,"attachment":{"content":"x","language":"en"}}}`, `a||x|{"language":"en","n":1}`},
+			`{"_id":"a","_source":{"n":1,"attachment":{"content":"x","language":"en"}}}`,
+			`a||x|{"language":"en","n":1}`},
 
 		{"the parts of a mail after one in an unknown encoding", "f.eml",
 			"Subject: S\nContent-Type: multipart/mixed; boundary=b\n\n--b\nContent-Type: text/plain\n\nx\n" +
@@ -99,7 +105,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 		{"a note without a text", "Lisbon.md", "---\nn: 1\n---\n",
 			`Lisbon.md|Lisbon.md|Lisbon|{"format":"markdown","n":1,"path":"Lisbon.md"}`},
 		{"a notebook", "f.ipynb",
-			`{"metadata":{"language_info":{"name":"python"}},"cells":[{"cell_type":"markdown","source":["# T\n","Run:"]},` +
+			`{"metadata":{"language_info":{"name":"python"}},` +
+				`"cells":[{"cell_type":"markdown","source":["# T\n","Run:"]},` +
 				`{"cell_type":"code","source":"# x\ny","outputs":[{}]}]}`,
 			"f.ipynb|T|# T⏎⏎Run:⏎⏎```python⏎# x⏎y⏎```|" + `{"format":"notebook","path":"f.ipynb"}` +
 				"\nleft out: [outputs of notebooks:1]"},

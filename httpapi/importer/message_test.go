@@ -34,7 +34,8 @@ func TestMessagesHaveTheirSpeakerAndTime(t *testing.T) {
 		{"Telegram", "f.json",
 			`{"name":"C","messages":[{"date":"2020-03-03T11:00:00","date_unixtime":"1583229600","from":"Ana",` +
 				`"text":"x"}]}`, said},
-		{"Slack", "f.json", `[{"user":"U1","user_profile":{"real_name":"Ana"},"text":"x","ts":"1583229600.000100"}]`, said},
+		{"Slack", "f.json",
+			`[{"user":"U1","user_profile":{"real_name":"Ana"},"text":"x","ts":"1583229600.000100"}]`, said},
 		{"Discord", "f.json",
 			`{"messages":[{"timestamp":"2020-03-03T11:00:00+01:00","content":"x","author":{"name":"a1",` +
 				`"nickname":"Ana"}}]}`, said},
@@ -43,7 +44,8 @@ func TestMessagesHaveTheirSpeakerAndTime(t *testing.T) {
 		{"Teams", "f.json",
 			`{"value":[{"createdDateTime":"2020-03-03T10:00:00Z","from":{"user":{"displayName":"Ana"}},` +
 				`"body":{"content":"x"}}]}`, said},
-		{"Matrix", "f.json", `{"messages":[{"sender":"Ana","origin_server_ts":1583229600000,"content":{"body":"x"}}]}`, said},
+		{"Matrix", "f.json",
+			`{"messages":[{"sender":"Ana","origin_server_ts":1583229600000,"content":{"body":"x"}}]}`, said},
 		{"Google Chat", "f.json",
 			`{"messages":[{"creator":{"name":"Ana"},"created_date":"Tuesday, March 3, 2020 at 10:00:00` + "\u202f" +
 				`AM UTC","text":"x"}]}`, said},
@@ -68,7 +70,8 @@ func TestMessagesHaveTheirSpeakerAndTime(t *testing.T) {
 		{"LangChain", "f.json", `[{"page_content":"x","metadata":{"author":"Ana","date":"2020-03-03 10:00"}}]`, unsaid},
 		{"no speakers", "f.json", `[{"from":"3 March 2020","role":"cook","user":7,"text":"x"}]`, "x"},
 		{"no times", "f.json",
-			`[{"text":"x","time":12.5,"date":"01/02/2020","created":"0001-01-01T00:00:00Z","ts":0,"sent":"2999-01-01"}]`, "x"},
+			`[{"text":"x","time":12.5,"date":"01/02/2020","created":"0001-01-01T00:00:00Z",
+			"ts":0,"sent":"2999-01-01"}]`, "x"},
 	} {
 		if got := textsAndTimes(t, c.file, c.content, Options{}); got != c.want {
 			t.Errorf("%s:\n got %q\nwant %q", c.name, got, c.want)
@@ -129,7 +132,7 @@ func TestOpenWebUIHasEachMessageOnce(t *testing.T) {
 		q     = `{"id":"q","parentId":null,"role":"user","content":"q"}`
 		old   = `{"id":"old","parentId":"q","role":"assistant","modelIdx":0,"content":"old"}`
 		a     = `{"id":"a","parentId":"q","role":"assistant","modelIdx":0,"content":"a"}`
-		b     = `{"id":"b","parentId":"q","role":"assistant","modelIdx":1,"content":"b"}` // of a second model, shown beside a
+		b     = `{"id":"b","parentId":"q","role":"assistant","modelIdx":1,"content":"b"}` // a second model's, beside a
 		shown = "assistant: a; assistant: b; user: q"
 	)
 	for list, want := range map[string]string{

@@ -20,7 +20,8 @@ import (
 func relationships(pairs ...string) string {
 	out := "<Relationships>"
 	for i := 0; i < len(pairs); i += 2 {
-		out += fmt.Sprintf(`<Relationship Id="r%d" Type="http://example.org/%s" Target="%s"/>`, i/2+1, pairs[i], pairs[i+1])
+		out += fmt.Sprintf(`<Relationship Id="r%d" Type="http://example.org/%s" Target="%s"/>`,
+			i/2+1, pairs[i], pairs[i+1])
 	}
 	return out + "</Relationships>"
 }
@@ -51,7 +52,8 @@ var wordBody = paragraph("Title", "Report") + paragraph("berschrift1", "Kräne")
 	`<w:sdt><w:p><w:pPr><w:numPr><w:numId w:val="1"/></w:numPr></w:pPr><w:r><w:t>one</w:t></w:r></w:p></w:sdt>` +
 	`<w:tbl><w:tr><w:tc>` + paragraph("", "a") + paragraph("", "b") + `</w:tc><w:tc>` + paragraph("", "c") +
 	`</w:tc></w:tr></w:tbl>` +
-	`<w:p><mc:AlternateContent><mc:Choice>` + paragraph("", "box") + `</mc:Choice><mc:Fallback>` + paragraph("", "box") +
+	`<w:p><mc:AlternateContent><mc:Choice>` + paragraph("", "box") +
+	`</mc:Choice><mc:Fallback>` + paragraph("", "box") +
 	`</mc:Fallback></mc:AlternateContent></w:p>`
 
 func excelParts(sheets ...string) []string {
@@ -72,7 +74,8 @@ func excelParts(sheets ...string) []string {
 		parts = append(parts, fmt.Sprint("xl/", i, ".xml"), "<worksheet><sheetData>"+rows+"</sheetData></worksheet>")
 	}
 	return append(parts, "xl/workbook.xml", "<workbook><sheets>"+list+"</sheets></workbook>",
-		"xl/_rels/workbook.xml.rels", relationships(append(links, "sharedStrings", "strings.xml", "styles", "styles.xml")...))
+		"xl/_rels/workbook.xml.rels",
+		relationships(append(links, "sharedStrings", "strings.xml", "styles", "styles.xml")...))
 }
 
 // sheetRow returns a row of cells. Those that aren't XML are texts.
@@ -113,7 +116,8 @@ var slideParts = []string{
 var bookParts = []string{
 	"mimetype", "application/epub+zip",
 	"META-INF/container.xml", `<container><rootfile full-path="OPS/book.opf"/></container>`,
-	"OPS/book.opf", `<package><dc:title>Harbour</dc:title><dc:creator>Jörg</dc:creator><item id="a" href="a%20b.xhtml"/>` +
+	"OPS/book.opf", `<package><dc:title>Harbour</dc:title><dc:creator>Jörg</dc:creator>` +
+		`<item id="a" href="a%20b.xhtml"/>` +
 		`<item id="z" href="z.xhtml"/><spine><itemref idref="z"/><itemref idref="a"/></spine></package>`,
 	"OPS/a b.xhtml", `<html><body><h1>Two</h1><p>später</p></body></html>`,
 	"OPS/z.xhtml", `<html><head><title/><script src="x"/></head><body><h1>One</h1><p>first</p></body></html>`,
@@ -123,14 +127,18 @@ var bookParts = []string{
 func TestOfficeFilesAndTheirForms(t *testing.T) {
 	utf16 := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
 	forms := map[string]func(name, content string) (string, string){
-		"as it is":                     func(n, c string) (string, string) { return n, c },
-		"backslashes from Windows":     func(n, c string) (string, string) { return strings.ReplaceAll(n, "/", `\`), c },
+		"as it is": func(n, c string) (string, string) { return n, c },
+		"backslashes from Windows": func(n, c string) (string, string) {
+			return strings.ReplaceAll(n, "/", `\`), c
+		},
 		"names of parts in upper case": func(n, c string) (string, string) { return strings.ToUpper(n), c },
 		"a byte order mark":            func(n, c string) (string, string) { return n, textenc.BOM + c },
 		"indented, with CR LF": func(n, c string) (string, string) {
 			return n, strings.ReplaceAll(c, "><w:", ">\r\n  <w:")
 		},
-		"other prefixes for namespaces": func(n, c string) (string, string) { return n, strings.ReplaceAll(c, "w:", "ns0:") },
+		"other prefixes for namespaces": func(n, c string) (string, string) {
+			return n, strings.ReplaceAll(c, "w:", "ns0:")
+		},
 		"UTF-16": func(n, c string) (string, string) {
 			c, _ = utf16.NewEncoder().String(`<?xml version="1.0" encoding="UTF-16"?>` + c)
 			return n, c
@@ -152,7 +160,8 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 				"\nleft out: [formulas without a stored result:1 rows above the header of a table:1]"},
 		{"f.pptx", slideParts, `f.pptx|The plan|# Slide 1: The plan⏎⏎by Ann⏎⏎Slowly.¶# Slide 2⏎⏎Grüße|` +
 			`{"format":"powerpoint","path":"f.pptx"}` + "\nleft out: [embedded objects:1]"},
-		{"f.epub", bookParts, `f.epub|Harbour|# One⏎⏎first¶# Two⏎⏎später|{"author":"Jörg","format":"epub","path":"f.epub"}`},
+		{"f.epub", bookParts,
+			`f.epub|Harbour|# One⏎⏎first¶# Two⏎⏎später|{"author":"Jörg","format":"epub","path":"f.epub"}`},
 	} {
 		for name, form := range forms {
 			parts := slices.Clone(c.parts)
@@ -180,12 +189,14 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 			compoundFile + "\xa1\xb1\x1a\xe1": "password", "id,text\n1,x\n": "it isn't what its name says",
 			file[:len(file)/2]: "damaged", zipOf(t, "a", "b"): "damaged",
 		} {
-			if got := read(t, c.file, content, Options{}); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) {
+			got := read(t, c.file, content, Options{})
+			if !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) {
 				t.Errorf("%s: got %s, want %q", c.file, got, want)
 			}
 		}
 	}
-	protected := append(slices.Clone(bookParts), "META-INF/encryption.xml", `<e><CipherReference URI="OPS/z.xhtml"/></e>`)
+	protected := append(slices.Clone(bookParts),
+		"META-INF/encryption.xml", `<e><CipherReference URI="OPS/z.xhtml"/></e>`)
 	if got := read(t, "f.epub", zipOf(t, protected...), Options{}); !strings.Contains(got, "DRM") {
 		t.Errorf("a book with DRM: %s", got)
 	}
@@ -195,7 +206,8 @@ func TestDatesThatWereTypedIntoASheet(t *testing.T) {
 	for typed, want := range map[string]string{
 		"31.01.2024": "2024-01-31", "1/31/2024": "2024-01-31", "1/2/2024": "1/2/2024",
 	} {
-		file := zipOf(t, excelParts(sheetRow("text", "day", "n")+sheetRow("x", typed, "12")+sheetRow("", "", "Total"))...)
+		rows := sheetRow("text", "day", "n") + sheetRow("x", typed, "12") + sheetRow("", "", "Total")
+		file := zipOf(t, excelParts(rows)...)
 		got := read(t, "f.xlsx", file, Options{})
 		if got != `f.xlsx:1||x|{"day":"`+want+`","n":"12"}`+"\n"+`f.xlsx:2||n: Total|{"n":"Total"}` {
 			t.Errorf("%s: got %s", typed, got)
@@ -238,8 +250,10 @@ func parquetRows() []parquetRow {
 
 func TestParquet(t *testing.T) {
 	const want = `18446744073709551615||x[0.1 2]|{"at":"2024-01-31T10:00:00.005Z","day":"2024-01-31",` +
-		`"parts":[{"code":null,"sizes":[1,2]},{"code":"007","sizes":[]}],"price":-1234567890123456.78,"raw":null}` + "\n" +
-		`2||y⏎⏎raw: ok|{"at":"1970-01-01T00:00:00Z","day":"1970-01-01","embedding":[],"parts":[],"price":0.00,"raw":"ok"}` +
+		`"parts":[{"code":null,"sizes":[1,2]},{"code":"007","sizes":[]}],` +
+		`"price":-1234567890123456.78,"raw":null}` + "\n" +
+		`2||y⏎⏎raw: ok|` +
+		`{"at":"1970-01-01T00:00:00Z","day":"1970-01-01","embedding":[],"parts":[],"price":0.00,"raw":"ok"}` +
 		"\nleft out: [binary values:1]"
 	for i, option := range []parquet.WriterOption{
 		parquet.Compression(&parquet.Snappy), parquet.Compression(&parquet.Zstd), parquet.Compression(&parquet.Gzip),
@@ -251,7 +265,8 @@ func TestParquet(t *testing.T) {
 	}
 	file := parquetOf(t, parquetRows(), parquet.Compression(&parquet.Lz4Raw))
 	for at := range file { // any of these bytes may be a length
-		if bytes, _ := allocated("f.parquet", file[:at]+"\xff\xff\xff\x7f"+file[min(at+4, len(file)):]); bytes > 100<<20 {
+		damaged := file[:at] + "\xff\xff\xff\x7f" + file[min(at+4, len(file)):]
+		if bytes, _ := allocated("f.parquet", damaged); bytes > 100<<20 {
 			t.Errorf("with damage at byte %d: %d MiB", at, bytes>>20)
 		}
 	}

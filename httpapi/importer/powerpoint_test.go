@@ -10,7 +10,8 @@ func slideLine(properties, text string) string {
 }
 
 func boxAt(x, y, height int, paragraphs string) string {
-	return fmt.Sprintf(`<p:sp><p:spPr><a:xfrm><a:off x="%d" y="%d"/><a:ext cx="90" cy="%d"/></a:xfrm></p:spPr>%s</p:sp>`,
+	return fmt.Sprintf(
+		`<p:sp><p:spPr><a:xfrm><a:off x="%d" y="%d"/><a:ext cx="90" cy="%d"/></a:xfrm></p:spPr>%s</p:sp>`,
 		x, y, height, paragraphs)
 }
 
@@ -22,7 +23,8 @@ func deckParts(slide string) []string {
 		"ppt/presentation.xml", `<p:presentation><p:sldId id="1" r:id="r1"/></p:presentation>`,
 		"ppt/_rels/presentation.xml.rels", relationships("slide", "1.xml"),
 		"ppt/1.xml", slide,
-		"ppt/_rels/1.xml.rels", relationships("slideLayout", "layout.xml", "chart", "chart.xml", "diagramData", "data.xml"),
+		"ppt/_rels/1.xml.rels",
+		relationships("slideLayout", "layout.xml", "chart", "chart.xml", "diagramData", "data.xml"),
 		"ppt/layout.xml", "<p:sldLayout>" + boxAt(0, 50, 10, `<p:ph idx="1"/>`) + "</p:sldLayout>",
 		"ppt/chart.xml",
 		"<c:chartSpace><c:chart><c:title><c:tx><c:rich>" + slideLine("", "Share") + "</c:rich></c:tx></c:title>" +
@@ -33,7 +35,8 @@ func deckParts(slide string) []string {
 			"</c:ser></c:plotArea></c:chart></c:chartSpace>",
 		"ppt/data.xml",
 		`<d:dataModel><d:pt modelId="0"/><d:pt modelId="2">` + slideLine("", "Crew") + `</d:pt><d:pt modelId="1">` +
-			slideLine("", "Captain") + `</d:pt><d:cxn srcId="0" destId="1"/><d:cxn srcId="1" destId="2"/></d:dataModel>`,
+			slideLine("", "Captain") +
+			`</d:pt><d:cxn srcId="0" destId="1"/><d:cxn srcId="1" destId="2"/></d:dataModel>`,
 	}
 }
 
@@ -42,7 +45,8 @@ var slideShapes = "<p:sld>" + textAt(0, 200, 10, "four") +
 	`<a:chOff x="0" y="900"/><a:chExt cx="90" cy="10"/></a:xfrm></p:grpSpPr>` + textAt(0, 900, 10, "three") +
 	"</p:grpSp>" +
 	`<p:sp><p:ph idx="1"/>` + slideLine("", "two") + "</p:sp>" + textAt(0, 0, 10, "one") +
-	`<p:graphicFrame><c:chart r:id="r2"/></p:graphicFrame><p:graphicFrame><d:relIds r:dm="r3"/></p:graphicFrame></p:sld>`
+	`<p:graphicFrame><c:chart r:id="r2"/></p:graphicFrame>` +
+	`<p:graphicFrame><d:relIds r:dm="r3"/></p:graphicFrame></p:sld>`
 
 func TestSlidesAreStoredAsTheyAreShown(t *testing.T) {
 	const lettered = `<a:pPr><a:buAutoNum type="alphaLcParenR" startAt="2"/></a:pPr>`
@@ -55,9 +59,10 @@ func TestSlidesAreStoredAsTheyAreShown(t *testing.T) {
 		{"columns with headings",
 			"<p:sld>" + textAt(100, 0, 10, "Cons") + textAt(0, 0, 10, "Pros") + textAt(0, 10, 80, "fast") +
 				textAt(100, 10, 80, "loud") + "</p:sld>", "# Slide 1⏎⏎Pros⏎⏎fast⏎⏎Cons⏎⏎loud"},
-		{"a grid of labels", "<p:sld>" + textAt(0, 0, 10, "Team") + textAt(0, 20, 10, "Ana") + textAt(100, 20, 10, "Bo") +
-			textAt(0, 32, 10, "CEO") + textAt(100, 32, 10, "CTO") + textAt(0, 44, 10, "51") +
-			textAt(100, 44, 10, "52") + "</p:sld>",
+		{"a grid of labels",
+			"<p:sld>" + textAt(0, 0, 10, "Team") + textAt(0, 20, 10, "Ana") + textAt(100, 20, 10, "Bo") +
+				textAt(0, 32, 10, "CEO") + textAt(100, 32, 10, "CTO") + textAt(0, 44, 10, "51") +
+				textAt(100, 44, 10, "52") + "</p:sld>",
 			"# Slide 1⏎⏎Team⏎⏎| Ana | Bo |⏎|-|-|⏎| CEO | CTO |⏎| 51 | 52 |"},
 		{"headings as high as their texts", "<p:sld>" + textAt(0, 0, 10, "Pros") + textAt(100, 0, 10, "Cons") +
 			boxAt(0, 10, 10, slideLine("", "fast")+slideLine("", "new")) + textAt(100, 10, 10, "loud") + "</p:sld>",

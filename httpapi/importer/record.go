@@ -457,7 +457,8 @@ func (in *input) guessText(rec *record) {
 			continue
 		}
 		texts = append(texts, found...)
-		in.Note(fmt.Sprintf("the field %.60q is taken as text, because none has a usual name; --text names others", name))
+		in.Note(fmt.Sprintf(
+			"the field %.60q is taken as text, because none has a usual name; --text names others", name))
 		if len(v.json) > snippet.MaxMetadataBytes/2 {
 			in.LeaveOut("fields that are too large for metadata, except for their texts", 1)
 			delete(rec.fields, name)

@@ -52,7 +52,8 @@ func mathOf(name string, arguments ...string) string {
 
 func numberedParts(body string) []string {
 	level := func(at int, format, pattern, more string) string {
-		return fmt.Sprintf(`<w:lvl w:ilvl="%d"><w:start w:val="1"/><w:numFmt w:val="%s"/><w:lvlText w:val="%s"/>%s</w:lvl>`,
+		return fmt.Sprintf(
+			`<w:lvl w:ilvl="%d"><w:start w:val="1"/><w:numFmt w:val="%s"/><w:lvlText w:val="%s"/>%s</w:lvl>`,
 			at, format, pattern, more)
 	}
 	return []string{
@@ -69,7 +70,8 @@ func numberedParts(body string) []string {
 		"word/n.xml", `<w:numbering><w:abstractNum w:abstractNumId="0">` + level(0, "decimal", "%1.", "") +
 			level(1, "decimal", "%1.%2", "") + level(2, "lowerLetter", "(%3)", "") +
 			`</w:abstractNum><w:abstractNum w:abstractNumId="1">` +
-			level(0, "upperRoman", "Article %1", "") + level(1, "decimalZero", "%1.%2", `<w:isLgl/><w:pStyle w:val="H2"/>`) +
+			level(0, "upperRoman", "Article %1", "") +
+			level(1, "decimalZero", "%1.%2", `<w:isLgl/><w:pStyle w:val="H2"/>`) +
 			`</w:abstractNum><w:num w:numId="1"><w:abstractNumId w:val="0"/></w:num><w:num w:numId="2">` +
 			`<w:abstractNumId w:val="0"/>` +
 			`<w:lvlOverride w:ilvl="0"><w:startOverride w:val="7"/></w:lvlOverride></w:num>` +
@@ -107,8 +109,9 @@ func TestWordIsStoredAsItIsShown(t *testing.T) {
 			"| Site | Fault |⏎|-|-|⏎| Quay | seal |⏎| Quay | a, b |⏎|  | hose |"},
 		{"a merged cell with an empty run", strings.Replace(wordMerged, "<w:p/>", paragraph("", ""), 1),
 			"| Site | Fault |⏎|-|-|⏎| Quay | seal |⏎| Quay | a, b |⏎|  | hose |"},
-		{"a drop cap", wordLine(`<w:pPr><w:framePr w:dropCap="drop"/></w:pPr>`, wordRun(`<w:position w:val="-9"/>`, "O")) +
-			paragraph("", "nce"), "Once"},
+		{"a drop cap",
+			wordLine(`<w:pPr><w:framePr w:dropCap="drop"/></w:pPr>`, wordRun(`<w:position w:val="-9"/>`, "O")) +
+				paragraph("", "nce"), "Once"},
 		{"a check box as a content control",
 			wordLine(`<w:sdt><w:sdtPr><w14:checkbox><w14:checked w14:val="0"/></w14:checkbox>`+
 				"</w:sdtPr>"+wordRun("", "☐")+"</w:sdt>", wordRun("", " no")), "[ ] no"},
@@ -136,7 +139,8 @@ func TestAParagraphIsNoHeading(t *testing.T) {
 		"# of units": `\# of units`, "#": `\#`, "#</w:t><w:tab/><w:t>Part": `\# Part`, "#1 is best": "#1 is best",
 		"&lt;5 mg": "<5 mg",
 	} {
-		got := read(t, "f.docx", zipOf(t, wordParts(paragraph("", "a")+paragraph("", text)+paragraph("", "b"))...), Options{})
+		body := paragraph("", "a") + paragraph("", text) + paragraph("", "b")
+		got := read(t, "f.docx", zipOf(t, wordParts(body)...), Options{})
 		if !strings.Contains(got, "|a⏎⏎"+want+"⏎⏎b") {
 			t.Errorf("%q: got %s", text, got)
 		}

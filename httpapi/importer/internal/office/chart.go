@@ -141,7 +141,8 @@ func (w *officeWriter) chartRows(header []string, columns []map[int]string) [][]
 
 // labelFormat returns the number format of labels that show values, or "" if it is that of the values' cells.
 func labelFormat(labels *element) string {
-	if !labels.child("showVal").on() || labels.child("showPercent").on() || labels.child("numFmt").flag("sourceLinked") {
+	showsValues := labels.child("showVal").on() && !labels.child("showPercent").on()
+	if !showsValues || labels.child("numFmt").flag("sourceLinked") {
 		return ""
 	}
 	return labels.child("numFmt").attr("formatCode")

@@ -30,8 +30,8 @@ const (
 	maxXMLDepth = 256
 	// maxXMLToken bounds a tag or a text between two tags, in bytes. Attributes take many times their size in memory.
 	maxXMLToken = 4 << 20
-	// maxAttribute is how much of an attribute is read, in bytes. Those of styles and relationships are parsed again for
-	// each element that refers to them.
+	// maxAttribute is how much of an attribute is read, in bytes. Those of styles and relationships are parsed again
+	// for each element that refers to them.
 	maxAttribute = 2 << 10
 )
 

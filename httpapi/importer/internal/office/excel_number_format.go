@@ -42,10 +42,11 @@ type formatToken struct {
 
 func (t formatToken) isPlaceholder() bool { return t.kind == '0' || t.kind == '#' || t.kind == '?' }
 
-// builtInFormats are the formats that a file needn't define, by numFmtId. Dollars are right here, because Excel writes a
-// definition into the file for any other currency.
+// builtInFormats are the formats that a file needn't define, by numFmtId. Dollars are right here, because Excel writes
+// a definition into the file for any other currency.
 var builtInFormats = map[int]string{
-	1: "0", 2: "0.00", 3: "#,##0", 4: "#,##0.00", 5: "$#,##0;($#,##0)", 6: "$#,##0;($#,##0)", 7: "$#,##0.00;($#,##0.00)",
+	1: "0", 2: "0.00", 3: "#,##0", 4: "#,##0.00",
+	5: "$#,##0;($#,##0)", 6: "$#,##0;($#,##0)", 7: "$#,##0.00;($#,##0.00)",
 	8: "$#,##0.00;($#,##0.00)", 9: "0%", 10: "0.00%", 11: "0.00E+00", 12: "# ?/?", 13: "# ??/??", 37: "#,##0;(#,##0)",
 	38: "#,##0;(#,##0)", 39: "#,##0.00;(#,##0.00)", 40: "#,##0.00;(#,##0.00)", 41: "#,##0;(#,##0);-",
 	42: "$#,##0;$(#,##0);$-", 43: "#,##0.00;(#,##0.00);-", 44: "$#,##0.00;$(#,##0.00);$-",

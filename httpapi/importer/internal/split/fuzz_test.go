@@ -36,8 +36,10 @@ func FuzzSplit(f *testing.F) {
 				for _, r := range p {
 					missing[r]--
 				}
-				if strings.TrimSpace(p) == "" || utf8.ValidString(text) && !utf8.ValidString(p) ||
-					o.Target > 20 && len(p) > largest.bytes-2 || o.Window > 60 && o.Target > 20 && estimateTokens(p) > o.Window {
+				cutsCharacter := utf8.ValidString(text) && !utf8.ValidString(p)
+				exceedsWindow := o.Window > 60 && estimateTokens(p) > o.Window
+				tooLong := o.Target > 20 && (len(p) > largest.bytes-2 || exceedsWindow)
+				if strings.TrimSpace(p) == "" || cutsCharacter || tooLong {
 					t.Errorf("%s with %+v: a piece is %q", name, o, p)
 				}
 			}
