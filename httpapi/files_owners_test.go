@@ -58,9 +58,15 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		deleted                                int
 		note                                   string
 	}{
-		{name: "rows with ids", settings: global, first: "ann/a ann/b bob/c", second: "ann/a", want: "ann/a", deleted: 2},
+		{
+			name: "rows with ids", settings: global,
+			first: "ann/a ann/b bob/c", second: "ann/a", want: "ann/a", deleted: 2,
+		},
 		{name: "numbered rows", settings: global, first: "ann bob -", second: "ann", want: "ann/f.jsonl:1", deleted: 2},
-		{name: "two owners have an id", settings: perOwner, first: "ann/a bob/a", second: "bob/a", want: "bob/a", deleted: 1},
+		{
+			name: "two owners have an id", settings: perOwner,
+			first: "ann/a bob/a", second: "bob/a", want: "bob/a", deleted: 1,
+		},
 		{
 			name: "a number goes to another owner's row", settings: perOwner,
 			first: "ann bob", second: "bob", want: "bob/f.jsonl:1", deleted: 2,
@@ -104,7 +110,10 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 			name: "an owner's upload names another owner", settings: perOwner,
 			firstQuery: asAnn, first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/b", deleted: 2,
 		},
-		{name: "no row names an owner any more", settings: global, first: "ann/a", second: "-/b", want: "-/b", deleted: 1},
+		{
+			name: "no row names an owner any more", settings: global,
+			first: "ann/a", second: "-/b", want: "-/b", deleted: 1,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n := startNode(t, nil)

@@ -32,7 +32,8 @@ func records(n int) string {
 func longText(paragraphs int) string {
 	var text strings.Builder
 	for i := range paragraphs {
-		fmt.Fprintf(&text, "Paragraph %d begins here, and it goes on with a few more words that fill the line up.\n\n", i)
+		fmt.Fprintf(&text,
+			"Paragraph %d begins here, and it goes on with a few more words that fill the line up.\n\n", i)
 	}
 	return text.String()
 }
@@ -59,7 +60,8 @@ func TestUpload(t *testing.T) {
 	_, n := startPair(t, nil)
 	var got wire.FileResult
 	n.want(t, 200, &got, "POST", filesPath+"?name=docs/raft.md&owner_type=team&owner_id=db",
-		"# Raft\n\nA quorum decides.\n\n## Logs\n\nLeaders append.", "Content-Type", "application/x-www-form-urlencoded")
+		"# Raft\n\nA quorum decides.\n\n## Logs\n\nLeaders append.",
+		"Content-Type", "application/x-www-form-urlencoded")
 	var doc wire.Document
 	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/docs%2Fraft.md", "")
 	if got.Documents != 1 || got.Snippets != 2 || !slices.Equal(got.IDs, []string{"docs/raft.md"}) ||

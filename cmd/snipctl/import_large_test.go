@@ -18,7 +18,9 @@ func TestImportOfALargeDocumentReportsItsVectors(t *testing.T) {
 		var sentBack atomic.Bool
 		mux := http.NewServeMux()
 		answer := func(pattern string, body any) {
-			mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(body) })
+			mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
+				_ = json.NewEncoder(w).Encode(body)
+			})
 		}
 		answer("GET /v1/collections/c", wire.Collection{Name: "c"})
 		answer("POST /v1/collections/c/import", wire.ImportResult{Done: true})

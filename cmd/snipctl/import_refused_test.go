@@ -44,7 +44,8 @@ func TestAnImportThatTheNodeKeepsRefusingSaysWhy(t *testing.T) {
 				return wire.ImportResult{Status: http.StatusCreated}
 			}
 			return wire.ImportResult{
-				Status: http.StatusServiceUnavailable, Code: string(wire.CodeNotReady), Detail: why, Outcome: "not_applied",
+				Status: http.StatusServiceUnavailable, Code: string(wire.CodeNotReady),
+				Detail: why, Outcome: "not_applied",
 			}
 		})
 		file := `{"id":"a","content":"x"}` + "\n" + `{"id":"` + second + `","content":"x"}`

@@ -127,8 +127,8 @@ func TestImportOfAFolder(t *testing.T) {
 		t.Errorf("without a document: %+v", got)
 	}
 	write("a.md", "# A\n\ntext")
-	if got = snipctl(t, url, "", "import", "c", dir, "--embedder", "small"); got.code != exitOK || docs["a.md"] == nil ||
-		docs["the embedder"][0] != "small" {
+	got = snipctl(t, url, "", "import", "c", dir, "--embedder", "small")
+	if got.code != exitOK || docs["a.md"] == nil || docs["the embedder"][0] != "small" {
 		t.Errorf("with one: %+v, %v", got, docs)
 	}
 	write("b.odt", "PK\x03\x04")
@@ -189,7 +189,8 @@ func TestImportKeepsTheOrderAroundALargeDocument(t *testing.T) {
 	large := `"snippets":[` + strings.Repeat(`{"content":"x"},`, 1500) + `{"content":"x"}]}` + "\n"
 	small := `"snippets":[{"content":"x"}]}` + "\n"
 	file := `{"id":"a",` + small + `{"id":"a",` + large + `{"id":"b",` + large + `{"id":"b",` + small
-	if got := snipctl(t, url, file, "import", "c", "-"); got.code != exitOK || len(docs["a"]) != 1501 || len(docs["b"]) != 1 {
+	got := snipctl(t, url, file, "import", "c", "-")
+	if got.code != exitOK || len(docs["a"]) != 1501 || len(docs["b"]) != 1 {
 		t.Errorf("got %+v, and %d and %d snippets", got, len(docs["a"]), len(docs["b"]))
 	}
 }

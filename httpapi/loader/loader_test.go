@@ -120,7 +120,10 @@ func TestStoreText(t *testing.T) {
 			name: "a replaced part stays", old: text(9, 9), new: text(9, 9, 9), refuse: "t",
 			log: "+t#3|+t#2|-t#3|", written: 1, mixture: true,
 		},
-		{name: "an error undoes nothing", old: text(9), new: text(9, 9), fail: "t", log: "+t#2|", written: 1, mixture: true},
+		{
+			name: "an error undoes nothing", old: text(9), new: text(9, 9), fail: "t",
+			log: "+t#2|", written: 1, mixture: true,
+		},
 		{name: "too many documents", old: text(9), new: text(9, 9, 9), quota: wire.Quota{Documents: 2}},
 		{name: "the room is made too late", old: text(30, 10), new: text(10, 30), quota: wire.Quota{Bytes: 40}},
 		{
@@ -128,8 +131,8 @@ func TestStoreText(t *testing.T) {
 			log: "+t#2|+t|", written: 2,
 		},
 		{
-			name: "an owner beyond the quota shrinks", old: text(30, 30), new: text(30, 10), quota: wire.Quota{Bytes: 1},
-			log: "+t#2|+t|", written: 2,
+			name: "an owner beyond the quota shrinks", old: text(30, 30), new: text(30, 10),
+			quota: wire.Quota{Bytes: 1}, log: "+t#2|+t|", written: 2,
 		},
 	} {
 		c := newFakeCollection(tt.old...)

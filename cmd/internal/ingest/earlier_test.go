@@ -10,8 +10,12 @@ import (
 func TestARecordIsRecognisedWithoutItsSpeakerAndCells(t *testing.T) {
 	stored := &wire.Document{ID: "7", Snippets: []wire.Snippet{{Content: "pays late"}}}
 	for text, want := range map[string]bool{
-		"pays late": true, "Ana: pays late": true, "pays late\n\nTown: Leeds": true, "Ana: pays late\n\nTown: Leeds": true,
-		"pays late or never": false, "Ana: pays": false,
+		"pays late":                     true,
+		"Ana: pays late":                true,
+		"pays late\n\nTown: Leeds":      true,
+		"Ana: pays late\n\nTown: Leeds": true,
+		"pays late or never":            false,
+		"Ana: pays":                     false,
 	} {
 		item := &importer.Item{File: "f.csv", Doc: wire.DocumentInput{ID: "7", Content: wire.Content{text}}}
 		if got := new(folderSync).isEarlierImport(stored, item); got != want {

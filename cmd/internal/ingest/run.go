@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// importResumes is how often an import is resumed without progress. Usually the client's time limit ends it earlier.
+	// importResumes is how often an import is resumed without progress. Usually the client's time limit comes first.
 	importResumes = 100
 	maxFailures   = 1000 // listed in the report
 	shownFailures = 20   // printed during the import
@@ -87,7 +87,7 @@ type importRun struct {
 	options importer.Options // of the source
 	dryRun  bool             // count the documents instead of sending them
 	begin   time.Time
-	// onRefusal, if set, is told of each document that was read but not stored. It returns true to take over the report.
+	// onRefusal, if set, is told of each document that was read but not stored. With true, it takes over the report.
 	onRefusal func(sentDocument, Failure) bool
 	// loader has the rules that snipctl shares with a node's uploads.
 	loader *loader.Loader

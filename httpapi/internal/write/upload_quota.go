@@ -76,7 +76,8 @@ func (u *upload) withinQuota(ctx context.Context, docs []*importer.Document) ([]
 // replaceStale stores the documents that a quota has kept out in place of stale ones. If they don't fit there either,
 // they stay refused, and the stale ones stay stored.
 func (u *upload) replaceStale(ctx context.Context) error {
-	hasOtherFailures := len(u.overQuota) < u.result.Failed // a stale document may be the earlier version of one of those
+	// A stale document may be the earlier version of one that has failed for another reason.
+	hasOtherFailures := len(u.overQuota) < u.result.Failed
 	if len(u.overQuota) == 0 || hasOtherFailures {
 		return nil
 	}

@@ -45,7 +45,8 @@ func (u *upload) store(ctx context.Context) error {
 	if err == nil && u.file.Sync {
 		err = u.replaceStale(ctx)
 	}
-	if err != nil && u.applied > 0 { // the last step may be not_applied, but the upload as a whole is not (invariant H1)
+	// The last step may be not_applied, but the upload as a whole is not (invariant H1).
+	if err != nil && u.applied > 0 {
 		detail := fmt.Sprintf("only a part of the file is stored, at least %d of %d documents, because: %s. "+
 			"Repeat the request with the same Idempotency-Key to go on",
 			u.result.Documents, len(u.items), apierr.Translate(err).Detail)

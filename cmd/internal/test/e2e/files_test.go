@@ -40,19 +40,24 @@ func TestUploadsWithShardsAndOwners(t *testing.T) {
 			n.Must(http.StatusOK, http.MethodPost, collection+"/docs/"+who+"-a.txt/snippets",
 				wire.SnippetsInput{Content: wire.Content{long[:50_000]}, Split: true}, nil, as("append")...)
 			if attempt == 0 {
-				n.Must(http.StatusNoContent, http.MethodDelete, collection+"/docs/"+who+"-r599", nil, nil, as("delete")...)
+				n.Must(http.StatusNoContent, http.MethodDelete, collection+"/docs/"+who+"-r599",
+					nil, nil, as("delete")...)
 			}
-			n.Must(http.StatusOK, http.MethodGet, collection+"/docs/"+who+"-a.txt?consistency=linearizable", nil, &doc, as("-")...)
+			n.Must(http.StatusOK, http.MethodGet, collection+"/docs/"+who+"-a.txt?consistency=linearizable",
+				nil, &doc, as("-")...)
 			counts[attempt] = doc.SnippetCount
-			if table.Documents != rows || text.Documents != 1 || doc.SnippetCount < text.Snippets+2 || (doc.Owner != nil) != (who == "agent") {
-				t.Errorf("%s at %s: %d rows; %+v; %d snippets of %v", who, n.ID, table.Documents, text, doc.SnippetCount, doc.Owner)
+			isWhole := table.Documents == rows && text.Documents == 1 && doc.SnippetCount >= text.Snippets+2
+			if !isWhole || (doc.Owner != nil) != (who == "agent") {
+				t.Errorf("%s at %s: %d rows; %+v; %d snippets of %v",
+					who, n.ID, table.Documents, text, doc.SnippetCount, doc.Owner)
 			}
 		}
 		stored += rows // one row was deleted, and the text added
 		var count wire.CountResult
 		nodes[0].Must(http.StatusOK, http.MethodGet, collection+"/count?consistency=linearizable", nil, &count)
 		if count.Documents != stored || counts[0] != counts[1] {
-			t.Errorf("%s: %d documents, want %d; snippets before and after the retry: %v", who, count.Documents, stored, counts)
+			t.Errorf("%s: %d documents, want %d; snippets before and after the retry: %v",
+				who, count.Documents, stored, counts)
 		}
 	}
 }

@@ -539,7 +539,8 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		hashes := (&importer.Options{Target: importer.DefaultTarget, Encoding: importer.DefaultEncoding}).Hashes(files[0])
+		options := importer.Options{Target: importer.DefaultTarget, Encoding: importer.DefaultEncoding}
+		hashes := options.Hashes(files[0])
 		for i, doc := range f.documents()[:2] {
 			nodetest.Request(f.t, "PUT", f.url()+"/docs/"+doc.ID,
 				fmt.Sprintf(`{"content":%q,"metadata":%s}`, []string{"106", "pays late"}[i], doc.Metadata))
