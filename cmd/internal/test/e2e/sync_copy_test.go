@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
@@ -43,15 +42,7 @@ func (f *syncedFolder) revisions() map[string]string {
 }
 
 func TestSyncOfACopy(t *testing.T) {
-	base, stop := nodetest.StartIn(t, t.TempDir())
-	defer stop()
-	count := 0
-	run := func(name string, test func(f *syncedFolder)) {
-		t.Run(name, func(t *testing.T) {
-			count++
-			test(&syncedFolder{t, base, fmt.Sprint("c", count), filepath.Join(t.TempDir(), "notes")})
-		})
-	}
+	run := startFolderTests(t)
 	hundredNotes := func(f *syncedFolder) {
 		f.notes("%d.md", 100)
 		f.succeed("100 0 0 0")

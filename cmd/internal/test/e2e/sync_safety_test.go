@@ -214,15 +214,7 @@ var asOwner = []string{"--sync", "--owner", "user/u1"}
 const unreadableEnd = "\x00\x01"
 
 func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
-	base, stop := nodetest.StartIn(t, t.TempDir())
-	defer stop()
-	count := 0
-	run := func(name string, test func(f *syncedFolder)) {
-		t.Run(name, func(t *testing.T) {
-			count++
-			test(&syncedFolder{t, base, fmt.Sprint("c", count), filepath.Join(t.TempDir(), "notes")})
-		})
-	}
+	run := startFolderTests(t)
 
 	for _, released := range []bool{false, true} {
 		begin := func(f *syncedFolder) {

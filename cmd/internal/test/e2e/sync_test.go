@@ -20,6 +20,23 @@ type syncedFolder struct {
 	base, collection, dir string
 }
 
+// startFolderTests starts a node, and returns a function that runs a subtest with a new folder and collection.
+func startFolderTests(t *testing.T) func(name string, test func(f *syncedFolder)) {
+	base, stop := nodetest.StartIn(t, t.TempDir())
+	t.Cleanup(func() {
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	count := 0
+	return func(name string, test func(f *syncedFolder)) {
+		t.Run(name, func(t *testing.T) {
+			count++
+			test(&syncedFolder{t, base, fmt.Sprint("c", count), filepath.Join(t.TempDir(), "notes")})
+		})
+	}
+}
+
 // write writes files, given as pairs of path and content. The content "" removes a file.
 func (f *syncedFolder) write(files ...string) {
 	f.t.Helper()
