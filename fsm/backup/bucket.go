@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -74,8 +75,12 @@ func parse(location string) (*url.URL, error) {
 	case err == nil && u.Scheme != "file" && u.Host != "" && providers[u.Scheme] != nil:
 		return u, nil
 	}
-	return nil, fmt.Errorf("backup: %q is not the URL of a folder or bucket, such as file:///mnt/backups, "+
-		"s3://bucket/folder, gs://bucket/folder or azblob://container/folder", location)
+	what := strconv.Quote(location)
+	if strings.ContainsAny(location, "@?") { // a user or a parameter may have a password
+		what = "this"
+	}
+	return nil, fmt.Errorf("backup: %s is not the URL of a folder or bucket, such as file:///mnt/backups, "+
+		"s3://bucket/folder, gs://bucket/folder or azblob://container/folder", what)
 }
 
 // openBucket opens a folder or a bucket. Credentials come from where the providers' own tools take

@@ -73,11 +73,19 @@ func (s *server) reserveModelMemory(ctx context.Context, source *hub.Source) err
 	return nil
 }
 
+// warnOfLowerContainerLimit says so if --memory-limit doesn't apply.
+func (s *server) warnOfLowerContainerLimit() {
+	if limit := s.config.memoryLimit(); limit < uint64(s.config.MemoryLimit) {
+		s.log.Warn("the container or service has a lower memory limit than --memory-limit, so the node uses that one",
+			"limit", fmt.Sprintf("%dMiB", limit/mebibyte))
+	}
+}
+
 // warnOfLowMemory says what the node needs if its settings and models don't fit into its memory. The node starts
 // anyway: with little data, it never fills its budgets.
 func (s *server) warnOfLowMemory() {
 	limit := s.config.memoryLimit()
-	// The kernel enforces the limit of a container, whatever --memory-limit says.
+	// --memory-limit may be more than the machine has.
 	available := min(limit, cmp.Or(machineMemory(), limit))
 	reserved := s.config.reservedMemory(limit)
 	fits := float64(baseMemory+s.modelMemory+reserved) <= memoryShare*float64(available)

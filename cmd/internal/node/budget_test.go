@@ -64,3 +64,17 @@ func TestANodeSaysWhatMemoryItNeeds(t *testing.T) {
 		}
 	}
 }
+
+// The budgets, the refusal of writes and the metric that doctor reads all follow memoryLimit.
+func TestALowerLimitOfTheContainerApplies(t *testing.T) {
+	for container, want := range map[uint64]uint64{0: 4 << 30, 8 << 30: 4 << 30, 512 << 20: 512 << 20} {
+		var log strings.Builder
+		config := &Config{MemoryLimit: 4 << 30, containerMemory: container}
+		s := &server{config: config, log: slog.New(slog.NewTextHandler(&log, nil))}
+		s.warnOfLowerContainerLimit()
+		warned := strings.Contains(log.String(), "limit=512MiB")
+		if got := config.memoryLimit(); got != want || warned != (want == container) {
+			t.Errorf("in a container of %d bytes, the limit is %d, and the log says %q", container, got, log.String())
+		}
+	}
+}

@@ -74,6 +74,8 @@ type Config struct {
 	// Backup is the schedule of backups; nil: none. It can only be set in the file.
 	Backup *backups.Schedule
 
+	// containerMemory is the memory limit of the container or service; 0 if there is none.
+	containerMemory uint64
 	// environ has the variables that say where models are downloaded from, and where to.
 	environ []string
 	// sources says where each setting came from, by flag name.
@@ -438,9 +440,11 @@ func (c *Config) storageOptions() storage.Options {
 	return options
 }
 
-// memoryLimit is how much memory the process may use; 0 if unknown.
+// memoryLimit is how much memory the process may use; 0 if unknown. The kernel enforces the limit of a container,
+// whatever --memory-limit says.
 func (c *Config) memoryLimit() uint64 {
-	return cmp.Or(uint64(c.MemoryLimit), machineMemory())
+	limit := cmp.Or(uint64(c.MemoryLimit), machineMemory())
+	return min(limit, cmp.Or(c.containerMemory, limit))
 }
 
 // level returns the log level, which Validate has checked.

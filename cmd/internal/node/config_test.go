@@ -194,6 +194,29 @@ func TestTrailingSlashesOfURLsAreRemoved(t *testing.T) {
 	}
 }
 
+func TestThePasswordOfAStoreIsNotShown(t *testing.T) {
+	for store, valid := range map[string]bool{
+		"s3://b?endpoint=https://me:hunter2@host": true,
+		"s4://b?endpoint=https://me:hunter2@host": false,
+		"s3://me:hunter2/@b":                      false,
+		"file:///mnt/backups?password=hunter2":    false,
+	} {
+		config, flags, err := loadConfig(t, "backup: {to: '"+store+"'}\n", nil, "--node-id", "n1")
+		if (err == nil) != valid {
+			t.Fatalf("%s: %v", store, err)
+		}
+		var shown bytes.Buffer
+		if err != nil {
+			shown.WriteString(err.Error())
+		} else if err := config.Print(&shown, flags); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(shown.String(), "hunter2") {
+			t.Errorf("%s is shown in:\n%s", store, shown.String())
+		}
+	}
+}
+
 // The output of --print-config is a config file with the same settings.
 func TestPrintedConfigReadsBack(t *testing.T) {
 	first, flags, err := loadConfig(t, "", nil, "--node-id", "n1", "--bootstrap-expect", "3", "--memory", "1GiB",

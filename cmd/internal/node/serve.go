@@ -323,6 +323,7 @@ func (s *server) openStorage() (err error) {
 	if err != nil {
 		return err
 	}
+	s.warnOfLowerContainerLimit()
 	s.warnOfLowMemory()
 	tuneMalloc(s.config.memoryLimit())
 	s.resetGoMemory = tuneGoMemory(s.config.memoryLimit(), rocksDBMemory, options.SearchBytes())

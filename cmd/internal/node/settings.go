@@ -15,6 +15,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cmd/internal/backups"
+	"github.com/snipdb/snipdb/cmd/internal/cgroup"
 	"github.com/snipdb/snipdb/cmd/internal/datadir"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/storage/failpoint"
@@ -31,6 +32,7 @@ func (c *Config) Load(f *pflag.FlagSet, file string, environ []string) error {
 		return err
 	}
 	c.unknownVariables = slices.DeleteFunc(values.Unknown, failpoint.IsVariable)
+	c.containerMemory = cgroup.MemoryLimit("/")
 	c.complete()
 	return c.Validate()
 }
@@ -148,7 +150,9 @@ func (c *Config) Print(w io.Writer, f *pflag.FlagSet) error {
 		nested[embeddersKey] = c.Embedders
 	}
 	if c.Backup != nil {
-		nested[backups.ConfigKey] = c.Backup
+		shown := *c.Backup
+		shown.To = backups.Redact(shown.To)
+		nested[backups.ConfigKey] = &shown
 	}
 	return printNested(w, nested)
 }

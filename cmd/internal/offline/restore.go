@@ -177,17 +177,27 @@ func (f *restoreFlags) writeNode(
 	}
 	fmt.Fprintf(report, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: "+
 		"start it, and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
-	f.printShardSteps(report, node.fsm, others)
+	// The name is that of the restored state, not of the manifest, because shards may have joined after the backup.
+	shard, _ := node.fsm.Shard()
+	f.printShardSteps(report, shard, others)
 	if len(node.fsm.Tokens()) > 0 {
 		fmt.Fprintln(report, "Tokens that were revoked after this state work again: "+
 			"look at `snipctl token list`, and revoke them again")
 	}
 	if found.Shard == "" || found.Shard == shards.Default { // the others are pruned along with the default shard
-		fmt.Fprintf(report, "The new cluster doesn't prune the backups of %s. If that cluster is gone for good, "+
-			"delete them when you no longer need them: snipctl backup prune --to '%s' --cluster %s --keep 0\n",
-			found.ClusterID, f.from, found.ClusterID)
+		f.printPruneStep(report, found.ClusterID)
+	}
+	if backups.Redact(f.from) != f.from {
+		fmt.Fprintln(report, "The store's URL is shown with xxxxx for credentials: use your own URL instead")
 	}
 	return nil
+}
+
+// printPruneStep says how to delete the backups of the cluster that was restored.
+func (f *restoreFlags) printPruneStep(output io.Writer, clusterID string) {
+	fmt.Fprintf(output, "The new cluster doesn't prune the backups of %s. If that cluster is gone for good, "+
+		"delete them when you no longer need them: snipctl backup prune --to '%s' --cluster %s --keep 0\n",
+		clusterID, backups.Redact(f.from), clusterID)
 }
 
 // fetchLog writes the archived log that follows a backup into the node's log, up to the target. It returns the

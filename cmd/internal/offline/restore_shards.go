@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/cmd/internal/backups"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -134,10 +135,8 @@ func recoveredShard(state *fsm.FSM, restoredMs, awaitedMs int64) *cluster.Recove
 	}
 }
 
-// printShardSteps prints the operator's next steps in a cluster of several shards. It asks the restored state, not the
-// manifest, because shards may have joined in the log after the backup.
-func (f *restoreFlags) printShardSteps(output io.Writer, state *fsm.FSM, others map[string]string) {
-	shard, _ := state.Shard()
+// printShardSteps prints the operator's next steps in a cluster of several shards.
+func (f *restoreFlags) printShardSteps(output io.Writer, shard string, others map[string]string) {
 	if shard == "" {
 		return
 	}
@@ -147,6 +146,6 @@ func (f *restoreFlags) printShardSteps(output io.Writer, state *fsm.FSM, others 
 			"into an empty directory of its own, and start it with "+
 			"--shard %[1]s and this node in --join:\n"+
 			"  snipdb restore --from '%s' --cluster %s --to-time %s --data-dir DIR --node-id ID\n",
-			name, f.from, id, f.target.Time.UTC().Format(time.RFC3339Nano))
+			name, backups.Redact(f.from), id, f.target.Time.UTC().Format(time.RFC3339Nano))
 	}
 }

@@ -2,6 +2,7 @@ package offline
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,5 +77,15 @@ func TestPointInTimeBetweenTwoLeaders(t *testing.T) {
 		if err := errors.Join(restored.Close(), dir.Close()); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestTheNextStepsHaveNoPassword(t *testing.T) {
+	f := &restoreFlags{from: "s3://bucket?endpoint=https://me:hunter2@host"}
+	var output strings.Builder
+	f.printShardSteps(&output, "default", map[string]string{"b": "id"})
+	f.printPruneStep(&output, "id")
+	if got := output.String(); strings.Count(got, "'s3://bucket?endpoint=xxxxx'") != 2 {
+		t.Errorf("the steps are:\n%s", got)
 	}
 }
