@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
@@ -130,6 +131,7 @@ func (c *commit) collections() error {
 		if had != nil {
 			if had.analyzer != seen.Analyzer {
 				had.analyzer = seen.Analyzer
+				had.rebuildAfter = time.Time{} // the rebuild that has failed was for another analyzer
 				c.wake()
 			}
 			continue

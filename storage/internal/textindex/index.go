@@ -8,6 +8,7 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -162,6 +163,9 @@ type collectionIndexes struct {
 	current *Index
 	// building will replace current.
 	building *Index
+	// After a failed rebuild, the next one waits until rebuildAfter. rebuildPause is the length of that wait.
+	rebuildAfter time.Time
+	rebuildPause time.Duration
 }
 
 // all returns the indexes that commits update.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // purgeRequest asks the background goroutine to run purge, and to send the result to done.
@@ -40,7 +41,13 @@ func (w *Indexes) servePurge(ctx context.Context, request purgeRequest) {
 }
 
 func (w *Indexes) purge(ctx context.Context) error {
-	// An index that is due to be rebuilt may have terms without tombstones, such as those of old titles.
+	// An index that is due to be rebuilt may have terms without tombstones, such as those of old titles. So a
+	// rebuild that has failed is tried at once.
+	w.mu.Lock()
+	for _, c := range w.colls {
+		c.rebuildAfter = time.Time{}
+	}
+	w.mu.Unlock()
 	if err := w.maintain(ctx); err != nil {
 		return err
 	}

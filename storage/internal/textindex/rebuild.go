@@ -6,13 +6,18 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// ownersAtOnce is how many owners' counts are written at once, while commits wait.
-const ownersAtOnce = 500
+const (
+	// ownersAtOnce is how many owners' counts are written at once, while commits wait.
+	ownersAtOnce = 500
+	// maxRebuildPause bounds the pause after a failed rebuild, which begins at retryAfter.
+	maxRebuildPause = 16 * time.Minute
+)
 
 // rebuild creates a new text index for a collection, because the analyzer changed or because there is no usable index.
 // Searches use the old index until the new index is complete. Commits update both indexes from the moment at which the
@@ -45,6 +50,20 @@ func (w *Indexes) rebuild(ctx context.Context, id uint32, c *collectionIndexes, 
 		return w.drop(id, old.build)
 	}
 	return nil
+}
+
+// noteRebuild backs off exponentially while a collection's rebuilds fail. Commits keep waking the background goroutine,
+// which would otherwise read all texts again and again, and do nothing for the other collections.
+func (w *Indexes) noteRebuild(c *collectionIndexes, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err == nil {
+		c.rebuildPause = 0
+		return
+	}
+	c.rebuildPause = min(max(2*c.rebuildPause, retryAfter), maxRebuildPause)
+	c.rebuildAfter = time.Now().Add(c.rebuildPause)
+	time.AfterFunc(c.rebuildPause, w.wake) // harmless after Close
 }
 
 // Indexing returns the progress of rebuilding a collection's index, or nil if it is complete.

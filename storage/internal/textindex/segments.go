@@ -394,12 +394,17 @@ func (w *Indexes) maintainCollection(ctx context.Context, id uint32, c *collecti
 	wanted := c.analyzer
 	alive := w.colls[id] == c // maintain works on a copy of the map
 	damaged := c.damaged
+	rebuildAfter := c.rebuildAfter
 	w.mu.RUnlock()
 	switch {
 	case !alive:
 		return false, nil
 	case w.outdated(x, wanted) || damaged:
+		if time.Now().Before(rebuildAfter) {
+			return false, nil
+		}
 		err = w.rebuild(ctx, id, c, wanted)
+		w.noteRebuild(c, err)
 	default:
 		from, to := w.mergeable(x)
 		if from == to {
