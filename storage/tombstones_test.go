@@ -2,6 +2,8 @@ package storage
 
 import (
 	"fmt"
+	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -147,5 +149,29 @@ func TestRoundsTakeTheirShareOfTheTime(t *testing.T) {
 	}
 	if want := int((time.Hour/tombstoneDuty + tombstoneBurst) / took); rounds != want {
 		t.Errorf("%d rounds in an hour, want %d", rounds, want)
+	}
+}
+
+// RocksDB's check for free space before a compaction doesn't count the blobs that it would copy.
+func TestCompactingTombstonesCopiesNoBlobs(t *testing.T) {
+	dir := t.TempDir()
+	o := small()
+	o.Overrides = map[string]string{"embeddings.blob_garbage_collection_age_cutoff": "1"} // all files count as old
+	db := openDB(t, dir, o)
+	var c *snippet.Collection
+	commit(t, db, func(b *Batch) { c = newCollection(t, b, "c") })
+	addBlobFile := func(id string) {
+		commit(t, db, func(b *Batch) { put(t, b, c, id, owner(0), 4, 256) })
+		must(t, db.Flush())
+	}
+	addBlobFile("a")
+	addBlobFile("b")
+	before, err := filepath.Glob(filepath.Join(dir, "*.blob"))
+	must(t, err)
+	must(t, db.n.compactRange(cfVectors, keyRange{}))
+	after, err := filepath.Glob(filepath.Join(dir, "*.blob"))
+	must(t, err)
+	if len(before) != 2 || !slices.Equal(before, after) {
+		t.Errorf("the blob files were %v, and are %v", before, after)
 	}
 }
