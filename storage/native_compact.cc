@@ -34,6 +34,9 @@ void snip_compact_range(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
   // Otherwise a file that overlaps no other moves to the last level as it is,
   // with its tombstones.
   o.bottommost_level_compaction = BottommostLevelCompaction::kForceOptimized;
+  // RocksDB's check for free space doesn't count the blobs that a compaction
+  // copies, so their garbage is left to the automatic compactions.
+  o.blob_garbage_collection_policy = BlobGarbageCollectionPolicy::kDisable;
   Slice first(lo, lolen), last(hi, hilen);
   Status s = db->rep->CompactRange(o, cf->rep, lolen > 0 ? &first : nullptr,
                                    hilen > 0 ? &last : nullptr);
