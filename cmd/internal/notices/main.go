@@ -88,15 +88,19 @@ func ownComponents() ([]component, error) {
 	if err != nil {
 		return nil, err
 	}
-	stopWords, err := os.ReadFile("storage/text/stopwords.txt")
-	if err != nil {
-		return nil, err
+	components := []component{{"snipdb", []string{"Apache-2.0"}, []text{{"LICENSE", string(license)}}}}
+	for _, data := range []struct{ name, license, file string }{
+		{"Stop words of Snowball and Lucene", "BSD-3-Clause", "storage/text/stopwords.txt"},
+		{"Month names of Unicode CLDR", "Unicode-3.0", "storage/internal/dates/months.txt"},
+	} {
+		content, err := os.ReadFile(data.file)
+		if err != nil {
+			return nil, err
+		}
+		notice, _, _ := strings.Cut(string(content), "\n[") // the notice ends where the first list of words begins
+		components = append(components, component{data.name, []string{data.license}, []text{{"license", notice}}})
 	}
-	notice, _, _ := strings.Cut(string(stopWords), "\n[") // the notice ends where the first list of words begins
-	return []component{
-		{"snipdb", []string{"Apache-2.0"}, []text{{"LICENSE", string(license)}}},
-		{"Stop words of Snowball and Lucene", []string{"BSD-3-Clause"}, []text{{"license", notice}}},
-	}, nil
+	return components, nil
 }
 
 // expression returns the SPDX license expression of the whole.

@@ -32,6 +32,7 @@ func TestNoticesOfThePrograms(t *testing.T) {
 		`^github\.com/prometheus/common@v\S+, NOTICE$`,
 		`The LevelDB Authors`,
 		`^Stop words by language(.*\n)+.*Olly Betts`,
+		`^The names of months .*CLDR(.*\n)+UNICODE LICENSE V3`,
 	}
 	if _, err := exec.LookPath("dpkg-query"); err == nil {
 		patterns = append(patterns, `^Glibc-Source: glibc=2\.\d+`, `GNU LESSER GENERAL PUBLIC LICENSE\s+Version 2\.1`,

@@ -1,5 +1,13 @@
-// Package dates finds days, months and years in English texts: "8 May 2023", "May 8th", "2023-05-08", "in May 2023",
-// "in 2023". It knows no relative dates such as "yesterday", and no ambiguous ones such as 05/08/2023.
+// Package dates finds days, months and years in texts: "8 May 2023", "2023-05-08", "im März", "3 de marzo de 2023",
+// "2023年3月5日". It knows no relative dates such as "yesterday", and no ambiguous ones such as 05/08/2023.
+//
+//	dates.go         the dates of a query and of a text, and their periods
+//	parse.go         words, and the choice among overlapping dates
+//	english.go       English and ISO dates
+//	named.go         the dates of other languages that name their months
+//	numbered.go      those of Chinese, Japanese and Korean, which number them
+//	languages.go     reads months.txt, which the command in generate makes from CLDR
+//	prepositions.go  the words that show a month to be a time and not a name, which CLDR doesn't have
 package dates
 
 import (
@@ -7,7 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
+
+	"github.com/snipdb/snipdb/storage/internal/lang"
 )
 
 // Date is a day, a month or a year. The parts that a text doesn't give are 0.
@@ -19,87 +28,6 @@ type Date struct {
 
 // The years that a number may stand for.
 const firstYear, lastYear = 1900, 2199
-
-// found is a date in a list of words.
-type found struct {
-	Date
-	// before are the words before it, in lower case, and written are its own.
-	before, written []string
-}
-
-// separatesWords is false for the characters within 2023-05-08, 05/08/2023 and 10:30, so that their numbers aren't
-// taken for days or years of their own.
-func separatesWords(r rune) bool {
-	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '/' && r != ':'
-}
-
-// parse returns everything in a text that may be a date.
-func parse(text string) (list []found) {
-	written := strings.FieldsFunc(text, separatesWords)
-	words := make([]string, len(written))
-	for i, word := range written {
-		words[i] = strings.ToLower(word)
-	}
-	for i := 0; i < len(words); {
-		d, n := parseAt(words[i:])
-		isVerb := n == 1 && written[i] == "may" && i > 0 && words[i-1] == "this" // "this may help"
-		if n > 0 && d.exists() && !isVerb {
-			list = append(list, found{d, words[:i], written[i : i+n]})
-		}
-		i += max(n, 1)
-	}
-	return list
-}
-
-// parseAt returns the date with which some words begin, and how many of them it takes.
-func parseAt(words []string) (d Date, n int) {
-	at := func(i int) string {
-		if i < len(words) {
-			return strings.TrimSuffix(words[i], ":")
-		}
-		return ""
-	}
-	d.Year = year(at(0))
-	if d.Year != 0 {
-		return d, 1
-	}
-	// An ISO date is one word: 2023-05-08, perhaps followed by a time, or 2023-05.
-	if iso := at(0); len(iso) >= len("2006-01") && iso[4] == '-' {
-		if t, err := time.Parse(time.DateOnly, iso[:min(len(iso), len(time.DateOnly))]); err == nil {
-			return Date{t.Year(), t.Month(), t.Day()}, 1
-		}
-		if t, err := time.Parse("2006-01", iso); err == nil {
-			return Date{Year: t.Year(), Month: t.Month()}, 1
-		}
-	}
-	// What is left has the name of a month. The day may come before it: "8 May", "8th of May".
-	d.Day = day(at(0))
-	if d.Day != 0 {
-		n = 1
-		if at(n) == "of" {
-			n++
-		}
-	}
-	d.Month = month(at(n))
-	if d.Month == 0 {
-		return Date{}, 0
-	}
-	n++
-	// Or the day comes after it: "May 8th".
-	if d.Day == 0 && day(at(n)) != 0 {
-		d.Day = day(at(n))
-		n++
-	}
-	// A year may follow: "May 2023", "May of 2023".
-	if at(n) == "of" && year(at(n+1)) != 0 {
-		n++
-	}
-	d.Year = year(at(n))
-	if d.Year != 0 {
-		n++
-	}
-	return d, n
-}
 
 // number returns the value of a word of digits if it is within bounds, and otherwise 0.
 func number(word string, least, most int) int {
@@ -114,26 +42,6 @@ func number(word string, least, most int) int {
 
 func year(word string) int { return number(word, firstYear, lastYear) }
 
-func day(word string) int {
-	for _, ending := range []string{"st", "nd", "rd", "th"} {
-		word = strings.TrimSuffix(word, ending)
-	}
-	return number(word, 1, 31)
-}
-
-var monthNames = strings.Fields("january february march april may june july august september october november december")
-
-// month returns the month that a word names or abbreviates, or 0.
-func month(word string) time.Month {
-	word = strings.TrimPrefix(word, "mid-")
-	if word == "sept" { // the only abbreviation with four letters
-		return time.September
-	}
-	return time.Month(1 + slices.IndexFunc(monthNames, func(name string) bool {
-		return word == name || word == name[:3]
-	}))
-}
-
 // exists reports whether the month has the day in some year, or in the given one.
 func (d Date) exists() bool {
 	if d.Year == 0 {
@@ -144,31 +52,6 @@ func (d Date) exists() bool {
 
 func (d Date) start() time.Time {
 	return time.Date(d.Year, max(d.Month, time.January), max(d.Day, 1), 0, 0, 0, 0, time.UTC)
-}
-
-// after reports whether the words before a date end in one of some phrases.
-func (f found) after(phrases ...string) bool {
-	before := " " + strings.Join(f.before[max(len(f.before)-2, 0):], " ")
-	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.HasSuffix(before, " "+phrase) })
-}
-
-// saysWhen reports whether a query gives the date as the time at which something happened.
-func (f found) saysWhen() bool {
-	switch {
-	case f.after("for", "for the", "about", "about the", "by", "until", "till", "since"):
-		return false // the date is the subject, or only one end of the time
-	case f.Day == 0 && f.after("before", "after"): // people tell of what happened shortly before or after a day
-		return false
-	case f.Year != 0 && f.Month != 0:
-		return true
-	case f.Day != 0:
-		mayBeVerb := f.Month == time.May || f.Month == time.March
-		return !mayBeVerb || f.after("on", "the", "of", "around", "before", "after", "from", "between", "to", "and")
-	}
-	// A year alone may be any number, and a month alone may be a name.
-	return f.after("in", "during", "throughout", "early", "late", "mid", "last", "this", "beginning of", "start of",
-		"middle of", "end of", "half of", "week of", "weekend of", "month of", "spring", "summer", "autumn", "fall",
-		"winter", "spring of", "summer of", "autumn of", "fall of", "winter of")
 }
 
 // When returns the dates that a query gives as the time of what it asks for.
@@ -192,13 +75,42 @@ func when(query string) (list []found) {
 	all := parse(query)
 	for i, f := range all {
 		// Both ends of "between May and July" count, although neither would on its own.
-		opens := i+1 < len(all) && f.after("between", "from") && all[i+1].after("and", "to")
-		continues := len(list) > 0 && f.after("and", "to", "or")
+		opens := i+1 < len(all) && f.opensRange(all[i+1])
+		continues := len(list) > 0 && f.continues(list[len(list)-1])
 		if opens || continues || f.saysWhen() {
 			list = append(list, f)
 		}
 	}
 	return list
+}
+
+// opensRange reports whether a date and the next one are the ends of a range.
+func (f found) opensRange(next found) bool {
+	return f.follows(between) && next.follows(and) || f.follows(from) && next.follows(until) || f.adjoins(next)
+}
+
+// continues reports whether a date is listed with an earlier one that counts.
+func (f found) continues(earlier found) bool {
+	return f.follows(and) || f.follows(until) || earlier.adjoins(f)
+}
+
+// saysWhen reports whether a query gives the date as the time at which something happened.
+func (f found) saysWhen() bool {
+	switch {
+	case f.numbered:
+		return !f.isBound
+	case f.follows(notWhen):
+		return false
+	case f.Day == 0 && f.follows(beside): // people tell of what happened shortly before or after a day
+		return false
+	case f.Year != 0 && f.Month != 0:
+		return true
+	case f.Day != 0:
+		return !f.mayBeVerb()
+	case f.Month != 0: // a month alone may be a name
+		return f.follows(inMonth)
+	}
+	return f.follows(inYear) // a year alone may be any number
 }
 
 // Span returns the time from the earliest of some dates to the end of the latest, in UTC. A date without a year is
@@ -249,7 +161,8 @@ func (d Date) mayBeIn(text string) bool {
 	if strings.Contains(text, d.Month.String()[:3]) || strings.Contains(text, monthNames[d.Month-1][:3]) {
 		return true
 	}
-	return strings.Contains(text, "-0") || strings.Contains(text, "-1") // the month of an ISO date
+	mayBeISO := strings.Contains(text, "-0") || strings.Contains(text, "-1")
+	return mayBeISO || !lang.IsEnglish(text) && mayName(text, d.Month)
 }
 
 // within reports whether a date in a text is d, or a day or month within d.
@@ -263,5 +176,12 @@ func (f found) within(d Date) bool {
 		return false
 	}
 	// A month alone may be a verb or a name.
-	return f.Date != Date{Month: f.Month} || f.after("in", "for", "of", "this", "next", "last", "by", "until")
+	if f.Date != (Date{Month: f.Month}) || f.numbered {
+		return true
+	}
+	if f.languages[0] == english && f.after("in", "for", "of", "this", "next", "last", "by", "until") {
+		return true
+	}
+	f.languages = slices.DeleteFunc(slices.Clone(f.languages), func(l *language) bool { return l == english })
+	return f.follows(inMonth) || f.follows(notWhen)
 }

@@ -5,8 +5,17 @@ import (
 	"time"
 )
 
+// period returns the first day that a query of 10 June 2026 names, and the day after the last.
+func period(query string) string {
+	list := When(query)
+	if len(list) == 0 {
+		return ""
+	}
+	from, to := Span(list, time.Date(2026, time.June, 10, 12, 0, 0, 0, time.UTC))
+	return from.Format(time.DateOnly) + " " + to.Format(time.DateOnly)
+}
+
 func TestWhen(t *testing.T) {
-	latest := time.Date(2026, time.June, 10, 12, 0, 0, 0, time.UTC)
 	for query, want := range map[string]string{
 		"What happened on 8 May, 2023?":        "2023-05-08 2023-05-09",
 		"the week before May 8th 2023":         "2023-05-08 2023-05-09",
@@ -34,15 +43,96 @@ func TestWhen(t *testing.T) {
 		"on 05/08/2023":                        "",
 		"":                                     "",
 	} {
-		got := ""
-		if list := When(query); len(list) > 0 {
-			from, to := Span(list, latest)
-			got = from.Format(time.DateOnly) + " " + to.Format(time.DateOnly)
-		}
-		if got != want {
+		if got := period(query); got != want {
 			t.Errorf("%q is %q, want %q", query, got, want)
 		}
 	}
+}
+
+func TestWhenInOtherLanguages(t *testing.T) {
+	for want, queries := range map[string][]string{
+		"2023-03-05 2023-03-06": {
+			"Was war am 5. März 2023?", "am 5. Marz 2023", "am 5. Ma\u0308rz 2023", "le 5 mars 2023 ?",
+			"¿Qué pasó el 5 de marzo de 2023?", "el 5 de Marzo del 2023", "em 5 de março de 2023", "il 5 mar 2023",
+			"Что было 5 марта 2023 года?", "5-го марта 2023г.", "5 marca 2023 r.", "5. března 2023", "2023. március 5-én",
+			"5 Mart 2023'te", "5. maaliskuuta 2023", "ماذا حدث في ٥ مارس ٢٠٢٣؟", "5 آذار 2023", "5 במרץ 2023",
+			"5 मार्च 2023 को", "ngày 5 tháng 3 năm 2023", "5 Μαρτίου 2023", "5 de març del 2023", "5 Mac 2023",
+			"2023年3月5日的预算", "我在二〇二三年三月五号做了什么", "２０２３年３月５日に", "2023 年 03 月 05 日",
+			"2023년 3월 5일에", "在2023-03-05的会议", "What was due on 5. März 2023?", "things to do on 2023-03-05",
+		},
+		"2026-03-01 2026-03-02": {"le 1er mars", "el 1º de marzo", "am 1. März", "op 1 maart", "3月1日", "1 марта"},
+		"2026-03-01 2026-04-01": {
+			"Was war im März?", "Ende März", "en mars", "au mois de mars", "en marzo", "a marzo", "em março", "в марте",
+			"w marcu", "v březnu", "у березні", "في مارس", "我三月去了哪里？", "3月に何をした？", "3월에", "in maart",
+		},
+		"2025-10-01 2025-11-01": {
+			"Budget Oktober 2025", "octubre de 2025", "Octubre de 2025", "en Octobre 2025", "Okt. 2025", "2025年10月",
+			"в октябре 2025 года", "lokakuussa 2025", "十月份",
+		},
+		"2026-04-01 2026-05-01": {"im April", "en avril", "le mois d'avril", "Was plante Mai im April?"},
+		"2026-05-01 2026-06-01": {"im Mai", "en mayo", "в мае", "w maju"},
+		"2025-12-25 2025-12-26": {"十二月二十五日", "am 25. Dez.", "le 25 decembre"},
+		"2023-11-03 2023-11-04": {"3 listopada 2023"},  // Polish
+		"2023-10-03 2023-10-04": {"3. listopada 2023"}, // Croatian
+		"2023-01-01 2024-01-01": {"im Jahr 2023", "en 2023", "в 2023 году", "2023年"},
+		"2026-03-01 2026-06-01": {
+			"zwischen März und Mai", "von März bis Mai", "de mars à mai", "entre marzo y mayo", "с марта по май",
+			"3月到5月", "3月から5月まで", "3월부터 5월까지",
+		},
+		"": {
+			// Names and ordinary words.
+			"Welches Budget plant Mai?", "Wer ist in Mai verliebt?", "Was kam von Mai und August?", "Hat Mai 3 Kinder?",
+			"Où habite Avril ?", "Qui croit en Avril ?", "¿Qué le dije a Julio?", "¿Tiene Abril 2 hijos?", "Non vado mai",
+			"Что я думаю о Марте?", "Co lubi Maja?", "Mars 2020 rover", "What did the mars 2020 rover find?",
+			"ham and mayo", "Mayo 2024 report", "top 3 set", "3 out of 5", "un viaje por el mar", "Mac 2019 battery",
+			"iPhone 15 Pro 2023", "iphone 15 pro 2023", "3 may help", "any 2023 reports", "五月天的演唱会",
+			"五月さんの趣味", "统一月度报告", "3个月", "3ヶ月", "三日月", "工作了3年", "令和5年3月",
+			// Ambiguous or impossible.
+			"am 03/04", "le 03/04/2023", "am 03.04.2023", "listopad 2023", "am 31. April 2023", "2月30日", "13月",
+			// The subject, or one end of the time.
+			"Was ist für den 5. März 2023 geplant?", "seit April 2023", "depuis mars 2023", "jusqu'au 5 mars",
+			"desde el 5 de marzo", "до 5 марта", "vor Mai 2023", "2023年3月以来", "3月5日まで", "截至3月", "3月之前",
+		},
+	} {
+		for _, query := range queries {
+			if got := period(query); got != want {
+				t.Errorf("%q is %q, want %q", query, got, want)
+			}
+		}
+	}
+}
+
+// This fails if a new release of CLDR has a form that readLanguages doesn't expect.
+func TestEveryLanguageHasTwelveMonths(t *testing.T) {
+	months := map[*language]map[time.Month]bool{}
+	for _, names := range languages().names {
+		for _, name := range names {
+			if months[name.language] == nil {
+				months[name.language] = map[time.Month]bool{}
+			}
+			months[name.language][name.month] = true
+		}
+	}
+	if len(months) < 90 {
+		t.Errorf("only %d languages", len(months))
+	}
+	for l, found := range months {
+		// May is missing where it is spelled as in English.
+		if len(found) < 11 || found[13] || len(l.order) != len("dMy") {
+			t.Errorf("%+v has the months %v", l, found)
+		}
+	}
+}
+
+func FuzzWhen(f *testing.F) {
+	f.Add("seit dem 3. März 2023, 十二月三十一日から\xff2024年 tháng 3")
+	f.Fuzz(func(t *testing.T, query string) {
+		if list := When(query); len(list) > 0 {
+			if from, to := Span(list, time.Unix(1e9, 0)); !from.Before(to) {
+				t.Errorf("%q is from %v to %v", query, from, to)
+			}
+		}
+	})
 }
 
 func TestAnyIn(t *testing.T) {
@@ -53,6 +143,10 @@ func TestAnyIn(t *testing.T) {
 		"We marry in May 2026!":        {false, true, true},
 		"See you in May":               {false, true, false},
 		"the report of 2026":           {false, false, true},
+		"Der Termin ist am 8. Mai.":    {true, true, false},
+		"Nos vemos en mayo":            {false, true, false},
+		"2026年5月8日看牙医":                 {true, true, true},
+		"Mai kommt, y mayo también.":   {},
 		"I hope this may help.":        {},
 		"It was on May 8, 2025.":       {},
 		"You may go, said May, 20260.": {},

@@ -47,10 +47,13 @@ var mayImport = map[string][]string{
 	"storage/internal/vector": {"storage/snippet", "storage/internal/bitset"},
 	"storage/rank": {
 		"storage/snippet", "storage/text", "storage/internal/portable", "storage/internal/speaker", "storage/internal/dates",
+		"storage/internal/lang",
 	},
 
-	"storage/internal/speaker": {"storage/internal/dates"},
-	"storage/internal/dates":   {},
+	"storage/internal/speaker":        {"storage/internal/dates", "storage/internal/lang"},
+	"storage/internal/dates":          {"storage/internal/lang"},
+	"storage/internal/dates/generate": {},
+	"storage/internal/lang":           {},
 
 	"storage/internal/portable":  {},
 	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable"},
@@ -61,7 +64,7 @@ var mayImport = map[string][]string{
 	"storage/internal/rowcache":    {},
 	"storage/internal/faulttest":   {},
 	"storage/search": {
-		"storage/internal/searchqueue", "storage/internal/dates",
+		"storage/internal/searchqueue", "storage/internal/dates", "storage/internal/lang",
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
 		"storage/internal/vectorcache", "storage/internal/bitset", "storage/internal/speaker",
 	},
