@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/storage/internal/lang"
 	"github.com/snipdb/snipdb/storage/internal/speaker"
 	"github.com/snipdb/snipdb/storage/text"
 )
@@ -11,14 +12,23 @@ import (
 // subject has the words that say what a query is about: all but stop words, speakers and dates.
 type subject []string
 
-// stemBytes is how much of two words must be equal. Truncation is crude stemming, but needs no analyzer.
-const stemBytes = 4
+// stemRunes is how much of two words must be equal. Truncation is crude stemming, but needs no analyzer.
+const stemRunes = 4
 
-func stem(word string) string { return word[:min(len(word), stemBytes)] }
+func stem(word string) string {
+	n := 0
+	for i := range word {
+		if n == stemRunes {
+			return word[:i]
+		}
+		n++
+	}
+	return word
+}
 
 // subjectOf returns the subject of a query without its speakers, given the words of its dates.
 func subjectOf(query, dateWords string) (s subject) {
-	for _, word := range speaker.Words(query) {
+	for word := range speaker.Tokens(query) {
 		if len(word) > 1 && text.HasContentWord(word) && !strings.Contains(dateWords, word) {
 			s = append(s, stem(word))
 		}
@@ -28,7 +38,7 @@ func subjectOf(query, dateWords string) (s subject) {
 
 // wordsIn returns how many words of a text belong to the subject.
 func (s subject) wordsIn(content string) (n int) {
-	for _, word := range speaker.Words(content) {
+	for word := range speaker.Tokens(content) {
 		if slices.ContainsFunc(s, func(other string) bool { return strings.EqualFold(stem(word), other) }) {
 			n++
 		}
@@ -37,8 +47,8 @@ func (s subject) wordsIn(content string) (n int) {
 }
 
 // statementIn returns the traits Statement and ToSpeaker of somebody else's turn, given the preferred speaker's name.
-// The first sentence with most of the subject's words decides.
-func (s subject) statementIn(turn speaker.Turn, name string) Traits {
+// The first sentence with most of the subject's words decides. inEnglish says that the query is.
+func (s subject) statementIn(turn speaker.Turn, name string, inEnglish bool) Traits {
 	var best string
 	mostWords := -1
 	asks := false // whether a sentence with mostWords is a question
@@ -57,9 +67,12 @@ func (s subject) statementIn(turn speaker.Turn, name string) Traits {
 		return 0
 	case speaker.Concerns(best, name):
 		return Statement | ToSpeaker
-	case turn.HasRole() || !speaker.HasFirstPerson(turn.Said):
-		// Somebody who says "I" without addressing the speaker talks about themselves. An assistant says "I" too, but
-		// is rarely the subject.
+	case turn.HasRole(): // an assistant says "I" too, but is rarely the subject
+		return Statement
+	case speaker.HasFirstPerson(turn.Said): // whoever says "I" without addressing the speaker talks about themselves
+		return 0
+	case inEnglish || lang.IsEnglish(turn.Said):
+		// In other languages, a turn without "I" shows nothing, and people mostly do talk about themselves.
 		return Statement
 	}
 	return 0

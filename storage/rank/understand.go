@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/storage/internal/dates"
+	"github.com/snipdb/snipdb/storage/internal/lang"
 	"github.com/snipdb/snipdb/storage/internal/speaker"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
@@ -116,6 +117,8 @@ type Understanding struct {
 	subject   subject
 	// twoVectors is snippet.Search.HasTwoVectors.
 	twoVectors bool
+	// inEnglish means that the text has a speaker, and is known to be English.
+	inEnglish bool
 }
 
 // Understand returns what the text of a search names, and the search to run: q, or a copy that has the period as
@@ -128,6 +131,7 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 		// With several names, or with "I" as in "What did I tell Ana?", the answer may be in anybody's turn.
 		if len(speakers) == 1 && !speaker.IsAboutAsker(q.Text) {
 			u.speaker = speakers[0]
+			u.inEnglish = lang.IsEnglish(q.Text)
 			u.subject = subjectOf(rest, "")
 		}
 		if text.HasContentWord(rest) { // otherwise the question is about the speaker: "Who is Ana?"
@@ -238,5 +242,5 @@ func (u *Understanding) MayState(t Traits) bool { return u.speaker != "" && t&(B
 // together, and matter only for the best few hits.
 func (u *Understanding) StatementOf(content string) Traits {
 	turn, _ := speaker.Cut(content)
-	return u.subject.statementIn(turn, u.speaker)
+	return u.subject.statementIn(turn, u.speaker, u.inEnglish)
 }

@@ -15,6 +15,7 @@
 //	ranked.go      the searcher as a rank.Source
 //	period.go      searches within a period, for the boost by time
 //	understand.go  the speakers and dates that a query names
+//	speakers.go    the reads that show whether a label is a speaker
 //	sections.go    the headings that a query names
 //	relevance.go   the relevance of a hit; mixups.go caps it for similar names
 //	hits.go        reading the texts and documents of hits

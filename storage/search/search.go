@@ -117,6 +117,8 @@ type searcher struct {
 	// traits of hits by snippet number.
 	understanding rank.Understanding
 	traits        map[uint64]rank.Traits
+	// speaks caches, by label, what settleLabel has looked up.
+	speaks map[string]bool
 
 	// The documents read so far, by id and by the numbers of snippets.
 	docs         map[string]*foundDocument

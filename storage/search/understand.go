@@ -16,7 +16,11 @@ func (x *searcher) clues() (rank.Clues, error) {
 	if x.index == nil {
 		return rank.Clues{}, nil
 	}
-	return rank.FindClues(x.q, x.keptWith, x.created)
+	clues, err := rank.FindClues(x.q, x.keptWith, x.created)
+	if err != nil {
+		return clues, err
+	}
+	return clues, speaker.CountExchanges(x.q.Text, clues.Turns, x.passages)
 }
 
 // understand sets what the text names, given the clues and the number of snippets of all searched databases.
@@ -96,7 +100,10 @@ func (x *searcher) traitsOf(hit rank.Scored) (rank.Traits, error) {
 		}
 		title = d.Title
 	}
-	traits := x.understanding.TraitsOf(title, content)
+	traits, err := x.settleLabel(x.understanding.TraitsOf(title, content), content)
+	if err != nil {
+		return 0, err
+	}
 	x.traits[hit.Number] = traits
 	return traits, nil
 }

@@ -33,7 +33,7 @@ import (
 // Version is the version of all analyzers. An index of another version is rebuilt. It must grow
 // with every change to the rules here, to the stemmers and to the Unicode tables of Go and of
 // golang.org/x/text (see TestCharacterTablesBelongToTheVersion).
-const Version = 5
+const Version = 6
 
 // The analyzers that aren't for one language.
 const (

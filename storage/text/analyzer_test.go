@@ -71,7 +71,7 @@ func TestCharacterTablesBelongToTheVersion(t *testing.T) {
 }
 
 var tablesOfVersion = map[int]uint64{
-	2: 0x578f0f97c35d6899, 3: 0xcb44f73eb63eae8f, 4: 0xe44269a2fa5f1fb5, 5: 0xe44269a2fa5f1fb5,
+	2: 0x578f0f97c35d6899, 3: 0xcb44f73eb63eae8f, 4: 0xe44269a2fa5f1fb5, 5: 0xe44269a2fa5f1fb5, 6: 0xe44269a2fa5f1fb5,
 }
 
 func FuzzEach(f *testing.F) {

@@ -2,28 +2,41 @@
 //
 // A turn is a snippet that begins with a label, as in "Ana: Yes, last week". The text index has a few extra terms for
 // each turn, so the document frequencies of these terms say who speaks among the searched snippets.
-// A change to Terms, or to what it calls, needs a new text.Version.
+// Labels that alternate are counted at search time. A change to Terms, or to what it calls,
+// needs a new text.Version.
 //
-//	speaker.go  turns, their labels, and their terms for the index
-//	speech.go   sentences, questions and pronouns
-//	query.go    the speakers that a query names
-//	labels.txt  the labels that are roles or headings, not names
+//	speaker.go    turns and their labels
+//	speech.go     sentences, questions, forms of address and pronouns
+//	terms.go      the terms of a turn for the index
+//	exchanges.go  labels that alternate, which shows a conversation in any language
+//	query.go      the speakers that a query names
+//	labels.txt    the labels that are roles or headings, not names
 package speaker
 
 import (
 	_ "embed"
 	"iter"
-	"slices"
 	"strings"
 	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/snipdb/snipdb/storage/internal/lang"
 )
 
 // The limits of a label, without a time before it or a remark in parentheses after it, and of all of these together.
 const (
 	maxLabelWords  = 3
 	maxPrefixBytes = 80
+)
+
+// Without spaces, only its length tells a name from the beginning of a sentence. Names in Chinese characters are the
+// shortest.
+const (
+	maxUnspacedRunes = 12
+	maxHanRunes      = 5
 )
 
 // Turn is a snippet with a label.
@@ -40,18 +53,44 @@ func Cut(text string) (t Turn, ok bool) {
 	if strings.HasPrefix(head, "[") {
 		from = strings.IndexByte(head, ']') + 1
 	}
-	label, _, ok := strings.Cut(head[from:], ": ")
-	if !ok {
-		if label, _, ok = strings.Cut(head[from:], ":** "); !ok {
-			return Turn{}, false
-		}
+	colon := indexColon(head[from:])
+	if colon < 0 {
+		return Turn{}, false
 	}
-	said := strings.TrimLeft(text[from+len(label):], ":* ")
+	label := head[from : from+colon]
+	said := strings.TrimLeft(text[from+colon:], ":：* \u3000")
 	if strings.HasSuffix(label, ")") {
 		label, _, _ = strings.Cut(label, " (")
 	}
-	label = strings.Trim(label, "* ")
+	if strings.HasSuffix(label, "）") {
+		label, _, _ = strings.Cut(label, "（")
+	}
+	label = strings.Trim(label, "* \u00a0\u202f") // French has a no-break space before a colon
+	label = norm.NFC.String(label)
 	return Turn{label, said}, isLabel(label)
+}
+
+// indexColon returns the offset of the first colon that may end a label, or -1. The colon of a time or a URL doesn't.
+func indexColon(head string) int {
+	for i, r := range head {
+		if r == '：' {
+			return i
+		}
+		if r != ':' {
+			continue
+		}
+		rest := head[i+1:]
+		if strings.HasPrefix(strings.TrimPrefix(rest, "**"), " ") || isUnspaced(rest) {
+			return i
+		}
+	}
+	return -1
+}
+
+// isUnspaced reports whether a text begins in a script without spaces between words.
+func isUnspaced(text string) bool {
+	first, _ := utf8.DecodeRuneInString(text)
+	return lang.Unspaced(first)
 }
 
 // isLabel reports whether a text is a single word or a few capitalized ones, none of which is a heading.
@@ -68,12 +107,24 @@ func isLabel(label string) bool {
 			return false
 		case oneOfSeveral && unicode.IsLower(first): // the start of a sentence: "She said: ..."
 			return false
+		case isUnspaced(word) && !isShortAsName(word):
+			return false
 		}
 	}
 	return true
 }
 
-func notInLabel(r rune) bool { return !inWord(r) && !strings.ContainsRune(".-'’", r) }
+func isShortAsName(word string) bool {
+	han := 0
+	for _, r := range word {
+		if unicode.Is(unicode.Han, r) {
+			han++
+		}
+	}
+	return han <= maxHanRunes && utf8.RuneCountInString(word) <= maxUnspacedRunes
+}
+
+func notInLabel(r rune) bool { return !inWord(r) && !strings.ContainsRune(".-'’·・", r) }
 
 func inWord(r rune) bool {
 	if r < utf8.RuneSelf {
@@ -84,22 +135,53 @@ func inWord(r rune) bool {
 }
 
 // Words yields the words of a text with their offsets.
-func Words(text string) iter.Seq2[int, string] {
-	return func(yield func(int, string) bool) {
-		from := -1
-		for i, r := range text {
-			switch in := inWord(r); {
-			case in && from < 0:
-				from = i
-			case !in && from >= 0:
-				if !yield(from, text[from:i]) {
+func Words(text string) iter.Seq2[int, string] { return lang.Words(text, inWord) }
+
+// Tokens is like Words, but yields the bigrams of a script without spaces, whose words can't be told apart.
+func Tokens(text string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, word := range Words(text) {
+			for isUnspaced(word) && len(firstRunes(word, 2)) < len(word) {
+				if !yield(firstRunes(word, 2)) {
 					return
 				}
-				from = -1
+				word = word[len(firstRunes(word, 1)):]
+			}
+			if !yield(word) {
+				return
 			}
 		}
-		if from >= 0 {
-			yield(from, text[from:])
+	}
+}
+
+// firstRunes returns up to n characters from the beginning of a text.
+func firstRunes(text string, n int) string {
+	for i := range text {
+		if n == 0 {
+			return text[:i]
+		}
+		n--
+	}
+	return text
+}
+
+// occurrences yields where a word of a name begins and ends in a text.
+func occurrences(text, name string) iter.Seq2[int, int] {
+	return func(yield func(from, to int) bool) {
+		for at, word := range Words(text) {
+			for _, wanted := range Words(name) {
+				i := strings.Index(word, wanted)
+				switch {
+				case strings.EqualFold(word, wanted):
+					i = 0
+					wanted = word
+				case i < 0 || !isUnspaced(wanted):
+					continue
+				}
+				if !yield(at+i, at+i+len(wanted)) {
+					return
+				}
+			}
 		}
 	}
 }
@@ -110,6 +192,7 @@ type kind uint8
 const (
 	name    kind = iota
 	role         // a party to a conversation, whose word also has its ordinary meaning in queries
+	qa           // a role that marks a question or an answer
 	heading      // says what kind of text follows
 )
 
@@ -119,23 +202,34 @@ var labelsFile string
 // kinds has the words that are no names. The map is read-only.
 var kinds = sync.OnceValue(func() map[string]kind {
 	all := map[string]kind{}
-	roles, headings, _ := strings.Cut(labelsFile, "[headings]")
-	for word := range strings.FieldsSeq(strings.TrimPrefix(roles, "[roles]")) {
-		all[word] = role
-	}
-	for word := range strings.FieldsSeq(headings) {
-		all[word] = heading
-		all[word+"s"] = heading
+	for _, section := range strings.Split(labelsFile, "\n[")[1:] {
+		title, words, _ := strings.Cut(section, "]\n")
+		for word := range strings.FieldsSeq(words) {
+			switch title {
+			case "roles":
+				all[word] = role
+			case "questions and answers":
+				all[word] = qa
+			case "English headings":
+				all[word] = heading
+				all[word+"s"] = heading
+			case "other headings":
+				all[word] = heading
+			}
+		}
 	}
 	return all
 })
 
 func kindOf(word string) kind {
-	var lower [16]byte // no listed word is longer, and this saves an allocation for each turn
-	if len(word) > len(lower) {
-		return name
-	}
+	var lower [16]byte // no listed word in ASCII is longer, and this saves an allocation for each turn
 	for i := range len(word) {
+		if word[i] >= utf8.RuneSelf {
+			return kinds()[strings.ToLower(word)]
+		}
+		if i == len(lower) {
+			return name
+		}
 		lower[i] = word[i] | 0x20
 	}
 	return kinds()[string(lower[:len(word)])]
@@ -144,7 +238,7 @@ func kindOf(word string) kind {
 // HasRole reports whether the label is a role and not a name.
 func (t Turn) HasRole() bool {
 	for _, word := range Words(t.Label) {
-		if kindOf(word) == role {
+		if k := kindOf(word); k == role || k == qa {
 			return true
 		}
 	}
@@ -177,57 +271,37 @@ func (t Turn) FollowedBy(name string) bool {
 }
 
 // IsQA reports whether the label marks a question or an answer. An FAQ has such labels as well as an interview, and it
-// sounds like speech too.
+// sounds like speech too. Every language abbreviates them to a single character: "F:", "P:", "问：".
 func (t Turn) IsQA() bool {
-	return slices.ContainsFunc([]string{"q", "a", "question", "answer"}, func(label string) bool {
-		return strings.EqualFold(t.Label, label)
-	})
+	return utf8.RuneCountInString(t.Label) == 1 || kindOf(t.Label) == qa
 }
 
 // Spoken reports whether the turn sounds like speech: it asks, exclaims, or has the first or second person in English.
 // Most turns of a conversation do, and few notes or definitions with a label.
 func (t Turn) Spoken() bool {
-	if strings.Contains(t.Said, "?") || strings.Contains(t.Said, "!") || strings.Contains(t.Said, "؟") {
-		return true
-	}
-	return HasFirstPerson(t.Said) || hasSecondPerson(t.Said)
+	exclaims := strings.Contains(t.Said, "!") || strings.Contains(t.Said, "！")
+	return exclaims || Asks(t.Said) || t.hasPronoun()
 }
 
-// Mentions reports whether what is said has a word of a name.
-func (t Turn) Mentions(name string) bool {
-	for _, word := range Words(t.Said) {
-		for _, wanted := range Words(name) {
-			if len(word) == len(wanted) && strings.EqualFold(word, wanted) {
-				return true
-			}
-		}
+func (t Turn) hasPronoun() bool { return HasFirstPerson(t.Said) || hasSecondPerson(t.Said) }
+
+// isBareQuestion reports whether the turn begins with a question, and has no other sign of speech. All questions of an
+// FAQ do.
+func (t Turn) isBareQuestion() bool {
+	for sentence := range Sentences(t.Said) {
+		return Asks(sentence) && !t.hasPronoun()
 	}
 	return false
 }
 
-// AnyTurn is the term of all turns. No analyzer makes a term that begins with a colon.
-const AnyTurn = ":"
-
-// turnsTerm is the term of the turns that have a word in their label, and spokenTerm that of the Spoken ones of these.
-func turnsTerm(word string) string  { return ":" + strings.ToLower(word) }
-func spokenTerm(word string) string { return turnsTerm(word) + ":" }
-
-// Terms returns the extra terms of a snippet for the text index.
-func Terms(text string) []string {
-	t, ok := Cut(text)
-	if !ok {
-		return nil
-	}
-	terms := []string{AnyTurn}
-	if t.HasRole() { // a query never names a role as its speaker: see candidates
-		return terms
-	}
-	spoken := t.Spoken()
-	for _, word := range Words(t.Label) {
-		terms = append(terms, turnsTerm(word))
-		if spoken {
-			terms = append(terms, spokenTerm(word))
+// Mentions reports whether what is said has a word of a name, other than to address that person.
+func (t Turn) Mentions(name string) bool {
+	// A fact may set a name off with a comma too: "Patient: Ana, allergic to nuts". In English, Spoken tells them apart.
+	mayAddress := t.Label != "" && !t.HasRole() && endsSentence(t.Said) && !lang.IsEnglish(t.Said)
+	for from, to := range occurrences(t.Said, name) {
+		if !mayAddress || !isAddress(t.Said[:from], t.Said[to:]) {
+			return true
 		}
 	}
-	return terms
+	return false
 }

@@ -1,0 +1,110 @@
+package search
+
+import (
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/internal/lang"
+	"github.com/snipdb/snipdb/storage/internal/speaker"
+	"github.com/snipdb/snipdb/storage/rank"
+)
+
+// This file finds out whether a label is a speaker's where one snippet doesn't show it. Each shard looks only at its
+// own snippets, so several shards may decide otherwise than one would.
+
+// A search reads up to maxPassages passages for a label, each of up to passageSnippets snippets.
+const (
+	maxPassages     = 8
+	passageSnippets = 16
+)
+
+// passages implements speaker.Passages, beginning with the newest snippet that the filter keeps.
+func (x *searcher) passages(term string, more func(snippets []string) bool) error {
+	if err := x.resolve(true); err != nil {
+		return err
+	}
+	var numbers []uint64
+	_, err := x.index.DocFreq(x.ctx, term, func(number uint64) bool {
+		if x.selected == nil || x.selected.has(number) {
+			numbers = append(numbers, number)
+		}
+		return false // the count isn't needed
+	})
+	if err != nil {
+		return err
+	}
+	slices.Sort(numbers) // their order depends on the parts of the index
+	var read []uint64
+	passages := 0
+	for _, number := range slices.Backward(numbers) {
+		if slices.Contains(read, number) {
+			continue
+		}
+		passage, err := x.passageOf(number)
+		if err != nil {
+			return err
+		}
+		read = append(read, passage...)
+		snippets := make([]string, len(passage))
+		for i, neighbour := range passage {
+			if snippets[i], err = x.content(neighbour); err != nil {
+				return err
+			}
+		}
+		passages++
+		if !more(snippets) || passages == maxPassages {
+			break
+		}
+	}
+	return nil
+}
+
+// passageOf returns the numbers of a snippet and its neighbours. Passages begin at multiples of their length, so that
+// they don't overlap.
+func (x *searcher) passageOf(number uint64) ([]uint64, error) {
+	t, err := x.text(number)
+	if err != nil {
+		return nil, err
+	}
+	d, err := x.documentByID(string(t.DocumentID))
+	if err != nil {
+		return nil, err
+	}
+	if d.SnippetCount == 1 {
+		return []uint64{number}, nil
+	}
+	index, err := x.place(d, number, t.Index)
+	if err != nil {
+		return nil, err
+	}
+	from := index - index%passageSnippets
+	return x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, from, min(from+passageSnippets, d.SnippetCount))
+}
+
+// settleLabel changes the trait Labelled to ByOther if the other snippets with that label show a speaker. In English, a
+// turn's pronouns show that. In other languages, a turn that is a document of its own would pass for a note.
+func (x *searcher) settleLabel(traits rank.Traits, content string) (rank.Traits, error) {
+	if traits&rank.Labelled == 0 || len(x.understanding.Speakers) == 0 {
+		return traits, nil
+	}
+	turn, _ := speaker.Cut(content)
+	if turn.IsQA() || lang.IsEnglish(x.q.Text) || lang.IsEnglish(turn.Said) {
+		return traits, nil
+	}
+	speaks, known := x.speaks[turn.Label]
+	if !known {
+		// The filter is left out: a label is a person's whichever of their turns are searched.
+		unfiltered := func(term string) (int, error) { return x.index.DocFreq(x.ctx, term, nil) }
+		var err error
+		if speaks, err = speaker.Speaks(turn.Label, x.counts.Snippets, unfiltered); err != nil {
+			return 0, err
+		}
+		if x.speaks == nil {
+			x.speaks = map[string]bool{}
+		}
+		x.speaks[turn.Label] = speaks
+	}
+	if speaks {
+		traits = traits&^rank.Labelled | rank.ByOther
+	}
+	return traits, nil
+}
