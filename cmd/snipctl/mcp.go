@@ -69,6 +69,7 @@ agents can both have a memory "profile".`,
 		if err != nil {
 			return err
 		}
+		options.Token = a.clientOptions().Token
 		return mcpserver.ServeStdio(cmd.Context(), cl, options, a.stdin, a.stdout)
 	}
 	return cmd

@@ -32,6 +32,8 @@ var synonyms = map[string][]string{
 	"next":     {"cursor"},
 	"days":     {"ttldays", "expiresindays"},
 	"metadata": {"meta"},
+	"replaces": {"replacesid", "replacesids", "supersedes"},
+	"history":  {"includehistory", "withhistory"},
 }
 
 // argumentKey ignores the case and the separators of a name, so that minRelevance is min_relevance.
@@ -124,6 +126,12 @@ func convert(value json.RawMessage, kind string) (any, error) {
 			list = append(list, string(unquoted(item)))
 		}
 		return list, nil
+	case "boolean":
+		truth, err := strconv.ParseBool(string(text))
+		if err != nil {
+			return nil, fmt.Errorf("must be true or false, not %.40s", value)
+		}
+		return truth, nil
 	case "object":
 		var fields map[string]json.RawMessage
 		if json.Unmarshal(text, &fields) != nil {

@@ -12,7 +12,7 @@ import (
 func TestArgumentsAreTakenAsModelsSendThem(t *testing.T) {
 	schema := &jsonschema.Schema{Required: []string{"text"}, Properties: map[string]*jsonschema.Schema{
 		"text": {Type: "string"}, "tags": {Type: "array"}, "limit": {Type: "integer"},
-		"min_relevance": {Type: "number"}, "filter": {Type: "object"},
+		"min_relevance": {Type: "number"}, "filter": {Type: "object"}, "history": {Type: "boolean"},
 	}}
 	for arguments, want := range map[string]string{
 		`{"text":" a ","tags":["x"],"limit":3}`:               `{"limit":3,"tags":["x"],"text":" a "} []`,
@@ -25,6 +25,8 @@ func TestArgumentsAreTakenAsModelsSendThem(t *testing.T) {
 		`{"content":"b","text":"a","why":"c"}`:                `{"text":"a"} [content why]`,
 		`{"text":"a","limit":"many"}`:                         `limit must be a number`,
 		`{"text":"a","filter":"a=1"}`:                         `filter must be a JSON object`,
+		`{"text":"a","include_history":"True"}`:               `{"history":true,"text":"a"} []`,
+		`{"text":"a","history":"all"}`:                        `history must be true or false`,
 		`{"txt":"a"}`:                                         `text is missing`,
 		`null`:                                                `text is missing`,
 		`[1]`:                                                 `must be a JSON object`,

@@ -74,6 +74,50 @@ func (m *memories) documents(
 	}), nil
 }
 
+// list returns all pages of a listing. It is empty if there is no collection yet.
+func (m *memories) list(ctx context.Context, cl *client.Client, q client.ListQuery) (docs []wire.Document, err error) {
+	for {
+		page, _, err := cl.ListDocuments(ctx, m.collection, q, remote.Linearizable)
+		if client.IsNotFound(err) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		docs = append(docs, page.Items...)
+		q.Cursor = page.NextCursor
+		if q.Cursor == "" {
+			return docs, nil
+		}
+	}
+}
+
+// changeable returns the memories with these ids that a call may change. If ids are per owner and neither the call nor
+// its token has an owner, those are the ownerless ones, and othersOwn has the rest.
+func (m *memories) changeable(
+	ctx context.Context, cl *client.Client, owner *wire.Owner, ids []string,
+) (docs, othersOwn []wire.Document, err error) {
+	docs, err = m.documents(ctx, cl, owner, ids)
+	if client.IsNotFound(err) { // there is no collection
+		return nil, nil, nil
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if owner != nil || !anyOwned(docs) {
+		return docs, nil, nil
+	}
+	needsOwner, err := remote.HasIDsPerOwner(ctx, cl, m.collection, remote.Linearizable)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !needsOwner {
+		return docs, nil, nil
+	}
+	ownerless := ownedBy(nil, docs)
+	return ownerless, slices.DeleteFunc(docs, func(d wire.Document) bool { return d.Owner == nil }), nil
+}
+
 // document returns the memory that a tool's arguments name. The owner may be left out if the id is unambiguous.
 func (m *memories) document(ctx context.Context, cl *client.Client, givenOwner, id string) (*wire.Document, error) {
 	owner, err := m.ownerOr(givenOwner)
@@ -121,4 +165,24 @@ func findDocument(docs []wire.Document, id string, owner *wire.Owner) *wire.Docu
 		return nil
 	}
 	return &docs[i]
+}
+
+// withID returns the first document with this id, or nil.
+func withID(docs []wire.Document, id string) *wire.Document {
+	i := slices.IndexFunc(docs, func(d wire.Document) bool { return d.ID == id })
+	if i < 0 {
+		return nil
+	}
+	return &docs[i]
+}
+
+// ownedBy returns the documents of an owner; for nil, those that have none.
+func ownedBy(owner *wire.Owner, docs []wire.Document) []wire.Document {
+	isForeign := func(d wire.Document) bool { return !remote.SameOwner(d.Owner, owner) }
+	return slices.DeleteFunc(slices.Clone(docs), isForeign)
+}
+
+// anyOwned reports whether one of the documents has an owner.
+func anyOwned(docs []wire.Document) bool {
+	return slices.ContainsFunc(docs, func(d wire.Document) bool { return d.Owner != nil })
 }

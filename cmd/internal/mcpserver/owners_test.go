@@ -32,14 +32,31 @@ func TestForgetAtAnOlderNode(t *testing.T) {
 	mine, theirs := &wire.Owner{Type: "agent", ID: "a1"}, &wire.Owner{Type: "agent", ID: "a2"}
 	deleted := make(chan []string, 1)
 	cl := fakeNode(t, func(w http.ResponseWriter, r *http.Request) any {
-		if r.URL.Query().Has(wire.ParamOwnerID) {
+		refuse := func(problem wire.Problem) any {
 			w.Header().Set("Content-Type", wire.TypeProblem)
 			w.WriteHeader(http.StatusBadRequest)
-			return wire.Problem{Code: wire.CodeInvalidParameter, Field: wire.ParamOwnerID}
+			return problem
 		}
-		if r.Method == http.MethodDelete {
-			deleted <- r.URL.Query()[wire.ParamID]
-			return wire.DeleteDocumentsResult{Deleted: 1}
+		query := r.URL.Query()
+		switch {
+		case query.Has(wire.ParamFilter):
+			return wire.DocumentList{}
+		case query.Has(wire.ParamOwnerID):
+			return refuse(wire.Problem{Code: wire.CodeInvalidParameter, Field: wire.ParamOwnerID})
+		case r.Method == http.MethodPost:
+			var batch wire.BatchInput
+			if err := json.NewDecoder(r.Body).Decode(&batch); err != nil {
+				t.Error(err)
+			}
+			var ids []string
+			for _, op := range batch.Operations {
+				if op.Owner != nil {
+					return refuse(wire.Problem{Code: wire.CodeInvalidJSON})
+				}
+				ids = append(ids, op.ID)
+			}
+			deleted <- ids
+			return wire.BatchResult{}
 		}
 		return wire.DocumentList{Items: []wire.Document{{ID: "a", Owner: mine}, {ID: "b", Owner: theirs}}}
 	})

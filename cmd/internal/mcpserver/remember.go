@@ -8,71 +8,131 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// The fields of the metadata that remember sets.
 const (
-	tagsField = "tags"
-	// hashField has the SHA-256 of the trimmed text, by which duplicates are found. It also marks a document whose
-	// snippets concatenate to the text; those of other documents are separate paragraphs.
-	hashField = "text_sha256"
+	// maxDays bounds the lifetime of a memory, so that its expiry time is valid.
+	maxDays = 36_500
+	// maxReplaces bounds the memories that one call replaces, so that one atomic batch holds them.
+	maxReplaces = 500
 )
-
-// maxDays bounds the lifetime of a memory, so that its expiry time is valid.
-const maxDays = 36_500
 
 type rememberInput struct {
 	Text     string                     `json:"text" jsonschema:"what to remember, understandable without this conversation: names instead of pronouns, dates instead of 'yesterday'. One fact or topic; for another one, call the tool again"`
+	Replaces []string                   `json:"replaces,omitempty" jsonschema:"the ids of memories that this text makes outdated. They are kept as history, and pass on the tags, metadata and lifetime that you don't give"`
 	Title    string                     `json:"title,omitempty" jsonschema:"a short title, for longer texts"`
 	Tags     []string                   `json:"tags,omitempty" jsonschema:"a few words to filter by, such as a project's name"`
 	Metadata map[string]json.RawMessage `json:"metadata,omitempty" jsonschema:"other fields to filter by, such as {\"person\": \"Ada\"}"`
-	ID       string                     `json:"id,omitempty" jsonschema:"the id of a memory to replace, with its title and tags"`
-	Owner    string                     `json:"owner,omitempty" jsonschema:"with id: the owner of that memory, if its search result has one"`
+	ID       string                     `json:"id,omitempty" jsonschema:"rarely needed: an id of your choice. A memory that has it is overwritten, and nothing of it is kept"`
+	Owner    string                     `json:"owner,omitempty" jsonschema:"with replaces or id: the owner of those memories, if their search results have one"`
 	Days     float64                    `json:"days,omitempty" jsonschema:"forget it after so many days; by default, it is kept"`
 }
 
+// The values of rememberOutput.Status.
+const (
+	statusCreated     = "created"
+	statusOverwritten = "overwritten"
+	statusKnown       = "already_remembered"
+	statusRestored    = "restored" // a former version is current again
+)
+
 type rememberOutput struct {
-	ID    string `json:"id"`
-	Owner string `json:"owner,omitempty"` // absent with --owner
+	ID        string        `json:"id"`
+	Owner     string        `json:"owner,omitempty"` // absent with --owner
+	Status    string        `json:"status"`
+	Expires   string        `json:"expires,omitempty"`
+	Replaced  []string      `json:"replaced,omitempty"`
+	Inherited fields        `json:"inherited,omitempty"` // from the replaced memories
+	Lost      *lostParts    `json:"lost,omitempty"`
+	Similar   []foundMemory `json:"similar,omitempty"`
 	notes
+
+	owner *wire.Owner // also with --owner
+}
+
+// lostParts is what an overwritten memory had, and the new one lacks.
+type lostParts struct {
+	Title    string `json:"title,omitempty"`
+	Metadata fields `json:"metadata,omitempty"`
+	Expires  string `json:"expires,omitempty"`
 }
 
 func (m *memories) remember(ctx context.Context, cl *client.Client, in rememberInput) (*rememberOutput, error) {
-	if strings.TrimSpace(in.Text) == "" {
-		return nil, errors.New("the text is empty")
+	in.Replaces = idList(in.Replaces)
+	if err := in.validate(); err != nil {
+		return nil, err
 	}
-	if in.Days < 0 {
-		return nil, errors.New("days must be above 0")
-	}
-	in.Tags = splitCommas(in.Tags)
 	sum := sha256.Sum256([]byte(strings.TrimSpace(in.Text)))
-	hash := hex.EncodeToString(sum[:])
-	if in.ID == "" {
-		// Models call tools in parallel, sometimes twice with the same text. Without the lock, both calls would find no
-		// duplicate and both would store it. The locks are striped by hash, so that other texts rarely wait.
-		lock := &m.remembering[int(sum[0])%len(m.remembering)]
-		lock.Lock()
-		defer lock.Unlock()
-		known, err := m.withText(ctx, cl, in.Text, hash)
-		if err != nil {
-			return nil, err
-		}
-		if known != nil {
-			// If the memory was deleted or has expired since it was found, it is saved as a new one.
-			if out, err := m.refresh(ctx, cl, known, in, hash); !client.IsNotFound(err) {
-				return out, err
-			}
-		}
+	r := &rememberCall{m: m, cl: cl, in: in, hash: hex.EncodeToString(sum[:]), collisions: map[string]bool{}}
+	var remarks notes
+	var err error
+	r.fields, err = in.fields(&remarks)
+	if err != nil {
+		return nil, err
 	}
-	return m.save(ctx, cl, in, hash)
+	if in.Owner != "" && len(in.namedIDs()) == 0 {
+		remarks.note("owner was ignored, because it only says whose memory to replace")
+		in.Owner = ""
+	}
+	r.owner, err = m.ownerOr(in.Owner)
+	if err != nil {
+		return nil, err
+	}
+	otherIDs, err := m.createCollection(ctx, cl)
+	if err != nil {
+		return nil, err
+	}
+	if otherIDs && in.ID != "" { // generated ids are unique either way
+		remarks.note(fmt.Sprintf("the collection was not created with --ids %s, and its ids can't be changed; "+
+			"to have them, the user must choose another --collection", m.ids))
+	}
+	if m.ids != wire.IDsPerOwner || otherIDs {
+		// With global ids, any writer can tell that an id is taken. If it could derive the ids of other owners' texts,
+		// it could confirm a guess of such a text.
+		r.idKey = m.token
+	}
+
+	out, err := retryConflicts(ctx, func() (*rememberOutput, error) { return r.attempt(ctx) })
+	if err != nil {
+		return nil, err
+	}
+	out.note(remarks.Note)
+	out.Similar, err = m.similar(ctx, cl, out.owner, out.ID, in.Text)
+	if err != nil { // the memory is stored, so the call has succeeded
+		out.note("it is stored, but the search for similar memories has failed: " + remote.Message(err))
+	}
+	if len(out.Similar) > 0 {
+		out.note("if this text makes one of the similar memories untrue, call remember again with the same arguments " +
+			"and that id in replaces; if they are still true, do nothing")
+	}
+	return out, nil
+}
+
+// validate checks the arguments.
+func (in *rememberInput) validate() error {
+	switch {
+	case strings.TrimSpace(in.Text) == "":
+		return errors.New("the text is empty")
+	case in.Days < 0:
+		return errors.New("days must be above 0")
+	case len(in.Replaces) > maxReplaces:
+		return fmt.Errorf("replaces takes %d ids at a time; call again with the same text for the others", maxReplaces)
+	}
+	return nil
+}
+
+// namedIDs returns the ids in the arguments.
+func (in *rememberInput) namedIDs() []string {
+	if in.ID == "" {
+		return in.Replaces
+	}
+	return append([]string{in.ID}, in.Replaces...)
 }
 
 // splitCommas accepts "a, b" for two tags. The same happens in a search, so a tag with a comma is still found.
@@ -89,72 +149,50 @@ func splitCommas(given []string) (tags []string) {
 	return tags
 }
 
-// metadata returns the metadata of the memory.
-func (in *rememberInput) metadata(hash string) (json.RawMessage, error) {
-	fields := map[string]any{}
-	for name, value := range in.Metadata {
-		fields[name] = value
+// fields returns the metadata and the tags as one object. A field with a reserved name is renamed, so that it neither
+// hides the memory nor is lost.
+func (in *rememberInput) fields(remarks *notes) (fields, error) {
+	encoded, err := json.Marshal(in.Metadata)
+	if err != nil {
+		return nil, err
 	}
-	fields[hashField] = hash
-	if len(in.Tags) > 0 {
-		fields[tagsField] = in.Tags
+	f := decodeFields(encoded)
+	for _, reserved := range reservedFields {
+		if f[reserved] == nil {
+			continue
+		}
+		name := reserved
+		for f[name] != nil {
+			name = "user_" + strings.TrimPrefix(name, "_")
+		}
+		f[name] = f[reserved]
+		remarks.note(fmt.Sprintf("the metadata field %s is reserved, so it was stored as %s", reserved, name))
 	}
-	return json.Marshal(fields)
+	var tags []any
+	for _, tag := range splitCommas(in.Tags) {
+		tags = append(tags, tag)
+	}
+	if len(tags) > 0 {
+		f[tagsField] = mergeTags(tags, f[tagsField])
+	}
+	return f.without(reservedFields...), nil
 }
 
-// expiry returns when the memory expires; nil: never.
-func (in *rememberInput) expiry() *wire.Time {
-	if in.Days == 0 || in.Days > maxDays {
+// expiry returns when the memory expires; nil: never. Without days, that is when the last of the replaced would have.
+func (in *rememberInput) expiry(replaced []wire.Document) *wire.Time {
+	switch {
+	case in.Days > maxDays:
+		return nil
+	case in.Days > 0:
+		return &wire.Time{Time: time.Now().Add(time.Duration(in.Days * float64(24*time.Hour)))}
+	case len(replaced) == 0:
 		return nil
 	}
-	return &wire.Time{Time: time.Now().Add(time.Duration(in.Days * float64(24*time.Hour)))}
-}
-
-// save writes the memory, and waits for its vectors so that the next search finds it.
-func (m *memories) save(
-	ctx context.Context, cl *client.Client, in rememberInput, hash string,
-) (*rememberOutput, error) {
-	metadata, err := in.metadata(hash)
-	if err != nil {
-		return nil, err
+	last := replaced[0].ExpiresAt
+	for _, old := range replaced {
+		last = later(last, old.ExpiresAt)
 	}
-	owner := m.owner
-	if in.ID != "" {
-		owner, err = m.ownerOr(in.Owner)
-		if err != nil {
-			return nil, err
-		}
-	}
-	doc := wire.DocumentInput{
-		ID: in.ID, Owner: owner, Title: in.Title, Metadata: metadata, ExpiresAt: in.expiry(),
-		Content: wire.Content{in.Text}, Split: true, Verbatim: true,
-	}
-	otherIDs, err := m.createCollection(ctx, cl)
-	if err != nil {
-		return nil, err
-	}
-	wait := []client.WriteOption{client.WaitEmbedded()}
-	saved, meta, err := remote.Put(ctx, cl, m.collection, doc, wait)
-	if remote.IsOlderNode(err) {
-		// The node doesn't know the fields that make it split the text, so split it here.
-		doc.Content = importer.CutText(in.Text, importer.SplitOptions{})
-		doc.Split = false
-		doc.Verbatim = false
-		saved, meta, err = remote.Put(ctx, cl, m.collection, doc, wait)
-	}
-	if err != nil {
-		return nil, err
-	}
-	out := &rememberOutput{ID: saved.ID, Owner: m.shownOwner(saved.Owner)}
-	out.note(forUser(meta.Warning))
-	if otherIDs && in.ID != "" { // generated ids are unique either way
-		out.note(fmt.Sprintf("the collection was not created with --ids %s, and its ids can't be changed; "+
-			"to have them, the user must choose another --collection", m.ids))
-	}
-	if in.ID == "" && in.Owner != "" {
-		out.note("owner was ignored, because it only says whose memory to replace")
-	}
-	return out, nil
+	return last
 }
 
 // createCollection creates the collection if it is missing and --ids is set; without the flag, the write creates it. It
@@ -176,80 +214,6 @@ func (m *memories) createCollection(ctx context.Context, cl *client.Client) (oth
 		return true, nil // if the token may not write at all, the write says so
 	}
 	return false, fmt.Errorf("create the collection with --ids %s: %w", m.ids, err)
-}
-
-// withText returns the memory that has this text, or nil. It compares the texts too, because another program may have
-// edited a memory without changing its hash.
-func (m *memories) withText(ctx context.Context, cl *client.Client, text, hash string) (*wire.Document, error) {
-	q := client.ListQuery{
-		Filter:       client.Filter{Owner: m.owner, Metadata: map[string]string{hashField: hash}},
-		WithSnippets: true,
-	}
-	for {
-		page, _, err := cl.ListDocuments(ctx, m.collection, q, remote.Linearizable)
-		if client.IsNotFound(err) { // there is no collection yet
-			return nil, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		for i := range page.Items {
-			doc := &page.Items[i]
-			if strings.TrimSpace(joinSnippets(doc, doc.Snippets)) == strings.TrimSpace(text) {
-				return doc, nil
-			}
-		}
-		q.Cursor = page.NextCursor
-		if q.Cursor == "" {
-			return nil, nil
-		}
-	}
-}
-
-// refresh updates a memory whose text is remembered again. It adds the tags and the metadata, and never shortens the
-// lifetime.
-func (m *memories) refresh(
-	ctx context.Context, cl *client.Client, known *wire.Document, in rememberInput, hash string,
-) (*rememberOutput, error) {
-	var tags []string
-	_ = json.Unmarshal(metadataOf(known)[tagsField], &tags) // there may be none
-	for _, tag := range in.Tags {
-		if !slices.Contains(tags, tag) {
-			tags = append(tags, tag)
-		}
-	}
-	in.Tags = tags
-	metadata, err := in.metadata(hash)
-	if err != nil {
-		return nil, err
-	}
-	patch := wire.DocumentPatch{Metadata: metadata}
-	if in.Title != "" && known.Title == "" {
-		patch.Title = &in.Title
-	}
-	switch expiry := in.expiry(); {
-	case known.ExpiresAt == nil: // any expiry would shorten its lifetime
-	case expiry == nil:
-		patch.ExpiresAt = wire.Expiry{Never: true}
-	case expiry.After(known.ExpiresAt.Time):
-		patch.ExpiresAt = wire.ExpiresAt(expiry.Time)
-	}
-	err = remote.WithOwner(known.Owner, func(owner *wire.Owner) error {
-		_, _, err := cl.PatchDocument(ctx, m.collection, known.ID, patch, client.OwnedBy(owner))
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	out := &rememberOutput{ID: known.ID, Owner: m.shownOwner(known.Owner)}
-	out.note("this text was already remembered, so it was not stored again")
-	return out, nil
-}
-
-// metadataOf returns the fields of a document's metadata, whose numbers keep their digits.
-func metadataOf(doc *wire.Document) (fields map[string]json.RawMessage) {
-	_ = json.Unmarshal(doc.Metadata, &fields) // the node has checked that it is an object
-	return fields
 }
 
 // joinSnippets returns the text of consecutive snippets of a document.

@@ -32,6 +32,7 @@ type searchInput struct {
 	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved or changed up to this day (inclusive) or time"`
 	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others; use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
 	Recency      string                     `json:"recency,omitempty" jsonschema:"prefer new memories, with this half-life, such as 30d; use it to ask for the current state of something"`
+	History      bool                       `json:"history,omitempty" jsonschema:"also find former versions, which have replaced_by; use it to ask what was true earlier"`
 	MinRelevance *float64                   `json:"min_relevance,omitempty" jsonschema:"from 0 to 1: leave out less relevant memories. Rarely needed: the right memory may have a low relevance"`
 	Limit        int                        `json:"limit,omitempty" jsonschema:"at most so many results; by default 10, and fewer if they are weak"`
 }
@@ -52,6 +53,10 @@ type foundMemory struct {
 	Weak      bool                       `json:"weak,omitempty"`
 	Metadata  map[string]json.RawMessage `json:"metadata,omitempty"`
 	Saved     string                     `json:"saved"` // or last changed
+	Expires   string                     `json:"expires,omitempty"`
+	// Only a former version has these two. Its Saved is usually the time at which it was replaced.
+	Created    string `json:"created,omitempty"`
+	ReplacedBy string `json:"replaced_by,omitempty"`
 }
 
 func (m *memories) search(ctx context.Context, cl *client.Client, in searchInput) (*searchOutput, error) {
@@ -117,6 +122,10 @@ func (in *searchInput) request(now time.Time) (*wire.SearchInput, error) {
 	if len(in.Filter) > 0 {
 		conditions = append(conditions, in.Filter)
 	}
+	if !in.History {
+		// It comes last, because a node warns only of the first field that no document has.
+		conditions = append(conditions, json.RawMessage(onlyCurrent))
+	}
 	var err error
 	if len(conditions) > 0 {
 		r.Filter, err = json.Marshal(map[string]any{"$and": conditions})
@@ -146,7 +155,11 @@ func (m *memories) find(
 	if found.Understood != nil {
 		out.note("the search understood " + found.Understood.String())
 	}
-	out.note(found.Warning)
+	for warning := range strings.SplitSeq(found.Warning, "; ") {
+		if !strings.Contains(warning, replacedByField) { // no document has that field until a memory is replaced
+			out.note(warning)
+		}
+	}
 	out.note(forUser(meta.Warning))
 	if found.Unembedded > 0 {
 		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
@@ -229,15 +242,22 @@ func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.Search
 // shown returns a document as a search result, with one of its passages.
 func (m *memories) shown(doc *wire.Document, passage string) foundMemory {
 	metadata := metadataOf(doc)
-	delete(metadata, hashField)
+	for _, name := range reservedFields {
+		delete(metadata, name)
+	}
 	// An import records the line of every snippet of a file, which would cost an agent tokens with each hit.
 	var origin map[string]json.RawMessage
 	if json.Unmarshal(metadata["_import"], &origin) == nil && origin["lines"] != nil {
 		delete(origin, "lines")
 		metadata["_import"], _ = json.Marshal(origin) // it was valid JSON
 	}
-	return foundMemory{
+	memory := foundMemory{
 		ID: doc.ID, Title: doc.Title, Text: passage, Partial: doc.SnippetCount > 1, Metadata: metadata,
 		Owner: m.shownOwner(doc.Owner), Saved: doc.UpdatedAt.Format(time.RFC3339),
+		Expires: shownExpiry(doc.ExpiresAt), ReplacedBy: successorID(doc),
 	}
+	if memory.ReplacedBy != "" {
+		memory.Created = doc.CreatedAt.Format(time.RFC3339)
+	}
+	return memory
 }

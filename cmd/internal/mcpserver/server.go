@@ -2,14 +2,19 @@
 // search, read, remember and forget, and reaches the nodes with the HTTP client. snipctl mcp runs it.
 //
 //   - server.go has the transports: standard input and output, and HTTP.
-//   - tools.go declares the tools, and has read and forget. The other two are in search.go and remember.go.
+//   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
+//   - attempt.go has the steps by which remember decides what to write.
+//   - duplicates.go recognises a text that is remembered again, and similar.go finds the memories that it may outdate.
+//   - history.go links the versions of a memory.
+//   - metadata.go has the reserved fields, and merges metadata.
+//   - write.go applies conditional writes, and starts over after a conflict.
 //   - arguments.go converts what a model sends to a tool's input.
 //   - owners.go finds the memory that an id and an owner name.
 //
 // # A new field of a document
 //
-// A model sees only those fields that foundMemory and readOutput have, and sets those of rememberInput. remember.go
-// copies them into a put, and into a patch if the text is known already.
+// A model sees only those fields that foundMemory and readOutput have, and sets those of rememberInput. attempt.go
+// copies them into a put. If the text is known already, that put must also have the fields of the stored document.
 package mcpserver
 
 import (
@@ -38,12 +43,13 @@ type Options struct {
 	Owner      *wire.Owner // nil: everybody's memories
 	ReadOnly   bool        // offer only the tools that read
 	Version    string      // of the program, which clients are told
+	Token      string      // the client's, for ServeStdio; the ids of new memories are derived with it
 }
 
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.
 func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader, out io.Writer) error {
 	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
-	m.client = func(*mcp.CallToolRequest) *client.Client { return cl }
+	m.caller = func(*mcp.CallToolRequest) (*client.Client, string) { return cl, o.Token }
 	streams := &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}}
 	err := m.server(o).Run(ctx, streams)
 	if ctx.Err() != nil || errors.Is(err, io.EOF) {
@@ -61,7 +67,10 @@ func (unclosed) Close() error { return nil }
 // credentials.
 func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.Listener) error {
 	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
-	m.client = func(r *mcp.CallToolRequest) *client.Client { return cl.WithToken(bearerToken(r.GetExtra().Header)) }
+	m.caller = func(r *mcp.CallToolRequest) (*client.Client, string) {
+		token := bearerToken(r.GetExtra().Header)
+		return cl.WithToken(token), token
+	}
 	server := m.server(o)
 	tools := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
 		Stateless: true, JSONResponse: true, PropagateRequestCancellation: true,

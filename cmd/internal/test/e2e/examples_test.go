@@ -48,7 +48,7 @@ func TestPythonAndShellExamplesOfTheReadme(t *testing.T) {
 		language, code := block[1], block[2]
 		switch rest, kills := strings.CutPrefix(code, "kill -9 PID\n"); {
 		case language == "python":
-			term.run(fmt.Sprintf("%q - <<'END'\n%sEND\n", python, code))
+			term.runPython(python, code)
 		case strings.HasPrefix(code, "claude mcp add "):
 			_, command, _ := strings.Cut(code, " -- ")
 			agent := newAgent(t, &mcp.CommandTransport{Command: term.command("exec " + command)})
@@ -68,6 +68,11 @@ func TestPythonAndShellExamplesOfTheReadme(t *testing.T) {
 	killed.Start()
 	c.WaitReady()
 	runManualExamples(t, c)
+	for _, block := range exampleBlocks(t, "deploy/manual/MEMORY.md") {
+		if block[1] == "python" {
+			term.runPython(python, block[2])
+		}
+	}
 }
 
 // runManualExamples runs the pages of the manual that work on the nodes of `make run`, in the order of its index. The
@@ -78,7 +83,9 @@ func runManualExamples(t *testing.T, c *proctest.Cluster) {
 	for _, page := range []string{"CONCEPTS", "MEMORY", "API", "EMBEDDINGS", "SEARCH", "UPLOADS", "FEED", "QUOTAS"} {
 		var script strings.Builder
 		for _, block := range exampleBlocks(t, "deploy/manual/"+page+".md") {
-			script.WriteString(block[2])
+			if block[1] == "sh" { // those in Python need the real model
+				script.WriteString(block[2])
+			}
 		}
 		term.run(script.String())
 	}
@@ -158,6 +165,12 @@ func (term *terminal) run(script string) {
 			term.t.Errorf("the example doesn't find %q:\n%s\n%s", m[1], script, output)
 		}
 	}
+}
+
+// runPython is run for Python code.
+func (term *terminal) runPython(python, code string) {
+	term.t.Helper()
+	term.run(fmt.Sprintf("%q - <<'END'\n%sEND\n", python, code))
 }
 
 // readByPost matches the paths of the reads that have a body.

@@ -138,7 +138,8 @@ func TestAgentsHaveAMemory(t *testing.T) {
 	if response, failed := all.call("forget", map[string]any{"ids": []string{mine}}); !failed || !strings.Contains(response, "role") {
 		t.Errorf("with a token that only reads, forget responses %s", response)
 	}
-	a1.must("forget", map[string]any{"ids": []string{tea, mine}}, tea, "!"+mine)
+	a1.must("forget", map[string]any{"ids": []string{tea, mine}},
+		`"forgotten":["`+tea+`"]`, `"not_found":["`+mine+`"]`)
 	a1.must("search", map[string]any{"query": "Ada"}, `"memories":[]`)
 
 	for name, header := range map[string]http.Header{

@@ -1,0 +1,248 @@
+package mcpserver
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// rememberCall is a call of remember, with what stays the same in all its attempts.
+type rememberCall struct {
+	m  *memories
+	cl *client.Client
+	in rememberInput
+	// hash is the value of hashField.
+	hash string
+	// fields is the metadata that the call gives, with its tags.
+	fields fields
+	// owner is that of --owner or of the argument. If it is nil, the token or the named memories may imply one.
+	owner *wire.Owner
+	// idKey is the secret from which newID derives ids, together with the text.
+	idKey string
+	// collisions has the ids under which earlier attempts have failed to create the memory.
+	collisions map[string]bool
+}
+
+// version is a memory as it is about to be written.
+type version struct {
+	id      string
+	owner   *wire.Owner
+	title   string
+	fields  fields
+	expires *wire.Time // nil: never
+	// stored is the document that has the id so far, or nil.
+	stored *wire.Document
+	// saidAgain is set if stored has the same text. It then has its snippets too.
+	saidAgain bool
+}
+
+// attempt reads what the call depends on, and writes the memory together with the links to it. It returns errConflict
+// if something has changed in between.
+func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
+	v, replaced, err := r.lookUp(ctx)
+	if err != nil {
+		return nil, err
+	}
+	inherited, disputed := inheritedFields(replaced, r.fields)
+	if r.in.ID == "" {
+		if err := r.identify(ctx, v, replaced, inherited); err != nil {
+			return nil, err
+		}
+	}
+	var overruled []string
+	v.fields, overruled = v.fields.merge(inherited)
+
+	out := &rememberOutput{ID: v.id, Expires: shownExpiry(v.expires), Inherited: inherited.without(overruled...)}
+	if err := r.describe(ctx, v, out); err != nil {
+		return nil, err
+	}
+	if len(disputed) > 0 {
+		out.note(fmt.Sprintf("the replaced memories differ in the metadata %q, so that was not passed on", disputed))
+	}
+	put, err := r.put(v)
+	if err != nil {
+		return nil, err
+	}
+	links, err := r.link(ctx, v, replaced, out)
+	if err != nil {
+		return nil, err
+	}
+	result, err := r.m.write(ctx, r.cl, append([]wire.Operation{put}, links...))
+	if errors.Is(err, errIDTaken) {
+		r.collisions[v.id] = true
+	}
+	if err != nil {
+		return nil, err
+	}
+	out.owner = cmp.Or(result.owner, v.owner)
+	out.Owner = r.m.shownOwner(out.owner)
+	out.note(forUser(result.warning))
+	return out, nil
+}
+
+// lookUp reads the memories that the arguments name. It returns the version that the call alone describes, and the
+// memories to replace.
+func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []wire.Document, err error) {
+	v = &version{id: r.in.ID, owner: r.owner, title: r.in.Title, fields: r.fields}
+	var named, othersOwn []wire.Document
+	if ids := r.in.namedIDs(); len(ids) > 0 {
+		named, othersOwn, err = r.m.changeable(ctx, r.cl, r.owner, ids)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	if len(named) > 0 {
+		v.owner = named[0].Owner
+	}
+	if len(ownedBy(v.owner, named)) < len(named) {
+		return nil, nil, errors.New("nothing was stored, because these memories have different owners")
+	}
+	for _, id := range r.in.Replaces {
+		if other := withID(othersOwn, id); other != nil && withID(named, id) == nil {
+			return nil, nil, fmt.Errorf("nothing was stored, because the memory %q has an owner; "+
+				"pass the owner of its search result, such as %q", id, r.m.shownOwner(other.Owner))
+		}
+		old := withID(named, id)
+		if old == nil {
+			return nil, nil, fmt.Errorf("nothing was stored, because no memory has the id %q; "+
+				"search for the right one, or leave it out of replaces", id)
+		}
+		replaced = append(replaced, *old)
+	}
+	v.expires = r.in.expiry(replaced)
+	v.stored = withID(named, r.in.ID)
+	if v.stored == nil && r.collisions[r.in.ID] { // it exists, but not for this owner
+		return nil, nil, fmt.Errorf("the id %q is taken by another owner's document", r.in.ID)
+	}
+	return v, replaced, nil
+}
+
+// identify gives a version without an id that of its duplicate, or else a new one. A duplicate gets the call's tags and
+// metadata in addition to its own, and the lifetime of a current one is never shortened.
+func (r *rememberCall) identify(ctx context.Context, v *version, replaced []wire.Document, inherited fields) error {
+	sameText, err := r.withText(ctx, v.owner)
+	if err != nil {
+		return err
+	}
+	known, err := r.duplicate(ctx, sameText, replaced, inherited)
+	if err != nil {
+		return err
+	}
+	if known == nil {
+		v.id = r.newID(sameText)
+		return nil
+	}
+	v.id = known.ID
+	v.owner = known.Owner
+	v.stored = known
+	v.saidAgain = true
+	v.title = cmp.Or(known.Title, v.title)
+	v.fields, _ = userFields(known).merge(v.fields)
+	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
+	switch {
+	case !isCurrent(known): // a former version starts a new life
+	case onlyAddsLinks:
+		v.expires = known.ExpiresAt
+	default:
+		v.expires = later(known.ExpiresAt, v.expires)
+	}
+	return nil
+}
+
+// describe says in out what writing a version does to the memory that has its id.
+func (r *rememberCall) describe(ctx context.Context, v *version, out *rememberOutput) error {
+	switch {
+	case v.stored == nil:
+		out.Status = statusCreated
+		if r.in.ID != "" {
+			out.note("no memory had this id, so a new one was created")
+		}
+		return nil
+	case !v.saidAgain:
+		out.Status = statusOverwritten
+		out.Lost = v.lost()
+		if out.Lost != nil {
+			out.note("the memory was overwritten, and no longer has what is in lost; to keep that, send it again")
+		}
+	case isCurrent(v.stored):
+		out.Status = statusKnown
+		out.note("this text was already remembered, so it was not stored again")
+		if outlives(v.expires, r.in.expiry(nil)) {
+			out.note("it keeps its longer lifetime")
+		}
+	default:
+		out.Status = statusRestored
+	}
+	if r.in.Title != "" && r.in.Title != v.title {
+		out.note(fmt.Sprintf("it keeps its title %q", v.title))
+	}
+	// A former version becomes current again. Only the model can tell whether its successor is outdated now.
+	current, err := r.m.currentID(ctx, r.cl, v.stored)
+	staysCurrent := current != "" && current != v.id && !slices.Contains(r.in.Replaces, current)
+	if staysCurrent {
+		out.note(fmt.Sprintf("it had been replaced by %q, and now both are current; "+
+			"if that one is outdated, call remember again with its id in replaces", current))
+	}
+	return err
+}
+
+// lost returns what the stored memory has and this version lacks, or nil.
+func (v *version) lost() *lostParts {
+	had := userFields(v.stored).without(originFields...)
+	lost := lostParts{Metadata: had.without(v.fields.names()...)}
+	if had[tagsField] != nil {
+		kept := asList(v.fields[tagsField])
+		dropped := slices.DeleteFunc(asList(had[tagsField]), func(tag any) bool { return containsValue(kept, tag) })
+		if len(dropped) > 0 {
+			lost.Metadata[tagsField] = dropped
+		}
+	}
+	if v.title == "" {
+		lost.Title = v.stored.Title
+	}
+	if v.expires == nil {
+		lost.Expires = shownExpiry(v.stored.ExpiresAt)
+	}
+	nothingLost := lost.Title == "" && len(lost.Metadata) == 0 && lost.Expires == ""
+	if nothingLost {
+		return nil
+	}
+	return &lost
+}
+
+// put returns the operation that writes a version, on the condition that its id is still as it was read.
+func (r *rememberCall) put(v *version) (wire.Operation, error) {
+	stored, _ := fields{hashField: r.hash}.merge(v.fields)
+	metadata, err := json.Marshal(stored)
+	if err != nil {
+		return wire.Operation{}, err
+	}
+	op := wire.Operation{Op: wire.OpPutDoc, ID: v.id, IfAbsent: true}
+	if v.stored != nil {
+		op = conditional(wire.OpPutDoc, v.stored)
+	}
+	op.Doc = &wire.DocumentInput{Owner: v.owner, Title: v.title, Metadata: metadata, ExpiresAt: v.expires}
+	// A put that doesn't change the text would leave the memory as old as it was, for searches with recency.
+	textStays := v.stored != nil && string(unquoted(metadataOf(v.stored)[hashField])) == r.hash
+	if textStays {
+		// This machine's clock may be behind the nodes'.
+		op.Doc.RenewedAt = later(&wire.Time{Time: time.Now()}, &v.stored.UpdatedAt)
+	}
+	if !v.saidAgain {
+		op.Doc.Content = wire.Content{r.in.Text}
+		op.Doc.Split = true
+		op.Doc.Verbatim = true
+		return op, nil
+	}
+	for _, passage := range v.stored.Snippets { // the same snippets keep their vectors
+		op.Doc.Content = append(op.Doc.Content, passage.Content)
+	}
+	return op, nil
+}

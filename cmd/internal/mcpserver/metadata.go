@@ -1,0 +1,159 @@
+package mcpserver
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// The fields of the metadata that remember sets.
+const (
+	tagsField = "tags"
+	// hashField has the SHA-256 of the trimmed text, by which duplicates are found. It also marks a document whose
+	// snippets concatenate to the text; those of other documents are separate paragraphs.
+	hashField = "text_sha256"
+	// replacedByField marks a former version, and has the id of its successor. See history.go.
+	replacedByField = "_snipdb_replaced_by"
+)
+
+var (
+	// reservedFields are neither shown to a model nor taken from it.
+	reservedFields = []string{hashField, replacedByField}
+	// originFields say which file a document is from. A sync would delete another document that had a copy of them.
+	originFields = []string{"_import", "_upload"}
+)
+
+// fields is decoded metadata. Its numbers are json.Numbers, which keep their digits.
+type fields map[string]any
+
+// decodeFields decodes an object that a node or decodeArguments has checked.
+func decodeFields(object []byte) fields {
+	var f fields
+	decoder := json.NewDecoder(bytes.NewReader(object))
+	decoder.UseNumber()
+	if err := decoder.Decode(&f); err != nil || f == nil { // it is absent or null
+		return fields{}
+	}
+	return f
+}
+
+// userFields returns a document's metadata without the reserved fields.
+func userFields(doc *wire.Document) fields {
+	return decodeFields(doc.Metadata).without(reservedFields...)
+}
+
+// metadataOf returns all fields of a document's metadata, as they are written.
+func metadataOf(doc *wire.Document) (raw map[string]json.RawMessage) {
+	_ = json.Unmarshal(doc.Metadata, &raw) // the node has checked that it is an object
+	return raw
+}
+
+// names returns the names of the fields, sorted.
+func (f fields) names() []string { return slices.Sorted(maps.Keys(f)) }
+
+// without returns a copy that lacks these fields.
+func (f fields) without(names ...string) fields {
+	rest := fields{}
+	for name, value := range f {
+		if !slices.Contains(names, name) {
+			rest[name] = value
+		}
+	}
+	return rest
+}
+
+// merge returns the fields of both, and the names of those on which they conflict. These keep the value of f. Tags
+// never conflict, because a memory can have any number of them.
+func (f fields) merge(other fields) (merged fields, conflicts []string) {
+	merged = f.without()
+	for _, name := range other.names() {
+		if name == tagsField {
+			merged[name] = mergeTags(f[name], other[name])
+			continue
+		}
+		value, ok := mergeValues(f[name], other[name])
+		if !ok {
+			conflicts = append(conflicts, name)
+			continue
+		}
+		merged[name] = value
+	}
+	return merged, conflicts
+}
+
+// agreesWith reports whether no field has conflicting values.
+func (f fields) agreesWith(other fields) bool {
+	_, conflicts := f.merge(other)
+	return len(conflicts) == 0
+}
+
+// mergeValues returns a value that says what both say; ok is false if they conflict. As in a filter, null is the same
+// as a missing field.
+func mergeValues(a, b any) (merged any, ok bool) {
+	if a == nil {
+		return b, true
+	}
+	if b == nil || equalValues(a, b) {
+		return a, true
+	}
+	first, firstIsObject := a.(map[string]any)
+	second, secondIsObject := b.(map[string]any)
+	if !firstIsObject || !secondIsObject {
+		return nil, false
+	}
+	object := maps.Clone(first)
+	for name, value := range second {
+		object[name], ok = mergeValues(first[name], value)
+		if !ok {
+			return nil, false
+		}
+	}
+	return object, true
+}
+
+// equalValues reports whether two values are the same. 1 equals 1.0, but numbers that a float64 would round, such as
+// 64-bit ids, must have the same digits.
+func equalValues(a, b any) bool {
+	if reflect.DeepEqual(a, b) {
+		return true
+	}
+	first, _ := a.(json.Number)
+	second, _ := b.(json.Number)
+	x, errX := first.Float64()
+	y, errY := second.Float64()
+	bothNumbers := errX == nil && errY == nil
+	return bothNumbers && x == y && math.Abs(x) < 1<<53
+}
+
+// mergeTags returns the union of two values of tagsField. A user's own metadata may have any value there, and one that
+// isn't a list counts as a single tag.
+func mergeTags(a, b any) any {
+	if merged, ok := mergeValues(a, b); ok {
+		return merged
+	}
+	tags := slices.Clone(asList(a))
+	for _, tag := range asList(b) {
+		if !containsValue(tags, tag) {
+			tags = append(tags, tag)
+		}
+	}
+	return tags
+}
+
+// containsValue reports whether a list has a value.
+func containsValue(list []any, value any) bool {
+	return slices.ContainsFunc(list, func(item any) bool { return equalValues(item, value) })
+}
+
+// asList returns a list as it is, and any other value as a list of one.
+func asList(value any) []any {
+	if list, ok := value.([]any); ok {
+		return list
+	}
+	return []any{value}
+}

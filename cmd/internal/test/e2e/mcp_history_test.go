@@ -1,0 +1,458 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// toolInput is the arguments of a tool, or an object in them.
+type toolInput = map[string]any
+
+// replacedBy is the field that links a former version to its successor. The manual documents it.
+const replacedBy = "_snipdb_replaced_by"
+
+// stores calls remember, checks the response as must does, and returns the id.
+func (a *agent) stores(arguments toolInput, texts ...string) string {
+	a.t.Helper()
+	return decode[struct{ ID string }](a.t, []byte(a.must("remember", arguments, texts...))).ID
+}
+
+// replace remembers a text in place of other memories, and returns its id.
+func (a *agent) replace(text string, ids ...string) string {
+	a.t.Helper()
+	return a.stores(toolInput{"text": text, "replaces": ids})
+}
+
+// isRefused calls a tool, which must fail with an error that has the text.
+func (a *agent) isRefused(tool string, arguments toolInput, text string) {
+	a.t.Helper()
+	if response, failed := a.call(tool, arguments); !failed || !strings.Contains(response, text) {
+		a.t.Errorf("%s %v: got %s, want an error with %q", tool, arguments, response, text)
+	}
+}
+
+// has checks all memories, given in alphabetical order as "text" or, for a former version, as "text>its successor's".
+func (a *agent) has(want ...string) {
+	a.t.Helper()
+	type memory struct {
+		ID, Text   string
+		ReplacedBy string `json:"replaced_by"`
+	}
+	type result struct{ Memories []memory }
+	all := decoded[result](a, "search", toolInput{"history": true, "limit": 100}).Memories
+	var got []string
+	current := 0
+	for _, m := range all {
+		successor := slices.IndexFunc(all, func(other memory) bool { return other.ID == m.ReplacedBy })
+		if successor >= 0 {
+			m.Text += ">" + all[successor].Text
+		} else {
+			current++
+		}
+		got = append(got, m.Text)
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		a.t.Errorf("the memories are %q, want %q", got, want)
+	}
+	if found := decoded[result](a, "search", toolInput{"limit": 100}).Memories; len(found) != current {
+		a.t.Errorf("without history, a search finds %v, want the %d current memories", found, current)
+	}
+}
+
+// memoryTest is a test with a collection of its own.
+type memoryTest struct {
+	shell
+	node       *proctest.Node
+	collection string
+}
+
+// agent starts a server for the collection.
+func (m memoryTest) agent(flags string) *agent {
+	return m.shell.agent("--collection " + m.collection + " " + flags)
+}
+
+func (m memoryTest) path(rest string) string { return "/v1/collections/" + m.collection + rest }
+
+// expiry returns when an ownerless memory expires; the zero time for never.
+func (m memoryTest) expiry(id string) time.Time {
+	m.t.Helper()
+	var doc wire.Document
+	m.node.Must(http.StatusOK, http.MethodGet, m.path("/docs/"+id+"?consistency=linearizable"), nil, &doc)
+	if doc.ExpiresAt == nil {
+		return time.Time{}
+	}
+	return doc.ExpiresAt.Time
+}
+
+// behind starts a server whose requests go through a handler, which passes them on to the node.
+func (m memoryTest) behind(handle func(w http.ResponseWriter, r *http.Request, node http.Handler)) *agent {
+	target, err := url.Parse(m.base)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	node := httputil.NewSingleHostReverseProxy(target)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handle(w, r, node) }))
+	m.t.Cleanup(proxy.Close)
+	m.base = proxy.URL
+	return m.agent("")
+}
+
+// isWrite reports whether a request changes something.
+func isWrite(r *http.Request) bool {
+	return r.Method != http.MethodGet && !readByPost.MatchString(r.URL.Path)
+}
+
+// overtakenBy starts a server whose first write waits for a rival, which thus acts between its reads and that write.
+func (m memoryTest) overtakenBy(rival func()) *agent {
+	var once sync.Once
+	return m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if isWrite(r) {
+			once.Do(rival)
+		}
+		node.ServeHTTP(w, r)
+	})
+}
+
+// The cluster has two shards, so the versions of an ownerless memory are linked by cross-shard transactions.
+func TestFactsChange(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := proctest.Start(t, proctest.Options{Nodes: 1})
+	c.AddShard("b", 1)
+	n := c.Nodes[0]
+	for _, test := range []struct {
+		name string
+		run  func(memoryTest)
+	}{
+		{"similar", factsSimilar},
+		{"chains", factsChains},
+		{"going-back", factsGoingBack},
+		{"inheritance", factsInheritance},
+		{"lifetimes", factsLifetimes},
+		{"long-history", factsLongHistory},
+		{"by-id", factsByID},
+		{"duplicates", factsDuplicates},
+		{"own-metadata", factsOwnMetadata},
+		{"races", factsRaces},
+		{"lost-response", factsLostResponse},
+		{"owners", factsOwners},
+		{"quota-and-export", factsQuotaAndExport},
+		{"tokens", factsTokens}, // last, because from then on the nodes want a token
+	} {
+		t.Run(test.name, func(t *testing.T) { test.run(memoryTest{shell{t: t, base: n.URL}, n, test.name}) })
+	}
+}
+
+func factsSimilar(m memoryTest) {
+	a := m.agent("--owner agent/a1")
+	foreign := m.agent("--owner agent/a2").remember("Ana lives in Porto.")
+	porto := a.stores(toolInput{"text": "Ana lives in Porto."}, `"status":"created"`, `!"similar":`)
+	a.stores(toolInput{"text": "The key is in the box."}, `!"similar":`)
+	lyon := a.stores(toolInput{"text": "Ana has moved to Lyon."}, `"similar":[{"id":"`+porto, "!"+foreign, "!key")
+	a.must("search", toolInput{"query": "Ana"}, "Porto", "Lyon")
+	a.must("search", toolInput{"query": "zebra"}, "!"+replacedBy)
+
+	a.stores(toolInput{"text": "Ana has moved to Lyon.", "replaces": porto}, lyon, `"replaced":["`+porto, `!"similar":`)
+	a.must("search", toolInput{"query": "Ana lives where?"}, "Lyon", "!Porto")
+	a.must("read", toolInput{"id": porto}, "Porto", `"replaced_by":"`+lyon)
+	reader := m.agent("--owner agent/a1 --read-only")
+	reader.must("search", toolInput{"query": "Porto", "history": "true"}, `"replaced_by":"`+lyon, "!"+replacedBy)
+
+	for i := range 5 {
+		a.remember(fmt.Sprint("Ana owns bicycle ", i))
+	}
+	offered := decoded[struct{ Similar []any }](a, "remember", toolInput{"text": "Ana owns no bicycle."}).Similar
+	if len(offered) != 3 {
+		m.t.Errorf("remember offers %v, want three", offered)
+	}
+}
+
+func factsChains(m memoryTest) {
+	a := m.agent("")
+	first := a.remember("A")
+	second := a.replace("B", first)
+	third := a.replace("C", second)
+	other := a.remember("X")
+	last := a.replace("D", third, other, other)
+	a.replace("D", third, first) // a repetition changes nothing
+	a.stores(toolInput{"text": "D", "replaces": last}, "can't replace itself")
+	a.isRefused("remember", toolInput{"text": "E", "replaces": first}, last)
+	a.isRefused("remember", toolInput{"text": "E", "replaces": []string{last, "typo"}}, "typo")
+	a.has("A>B", "B>C", "C>D", "D", "X>D")
+
+	a.must("forget", toolInput{"ids": []string{second, third, "typo"}}, `"not_found":["typo"]`, "!former_versions")
+	a.has("A>D", "D", "X>D")
+	a.must("forget", toolInput{"ids": other}, "!not_found")
+	a.has("A>D", "D")
+	a.must("forget", toolInput{"ids": a.replace("E", last)}, `"former_versions":2`)
+	a.has()
+
+	// Another program has linked two documents in a circle.
+	for id, successor := range map[string]string{"P": "Q", "Q": "P"} {
+		doc := toolInput{"content": id, "metadata": toolInput{replacedBy: successor}}
+		m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
+	}
+	a.must("forget", toolInput{"ids": a.replace("R", "P")}, `"former_versions":2`)
+	a.has()
+}
+
+func factsGoingBack(m memoryTest) {
+	a := m.agent("")
+	first := a.stores(toolInput{"text": "A", "metadata": toolInput{"city": "Porto"}})
+	second := a.stores(toolInput{"text": "B", "metadata": toolInput{"city": "Lyon"}, "replaces": first})
+	third := a.replace("C", second)
+	a.stores(toolInput{"text": "A", "replaces": third}, first, `"status":"restored"`, "!both are current")
+	a.has("A", "B>C", "C>A")
+	a.must("search", toolInput{"filter": toolInput{"city": "Porto"}}, first)
+
+	a.stores(toolInput{"text": "C"}, third, "both are current", first)
+	a.has("A", "B>C", "C")
+}
+
+func factsInheritance(m memoryTest) {
+	a := m.agent("")
+	const allergy = "Allergic to penicillin."
+	anas := a.stores(toolInput{"text": allergy, "metadata": toolInput{"person": "Ana"}})
+	bens := a.stores(toolInput{"text": "No allergies.", "metadata": toolInput{"person": "Ben"}})
+	a.isRefused("remember", toolInput{"text": allergy, "replaces": bens}, "person")
+	if a.stores(toolInput{"text": allergy, "replaces": bens, "metadata": toolInput{"person": "Ben"}}) == anas {
+		m.t.Error("Ana's memory has replaced Ben's")
+	}
+
+	metadata := toolInput{"person": "Cem", "room": 1, "floor": 1, "_import": toolInput{"folder": "/notes"}}
+	one := a.stores(toolInput{"text": "One", "tags": "x", "metadata": metadata})
+	two := a.stores(toolInput{"text": "Two", "tags": "y", "metadata": toolInput{"room": 2}})
+	a.stores(toolInput{"text": "Three", "replaces": []string{one, two}, "metadata": toolInput{"floor": 3}},
+		`"inherited":{"person":"Cem","tags":["x","y"]}`, "room")
+	a.must("search", toolInput{"tags": "x"}, `"metadata":{"floor":3,"person":"Cem","tags":["x","y"]}`)
+}
+
+func factsLifetimes(m memoryTest) {
+	a := m.agent("")
+	first := a.remember("A")
+	second := a.replace("B", first)
+	third := a.stores(toolInput{"text": "C", "replaces": second, "days": 7}, "expire with it")
+	fourth := a.replace("D", third)
+	week := m.expiry(third)
+	for _, id := range []string{first, second, fourth} {
+		if got := m.expiry(id); got.IsZero() || !got.Equal(week) {
+			m.t.Errorf("a version expires at %v, want %v", got, week)
+		}
+	}
+	a.stores(toolInput{"text": "E", "id": fourth, "days": 1})
+	if got := m.expiry(first); !got.Before(week) || !got.Equal(m.expiry(fourth)) {
+		m.t.Errorf("the first version expires at %v, not with the current one", got)
+	}
+	a.stores(toolInput{"text": "F", "replaces": fourth, "days": 30})
+	if got := m.expiry(fourth); !got.Before(week) {
+		m.t.Errorf("a replacement has extended the life of a former version to %v", got)
+	}
+}
+
+// A history may have more versions than one batch takes, and a version may have several snippets.
+func factsLongHistory(m memoryTest) {
+	a := m.agent("--owner agent/a1")
+	long := strings.Repeat("Some words that fill a paragraph. ", 200)
+	first := a.remember(long + "The end.")
+	second := a.replace(long+"Another end.", first)
+	a.must("search", toolInput{"query": "paragraph"}, second, "!"+first)
+	a.replace(long+"The end.", second)
+	a.must("read", toolInput{"id": first}, long+"The end.", "!replaced_by")
+
+	for batch := range 2 {
+		var operations []toolInput
+		for i := range 510 {
+			doc := toolInput{"content": "old", "metadata": toolInput{replacedBy: "head"}}
+			operations = append(operations, toolInput{"op": "put_doc", "id": fmt.Sprint(batch, "-", i), "doc": doc})
+		}
+		m.node.Must(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
+	}
+	all := m.agent("")
+	all.stores(toolInput{"id": "head", "text": "new"})
+	all.must("forget", toolInput{"ids": []string{"head", first}}, `"former_versions":1021`)
+	all.has()
+}
+
+func factsByID(m memoryTest) {
+	a := m.agent("")
+	id := a.stores(toolInput{
+		"text": "Room 12.", "title": "Hotel", "tags": "x, y", "metadata": toolInput{"person": "Ana"}, "days": 7,
+	})
+	a.stores(toolInput{"id": id, "text": "Room 14.", "tags": "y"},
+		`"status":"overwritten"`, `"lost":{"title":"Hotel","metadata":{"person":"Ana","tags":["x"]},"expires":`)
+	a.stores(toolInput{"id": id, "text": "Room 15.", "tags": "y"}, `"status":"overwritten"`, "!lost")
+	a.stores(toolInput{"id": id[:8], "text": "Room 16."}, `"status":"created"`, "no memory had this id", id)
+
+	// Each round leaves another of the ids that are derived from the text taken.
+	for i := range 10 {
+		fresh := a.stores(toolInput{"text": "Running."}, `"status":"created"`)
+		a.stores(toolInput{"id": fresh, "text": fmt.Sprint("Done ", i)})
+	}
+}
+
+func factsDuplicates(m memoryTest) {
+	a := m.agent("")
+	about := func(metadata toolInput) toolInput { return toolInput{"text": "Allergic.", "metadata": metadata} }
+	ana := a.stores(about(toolInput{"person": "Ana"}))
+	ben := a.stores(about(toolInput{"person": "Ben"}), `"status":"created"`)
+	a.stores(about(toolInput{"person": "Ben", "source": "chat"}), `{"id":"`+ben+`","status":"already_remembered"`)
+	a.must("search", toolInput{"filter": toolInput{"person": "Ana"}}, ana, "!"+ben, "!chat")
+
+	// This is a memory of a release that generated random ids, from long ago.
+	const hash = "37290d74ac4d186e3a8e5785d259d2ec04fac91ae28092e7620ec8bc99e830aa"
+	metadata := toolInput{"text_sha256": hash}
+	old := toolInput{"content": "coffee", "metadata": metadata, "created_at": "2020-01-01T00:00:00Z"}
+	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/old"), old, nil)
+	newer := toolInput{"content": "cola", "created_at": "2021-01-01T00:00:00Z"}
+	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/newer"), newer, nil)
+	question := toolInput{"query": "coffee or cola", "recency": "30d"}
+	a.must("search", question, `[{"id":"newer"`)
+	a.stores(toolInput{"text": "coffee"}, `"id":"old"`)
+	a.must("search", question, `[{"id":"old"`)
+}
+
+func factsOwnMetadata(m memoryTest) {
+	a := m.agent("")
+	other := a.remember("A")
+	metadata := toolInput{"replaced_by": other, replacedBy: other, "text_sha256": "mine", "tags": "own"}
+	a.stores(toolInput{"text": "B", "metadata": metadata, "tags": "given"}, "reserved")
+	a.has("A", "B")
+	a.must("forget", toolInput{"ids": other})
+	a.must("search", toolInput{"tags": "own, given"}, `"user_snipdb_replaced_by":"`+other, `"user_text_sha256":"mine"`)
+}
+
+func factsRaces(m memoryTest) {
+	rival := m.agent("")
+	says := func(tag string) func() { return func() { rival.remember("A", tag) } }
+	first := m.overtakenBy(says("w")).remember("A", "x")
+	m.overtakenBy(says("y")).remember("A", "z")
+	rival.has("A")
+	rival.must("search", nil, `"tags":["w","x","y","z"]`)
+
+	loser := m.overtakenBy(func() { rival.replace("B", first) })
+	loser.isRefused("remember", toolInput{"text": "C", "replaces": first}, "already been replaced")
+	rival.has("A>B", "B")
+
+	second := rival.remember("B")
+	other := rival.remember("X")
+	m.overtakenBy(func() { rival.replace("B", other) }).must("forget", toolInput{"ids": second}, `"former_versions":2`)
+	rival.has()
+
+	first = rival.remember("A")
+	second = rival.remember("B")
+	m.overtakenBy(func() { rival.replace("A", second) }).replace("B", first)
+	rival.has("A>B", "B")
+
+	late := m.overtakenBy(func() { rival.must("forget", toolInput{"ids": second}) })
+	late.isRefused("remember", toolInput{"text": "C", "replaces": second}, "no memory has the id")
+	rival.has()
+}
+
+// A write is applied, but the server doesn't find out, as when the leader is killed.
+func factsLostResponse(m memoryTest) {
+	var failing atomic.Bool
+	a := m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if !isWrite(r) || !failing.Load() {
+			node.ServeHTTP(w, r)
+			return
+		}
+		node.ServeHTTP(httptest.NewRecorder(), r)
+		w.WriteHeader(http.StatusInternalServerError)
+	})
+	first := a.remember("A")
+	failing.Store(true)
+	a.isRefused("remember", toolInput{"text": "B", "replaces": first}, "safe to repeat")
+	failing.Store(false)
+	a.replace("B", first)
+	a.has("A>B", "B")
+}
+
+func factsOwners(m memoryTest) {
+	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+		m.collection = "owners-" + ids
+		m.run(0, "", "collection create "+m.collection+" --ids "+ids)
+		a1 := m.agent("--owner agent/a1")
+		a2 := m.agent("--owner agent/a2")
+		all := m.agent("")
+		own := a1.remember("Office closed.")
+		all.stores(toolInput{"text": "Office closed.", "tags": "private"}, `"status":"created"`, `!"similar":`)
+		a1.must("search", nil, own, "!private")
+		a2.isRefused("remember", toolInput{"text": "Office open.", "replaces": own}, "no memory has the id")
+		if ids == wire.IDsPerOwner {
+			all.isRefused("remember", toolInput{"text": "Office open.", "replaces": own}, "pass the owner")
+		} else {
+			a2.isRefused("remember", toolInput{"text": "Office open.", "id": own}, "another owner")
+		}
+		successor := all.stores(toolInput{"text": "Office open.", "replaces": own, "owner": "agent/a1"})
+		a1.has("Office closed.>Office open.", "Office open.")
+
+		// Another owner's link to the same id is no part of this history.
+		foreign := toolInput{"content": "Mine.", "metadata": toolInput{replacedBy: successor}}
+		m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/mine?owner_type=agent&owner_id=a2"), foreign, nil)
+		all.must("forget", toolInput{"ids": successor, "owner": "agent/a1"}, `"former_versions":1`)
+		a1.has()
+		a2.must("read", toolInput{"id": "mine"}, "Mine.")
+	}
+}
+
+func factsQuotaAndExport(m memoryTest) {
+	m.run(0, "", "collection create "+m.collection+" --quota-documents 2")
+	a := m.agent("--owner agent/a1")
+	second := a.replace("B", a.remember("A"))
+	a.isRefused("remember", toolInput{"text": "C", "replaces": second}, "former versions count")
+	a.remember("B", "again")
+	a.has("A>B", "B")
+
+	exported := m.run(0, "", "export "+m.collection)
+	var lines strings.Builder
+	for line := range strings.Lines(exported) {
+		if strings.HasPrefix(line, "{") {
+			lines.WriteString(line)
+		}
+	}
+	m.collection = "copy"
+	m.run(0, lines.String(), "import copy -")
+	copied := m.agent("--owner agent/a1")
+	copied.has("A>B", "B")
+	copied.must("forget", toolInput{"ids": second})
+	copied.has()
+}
+
+// A token implies its owner. With global ids, an owner can't derive the id that another one has for a text.
+func factsTokens(m memoryTest) {
+	var admin wire.Token
+	m.node.Must(http.StatusCreated, http.MethodPost, "/v1/tokens", wire.TokenInput{Role: "admin"}, &admin)
+	start := func(owner string) *agent {
+		var token wire.Token
+		in := wire.TokenInput{Role: "write", Owner: &wire.Owner{Type: "agent", ID: owner}}
+		m.node.Must(http.StatusCreated, http.MethodPost, "/v1/tokens", in, &token,
+			"Authorization", "Bearer "+admin.Token)
+		m.token = token.Token
+		return m.agent("")
+	}
+	a1 := start("a1")
+	a2 := start("a2")
+	first := a1.remember("Likes tea.")
+	a1.stores(toolInput{"text": "Likes tea."}, first, "already_remembered")
+	second := a1.stores(toolInput{"text": "Likes juice."}, `"similar":[{"id":"`+first)
+	a1.replace("Likes juice.", first)
+	a2.isRefused("remember", toolInput{"text": "Likes milk.", "replaces": second}, "no memory has the id")
+	a1.has("Likes juice.", "Likes tea.>Likes juice.")
+	a1.must("forget", toolInput{"ids": second}, `"former_versions":1`)
+	if a2.remember("Likes tea.") == first {
+		m.t.Error("two owners derive the same id from a text")
+	}
+}
