@@ -91,9 +91,9 @@ func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
 // memories to replace.
 func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []wire.Document, err error) {
 	v = &version{id: r.in.ID, owner: r.owner, title: r.in.Title, fields: r.fields}
-	var named, othersOwn []wire.Document
+	var named, skipped []wire.Document
 	if ids := r.in.namedIDs(); len(ids) > 0 {
-		named, othersOwn, err = r.m.changeable(ctx, r.cl, r.owner, ids)
+		named, skipped, err = r.m.changeable(ctx, r.cl, r.owner, ids)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -105,7 +105,7 @@ func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []wire.
 		return nil, nil, errors.New("nothing was stored, because these memories have different owners")
 	}
 	for _, id := range r.in.Replaces {
-		if other := withID(othersOwn, id); other != nil && withID(named, id) == nil {
+		if other := withID(skipped, id); other != nil && withID(named, id) == nil {
 			return nil, nil, fmt.Errorf("nothing was stored, because the memory %q has an owner; "+
 				"pass the owner of its search result, such as %q", id, r.m.shownOwner(other.Owner))
 		}

@@ -24,19 +24,20 @@ type forgetOutput struct {
 	notes
 }
 
-func (m *memories) forget(ctx context.Context, cl *client.Client, in forgetInput) (*forgetOutput, error) {
+func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forgetOutput, error) {
 	owner, err := m.ownerOr(in.Owner)
 	if err != nil {
 		return nil, err
 	}
-	return retryConflicts(ctx, func() (*forgetOutput, error) { return m.tryForget(ctx, cl, owner, idList(in.IDs)) })
+	ids := idList(in.IDs)
+	return retryConflicts(ctx, func() (*forgetOutput, error) { return m.tryForget(ctx, c.client, owner, ids) })
 }
 
 // tryForget is one attempt of forget. It returns errConflict if a memory changes meanwhile.
 func (m *memories) tryForget(
 	ctx context.Context, cl *client.Client, owner *wire.Owner, ids []string,
 ) (*forgetOutput, error) {
-	named, kept, err := m.changeable(ctx, cl, owner, ids)
+	named, skipped, err := m.changeable(ctx, cl, owner, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -72,16 +73,16 @@ func (m *memories) tryForget(
 		switch {
 		case withID(named, id) != nil:
 			out.Forgotten = append(out.Forgotten, id)
-		case withID(kept, id) == nil:
+		case withID(skipped, id) == nil:
 			out.NotFound = append(out.NotFound, id)
 		}
 	}
 	if len(out.NotFound) > 0 {
 		out.note("no memory has the ids in not_found; search for the right ones")
 	}
-	if len(kept) > 0 {
+	if len(skipped) > 0 {
 		out.note(fmt.Sprintf("memories that have an owner were kept, such as %q; "+
-			"to forget one, pass the owner of its search result", kept[0].ID))
+			"to forget one, pass the owner of its search result", skipped[0].ID))
 	}
 	return out, nil
 }
@@ -99,7 +100,7 @@ func (m *memories) bypass(ctx context.Context, cl *client.Client, doomed []wire.
 			continue
 		}
 		successor := successorID(&doc)
-		for range doomed { // the bound ends a circle
+		for range doomed { // the bound ends a cycle
 			next := findDocument(doomed, successor, doc.Owner)
 			if next == nil {
 				break

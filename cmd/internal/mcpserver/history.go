@@ -19,7 +19,7 @@ import (
 //   - All versions have the same owner.
 //   - No version outlives its successor. So history expires with its memory, and an expiry never cuts the tree in two.
 //
-// Other programs can write and delete the same documents, so a link may lead nowhere, or in a circle.
+// Other programs can write and delete the same documents, so a link may lead nowhere, or form a cycle.
 
 // onlyCurrent is the filter that leaves out former versions.
 const onlyCurrent = `{"` + replacedByField + `":{"$exists":false}}`

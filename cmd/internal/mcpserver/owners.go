@@ -49,29 +49,15 @@ func (m *memories) documents(
 	if len(ids) == 0 || slices.Contains(ids, "") {
 		return nil, errors.New("an id is missing")
 	}
-	var cursor string
-	for {
-		err := remote.WithOwner(owner, func(owner *wire.Owner) error {
-			q := client.ListQuery{Filter: client.Filter{IDs: ids, Owner: owner}, Cursor: cursor}
-			page, _, err := cl.ListDocuments(ctx, m.collection, q, remote.Linearizable)
-			if err != nil {
-				return err
-			}
-			docs = append(docs, page.Items...)
-			cursor = page.NextCursor
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-		if cursor == "" {
-			break
-		}
+	err = remote.WithOwner(owner, func(owner *wire.Owner) (err error) {
+		docs, err = m.list(ctx, cl, client.ListQuery{Filter: client.Filter{IDs: ids, Owner: owner}})
+		return err
+	})
+	if err != nil || owner == nil {
+		return docs, err
 	}
 	// WithOwner asks a node of an older release without the owner, so the list may have other owners' documents.
-	return slices.DeleteFunc(docs, func(d wire.Document) bool {
-		return owner != nil && !remote.SameOwner(d.Owner, owner)
-	}), nil
+	return ownedBy(owner, docs), nil
 }
 
 // list returns all pages of a listing. It is empty if there is no collection yet.
@@ -93,14 +79,11 @@ func (m *memories) list(ctx context.Context, cl *client.Client, q client.ListQue
 }
 
 // changeable returns the memories with these ids that a call may change. If ids are per owner and neither the call nor
-// its token has an owner, those are the ownerless ones, and othersOwn has the rest.
+// its token has an owner, those are the ownerless ones, and skipped has the rest.
 func (m *memories) changeable(
 	ctx context.Context, cl *client.Client, owner *wire.Owner, ids []string,
-) (docs, othersOwn []wire.Document, err error) {
+) (docs, skipped []wire.Document, err error) {
 	docs, err = m.documents(ctx, cl, owner, ids)
-	if client.IsNotFound(err) { // there is no collection
-		return nil, nil, nil
-	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -126,7 +109,7 @@ func (m *memories) document(ctx context.Context, cl *client.Client, givenOwner, 
 	}
 	docs, err := m.documents(ctx, cl, owner, []string{id})
 	switch {
-	case err != nil && !client.IsNotFound(err):
+	case err != nil:
 		return nil, err
 	case len(docs) == 0:
 		return nil, errors.New("there is no memory with this id")

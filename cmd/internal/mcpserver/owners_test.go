@@ -61,7 +61,7 @@ func TestForgetAtAnOlderNode(t *testing.T) {
 		return wire.DocumentList{Items: []wire.Document{{ID: "a", Owner: mine}, {ID: "b", Owner: theirs}}}
 	})
 	m := &memories{collection: "memory", owner: mine}
-	out, err := m.forget(t.Context(), cl, forgetInput{IDs: []string{"a", "b"}})
+	out, err := m.forget(t.Context(), caller{client: cl}, forgetInput{IDs: []string{"a", "b"}})
 	if want := []string{"a"}; err != nil || !slices.Equal(out.Forgotten, want) || !slices.Equal(<-deleted, want) {
 		t.Errorf("%+v, %v", out, err)
 	}

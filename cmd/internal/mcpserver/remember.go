@@ -63,13 +63,13 @@ type lostParts struct {
 	Expires  string `json:"expires,omitempty"`
 }
 
-func (m *memories) remember(ctx context.Context, cl *client.Client, in rememberInput) (*rememberOutput, error) {
+func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*rememberOutput, error) {
 	in.Replaces = idList(in.Replaces)
 	if err := in.validate(); err != nil {
 		return nil, err
 	}
 	sum := sha256.Sum256([]byte(strings.TrimSpace(in.Text)))
-	r := &rememberCall{m: m, cl: cl, in: in, hash: hex.EncodeToString(sum[:]), collisions: map[string]bool{}}
+	r := &rememberCall{m: m, cl: c.client, in: in, hash: hex.EncodeToString(sum[:]), collisions: map[string]bool{}}
 	var remarks notes
 	var err error
 	r.fields, err = in.fields(&remarks)
@@ -84,7 +84,7 @@ func (m *memories) remember(ctx context.Context, cl *client.Client, in rememberI
 	if err != nil {
 		return nil, err
 	}
-	otherIDs, err := m.createCollection(ctx, cl)
+	otherIDs, err := m.createCollection(ctx, c.client)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (m *memories) remember(ctx context.Context, cl *client.Client, in rememberI
 	if m.ids != wire.IDsPerOwner || otherIDs {
 		// With global ids, any writer can tell that an id is taken. If it could derive the ids of other owners' texts,
 		// it could confirm a guess of such a text.
-		r.idKey = m.token
+		r.idKey = c.token
 	}
 
 	out, err := retryConflicts(ctx, func() (*rememberOutput, error) { return r.attempt(ctx) })
@@ -103,7 +103,7 @@ func (m *memories) remember(ctx context.Context, cl *client.Client, in rememberI
 		return nil, err
 	}
 	out.note(remarks.Note)
-	out.Similar, err = m.similar(ctx, cl, out.owner, out.ID, in.Text)
+	out.Similar, err = m.similar(ctx, c.client, out.owner, out.ID, in.Text)
 	if err != nil { // the memory is stored, so the call has succeeded
 		out.note("it is stored, but the search for similar memories has failed: " + remote.Message(err))
 	}

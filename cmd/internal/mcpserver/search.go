@@ -59,18 +59,18 @@ type foundMemory struct {
 	ReplacedBy string `json:"replaced_by,omitempty"`
 }
 
-func (m *memories) search(ctx context.Context, cl *client.Client, in searchInput) (*searchOutput, error) {
+func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searchOutput, error) {
 	request, err := in.request(time.Now())
 	if err != nil {
 		return nil, err
 	}
 	out := &searchOutput{Memories: []foundMemory{}}
 	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
-		err = m.newest(ctx, cl, request, out)
+		err = m.newest(ctx, c.client, request, out)
 	} else {
 		// A model that has set a bound of its own gets all hits within it.
 		fewWeak := in.MinRelevance == nil && in.Limit <= 0
-		err = m.find(ctx, cl, request, fewWeak, out)
+		err = m.find(ctx, c.client, request, fewWeak, out)
 	}
 	if client.IsNotFound(err) { // nobody has remembered anything, so there is no collection
 		err = nil

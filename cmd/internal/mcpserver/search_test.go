@@ -51,7 +51,7 @@ func TestSearchReturnsTheBestFewAndMarksWeakOnes(t *testing.T) {
 			return found
 		})
 		c.in.Query = "Which foods must I avoid?"
-		out, err := (&memories{collection: "memory"}).search(t.Context(), cl, c.in)
+		out, err := (&memories{collection: "memory"}).search(t.Context(), caller{client: cl}, c.in)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

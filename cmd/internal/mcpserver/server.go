@@ -49,7 +49,7 @@ type Options struct {
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.
 func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader, out io.Writer) error {
 	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
-	m.caller = func(*mcp.CallToolRequest) (*client.Client, string) { return cl, o.Token }
+	m.callerOf = func(*mcp.CallToolRequest) caller { return caller{client: cl, token: o.Token} }
 	streams := &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}}
 	err := m.server(o).Run(ctx, streams)
 	if ctx.Err() != nil || errors.Is(err, io.EOF) {
@@ -67,9 +67,9 @@ func (unclosed) Close() error { return nil }
 // credentials.
 func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.Listener) error {
 	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
-	m.caller = func(r *mcp.CallToolRequest) (*client.Client, string) {
+	m.callerOf = func(r *mcp.CallToolRequest) caller {
 		token := bearerToken(r.GetExtra().Header)
-		return cl.WithToken(token), token
+		return caller{client: cl.WithToken(token), token: token}
 	}
 	server := m.server(o)
 	tools := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{

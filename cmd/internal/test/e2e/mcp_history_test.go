@@ -200,7 +200,7 @@ func factsChains(m memoryTest) {
 	a.must("forget", toolInput{"ids": a.replace("E", last)}, `"former_versions":2`)
 	a.has()
 
-	// Another program has linked two documents in a circle.
+	// Another program has linked two documents in a cycle.
 	for id, successor := range map[string]string{"P": "Q", "Q": "P"} {
 		doc := toolInput{"content": id, "metadata": toolInput{replacedBy: successor}}
 		m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
