@@ -41,6 +41,10 @@ type version struct {
 	stored *wire.Document
 	// saidAgain is set if stored has the same text. It then has its snippets too.
 	saidAgain bool
+	// keepsLifetime is set if stored expires later than the call asks for, and expires is that time.
+	keepsLifetime bool
+	// namesake is an owner's memory with the same id, which the call can't overwrite without naming that owner.
+	namesake *wire.Document
 }
 
 // attempt reads what the call depends on, and writes the memory together with the links to it. It returns errConflict
@@ -119,8 +123,10 @@ func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []wire.
 	v.expires = r.in.expiry(replaced)
 	v.stored = withID(named, r.in.ID)
 	if v.stored == nil && r.collisions[r.in.ID] { // it exists, but not for this owner
-		return nil, nil, fmt.Errorf("the id %q is taken by another owner's document", r.in.ID)
+		return nil, nil, fmt.Errorf("the id %q is taken by another owner's document; choose another id, or none. "+
+			"For each owner to have its own ids, the user must create a collection with --ids per_owner", r.in.ID)
 	}
+	v.namesake = withID(skipped, r.in.ID)
 	return v, replaced, nil
 }
 
@@ -145,13 +151,13 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []wire
 	v.saidAgain = true
 	v.title = cmp.Or(known.Title, v.title)
 	v.fields, _ = userFields(known).merge(v.fields)
+	if !isCurrent(known) { // a restored version gets its lifetime as a new memory does
+		return nil
+	}
+	v.keepsLifetime = outlives(known.ExpiresAt, v.expires)
 	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
-	switch {
-	case !isCurrent(known): // a former version starts a new life
-	case onlyAddsLinks:
+	if v.keepsLifetime || onlyAddsLinks {
 		v.expires = known.ExpiresAt
-	default:
-		v.expires = later(known.ExpiresAt, v.expires)
 	}
 	return nil
 }
@@ -161,7 +167,10 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *rememberOu
 	switch {
 	case v.stored == nil:
 		out.Status = statusCreated
-		if r.in.ID != "" {
+		if v.namesake != nil {
+			out.note(fmt.Sprintf("a new memory without an owner was created; the one that %q has with this id "+
+				"is unchanged, unless you pass that owner", r.m.shownOwner(v.namesake.Owner)))
+		} else if r.in.ID != "" {
 			out.note("no memory had this id, so a new one was created")
 		}
 		return nil
@@ -174,8 +183,9 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *rememberOu
 	case isCurrent(v.stored):
 		out.Status = statusKnown
 		out.note("this text was already remembered, so it was not stored again")
-		if outlives(v.expires, r.in.expiry(nil)) {
-			out.note("it keeps its longer lifetime")
+		if v.keepsLifetime {
+			out.note("it keeps its own, longer lifetime; to shorten that, " +
+				"send it again with its id, its tags and metadata, and days")
 		}
 	default:
 		out.Status = statusRestored

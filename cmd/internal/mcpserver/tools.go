@@ -81,13 +81,13 @@ func (m *memories) server(o Options) *mcp.Server {
 			`The same text is stored only once. ` +
 			`If the text changes or corrects a memory, search for that memory and pass its id in replaces. ` +
 			`The response lists similar memories. Check them: if one is no longer true, ` +
-			`call again with the same text and its id in replaces. Never replace one that is still true.`,
+			`call again with the same arguments and its id in replaces. Never replace one that is still true.`,
 		Annotations: &mcp.ToolAnnotations{Title: "Remember", DestructiveHint: yes, OpenWorldHint: no},
 	}, m.remember)
 	addTool(s, m, &mcp.Tool{
 		Name: "forget",
 		Description: `Deletes memories for good, with their former versions. ` +
-			`Of a former version, it deletes only that. ` +
+			`Given the id of a former version, it deletes only that version. ` +
 			`Use it when the user asks for it, or when a memory is wrong and nothing replaces it; ` +
 			`to correct one, use remember with replaces.`,
 		Annotations: &mcp.ToolAnnotations{

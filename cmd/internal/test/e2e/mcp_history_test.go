@@ -260,6 +260,11 @@ func factsLifetimes(m memoryTest) {
 	if got := m.expiry(fourth); !got.Before(week) {
 		m.t.Errorf("a replacement has extended the life of a former version to %v", got)
 	}
+
+	// A memory that is linked in a second call doesn't inherit a shorter lifetime, and the response says so.
+	temporary := a.stores(toolInput{"text": "G", "days": 7})
+	a.remember("H")
+	a.stores(toolInput{"text": "H", "replaces": temporary}, "longer lifetime", `!"expires"`)
 }
 
 // A history may have more versions than one batch takes, and a version may have several snippets.
@@ -393,8 +398,11 @@ func factsOwners(m memoryTest) {
 		a2.isRefused("remember", toolInput{"text": "Office open.", "replaces": own}, "no memory has the id")
 		if ids == wire.IDsPerOwner {
 			all.isRefused("remember", toolInput{"text": "Office open.", "replaces": own}, "pass the owner")
+			namesake := toolInput{"text": "Office open.", "id": own}
+			all.stores(namesake, `"status":"created"`, "agent/a1", "!no memory had")
+			all.must("forget", toolInput{"ids": own}, "were kept")
 		} else {
-			a2.isRefused("remember", toolInput{"text": "Office open.", "id": own}, "another owner")
+			a2.isRefused("remember", toolInput{"text": "Office open.", "id": own}, "--ids per_owner")
 		}
 		successor := all.stores(toolInput{"text": "Office open.", "replaces": own, "owner": "agent/a1"})
 		a1.has("Office closed.>Office open.", "Office open.")
