@@ -148,6 +148,9 @@ func (c *change) putEmbedding(d *snippet.Document, index int, in *command.Snippe
 	c.snippetBytes -= m.ClientVectorBytes(c.coll.Dimension)
 	c.b.PutVector(c.coll.ID, d, m, in.GetModel(), in.GetVector())
 	m.ByEmbedder = in.GetByEmbedder()
+	if m.ByEmbedder { // it may be an earlier release's, so the next leader must check it
+		c.coll.CheckedBelow = min(c.coll.CheckedBelow, m.Number)
+	}
 	return c.putMeta(d, index, m)
 }
 
@@ -182,7 +185,9 @@ func (c *change) isEmbeddersVector(in *command.SnippetInput, m *storage.SnippetM
 	if claimedByClient || otherModel {
 		return false
 	}
-	return xxhash.Sum64(in.GetVector()) == m.VectorDigest
+	// The client may have read the vector of decomposed text before the leader replaced it.
+	mayBeOutdated := m.Composed && in.GetByEmbedder()
+	return mayBeOutdated || xxhash.Sum64(in.GetVector()) == m.VectorDigest
 }
 
 // putMeta writes the meta row of a snippet that has changed or moved.

@@ -26,8 +26,12 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if d == nil || m.Embedded {
-			continue // the text was deleted, or a client has stored a vector meanwhile
+		if d == nil {
+			continue // the text was deleted
+		}
+		replacesOutdated := v.GetComposed() && m.ByEmbedder && !m.Composed
+		if m.Embedded && !replacesOutdated {
+			continue // a client, or an earlier attempt, has stored a vector meanwhile
 		}
 		if len(v.GetVector()) == 0 {
 			return nil, refuse(command.Outcome_INVALID, "the vector for number %d is empty", v.GetNumber())
@@ -35,13 +39,20 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 		if err := c.checkVector(v.GetVector(), in.GetMetric()); err != nil {
 			return nil, err
 		}
-		c.countEmbedding(&d.Document, false, true)
+		c.countEmbedding(&d.Document, m.Embedded, true)
 		c.b.PutVector(c.coll.ID, &d.Document, m, in.GetModel(), v.GetVector())
 		m.ByEmbedder = c.sys.level >= storage.TitlesLevel
+		m.Composed = v.GetComposed()
 		if err := c.b.PutSnippetMeta(c.coll.ID, &d.Document, index, m, false); err != nil {
 			return nil, err
 		}
 		r.Updated++
+	}
+	if checked := min(in.GetCheckedBelow(), c.coll.NextSnippet); checked > c.coll.CheckedBelow {
+		c.coll.CheckedBelow = checked
+		if err := c.b.PutCollection(c.coll); err != nil {
+			return nil, err
+		}
 	}
 	if r.Updated == 0 {
 		return r, nil

@@ -46,6 +46,44 @@ func TestVectorsAreStoredForTextsThatStillNeedThem(t *testing.T) {
 	}
 }
 
+func TestAVectorOfComposedTextReplacesOnlyAnOutdatedOne(t *testing.T) {
+	m := newMachine(t)
+	m.one(setLevel(command.ComposedLevel))
+	m.must(putQuota(0, 100), putColl(&command.PutCollection{Embedder: proto.String("e")}))
+	before := m.must(ownedDoc("d", "o1", text("outdated"), embedded("a client's", 2), text("pending")))
+	m.must(setVectors(1, 2, 0))
+	composed := setVectors(1, 2, 0, 1)
+	for _, v := range composed.GetSetVectors().GetVectors() {
+		v.Composed = true
+		v.Vector = snippet.VectorOf([]float32{2, 1})
+	}
+	for _, want := range []uint32{1, 0} { // the second is a retry
+		if got := m.must(composed); got.GetUpdated() != want {
+			t.Errorf("%d vectors were stored, want %d", got.GetUpdated(), want)
+		}
+	}
+	d, snippets := m.document("c", "d")
+	if d.Revision != before.GetIndex() || d.EmbeddedCount != 2 || !snippets[0].Composed || snippets[1].ByEmbedder {
+		t.Errorf("the document has become %+v with %+v", d, snippets)
+	}
+
+	checked := setVectors(1, 2)
+	checked.GetSetVectors().CheckedBelow = 99
+	m.must(checked)
+	if got := m.collection("c").CheckedBelow; got != 3 {
+		t.Errorf("the collection is checked below %d, want all 3 snippets", got)
+	}
+	// An old export brings outdated vectors for both texts. Only the one without a vector takes it.
+	m.must(putSnip("d", 0, returned("outdated", new(true))))
+	m.must(putSnip("d", 2, returned("pending", new(true))))
+	_, snippets = m.document("c", "d")
+	if got := m.collection("c").CheckedBelow; got != 2 || !snippets[0].Composed {
+		t.Errorf("the collection is checked below %d, and has %+v", got, snippets)
+	}
+	m.usages()
+	m.verified()
+}
+
 // A collection gets a model with longer vectors while clients write.
 func TestReembeddingDropsOldVectorsOnly(t *testing.T) {
 	m := newMachine(t)

@@ -78,6 +78,7 @@ func (r *CollectionRecord) set(c *snippet.Collection) {
 	r.NextSnippet = c.NextSnippet
 	r.Embedder = c.Embedder
 	r.StaleBelow = c.StaleBelow
+	r.CheckedBelow = c.CheckedBelow
 	r.FeedSinceCreation = c.FeedSinceCreation
 	r.Tombstones = c.Tombstones
 	r.FeedHorizon = c.FeedHorizon
@@ -130,6 +131,7 @@ func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
 		Creator:     snippet.Owner{Type: r.CreatorType, ID: r.CreatorId},
 
 		PointIndexes:      r.PointIndexes,
+		CheckedBelow:      r.CheckedBelow,
 		FeedSinceCreation: r.FeedSinceCreation,
 		Tombstones:        r.Tombstones,
 		FeedHorizon:       r.FeedHorizon,
@@ -203,7 +205,9 @@ type SnippetMeta struct {
 	// ByEmbedder means that the collection's embedder made the vector, and not a client. It is false for vectors that
 	// were stored below format level 2.
 	ByEmbedder bool
-	Revision   uint64
+	// Composed is as in snippet.Snippet.
+	Composed bool
+	Revision uint64
 	// TextDigest and VectorDigest are digests of the text and the vector. VectorDigest is 0
 	// without a vector.
 	TextDigest, VectorDigest uint64
@@ -215,6 +219,7 @@ func (r *SnippetRecord) set(m *SnippetMeta) {
 	r.Model = m.Model
 	r.Embedded = m.Embedded
 	r.ByEmbedder = m.ByEmbedder
+	r.Composed = m.Composed
 	r.Revision = m.Revision
 	r.TextDigest = m.TextDigest
 	r.VectorDigest = m.VectorDigest
@@ -231,6 +236,7 @@ func decodeSnippetMeta(b []byte) (*SnippetMeta, error) {
 		Model:         r.Model,
 		Embedded:      r.Embedded,
 		ByEmbedder:    r.ByEmbedder,
+		Composed:      r.Composed,
 		Revision:      r.Revision,
 		TextDigest:    r.TextDigest,
 		VectorDigest:  r.VectorDigest,
@@ -255,6 +261,7 @@ func metaOf(s *snippet.Snippet) *SnippetMeta {
 	if s.Vector != nil {
 		m.setVector(s.Model, s.Vector)
 		m.ByEmbedder = s.ByEmbedder
+		m.Composed = s.Composed
 	}
 	return m
 }
@@ -262,6 +269,7 @@ func metaOf(s *snippet.Snippet) *SnippetMeta {
 func (m *SnippetMeta) setVector(model string, v snippet.Vector) {
 	m.Embedded = true
 	m.ByEmbedder = false
+	m.Composed = false
 	m.Model = model
 	m.VectorDigest = xxhash.Sum64(v)
 }
@@ -269,6 +277,7 @@ func (m *SnippetMeta) setVector(model string, v snippet.Vector) {
 func (m *SnippetMeta) clearVector() {
 	m.Embedded = false
 	m.ByEmbedder = false
+	m.Composed = false
 	m.Model = ""
 	m.VectorDigest = 0
 }
@@ -319,6 +328,7 @@ func joinSnippet(index int, m *SnippetMeta, text, vector []byte, withVector bool
 		ContentHash: m.ContentHash,
 		Embedded:    m.Embedded,
 		ByEmbedder:  m.ByEmbedder,
+		Composed:    m.Composed,
 		Model:       m.Model,
 		Revision:    m.Revision,
 	}

@@ -61,7 +61,8 @@ type CollectionRecord struct {
 	FeedHorizon       uint64 `protobuf:"varint,57,opt,name=feed_horizon,json=feedHorizon,proto3" json:"feed_horizon,omitempty"` // the log index of the newest tombstone that was removed
 	// From format level 7 on: it is a collection of points, whose vector has this name.
 	PointVector   *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
-	PointIndexes  string  `protobuf:"bytes,81,opt,name=point_indexes,json=pointIndexes,proto3" json:"point_indexes,omitempty"` // from format level 8 on: a canonical JSON object, or empty
+	PointIndexes  string  `protobuf:"bytes,81,opt,name=point_indexes,json=pointIndexes,proto3" json:"point_indexes,omitempty"`  // from format level 8 on: a canonical JSON object, or empty
+	CheckedBelow  uint64  `protobuf:"varint,20,opt,name=checked_below,json=checkedBelow,proto3" json:"checked_below,omitempty"` // from format level 8 on: snippets with lower numbers have no outdated vector
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +307,13 @@ func (x *CollectionRecord) GetPointIndexes() string {
 	return ""
 }
 
+func (x *CollectionRecord) GetCheckedBelow() uint64 {
+	if x != nil {
+		return x.CheckedBelow
+	}
+	return 0
+}
+
 // DocumentRecord is the value of a row of docs; the key has the id.
 type DocumentRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -505,6 +513,7 @@ type SnippetRecord struct {
 	VectorDigest  uint64 `protobuf:"fixed64,7,opt,name=vector_digest,json=vectorDigest,proto3" json:"vector_digest,omitempty"`
 	Number        uint64 `protobuf:"varint,8,opt,name=number,proto3" json:"number,omitempty"`
 	ByEmbedder    bool   `protobuf:"varint,9,opt,name=by_embedder,json=byEmbedder,proto3" json:"by_embedder,omitempty"` // the vector is the collection's embedder's, not a client's
+	Composed      bool   `protobuf:"varint,10,opt,name=composed,proto3" json:"composed,omitempty"`                      // from format level 8 on: the embedder had to compose the title or the text (Unicode NFC)
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -602,11 +611,18 @@ func (x *SnippetRecord) GetByEmbedder() bool {
 	return false
 }
 
+func (x *SnippetRecord) GetComposed() bool {
+	if x != nil {
+		return x.Composed
+	}
+	return false
+}
+
 var File_storage_record_proto protoreflect.FileDescriptor
 
 const file_storage_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xc4\a\n" +
+	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xe9\a\n" +
 	"\x10CollectionRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -645,7 +661,8 @@ const file_storage_record_proto_rawDesc = "" +
 	"tombstones\x12!\n" +
 	"\ffeed_horizon\x189 \x01(\x04R\vfeedHorizon\x12&\n" +
 	"\fpoint_vector\x18P \x01(\tH\x00R\vpointVector\x88\x01\x01\x12#\n" +
-	"\rpoint_indexes\x18Q \x01(\tR\fpointIndexesB\x0f\n" +
+	"\rpoint_indexes\x18Q \x01(\tR\fpointIndexes\x12#\n" +
+	"\rchecked_below\x18\x14 \x01(\x04R\fcheckedBelowB\x0f\n" +
 	"\r_point_vector\"\xc9\x04\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
@@ -671,7 +688,7 @@ const file_storage_record_proto_rawDesc = "" +
 	"\fchange_index\x187 \x01(\x04R\vchangeIndex\x12'\n" +
 	"\x0fchange_sequence\x188 \x01(\rR\x0echangeSequence\x12\x1d\n" +
 	"\n" +
-	"renewed_ms\x18\x10 \x01(\x03R\trenewedMs\"\xa6\x02\n" +
+	"renewed_ms\x18\x10 \x01(\x03R\trenewedMs\"\xc2\x02\n" +
 	"\rSnippetRecord\x12!\n" +
 	"\fcontent_hash\x18\x01 \x01(\fR\vcontentHash\x12%\n" +
 	"\x0econtent_length\x18\x02 \x01(\rR\rcontentLength\x12\x14\n" +
@@ -683,7 +700,9 @@ const file_storage_record_proto_rawDesc = "" +
 	"\rvector_digest\x18\a \x01(\x06R\fvectorDigest\x12\x16\n" +
 	"\x06number\x18\b \x01(\x04R\x06number\x12\x1f\n" +
 	"\vby_embedder\x18\t \x01(\bR\n" +
-	"byEmbedderB\"Z github.com/snipdb/snipdb/storageb\x06proto3"
+	"byEmbedder\x12\x1a\n" +
+	"\bcomposed\x18\n" +
+	" \x01(\bR\bcomposedB\"Z github.com/snipdb/snipdb/storageb\x06proto3"
 
 var (
 	file_storage_record_proto_rawDescOnce sync.Once

@@ -74,30 +74,12 @@ func (t *term) work(b *batch, busy *atomic.Int64) {
 		return
 	}
 	vectors := t.embed(b)
-	if b.group.place.replaces {
-		for _, v := range vectors {
-			t.replace(b, v)
-		}
-		return
-	}
-	// A command has one name of the model for all its vectors.
-	byModel := map[string][]*command.NumberedVector{}
-	name := t.storedName(b.model)
-	for _, v := range vectors {
-		model := name
-		if b.composed[v.GetNumber()] {
-			model = markComposed(name)
-		}
-		byModel[model] = append(byModel[model], v)
-	}
 	// Small commands of several batches fill a log entry better than large ones.
 	var parts sync.WaitGroup
-	for model, vectors := range byModel {
-		for part := range slices.Chunk(vectors, max(partBytes/(4*b.Dimensions), 1)) {
-			parts.Go(func() {
-				_ = t.store(b, model, part) // fails only when the term has ended
-			})
-		}
+	for part := range slices.Chunk(vectors, max(partBytes/(4*b.Dimensions), 1)) {
+		parts.Go(func() {
+			_ = t.store(b, part) // fails only when the term has ended
+		})
 	}
 	parts.Wait()
 }
@@ -139,7 +121,8 @@ func (t *term) embed(b *batch) []*command.NumberedVector {
 		if b.coll.Metric == snippet.Cosine {
 			v = v.Normalize()
 		}
-		vectors = append(vectors, &command.NumberedVector{Number: text.Number, Vector: v})
+		composed := b.composed[text.Number] && t.recordsComposed()
+		vectors = append(vectors, &command.NumberedVector{Number: text.Number, Vector: v, Composed: composed})
 	}
 	t.met.text(b.name, "embedded", len(vectors))
 	t.met.text(b.name, "cut", wasCut)
@@ -148,8 +131,9 @@ func (t *term) embed(b *batch) []*command.NumberedVector {
 }
 
 // store writes vectors in one command. The only error is the end of the term.
-func (t *term) store(b *batch, model string, vectors []*command.NumberedVector) error {
+func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
 	c := b.coll
+	model := t.storedName(b.model)
 	set := &command.SetVectors{CollectionId: c.ID, Model: model, Metric: string(c.Metric), Vectors: vectors}
 	r, err := t.propose(&command.Mutation{Collection: c.Name, Op: &command.Mutation_SetVectors{SetVectors: set}})
 	switch {
@@ -160,7 +144,7 @@ func (t *term) store(b *batch, model string, vectors []*command.NumberedVector) 
 	case !r.GetOutcome().Applied() && len(vectors) > 1:
 		// Finding snippets that have moved within large documents is costly. Write them one by one.
 		for i := range vectors {
-			if err := t.store(b, model, vectors[i:i+1]); err != nil {
+			if err := t.store(b, vectors[i:i+1]); err != nil {
 				return err
 			}
 		}
@@ -171,17 +155,13 @@ func (t *term) store(b *batch, model string, vectors []*command.NumberedVector) 
 		t.singleFailed(one, one.group, fmt.Errorf("its vector can't be stored: %s", r.GetDetail()), false)
 		return nil
 	}
-	t.noteStored(b, int(r.GetUpdated()))
-	return nil
-}
-
-// noteStored counts vectors of a batch that were stored.
-func (t *term) noteStored(b *batch, stored int) {
-	t.met.text(b.name, "stored", stored)
-	t.note(b.coll.ID, func(p *progress) {
+	stored := r.GetUpdated()
+	t.met.text(b.name, "stored", int(stored))
+	t.note(c.ID, func(p *progress) {
 		p.Stored += uint64(stored)
 		p.rate.add(float64(stored))
 	})
+	return nil
 }
 
 // drop removes the vectors of a collection that is to be embedded again.
@@ -203,7 +183,7 @@ func (t *term) drop(m *model, c *snippet.Collection) {
 }
 
 // propose retries a mutation until it is applied or the term ends. That is safe
-// after an unknown outcome, because SetVectors leaves existing vectors alone, and a replacement has a condition.
+// after an unknown outcome, because a repeated SetVectors changes nothing.
 func (t *term) propose(mutation *command.Mutation) (*command.Result, error) {
 	for {
 		ctx, cancel := context.WithTimeout(t.ctx, proposeTimeout)

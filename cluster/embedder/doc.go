@@ -16,7 +16,7 @@
 //   - backlog.go: queues them by owner, and forms batches.
 //   - batch.go: embeds a batch, and proposes its vectors.
 //   - retry.go: retries, bisects or gives up a batch that has failed.
-//   - compose.go: finds and replaces the vectors that earlier releases made of decomposed text.
+//   - compose.go: finds the vectors that earlier releases made of decomposed text.
 //   - progress.go, metrics.go: what users and operators see of this.
 //
 // Calling a model:

@@ -26,25 +26,6 @@ func TestSameModel(t *testing.T) {
 	}
 }
 
-func TestTheMarkOfComposedTextKeepsTheModel(t *testing.T) {
-	const decomposed = "e\u0301"
-	local := "@settings:01234567@sha256:0123456789abcdef"
-	longestLocal := strings.Repeat("m", snippet.MaxModelBytes-len(local)) + local
-	for _, model := range []string{"m", "org/m:latest", "m" + local, "m@sha256:1", longestLocal} {
-		marked := markComposed(model)
-		if !SameModel(marked, model) || snippet.ValidateModel("model", marked) != nil ||
-			!isOutdated(model, "", decomposed) || isOutdated(marked, "", decomposed) {
-			t.Errorf("%s becomes %s", model, marked)
-		}
-	}
-	full := strings.Repeat("m", snippet.MaxModelBytes)
-	for _, model := range []string{full, cut("m@sha256:"+full, snippet.MaxModelBytes)} {
-		if isOutdated(markComposed(model), "", decomposed) {
-			t.Errorf("%s has no room for the mark, and its vectors are replaced for ever", model)
-		}
-	}
-}
-
 // shard is a node that knows only the format level and what the other shards say.
 type shard struct {
 	Node

@@ -79,7 +79,7 @@ func newModel(name string, o Options, met *metrics) *model {
 	return m
 }
 
-// linkFormer makes a model of each of the chain of formerOptions.
+// linkFormer makes a model for each entry in the chain of formerOptions.
 func (m *model) linkFormer() {
 	for ; m.formerOptions != nil; m = m.former {
 		m.former = &model{Options: *m.formerOptions, calls: m.calls, cache: map[string]snippet.Vector{}}

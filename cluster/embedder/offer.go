@@ -51,8 +51,8 @@ func (e *Embedders) OfferedNames() []string {
 func (m *model) offered() bool { return m.local != nil || m.Offer }
 
 // Embed returns the vectors of texts, from an embedder that Offered has returned. It adds no prefix, because it can't
-// tell queries from documents, and truncates long texts. It stops when ctx ends. tokens is an estimate for a model
-// server. The error is meant to be shown to clients.
+// tell queries from documents. It composes the texts, truncates long ones, and stops when ctx ends. tokens is an
+// estimate for a model server. The error is meant to be shown to clients.
 func (e *Embedders) Embed(ctx context.Context, name string, texts []string) (
 	vectors []snippet.Vector, tokens int, err error,
 ) {
@@ -63,7 +63,7 @@ func (e *Embedders) Embed(ctx context.Context, name string, texts []string) (
 		}
 		inputs := make([]string, len(some))
 		for i, text := range some {
-			inputs[i] = cut(text, m.MaxBytes)
+			inputs[i] = cut(compose(text), m.MaxBytes)
 		}
 		made, n, err := m.embedForClient(ctx, inputs)
 		if err != nil {
@@ -131,8 +131,8 @@ func withRemedy(err error, texts int) error {
 	return err
 }
 
-// batchForClient is batch without the special treatment of unknown tokens, and its texts aren't composed. Other
-// programs compare the vectors with those that they have stored, or get from the same model elsewhere.
+// batchForClient is batch without the special treatment of unknown tokens. Other programs compare the vectors with
+// those that they get from the same model elsewhere.
 func (m *model) batchForClient(ctx context.Context, texts []string) (_ []snippet.Vector, err error) {
 	if m.local == nil {
 		return m.batch(ctx, bert.Foreground, texts)

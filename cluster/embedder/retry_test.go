@@ -90,6 +90,7 @@ func (n *memory) Propose(_ context.Context, c *command.Command) (*command.Result
 	n.applied++
 	set := c.GetMutation().GetSetVectors()
 	coll := n.colls[set.GetCollectionId()]
+	coll.CheckedBelow = max(coll.CheckedBelow, set.GetCheckedBelow())
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
 	for _, v := range set.GetVectors() {
 		if coll.texts[v.GetNumber()] != "" && coll.vectors[v.GetNumber()] == nil {

@@ -40,12 +40,15 @@ type place struct {
 
 	others otherShards
 
-	// checked is how far the collection has been scanned for outdated vectors (compose.go).
-	checked uint64
+	// checked is how far the collection has been scanned for outdated vectors (compose.go), and recorded the latest
+	// CheckedBelow that this term has read at its start or proposed.
+	checked, recorded uint64
 	// outdated stands for the collection in the backlog of the texts that have such vectors, so that these get batches
 	// of their own. It is nil until one is found. It has replaces set, and nothing of the scan.
 	outdated *place
-	replaces bool
+	// firstOutdated is the number of the first such text, if outdated isn't nil.
+	firstOutdated uint64
+	replaces      bool
 }
 
 // read returns the texts in a span that a place's batches are for.
@@ -61,6 +64,7 @@ func newPlace(c *snippet.Collection) *place {
 	return &place{
 		next: start, old: start, first: c.NextSnippet, unfound: c.Unembedded(),
 		embedder: c.Embedder, dropping: c.StaleBelow > 0,
+		checked: c.CheckedBelow, recorded: c.CheckedBelow,
 	}
 }
 

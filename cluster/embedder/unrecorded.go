@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -96,8 +95,7 @@ func (m *model) reproduces(ctx context.Context, state Stored, c *snippet.Collect
 		}
 		stored := &snippets[0]
 		// A client's vector proves nothing, because a client can give it the name of any model.
-		madeByModel := stored.ByEmbedder && stored.Model == strings.TrimPrefix(c.Model, composedMark) &&
-			len(stored.Vector) > 0
+		madeByModel := stored.ByEmbedder && stored.Model == c.Model && len(stored.Vector) > 0
 		if !madeByModel {
 			continue
 		}

@@ -52,9 +52,6 @@ type term struct {
 	// finished has a value if a batch was completed, or the other shards have answered, since the last poll.
 	finished chan struct{}
 	batches  sync.WaitGroup
-	// replacing is held while an outdated vector is replaced. Batches of one document would otherwise keep failing each
-	// other's conditions. Lock it before Embedders.mu.
-	replacing sync.Mutex
 	// retries has the groups that have failed since the last poll. Embedders.mu guards it.
 	retries []group
 }

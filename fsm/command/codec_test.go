@@ -170,7 +170,13 @@ func level7Commands() []*Command {
 // level8Commands has what came with format level 8.
 func level8Commands() []*Command {
 	put := &Mutation_PutCollection{PutCollection: &PutCollection{PointIndexes: `{"a":"keyword","b":null}`}}
-	return []*Command{{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: put}}}}
+	set := &Mutation_SetVectors{SetVectors: &SetVectors{
+		CollectionId: 3, CheckedBelow: 9, Vectors: []*NumberedVector{{Number: 9, Composed: true}},
+	}}
+	return []*Command{
+		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: put}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: set}}},
+	}
 }
 
 // newCommands has what came with format level 2.

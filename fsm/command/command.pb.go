@@ -2887,11 +2887,13 @@ func (x *PatchDocuments) GetMetadataPatch() []byte {
 // has a vector meanwhile, is left out. No revision changes: a vector that the
 // database makes follows from the text, and is nobody's change.
 type SetVectors struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CollectionId  uint32                 `protobuf:"varint,1,opt,name=collection_id,json=collectionId,proto3" json:"collection_id,omitempty"` // the numbers begin anew in a collection that is made anew
-	Model         string                 `protobuf:"bytes,2,opt,name=model,proto3" json:"model,omitempty"`
-	Metric        string                 `protobuf:"bytes,3,opt,name=metric,proto3" json:"metric,omitempty"`
-	Vectors       []*NumberedVector      `protobuf:"bytes,4,rep,name=vectors,proto3" json:"vectors,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	CollectionId uint32                 `protobuf:"varint,1,opt,name=collection_id,json=collectionId,proto3" json:"collection_id,omitempty"` // the numbers begin anew in a collection that is made anew
+	Model        string                 `protobuf:"bytes,2,opt,name=model,proto3" json:"model,omitempty"`
+	Metric       string                 `protobuf:"bytes,3,opt,name=metric,proto3" json:"metric,omitempty"`
+	Vectors      []*NumberedVector      `protobuf:"bytes,4,rep,name=vectors,proto3" json:"vectors,omitempty"`
+	// The leader has found no outdated vector below this number: see snippet.Collection.CheckedBelow. 0: unchanged.
+	CheckedBelow  uint64 `protobuf:"varint,5,opt,name=checked_below,json=checkedBelow,proto3" json:"checked_below,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2954,6 +2956,13 @@ func (x *SetVectors) GetVectors() []*NumberedVector {
 	return nil
 }
 
+func (x *SetVectors) GetCheckedBelow() uint64 {
+	if x != nil {
+		return x.CheckedBelow
+	}
+	return 0
+}
+
 // DropVectors removes some of the vectors of a collection that is to be embedded
 // again. The result says whether there are more.
 type DropVectors struct {
@@ -3009,9 +3018,12 @@ func (x *DropVectors) GetDimension() uint32 {
 }
 
 type NumberedVector struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // the snippet's
-	Vector        []byte                 `protobuf:"bytes,2,opt,name=vector,proto3" json:"vector,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // the snippet's
+	Vector []byte                 `protobuf:"bytes,2,opt,name=vector,proto3" json:"vector,omitempty"`
+	// The title or the text had to be composed (Unicode NFC) for the model. Such a vector also replaces an embedder's
+	// vector that doesn't have this flag.
+	Composed      bool `protobuf:"varint,3,opt,name=composed,proto3" json:"composed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3058,6 +3070,13 @@ func (x *NumberedVector) GetVector() []byte {
 		return x.Vector
 	}
 	return nil
+}
+
+func (x *NumberedVector) GetComposed() bool {
+	if x != nil {
+		return x.Composed
+	}
+	return false
 }
 
 // Tick is proposed by each new leader first, and then from time to time. It
@@ -6726,19 +6745,21 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0ePatchDocuments\x12>\n" +
 	"\tdocuments\x18\x01 \x03(\v2 .snipdb.command.v1.FoundDocumentR\tdocuments\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12%\n" +
-	"\x0emetadata_patch\x18\x03 \x01(\fR\rmetadataPatch\"\x9c\x01\n" +
+	"\x0emetadata_patch\x18\x03 \x01(\fR\rmetadataPatch\"\xc1\x01\n" +
 	"\n" +
 	"SetVectors\x12#\n" +
 	"\rcollection_id\x18\x01 \x01(\rR\fcollectionId\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x12\x16\n" +
 	"\x06metric\x18\x03 \x01(\tR\x06metric\x12;\n" +
-	"\avectors\x18\x04 \x03(\v2!.snipdb.command.v1.NumberedVectorR\avectors\"P\n" +
+	"\avectors\x18\x04 \x03(\v2!.snipdb.command.v1.NumberedVectorR\avectors\x12#\n" +
+	"\rchecked_below\x18\x05 \x01(\x04R\fcheckedBelow\"P\n" +
 	"\vDropVectors\x12#\n" +
 	"\rcollection_id\x18\x01 \x01(\rR\fcollectionId\x12\x1c\n" +
-	"\tdimension\x18\x02 \x01(\rR\tdimension\"@\n" +
+	"\tdimension\x18\x02 \x01(\rR\tdimension\"\\\n" +
 	"\x0eNumberedVector\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
-	"\x06vector\x18\x02 \x01(\fR\x06vector\"3\n" +
+	"\x06vector\x18\x02 \x01(\fR\x06vector\x12\x1a\n" +
+	"\bcomposed\x18\x03 \x01(\bR\bcomposed\"3\n" +
 	"\x04Tick\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\"\x86\x01\n" +

@@ -82,6 +82,9 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.ResultCollection.point_vector": 7,
 
 	"snipdb.command.v1.PutCollection.point_indexes": PointIndexesLevel,
+
+	"snipdb.command.v1.NumberedVector.composed":  ComposedLevel,
+	"snipdb.command.v1.SetVectors.checked_below": ComposedLevel,
 }
 
 // These repeat storage.ShardsLevel and storage.IDReassignmentLevel.
@@ -127,6 +130,10 @@ const ModelSettingsLevel = 7
 
 // PointIndexesLevel is the format level from which a collection records the indexes that Qdrant's API lists.
 const PointIndexesLevel = 8
+
+// ComposedLevel is the format level from which a snippet records that its text was composed (Unicode NFC) for the
+// embedder, and the vectors of decomposed text are replaced.
+const ComposedLevel = 8
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

@@ -90,6 +90,9 @@ type Collection struct {
 	// StaleBelow is 0, unless the collection is being embedded again. Then snippets with lower
 	// numbers still have to lose their vectors.
 	StaleBelow uint64
+	// CheckedBelow is where a new leader starts to look for outdated vectors: those that an embedder has made of a title
+	// or a text that wasn't in composed form (Unicode NFC). Snippets with lower numbers have none.
+	CheckedBelow uint64 `json:",omitzero"`
 	// FeedSinceCreation says that the change feed has recorded all changes of the collection. An older collection may
 	// have documents without feed rows.
 	FeedSinceCreation bool
@@ -220,7 +223,10 @@ type Snippet struct {
 	Embedded bool
 	// ByEmbedder means that the collection's embedder made the vector, and not a client.
 	ByEmbedder bool
-	Model      string
+	// Composed means that the title or the text isn't in composed form (Unicode NFC), and that this shard's embedder
+	// made the vector of that form.
+	Composed bool `json:",omitzero"`
+	Model    string
 	// Vector is nil if the snippet has none or it wasn't requested.
 	Vector Vector
 	// Revision is the Raft index of the last mutation of this snippet.

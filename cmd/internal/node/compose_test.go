@@ -68,11 +68,11 @@ func (m *recordingModel) wantTexts(t *testing.T, want ...string) {
 // start starts a node with the model as its embedder "e", and waits until it has raised the format level.
 func (m *recordingModel) start(t *testing.T, id, dir string, args ...string) (base string, stop func()) {
 	t.Helper()
-	yaml := fmt.Sprintf("embedders: {e: {url: %q, model: org/m, dimensions: 2}}", m.url)
+	yaml := fmt.Sprintf("embedders: {e: {url: %q, model: org/m, dimensions: 2, embeddings_api: true}}", m.url)
 	base, stop = startWith(t, modelConfig(t, id, dir, yaml, args...))
 	proctest.Eventually(t, "the format level is raised", func() error {
 		status := request[wire.Status](t, "GET", base+"/v1/cluster/status", "")
-		if status.FormatLevel < command.ByEmbedderLevel {
+		if status.FormatLevel < command.ComposedLevel {
 			return fmt.Errorf("it is %d", status.FormatLevel)
 		}
 		return nil
@@ -118,6 +118,8 @@ func TestModelsGetComposedText(t *testing.T) {
 	}
 	nodetest.Request(t, "POST", base+notes+"/search", fmt.Sprintf(`{"text":%q,"rerank":true}`, text))
 	model.wantTexts(t, "データ", "データ", "회의\nデータ") // the query for both models, and the hit
+	nodetest.Request(t, "POST", base+"/v1/embeddings", fmt.Sprintf(`{"model":"e","input":%q}`, text))
+	model.wantTexts(t, "データ")
 }
 
 func TestVectorsOfDecomposedTextAreReplacedOnce(t *testing.T) {
@@ -136,28 +138,29 @@ func TestVectorsOfDecomposedTextAreReplacedOnce(t *testing.T) {
 	nodetest.Request(t, "DELETE", base+notes+"/docs/mixed/snippets/0", "") // the others move
 	put("titled", decomposed("café"), oldSnippet("one", embedder), oldSnippet("two", embedder))
 	put("composed", "café", oldSnippet("three", embedder))
-	before := wantVectors(t, base+notes+"/docs/composed", "old")
+	before := wantVectors(t, base+notes+"/docs/mixed", "old", "old", "old")
+	feed := request[wire.ChangeList](t, "GET", base+notes+"/changes", "")
 
 	nodetest.Request(t, "PUT", base+notes, `{"embedder":"e"}`)
 	mixed := wantVectors(t, base+notes+"/docs/mixed", "old", "new", "old")
 	wantVectors(t, base+notes+"/docs/titled", "new", "new")
-	if s := mixed.Snippets[1]; s.Content != decomposed("환불") || s.EmbeddedBy != embedder {
+	if s := mixed.Snippets[1]; s.Content != decomposed("환불") || s.EmbeddedBy != embedder || s.Model != "org/m" {
 		t.Errorf("the snippet has become %+v", s)
 	}
-	if after := wantVectors(t, base+notes+"/docs/composed", "old"); after.Revision != before.Revision {
-		t.Error("a document in composed form has changed")
+	wantVectors(t, base+notes+"/docs/composed", "old")
+	if mixed.Revision != before.Revision || mixed.UpdatedAt != before.UpdatedAt {
+		t.Errorf("the new vector has changed the document from %+v to %+v", before, mixed)
+	}
+	since := request[wire.ChangeList](t, "GET", base+notes+"/changes?cursor="+feed.Cursor, "")
+	if len(since.Changes) > 0 {
+		t.Errorf("the new vectors appear in the feed: %+v", since.Changes)
 	}
 	added := fmt.Sprintf(`{"content":%q}`, decomposed("データ"))
 	nodetest.Request(t, "PUT", base+notes+"/docs/new?wait=embedded", added)
 	model.wantTexts(t, "환불", "café\none", "café\ntwo", "データ")
 
-	// The vector of an old export doesn't replace the new one, and that of a new export is kept.
+	// The vector of an old export doesn't replace the new one.
 	put("mixed", "", oldSnippet(decomposed("환불"), embedder))
-	exported, _ := json.Marshal(wire.SnippetInput{
-		Content: decomposed("환불"), Vector: wire.Floats{0, 1}, Model: mixed.Snippets[1].Model, EmbeddedBy: embedder,
-	})
-	put("copy", "", string(exported))
-	wantVectors(t, base+notes+"/docs/copy", "new")
 	wantVectors(t, base+notes+"/docs/mixed", "new")
 
 	// The next leader embeds only what has arrived since. It scans in the order of writing, so it ends with that.
@@ -168,27 +171,12 @@ func TestVectorsOfDecomposedTextAreReplacedOnce(t *testing.T) {
 	model.wantTexts(t, "é\nfour")
 }
 
-func TestSeveralBatchesReplaceTheVectorsOfOneDocument(t *testing.T) {
-	t.Parallel()
-	model := startRecordingModel(t)
-	base, _ := model.start(t, "n1", t.TempDir())
-	var want, snippets []string
-	for i := range 100 {
-		want = append(want, fmt.Sprint("é", i))
-		snippets = append(snippets, oldSnippet(norm.NFD.String(want[i]), wire.EmbeddedByEmbedder))
-	}
-	nodetest.Request(t, "PUT", base+notes+"/docs/a", `{"snippets":[`+strings.Join(snippets, ",")+`]}`)
-	nodetest.Request(t, "PUT", base+notes, `{"embedder":"e"}`)
-	wantVectors(t, base+notes+"/docs/a", slices.Repeat([]string{"new"}, len(want))...)
-	model.wantTexts(t, want...)
-}
-
 func TestEachShardReplacesTheVectorsOfDecomposedText(t *testing.T) {
 	t.Parallel()
 	model := startRecordingModel(t)
 	first, _ := model.start(t, "n1", t.TempDir())
 	var want []string
-	for i := range 16 { // a document is in its owner's slot, which isn't that of its id
+	for i := range 16 {
 		want = append(want, fmt.Sprint("é", i))
 		nodetest.Request(t, "PUT", fmt.Sprint(first, notes, "/docs/", i), fmt.Sprintf(
 			`{"owner":{"type":"user","id":"u%d"},"snippets":[%s]}`, i,

@@ -15,7 +15,6 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
-	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -213,15 +212,10 @@ func (n embedderNode) State(ctx context.Context) (embedder.State, error) {
 	}
 	view, err := n.fsm.View(ctx, stamp.Index)
 	if err != nil {
-		return nil, err
+		return nil, err // not a nil *storage.View in the interface
 	}
-	return embedderState{view}, nil
+	return view, nil
 }
-
-// embedderState implements embedder.State.
-type embedderState struct{ *fsm.View }
-
-func (s embedderState) ArrivingMove(slot byte) uint64 { return s.Slot(slot).Arriving }
 
 // AppliedPosition returns the newest position that a local read sees.
 func (n embedderNode) AppliedPosition() (index, term uint64) { return n.fsm.Applied() }

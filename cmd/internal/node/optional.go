@@ -6,6 +6,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -37,15 +38,13 @@ var _ interface {
 	FormerDimensions(name string) int
 	KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error)
 	ModelFor(ctx context.Context, c *snippet.Collection) (dimensions int, check func(stored string) error, err error)
-	IsOutdated(model, title, text string) bool
 } = (*embedder.Embedders)(nil)
 
 // What cluster/embedder looks for in its State.
 var _ interface {
 	FindSnippets(ctx context.Context, coll uint32, from, to uint64,
 		match func(title string, text []byte) bool, found func(*snippet.Document, *snippet.Snippet)) error
-	ArrivingMove(slot byte) uint64
-} = embedderState{}
+} = (*fsm.View)(nil)
 
 // What httpapi/internal/query looks for in the Reranker. Only a model in the process has a known vocabulary.
 var _ interface {

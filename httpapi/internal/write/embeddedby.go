@@ -98,19 +98,6 @@ func (w *Writer) mayJoin(coll *snippet.Collection, v *vectorSlot) bool {
 	return w.opts.Embedders.CheckModel(coll.Embedder, coll.Model) == nil
 }
 
-// outdatedVectors is implemented by Embedders that give their models texts in composed form (Unicode NFC).
-type outdatedVectors interface {
-	// IsOutdated reports whether an earlier release has made a vector of a title or a text in another form.
-	IsOutdated(model, title, text string) bool
-}
-
-// isOutdated reports whether the embedder would replace a vector anyway. If the write doesn't tell the title, the
-// leader finds such a vector later.
-func (w *Writer) isOutdated(v *vectorSlot) bool {
-	e, ok := w.opts.Embedders.(outdatedVectors)
-	return ok && e.IsOutdated(v.model, v.title, v.snippet.GetContent())
-}
-
 // mayKeepFormerSettings reports whether a collection's vectors may be unlike those that hasModel accepts. If that is
 // unknown because another shard is down, the write goes on, and its texts are embedded again.
 func (w *Writer) mayKeepFormerSettings(ctx context.Context, name string, coll snippet.Collection) bool {
@@ -180,7 +167,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 			if believed {
 				v.snippet.ByEmbedder = new(true)
 			}
-		case believed && !mayKeepFormer[v.changes] && o.w.mayJoin(coll, v) && !o.w.isOutdated(v):
+		case believed && !mayKeepFormer[v.changes] && o.w.mayJoin(coll, v):
 			v.snippet.ByEmbedder = new(true)
 		default:
 			// The snippet is stored without a vector, and the collection's embedder makes one.
