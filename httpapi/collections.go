@@ -85,7 +85,12 @@ func hasPointIndexes(coll *snippet.Collection, patch *json.RawMessage) bool {
 	if patch == nil {
 		return true
 	}
-	merged, err := snippet.MergeMetadata([]byte(coll.PointIndexes), *patch)
+	// This limits the patch's depth. Merging parses a value again for each level above it.
+	canonical, err := snippet.CanonicalMetadata("point_indexes", *patch)
+	if err != nil {
+		return false
+	}
+	merged, err := snippet.MergeMetadata([]byte(coll.PointIndexes), canonical)
 	return err == nil && string(merged) == coll.PointIndexes
 }
 
