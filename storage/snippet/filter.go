@@ -82,7 +82,7 @@ func (f *Filter) Parts() []string {
 	return f.parts
 }
 
-// MarshalJSON returns a filter that ParseFilter parses.
+// MarshalJSON returns a filter that ParseFilter parses, or ParseInternalFilter if a part came from there.
 func (f *Filter) MarshalJSON() ([]byte, error) {
 	return []byte(`{"$and":[` + strings.Join(f.parts, ",") + `]}`), nil
 }
