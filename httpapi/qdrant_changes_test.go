@@ -9,8 +9,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -205,4 +210,66 @@ func TestQdrantLimitsOfAFilter(t *testing.T) {
 	}
 	n.result(t, "POST", pointsPath+"/delete", `{"filter":{"should":[`+most+`]}}`)
 	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":0}`)
+}
+
+// If the upsert comes first, no point is left. If the deletion does, all are.
+func TestQdrantDeletionByIDsLeavesNoPartOfAnUpsert(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, manyPoints(2, 1))
+	n.onPropose = between(func(*command.Command) error {
+		if a := n.do(t, "PUT", pointsPath, manyPoints(4, 2)); a.status != 200 {
+			t.Errorf("%d %s", a.status, a.body)
+		}
+		return nil
+	})
+	n.result(t, "POST", pointsPath+"/delete", `{"points":[`+joined("$i", 4)+`]}`)
+	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":0}`)
+}
+
+func TestQdrantChangeOfLargePayloadsStaysWholeIfAllAreOvertaken(t *testing.T) {
+	n, ids := startWithChunks(t, 2, 5000)
+	var commands int
+	n.onPropose = func(_ context.Context, cmd *command.Command) error {
+		if !changesMany(cmd) {
+			return nil
+		}
+		commands++
+		if commands > 1 {
+			n.wantResult(t, pointsPath+"/count", oldChunks, fmt.Sprintf(`{"count":%d}`, atomicPoints))
+			return nil
+		}
+		// Another node changes the same points first.
+		other := proto.CloneOf(cmd)
+		other.Idempotency = nil
+		other.GetMutation().GetPatchDocuments().MetadataPatch = []byte(`{"seen":true}`)
+		_, err := n.apply(other)
+		return err
+	}
+	n.result(t, "POST", pointsPath+"/payload", `{"points":`+ids+`,"payload":{"old":2}}`)
+	n.wantResult(t, pointsPath+"/count", oldChunks, `{"count":0}`)
+}
+
+func TestQdrantSlowDeletionOfLargePayloadsIsNoConflict(t *testing.T) {
+	n, _ := startWithChunks(t, 2, 5000)
+	var once sync.Once
+	n.onView = func(ctx context.Context, _ contract.Consistency) error {
+		once.Do(func() { contract.Pause(ctx, time.Until(query.HalfTime(ctx))) }) // stands for a long scan
+		return nil
+	}
+	// The status is 200, unless a slow machine reaches the deadline.
+	if a := n.do(t, "POST", pointsPath+"/delete?timeout=1", `{`+chunksOfFile+`}`); a.status != 200 && a.status < 500 {
+		t.Errorf("%d %s", a.status, a.body)
+	}
+}
+
+func TestQdrantDeletionCountsAsOneWrite(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, manyPoints(10, 1))
+	const limit = `{"rate_limits":[{"scope":"collection","name":"c","writes_per_second":0.001,"burst":2}]}`
+	n.want(t, 200, nil, "PUT", "/v1/cluster/limits", limit)
+	n.result(t, "POST", pointsPath+"/delete", `{"filter":{}}`)
+	n.result(t, "PUT", pointsPath, manyPoints(1, 1))
+	n.wantRefusal(t, 429, "the writes of collection", "PUT", pointsPath, manyPoints(1, 1))
 }

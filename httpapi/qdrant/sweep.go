@@ -26,8 +26,8 @@ type change struct {
 	// bulk, if not nil, returns one mutation with the same effect on these documents. It stays small whatever their
 	// payloads, but it isn't atomic: it skips the documents that have changed since they were read.
 	bulk func(found []*command.FoundDocument) *command.Mutation
-	// bulkSkipsNone says that the bulk mutation ignores revisions, and so is atomic after all.
-	bulkSkipsNone bool
+	// bulkDeletes says that the bulk mutation is a deletion, which skips no document if it is given no revisions.
+	bulkDeletes bool
 }
 
 // edit is the change of one point.
@@ -45,6 +45,8 @@ type page struct {
 	found      []*command.FoundDocument
 	operations []write.OperationBody
 	bytes      int
+	// blind says that the page is written whatever its points have become since they were read.
+	blind bool
 	// next is the first point of the next page, if there is one.
 	next *pointID
 }
@@ -59,6 +61,8 @@ type sweep struct {
 	byIDs bool
 	// missing are the points that the request names, and that have not been written yet.
 	missing map[string]bool
+	// giveUp is when too little time is left to read a whole request again.
+	giveUp time.Time
 }
 
 // change applies a change to the selected points. It returns the first point that the request names and that doesn't
@@ -88,7 +92,7 @@ func (r *Request) change(ctx context.Context, which selector, c change) (missing
 }
 
 func (s *sweep) run(ctx context.Context) error {
-	giveUp := query.HalfTime(ctx)
+	s.giveUp = query.HalfTime(ctx)
 	var from pointID
 	size := batchPoints
 	exclusive := false
@@ -108,7 +112,7 @@ func (s *sweep) run(ctx context.Context) error {
 			size = min(2*size, batchPoints)
 		case !s.isWhole(p): // a smaller page is less likely to meet another write
 			size = max(len(p.found)/2, 1)
-		case time.Now().After(giveUp):
+		case time.Now().After(s.giveUp):
 			return apierr.New(wire.CodeWriteConflict, "", "other writes keep changing these points, "+
 				"so none was changed; repeat the request, or send it to the node that gets those writes")
 		case lostWithLock: // the jitter keeps the writers of two nodes from colliding again
@@ -155,7 +159,7 @@ func (s *sweep) readPage(ctx context.Context, rd *reader, from pointID, size int
 	if err := checkWritable(rd.coll); err != nil {
 		return nil, err
 	}
-	out := &page{}
+	out := &page{blind: s.byIDs}
 	for p, err := range rd.selected(ctx, s.selection, from, size+1) {
 		if err != nil {
 			return nil, err
@@ -173,12 +177,15 @@ func (s *sweep) readPage(ctx context.Context, rd *reader, from pointID, size int
 			out.next = &p.id
 			break
 		}
-		if !e.blind || !s.byIDs {
-			e.operations[0].IfRevision = p.document.Revision // the first operation changes the revision
-		}
+		e.operations[0].IfRevision = p.document.Revision // the first operation changes the revision
+		out.blind = out.blind && e.blind
 		out.found = append(out.found, command.Found(p.document))
 		out.operations = append(out.operations, e.operations...)
 		out.bytes += e.bytes
+	}
+	// One write may create the missing points and replace the others. A blind page would change a part of that write.
+	if s.isWhole(out) && len(out.found) < len(s.missing) {
+		out.blind = false
 	}
 	return out, nil
 }
@@ -190,11 +197,18 @@ func (s *sweep) commit(ctx context.Context, p *page) (done bool, err error) {
 		return true, nil
 	case s.bulk == nil:
 		return s.commitBatch(ctx, p)
-	case s.bulkSkipsNone || !s.isWhole(p):
+	case s.bulkDeletes && p.blind:
+		for _, found := range p.found {
+			found.Revision = 0
+		}
+		return s.commitBulk(ctx, p)
+	case !s.isWhole(p):
 		return s.commitBulk(ctx, p)
 	case p.bytes <= batchBytes:
 		return s.commitBatch(ctx, p)
 	case s.locked:
+		return s.commitBulk(ctx, p)
+	case time.Now().After(s.giveUp): // the filter is so slow that a second read would never end in time
 		return s.commitBulk(ctx, p)
 	}
 	// The payloads are too large for a batch. The bulk mutation needs the lock, so that no write of this node makes it
@@ -203,6 +217,11 @@ func (s *sweep) commit(ctx context.Context, p *page) (done bool, err error) {
 }
 
 func (s *sweep) commitBatch(ctx context.Context, p *page) (done bool, err error) {
+	if p.blind {
+		for i := range p.operations {
+			p.operations[i].IfRevision = 0
+		}
+	}
 	err = s.applyBatch(ctx, p.operations)
 	if hasCode(err, wire.CodeRevisionMismatch) || hasCode(err, wire.CodeNotFound) {
 		return false, nil // a point was changed or deleted since the read, and no operation was applied
@@ -211,12 +230,18 @@ func (s *sweep) commitBatch(ctx context.Context, p *page) (done bool, err error)
 }
 
 func (s *sweep) commitBulk(ctx context.Context, p *page) (done bool, err error) {
+	changedBefore := s.changed
+	var written uint32
 	err = s.apply(ctx, func() (*command.Result, error) {
 		m := s.bulk(p.found)
 		m.Collection = s.Collection
 		result, err := s.Write.Propose(ctx, m, snippet.Owner{})
 		done = err == nil && !result.GetMore()
+		written = result.GetUpdated()
 		return result, err
 	})
+	if written == 0 { // all points were skipped, so the request can still be atomic
+		s.changed = changedBefore
+	}
 	return done, err
 }

@@ -38,22 +38,19 @@ func (r *Request) Delete(ctx context.Context) error {
 	if err := r.decode(&in, &in.Rest); err != nil {
 		return err
 	}
-	byIDs := in.Points != nil
+	r.Write.CountAsOne = true // as a deletion by filter does on snipdb's own routes
 	_, err := r.change(ctx, in.selector, change{
 		edit: func(_ context.Context, rd *reader, p *point) (edit, error) {
 			op := write.OperationBody{Operation: wire.Operation{Op: wire.OpDeleteDoc}}
-			return rd.editOf(p, op, len(p.payload)), nil
+			e := rd.editOf(p, op, len(p.payload))
+			e.blind = true
+			return e, nil
 		},
 		bulk: func(found []*command.FoundDocument) *command.Mutation {
-			if byIDs {
-				for _, d := range found {
-					d.Revision = 0 // the point is deleted whatever it has become
-				}
-			}
 			deletion := &command.DeleteDocuments{Documents: found}
 			return &command.Mutation{Op: &command.Mutation_DeleteDocuments{DeleteDocuments: deletion}}
 		},
-		bulkSkipsNone: byIDs,
+		bulkDeletes: true,
 	})
 	return r.completed(err)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// locks are advisory read-write locks, one for each collection and scope. They only keep a compare-and-set of many
-// documents from losing to this node's other writes again and again. No write is correct because of them.
+// locks are advisory read-write locks, one for each collection and scope. They keep this node's other writes from
+// overtaking a compare-and-set of many documents. They don't replace its conditions, because other nodes ignore them.
 type locks struct {
 	mu    sync.Mutex // guards inUse, and the users of each lock
 	inUse map[lockKey]*lock

@@ -12,6 +12,9 @@ import (
 // continues the count.
 func (o *Operation) proposeUntilCounted(ctx context.Context, cmd *command.Command) (*command.Result, error) {
 	w := o.origin(len(mutationsOf(cmd)))
+	if o.CountAsOne {
+		w.Operations = 1
+	}
 	for {
 		result, err := o.w.node.ProposeFor(ctx, w, cmd)
 		if err != nil || result.GetOutcome() != command.Outcome_USAGE_PENDING || ctx.Err() != nil {

@@ -135,6 +135,8 @@ type Request struct {
 	Condition *command.Condition
 	// ExistingCollection forbids the write to create its collection.
 	ExistingCollection bool
+	// CountAsOne makes rate limits count a batch as one write, instead of one for each operation.
+	CountAsOne bool
 	// Wait records the written texts for AwaitVectors.
 	Wait bool
 }
