@@ -86,7 +86,9 @@ func when(query string) (list []found) {
 
 // opensRange reports whether a date and the next one are the ends of a range.
 func (f found) opensRange(next found) bool {
-	return f.follows(between) && next.follows(and) || f.follows(from) && next.follows(until) || f.adjoins(next)
+	isBetween := f.follows(between) && next.follows(and)
+	isFromUntil := f.follows(from) && next.follows(until)
+	return isBetween || isFromUntil || f.adjoins(next)
 }
 
 // continues reports whether a date is listed with an earlier one that counts.
@@ -161,8 +163,10 @@ func (d Date) mayBeIn(text string) bool {
 	if strings.Contains(text, d.Month.String()[:3]) || strings.Contains(text, monthNames[d.Month-1][:3]) {
 		return true
 	}
-	mayBeISO := strings.Contains(text, "-0") || strings.Contains(text, "-1")
-	return mayBeISO || !lang.IsEnglish(text) && mayName(text, d.Month)
+	if strings.Contains(text, "-0") || strings.Contains(text, "-1") { // the month of an ISO date
+		return true
+	}
+	return !lang.IsEnglish(text) && mayName(text, d.Month)
 }
 
 // within reports whether a date in a text is d, or a day or month within d.

@@ -64,6 +64,7 @@ func TestWhenInOtherLanguages(t *testing.T) {
 		"2026-03-01 2026-04-01": {
 			"Was war im März?", "Ende März", "en mars", "au mois de mars", "en marzo", "a marzo", "em março", "в марте",
 			"w marcu", "v březnu", "у березні", "في مارس", "我三月去了哪里？", "3月に何をした？", "3월에", "in maart",
+			"Wie hoch war das IT-Budget im März?", "Que dit la WHO en mars ?",
 		},
 		"2025-10-01 2025-11-01": {
 			"Budget Oktober 2025", "octubre de 2025", "Octubre de 2025", "en Octobre 2025", "Okt. 2025", "2025年10月",
@@ -87,6 +88,7 @@ func TestWhenInOtherLanguages(t *testing.T) {
 			"ham and mayo", "Mayo 2024 report", "top 3 set", "3 out of 5", "un viaje por el mar", "Mac 2019 battery",
 			"iPhone 15 Pro 2023", "iphone 15 pro 2023", "3 may help", "any 2023 reports", "五月天的演唱会",
 			"五月さんの趣味", "统一月度报告", "3个月", "3ヶ月", "三日月", "工作了3年", "令和5年3月",
+			"万一月底没钱", "上一月的预算", "3/5 月曜日の会議", "3/5 월요일 회의", "Gdzie mieszka Marta?", "Wo wohnt August?",
 			// Ambiguous or impossible.
 			"am 03/04", "le 03/04/2023", "am 03.04.2023", "listopad 2023", "am 31. April 2023", "2月30日", "13月",
 			// The subject, or one end of the time.

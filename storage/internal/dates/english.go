@@ -25,7 +25,8 @@ func (t *text) englishDates() (list []found) {
 
 // mayBeVerb reports whether the month beside a day may be a verb: "May 5 people march 3 miles?"
 func (f found) mayBeVerb() bool {
-	if f.languages[0] != english || f.Month != time.May && f.Month != time.March {
+	isAlsoVerb := f.Month == time.May || f.Month == time.March
+	if f.languages[0] != english || !isAlsoVerb {
 		return false
 	}
 	return !f.after("on", "the", "of", "around", "before", "after", "from", "between", "to", "and")

@@ -47,15 +47,18 @@ func (t *text) namedDates() (list []found) {
 }
 
 // mayName reports whether a text may have the name or the number of a month in a language other than English. It is
-// far quicker than parsing.
+// quicker than parsing.
 func mayName(text string, m time.Month) bool {
+	if strings.Contains(text, "月") || strings.Contains(text, "월") {
+		return true
+	}
 	monthsOfWord := languages().monthsOfWord
-	for _, word := range lang.Words(text, inWord) {
+	for _, word := range lang.Words(strings.ToLower(text), inWord) { // this spares fold an allocation for each noun
 		if monthsOfWord[fold(strings.TrimSuffix(word, ":"))]&(1<<m) != 0 {
 			return true
 		}
 	}
-	return strings.Contains(text, "月") || strings.Contains(text, "월")
+	return false
 }
 
 // read takes the day and the year from the words around the name of a month.

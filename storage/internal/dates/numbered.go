@@ -28,7 +28,12 @@ var (
 )
 
 // notAMonth matches the text from the character before a month on, if the month is a part of a word or a name.
-var notAMonth = regexp.MustCompile(`^([唯统統同每周週期第]一月|.?五月[天雨花]|.?[^0-9]{1,2}月(さん|ちゃん|くん))`)
+var notAMonth = regexp.MustCompile(`^(` + strings.Join([]string{
+	`[唯统統同每周週期第万萬这這上下前]一月`, // 一 ends another word, or means "a"
+	`.?五月[天雨花]`,
+	`.?[^0-9]{1,2}月(さん|ちゃん|くん)`, // a person
+	`.?[0-9]{1,2} ?(月曜|월요일)`,    // Monday
+}, "|") + `)`)
 
 // numberedDates returns the dates that are written with units.
 func (t *text) numberedDates() (list []found) {
@@ -46,7 +51,8 @@ func (t *text) numberedDates() (list []found) {
 		before := lastRunes(t.s[:at[0]], 3)
 		after := t.s[at[1]:]
 		isMonthAlone := d == Date{Month: d.Month}
-		if !ok || isMonthAlone && notAMonth.MatchString(t.s[at[0]-len(lastRunes(before, 1)):]) {
+		isOtherWord := isMonthAlone && notAMonth.MatchString(t.s[at[0]-len(lastRunes(before, 1)):])
+		if !ok || isOtherWord {
 			continue
 		}
 		isBeside := d.Day == 0 && besideAfter.MatchString(after)

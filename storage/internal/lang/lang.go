@@ -11,7 +11,8 @@ import (
 // sentences do. "is", "was", "has" and "in" are missing because they are as common in other languages.
 func IsEnglish(text string) bool {
 	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return !unicode.IsLetter(r) }) {
-		if len(word) > len("where") {
+		isAcronym := word[len(word)-1] <= 'Z' // "IT", "WHO"
+		if len(word) > len("where") || isAcronym {
 			continue
 		}
 		switch strings.ToLower(word) {
