@@ -48,7 +48,7 @@ func CountExchanges(query string, counts map[string]int, passages Passages) erro
 		seen[term] = true
 		n := 0
 		err := passages(term, func(snippets []string) bool {
-			for run := range runs(snippets...) {
+			for run := range conversations(snippets...) {
 				n += exchanges(run, c.word)
 			}
 			return n < minExchanges
@@ -68,7 +68,7 @@ func talkersIn(text string) (words []string) {
 	if strings.Count(text, "\n") < minExchanges {
 		return nil
 	}
-	for run := range runs(text) {
+	for run := range conversations(text) {
 		for _, t := range run {
 			for _, word := range Words(t.Label) {
 				if !slices.Contains(words, word) && !t.HasRole() && exchanges(run, word) >= minExchanges {
@@ -80,8 +80,8 @@ func talkersIn(text string) (words []string) {
 	return words
 }
 
-// runs yields the runs of consecutive lines that are turns. Empty lines don't end a run.
-func runs(snippets ...string) iter.Seq[[]Turn] {
+// conversations yields the runs of consecutive lines that are turns and alternate. Empty lines don't end a run.
+func conversations(snippets ...string) iter.Seq[[]Turn] {
 	return func(yield func([]Turn) bool) {
 		var run []Turn
 		for line := range firstLines(snippets) {
@@ -89,12 +89,12 @@ func runs(snippets ...string) iter.Seq[[]Turn] {
 				run = append(run, t)
 				continue
 			}
-			if len(run) > 0 && !yield(run) {
+			if alternates(run) && !yield(run) {
 				return
 			}
 			run = nil
 		}
-		if len(run) > 0 {
+		if alternates(run) {
 			yield(run)
 		}
 	}
@@ -107,7 +107,8 @@ func firstLines(snippets []string) iter.Seq[string] {
 		for _, text := range snippets {
 			lines := strings.SplitN(text, "\n", maxLines+1)
 			for _, line := range lines[:min(len(lines), maxLines)] {
-				if line = strings.TrimSpace(line); line != "" && !yield(line) {
+				line = strings.TrimSpace(line)
+				if line != "" && !yield(line) {
 					return
 				}
 			}
@@ -118,7 +119,7 @@ func firstLines(snippets []string) iter.Seq[string] {
 	}
 }
 
-// exchanges returns how often the label changes from or to a name in a run, or 0 if the name isn't in a conversation.
+// exchanges returns how often the label changes from or to a name in a run, or 0 if one side only asks.
 func exchanges(run []Turn, name string) (n int) {
 	// The labels of an FAQ alternate too, but one of them only asks. So both sides must tell something.
 	var nameTells, otherTells bool
@@ -126,14 +127,14 @@ func exchanges(run []Turn, name string) (n int) {
 		// Labels in lower case are the keys of a configuration or the topics of a changelog.
 		first, _ := utf8.DecodeRuneInString(t.Label)
 		switch {
-		case unicode.IsLower(first), t.IsQA(), !endsSentence(t.Said), t.isBareQuestion():
+		case unicode.IsLower(first), t.IsQA(), !isSentence(t.Said), t.isBareQuestion(): // it counts for neither side
 		case t.By(name):
 			nameTells = true
 		default:
 			otherTells = true
 		}
 	}
-	if !nameTells || !otherTells || !alternates(run) {
+	if !nameTells || !otherTells {
 		return 0
 	}
 	for i := 1; i < len(run); i++ {
@@ -147,6 +148,9 @@ func exchanges(run []Turn, name string) (n int) {
 // alternates reports whether the labels of a run come back, unlike those of a glossary, and whether most of its turns
 // are sentences, unlike the fields of a form, a recipe or a log.
 func alternates(run []Turn) bool {
+	if len(run) < 2 {
+		return false
+	}
 	var labels []string
 	var changes, sentences int
 	for i, t := range run {
@@ -156,7 +160,7 @@ func alternates(run []Turn) bool {
 		if i > 0 && t.Label != run[i-1].Label {
 			changes++
 		}
-		if endsSentence(t.Said) {
+		if isSentence(t.Said) {
 			sentences++
 		}
 	}

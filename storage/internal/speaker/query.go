@@ -3,6 +3,7 @@ package speaker
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -13,82 +14,6 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/dates"
 	"github.com/snipdb/snipdb/storage/internal/lang"
 )
-
-// candidate is a word of a query that may be a speaker's name.
-type candidate struct {
-	word string
-	at   int
-	// capitalized: it has a capital letter that the beginning of the query doesn't explain.
-	capitalized bool
-}
-
-// candidates returns the words of a query that are written like names. If the query has no capital letters at all, any
-// word may be one. So may any part of a word in a script without spaces. The query is in NFC.
-func candidates(query string) (list []candidate) {
-	anyCase := !strings.ContainsFunc(query, unicode.IsUpper)
-	for at, word := range Words(query) {
-		first, size := utf8.DecodeRuneInString(word)
-		// An auxiliary verb is only told from a name by its capital letter within a sentence, or by a possessive.
-		caseIsNoClue := at == 0 || anyCase
-		switch {
-		case size == len(word), !unicode.IsLetter(first): // a single letter, or a number
-		case lang.Unspaced(first):
-			list = appendSubstrings(list, word, at)
-		case !anyCase && unicode.IsLower(first):
-		case kindOf(word) != name: // a role or a heading
-		case strings.HasSuffix(" "+query[:at], " -"): // an excluded word
-		case caseIsNoClue && isAuxiliary(word) && possessive(query[at+len(word):]) == 0: // "Will it rain?"
-		case marksOrdinaryWord(query[:at]) && (unicode.IsLower(first) || !followsForeignA(query, at)):
-		default:
-			list = append(list, candidate{word, at, at > 0 && unicode.IsUpper(first)})
-		}
-	}
-	return list
-}
-
-// appendSubstrings appends the parts of a word that are as long as names: by their offsets, and the longest first.
-func appendSubstrings(list []candidate, word string, at int) []candidate {
-	for i, first := range word {
-		if i > 0 && unicode.Is(unicode.Hangul, first) { // Korean attaches particles only to the end of a name
-			continue
-		}
-		for part := firstRunes(word[i:], maxUnspacedRunes); len(part) > utf8.RuneLen(first); {
-			list = append(list, candidate{word: part, at: at + i})
-			_, size := utf8.DecodeLastRuneInString(part)
-			part = part[:len(part)-size]
-		}
-	}
-	return list
-}
-
-// followsForeignA reports whether a word follows an "a" or "an" that isn't the English article: "a María", "an Lena".
-func followsForeignA(query string, at int) bool {
-	before := " " + query[:at]
-	return (strings.HasSuffix(before, " a ") || strings.HasSuffix(before, " an ")) && !lang.IsEnglish(query)
-}
-
-// isAuxiliary reports whether a word is both a name and a verb with which questions begin.
-func isAuxiliary(word string) bool {
-	return strings.EqualFold(word, "will") || strings.EqualFold(word, "may")
-}
-
-// marksOrdinaryWord reports whether a text ends in words that no person's name follows: "the bill", "how to mark",
-// "Which Python version".
-func marksOrdinaryWord(before string) bool {
-	return strings.EqualFold(before, "which ") ||
-		slices.ContainsFunc([]string{"the", "a", "an", "my", "our", "your", "his", "their", "how to"},
-			func(words string) bool { return strings.HasSuffix(" "+before, " "+words+" ") })
-}
-
-// possessive returns the length of the 's with which a text begins, or 0.
-func possessive(text string) int {
-	for _, ending := range []string{"'s", "’s"} {
-		if strings.HasPrefix(text, ending) {
-			return len(ending)
-		}
-	}
-	return 0
-}
 
 // Count returns the document frequencies that Named needs, by term, without those that are 0. docFreq returns one.
 // If there are no turns, it is called once at most.
@@ -114,7 +39,8 @@ func count(list []candidate, docFreq func(term string) (int, error)) (map[string
 		return counts[term] > 0
 	}
 	for _, c := range list {
-		if isUnspaced(c.word) && !has(prefixTerm(c.word)) || !has(turnsTerm(c.word)) {
+		mayBeLabel := !isUnspaced(c.word) || has(prefixTerm(c.word))
+		if !mayBeLabel || !has(turnsTerm(c.word)) {
 			continue
 		}
 		if has(spokenTerm(c.word)) { // a question is spoken too
@@ -178,14 +104,15 @@ func Speaks(label string, snippets int64, docFreq func(term string) (int, error)
 	for _, word := range Words(label) { // the first word stands for the label
 		c := candidate{word: word, capitalized: word != strings.ToLower(word)}
 		counts, err := count([]candidate{c}, docFreq)
-		// No query has marked this label as a name, so two notes with one heading must not be enough.
-		return counts[turnsTerm(word)] >= 3 && c.speaks(counts, snippets), err
+		// No query has marked this label as a name, so a frequent heading must not be enough.
+		talks := counts[turnsTerm(word)] >= 3 && counts[spokenTerm(word)] > 0
+		return talks && c.speaks(counts, snippets), err
 	}
 	return false, nil
 }
 
-// Named returns the speakers that a query names, as it writes them, and the query without their names. counts are those
-// of Count and CountExchanges, among so many snippets.
+// Named returns the speakers that a query names, as it writes them but without case endings, and the query without
+// their names. counts are those of Count and CountExchanges, among so many snippets.
 func Named(query string, counts map[string]int, snippets int64) (speakers []string, rest string) {
 	if len(counts) == 0 {
 		return nil, query
@@ -196,10 +123,13 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 	copied := 0  // the query is handled up to this offset
 	nameEnd := 0 // the end of the last name, or 0
 	for _, c := range candidates(query) {
-		if c.at < nameEnd { // a part of a longer name
+		if c.at < nameEnd { // a part of a longer name, or another reading of the same word
 			continue
 		}
-		if !c.speaks(counts, snippets) || slices.Contains(strings.Fields(dates.Words(query)), c.word) { // "in May"
+		if !c.speaks(counts, snippets) {
+			continue
+		}
+		if slices.Contains(strings.Fields(dates.Words(query)), query[c.at:c.end]) { // "in May"
 			continue
 		}
 		between := query[nameEnd:c.at]
@@ -210,7 +140,7 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 			speakers = append(speakers, c.word)
 			kept.WriteString(query[copied:c.at])
 		}
-		nameEnd = c.at + len(c.word)
+		nameEnd = c.end
 		copied = nameEnd + possessive(query[nameEnd:])
 	}
 	if len(speakers) == 0 {
@@ -225,17 +155,28 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 	return distinct, strings.Join(strings.Fields(kept.String()+query[copied:]), " ")
 }
 
+var capitalI = regexp.MustCompile(`(^| )I\b`)
+
+// foreignI matches "I" in the languages in which it is a word that few others have. 我 is also "me", so it must
+// begin the query, and not as a part of "I want to know".
+var foreignI = regexp.MustCompile(`(^| )(ich|yo|я|내가|제가|أنا) |(^| )j['’]|^我[^想要]|[私僕][はが]`)
+
 // IsAboutAsker reports whether a query has "I" or "my", other than in a polite opening. Then the answer may be the
 // asker's own turn: what answers "What did I tell Ana?" was not said by Ana.
 func IsAboutAsker(query string) bool {
+	lower := strings.ToLower(query)
+	isEnglish := lang.IsEnglish(query)
 	// In lower case, "i" is a common word of Polish, Italian, Swedish and others.
-	mayBeI := lang.IsEnglish(query) || strings.Contains(" "+query, " I ")
-	query = strings.ToLower(query)
-	for _, opening := range []string{"may i ask", "can i ask", "could i ask", "i wonder", "i want to know"} {
-		query = strings.TrimPrefix(query, opening)
+	mayBeI := isEnglish || lower == query || capitalI.MatchString(query)
+	if !isEnglish && foreignI.MatchString(lower) {
+		return true
 	}
-	for _, word := range Words(query) {
-		if word == "i" && mayBeI || word == "my" {
+	for _, opening := range []string{"may i ask", "can i ask", "could i ask", "i wonder", "i want to know"} {
+		lower = strings.TrimPrefix(lower, opening)
+	}
+	for _, word := range Words(lower) {
+		isI := word == "i" && mayBeI
+		if isI || word == "my" {
 			return true
 		}
 	}

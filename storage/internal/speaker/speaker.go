@@ -2,15 +2,17 @@
 //
 // A turn is a snippet that begins with a label, as in "Ana: Yes, last week". The text index has a few extra terms for
 // each turn, so the document frequencies of these terms say who speaks among the searched snippets.
-// Labels that alternate are counted at search time. A change to Terms, or to what it calls,
-// needs a new text.Version.
+// Labels that alternate are counted at search time.
 //
-//	speaker.go    turns and their labels
-//	speech.go     sentences, questions, forms of address and pronouns
-//	terms.go      the terms of a turn for the index
-//	exchanges.go  labels that alternate, which shows a conversation in any language
-//	query.go      the speakers that a query names
-//	labels.txt    the labels that are roles or headings, not names
+// A change to Terms, or to what it calls, needs a new text.Version.
+//
+//	speaker.go     turns and their labels
+//	speech.go      sentences, questions, forms of address and pronouns
+//	terms.go       the terms of a turn for the index
+//	exchanges.go   labels that alternate, which shows a conversation in any language
+//	candidates.go  the words of a query that may be names
+//	query.go       the speakers that a query names
+//	labels.txt     the labels that are roles or headings, not names
 package speaker
 
 import (
@@ -107,7 +109,7 @@ func isLabel(label string) bool {
 			return false
 		case oneOfSeveral && unicode.IsLower(first): // the start of a sentence: "She said: ..."
 			return false
-		case isUnspaced(word) && !isShortAsName(word):
+		case isUnspaced(word) && (!isShortAsName(word) || containsHeading(word)):
 			return false
 		}
 	}
@@ -122,6 +124,16 @@ func isShortAsName(word string) bool {
 		}
 	}
 	return han <= maxHanRunes && utf8.RuneCountInString(word) <= maxUnspacedRunes
+}
+
+// containsHeading reports whether a word in a script without spaces is a compound with a heading, as 注意事项 is.
+func containsHeading(word string) bool {
+	for bigram := range Tokens(word) {
+		if kindOf(bigram) == heading {
+			return true
+		}
+	}
+	return false
 }
 
 func notInLabel(r rune) bool { return !inWord(r) && !strings.ContainsRune(".-'’·・", r) }
@@ -271,9 +283,10 @@ func (t Turn) FollowedBy(name string) bool {
 }
 
 // IsQA reports whether the label marks a question or an answer. An FAQ has such labels as well as an interview, and it
-// sounds like speech too. Every language abbreviates them to a single character: "F:", "P:", "问：".
+// sounds like speech too. Alphabets abbreviate them to one letter: "F:", "P:". One Chinese character may be a name.
 func (t Turn) IsQA() bool {
-	return utf8.RuneCountInString(t.Label) == 1 || kindOf(t.Label) == qa
+	isLetter := utf8.RuneCountInString(t.Label) == 1 && !isUnspaced(t.Label)
+	return isLetter || kindOf(t.Label) == qa
 }
 
 // Spoken reports whether the turn sounds like speech: it asks, exclaims, or has the first or second person in English.

@@ -23,6 +23,7 @@ func TestCut(t *testing.T) {
 		"田中（10:02）：　はい":                "田中|はい",
 		"Marie\u00a0: salut":           "Marie|salut",
 		"\u1106\u1175\u11ab수: 네":       "민수|네",
+		"温馨提示：关门":                      "",
 		"注意：关门":                        "",
 		"ОШИБКА: нет места":            "",
 		"具体步骤如下：先关门":                   "",
@@ -50,18 +51,22 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// named returns what Named finds among some documents.
-func named(t *testing.T, query string, docs ...[]string) string {
-	t.Helper()
-	snippets := slices.Concat(docs...)
-	counts, err := Count(query, func(term string) (n int, _ error) {
+func docFreqIn(snippets []string) func(term string) (int, error) {
+	return func(term string) (n int, _ error) {
 		for _, text := range snippets {
 			if slices.Contains(Terms(text), term) {
 				n++
 			}
 		}
 		return n, nil
-	})
+	}
+}
+
+// named returns what Named finds among some documents.
+func named(t *testing.T, query string, docs ...[]string) string {
+	t.Helper()
+	snippets := slices.Concat(docs...)
+	counts, err := Count(query, docFreqIn(snippets))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +152,21 @@ func TestLabelsThatAlternateAreSpeakers(t *testing.T) {
 		{"田中：家です。|エミリー：外です。|田中：はい。|エミリー：ええ。", "エミリーさんは", `["エミリー"] さんは`},
 		{"민수: 집이야.|지영: 난 밖이야.|민수: 그래.|지영: 응.", "어제 지영이는 뭐 했어?", `["지영"] 어제 이는 뭐 했어?`},
 		{"Ola: Tak.|Jan: Nie.|Ewa: Może.|Ola: Dobrze.|Jan: Źle.|Ewa: Cóż.", "Co je Ewa?", `["Ewa"] Co je ?`},
+		{"林：家です。|田中：外です。|林：はい。|田中：ええ。", "田中さんの家", `["田中"] さんの家`},
+		// Messages often have no full stop.
+		{"王伟：我今天在家做饭|李娜：我还在公司加班|王伟：那我等你回来|李娜：好", "李娜在哪", `["李娜"] 在哪`},
+		{"Ola: jestem już w domu|Jan: ja jeszcze w pracy|Ola: to czekam na ciebie|Jan: ok", "Co je Jan?", `["Jan"] Co je ?`},
+		// The query inflects the name.
+		{"Jonas: Ja.|Lena: Nein.|Jonas: Gut.|Lena: Fein.", "Wo ist Lenas Auto?", `["Lena"] Wo ist Auto?`},
+		{"Jonas: Ja.|Lena: Nein.|Jonas: Gut.|Lena: Fein.", "Hat Jonas Hunger?", `["Jonas"] Hat Hunger?`},
+		{"Jonas: Ja.|Lena: Nein.|Jonas: Gut.|Lena: Fein.", "Das Buch, das Lena mag", `["Lena"] Das Buch, das mag`},
+		{"Иван: Я дома.|Ольга: Я нет.|Иван: Жаль.|Ольга: Да.", "Что у Ольги?", `["Ольга"] Что у ?`},
+		{"Иван: Я дома.|Ольга: Я нет.|Иван: Жаль.|Ольга: Да.", "Что с Иваном?", `["Иван"] Что с ?`},
+		{chat: "Jonas: Ja.|Andrea: Nein.|Jonas: Gut.|Andrea: Fein.", query: "Wo wohnt Andreas jetzt?"},
 		// These labels alternate too.
+		{chat: "Vorteil: Billig.|Nachteil: Laut.|Vorteil: Neu.|Nachteil: Groß.", query: "Welchen Nachteil hat Gas?"},
+		{chat: "Name: Ana|Ort: Haus am alten Markt|Name: Bo|Ort: Hof an der Mühle", query: "Ort von Ana"},
+		{chat: "原因：磁盘已满。|对策：删除日志。|原因：网络中断。|对策：重新连接。", query: "磁盘已满的原因"},
 		{chat: "Frage: Wo?|Antwort: Hier.|Frage: Wann?|Antwort: Jetzt.", query: "Welche Frage hat eine Antwort?"},
 		{chat: "Pytanie: Gdzie?|Odpowiedź: Tu.|Pytanie: Kiedy?|Odpowiedź: Dziś.", query: "pytanie i odpowiedź"},
 		{chat: "问：在哪？|答：这里。|问：何时？|答：现在。", query: "问答在哪"},
@@ -185,6 +204,32 @@ func TestSpeakersWhoseTurnsAreDocuments(t *testing.T) {
 	} {
 		if got := named(t, test.query, apart(test.snippets)...); got != test.want {
 			t.Errorf("%q: got %s, want %s", test.query, got, test.want)
+		}
+	}
+}
+
+func TestAHeadingAmongTurnsIsNoSpeaker(t *testing.T) {
+	snippets := slices.Repeat([]string{"Jonas: Wo?", "Jonas: Gut.", "Lena: Hier.", "Einkauf: Milch holen."}, 3)
+	for label, want := range map[string]bool{"Jonas": true, "Einkauf": false} {
+		if got, err := Speaks(label, int64(len(snippets)), docFreqIn(snippets)); got != want || err != nil {
+			t.Errorf("%s speaks: %v, %v", label, got, err)
+		}
+	}
+}
+
+func TestIsAboutAskerInOtherLanguages(t *testing.T) {
+	for query, want := range map[string]bool{
+		"do i owe ana money":         true,
+		"Is Ana sure I'm coming?":    true,
+		"Was habe ich Lena erzählt?": true,
+		"Что я сказал Ольге?":        true,
+		"我跟李娜说了什么？":                  true,
+		"Dove tiene i libri Anna?":   false,
+		"告诉我李娜在哪":                    false,
+		"我想知道李娜在哪":                   false,
+	} {
+		if got := IsAboutAsker(query); got != want {
+			t.Errorf("%q: got %v", query, got)
 		}
 	}
 }

@@ -47,6 +47,25 @@ func endsSentence(text string) bool {
 	return isTerminal(last) || last == '…' || unicode.Is(unicode.Thai, last)
 }
 
+// minMessageTokens is the length from which a text without a full stop passes for a sentence.
+const minMessageTokens = 4
+
+// isSentence reports whether a text is a sentence, and not a value or a list. Messages in a chat often have no full
+// stop, so some words without digits and commas count too. English doesn't need that guess: it has pronouns to go by.
+func isSentence(text string) bool {
+	if endsSentence(text) {
+		return true
+	}
+	if strings.ContainsFunc(text, unicode.IsDigit) || strings.ContainsAny(text, commas) || lang.IsEnglish(text) {
+		return false
+	}
+	tokens := 0
+	for range Tokens(text) {
+		tokens++
+	}
+	return tokens >= minMessageTokens
+}
+
 const commas = ",，、،"
 
 // maxHonorificRunes is the length of what may follow a name without a space: さん, 씨, 先生.
