@@ -175,6 +175,40 @@ func TestAHitAboutASimilarNameIsWeakAndHidesNoOther(t *testing.T) {
 	}
 }
 
+func TestANameAloneMakesNoGoodMatch(t *testing.T) {
+	for _, test := range []struct {
+		question, fact string
+		good           bool
+	}{
+		{"What is Tom Becker's salary?", "Tom Becker drives a van.", false},
+		{"What does Tom Becker drive?", "Tom Becker drives a van.", true},
+		{"Who is Tom Becker?", "Tom Becker drives a van.", true},
+		{"Wann ist der Termin?", "Die Termine sind am Montag.", true},
+		{"Czy u Anny jest alergia?", "Anna ma alergię.", false}, // which may be somebody else, too
+	} {
+		db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(3), fact("a", 0, test.fact, 0.7))...)
+		hits, names := recall(t, db, snippet.Search{Text: test.question})
+		if got := *hits[0].Relevance; names[0] != "a" || got < 0.5 || got >= 0.7 != test.good {
+			t.Errorf("%q finds %s with the relevance %.2f", test.question, names[0], got)
+		}
+	}
+}
+
+func TestAWordThatOnlyExcludedDocumentsHaveIsCorrected(t *testing.T) {
+	db := storeMemories(t, snippet.Cosine, 1, fact("a", 1, "the waranty, two schedles, a house", 0),
+		fact("b", 2, "the warranty, a schedule, two houses, a mouse", 0))
+	for sinceDay, want := range map[int64]string{0: "[]", 2: "[{waranty warranty} {schedle schedule}]", 3: "[]"} {
+		q := snippet.Search{Mode: snippet.ByText, Text: "waranty schedle house", Typos: true}
+		q.CreatedSince = new(sinceDay * dayMs)
+		must(t, q.Normalize())
+		r, _, err := db.search(t.Context(), "c", &q)
+		must(t, err)
+		if got := fmt.Sprint(r.Corrections); got != want {
+			t.Errorf("since day %d: the corrections are %s, want %s", sinceDay, got, want)
+		}
+	}
+}
+
 func TestCorrectionsComeFromTheDocumentsThatTheFilterKeeps(t *testing.T) {
 	db := storeMemories(t, snippet.Cosine, 1, fact("a", 1, "a house", 0), fact("b", 2, "a house", 0),
 		fact("c", 3, "a mouse", 0), fact("d", 4, "a barge", 0))

@@ -179,6 +179,19 @@ func TestAStatementThatIsFarAheadComesBeforeTheSpeakersGoodMatch(t *testing.T) {
 	}
 }
 
+func TestAFactLosesNothingByItsThirdPerson(t *testing.T) {
+	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(5), fact("cello", 0, "Ben plays the cello.", 0.3),
+		chat("chat", 0, []float64{0.3, 0.1}, "Ben: I play the fool.", "Ben: I do."))...)
+	q := snippet.Search{Text: "Ben play", Understand: true, VectorWithoutNames: true}
+	q.WholeVector = snippet.VectorOf([]float32{1, 0})
+	hits, names := recall(t, db, q)
+	ofFact := *hits[slices.Index(names, "cello")].TextScore
+	ofTurn := *hits[slices.Index(names, "chat")].TextScore
+	if ofFact < ofTurn {
+		t.Errorf("the fact has the text score %.2f, and the longer turn %.2f", ofFact, ofTurn)
+	}
+}
+
 func TestADateLiftsNoOtherSubjectAboveAGoodMatch(t *testing.T) {
 	facts := append(unrelatedFacts(20), fact("ramen", 0, "Her favourite food is ramen.", 0.7),
 		fact("flight", 0, "Flight to Oslo on 25 August 1970.", 0.3), fact("late", 300, "It snows.", 0))

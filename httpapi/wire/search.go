@@ -17,8 +17,8 @@ type SearchInput struct {
 	Syntax string `json:"syntax,omitempty"`
 	// Typos is true by default: a word that the searched owners' snippets don't have is replaced by their most frequent
 	// word of five or more letters that is one edit away. Numbers, identifiers, quoted text and words with an operator
-	// are never corrected. A name isn't corrected to another name, and corrections come from the documents that the
-	// filter keeps.
+	// are never corrected. A name isn't corrected to another name, and only the words of the documents that the filter
+	// keeps count.
 	Typos *bool `json:"typos,omitempty"`
 	// Understand is true by default: if the text names one speaker of the searched conversations, that speaker's turns
 	// come first, and a date in the text acts as around. The embedder gets the text without the speakers' names. It has

@@ -19,13 +19,17 @@
 //	                      it falls to 1 as the best margin goes from 0.5 to 0.25
 //
 // The vector is that of the query without the names of speakers, if the server has made it. Snippets that aren't turns
-// of a conversation get their scores from a second fusion, with the vector of the whole query (speakers.go).
+// of a conversation get their scores from a second fusion, with the vector of the whole query (speakers.go). In such a
+// search, the other forms of a word have its full weight.
 //
 // Context (context.go). The best 20 hits pass on a part of their scores to the two snippets before and after them:
 //
 //	score += 0.2 · score of each such neighbour; 0.4 for the one just before a turn of the named speaker
 //
 // In the documents of these hits, the first snippet below a heading that the query names then counts twice.
+//
+// Facts (facts.go), with two vectors and one speaker. The best snippet that is no turn and names the speaker passes the
+// hits before it, if it is more than half as relevant as each by the first vector, and none is a better good match.
 //
 // Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts
 // as created then, unless that is all it shares with the query and the best hit is a good match. closeness is how near
@@ -43,8 +47,8 @@
 // the speaker, and had twice the score of any turn of theirs before context and time.
 //
 // The last two steps also apply to a search by text, and time to one by vector. The fusions rrf and dbsf keep their
-// published formulas and have no context. Before these two steps, scores other than those of the fusion above are
-// squared, so that they fall about as steeply.
+// published formulas and skip the context and the facts. Before the last two steps, scores other than those of the
+// fusion above are squared, so that they fall about as steeply.
 //
 // Then come the limit on relevance, one hit for each document, and maximal marginal relevance, as far as the search
 // asks for them. If more hits are wanted than these lists have, another round with ten times as many follows
@@ -60,6 +64,7 @@
 //	time.go         the boost by time, and the extra candidates that it needs
 //	understand.go   the speakers and dates of a query, and the Traits of a snippet
 //	speakers.go     demoting the turns of others; the second fusion, for facts
+//	facts.go        the fact about the speaker that comes before the speaker's turns
 //	statements.go   the turns of others that are spared; subject.go recognizes them
 //	relevance.go    relevance, and the limit on it
 //	distributed.go  the coordinator of several shards, which is a Source; typos.go corrects its query

@@ -254,10 +254,13 @@ func (r *Ranking) round(depth int) (c round, err error) {
 	if c.statements, err = r.findStatements(c.hits); err != nil {
 		return c, err
 	}
-	if r.fusesRelative() { // the others give every hit so high a score that context would dominate
-		err = r.addContext(c.hits)
+	if !r.fusesRelative() { // the others give every hit so high a score that context would dominate
+		return c, nil
 	}
-	return c, err
+	if err := r.addContext(c.hits); err != nil {
+		return c, err
+	}
+	return c, r.preferFact(c.hits, c.statements)
 }
 
 // fusesRelative reports whether the scores come from the relative fusion.

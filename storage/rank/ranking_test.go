@@ -92,6 +92,37 @@ func TestFactsAreRankedByTheWholeQuery(t *testing.T) {
 	s.wantFirst(t, q, right, turn, wrong)
 }
 
+func TestAFactComesBeforeATurnThatSharesAWord(t *testing.T) {
+	const turn = "Ben: I live for the weekends."
+	for name, test := range map[string]struct {
+		fact       fake
+		turnCosine float64
+		factFirst  bool
+	}{
+		"an answer":             {fake{content: "Ben has a flat in Leeds.", cosine: 0.2, whole: 0.5}, 0.25, true},
+		"only the name":         {fake{content: "Ben has two cats.", cosine: 0.12, whole: 0.5}, 0.25, false},
+		"about somebody else":   {fake{content: "Cy has a flat in Leeds.", cosine: 0.2, whole: 0.5}, 0.25, false},
+		"a better good match":   {fake{content: "Ben has a flat in Leeds.", cosine: 0.45, whole: 0.5}, 0.6, false},
+		"a turn with no vector": {fake{content: "Ben has a flat in Leeds.", cosine: 0.2, whole: 0.5}, 0, false},
+	} {
+		// Many facts are near the name, so none of them stands out by the whole vector.
+		s := fakeSource{test.fact, {content: turn, text: 8, cosine: test.turnCosine}, {content: "Ben: I see."}}
+		for i := range 150 {
+			s = append(s, fake{content: fmt.Sprint("fact ", i), cosine: 0.1, whole: 0.45 - float64(i)/1000})
+		}
+		q := ask("Where does Ben live?")
+		q.WholeVector = snippet.VectorOf([]float32{1})
+		q.VectorWithoutNames = true
+		want := []string{turn, test.fact.content}
+		if test.factFirst {
+			slices.Reverse(want)
+		}
+		if got, _ := s.search(t, q, 2); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
 // The turns near the vector without names are all irrelevant, and the relevant facts are more than one list has.
 func TestMinRelevanceHidesNoFactOfTheWholeQuery(t *testing.T) {
 	s := withNoise(0.2, fake{content: "Ana: I moved."}, fake{content: "Ana: Did you?"})

@@ -42,11 +42,12 @@ func sCurve(cosine, baseline, half float64) float64 {
 	return near * near / (float64(near*near) + float64(far*far))
 }
 
-// The highest relevance of a hit that has a similar name in place of one of the query's.
+// The highest relevance of a hit that a name makes seem more relevant than it may be.
 const (
-	// MixUpRelevance makes it a weak hit.
+	// MixUpRelevance makes a hit weak that has a similar name in place of one of the query's.
 	MixUpRelevance = 0.45
-	// CorrectedNameRelevance applies if the query's name was corrected to the hit's. That hit may be related.
+	// CorrectedNameRelevance is for a hit that may be related, but is no good match. The query's name was corrected to
+	// the hit's, or may be another form of it; or a name is all that the two share.
 	CorrectedNameRelevance = 0.6
 )
 

@@ -60,7 +60,7 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 		if traits&Statement != 0 {
 			statements[hit.Number] = false
 		}
-		if traits&ToSpeaker != 0 {
+		if traits&Statement != 0 && traits&ToSpeaker != 0 {
 			// It is far ahead if no turn of the speaker comes within the factor of its score.
 			rival, err := firstScore(hits, hit.Score/factor, func(other Scored) (bool, error) {
 				traits, err := r.Traits(other)

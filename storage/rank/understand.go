@@ -184,7 +184,7 @@ const (
 	OnlyDate
 	// Statement is ByOther or Labelled, and tells something that may be about the preferred speaker.
 	Statement
-	// ToSpeaker is a Statement that addresses or names that speaker.
+	// ToSpeaker is a Statement that addresses or names that speaker, or a snippet that is no turn and names them.
 	ToSpeaker
 	// BeginsNamedSection is the first snippet below a heading that the query names. Shards set it in every hybrid search.
 	BeginsNamedSection
@@ -235,12 +235,21 @@ func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
 	return traits
 }
 
-// MayState reports whether a snippet with some traits may be a Statement.
-func (u *Understanding) MayState(t Traits) bool { return u.speaker != "" && t&(ByOther|Labelled) != 0 }
+// MayState reports whether a snippet with some traits may be a Statement, or a fact about the preferred speaker.
+func (u *Understanding) MayState(t Traits) bool {
+	mayBeFact := u.twoVectors && !t.IsTurn() // only preferFact asks, which needs two vectors
+	return u.speaker != "" && (t&(ByOther|Labelled) != 0 || mayBeFact)
+}
 
 // StatementOf returns the traits Statement and ToSpeaker of a snippet that MayState. They cost more than all others
 // together, and matter only for the best few hits.
 func (u *Understanding) StatementOf(content string) Traits {
-	turn, _ := speaker.Cut(content)
-	return u.subject.statementIn(turn, u.speaker, u.inEnglish)
+	if u.TraitsOf("", content).IsTurn() {
+		turn, _ := speaker.Cut(content)
+		return u.subject.statementIn(turn, u.speaker, u.inEnglish)
+	}
+	if (speaker.Turn{Said: content}).Mentions(u.speaker) {
+		return ToSpeaker
+	}
+	return 0
 }

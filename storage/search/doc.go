@@ -17,7 +17,7 @@
 //	understand.go  the speakers and dates that a query names
 //	speakers.go    the reads that show whether a label is a speaker
 //	sections.go    the headings that a query names
-//	relevance.go   the relevance of a hit; mixups.go caps it for similar names
+//	relevance.go   the relevance of a hit; mixups.go caps it where a name misleads
 //	hits.go        reading the texts and documents of hits
 //
 // Nothing here knows the operators of a filter: View.Select and snippet.Selector.Matches evaluate them.

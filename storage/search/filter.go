@@ -49,12 +49,13 @@ func (x *searcher) mayFind() (bool, error) {
 
 // resolve sets x.selected: always if exhaustive is set, and otherwise only if that is quick.
 func (x *searcher) resolve(exhaustive bool) error {
-	if !x.unresolved() {
+	knownToBeSlow := x.slowFilter && !exhaustive
+	if !x.unresolved() || knownToBeSlow {
 		return nil
 	}
 	// Typos and speakers need the filter before the search ranks, so before it has a permit. Resolving it may take a
 	// scan of all documents, which must queue like any other heavy work.
-	if exhaustive && x.permit == nil {
+	if x.permit == nil || !x.permit.held {
 		if err := x.acquirePermit(); err != nil {
 			return err
 		}
@@ -62,6 +63,7 @@ func (x *searcher) resolve(exhaustive bool) error {
 	}
 	var err error
 	x.selected, err = x.view.Select(x.ctx, x.coll.ID, x.selector(), exhaustive)
+	x.slowFilter = x.selected == nil
 	return err
 }
 

@@ -1,39 +1,76 @@
 package search
 
 import (
+	"cmp"
+
+	"github.com/snipdb/snipdb/storage/internal/speaker"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// relevance returns the relevance of a hit. That is how well it matches, but capped if the hit has a similar name in
-// place of one of the query's, such as Kirsten for Kristen: models hardly tell such names apart.
+// relevance returns the relevance of a hit. That is how well it matches, but capped where a name misleads: a model
+// hardly tells similar names apart, and finds any two short texts with the same name alike.
 func (x *searcher) relevance(number uint64) (float64, error) {
 	relevance, err := x.matchRelevance(number)
-	if err != nil || relevance <= rank.MixUpRelevance {
+	if err != nil || relevance <= rank.MixUpRelevance || x.q.Text == "" {
 		return relevance, err // no cap would lower it, so the text needn't be read
 	}
+	content, err := x.content(number)
+	if err != nil {
+		return 0, err
+	}
+	similarName := x.names().MayBeMixedUpIn(content)
+	onlyName := relevance > rank.CorrectedNameRelevance && x.sharesOnlyName("", content)
+	if !similarName && !onlyName {
+		return relevance, nil
+	}
+	// The title may have the query's name, or more of the query. It costs another read, so it is checked second.
+	d, err := x.documentOf(rank.Scored{Number: number})
+	if err != nil {
+		return 0, err
+	}
+	if similarName {
+		relevance = min(relevance, x.capForSimilarName(d.Title+"\n"+content))
+	}
+	sharesDate := x.understanding.Around.Bounded() && x.understanding.Around.Has(d.CreatedMs)
+	if onlyName && !sharesDate && x.sharesOnlyName(d.Title, content) {
+		relevance = min(relevance, rank.CorrectedNameRelevance)
+	}
+	return relevance, nil
+}
+
+// names returns the names in the query as it was typed.
+func (x *searcher) names() text.Names {
 	if x.queryNames == nil {
 		x.queryNames = new(text.NamesIn(string(x.coll.Analyzer), x.q.Text))
 	}
-	if len(*x.queryNames) == 0 {
-		return relevance, nil
+	return *x.queryNames
+}
+
+// capForSimilarName returns the highest relevance of a text that may have a similar name in place of one of the
+// query's, such as Kirsten for Kristen.
+func (x *searcher) capForSimilarName(content string) float64 {
+	if !x.names().MayBeMixedUpIn(content) {
+		return 1
 	}
-	content, err := x.content(number)
-	if err != nil || !x.queryNames.MixedUpIn(content) {
-		return relevance, err
-	}
-	// It isn't a mix-up if the title has the query's name. The title costs another read, so it is checked second.
-	title, err := x.title(number)
-	if err != nil {
-		return relevance, err
-	}
-	content = title + "\n" + content
-	if !x.queryNames.MixedUpIn(content) {
-		return relevance, nil
-	}
+	mayBeForm := !x.names().MixedUpIn(content)
 	// If typo correction has turned the query's name into the hit's, the user may have meant this hit.
-	if x.parsed != "" && !text.NamesIn(string(x.coll.Analyzer), x.parsed).MixedUpIn(content) {
-		return min(relevance, rank.CorrectedNameRelevance), nil
+	corrected := x.parsed != "" && !text.NamesIn(string(x.coll.Analyzer), x.parsed).MixedUpIn(content)
+	if mayBeForm || corrected {
+		return rank.CorrectedNameRelevance
 	}
-	return rank.MixUpRelevance, nil
+	return rank.MixUpRelevance
+}
+
+// sharesOnlyName reports whether a name is all that a snippet has of the query, and may be what makes it relevant.
+func (x *searcher) sharesOnlyName(title, content string) bool {
+	if x.q.VectorWithoutNames {
+		if _, isTurn := speaker.Cut(content); isTurn { // the vector for turns doesn't have the name
+			return false
+		}
+	}
+	if title != "" {
+		content = title + "\n" + content
+	}
+	return text.SharesOnlyName(cmp.Or(x.parsed, x.q.Text), content)
 }

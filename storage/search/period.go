@@ -26,6 +26,7 @@ func (x *searcher) within(created snippet.Period, fn func(w *searcher) error) er
 	}
 	// The filter is narrower, so what x knows about its own doesn't apply.
 	narrowed.selected = nil
+	narrowed.slowFilter = false
 	narrowed.verdicts = nil
 
 	// The narrowed searcher will set its selection on the vector search and on the text index, and x must not see that.

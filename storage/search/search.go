@@ -133,6 +133,8 @@ type searcher struct {
 	// selected are the snippets that the filter keeps. It is nil without a filter, and while the filter isn't resolved:
 	// then keeps reads documents.
 	selected *Selection
+	// slowFilter means that an attempt to resolve the filter quickly has failed.
+	slowFilter bool
 	// queryNames is nil until relevance needs them.
 	queryNames *text.Names
 	// merged: the lists of hits will be merged with those of other shards.

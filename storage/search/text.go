@@ -49,17 +49,16 @@ func (x *searcher) unknownWords() ([]text.UnknownWord, error) {
 		return nil, nil
 	}
 	if x.filtered() {
-		// A correction must come from a snippet that the filter keeps. Most searches have no typo, so the filter is
-		// resolved only when the first correction is checked.
-		triedQuickly := false
-		x.index.Keeps = func(number uint64) (bool, error) {
-			if !triedQuickly {
-				triedQuickly = true
-				if err := x.resolve(false); err != nil {
-					return false, err
-				}
+		// The documents that the filter excludes neither make a word known nor supply its correction.
+		if _, err := x.mayFind(); err != nil {
+			return nil, err
+		}
+		x.index.Keeps = x.keeps
+		if x.selected != nil && x.selected.Set == nil {
+			x.index.Only = x.selected.Sorted
+			if x.index.Only == nil { // which the index would take for no filter
+				x.index.Only = []uint64{}
 			}
-			return x.keeps(number)
 		}
 	}
 	return x.index.UnknownWords(x.ctx, x.q.Text)
@@ -184,6 +183,8 @@ func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) 
 		x.index.Filter = x.selected.Set
 	}
 	x.textQuery.MarkDate(x.index.Analyzer, x.understanding.DateWords)
+	// A question and a turn say "play" where a fact says "plays", which must not count against the fact.
+	x.index.EqualForms = x.q.HasTwoVectors()
 	top := rank.NewTop(want)
 	// The index skips snippets that can't be among the best, except for those whose scores were asked for.
 	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))

@@ -77,7 +77,7 @@ type Search struct {
 	Mode   Mode
 	Text   string
 	Syntax Syntax
-	// Typos allows correcting the words of the text that the searched owners' snippets don't have.
+	// Typos allows correcting the words of the text that no snippet has which the search may find.
 	Typos bool
 	// Understand lets the speakers and the dates that the text names change the ranking, unless the mode is ByVector.
 	Understand bool
@@ -86,8 +86,8 @@ type Search struct {
 	Vector         Vector
 	// VectorByEmbedder means that this node's embedder has made Vector, and not the client. Other shards ignore it.
 	VectorByEmbedder bool
-	// VectorWithoutNames means that Vector is that of Understood.WithoutNames. WholeVector may then be that of Text, and
-	// a hybrid search without MinSimilarity ranks the snippets that are no turns by it.
+	// VectorWithoutNames means that Vector is that of Understood.WithoutNames, or an estimate of it. WholeVector may
+	// then be that of Text, and a hybrid search without MinSimilarity ranks the snippets that are no turns by it.
 	VectorWithoutNames bool
 	WholeVector        Vector
 	// Owners limits the search to their snippets. Empty means all.

@@ -71,8 +71,10 @@ type Index struct {
 	// has the same score with and without a filter.
 	Only   []uint64
 	Filter *bitset.Set
-	// Keeps, if not nil, limits the snippets from which UnknownWords takes corrections.
+	// Keeps, if not nil, limits the snippets whose words UnknownWords knows. With Only, it keeps no others than those.
 	Keeps func(number uint64) (bool, error)
+	// EqualForms gives the other forms of a query's word the same weight as the word itself.
+	EqualForms bool
 	// AlwaysScored are the sorted numbers of snippets that are reported however low their score is, provided that they
 	// match the query and pass the filter.
 	AlwaysScored []uint64
@@ -318,7 +320,9 @@ func (s *search) addForms(c *Clause) (highest float64, onlyForms bool, err error
 	for i := range forms {
 		forms[i].weight *= inflected.weight / t.weight
 	}
-	inflected.weight *= inflectionWeight
+	if !s.EqualForms {
+		inflected.weight *= inflectionWeight
+	}
 	s.terms = append(s.terms, inflected)
 	return highest, false, nil
 }

@@ -17,6 +17,8 @@
 //	typos.go       correcting the words of a query that no snippet has
 //	lookalikes.go  telling a name from the names that look like it
 //	mixups.go      noticing that a hit has a similar name in place of the query's
+//	onlyname.go    noticing that a hit shares nothing but a name with the query
+//	language.go    guessing the language of a query and a hit, for those two
 //	vocabulary.go  the words of an index, by stem and by spelling
 //	termtable.go   the hash table that gives each term an id
 //	stopwords.go   words that get less weight in a query

@@ -1,6 +1,7 @@
 package text
 
 import (
+	"iter"
 	"math/bits"
 	"slices"
 	"unsafe"
@@ -172,6 +173,37 @@ func (l *PostingList) appendTo(all []Posting) []Posting {
 		}
 	}
 	return all
+}
+
+// numbers yields the numbers of the list's snippets in ascending order.
+func (l *PostingList) numbers() iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for i := range l.blocks {
+			from := l.blocks[i].number * blockSize
+			for _, p := range l.block(i).postings {
+				if !yield(from + uint64(p.at)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// among yields those of some sorted numbers that the list has.
+func (l *PostingList) among(sorted []uint64) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for i := range l.blocks {
+			from := l.blocks[i].number * blockSize
+			first, _ := slices.BinarySearch(sorted, from)
+			end, _ := slices.BinarySearch(sorted, from+blockSize)
+			block := l.block(i)
+			for _, number := range sorted[first:end] {
+				if _, found := block.find(uint16(number - from)); found && !yield(number) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // intersect filters sorted postings in place. It keeps those whose snippets are also in the list, each with the lower

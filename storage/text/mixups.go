@@ -4,11 +4,15 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 )
 
 // A query about Mario is close to a text about Maria: by its other words, and even more by its vector, because an
 // embedding model can hardly tell two such names apart. So this file compares their spelling.
+//
+// Spelling alone doesn't tell two names from two forms of a word: Simon and Simone differ as the German Termin and
+// Termine do, or the Polish Adam and Adama. That takes the language (language.go).
 
 // minNameLetters is the length of the shortest name. Every word of two letters is one edit away from many others.
 const minNameLetters = 3
@@ -20,6 +24,8 @@ type queryName struct {
 	word string // in lower case
 	// certain is false if the word would have a capital letter anyway, as the first one of a sentence has.
 	certain bool
+	// before is the word before it, and query the whole text, which may show that it is no name.
+	before, query string
 }
 
 // NamesIn returns the capitalized words of a query. There are none if the collection's analyzer is for a language other
@@ -29,8 +35,9 @@ func NamesIn(analyzer, query string) (names Names) {
 		return nil
 	}
 	heading := isInTitleCase(query)
-	for word, inSentence := range capitalizedWords(query) {
-		names = append(names, queryName{word: word, certain: inSentence && !heading})
+	for w := range capitalizedWords(query) {
+		certain := w.inSentence && !heading
+		names = append(names, queryName{word: w.word, certain: certain, before: w.before, query: query})
 		if len(names) == maxTypoWords {
 			break
 		}
@@ -39,18 +46,35 @@ func NamesIn(analyzer, query string) (names Names) {
 }
 
 // MixedUpIn reports whether a text lacks one of the names, and has another name that is one edit away from it.
-func (names Names) MixedUpIn(s string) bool {
+func (names Names) MixedUpIn(s string) bool { return names.hasLookalike(s, anotherName) }
+
+// MayBeMixedUpIn is like MixedUpIn, but also true if the text's word may be either another name or another form.
+func (names Names) MayBeMixedUpIn(s string) bool { return names.hasLookalike(s, nameOrForm) }
+
+// difference says how surely two words that are one edit apart are different names.
+type difference int
+
+const (
+	notNames difference = iota
+	nameOrForm
+	anotherName
+)
+
+// hasLookalike reports whether a text lacks one of the names, and has a word with at least some difference to it.
+func (names Names) hasLookalike(s string, least difference) bool {
 	// A shortcut for a common case: the turns of the speaker whom a query names begin with that name.
-	if len(names) == 1 && beginsWithWord(s, names[0].word) {
+	if len(names) == 0 || len(names) == 1 && beginsWithWord(s, names[0].word) {
 		return false
 	}
-	present := make([]bool, len(names)) // whether the text is known to have a name, which takes a scan to find out
+	language := sync.OnceValue(func() languages { return guessLanguage(names[0].query, s) }) // few hits need it
+	// Whether the text has a name takes a scan to find out, so it is found out once.
+	present := make([]bool, len(names))
 	for other := range capitalizedWords(s) {
-		if slices.ContainsFunc(names, func(n queryName) bool { return n.word == other }) {
+		if slices.ContainsFunc(names, func(n queryName) bool { return n.word == other.word }) {
 			continue
 		}
 		for i, n := range names {
-			if present[i] || !n.looksLike(other) {
+			if present[i] || !n.looksLike(other.word) || n.differenceTo(other, language()) < least {
 				continue
 			}
 			if !hasWord(s, n.word) {
@@ -60,6 +84,27 @@ func (names Names) MixedUpIn(s string) bool {
 		}
 	}
 	return false
+}
+
+// maxCaseEnding is how many letters at the end of a word its case may change, as in the Finnish Annalla and Annalta.
+const maxCaseEnding = 2
+
+// differenceTo compares the name with a word that looks like it. Outside English, a different ending may be a case or a
+// plural.
+func (n queryName) differenceTo(other capitalizedWord, language languages) difference {
+	if language.isCommonNounAfter(n.before) || language.isCommonNounAfter(other.before) {
+		return notNames
+	}
+	stem := commonPrefix(n.word, []byte(other.word))
+	ending := max(len(n.word), len(other.word)) - stem
+	onlyEndingDiffers := ending <= maxCaseEnding && 2*ending <= stem
+	// In many languages, these two endings tell a woman's name from a man's.
+	endings := n.word[stem:] + "/" + other.word[stem:]
+	otherGender := endings == "a/o" || endings == "o/a"
+	if language.mayBeEnglish() || !onlyEndingDiffers || otherGender {
+		return anotherName
+	}
+	return nameOrForm
 }
 
 // looksLike reports whether a word is one edit away from the name, and not just another form of it.
@@ -79,13 +124,22 @@ func (n queryName) looksLike(other string) bool {
 	return n.word[0] == other[0] && !pastTense
 }
 
-// capitalizedWords yields, in lower case, the words that may be names in an English text, and whether each stands
-// within a sentence.
-func capitalizedWords(s string) iter.Seq2[string, bool] {
-	return func(yield func(string, bool) bool) {
+// capitalizedWord is a word of a text that may be a name.
+type capitalizedWord struct {
+	word       string // in lower case
+	before     string // the word before it, as it is written
+	inSentence bool
+}
+
+// capitalizedWords yields the words of a text that may be names.
+func capitalizedWords(s string) iter.Seq[capitalizedWord] {
+	return func(yield func(capitalizedWord) bool) {
 		inSentence := false
+		previous := ""
 		for piece := range strings.FieldsSeq(s) {
 			for word := range strings.FieldsFuncSeq(piece, separatesWords) {
+				before := previous
+				previous = word
 				if !isSpelledLikeName(word) {
 					continue
 				}
@@ -93,7 +147,7 @@ func capitalizedWords(s string) iter.Seq2[string, bool] {
 				if stopWords()[Standard][word] {
 					continue
 				}
-				if !yield(word, inSentence) {
+				if !yield(capitalizedWord{word: word, before: before, inSentence: inSentence}) {
 					return
 				}
 			}

@@ -33,9 +33,35 @@ func TestAnotherNameInPlaceOfTheQuerysIsAMixUp(t *testing.T) {
 		{Standard, "Где живёт Мария?", "У Марии дом.", false},
 		{"german", "Wo ist der Hund?", "Die Hunde sind hier.", false},
 		{Standard, "", "Maria", false},
+		{Standard, "Does Simone play the drums?", "Simon plays the drums.", true},
+		{Standard, "Julia", "Julian lives in Leeds.", true},
+		{Standard, "Ist Mario gegen Nüsse allergisch?", "Maria ist gegen Nüsse allergisch.", true},
+		{Standard, "Czy Marta ma kota?", "Maria ma kota.", true},
 	} {
 		if got := NamesIn(test.analyzer, test.query).MixedUpIn(test.text); got != test.want {
 			t.Errorf("%s: %q and %q: got %v", test.analyzer, test.query, test.text, got)
+		}
+	}
+}
+
+func TestAnotherFormOfAWordIsNoMixUp(t *testing.T) {
+	for _, test := range []struct {
+		query, text string
+		mayBeName   bool
+	}{
+		{"Wann ist der Termin beim Zahnarzt?", "Die Termine beim Zahnarzt sind immer am Montag.", false},
+		{"Wann beginnen die Projekte?", "Das Projekt beginnt im Herbst.", false},
+		{"Was ist in dem Paket?", "Die Pakete sind in Bonn.", false},
+		{"Wann sind noch Termine frei?", "Nächster freier Termin ist am Montag.", true},
+		{"Czy u Anny jest alergia na orzechy?", "Anna ma alergię na orzechy.", true},
+		{"Czy to prezent, który dostanie Adam?", "To prezent dla Adama.", true},
+		{"Kde bydlí Petr?", "U Petra doma je pes.", true},
+		{"Mitä Annalla on?", "Sain Annalta kirjan ja kynän.", true},
+	} {
+		names := NamesIn(Standard, test.query)
+		if names.MixedUpIn(test.text) || names.MayBeMixedUpIn(test.text) != test.mayBeName {
+			t.Errorf("%q and %q: mixed up: %v, perhaps: %v",
+				test.query, test.text, names.MixedUpIn(test.text), names.MayBeMixedUpIn(test.text))
 		}
 	}
 }

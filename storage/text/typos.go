@@ -206,21 +206,22 @@ func isOrdinaryWord(s string) bool {
 	return wordLength(s) >= minTypoLetters-1
 }
 
-// knows reports whether a word of the query needs no correction: it is a stop word, or a snippet has it in some form.
+// knows reports whether a word of the query needs no correction: it is a stop word, or a snippet that the filter keeps
+// has it in some form.
 func (s *search) knows(word string) (bool, error) {
 	if s.Analyzer.stem == nil && isASCII(word) { // the usual case needs no parser
 		word = strings.ToLower(word)
 		if stopWords()[s.Analyzer.name][word] {
 			return true, nil
 		}
-		if found, err := s.has(word); found || err != nil {
+		if found, err := s.hasKept(word); found || err != nil {
 			return found, err
 		}
 		v, err := s.Vocabulary()
 		if err != nil {
 			return false, err
 		}
-		return s.has(v.otherForms(word, inflect(word)))
+		return s.hasKept(v.otherForms(word, inflect(word)))
 	}
 	q := ParsePlain(s.Analyzer, word)
 	if len(q.Clauses) == 0 || q.Clauses[0].StopWord {
@@ -231,7 +232,7 @@ func (s *search) knows(word string) (bool, error) {
 	}
 	for _, c := range q.Clauses {
 		for _, term := range slices.Concat(c.Terms, c.Unaccented, []string{c.OtherForms}) {
-			if found, err := s.has(term); found || err != nil {
+			if found, err := s.hasKept(term); found || err != nil {
 				return found, err
 			}
 		}
@@ -260,6 +261,58 @@ func (s *search) has(term string) (bool, error) {
 		s.emptyParts[term] = part
 	}
 	return part < len(s.Parts), nil
+}
+
+// hasKept reports whether a snippet that the filter keeps has a term.
+func (s *search) hasKept(term string) (bool, error) {
+	found, err := s.has(term)
+	if err != nil || !found || s.Keeps == nil {
+		return found, err
+	}
+	kept := false
+	for part := s.emptyParts[term]; part < len(s.Parts) && !kept; part++ {
+		before := s.arena.size()
+		list, err := s.read(s.Parts[part], term)
+		if err != nil {
+			return false, err
+		}
+		err = s.eachKept(&list, func(uint64) bool {
+			kept = true
+			return false
+		})
+		if err != nil {
+			return false, err
+		}
+		s.arena.truncate(before)
+	}
+	return kept, nil
+}
+
+// eachKept calls fn with the snippets of a posting list that exist and that the filter keeps, in ascending order, until
+// fn returns false.
+func (s *search) eachKept(list *PostingList, fn func(number uint64) bool) error {
+	numbers := list.numbers()
+	if s.Only != nil && len(s.Only) < list.Len() { // a narrow filter spares the scan of a common word's postings
+		numbers = list.among(s.Only)
+	}
+	for number := range numbers {
+		if s.Tombstones.Has(number, s.Position) {
+			continue
+		}
+		if s.Keeps != nil {
+			kept, err := s.Keeps(number)
+			if err != nil {
+				return err
+			}
+			if !kept {
+				continue
+			}
+		}
+		if !fn(number) {
+			break
+		}
+	}
+	return nil
 }
 
 // findCandidates adds the snippets' words that are one edit away from an unknown word.
@@ -301,18 +354,15 @@ func (s *search) addCandidate(u *UnknownWord, spelling, term string) error {
 			docFreq += s.countLive(part, &list)
 			list = PostingList{}
 		}
-		for _, p := range s.withoutDeleted(list.appendTo(nil)) {
-			if s.Keeps != nil {
-				if kept, err := s.Keeps(p.Number); err != nil {
-					return err
-				} else if !kept {
-					continue
-				}
-			}
+		err = s.eachKept(&list, func(number uint64) bool {
 			docFreq++
 			if len(sample) < maxNameTexts {
-				sample = append(sample, p.Number)
+				sample = append(sample, number)
 			}
+			return true
+		})
+		if err != nil {
+			return err
 		}
 		s.arena.truncate(before)
 	}

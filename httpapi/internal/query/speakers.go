@@ -2,6 +2,8 @@ package query
 
 import (
 	"context"
+	"math"
+	"strings"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -31,7 +33,8 @@ func (s *Searcher) findSpeakers(ctx context.Context, r Request, q *snippet.Searc
 }
 
 // embedQuery gives a search the vector of its text, without the names of speakers. If facts or documents are searched
-// together with the turns, it embeds the whole text too, because there a name says whom the snippet is about.
+// together with the turns, it needs the vector of the whole text too, because there a name says whom the snippet is
+// about. Either way, the text is embedded once.
 func (s *Searcher) embedQuery(
 	ctx context.Context, coll *snippet.Collection, q *snippet.Search, named snippet.Understood,
 ) (err error) {
@@ -40,18 +43,73 @@ func (s *Searcher) embedQuery(
 		q.Vector, err = s.Embedders.Query(ctx, coll, q.Text)
 		return err
 	}
-	var whole snippet.Vector
-	if !named.OnlyTurns {
-		whole, err = s.Embedders.Query(ctx, coll, q.Text)
-		if err != nil {
-			return err
-		}
+	if named.OnlyTurns {
+		q.Vector, err = s.Embedders.Query(ctx, coll, named.WithoutNames)
+		q.VectorWithoutNames = err == nil
+		return err
 	}
-	q.Vector, err = s.Embedders.Query(ctx, coll, named.WithoutNames)
+	whole, err := s.Embedders.Query(ctx, coll, q.Text)
 	if err != nil {
 		return err
 	}
-	q.VectorWithoutNames = true
+	// These two texts recur from question to question, so their vectors come from the embedder's cache.
+	names, err := s.Embedders.Query(ctx, coll, strings.Join(named.Speakers, ", "))
+	if err != nil {
+		return err
+	}
+	neutral, err := s.Embedders.Query(ctx, coll, neutralText)
+	if err != nil {
+		return err
+	}
 	q.WholeVector = whole
+	q.Vector = withoutNames(whole, names, neutral)
+	q.VectorWithoutNames = true
 	return nil
+}
+
+// neutralText is a question about nothing, in any language.
+const neutralText = "?"
+
+// withoutNames estimates the vector of a question without its names. It projects out the direction that leads from the
+// vector of neutralText to that of the names. Counting from there and not from the origin keeps what all vectors of a
+// model such as e5 have in common, and with it the scale of their cosines.
+//
+// The opposite way, adding the names to the vector of the other words, finds facts much worse: what is left of "Where
+// does Ben live?" hardly asks for an address.
+func withoutNames(whole, names, neutral snippet.Vector) snippet.Vector {
+	if len(names) != len(whole) || len(neutral) != len(whole) { // the collection's model has just changed
+		return whole
+	}
+	values := whole.Floats()
+	var along, square float64
+	for i, x := range values {
+		direction := float64(names.At(i) - neutral.At(i))
+		along += direction * float64(x-neutral.At(i))
+		square += direction * direction
+	}
+	if along <= 0 { // the names have left no trace, or the model doesn't tell them from the neutral text
+		return whole
+	}
+	before := lengthOf(values)
+	for i := range values {
+		values[i] -= float32(along/square) * (names.At(i) - neutral.At(i))
+	}
+	// The metrics dot and euclidean need the length that the model gives its vectors.
+	scale := float32(before / lengthOf(values))
+	for i := range values {
+		values[i] *= scale
+	}
+	if estimate := snippet.VectorOf(values); estimate.Validate() == nil {
+		return estimate
+	}
+	return whole // nothing but the names was in it
+}
+
+// lengthOf returns the Euclidean length of a vector.
+func lengthOf(values []float32) float64 {
+	var square float64
+	for _, x := range values {
+		square += float64(x) * float64(x)
+	}
+	return math.Sqrt(square)
 }

@@ -31,18 +31,16 @@ func (n *talkNode) Query(_ context.Context, _ *snippet.Collection, text string) 
 func TestTheEmbedderGetsTheTextWithoutNames(t *testing.T) {
 	const whole, without = "Where does Ana live?", "Where does live?"
 	turns := snippet.Understood{WithoutNames: without, OnlyTurns: true}
-	mixed := snippet.Understood{WithoutNames: without}
 	for name, c := range map[string]struct {
 		q          snippet.Search
 		understood snippet.Understood
 		want       []string
 	}{
-		"only turns":      {snippet.Search{Understand: true}, turns, []string{without}},
-		"turns and facts": {snippet.Search{Understand: true}, mixed, []string{whole, without}},
-		"no speaker":      {snippet.Search{Understand: true}, snippet.Understood{}, []string{whole}},
-		"turned off":      {snippet.Search{}, turns, []string{whole}},
-		"mode vector":     {snippet.Search{Understand: true, Mode: snippet.ByVector}, turns, []string{whole}},
-		"min_similarity":  {snippet.Search{Understand: true, MinSimilarity: new(0.5)}, turns, []string{whole}},
+		"only turns":     {snippet.Search{Understand: true}, turns, []string{without}},
+		"no speaker":     {snippet.Search{Understand: true}, snippet.Understood{}, []string{whole}},
+		"turned off":     {snippet.Search{}, turns, []string{whole}},
+		"mode vector":    {snippet.Search{Understand: true, Mode: snippet.ByVector}, turns, []string{whole}},
+		"min_similarity": {snippet.Search{Understand: true, MinSimilarity: new(0.5)}, turns, []string{whole}},
 	} {
 		n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}, understood: c.understood}
 		s := &Searcher{Backend: n, Embedders: n, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
@@ -52,8 +50,39 @@ func TestTheEmbedderGetsTheTextWithoutNames(t *testing.T) {
 		}
 		last := c.want[len(c.want)-1]
 		if !slices.Equal(n.texts, c.want) || c.q.Vector.At(1) != float32(len(last)) ||
-			c.q.VectorWithoutNames != (last == without) || c.q.HasTwoVectors() != (len(c.want) == 2) {
+			c.q.VectorWithoutNames != (last == without) || c.q.HasTwoVectors() {
 			t.Errorf("%s: embedded %q for the search %+v", name, n.texts, c.q)
+		}
+	}
+}
+
+func TestAQuestionToTurnsAndFactsIsEmbeddedOnce(t *testing.T) {
+	understood := snippet.Understood{Speakers: []string{"Ana"}, WithoutNames: "Where does live?"}
+	n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}, understood: understood}
+	s := &Searcher{Backend: n, Embedders: n, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
+	q := snippet.Search{Text: "Where does Ana live?", Understand: true}
+	if _, err := s.Search(t.Context(), Request{Collection: "c"}, &q); err != nil {
+		t.Fatal(err)
+	}
+	// The last two are the same for every question about Ana, so the embedder has them cached.
+	if !slices.Equal(n.texts, []string{q.Text, "Ana", neutralText}) || !q.VectorWithoutNames || !q.HasTwoVectors() {
+		t.Errorf("embedded %q for the search %+v", n.texts, q)
+	}
+}
+
+func TestTheNamesAreProjectedOutOfAVector(t *testing.T) {
+	// The dimensions are what all vectors of the model have, the name, and the subject.
+	for name, c := range map[string]struct{ whole, names, neutral, want []float32 }{
+		"the length stays": {[]float32{0, 3, 4}, []float32{0, 5, 0}, []float32{0, 0, 0}, []float32{0, 0, 5}},
+		"a common part":    {[]float32{3, 12, 4}, []float32{3, 9, 0}, []float32{3, 0, 0}, []float32{7.8, 0, 10.4}},
+		"no trace":         {[]float32{3, 0, 4}, []float32{3, 9, 0}, []float32{3, 0, 0}, []float32{3, 0, 4}},
+		"an unknown name":  {[]float32{3, 1, 4}, []float32{3, 0, 0}, []float32{3, 0, 0}, []float32{3, 1, 4}},
+		"only the name":    {[]float32{0, 3, 0}, []float32{0, 5, 0}, []float32{0, 0, 0}, []float32{0, 3, 0}},
+		"another model":    {[]float32{0, 3, 4}, []float32{0, 5}, []float32{1, 0}, []float32{0, 3, 4}},
+	} {
+		got := withoutNames(snippet.VectorOf(c.whole), snippet.VectorOf(c.names), snippet.VectorOf(c.neutral)).Floats()
+		if !slices.EqualFunc(got, c.want, func(a, b float32) bool { return max(a-b, b-a) < 1e-4 }) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -43,7 +43,9 @@ var mayImport = map[string][]string{
 
 	// Search.
 	"storage/internal/bitset": {},
-	"storage/text":            {"storage/internal/bitset", "storage/internal/portable", "storage/internal/speaker"},
+	"storage/text": {
+		"storage/internal/bitset", "storage/internal/portable", "storage/internal/speaker", "storage/internal/lang",
+	},
 	"storage/internal/vector": {"storage/snippet", "storage/internal/bitset"},
 	"storage/rank": {
 		"storage/snippet", "storage/text", "storage/internal/portable", "storage/internal/speaker", "storage/internal/dates",

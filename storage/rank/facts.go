@@ -1,0 +1,100 @@
+package rank
+
+import "slices"
+
+// A speaker's turns have the words of many questions by chance: "I live for the weekends" matches "Where does Ben
+// live?" far better by text than "Ben has a flat in Leeds" does. But a fact was stored to answer such questions. So the
+// best fact about the named speaker comes first, if its meaning is near enough to what the question asks.
+const (
+	// factShare is how relevant that fact must be by the vector without names, relative to each hit that it passes. A
+	// fact that has only the name stays far below.
+	factShare = 0.5
+	// factLead is the factor by which it then outscores them. It is small, so that a preference by time still decides.
+	factLead = 1.01
+)
+
+// preferFact moves the best fact about the preferred speaker to the head of sorted hits, if it outranks all before it.
+// statements are those of findStatements.
+func (r *Ranking) preferFact(hits []Scored, statements map[uint64]bool) error {
+	if r.Understanding.speaker == "" || !r.Understanding.twoVectors {
+		return nil
+	}
+	best := hits[:above(hits, StatementDepth)]
+	factScore, err := firstScore(best, 0, r.isFactOnSpeaker)
+	if err != nil || factScore == 0 {
+		return err
+	}
+	var rivals []Scored // the hits that would come before the fact
+	for i, hit := range best {
+		if hit.Score < factScore {
+			break
+		}
+		if hit.Score > factScore {
+			traits, err := r.Traits(hit)
+			if err != nil {
+				return err
+			}
+			_, isStatement := statements[hit.Number]
+			if traits&ByOther == 0 || isStatement { // the other turns will be demoted
+				rivals = append(rivals, hit)
+			}
+			continue
+		}
+		// All hits that are tied with the fact are looked at, because their order depends on the shards.
+		outranks, err := r.outranks(hit, rivals)
+		if err != nil {
+			return err
+		}
+		if outranks {
+			best[i].Score = factLead * rivals[0].Score
+		}
+	}
+	scaleToOne(hits)
+	slices.SortFunc(best, compare)
+	return nil
+}
+
+// isFactOnSpeaker reports whether a hit is no turn, and names the preferred speaker.
+func (r *Ranking) isFactOnSpeaker(hit Scored) (bool, error) {
+	traits, err := r.Traits(hit)
+	if err != nil || traits.IsTurn() {
+		return false, err
+	}
+	traits, err = r.AllTraits(hit)
+	return traits&ToSpeaker != 0, err
+}
+
+// outranks reports whether a hit is a fact that is a likelier answer than each of its rivals. It is false without any.
+func (r *Ranking) outranks(fact Scored, rivals []Scored) (bool, error) {
+	isFact, err := r.isFactOnSpeaker(fact)
+	if err != nil || !isFact || len(rivals) == 0 {
+		return false, err
+	}
+	own, err := r.Relevance(fact)
+	if err != nil {
+		return false, err
+	}
+	ownByMeaning, _ := r.relevanceWithoutNames(fact)
+	for _, rival := range rivals {
+		// A snippet that has no vector yet can't be compared, and keeps its place.
+		byMeaning, embedded := r.relevanceWithoutNames(rival)
+		if !embedded || ownByMeaning <= factShare*byMeaning {
+			return false, nil
+		}
+		// So does a better good match, such as the only turn with a rare word of the query.
+		relevance, err := r.Relevance(rival)
+		if err != nil || relevance >= max(own, goodRelevance) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// relevanceWithoutNames returns the relevance of a hit by the first vector alone, or 0 and false if it has no vector.
+func (r *Ranking) relevanceWithoutNames(hit Scored) (float64, bool) {
+	similarity, embedded := r.Similarity(hit.Number)
+	if !embedded {
+		return 0, false
+	}
+	return CosineRelevance(r.Search, 1-r.distance()(similarity)), true
+}

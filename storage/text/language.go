@@ -1,0 +1,111 @@
+package text
+
+import (
+	"regexp"
+	"strings"
+	"sync"
+	"unicode/utf8"
+)
+
+// What a capital letter or an ending says about a word depends on the language, and most collections name none. So this
+// file identifies the language of short texts by their stop words. Only the relevance of a hit depends on that guess.
+
+// languages is a set of the languages that have stop words here.
+type languages uint32
+
+const (
+	langEnglish languages = 1 << iota
+	langGerman
+	langSlavic
+	firstOtherLanguage
+)
+
+// slavicStopWords are the most common words of Polish, Czech, Slovak and Croatian, which have no analyzer. Several are
+// English words too, so without this list such a text could pass for English.
+const slavicStopWords = `a ale ani bez bude by byl byla bylo był była było będzie co czy da dla do ga gde gdje
+	gdy gdzie go i ich ili im jak jaka jaki jakie jako je jego jeho jej její jest jestem jsem jsou już kada kako
+	kde kdo kdy kiedy kim koja koji kto která který która które który li ma mam mi mu my má na nad ne nie
+	nije no o od on ona oni po pod pro przez przy sa sam se si się su są ta tak te ten tko to u v ve w we z za
+	ze že że`
+
+// languagesOfWord maps each stop word, as it is written in lower case, to its languages. The map is read-only.
+var languagesOfWord = sync.OnceValue(func() map[string]languages {
+	all := map[string]languages{}
+	add := func(language languages, list string) {
+		for word := range strings.FieldsFuncSeq(list, separatesWords) {
+			all[word] |= language
+		}
+	}
+	add(langSlavic, slavicStopWords)
+	named := map[string]languages{englishName: langEnglish, "german": langGerman}
+	next := firstOtherLanguage
+	for _, section := range strings.Split(stopWordsFile, "\n[")[1:] {
+		name, list, _ := strings.Cut(section, "]\n")
+		language, ok := named[name]
+		if !ok {
+			language = next
+			next <<= 1
+		}
+		add(language, list)
+	}
+	return all
+})
+
+const (
+	// maxGuessedWords is how many words at the beginning of a text are enough to tell its language.
+	maxGuessedWords = 32
+	// maxShortLetters is the length of a short word. In any language, most such words are function words.
+	maxShortLetters = 3
+)
+
+func isShort(word string) bool { return utf8.RuneCountInString(word) <= maxShortLetters }
+
+// guessLanguage returns the languages of which some texts have the most stop words. It is empty if they have none.
+func guessLanguage(texts ...string) (best languages) {
+	var votes [32]int
+	for _, s := range texts {
+		seen := 0
+		for word := range strings.FieldsFuncSeq(s, separatesWords) {
+			seen++
+			if seen > maxGuessedWords {
+				break
+			}
+			if isCapitalized(word) { // many names are stop words somewhere: Ben, Mia, Lena
+				continue
+			}
+			of := languagesOfWord()[word]
+			for i := 0; of>>i != 0; i++ {
+				votes[i] += int(of >> i & 1)
+			}
+		}
+	}
+	most := 1
+	for i, n := range votes {
+		switch {
+		case n > most:
+			most = n
+			best = 1 << i
+		case n == most:
+			best |= 1 << i
+		}
+	}
+	return best
+}
+
+// hasStopWord reports whether a word in lower case is a stop word of one of the languages.
+func (l languages) hasStopWord(word string) bool { return languagesOfWord()[word]&l != 0 }
+
+// mayBeEnglish reports whether English is among the languages.
+func (l languages) mayBeEnglish() bool { return l&langEnglish != 0 }
+
+// capitalizesNouns reports whether the language is German. A tie with English, as for a text with "in", is English.
+func (l languages) capitalizesNouns() bool { return l&(langGerman|langEnglish) == langGerman }
+
+// germanDeterminer matches the articles, also those that are merged with a preposition, and the other determiners.
+var germanDeterminer = regexp.MustCompile(`(?i)^(d(er|ie|as|e[mns])|am|ans|beim|im|ins|vom|zu[mr]|` +
+	`([kmds]?ein|ihr|unser|eur|dies|welch|jed|all|viel)(e[mnrs]?)?)$`)
+
+// isCommonNounAfter reports whether a capitalized word is known to be no name, given the word before it.
+func (l languages) isCommonNounAfter(before string) bool {
+	return l.capitalizesNouns() && germanDeterminer.MatchString(before)
+}

@@ -1,0 +1,34 @@
+package text
+
+import "testing"
+
+func TestATextThatSharesOnlyAName(t *testing.T) {
+	for _, test := range []struct {
+		query, text string
+		want        bool
+	}{
+		{"When is Lucia's birthday?", "Lucia has two cats.", true},
+		{"lucia birthday", "Lucia has two cats.", true},
+		{"What is Priya Raman's salary?", "Priya Raman is fond of salad.", true},
+		{"Wann hat Lena Geburtstag?", "Lena hat zwei Katzen.", true},
+		{"Gdzie pracuje Anna?", "Anna ma dwa koty.", true},
+		{"Где работает Анна?", "У Анны две кошки.", true},
+
+		{"Who is Tom Becker?", "Tom Becker drives a red van.", false},
+		{"Wer ist Lena?", "Lena hat zwei Katzen.", false},
+		{"Lucia", "Lucia has two cats.", false},
+		{"What does Tom Becker drive?", "Tom Becker drives a red van.", false},
+		{"What did Tom buy?", "Tom bought a van.", false},
+		{"Does Ana have an allergy?", "Ana is allergic to nuts.", false},
+		{"When did Ana visit Lisbon?", "Ana went to Lisbon in May.", false},
+		{"Wo wohnt Lena?", "Lena und Jonas wohnen in Bonn.", false},
+		{"Wann beginnt der Termin?", "Der Termin ist am Montag.", false},
+		{"When is Lucia's birthday?", "The party is in May.", false},
+		{"Tesla 是哪一年去世的？", "Tesla 于 1943 年去世。", false},
+		{"", "Lucia has two cats.", false},
+	} {
+		if got := SharesOnlyName(test.query, test.text); got != test.want {
+			t.Errorf("%q and %q: got %v", test.query, test.text, got)
+		}
+	}
+}
