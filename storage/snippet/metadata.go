@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"unicode/utf8"
 )
@@ -52,60 +51,82 @@ func MergeMetadata(doc, patch []byte) ([]byte, error) {
 
 // canonicalJSON appends the canonical form of raw to dst.
 func canonicalJSON(dst, raw []byte, depth int) ([]byte, error) {
-	if depth > MaxMetadataDepth {
-		return nil, fmt.Errorf("nested deeper than %d levels", MaxMetadataDepth)
-	}
 	raw = bytes.TrimSpace(raw)
 	if len(raw) == 0 {
 		return nil, fmt.Errorf("a value is missing")
 	}
+	var compact bytes.Buffer
+	if err := json.Compact(&compact, raw); err != nil {
+		return nil, err
+	}
+	return appendCanonical(slices.Grow(dst, compact.Len()), compact.Bytes(), depth)
+}
+
+// appendCanonical is canonicalJSON for valid JSON without white space, which it can split without decoding it.
+func appendCanonical(dst, raw []byte, depth int) ([]byte, error) {
+	if depth > MaxMetadataDepth {
+		return nil, fmt.Errorf("nested deeper than %d levels", MaxMetadataDepth)
+	}
+	var err error
 	switch raw[0] {
 	case '{':
-		var m map[string]json.RawMessage
-		if err := json.Unmarshal(raw, &m); err != nil {
-			return nil, err
-		}
 		dst = append(dst, '{')
-		for i, k := range slices.Sorted(maps.Keys(m)) {
+		for i, f := range sortedFields(raw) {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			dst = appendString(dst, k)
-			dst = append(dst, ':')
-			var err error
-			if dst, err = canonicalJSON(dst, m[k], depth+1); err != nil {
+			dst = append(appendString(dst, string(f.name)), ':')
+			if dst, err = appendCanonical(dst, f.value, depth+1); err != nil {
 				return nil, err
 			}
 		}
 		return append(dst, '}'), nil
 	case '[':
-		var list []json.RawMessage
-		if err := json.Unmarshal(raw, &list); err != nil {
-			return nil, err
-		}
 		dst = append(dst, '[')
-		for i, item := range list {
+		for i, element := range slices.Collect(arrayElements(raw)) {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			var err error
-			if dst, err = canonicalJSON(dst, item, depth+1); err != nil {
+			if dst, err = appendCanonical(dst, element, depth+1); err != nil {
 				return nil, err
 			}
 		}
 		return append(dst, ']'), nil
 	case '"':
-		var s string
-		if err := json.Unmarshal(raw, &s); err != nil {
-			return nil, err
+		if !isPlainString(raw) {
+			return appendString(dst, string(unquote(raw))), nil
 		}
-		return appendString(dst, s), nil
-	default:
-		if !json.Valid(raw) {
-			return nil, fmt.Errorf("%.40q is not JSON", raw)
-		}
-		return append(dst, raw...), nil
 	}
+	return append(dst, raw...), nil
+}
+
+// objectField is a field of a JSON object, with its name decoded.
+type objectField struct{ name, value []byte }
+
+// sortedFields returns the fields of a valid object without white space, by name. Of equal names it keeps the last.
+func sortedFields(object []byte) []objectField {
+	var fields []objectField
+	for name, value := range objectFields(object) {
+		fields = append(fields, objectField{unquote(name), value})
+	}
+	slices.Reverse(fields) // CompactFunc keeps the first
+	slices.SortStableFunc(fields, func(a, b objectField) int { return bytes.Compare(a.name, b.name) })
+	return slices.CompactFunc(fields, func(a, b objectField) bool { return bytes.Equal(a.name, b.name) })
+}
+
+// isPlainString reports whether the bytes between the quotes of a valid JSON string are its text.
+func isPlainString(quoted []byte) bool {
+	return bytes.IndexByte(quoted, '\\') < 0 && utf8.Valid(quoted)
+}
+
+// unquote returns the text of a valid JSON string.
+func unquote(quoted []byte) []byte {
+	if isPlainString(quoted) {
+		return quoted[1 : len(quoted)-1]
+	}
+	var text string
+	_ = json.Unmarshal(quoted, &text) // it is valid
+	return []byte(text)
 }
 
 // mergePatch is RFC 7396, section 2.

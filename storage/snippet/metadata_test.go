@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -249,5 +251,74 @@ func TestMergedMetadataIsLimited(t *testing.T) {
 	}
 	if out, err := MergeMetadata([]byte(`{"a":1}`), []byte(`{"a":null}`)); err != nil || out != nil {
 		t.Errorf("an emptied object is %q (%v)", out, err)
+	}
+}
+
+// The state machine stores canonical forms, so they must stay those of a decoder that knows all of JSON.
+func TestCanonicalFormIsThatOfTheDecodedValue(t *testing.T) {
+	pieces := []string{"a", "b", "!", " ", ",", ":", "}", "]", "é", "\u2028", "\x7f", "\xff",
+		`\"`, `\\`, `\/`, `\n`, `\u0061`, `\ud800`, `\ud83d\ude00`}
+	text := rapid.Map(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 2), func(some []string) string {
+		return `"` + strings.Join(some, "") + `"`
+	})
+	var draw func(t *rapid.T, depth int) string
+	draw = func(t *rapid.T, depth int) string {
+		kind := rapid.IntRange(0, min(3, 1+2*depth)).Draw(t, "kind")
+		switch kind {
+		case 0:
+			return rapid.SampledFrom([]string{"null", "true", "0", "-1.50E+3"}).Draw(t, "literal")
+		case 1:
+			return text.Draw(t, "text")
+		}
+		items := make([]string, rapid.IntRange(0, 5).Draw(t, "items"))
+		for i := range items {
+			items[i] = draw(t, depth-1)
+			if kind == 2 {
+				items[i] = text.Draw(t, "name") + " :\t" + items[i]
+			}
+		}
+		if kind == 2 {
+			return "{ " + strings.Join(items, ",\n") + "}"
+		}
+		return "[" + strings.Join(items, ", ") + " ]"
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		raw := []byte("[" + draw(t, 3) + "," + draw(t, 3) + "]")
+		decoded, err := value(raw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := appendDecoded(nil, decoded)
+		if got, err := canonicalJSON(nil, raw, 0); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%q becomes %q (%v), want %q", raw, got, err, want)
+		}
+	})
+}
+
+// appendDecoded appends the canonical form of a result of value.
+func appendDecoded(dst []byte, v any) []byte {
+	switch v := v.(type) {
+	case string:
+		return appendString(dst, v)
+	case []any:
+		var items [][]byte
+		for _, item := range v {
+			items = append(items, appendDecoded(nil, item))
+		}
+		return fmt.Appendf(dst, "[%s]", bytes.Join(items, []byte(",")))
+	case map[string]any:
+		var fields [][]byte
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			fields = append(fields, appendDecoded(append(appendString(nil, name), ':'), v[name]))
+		}
+		return fmt.Appendf(dst, "{%s}", bytes.Join(fields, []byte(",")))
+	}
+	return append(dst, mustJSON(v)...)
+}
+
+func TestPlainMetadataTakesFewAllocations(t *testing.T) {
+	raw := []byte(`{"source": "fact-1", "kind": "note"}`)
+	if n := testing.AllocsPerRun(100, func() { _, _ = CanonicalMetadata("metadata", raw) }); n > 8 {
+		t.Errorf("%.0f allocations", n)
 	}
 }
