@@ -349,7 +349,7 @@ func (b *Batch) writeRows(at uint64) {
 		}
 		for _, place := range o.between(nil, nil) {
 			r := &o.rows[place]
-			key := []byte(r.key)
+			key := append(b.key(), r.key...)
 			if r.know < written || o.covers(key, r.seq) {
 				continue
 			}

@@ -85,7 +85,12 @@ type overlay struct {
 	// sorted are the places of the first rows, by key.
 	sorted []int32
 	ranges []tombstone
+	// keys is an arena for the keys of rows, which saves an allocation for each. It outlives a reset.
+	keys strings.Builder
 }
+
+// keyArenaBytes is the size of one block of overlay.keys.
+const keyArenaBytes = 4 << 10
 
 // row is the newest state of a row.
 type row struct {
@@ -121,10 +126,22 @@ func (o *overlay) place(key []byte) int32 {
 	if o.places == nil {
 		o.places = make(map[string]int32)
 	}
-	i, k := int32(len(o.rows)), string(key)
+	i := int32(len(o.rows))
+	k := o.copyKey(key)
 	o.places[k] = i
 	o.rows = append(o.rows, row{key: k})
 	return i
+}
+
+// copyKey returns a key as a string in the arena.
+func (o *overlay) copyKey(key []byte) string {
+	if o.keys.Cap()-o.keys.Len() < len(key) {
+		o.keys.Reset() // earlier keys keep their block
+		o.keys.Grow(max(len(key), keyArenaBytes))
+	}
+	start := o.keys.Len()
+	o.keys.Write(key)
+	return o.keys.String()[start:]
 }
 
 // lookup returns what the batch knows of a row.
@@ -177,8 +194,7 @@ func (o *overlay) search(key string) int {
 	return sort.Search(len(o.sorted), func(i int) bool { return o.rows[o.sorted[i]].key >= key })
 }
 
-// largeOverlay is the number of keys above which an overlay's memory isn't reused: clearing
-// a map takes time in proportion to its largest size.
+// largeOverlay is the number of keys above which an overlay's memory isn't reused.
 const largeOverlay = 4096
 
 func (o *overlay) reset() {
@@ -186,7 +202,14 @@ func (o *overlay) reset() {
 		*o = overlay{}
 		return
 	}
-	clear(o.places)
+	// Clearing a map takes time in proportion to its largest size, which small batches would pay for a large one.
+	if len(o.rows) <= fewNew {
+		for i := range o.rows {
+			delete(o.places, o.rows[i].key)
+		}
+	} else {
+		clear(o.places)
+	}
 	clear(o.rows)
 	clear(o.ranges)
 	o.rows = o.rows[:0]

@@ -214,16 +214,17 @@ func (b *Batch) Points() []Point {
 // writeSums writes the rows of the hash that have changed.
 func (b *Batch) writeSums(had *hashState) {
 	meta := b.db.n.families[cfMeta].id
+	var row [snippet.SumBytes]byte
 	if b.accounts.total != had.total {
-		b.rep.put(meta, keyHash, b.accounts.total.Append(nil))
+		b.rep.put(meta, keyHash, b.accounts.total.Append(row[:0]))
 	}
 	for _, c := range b.accounts.order {
-		switch key := appendHashKey(nil, c.id); {
+		switch key := appendHashKey(b.hashKey[:0], c.id); {
 		case c.sum == c.stored:
 		case c.sum.IsZero():
 			b.rep.delete(meta, key)
 		default:
-			b.rep.put(meta, key, c.sum.Append(nil))
+			b.rep.put(meta, key, c.sum.Append(row[:0]))
 		}
 	}
 	if n := len(b.accounts.points); n > 0 &&
