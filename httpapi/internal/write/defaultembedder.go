@@ -8,7 +8,6 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/internal/query"
 )
 
 // applyDefaultEmbedder sets the default embedder on a collection that the command is about to create, unless the
@@ -28,7 +27,7 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 		// came first, the collection would have global ids.
 		return nil
 	}
-	exists, err := o.w.hasCollection(ctx, p.collection)
+	exists, err := o.w.hasCollection(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -80,7 +79,7 @@ func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *comm
 	}
 	defer close(done)
 	defer o.w.creating.Delete(p.collection)
-	exists, err := o.w.hasCollection(ctx, p.collection)
+	exists, err := o.w.hasCollection(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -99,8 +98,8 @@ func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *comm
 	return err
 }
 
-// hasCollection reports whether a collection exists in this node's state, which may lag.
-func (w *Writer) hasCollection(ctx context.Context, name string) (bool, error) {
-	coll, err := query.CollectionAt(ctx, w.node, name, contract.Local)
+// hasCollection reports whether the collection of a proposal exists in this node's state, which may lag.
+func (w *Writer) hasCollection(ctx context.Context, p *Proposal) (bool, error) {
+	coll, err := w.collectionAt(ctx, p, contract.Consistency{Level: contract.Local})
 	return coll != nil, err
 }

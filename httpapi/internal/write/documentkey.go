@@ -50,7 +50,7 @@ func (w *Writer) assumeIDs(ctx context.Context, p *Proposal) (perOwner bool, err
 		coll, err := query.CollectionAt(ctx, w.node, p.collection, contract.Linearizable)
 		return coll != nil && coll.IDsPerOwner, err
 	}
-	coll, _ := query.CollectionAt(ctx, w.node, p.collection, contract.Local)
+	coll, _ := w.collectionAt(ctx, p, contract.Consistency{Level: contract.Local})
 	return coll != nil && coll.IDsPerOwner, nil
 }
 

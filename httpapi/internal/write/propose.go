@@ -17,6 +17,8 @@ type Proposal struct {
 	collection string
 	command    *command.Command
 	vectors    vectors
+	// local is the collection in this node's state, once an attempt to submit the command has found it there.
+	local *snippet.Collection
 	// Vectors says what Submit has done with vectors that it could not simply take.
 	Vectors wire.VectorReport
 }
@@ -85,6 +87,7 @@ func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, 
 // Unlike Propose, it returns a refusal as a result, and leaves the receipt alone, so it may be called concurrently.
 func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, error) {
 	w := o.w
+	p.local = nil
 	p.limitTo(o.Scope)
 	for _, m := range mutationsOf(p.command) {
 		m.ExistingCollection = o.ExistingCollection
@@ -120,6 +123,7 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 		if err != nil {
 			return result, err
 		}
+		p.local = nil
 		switch outcome := result.GetOutcome(); {
 		case outcome == command.Outcome_METRIC_CONFLICT && !metricRetried:
 			metricRetried = true
@@ -159,15 +163,7 @@ func (w *Writer) prepareVectors(ctx context.Context, p *Proposal, state contract
 }
 
 func (w *Writer) prepareAt(ctx context.Context, p *Proposal, state contract.Consistency) error {
-	v, err := w.node.View(ctx, state)
-	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: %w", contract.ErrExpired, err)
-	}
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	coll, err := v.Collection(p.collection)
+	coll, err := w.collectionAt(ctx, p, state)
 	if err != nil {
 		return err
 	}
@@ -175,6 +171,30 @@ func (w *Writer) prepareAt(ctx context.Context, p *Proposal, state contract.Cons
 	// collection is now. Only the state machine can tell, so only it may refuse.
 	mayRefuse := p.command.GetIdempotency() == nil
 	return p.vectors.prepare(coll, mayRefuse)
+}
+
+// collectionAt returns the collection of a proposal, or nil if there is none. Several steps of Submit need the one in
+// the local state, and share one read of it.
+func (w *Writer) collectionAt(
+	ctx context.Context, p *Proposal, state contract.Consistency,
+) (*snippet.Collection, error) {
+	local := state.Level == contract.Local
+	if local && p.local != nil {
+		return p.local, nil
+	}
+	v, err := w.node.View(ctx, state)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, fmt.Errorf("%w: %w", contract.ErrExpired, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	coll, err := v.Collection(p.collection)
+	if local {
+		p.local = coll
+	}
+	return coll, err
 }
 
 // noteWritten remembers the highest index of a write through this node. Session reads here wait for it.
