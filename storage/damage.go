@@ -10,21 +10,33 @@ type failedRead struct {
 
 // noteFailedGet remembers a point read that has failed.
 func (n *native) noteFailedGet(cf int, key string) {
-	n.failedRead.Store(&failedRead{func() error {
+	n.noteFailedRead(func() error {
 		_, err := n.get(cf, nil, []byte(key), nil)
 		return err
-	}})
+	})
 }
 
 // noteFailedScan remembers a scan that has failed. [lo, hi) is the part that it has not read.
 func (n *native) noteFailedScan(cf int, lo, hi []byte, flags int) {
-	n.failedRead.Store(&failedRead{func() error {
+	n.noteFailedRead(func() error {
 		sc := n.newScan(cf, nil, lo, hi, flags, nil)
 		defer sc.close()
 		_, err := sc.drain(scanMaxFill)
 		return err
-	}})
+	})
 }
+
+func (n *native) noteFailedRead(repeat func() error) {
+	n.failedRead.Store(&failedRead{repeat})
+	select {
+	case n.readFailed <- struct{}{}:
+	default:
+	}
+}
+
+// ReadFailed returns a channel that gets a value when a read of a database has failed. Store.Damage then tells whether
+// it still does. The channel is for one receiver.
+func (s *Shared) ReadFailed() <-chan struct{} { return s.readFailed }
 
 // Damage repeats the last read that has failed, and returns its error if it fails again. It returns nil at no cost if
 // no read has failed since the last call that returned nil.

@@ -422,3 +422,19 @@ func TestDamageIsAReadThatFailsAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedReadIsAnnounced(t *testing.T) {
+	shared := newShared(t, small())
+	db, err := Open(t.TempDir(), small(), shared)
+	must(t, err)
+	defer db.Close()
+	if len(shared.ReadFailed()) != 0 {
+		t.Fatal("a failed read is announced before there is one")
+	}
+	for range 2 { // the second must not block, although nobody receives
+		db.n.noteFailedGet(cfMeta, "key")
+	}
+	if len(shared.ReadFailed()) != 1 {
+		t.Error("the failed read is not announced")
+	}
+}

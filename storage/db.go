@@ -102,6 +102,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 	if o.ReadOnly {
 		return db, nil
 	}
+	n.readFailed = s.readFailed
 	db.searchPermits = s.searchPermits
 	db.snippetPermits = s.snippetPermits
 	db.vectors = vectorcache.New(vectorDB{db}, db.vectorOptions())

@@ -92,6 +92,8 @@ type native struct {
 	suspects *suspects
 	// failedRead is the last one, or nil.
 	failedRead atomic.Pointer[failedRead]
+	// readFailed is Shared.readFailed, or nil if the database is read-only.
+	readFailed chan struct{}
 }
 
 // openNative opens a database. The options may be freed afterwards. A family
@@ -421,6 +423,12 @@ func setSpaceWait(on bool)   { C.snip_space_wait(cBool(on)) }
 func setPreallocate(on bool) { C.snip_space_preallocate(cBool(on)) }
 
 func spaceWaiting() int { return int(C.snip_space_waiting()) }
+
+// awaitSpaceEvent blocks until there have been more events than seen, and returns their number. An event is a write
+// that begins to wait or fails, or a call of signalSpaceEvent.
+func awaitSpaceEvent(seen uint64) uint64 { return uint64(C.snip_space_await_event(C.uint64_t(seen))) }
+
+func signalSpaceEvent() { C.snip_space_signal_event() }
 
 // beginSpaceWait counts a write that waits for space, until the returned function is called.
 func beginSpaceWait(path string) (end func()) {

@@ -120,6 +120,11 @@ void snip_space_set_env(rocksdb_options_t* o);
 void snip_space_state(uint64_t* waiting, uint64_t* waits, char** file,
                       char** failure);
 uint64_t snip_space_waiting(void);
+// snip_space_await_event blocks until the number of events differs from seen,
+// and returns it. An event is a write that begins to wait, any other error, or
+// a call of snip_space_signal_event.
+uint64_t snip_space_await_event(uint64_t seen);
+void snip_space_signal_event(void);
 // snip_space_begin_wait counts a thread that waits to write a file, until
 // snip_space_end_wait.
 void snip_space_begin_wait(const char* file);

@@ -17,6 +17,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <condition_variable>
 #include <cstring>
 #include <memory>
 #include <mutex>
@@ -53,11 +54,20 @@ struct Space {
   std::mutex mu;                         // guards the fields below
   std::string file;                      // what the last one wanted to write
   std::string failure;                   // the first other error
+  uint64_t events = 0;                   // see snip_space_await_event
+  std::condition_variable changed;       // of events
 };
 
 Space& space() {
   static auto* s = new Space;
   return *s;
+}
+
+void signalEvent() {
+  auto& sp = space();
+  std::lock_guard<std::mutex> lock(sp.mu);
+  sp.events++;
+  sp.changed.notify_all();
 }
 
 bool full(const IOStatus& s) {
@@ -75,6 +85,7 @@ void beginWait(const std::string& name) {
   }
   sp.waits++;
   sp.waiting++;
+  signalEvent();
 }
 
 void endWait() { space().waiting--; }
@@ -106,6 +117,7 @@ IOStatus fatal(const std::string& name, const char* what, const IOStatus& s) {
       space().failure = std::string(what) + " " + name + ": " + s.ToString();
     }
   }
+  signalEvent();
   for (;;) {
     std::this_thread::sleep_for(std::chrono::hours(1));
   }
@@ -285,6 +297,15 @@ void snip_space_state(uint64_t* waiting, uint64_t* waits, char** file,
 }
 
 uint64_t snip_space_waiting(void) { return space().waiting; }
+
+uint64_t snip_space_await_event(uint64_t seen) {
+  auto& sp = space();
+  std::unique_lock<std::mutex> lock(sp.mu);
+  sp.changed.wait(lock, [&] { return sp.events != seen; });
+  return sp.events;
+}
+
+void snip_space_signal_event(void) { signalEvent(); }
 
 void snip_space_begin_wait(const char* file) { beginWait(file); }
 

@@ -16,6 +16,8 @@ type Shared struct {
 	searchPermits SearchQueue
 	// snippetPermits is the queue of searchqueue.ListedSnippets, or nil likewise.
 	snippetPermits SearchQueue
+	// readFailed is the channel of ReadFailed.
+	readFailed chan struct{}
 }
 
 // minShardBytes is the minimum size of a shard of the block cache. Each has its own lock
@@ -39,7 +41,7 @@ func NewShared(o Options) (*Shared, error) {
 	n := newNativeShared(cache, bits,
 		int64(r.value("write_buffer_manager_bytes", -1).num), int64(r.value("rate_limiter_bytes_per_sec", -1).num))
 	n.count()
-	s := &Shared{n: n}
+	s := &Shared{n: n, readFailed: make(chan struct{}, 1)}
 	if o.NewSearchQueue != nil {
 		s.searchPermits = searchqueue.Ranking.New(o.NewSearchQueue)
 		s.snippetPermits = searchqueue.ListedSnippets.New(o.NewSearchQueue)

@@ -18,7 +18,7 @@ type Space struct {
 }
 
 const (
-	// spaceLook is how often WaitForSpace checks.
+	// spaceLook is how often WaitForSpace checks whether writes still wait.
 	spaceLook = 100 * time.Millisecond
 	// spaceTell is how often it logs that writes still wait.
 	spaceTell = 30 * time.Second
@@ -45,20 +45,23 @@ func WaitForSpace(log *slog.Logger, fatal func(error)) (stop func()) {
 	}()
 	return func() {
 		cancel()
+		signalSpaceEvent()
 		<-done
 	}
 }
 
 // watchSpace logs when writes start to wait and when they go on.
 func watchSpace(ctx context.Context, log *slog.Logger, fatal func(error)) {
-	t := time.NewTicker(spaceLook)
-	defer t.Stop()
 	var since, told time.Time
+	var events uint64
 	for {
+		if since.IsZero() { // no write was waiting at the last look
+			events = awaitSpaceEvent(events)
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-time.After(spaceLook):
 		}
 		s, failure := spaceState()
 		switch {

@@ -25,6 +25,10 @@ func (s *server) watchForDamage(ctx context.Context) {
 		damage := s.store.Damage()
 		if damage == nil {
 			failures = 0
+			select {
+			case <-s.shared.ReadFailed():
+			case <-ctx.Done():
+			}
 			continue
 		}
 		failures++

@@ -62,6 +62,8 @@ type Cache struct {
 	// databaseScan admits one search at a time that reads all stored vectors, and training one index build.
 	databaseScan searchqueue.Queue
 	training     chan struct{}
+	// fileWork has a value if the files may lack something: see noteFileWork.
+	fileWork chan struct{}
 }
 
 // setKey names a set: that of an owner in a collection or, with all, that of the whole collection.
@@ -103,6 +105,7 @@ func New(db Database, o Options) *Cache {
 		files:        map[string]int64{},
 		databaseScan: searchqueue.DatabaseScans.New(o.NewQueue),
 		training:     make(chan struct{}, 1),
+		fileWork:     make(chan struct{}, 1),
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
@@ -156,6 +159,7 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 	c.dropped = append(c.dropped, dropped...)
 	for _, coll := range dropped {
 		c.forget(coll)
+		c.noteFileWork()
 	}
 	c.shrink()
 	for _, set := range indexed {

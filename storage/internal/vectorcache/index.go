@@ -228,6 +228,7 @@ func (c *Cache) startIndexing(
 		}
 		set.index = index // nil after an error
 		set.trainedAfter = trainedAfter
+		c.noteFileWork()
 		// An extension, which alone reserves nothing, keeps the centroids that the index file has.
 		isExtension := reserved == 0
 		set.indexStored = set.indexStored && isExtension

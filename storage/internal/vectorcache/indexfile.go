@@ -38,6 +38,7 @@ func (c *Cache) noteChange(coll uint32) {
 		c.unstored[coll] = &unstoredChanges{since: c.now()}
 	}
 	c.unstored[coll].count++
+	c.noteFileWork()
 }
 
 // readIndexFile returns what a collection's index file has, or nil if there is none that is of use for a view.

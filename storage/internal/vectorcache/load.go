@@ -116,6 +116,7 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 		set.element = c.lru.PushFront(set)
 	}
 	c.sets[key] = set
+	c.noteFileWork()
 	c.account(set)
 	set.Spill(c.used - c.opts.LimitBytes)
 	c.account(set)

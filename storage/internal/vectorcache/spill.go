@@ -39,6 +39,8 @@ const (
 	// Raft log doesn't wait for the disk.
 	writeInterval = time.Second
 	writeBytes    = 16 << 20
+	// idleInterval is how often the free space and the age of the index files are checked while no vector changes.
+	idleInterval = 10 * time.Second
 	// minWriteRows is the number of new rows from which they are written.
 	minWriteRows = 1024
 	// All files together may take 1/diskShare of the disk's spare space.
@@ -252,14 +254,7 @@ func readEach(view View, coll uint32, list []Key) (*ownedSet, error) {
 
 // writeFiles appends new chunks to the spill files until the cache is closed.
 func (c *Cache) writeFiles() {
-	tick := time.NewTicker(writeInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-c.ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for c.awaitFileWork() {
 		if err := errors.Join(c.writeSome(), c.writeIndexFiles()); err != nil {
 			c.fileMu.Lock()
 			c.filesDisabled = true
@@ -269,6 +264,31 @@ func (c *Cache) writeFiles() {
 				"err", err)
 			return
 		}
+	}
+}
+
+// awaitFileWork waits for the next round of writeFiles, and returns false if the cache is closed.
+func (c *Cache) awaitFileWork() bool {
+	select {
+	case <-c.ctx.Done():
+		return false
+	case <-c.fileWork:
+	case <-time.After(idleInterval):
+		return true
+	}
+	select {
+	case <-c.ctx.Done():
+		return false
+	case <-time.After(writeInterval):
+		return true
+	}
+}
+
+// noteFileWork makes writeFiles run another round soon. It doesn't block.
+func (c *Cache) noteFileWork() {
+	select {
+	case c.fileWork <- struct{}{}:
+	default:
 	}
 }
 
@@ -321,6 +341,7 @@ func (c *Cache) writeSome() error {
 		if err != nil {
 			return err
 		}
+		c.noteFileWork() // there may be more than one round writes
 		c.mu.Lock()
 		u.set.file = u.file
 		u.set.MarkWritten(written)
