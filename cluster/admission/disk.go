@@ -1,5 +1,7 @@
 package admission
 
+import "time"
+
 // What the free space allows. "Left" is the free space less what is in memory and must
 // still be written to files. "Mark" is the low-water mark (Options.DiskLowBytes).
 //
@@ -44,9 +46,19 @@ func (o Options) Mark(total uint64) uint64 {
 	return max(mark, min(o.DiskLowFloor, total/4))
 }
 
-func (g *Gate) pollDisk(unflushed uint64) {
-	if g.o.DiskFree == nil {
+// pollDisk reads the state of the disk, unless the last reading is less than maxAge old.
+func (g *Gate) pollDisk(maxAge time.Duration) {
+	g.pollMu.Lock()
+	defer g.pollMu.Unlock()
+	if g.o.DiskFree == nil || time.Since(g.diskPolledAt) < maxAge {
 		return
+	}
+	g.diskPolledAt = time.Now()
+	// Read the unflushed bytes before the free space. A flush in between is then counted twice, which is safe. In the
+	// other order it would not be counted at all.
+	var unflushed uint64
+	if g.group.Unflushed != nil {
+		unflushed = g.group.Unflushed()
 	}
 	free, total, err := g.o.DiskFree()
 	if err != nil {
@@ -56,6 +68,7 @@ func (g *Gate) pollDisk(unflushed uint64) {
 	left := free - min(free, unflushed)
 	g.mu.Lock()
 	d := &g.disk
+	wasLow := d.Low
 	d.free, d.Left, d.Mark = free, left, mark
 	d.taken, d.appended = 0, 0
 	switch {
@@ -70,15 +83,16 @@ func (g *Gate) pollDisk(unflushed uint64) {
 	case left >= 2*mark/fullShare:
 		d.Full = false
 	}
+	now := *d
 	g.mu.Unlock()
+	g.logDisk(now, wasLow)
 	if g.o.DiskRoom != nil {
 		g.o.DiskRoom(left - min(left, 2*mark/fullShare))
 	}
 }
 
 // logDisk logs when the disk becomes low and when it has space again.
-func (g *Gate) logDisk(wasLow bool) (low bool) {
-	d := g.Disk()
+func (g *Gate) logDisk(d Disk, wasLow bool) {
 	switch {
 	case d.Low && !wasLow:
 		g.log.Warn("the data disk is low: writes other than deletions are refused while this node leads",
@@ -86,7 +100,6 @@ func (g *Gate) logDisk(wasLow bool) (low bool) {
 	case wasLow && !d.Low:
 		g.log.Info("the data disk has space again", "free_bytes", d.free)
 	}
-	return d.Low
 }
 
 // lowFor says whether a write of this size could bring the disk below the mark.
@@ -99,6 +112,7 @@ func (g *Gate) lowFor(size int64) bool {
 // whole mark left, one request of any size is accepted: Raft repeats a refused request
 // unchanged, so a healthy node could never catch up.
 func (g *Gate) TakeEntries(bytes int64) bool {
+	g.noteWrite()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	d := &g.disk
@@ -118,6 +132,7 @@ func (g *Gate) TakeEntries(bytes int64) bool {
 
 // Disk returns the state of the data disk. It is empty if the disk isn't checked.
 func (g *Gate) Disk() Disk {
+	g.refreshDisk()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.disk

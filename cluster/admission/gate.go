@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,6 +84,13 @@ type Gate struct {
 	random   func() float64 // in [0, 1); replaced in tests
 	refusals *prometheus.CounterVec
 
+	// written says that a write has come since Run last looked. Without one, Run sets idle and waits for wake.
+	written, idle atomic.Bool
+	wake          chan struct{}
+
+	pollMu       sync.Mutex // held while disk or memory are read, and before mu; guards diskPolledAt
+	diskPolledAt time.Time
+
 	mu sync.Mutex // guards the fields below
 	// The writes in flight.
 	commands int
@@ -110,6 +118,7 @@ type load struct{ commands, bytes int64 }
 func NewGate(o Options, group GroupOptions) *Gate {
 	g := &Gate{o: o, group: group, log: o.Logger, random: rand.Float64, polledAt: time.Now()}
 	g.owners = map[fair.Owner]load{}
+	g.wake = make(chan struct{}, 1)
 	g.register()
 	factory := promauto.With(group.Registerer)
 	g.refusals = factory.NewCounterVec(prometheus.CounterOpts{
@@ -139,6 +148,7 @@ func (g *Gate) Check(size int64, deletes bool) error { return g.CheckFor("", siz
 // AcquireFor takes what one write of an owner needs from the budget, or returns *contract.OverloadError.
 // deletes says that the write only frees space. ReleaseFor must follow.
 func (g *Gate) AcquireFor(o fair.Owner, size int64, deletes bool) error {
+	g.noteWrite()
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -171,6 +181,7 @@ func (g *Gate) ReleaseFor(o fair.Owner, size int64) {
 // Pressure counts only if it refuses every write: if both methods chose by chance, too many
 // writes would be refused.
 func (g *Gate) CheckFor(o fair.Owner, size int64, deletes bool) error {
+	g.noteWrite()
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -269,6 +280,7 @@ func (g *Gate) retryAfter(reason contract.OverloadReason) time.Duration {
 
 // Refusing returns which share of the busiest owner's writes would be refused now for this reason.
 func (g *Gate) Refusing(reason contract.OverloadReason) float64 {
+	g.refreshDisk()
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -279,6 +291,7 @@ func (g *Gate) Refusing(reason contract.OverloadReason) float64 {
 // MayLead says that the disk has enough space for a leader: it is not low or close to it,
 // and no write was refused because of it recently.
 func (g *Gate) MayLead() bool {
+	g.refreshDisk()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return !g.disk.Low && float64(g.disk.Left) >= lowEnds*float64(g.disk.Mark) &&

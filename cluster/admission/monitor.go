@@ -6,11 +6,16 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/snipdb/snipdb/cluster/contract"
 )
 
 const (
-	// pollInterval is how often disk, memory and storage are checked.
+	// pollInterval is how often disk, memory and storage are checked while writes come in.
 	pollInterval = 200 * time.Millisecond
+	// idleInterval is how often they are checked otherwise, for the log and for the room of compactions. The first
+	// write after such a pause checks disk and memory itself.
+	idleInterval = 10 * time.Second
 	// drainWindow is the time over which the rate of finished writes is averaged.
 	drainWindow = 5 * time.Second
 )
@@ -19,6 +24,7 @@ func (g *Gate) register() {
 	factory := promauto.With(g.o.Registerer)
 	gauge := func(name, help string, value func() float64) {
 		factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "snipdb_cluster_" + name, Help: help}, func() float64 {
+			g.refreshDisk()
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			return value()
@@ -42,46 +48,80 @@ func (g *Gate) register() {
 
 // Run checks disk, memory and storage until the context ends.
 func (g *Gate) Run(ctx context.Context) {
-	t := time.NewTicker(pollInterval)
-	defer t.Stop()
-	wasLow := false
-	for {
+	defer g.idle.Store(false)
+	for ctx.Err() == nil {
 		g.poll(time.Now())
-		wasLow = g.logDisk(wasLow)
+		if g.written.Swap(false) || g.isStrained() {
+			contract.Pause(ctx, pollInterval)
+			continue
+		}
+		g.idle.Store(true)
 		select {
 		case <-ctx.Done():
-			return
-		case <-t.C:
+		case <-time.After(idleInterval):
+		case <-g.wake:
+			contract.Pause(ctx, pollInterval)
 		}
+		g.idle.Store(false)
 	}
 }
 
-// poll reads the state of the disk, the memory and the storage. It calls the options' functions without the lock,
-// because they may take a while.
+// isStrained reports whether disk, memory or storage are a reason to refuse writes, which must end as soon as it can.
+func (g *Gate) isStrained() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.disk.Low || g.memoryLow || g.pressure > pressureKnee
+}
+
+// noteWrite must be called before a write is checked. The first write on an idle node brings the readings of disk and
+// memory up to date, and wakes Run. The pressure of the storage doesn't rise without writes.
+func (g *Gate) noteWrite() {
+	if !g.idle.CompareAndSwap(true, false) {
+		g.written.Store(true)
+		return
+	}
+	g.pollDisk(pollInterval)
+	g.pollMemory()
+	select {
+	case g.wake <- struct{}{}:
+	default:
+	}
+}
+
+// refreshDisk brings the reading of the disk up to date if Run doesn't.
+func (g *Gate) refreshDisk() {
+	if g.idle.Load() {
+		g.pollDisk(pollInterval)
+	}
+}
+
+func (g *Gate) pollMemory() {
+	if g.o.MemoryLow == nil {
+		return
+	}
+	g.pollMu.Lock()
+	defer g.pollMu.Unlock()
+	low, detail := g.o.MemoryLow()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.memoryLow = low
+	g.memoryDetail = detail
+}
+
+// poll reads the state of the disk, the memory and the storage. It calls the options' functions without g.mu, because
+// they may take a while.
 func (g *Gate) poll(now time.Time) {
 	var pressure float64
 	var pressureDetail string
 	if g.group.Pressure != nil {
 		pressure, pressureDetail = g.group.Pressure()
 	}
-	// Read the unflushed bytes before the free space. A flush in between is then counted twice, which is safe. In the
-	// other order it would not be counted at all.
-	var unflushed uint64
-	if g.group.Unflushed != nil {
-		unflushed = g.group.Unflushed()
-	}
-	g.pollDisk(unflushed)
-	var memoryLow bool
-	var memoryDetail string
-	if g.o.MemoryLow != nil {
-		memoryLow, memoryDetail = g.o.MemoryLow()
-	}
+	g.pollDisk(0)
+	g.pollMemory()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pressure = pressure
 	g.pressureDetail = pressureDetail
-	g.memoryLow = memoryLow
-	g.memoryDetail = memoryDetail
 	// The rate of finished writes is an exponential moving average over about drainWindow.
 	if elapsed := now.Sub(g.polledAt); elapsed > 0 {
 		keep := max(0, 1-elapsed.Seconds()/drainWindow.Seconds())
