@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// pollInterval is how often the leader polls the state for new texts. Texts that arrive in between share a batch.
+	// pollInterval is how often the leader polls the state for new texts while it changes. Texts that arrive in between
+	// share a batch.
 	pollInterval = 20 * time.Millisecond
 	// collectionPause lengthens the interval if there are many collections, all of which a poll reads. It is about ten
 	// times what reading one takes.
@@ -73,8 +74,10 @@ func (e *Embedders) run(ctx context.Context) {
 	// Each restart may embed texts again, which may cost money.
 	pause := newPause(time.Second, 5*time.Minute)
 	for contract.Pause(ctx, pollInterval) {
+		applied, _ := e.node.AppliedPosition()
 		leader, began := e.node.Leader(), time.Now()
 		if !leader.Self {
+			e.waitForEntry(ctx, applied) // a new leader writes one
 			continue
 		}
 		err := e.lead(ctx, leader.Term)
@@ -107,6 +110,9 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 	ticks := time.NewTicker(pollInterval)
 	defer ticks.Stop()
 	for {
+		if applied, _ := e.node.AppliedPosition(); applied == t.seen && t.isIdle() {
+			t.waitForWork(applied)
+		}
 		if leader := e.node.Leader(); !leader.Self || leader.Term != number {
 			return nil
 		}
@@ -125,6 +131,42 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 			t.seen = 0 // there is room for another batch
 		case <-ticks.C:
 		}
+	}
+}
+
+// waitForEntry waits until an entry after an index is applied, or ctx ends. It may return earlier.
+func (e *Embedders) waitForEntry(ctx context.Context, index uint64) {
+	// The method is optional, because the interface Node is released.
+	node, ok := e.node.(interface {
+		WaitApplied(ctx context.Context, index uint64) error
+	})
+	if ok {
+		_ = node.WaitApplied(ctx, index+1)
+	}
+}
+
+// isIdle reports whether no batch is running, and no retry is waiting.
+func (t *term) isIdle() bool {
+	for _, m := range t.models {
+		if m.busyBulk.Load()+m.busyExpress.Load() > 0 {
+			return false
+		}
+	}
+	return t.wake.IsZero()
+}
+
+// waitForWork waits for an entry after an index, for pollAgain, or for the end of the term.
+func (t *term) waitForWork(index uint64) {
+	ctx, cancel := context.WithCancel(t.ctx)
+	defer cancel()
+	t.batches.Go(func() {
+		defer cancel()
+		t.waitForEntry(ctx, index)
+	})
+	select {
+	case <-ctx.Done():
+	case <-t.finished:
+		t.seen = 0
 	}
 }
 

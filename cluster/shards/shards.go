@@ -206,10 +206,8 @@ func (s *Shards) Start(g Group) {
 	s.group.Store(&g)
 	s.registerMetrics()
 	s.run(func(ctx context.Context) {
-		for !s.catalog.several() {
-			if !contract.Pause(ctx, s.o.pollInterval) {
-				return
-			}
+		if !s.awaitSecondShard(ctx) {
+			return
 		}
 		for _, loop := range []func(context.Context){
 			s.syncer.syncLoop,
@@ -224,6 +222,27 @@ func (s *Shards) Start(g Group) {
 			s.run(loop)
 		}
 	})
+}
+
+// awaitSecondShard waits until the cluster has a catalog, and returns false if ctx ends first.
+func (s *Shards) awaitSecondShard(ctx context.Context) bool {
+	// The method is optional, because the interface State is released.
+	state, canWait := s.o.State.(interface {
+		WaitApplied(ctx context.Context, index uint64) error
+	})
+	for {
+		applied, _ := s.o.State.Applied()
+		if s.catalog.several() {
+			return true
+		}
+		// The pause keeps a busy node from waking this goroutine for every entry.
+		if !contract.Pause(ctx, s.o.pollInterval) {
+			return false
+		}
+		if canWait && s.o.Name == Default { // there, it takes an entry to get a catalog
+			_ = state.WaitApplied(ctx, applied+1)
+		}
+	}
 }
 
 // Close stops everything that Open and Start began, and waits for the goroutines.

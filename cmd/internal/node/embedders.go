@@ -196,6 +196,10 @@ func (n embedderNode) FormatLevel() uint32 {
 	return level
 }
 
+func (n embedderNode) WaitApplied(ctx context.Context, index uint64) error {
+	return n.fsm.WaitApplied(ctx, index)
+}
+
 func (n embedderNode) ModelInOtherShards(ctx context.Context, collection string) (string, error) {
 	return n.shards.ModelInOtherShards(ctx, collection)
 }

@@ -40,6 +40,11 @@ var _ interface {
 	ModelFor(ctx context.Context, c *snippet.Collection) (dimensions int, check func(stored string) error, err error)
 } = (*embedder.Embedders)(nil)
 
+// What cluster/embedder looks for in its Node.
+var _ interface {
+	WaitApplied(ctx context.Context, index uint64) error
+} = embedderNode{}
+
 // What cluster/embedder looks for in its State.
 var _ interface {
 	FindSnippets(ctx context.Context, coll uint32, from, to uint64,
@@ -57,7 +62,10 @@ var _ interface{ SnapshotIndex() uint64 } = (*snapshot.Reader)(nil)
 
 // What cluster/shards looks for in its State, and in the views and searches that it keeps between two RPCs.
 var (
-	_ interface{ DefaultQuota() *command.Quota } = shardState{}
+	_ interface {
+		DefaultQuota() *command.Quota
+		WaitApplied(ctx context.Context, index uint64) error
+	} = shardState{}
 
 	_ shards.View        = view{}
 	_ shards.LocalSearch = localSearch{}
