@@ -68,6 +68,9 @@ func (d *diskRole) run(ctx context.Context) {
 		} else {
 			d.gate.SetVoters(false, false)
 		}
+		if d.gate.MayLead() { // otherwise the gate must learn soon that the disk has space again
+			d.replica.waitIfAlone(ctx)
+		}
 	}
 }
 

@@ -118,7 +118,7 @@ func (g *Group) build() {
 	host, id := g.host.o, g.host.o.NodeID
 	registerer := GroupRegisterer(host.Registerer, g.o.Name)
 	g.metrics = newMetrics(registerer)
-	g.replica = &replica{id: id, entries: g.entries}
+	g.replica = &replica{id: id, entries: g.entries, state: g.state}
 	g.endpoint = g.host.port.NewEndpoint(g.o.Name)
 	g.gate = admission.NewGate(host.Admission, admission.GroupOptions{
 		ApplyGap:   g.applyGap,
@@ -161,7 +161,8 @@ func (g *Group) build() {
 	})
 	g.scan = statecheck.NewScan(g.parts.VerifyState, host.Now, g.log, registerer)
 	g.fencing = &fencingState{identity: g.identity, state: g.state, search: g.search, check: g.check, log: g.log}
-	g.fencing.uptime.gap = maxLeaderGap * g.o.ElectionTimeout
+	// The leader is confirmed by read rounds, which may be a heartbeat timeout apart: see reads.run.
+	g.fencing.uptime.gap = maxLeaderGap*g.o.ElectionTimeout + g.o.HeartbeatTimeout
 	g.fencing.successor.Store(g.identity.record().Successor)
 
 	g.proposals = g.newProposals()

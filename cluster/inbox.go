@@ -68,7 +68,9 @@ func (b *inbox) run(ctx context.Context) {
 			switch request := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
 				last.pass(request)
-				quiet.Reset(askCommitAfter)
+				if last.uncommitted() { // otherwise each heartbeat would wake an idle node twice
+					quiet.Reset(askCommitAfter)
+				}
 			case *raft.InstallSnapshotRequest:
 				snapshot = newInstall(&rpc, request)
 			}
@@ -79,7 +81,9 @@ func (b *inbox) run(ctx context.Context) {
 			}
 			continue
 		case commit := <-b.commits:
-			quiet.Reset(askCommitAfter)
+			if last.uncommitted() {
+				quiet.Reset(askCommitAfter)
+			}
 			a := last.repeat(commit)
 			if a == nil {
 				continue

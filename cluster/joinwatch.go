@@ -227,6 +227,9 @@ func (w *joinWatch) run(ctx context.Context) {
 			w.host.o.Fatal(fmt.Errorf("cluster: %s", v.text(own)))
 			return
 		}
+		if len(w.urls) == 0 {
+			w.replica.waitIfAlone(ctx)
+		}
 	}
 }
 

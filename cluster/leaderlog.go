@@ -22,15 +22,18 @@ import (
 // Other entries than commands are synced first, because the library itself acts on a committed
 // configuration. Followers always sync first. That also covers what they wrote when they led, before
 // a new leader can count them: it only counts entries of its own term.
+//
+// A leader without followers has nothing to overlap, and saves the hand-over to another goroutine by syncing first.
 type leaderLog struct {
 	*raftlog.Log
 	leads func() bool
+	alone func() bool // see replica.isAlone
 	sent  *sentSnapshots
 }
 
 func (l leaderLog) StoreLogs(entries []*raft.Log) error {
 	other := func(entry *raft.Log) bool { return entry.Type != raft.LogCommand }
-	if !l.leads() || slices.ContainsFunc(entries, other) {
+	if !l.leads() || l.alone() || slices.ContainsFunc(entries, other) {
 		return l.Log.StoreLogs(entries)
 	}
 	return l.StoreLogsAsync(entries)

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// rolePollInterval is how often the role is read without an event.
-	rolePollInterval = 200 * time.Millisecond
-	// dutyEvery is the pause between two rounds of a leader's duties.
+	// leaderlessInterval is how often a node without a leader checks whether that has lasted long enough to be logged.
+	leaderlessInterval = 200 * time.Millisecond
+	// dutyEvery is the shortest pause between two rounds of a leader's duties.
 	dutyEvery = 500 * time.Millisecond
 )
 
@@ -38,13 +38,15 @@ type leadership struct {
 	expired func(ctx context.Context, ms int64) (*command.Command, error)
 }
 
-// run starts the duties for each term in which this node leads, and stops them after it. LeaderCh
-// may drop events, so role and term are read after each event, and also from time to time.
-// (NotifyCh would block Raft's main loop.)
+// run starts the duties for each term in which this node leads, and stops them after it. The observer
+// drops events while one is waiting, so role and term are read anew after each. (NotifyCh would
+// block Raft's main loop.)
 func (l *leadership) run(ctx context.Context) {
 	r := l.replica.raft.Load()
-	t := time.NewTicker(rolePollInterval)
-	defer t.Stop()
+	changes := make(chan raft.Observation, 1)
+	observer := raft.NewObserver(changes, false, isRoleChange)
+	r.RegisterObserver(observer)
+	defer r.DeregisterObserver(observer)
 	term := uint64(0) // of the running duties; 0 if there are none
 	end := func() {}
 	defer func() { end() }()
@@ -65,13 +67,26 @@ func (l *leadership) run(ctx context.Context) {
 				end = l.startDuties(ctx, now)
 			}
 		}
+		var stillLeaderless <-chan time.Time
+		if !news.goneSince.IsZero() && !news.logged {
+			stillLeaderless = time.After(leaderlessInterval)
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.LeaderCh():
-		case <-t.C:
+		case <-changes:
+		case <-stillLeaderless:
 		}
 	}
+}
+
+// isRoleChange reports whether this node has another role, or follows another leader.
+func isRoleChange(o *raft.Observation) bool {
+	switch o.Data.(type) {
+	case raft.RaftState, raft.LeaderObservation:
+		return true
+	}
+	return false
 }
 
 // startDuties starts the duties. end stops them and waits.
@@ -111,10 +126,38 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 		l.membership.promoteReady(ctx, keepUpSince)
 		l.raiseLevel(ctx)
 		l.removeExpired(ctx, &lastExpiryCheck)
-		if !contract.Pause(ctx, dutyEvery) {
+		due := ticked.Add(l.o.TickInterval)
+		if nextCheck := lastExpiryCheck.Add(expiryInterval); l.expired != nil && nextCheck.Before(due) {
+			due = nextCheck
+		}
+		if !l.pause(ctx, due) {
 			return
 		}
 	}
+}
+
+// pause waits for the next round of duties, and returns false if the context ends. If no duty is left undone, only an
+// entry can bring a new one before due.
+func (l *leadership) pause(ctx context.Context, due time.Time) bool {
+	applied, _ := l.state.Applied() // first, so that no entry is missed
+	if !contract.Pause(ctx, dutyEvery) {
+		return false
+	}
+	if !l.hasOpenDuties() {
+		untilDue, cancel := context.WithDeadline(ctx, due)
+		defer cancel()
+		l.replica.waitForEntry(untilDue, applied)
+	}
+	return ctx.Err() == nil
+}
+
+// hasOpenDuties reports whether a duty has failed, or waits for other nodes.
+func (l *leadership) hasOpenDuties() bool {
+	self := l.roster.self
+	configured, _ := l.replica.server(self.ID)
+	addressKnown := configured.Address == serverAddress(self.ID, self.RaftAddr) && l.roster.isRecorded(l.roster.ownRow())
+	level, highest := l.state.Level()
+	return l.state.ClusterID() == "" || !addressKnown || level < highest || len(l.membership.candidates()) > 0
 }
 
 // keepOwnAddress updates the address of this leader in Raft's configuration. Followers announce a

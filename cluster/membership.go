@@ -399,12 +399,7 @@ func (m *membership) promoteReady(ctx context.Context, since map[raft.ServerID]t
 	if m.ready() != nil {
 		return
 	}
-	var candidates []raft.Server
-	for _, s := range m.replica.servers() {
-		if row, ok := m.roster.row(string(s.ID)); s.Suffrage == raft.Nonvoter && ok && !row.Learner {
-			candidates = append(candidates, s)
-		}
-	}
+	candidates := m.candidates()
 	if len(candidates) == 0 {
 		clear(since)
 		return
@@ -429,6 +424,17 @@ func (m *membership) promoteReady(ctx context.Context, since map[raft.ServerID]t
 		delete(since, s.ID)
 		return // one change at a time
 	}
+}
+
+// candidates returns the members that wait for a vote.
+func (m *membership) candidates() []raft.Server {
+	var candidates []raft.Server
+	for _, s := range m.replica.servers() {
+		if row, ok := m.roster.row(string(s.ID)); s.Suffrage == raft.Nonvoter && ok && !row.Learner {
+			candidates = append(candidates, s)
+		}
+	}
+	return candidates
 }
 
 // transfer gives the leadership to a voter, or to the best one if to is "". The library might

@@ -62,7 +62,8 @@ type tuning struct {
 	// commitTimeout is how long it takes until a follower learns of a commit without further writes
 	// or reads.
 	commitTimeout time.Duration
-	// pollInterval is how often a node asks for the leader's commit index without reads.
+	// pollInterval is how often a node asks for the leader's commit index without reads, if it serves
+	// bounded reads or the last round has failed. Otherwise it asks once in a HeartbeatTimeout.
 	pollInterval time.Duration
 	// joinPollInterval overrides the constant of that name.
 	joinPollInterval time.Duration

@@ -72,8 +72,12 @@ func (p *presence) run(ctx context.Context) {
 		p.completeBootstrap(ctx)
 		p.roster.forgetMoves()
 		if p.replica.leads() {
-			ledAt, next = time.Now(), checkPresence
+			next = checkPresence
 			p.fencing.setNotMember(nil)
+			if !p.identity.record().Bootstrapping {
+				p.replica.waitIfAlone(ctx)
+			}
+			ledAt = time.Now()
 			continue
 		}
 		if id, _ := p.replica.leader(); id != "" {

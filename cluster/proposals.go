@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,9 +74,10 @@ type proposals struct {
 	admit func(w contract.Write, propose bool) error
 	gate  *admission.Gate
 
-	mu       sync.Mutex // guards queue, closed, pending
+	mu       sync.Mutex // guards queue, inFlight, closed, pending
 	nonEmpty *sync.Cond
 	queue    fair.Queue[*proposal]
+	inFlight []*proposal // those of the entry that Raft has not answered yet
 	closed   bool
 	newestMs int64         // the newest timestamp in the log, or of a command taken from the queue
 	pending  int           // proposals without an outcome, queued or proposed
@@ -86,6 +88,8 @@ type proposals struct {
 	// transferSince is when Raft first refused an entry because of a leadership
 	// transfer, Unix nanoseconds; 0: it doesn't.
 	transferSince atomic.Int64
+	// transferring wakes watchTransfer when transferSince is set.
+	transferring chan struct{}
 }
 
 func (g *Group) newProposals() *proposals {
@@ -93,6 +97,7 @@ func (g *Group) newProposals() *proposals {
 		o: g.o, host: g.host, log: g.log, state: g.state, tasks: g.tasks, metrics: g.metrics, replica: g.replica,
 		roster: g.roster,
 		admit:  g.parts.Admit, gate: g.gate, drained: make(chan struct{}),
+		transferring: make(chan struct{}, 1),
 	}
 	p.nonEmpty = sync.NewCond(&p.mu)
 	return p
@@ -295,13 +300,11 @@ func (p *proposals) release(pr *proposal) {
 	}
 }
 
-// finish releases the proposals' share of the admission budget, and wakes their callers.
-func (p *proposals) finish(all ...*proposal) {
+// finish releases a proposal's share of the admission budget, and wakes its caller.
+func (p *proposals) finish(pr *proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, pr := range all {
-		p.finishLocked(pr)
-	}
+	p.finishLocked(pr)
 }
 
 func (p *proposals) finishLocked(pr *proposal) {
@@ -320,6 +323,23 @@ func (p *proposals) waitingCommands() int {
 	return p.queue.Len()
 }
 
+// run proposes entries until the proposals are closed. Close them before the context ends.
+//
+// Raft may never complete the future of an entry once it is shut down. So work has a goroutine of its own, which run
+// abandons at the end. That saves a goroutine and two hand-overs for each entry, which wait would take.
+func (p *proposals) run(ctx context.Context) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		p.work()
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+		p.settle(nil, p.classify(ctx.Err()))
+	}
+}
+
 // work proposes one entry after the other until the proposals are closed.
 func (p *proposals) work() {
 	for {
@@ -334,32 +354,45 @@ func (p *proposals) work() {
 		failpoint.Hit(failpoint.ProposeBefore)
 		start := time.Now()
 		future := p.replica.raft.Load().Apply(entry, enqueueTimeout)
-		err := wait(p.tasks.ctx, future) // Raft may not answer if it is shut down
+		err := future.Error()
 		p.metrics.entry(len(batch), len(entry), time.Since(start))
 		p.noteTransfer(err)
-		var results []*command.Result
 		if err != nil {
-			err = p.classify(err)
-		} else {
-			failpoint.Hit(failpoint.ProposeAnswer)
-			results, _ = future.Response().([]*command.Result)
+			p.settle(nil, p.classify(err))
+			continue
 		}
-		for i, pr := range batch {
-			switch {
-			case err != nil:
-				pr.err = err
-			case len(results) == len(batch):
-				pr.result = results[i]
-			default:
-				// Never: the state machine answers each command. This one is
-				// committed, and nobody knows what it did.
-				pr.err = &contract.OutcomeUnknownError{
-					Cause: fmt.Errorf("cluster: the state machine gave %d results for %d commands",
-						len(results), len(batch)),
-				}
+		failpoint.Hit(failpoint.ProposeAnswer)
+		results, _ := future.Response().([]*command.Result)
+		p.settle(results, nil)
+		if len(batch) > 1 {
+			// Several clients are writing. Let these get their responses, and others queue their commands, before
+			// the next entry is made and its sync blocks a processor.
+			runtime.Gosched()
+		}
+	}
+}
+
+// settle gives the proposals in flight their results, or an error. It does nothing if there are none.
+func (p *proposals) settle(results []*command.Result, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	batch := p.inFlight
+	p.inFlight = nil
+	for i, pr := range batch {
+		switch {
+		case err != nil:
+			pr.err = err
+		case len(results) == len(batch):
+			pr.result = results[i]
+		default:
+			// Never: the state machine answers each command. This one is
+			// committed, and nobody knows what it did.
+			pr.err = &contract.OutcomeUnknownError{
+				Cause: fmt.Errorf("cluster: the state machine gave %d results for %d commands",
+					len(results), len(batch)),
 			}
 		}
-		p.finish(batch...)
+		p.finishLocked(pr)
 	}
 }
 
@@ -422,6 +455,7 @@ func (p *proposals) take() []*proposal {
 		}
 		return true, pr.key == command.Whole || len(batch) == maxEntryCommands
 	})
+	p.inFlight = batch
 	return batch
 }
 
@@ -449,6 +483,10 @@ func (p *proposals) classify(err error) error {
 func (p *proposals) noteTransfer(err error) {
 	if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		p.transferSince.CompareAndSwap(0, time.Now().UnixNano())
+		select {
+		case p.transferring <- struct{}{}:
+		default:
+		}
 		return
 	}
 	p.transferSince.Store(0)
@@ -460,6 +498,10 @@ func (p *proposals) watchTransfer(ctx context.Context) {
 	for contract.Pause(ctx, p.o.ElectionTimeout) {
 		since := p.transferSince.Load()
 		if since == 0 {
+			select {
+			case <-p.transferring:
+			case <-ctx.Done():
+			}
 			continue
 		}
 		if !p.replica.leads() || p.host.o.OutOfSpace() { // then it isn't the transfer's fault

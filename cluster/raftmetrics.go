@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"strings"
 	"sync"
 
 	gometrics "github.com/hashicorp/go-metrics"
@@ -93,7 +92,7 @@ func (m *raftMetrics) IncrCounter(key []string, value float32) {
 
 // IncrCounterWithLabels implements gometrics.MetricSink. It ignores the labels.
 func (m *raftMetrics) IncrCounterWithLabels(key []string, value float32, _ []gometrics.Label) {
-	if c, ok := m.counters[strings.Join(key, ".")]; ok && value >= 0 {
+	if c, ok := lookUpMetric(m.counters, key); ok && value >= 0 {
 		c.Add(float64(value))
 	}
 }
@@ -105,7 +104,21 @@ func (m *raftMetrics) AddSample(key []string, value float32) {
 
 // AddSampleWithLabels implements gometrics.MetricSink. It ignores the labels.
 func (m *raftMetrics) AddSampleWithLabels(key []string, value float32, _ []gometrics.Label) {
-	if s, ok := m.samples[strings.Join(key, ".")]; ok {
+	if s, ok := lookUpMetric(m.samples, key); ok {
 		s.Observe(float64(value) * s.unit)
 	}
+}
+
+// lookUpMetric finds a metric by the parts of raft's name. It allocates nothing, because raft reports several metrics
+// for each entry.
+func lookUpMetric[M any](metrics map[string]M, key []string) (M, bool) {
+	name := make([]byte, 0, 64)
+	for i, part := range key {
+		if i > 0 {
+			name = append(name, '.')
+		}
+		name = append(name, part...)
+	}
+	metric, ok := metrics[string(name)]
+	return metric, ok
 }

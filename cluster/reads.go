@@ -21,6 +21,8 @@ const (
 	retryRead = 25 * time.Millisecond
 	// maxEnded is the maximum number of successful rounds whose index is not applied yet.
 	maxEnded = 64
+	// boundedMemory is how long after a bounded read a node keeps polling at the rate that such reads need.
+	boundedMemory = time.Minute
 )
 
 // round gets a verified commit index for all readers that came before it started. A reader never
@@ -49,6 +51,8 @@ type reads struct {
 	// caughtUp is set when this node has applied everything that was committed at some time after
 	// its start.
 	caughtUp atomic.Bool
+	// boundedAt is the time of the last bounded read, or nil.
+	boundedAt atomic.Pointer[time.Time]
 
 	mu     sync.Mutex // guards the fields below
 	next   *round     // not started yet; nil if nobody waits
@@ -73,8 +77,8 @@ func (g *Group) newReads() *reads {
 	}
 }
 
-// run runs the read index rounds. If none has begun for pollInterval, it starts a round without readers, which keeps
-// bounded reads and Ready up to date.
+// run runs the read index rounds. If there is none for an interval, it starts a round without readers, which keeps
+// bounded reads, Ready and the leader uptime up to date.
 func (g *reads) run(ctx context.Context) {
 	t := time.NewTicker(g.o.tuning.pollInterval)
 	defer t.Stop()
@@ -98,8 +102,18 @@ func (g *reads) run(ctx context.Context) {
 			t.Reset(g.o.tuning.pollInterval)
 			g.ask(ctx, r)
 			close(r.done)
+			if g.mayPollSlowly(r) {
+				t.Reset(max(g.o.tuning.pollInterval, g.o.HeartbeatTimeout))
+			}
 		}
 	}
+}
+
+// mayPollSlowly reports whether nobody waits for the poll that follows a round.
+func (g *reads) mayPollSlowly(last *round) bool {
+	at := g.boundedAt.Load()
+	servesBounded := at != nil && time.Since(*at) < boundedMemory
+	return last.err == nil && g.caughtUp.Load() && !servesBounded
 }
 
 func (g *reads) close() {
@@ -373,6 +387,9 @@ func (g *reads) retry(ctx context.Context, cause error) error {
 
 // bounded returns when this node's state is at most that old.
 func (g *reads) bounded(ctx context.Context, staleness time.Duration) (contract.ReadStamp, error) {
+	if at := g.boundedAt.Swap(new(time.Now())); at == nil || time.Since(*at) >= boundedMemory {
+		_, _ = g.enter(0) // the next poll may be far off
+	}
 	for {
 		if err := g.mayAsk(); err != nil {
 			return contract.ReadStamp{}, err

@@ -77,6 +77,26 @@ func TestAPollFollowsEachRoundAfterItsInterval(t *testing.T) {
 	})
 }
 
+func TestOnlyBoundedReadsKeepAHealthyNodePollingOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := (&Group{o: DefaultOptions()}).newReads()
+		check := func(when string, last *round, want bool) {
+			t.Helper()
+			if got := g.mayPollSlowly(last); got != want {
+				t.Errorf("%s, the node may poll slowly: %t", when, got)
+			}
+		}
+		check("before it has caught up", &round{}, false)
+		g.caughtUp.Store(true)
+		check("after it has caught up", &round{}, true)
+		check("after a failed round", &round{err: contract.ErrNoLeader}, false)
+		g.boundedAt.Store(new(time.Now()))
+		check("after a bounded read", &round{}, false)
+		time.Sleep(boundedMemory)
+		check("long after a bounded read", &round{}, true)
+	})
+}
+
 // This would be the classic stale read: the old leader doesn't know yet that there is a new one.
 func TestACutOffLeaderServesNoLinearizableRead(t *testing.T) {
 	c := newTestCluster(t)

@@ -21,6 +21,7 @@ const promoteGap = 4 << 20
 type replica struct {
 	id      string
 	entries *raftlog.Log
+	state   StateMachine
 
 	// raft is nil until this node may take part; see Group.startRaft.
 	raft  atomic.Pointer[raft.Raft]
@@ -116,6 +117,27 @@ func (r *replica) isVoter() bool {
 
 // isOnlyVoter reports whether no other node has a vote.
 func (r *replica) isOnlyVoter() bool { return r.isVoter() && len(r.otherVoters()) == 0 }
+
+// isAlone reports whether this node leads a group that has no other member.
+func (r *replica) isAlone() bool {
+	servers := r.servers()
+	return r.leads() && len(servers) == 1 && string(servers[0].ID) == r.id
+}
+
+// waitIfAlone waits for the next entry if this node is alone. Loops that look after other members call it, because it
+// takes an entry to add one.
+func (r *replica) waitIfAlone(ctx context.Context) {
+	applied, _ := r.state.Applied() // first, so that no entry is missed
+	if r.isAlone() {
+		r.waitForEntry(ctx, applied)
+	}
+}
+
+// waitForEntry waits until an entry after an index is applied, or the context ends. It may return earlier, so a loop
+// that calls it needs a pause too. The pause also keeps a busy node from waking the loop for every entry.
+func (r *replica) waitForEntry(ctx context.Context, index uint64) {
+	_ = r.state.WaitApplied(ctx, index+1)
+}
 
 // sendsTo reports whether this node leads and has a member at that address.
 func (r *replica) sendsTo(id raft.ServerID, addr raft.ServerAddress) bool {

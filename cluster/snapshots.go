@@ -17,7 +17,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
-// checkLogEvery is how often the size of the log is checked.
+// checkLogEvery is how often the size of the log is checked while entries are applied.
 const checkLogEvery = 250 * time.Millisecond
 
 // installLimit is how often the same snapshot may be installed over a conflicting log.
@@ -44,7 +44,9 @@ func (s *snapshots) run(ctx context.Context) {
 		if s.replica.raft.Load().State() == raft.Shutdown {
 			return
 		}
+		applied, _ := s.replica.state.Applied()
 		if s.log.Bytes() < s.limit || s.log.BytesSince(s.index()) < s.limit {
+			s.replica.waitForEntry(ctx, applied)
 			continue
 		}
 		index, err := s.take(ctx)

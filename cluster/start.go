@@ -166,7 +166,8 @@ func (g *Group) startRaft() error {
 	}
 	inbox := newInbox(transport, filter.admit)
 	inbox.askCommit = g.askCommitIfWatched
-	cache, err := raft.NewLogCache(logCacheEntries, leaderLog{g.entries, g.replica.leads, &g.snapshots.sent})
+	entries := leaderLog{Log: g.entries, leads: g.replica.leads, alone: g.replica.isAlone, sent: &g.snapshots.sent}
+	cache, err := raft.NewLogCache(logCacheEntries, entries)
 	if err != nil {
 		return fmt.Errorf("cluster: log cache: %w", err)
 	}
@@ -185,7 +186,7 @@ func (g *Group) startRaft() error {
 	g.tasks.run(g.snapshots.run)
 	g.tasks.run(g.diskRole.run)
 	g.tasks.run(g.proposals.watchTransfer)
-	g.tasks.run(func(context.Context) { g.proposals.work() }) // until the proposals are closed
+	g.tasks.run(g.proposals.run)
 
 	if g.fencing.replaced() != nil { // noticed while Raft was not running yet
 		g.tasks.run(func(context.Context) { _ = g.stopRaft() })

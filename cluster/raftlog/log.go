@@ -139,7 +139,6 @@ func (l *Log) StoreLogsAsync(entries []*raft.Log) error {
 		// The sync blocks its processor until the scheduler notices. Until then, goroutines that wait
 		// for that processor can't run, and one of them may be about to send the entries to a follower.
 		runtime.Gosched()
-		failpoint.Hit(failpoint.LogStoreUnsynced)
 		if l.sync(start) == nil { // else the process ends
 			l.setSyncing(0)
 		}
@@ -198,6 +197,7 @@ func (l *Log) write(entries []*raft.Log) error {
 }
 
 func (l *Log) sync(start time.Time) error {
+	failpoint.Hit(failpoint.LogStoreUnsynced)
 	if err := l.guard.do("sync", l.store.Sync); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ type Name string
 const (
 	// Entries have arrived, and nothing is written. The leader sends them again.
 	LogStoreBefore Name = "log.store.before"
-	// A leader has written entries, and they are not durable yet. The others may have them.
+	// Entries are written, and not durable yet. If this node leads, the others may have them.
 	LogStoreUnsynced Name = "log.store.unsynced"
 	// Entries are durable, and nobody was told. They are replayed, or truncated if they conflict.
 	LogStoreAfter Name = "log.store.after"
