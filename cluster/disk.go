@@ -63,12 +63,13 @@ func (d *diskRole) run(ctx context.Context) {
 				slow = want
 			}
 		}
+		mayLead := d.gate.MayLead()
 		if leads {
-			d.look(ctx, !d.gate.MayLead(), time.Now())
+			d.look(ctx, !mayLead, time.Now())
 		} else {
 			d.gate.SetVoters(false, false)
 		}
-		if d.gate.MayLead() { // otherwise the gate must learn soon that the disk has space again
+		if mayLead { // otherwise the gate must learn soon that the disk has space again
 			d.replica.waitIfAlone(ctx)
 		}
 	}

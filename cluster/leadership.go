@@ -68,7 +68,7 @@ func (l *leadership) run(ctx context.Context) {
 			}
 		}
 		var stillLeaderless <-chan time.Time
-		if !news.goneSince.IsZero() && !news.logged {
+		if id, _ := l.replica.leader(); id == "" && !news.logged {
 			stillLeaderless = time.After(leaderlessInterval)
 		}
 		select {

@@ -63,7 +63,7 @@ type tuning struct {
 	// or reads.
 	commitTimeout time.Duration
 	// pollInterval is how often a node asks for the leader's commit index without reads, if it serves
-	// bounded reads or the last round has failed. Otherwise it asks once in a HeartbeatTimeout.
+	// bounded reads or the last round has failed. Otherwise it asks once in a HeartbeatTimeout or maxIdlePoll.
 	pollInterval time.Duration
 	// joinPollInterval overrides the constant of that name.
 	joinPollInterval time.Duration

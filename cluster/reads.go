@@ -23,6 +23,8 @@ const (
 	maxEnded = 64
 	// boundedMemory is how long after a bounded read a node keeps polling at the rate that such reads need.
 	boundedMemory = time.Minute
+	// maxIdlePoll bounds the time between two rounds. It keeps the staleness of a healthy node below that of the alert.
+	maxIdlePoll = 2 * time.Second
 )
 
 // round gets a verified commit index for all readers that came before it started. A reader never
@@ -103,7 +105,7 @@ func (g *reads) run(ctx context.Context) {
 			g.ask(ctx, r)
 			close(r.done)
 			if g.mayPollSlowly(r) {
-				t.Reset(max(g.o.tuning.pollInterval, g.o.HeartbeatTimeout))
+				t.Reset(max(g.o.tuning.pollInterval, min(g.o.HeartbeatTimeout, maxIdlePoll)))
 			}
 		}
 	}

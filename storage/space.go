@@ -54,7 +54,7 @@ func WaitForSpace(log *slog.Logger, fatal func(error)) (stop func()) {
 func watchSpace(ctx context.Context, log *slog.Logger, fatal func(error)) {
 	var since, told time.Time
 	var events uint64
-	for {
+	for ctx.Err() == nil { // the event of stop may have been taken already
 		if since.IsZero() { // no write was waiting at the last look
 			events = awaitSpaceEvent(events)
 		}
