@@ -110,3 +110,26 @@ func TestQdrantShorthands(t *testing.T) {
 	}
 	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":4}`)
 }
+
+func TestQdrantRefusesAMisspelledConditionThatIsNull(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, manyPoints(2, 1))
+	for filter, words := range map[string]string{
+		`{"mst":null}`:                "filter.mst",
+		`{"must":null,"shoud":null}`:  "filter.shoud",
+		`{"must":[{"has_idd":null}]}`: "has_idd",
+		`{"must":[{"nested":null}]}`:  "nested",
+	} {
+		n.wantRefusal(t, 400, words, "POST", pointsPath+"/delete", `{"filter":`+filter+`}`)
+	}
+
+	// Clients send null for the members that they don't use.
+	for filter, want := range map[string]string{
+		`{"must":null,"should":null,"must_not":null,"min_should":null}`:                   `{"count":2}`,
+		`{"must":[{"key":"i","match":{"value":1},"range":null,"is_null":null,"x":null}]}`: `{"count":1}`,
+		`{"must":[{"key":"i","match":{"value":1}}],"x":null}`:                             `{"count":1}`,
+	} {
+		n.wantResult(t, pointsPath+"/count", `{"filter":`+filter+`}`, want)
+	}
+}

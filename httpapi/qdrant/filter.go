@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -153,6 +154,9 @@ func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
 	if err := f.Rest.refuse(at + "."); err != nil {
 		return condition{}, err
 	}
+	if err := f.refuseIfOnlyUnknown(at); err != nil {
+		return condition{}, err
+	}
 	f, err := f.withoutShorthand(at)
 	if err != nil {
 		return condition{}, err
@@ -200,6 +204,22 @@ func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
 		clauses = append(clauses, test)
 	}
 	return c.allOf(clauses), nil
+}
+
+// refuseIfOnlyUnknown refuses a filter that has no clause or test, but an unknown member that is null. Such members
+// are otherwise ignored. Here it may be a misspelled condition, and without it the filter would match every point.
+func (f *filter) refuseIfOnlyUnknown(at string) error {
+	hasClause := f.Must != nil || f.Should != nil || f.MustNot != nil
+	hasTest := f.HasID != nil || f.Key != nil || f.IsEmpty != nil || f.IsNull != nil
+	if hasClause || hasTest {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.Rest)) {
+		if name != "min_should" { // clients send it with an empty filter
+			return apierr.Field(at+"."+name, "is no condition")
+		}
+	}
+	return nil
 }
 
 // compileEach compiles the list at a place in the body. depth is that of the filter which has the list.
