@@ -85,7 +85,7 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		},
 		{
 			name: "an owner's upload leaves the rows of another uploader", settings: perOwner,
-			first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/a bob/b eve/c", note: inDoubt,
+			first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/a bob/b eve/c",
 		},
 		{
 			name: "a row has the number of one in its owner's own file", settings: perOwner,
@@ -102,7 +102,7 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		},
 		{
 			name: "an owner's upload leaves the owner's row in another file", settings: perOwner,
-			first: "ann/a", secondQuery: asAnn, second: "-/b", want: "ann/a ann/b", note: inDoubt,
+			first: "ann/a", secondQuery: asAnn, second: "-/b", want: "ann/a ann/b",
 		},
 		{name: "one owner", settings: perOwner, first: "ann/a ann/b ann/c", second: "ann/a", want: "ann/a", deleted: 2},
 		{name: "numbered", settings: global, first: "ann ann ann", second: "ann", want: "ann/f.jsonl:1", deleted: 2},

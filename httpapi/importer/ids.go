@@ -53,10 +53,11 @@ func PartID(id string, number int) string {
 var madeSuffix = regexp.MustCompile(`^(:\d+(:parent)?)?(#\d+)?$`)
 
 // FileInID returns the name with which an id begins if it is made of a file's path, and otherwise "". That is Prefix
-// and the path, which may lack the extension of a compression. numbered is set if a place in the file follows, as in
+// and the path, which may lack the extensions of compressions. numbered is set if a place in the file follows, as in
 // faq.csv:7.
 func (o *Options) FileInID(id, file string) (name string, numbered bool) {
-	for _, name := range []string{o.Prefix + file, o.Prefix + unpackedName(file)} {
+	for _, unpacked := range unpackedNames(file) {
+		name := o.Prefix + unpacked
 		if suffix, ok := strings.CutPrefix(id, name); ok && madeSuffix.MatchString(suffix) {
 			return name, strings.HasPrefix(suffix, ":")
 		}

@@ -12,6 +12,8 @@ func TestFileInID(t *testing.T) {
 		{"p/a.txt:2#3", "a.txt", "p/a.txt", true},
 		{"p/a.json:7:parent", "a.json", "p/a.json", true},
 		{"p/a.csv:7", "a.csv.GZ", "p/a.csv", true},
+		{"p/a.csv:7", "a.csv.gz.xz", "p/a.csv", true},
+		{"p/a.csv.gz:7", "a.csv.gz.xz", "p/a.csv.gz", true},
 		{"p/notes:1", "notes:1", "p/notes:1", false},
 		{"a.csv:7", "a.csv", "", false},
 		{"p/a.csv:own", "a.csv", "", false},

@@ -102,14 +102,19 @@ func (in *input) unpack() (release func(), err error) {
 	return release, nil
 }
 
-// unpackedName returns a file's name without the extension of a compression, if it has one.
-func unpackedName(name string) string {
-	for _, c := range compressions {
-		if slices.Contains(c.extensions, extension(name)) {
-			return strings.TrimSuffix(name, path.Ext(name))
+// unpackedNames returns the names that unpack may give to a file: its own, and then without one more extension of a
+// compression each.
+func unpackedNames(name string) []string {
+	names := []string{name}
+	for range maxCompressions {
+		hasExtension := func(c compression) bool { return slices.Contains(c.extensions, extension(name)) }
+		if !slices.ContainsFunc(compressions, hasExtension) {
+			break
 		}
+		name = strings.TrimSuffix(name, path.Ext(name))
+		names = append(names, name)
 	}
-	return name
+	return names
 }
 
 // decompressor adds the name of the compression format to read errors.

@@ -186,6 +186,20 @@ func TestASwapInStepsDeletesATextWithItsSuccessor(t *testing.T) {
 	}
 }
 
+func TestStalePartsOfATextWhoseFrontMatterHasAPath(t *testing.T) {
+	metadata := func(path string) []byte { return fmt.Appendf(nil, `{"format":"markdown","path":%q}`, path) }
+	c := newFakeCollection()
+	for id, path := range map[string]string{"a.md#2": "/blog/a", "a.md#3": "a.md", "a.md#4": "a client's"} {
+		c.docs[id] = &wire.Document{ID: id, Metadata: metadata(path)}
+	}
+	l := New(c, importer.Options{})
+	l.NoteText(&importer.Item{Doc: wire.DocumentInput{ID: "a.md", Metadata: metadata("/blog/a")}, File: "a.md"})
+	stale, err := l.StaleParts(t.Context(), nil, func(string, *wire.Document) bool { return true })
+	if got := keysOf(stale); err != nil || !slices.Equal(got, []string{"a.md#2", "a.md#3"}) {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
+
 func TestStalePartsAreFoundBehindAGap(t *testing.T) {
 	// Front matter may set the format.
 	metadata := func(path string) []byte { return fmt.Appendf(nil, `{"format":{"html":1},"path":%q}`, path) }

@@ -88,6 +88,8 @@ func TextPath(metadata json.RawMessage) string {
 type notedText struct {
 	file  string // on disk; it may be an archive
 	owner *wire.Owner
+	// pathField is the TextPath of its parts. It differs from the path in their ids if the front matter has a path.
+	pathField string
 }
 
 // NoteText tells StaleParts of an item of the import, if it is a part of a text. Call it also for the items that are
@@ -98,9 +100,11 @@ func (l *Loader) NoteText(item *importer.Item) {
 		return
 	}
 	l.partKeys[l.options.Key(item.Doc.ID, item.Doc.Owner)] = true
-	isFirstPart := item.Doc.ID == importer.FitID(l.options.Prefix+path)
-	if item.Err == nil && isFirstPart {
-		l.texts[path] = notedText{item.File, item.Doc.Owner}
+	for _, inID := range []string{path, item.File} {
+		isFirstPart := item.Doc.ID == importer.FitID(l.options.Prefix+inID)
+		if item.Err == nil && isFirstPart {
+			l.texts[inID] = notedText{file: item.File, owner: item.Doc.Owner, pathField: path}
+		}
 	}
 }
 
@@ -135,10 +139,13 @@ func (l *Loader) StaleParts(
 		}
 		found = nil
 		err := l.read(ctx, slices.Sorted(maps.Keys(candidates)), false, func(key string, doc *wire.Document) {
-			if TextPath(doc.Metadata) != candidates[key].path { // a client has chosen the id for a document of its own
+			part := candidates[key]
+			pathField := TextPath(doc.Metadata)
+			isOfText := pathField == part.path || pathField == l.texts[part.path].pathField
+			if !isOfText { // a client has chosen the id for a document of its own
 				return
 			}
-			found = append(found, candidates[key])
+			found = append(found, part)
 			if !l.partKeys[key] && mayDelete(key, doc) {
 				stale = append(stale, Stored{Key: key, Revision: doc.Revision})
 			}

@@ -128,13 +128,10 @@ func (u *upload) addEarlierBatch(doc *importer.Document, stored storedDocument) 
 	return err
 }
 
-// isFromUploader reports whether a document that came from a file with the upload's name is known to belong to the
-// uploader's file. If only its batch can show that, the document is left to addFromSharedBatches.
+// isFromUploader reports whether a document that came from a file with the upload's name, and has no uploaderField, is
+// known to belong to the uploader's file. If only its batch can show that, it is left to addFromSharedBatches.
 func (f *staleFinder) isFromUploader(key string, doc *wire.Document) bool {
 	u := f.u
-	if name, ok := uploaderIn(doc.Metadata); ok {
-		return name == u.uploaderName()
-	}
 	owner := u.ownerOf(doc.Owner)
 	batch := batchID{doc.CreatedAt.UnixMilli(), doc.Revision}
 	if u.earlierBatches[batch] != nil {

@@ -132,7 +132,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 		f.inFile[u.idAndOwner(doc)] = true
 		name, numbered := u.options.FileInID(doc.First.ID, u.file.Name)
 		if name != "" { // the texts in an archive or an export are found by the mark, like rows with ids
-			u.loader.NoteText(&importer.Item{Doc: doc.First})
+			u.loader.NoteText(&importer.Item{Doc: doc.First, File: strings.TrimPrefix(name, u.options.Prefix)})
 		}
 		if numbered {
 			rowPrefix = name + ":"
@@ -224,6 +224,9 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 		return false
 	}
 	f.seen[key] = true
+	if name, ok := uploaderIn(doc.Metadata); ok {
+		return name == f.u.uploaderName()
+	}
 	if !f.isFromUploader(key, doc) {
 		f.unproven++
 		return false
