@@ -149,7 +149,7 @@ func (w *contentWriter) flush(atLeast int) error {
 	w.sent += n
 	w.buf = w.buf[:0]
 	if err != nil {
-		return fmt.Errorf("httpapi: write answer: %w", err)
+		return fmt.Errorf("%w: %w", errClientGone, err)
 	}
 	return nil
 }

@@ -33,10 +33,13 @@ func (w importResponseWriter) Write(p []byte) (int, error) {
 	timer := time.AfterFunc(o.ImportStall, w.stalled)
 	defer timer.Stop()
 	n, err := w.c.g.Writer.Write(p)
-	if err != nil {
-		return n, err
+	if err == nil {
+		err = http.NewResponseController(w.c.g.Writer).Flush()
 	}
-	return n, http.NewResponseController(w.c.g.Writer).Flush()
+	if err != nil {
+		return n, fmt.Errorf("%w: %w", errClientGone, err)
+	}
+	return n, nil
 }
 
 // write sends the results in the order of the lines. A last line says why the import ended, and where to resume.
