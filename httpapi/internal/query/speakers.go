@@ -52,19 +52,32 @@ func (s *Searcher) embedQuery(
 	if err != nil {
 		return err
 	}
-	// These two texts recur from question to question, so their vectors come from the embedder's cache.
-	names, err := s.Embedders.Query(ctx, coll, strings.Join(named.Speakers, ", "))
-	if err != nil {
-		return err
+	q.Vector, err = s.estimateWithoutNames(ctx, coll, whole, named.Speakers)
+	if err != nil { // some models give only zeros for a text without a word that they know
+		q.Vector, err = s.Embedders.Query(ctx, coll, named.WithoutNames)
 	}
-	neutral, err := s.Embedders.Query(ctx, coll, neutralText)
 	if err != nil {
 		return err
 	}
 	q.WholeVector = whole
-	q.Vector = withoutNames(whole, names, neutral)
 	q.VectorWithoutNames = true
 	return nil
+}
+
+// estimateWithoutNames gets the vectors that withoutNames needs. Their texts recur from question to question, so they
+// come from the embedder's cache.
+func (s *Searcher) estimateWithoutNames(
+	ctx context.Context, coll *snippet.Collection, whole snippet.Vector, speakers []string,
+) (snippet.Vector, error) {
+	neutral, err := s.Embedders.Query(ctx, coll, neutralText)
+	if err != nil {
+		return nil, err
+	}
+	names, err := s.Embedders.Query(ctx, coll, strings.Join(speakers, ", "))
+	if err != nil {
+		return nil, err
+	}
+	return withoutNames(whole, names, neutral), nil
 }
 
 // neutralText is a question about nothing, in any language.

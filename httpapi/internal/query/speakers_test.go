@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -65,7 +66,30 @@ func TestAQuestionToTurnsAndFactsIsEmbeddedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The last two are the same for every question about Ana, so the embedder has them cached.
-	if !slices.Equal(n.texts, []string{q.Text, "Ana", neutralText}) || !q.VectorWithoutNames || !q.HasTwoVectors() {
+	if !slices.Equal(n.texts, []string{q.Text, neutralText, "Ana"}) || !q.VectorWithoutNames || !q.HasTwoVectors() {
+		t.Errorf("embedded %q for the search %+v", n.texts, q)
+	}
+}
+
+// pickyNode is a talkNode whose model has no vector for a text without words.
+type pickyNode struct{ *talkNode }
+
+func (n pickyNode) Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error) {
+	if text == neutralText {
+		return nil, errors.New("the model has refused the text")
+	}
+	return n.talkNode.Query(ctx, c, text)
+}
+
+func TestASearchKeepsItsVectorsIfTheModelRefusesTheNeutralText(t *testing.T) {
+	understood := snippet.Understood{Speakers: []string{"Ana"}, WithoutNames: "Where does live?"}
+	n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}, understood: understood}
+	s := &Searcher{Backend: n, Embedders: pickyNode{n}, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
+	q := snippet.Search{Text: "Where does Ana live?", Understand: true}
+	if _, err := s.Search(t.Context(), Request{Collection: "c"}, &q); err != nil {
+		t.Fatal(err)
+	}
+	if !q.HasTwoVectors() || !slices.Contains(n.texts, understood.WithoutNames) {
 		t.Errorf("embedded %q for the search %+v", n.texts, q)
 	}
 }
