@@ -62,18 +62,29 @@ func appendSubstrings(list []candidate, word string, at int) []candidate {
 	return list
 }
 
-// russianCases has the case endings of names, each with the endings of the nominative that it may stand for.
-var russianCases = []struct {
+// caseEnding is an ending of inflected names, with the endings of the nominative that it may stand for.
+type caseEnding struct {
 	ending      string
 	nominatives []string
-}{
+}
+
+var russianCases = []caseEnding{
 	{"а", []string{""}}, {"ом", []string{""}}, {"я", []string{"й", "ь"}}, {"ем", []string{"й", "ь"}},
 	{"ы", []string{"а"}}, {"и", []string{"а", "я"}}, {"ой", []string{"а"}}, {"ей", []string{"а", "я"}},
 	{"у", []string{"", "а"}}, {"ю", []string{"й", "ь", "я"}}, {"е", []string{"", "а", "я", "й", "ь"}},
 }
 
-// nominatives returns the names of which a capitalized word of a query may be another case: "Lenas Auto", "у Ольги".
-// Other endings in Latin letters aren't tried, because they also tell people apart: Daniel and Daniela.
+var polishCases = []caseEnding{
+	{"a", []string{""}}, {"em", []string{""}}, {"owi", []string{""}}, {"ie", []string{"", "a"}},
+	{"ka", []string{"ek"}}, {"kiem", []string{"ek"}}, {"kowi", []string{"ek"}},
+	{"y", []string{"a"}}, {"i", []string{"a", "ia"}}, {"ę", []string{"a"}}, {"ą", []string{"a"}},
+}
+
+// polish matches the letters and the question words that show a query to be Polish.
+var polish = regexp.MustCompile(`(?i)[ąęłńśźż]|(^| )(co|czy|gdzie|ile|jak|jaka|jakie?|kiedy|kto) `)
+
+// nominatives returns the names of which a capitalized word of a query may be another case: "Lenas Auto", "у Ольги",
+// "auto Anny". The Polish endings are tried only in Polish, because elsewhere they tell people apart: Jenny and Jenna.
 func nominatives(query string, at, end int) (names []string) {
 	word := query[at:end]
 	if !isCapitalized(word) {
@@ -86,7 +97,11 @@ func nominatives(query string, at, end int) (names []string) {
 			return []string{stem}
 		}
 	}
-	for _, c := range russianCases {
+	cases := russianCases
+	if !lang.IsEnglish(query) && polish.MatchString(query) {
+		cases = polishCases
+	}
+	for _, c := range cases {
 		if stem, ok := strings.CutSuffix(word, c.ending); ok {
 			for _, ending := range c.nominatives {
 				names = append(names, stem+ending)
