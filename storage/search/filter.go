@@ -54,7 +54,8 @@ func (x *searcher) resolve(exhaustive bool) error {
 		return nil
 	}
 	// Typos and speakers need the filter before the search ranks, so before it has a permit. Resolving it may take a
-	// scan of all documents, which must queue like any other heavy work.
+	// scan of all documents, which must queue like any other heavy work. The search then queues a second time to rank:
+	// it can't keep this permit, because it may have to wait for a vocabulary in between.
 	if x.permit == nil || !x.permit.held {
 		if err := x.acquirePermit(); err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -60,18 +61,30 @@ const (
 
 func isShort(word string) bool { return utf8.RuneCountInString(word) <= maxShortLetters }
 
-// guessLanguage returns the languages of which some texts have the most stop words. It is empty if they have none.
-func guessLanguage(texts ...string) (best languages) {
-	var votes [32]int
-	for _, s := range texts {
+// isBeyondLatin1 reports whether a letter is one that English doesn't have even in loanwords such as "café".
+func isBeyondLatin1(r rune) bool { return r > unicode.MaxLatin1 }
+
+// guessLanguage returns the languages of which a query and a text have the most stop words. It is empty if they have
+// none.
+func guessLanguage(query, text string) (best languages) {
+	var votes [32]int // by the bit of each language
+	for _, s := range []string{query, text} {
 		seen := 0
 		for word := range strings.FieldsFuncSeq(s, separatesWords) {
 			seen++
 			if seen > maxGuessedWords {
 				break
 			}
-			if isCapitalized(word) { // many names are stop words somewhere: Ben, Mia, Lena
-				continue
+			if isCapitalized(word) {
+				// Many names are stop words somewhere: Ben, Mia, Lena. But a query's first word that the text lacks is
+				// more likely a question word.
+				opensQuestion := seen == 1 && !strings.Contains(text, word)
+				if !opensQuestion {
+					continue
+				}
+				word = strings.ToLower(word)
+			} else if strings.ContainsFunc(word, isBeyondLatin1) {
+				votes[0]-- // against English
 			}
 			of := languagesOfWord()[word]
 			for i := 0; of>>i != 0; i++ {

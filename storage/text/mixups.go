@@ -92,19 +92,22 @@ const maxCaseEnding = 2
 // differenceTo compares the name with a word that looks like it. Outside English, a different ending may be a case or a
 // plural.
 func (n queryName) differenceTo(other capitalizedWord, language languages) difference {
-	if language.isCommonNounAfter(n.before) || language.isCommonNounAfter(other.before) {
-		return notNames
-	}
 	stem := commonPrefix(n.word, []byte(other.word))
 	ending := max(len(n.word), len(other.word)) - stem
 	onlyEndingDiffers := ending <= maxCaseEnding && 2*ending <= stem
 	// In many languages, these two endings tell a woman's name from a man's.
 	endings := n.word[stem:] + "/" + other.word[stem:]
 	otherGender := endings == "a/o" || endings == "o/a"
-	if language.mayBeEnglish() || !onlyEndingDiffers || otherGender {
+	afterArticle := language.isCommonNounAfter(n.before) || language.isCommonNounAfter(other.before)
+	switch {
+	case language.mayBeEnglish(), otherGender:
 		return anotherName
+	case afterArticle && onlyEndingDiffers:
+		return notNames
+	case afterArticle, onlyEndingDiffers: // in speech, names have articles too: "die Kirsten"
+		return nameOrForm
 	}
-	return nameOrForm
+	return anotherName
 }
 
 // looksLike reports whether a word is one edit away from the name, and not just another form of it.

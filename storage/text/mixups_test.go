@@ -37,6 +37,9 @@ func TestAnotherNameInPlaceOfTheQuerysIsAMixUp(t *testing.T) {
 		{Standard, "Julia", "Julian lives in Leeds.", true},
 		{Standard, "Ist Mario gegen Nüsse allergisch?", "Maria ist gegen Nüsse allergisch.", true},
 		{Standard, "Czy Marta ma kota?", "Maria ma kota.", true},
+		{Standard, "Did Paula go on a trip?", "Paul went on a trip.", true}, // "go", "on" and "a" are Slavic words too
+		{Standard, "Does Julia go to a café?", "Julian goes to a café.", true},
+		{Standard, "Ist der Mario gegen Nüsse allergisch?", "Maria ist gegen Nüsse allergisch.", true},
 	} {
 		if got := NamesIn(test.analyzer, test.query).MixedUpIn(test.text); got != test.want {
 			t.Errorf("%s: %q and %q: got %v", test.analyzer, test.query, test.text, got)
@@ -55,6 +58,10 @@ func TestAnotherFormOfAWordIsNoMixUp(t *testing.T) {
 		{"Wann sind noch Termine frei?", "Nächster freier Termin ist am Montag.", true},
 		{"Czy u Anny jest alergia na orzechy?", "Anna ma alergię na orzechy.", true},
 		{"Czy to prezent, który dostanie Adam?", "To prezent dla Adama.", true},
+		{"Welche Kunden wohnen in Berlin?", "Kunde Meier wohnt in Berlin.", false},
+		{"Hat die Kirsten ein Auto?", "Kristen hat ein Auto.", true},
+		{"Czy Marta lubi kawę?", "Kawa Marty to espresso.", true},
+		{"Adam jedzie do Gdyni", "Podróż Adama do Gdyni trwa godzinę.", true},
 		{"Kde bydlí Petr?", "U Petra doma je pes.", true},
 		{"Mitä Annalla on?", "Sain Annalta kirjan ja kynän.", true},
 	} {

@@ -53,7 +53,9 @@ func SharesOnlyName(query, s string) bool {
 			if !matters || !forms.match(w.word, word) {
 				continue
 			}
-			if !isName {
+			// An English name has no other forms, so "Refunds" is only capitalized because it begins a sentence.
+			isInflected := forms.english && w.word != word
+			if !isName || isInflected {
 				return false
 			}
 			if w.foundAt == 0 {
@@ -74,7 +76,7 @@ func askedWords(query string, language languages) (asked []askedWord) {
 			return nil
 		}
 		word := strings.ToLower(written)
-		// A capitalized word such as "Who" has no vote in guessLanguage, so English is always tried.
+		// A capitalized word may have had no vote in guessLanguage, so English is always tried.
 		isStopWord := language.hasStopWord(word) || stopWords()[Standard][word]
 		writtenLikeName := anyCase || isCapitalized(written)
 		asked = append(asked, askedWord{

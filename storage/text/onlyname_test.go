@@ -21,6 +21,8 @@ func TestATextThatSharesOnlyAName(t *testing.T) {
 		{"What did Tom buy?", "Tom bought a van.", false},
 		{"Does Ana have an allergy?", "Ana is allergic to nuts.", false},
 		{"When did Ana visit Lisbon?", "Ana went to Lisbon in May.", false},
+		{"refund policy", "Refunds are given within 30 days.", false},
+		{"Invoice due date", "Invoices must be paid in two weeks.", false},
 		{"Wo wohnt Lena?", "Lena und Jonas wohnen in Bonn.", false},
 		{"Wann beginnt der Termin?", "Der Termin ist am Montag.", false},
 		{"When is Lucia's birthday?", "The party is in May.", false},
