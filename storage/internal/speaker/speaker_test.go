@@ -164,7 +164,7 @@ func TestLabelsThatAlternateAreSpeakers(t *testing.T) {
 		{"Иван: Я дома.|Ольга: Я нет.|Иван: Жаль.|Ольга: Да.", "Что с Иваном?", `["Иван"] Что с ?`},
 		{"Jan: Tak.|Anna: Nie.|Jan: Dobrze.|Anna: Cóż.", "Gdzie jest auto Anny?", `["Anna"] Gdzie jest auto ?`},
 		{"Jan: Tak.|Anna: Nie.|Jan: Dobrze.|Anna: Cóż.", "Sałatka Jana", `["Jan"] Sałatka`},
-		{"Marek: Tak.|Kasia: Nie.|Marek: Dobrze.|Kasia: Cóż.", "Co Kasi dać od Marka?", `["Kasia" "Marek"] Co dać od ?`},
+		{"Marek: Tak.|Kasia: Nie.|Marek: No.|Kasia: Cóż.", "Co Kasi dać od Marka?", `["Kasia" "Marek"] Co dać od ?`},
 		{chat: "Jonas: Ja.|Jenna: Nein.|Jonas: Gut.|Jenna: Fein.", query: "Wo wohnt Jenny?"},
 		{chat: "Jonas: Ja.|Andrea: Nein.|Jonas: Gut.|Andrea: Fein.", query: "Wo wohnt Andreas jetzt?"},
 		// These labels alternate too.
