@@ -29,7 +29,8 @@
 // In the documents of these hits, the first snippet below a heading that the query names then counts twice.
 //
 // Facts (facts.go), with two vectors and one speaker. The best snippet that is no turn and names the speaker passes the
-// hits before it, if it is more than half as relevant as each by the first vector, and none is a better good match.
+// hits before it, if its cosine with the first vector is more than 0.4 of theirs, counted from the baseline. It
+// passes a more relevant hit only if that is weak by this vector and no good match. A question with "did" skips this.
 //
 // Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts
 // as created then, unless that is all it shares with the query and the best hit is a good match. closeness is how near

@@ -1,22 +1,39 @@
 package rank
 
-import "slices"
+import (
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/storage/internal/speaker"
+)
 
 // A speaker's turns have the words of many questions by chance: "I live for the weekends" matches "Where does Ben
 // live?" far better by text than "Ben has a flat in Leeds" does. But a fact was stored to answer such questions. So the
 // best fact about the named speaker comes first, if its meaning is near enough to what the question asks.
 const (
-	// factShare is how relevant that fact must be by the vector without names, relative to each hit that it passes. A
-	// fact that has only the name stays far below.
-	factShare = 0.5
+	// factShare is how near that fact must be to the vector without names, relative to each hit that it passes. It is
+	// low, because a shared word raises the cosine too. A fact that has only the name mostly stays below.
+	factShare = 0.4
 	// factLead is the factor by which it then outscores them. It is small, so that a preference by time still decides.
 	factLead = 1.01
 )
 
+// asksAboutEvent reports whether a question is in the English past tense. A fact says how things are, and a turn tells
+// what happened. Vectors hardly show that: "What did Ana buy?" is as near to "Ana owns a red Fiat" as to
+// "Ana: I bought a guitar".
+func asksAboutEvent(question string) bool {
+	for _, word := range speaker.Words(question) {
+		if strings.EqualFold(word, "did") {
+			return true
+		}
+	}
+	return false
+}
+
 // preferFact moves the best fact about the preferred speaker to the head of sorted hits, if it outranks all before it.
 // statements are those of findStatements.
 func (r *Ranking) preferFact(hits []Scored, statements map[uint64]bool) error {
-	if r.Understanding.speaker == "" || !r.Understanding.twoVectors {
+	if r.Understanding.speaker == "" || !r.Understanding.twoVectors || asksAboutEvent(r.Search.Text) {
 		return nil
 	}
 	best := hits[:above(hits, StatementDepth)]
@@ -74,27 +91,37 @@ func (r *Ranking) outranks(fact Scored, rivals []Scored) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	ownByMeaning, _ := r.relevanceWithoutNames(fact)
+	ownCosine, _ := r.cosineWithoutNames(fact)
 	for _, rival := range rivals {
 		// A snippet that has no vector yet can't be compared, and keeps its place.
-		byMeaning, embedded := r.relevanceWithoutNames(rival)
-		if !embedded || ownByMeaning <= factShare*byMeaning {
+		cosine, embedded := r.cosineWithoutNames(rival)
+		if !embedded || r.aboveBaseline(ownCosine) <= factShare*r.aboveBaseline(cosine) {
 			return false, nil
 		}
-		// So does a better good match, such as the only turn with a rare word of the query.
+		// So does a more relevant hit that is no chance match: it isn't weak by its meaning, or it is a good match,
+		// such as the only turn with a rare word of the query.
 		relevance, err := r.Relevance(rival)
-		if err != nil || relevance >= max(own, goodRelevance) {
+		if err != nil {
 			return false, err
+		}
+		byChance := CosineRelevance(r.Search, cosine) < weakRelevance && relevance < goodRelevance
+		if relevance >= own && !byChance {
+			return false, nil
 		}
 	}
 	return true, nil
 }
 
-// relevanceWithoutNames returns the relevance of a hit by the first vector alone, or 0 and false if it has no vector.
-func (r *Ranking) relevanceWithoutNames(hit Scored) (float64, bool) {
+// cosineWithoutNames returns the cosine of a hit and the first vector, or 0 and false if the hit has no vector.
+func (r *Ranking) cosineWithoutNames(hit Scored) (float64, bool) {
 	similarity, embedded := r.Similarity(hit.Number)
 	if !embedded {
 		return 0, false
 	}
-	return CosineRelevance(r.Search, 1-r.distance()(similarity)), true
+	return 1 - r.distance()(similarity), true
+}
+
+// aboveBaseline returns by how much a cosine exceeds that of unrelated texts.
+func (r *Ranking) aboveBaseline(cosine float64) float64 {
+	return max(cosine-r.Search.BaselineCosine, 0)
 }

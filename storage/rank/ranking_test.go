@@ -100,9 +100,10 @@ func TestAFactComesBeforeATurnThatSharesAWord(t *testing.T) {
 		factFirst  bool
 	}{
 		"an answer":             {fake{content: "Ben has a flat in Leeds.", cosine: 0.2, whole: 0.5}, 0.25, true},
-		"only the name":         {fake{content: "Ben has two cats.", cosine: 0.12, whole: 0.5}, 0.25, false},
+		"only the name":         {fake{content: "Ben has two cats.", cosine: 0.07, whole: 0.5}, 0.25, false},
 		"about somebody else":   {fake{content: "Cy has a flat in Leeds.", cosine: 0.2, whole: 0.5}, 0.25, false},
-		"a better good match":   {fake{content: "Ben has a flat in Leeds.", cosine: 0.45, whole: 0.5}, 0.6, false},
+		"in other words":        {fake{content: "Ben has a flat in Leeds.", cosine: 0.11, whole: 0.5}, 0.25, true},
+		"a turn that is nearer": {fake{content: "Ben has a flat in Leeds.", cosine: 0.35, whole: 0.5}, 0.45, false},
 		"a turn with no vector": {fake{content: "Ben has a flat in Leeds.", cosine: 0.2, whole: 0.5}, 0, false},
 	} {
 		// Many facts are near the name, so none of them stands out by the whole vector.
@@ -121,6 +122,20 @@ func TestAFactComesBeforeATurnThatSharesAWord(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
+}
+
+func TestNoFactPassesTheTurnThatTellsOfAnEvent(t *testing.T) {
+	const turn, fact = "Ana: I bought a guitar.", "Ana owns a red Fiat."
+	s := fakeSource{
+		{content: fact, cosine: 0.32, whole: 0.5}, {content: turn, text: 8, cosine: 0.34}, {content: "Ana: I see."},
+	}
+	for i := range 150 {
+		s = append(s, fake{content: fmt.Sprint("fact ", i), cosine: 0.1, whole: 0.45 - float64(i)/1000})
+	}
+	q := ask("What did Ana buy?")
+	q.WholeVector = snippet.VectorOf([]float32{1})
+	q.VectorWithoutNames = true
+	s.wantFirst(t, q, turn, fact)
 }
 
 // The turns near the vector without names are all irrelevant, and the relevant facts are more than one list has.

@@ -1,9 +1,9 @@
 package query
 
 import (
+	"cmp"
 	"context"
-	"math"
-	"strings"
+	"sync"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -33,8 +33,7 @@ func (s *Searcher) findSpeakers(ctx context.Context, r Request, q *snippet.Searc
 }
 
 // embedQuery gives a search the vector of its text, without the names of speakers. If facts or documents are searched
-// together with the turns, it needs the vector of the whole text too, because there a name says whom the snippet is
-// about. Either way, the text is embedded once.
+// together with the turns, it embeds the whole text too, because there a name says whom the snippet is about.
 func (s *Searcher) embedQuery(
 	ctx context.Context, coll *snippet.Collection, q *snippet.Search, named snippet.Understood,
 ) (err error) {
@@ -48,81 +47,19 @@ func (s *Searcher) embedQuery(
 		q.VectorWithoutNames = err == nil
 		return err
 	}
-	whole, err := s.Embedders.Query(ctx, coll, q.Text)
-	if err != nil {
+	// Neither vector can be estimated well enough from the other (storage/rank/DESIGN.md). The calls run side by side,
+	// so that the search waits for the model only once.
+	var whole snippet.Vector
+	var wholeErr error
+	var call sync.WaitGroup
+	call.Go(func() { whole, wholeErr = s.Embedders.Query(ctx, coll, q.Text) })
+	withoutNames, err := s.Embedders.Query(ctx, coll, named.WithoutNames)
+	call.Wait()
+	if err := cmp.Or(err, wholeErr); err != nil {
 		return err
 	}
-	q.Vector, err = s.estimateWithoutNames(ctx, coll, whole, named.Speakers)
-	if err != nil { // some models give only zeros for a text without a word that they know
-		q.Vector, err = s.Embedders.Query(ctx, coll, named.WithoutNames)
-	}
-	if err != nil {
-		return err
-	}
+	q.Vector = withoutNames
 	q.WholeVector = whole
 	q.VectorWithoutNames = true
 	return nil
-}
-
-// estimateWithoutNames gets the vectors that withoutNames needs. Their texts recur from question to question, so they
-// come from the embedder's cache.
-func (s *Searcher) estimateWithoutNames(
-	ctx context.Context, coll *snippet.Collection, whole snippet.Vector, speakers []string,
-) (snippet.Vector, error) {
-	neutral, err := s.Embedders.Query(ctx, coll, neutralText)
-	if err != nil {
-		return nil, err
-	}
-	names, err := s.Embedders.Query(ctx, coll, strings.Join(speakers, ", "))
-	if err != nil {
-		return nil, err
-	}
-	return withoutNames(whole, names, neutral), nil
-}
-
-// neutralText is a question about nothing, in any language.
-const neutralText = "?"
-
-// withoutNames estimates the vector of a question without its names. It projects out the direction that leads from the
-// vector of neutralText to that of the names. Counting from there and not from the origin keeps what all vectors of a
-// model such as e5 have in common, and with it the scale of their cosines.
-//
-// The opposite way, adding the names to the vector of the other words, finds facts much worse: what is left of "Where
-// does Ben live?" hardly asks for an address.
-func withoutNames(whole, names, neutral snippet.Vector) snippet.Vector {
-	if len(names) != len(whole) || len(neutral) != len(whole) { // the collection's model has just changed
-		return whole
-	}
-	values := whole.Floats()
-	var along, square float64
-	for i, x := range values {
-		direction := float64(names.At(i) - neutral.At(i))
-		along += direction * float64(x-neutral.At(i))
-		square += direction * direction
-	}
-	if along <= 0 { // the names have left no trace, or the model doesn't tell them from the neutral text
-		return whole
-	}
-	before := lengthOf(values)
-	for i := range values {
-		values[i] -= float32(along/square) * (names.At(i) - neutral.At(i))
-	}
-	// The metrics dot and euclidean need the length that the model gives its vectors.
-	scale := float32(before / lengthOf(values))
-	for i := range values {
-		values[i] *= scale
-	}
-	if estimate := snippet.VectorOf(values); estimate.Validate() == nil {
-		return estimate
-	}
-	return whole // nothing but the names was in it
-}
-
-// lengthOf returns the Euclidean length of a vector.
-func lengthOf(values []float32) float64 {
-	var square float64
-	for _, x := range values {
-		square += float64(x) * float64(x)
-	}
-	return math.Sqrt(square)
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -57,56 +59,41 @@ func TestTheEmbedderGetsTheTextWithoutNames(t *testing.T) {
 	}
 }
 
-func TestAQuestionToTurnsAndFactsIsEmbeddedOnce(t *testing.T) {
-	understood := snippet.Understood{Speakers: []string{"Ana"}, WithoutNames: "Where does live?"}
-	n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}, understood: understood}
-	s := &Searcher{Backend: n, Embedders: n, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
-	q := snippet.Search{Text: "Where does Ana live?", Understand: true}
-	if _, err := s.Search(t.Context(), Request{Collection: "c"}, &q); err != nil {
-		t.Fatal(err)
-	}
-	// The last two are the same for every question about Ana, so the embedder has them cached.
-	if !slices.Equal(n.texts, []string{q.Text, neutralText, "Ana"}) || !q.VectorWithoutNames || !q.HasTwoVectors() {
-		t.Errorf("embedded %q for the search %+v", n.texts, q)
-	}
+// pairNode is a talkNode whose model answers two queries only when it has both, and refuses one text.
+type pairNode struct {
+	talkNode
+	arrived sync.WaitGroup
+	refused string
 }
 
-// pickyNode is a talkNode whose model has no vector for a text without words.
-type pickyNode struct{ *talkNode }
-
-func (n pickyNode) Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error) {
-	if text == neutralText {
+func (n *pairNode) Query(_ context.Context, _ *snippet.Collection, text string) (snippet.Vector, error) {
+	n.arrived.Done()
+	n.arrived.Wait()
+	if text == n.refused {
 		return nil, errors.New("the model has refused the text")
 	}
-	return n.talkNode.Query(ctx, c, text)
+	return snippet.VectorOf([]float32{1, float32(len(text))}), nil
 }
 
-func TestASearchKeepsItsVectorsIfTheModelRefusesTheNeutralText(t *testing.T) {
-	understood := snippet.Understood{Speakers: []string{"Ana"}, WithoutNames: "Where does live?"}
-	n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}, understood: understood}
-	s := &Searcher{Backend: n, Embedders: pickyNode{n}, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
-	q := snippet.Search{Text: "Where does Ana live?", Understand: true}
-	if _, err := s.Search(t.Context(), Request{Collection: "c"}, &q); err != nil {
-		t.Fatal(err)
-	}
-	if !q.HasTwoVectors() || !slices.Contains(n.texts, understood.WithoutNames) {
-		t.Errorf("embedded %q for the search %+v", n.texts, q)
-	}
-}
-
-func TestTheNamesAreProjectedOutOfAVector(t *testing.T) {
-	// The dimensions are what all vectors of the model have, the name, and the subject.
-	for name, c := range map[string]struct{ whole, names, neutral, want []float32 }{
-		"the length stays": {[]float32{0, 3, 4}, []float32{0, 5, 0}, []float32{0, 0, 0}, []float32{0, 0, 5}},
-		"a common part":    {[]float32{3, 12, 4}, []float32{3, 9, 0}, []float32{3, 0, 0}, []float32{7.8, 0, 10.4}},
-		"no trace":         {[]float32{3, 0, 4}, []float32{3, 9, 0}, []float32{3, 0, 0}, []float32{3, 0, 4}},
-		"an unknown name":  {[]float32{3, 1, 4}, []float32{3, 0, 0}, []float32{3, 0, 0}, []float32{3, 1, 4}},
-		"only the name":    {[]float32{0, 3, 0}, []float32{0, 5, 0}, []float32{0, 0, 0}, []float32{0, 3, 0}},
-		"another model":    {[]float32{0, 3, 4}, []float32{0, 5}, []float32{1, 0}, []float32{0, 3, 4}},
-	} {
-		got := withoutNames(snippet.VectorOf(c.whole), snippet.VectorOf(c.names), snippet.VectorOf(c.neutral)).Floats()
-		if !slices.EqualFunc(got, c.want, func(a, b float32) bool { return max(a-b, b-a) < 1e-4 }) {
-			t.Errorf("%s: got %v, want %v", name, got, c.want)
-		}
+func TestBothTextsForTurnsAndFactsAreEmbeddedAtOnce(t *testing.T) {
+	const whole, without = "Where does Ana live?", "Where does live?"
+	for _, refused := range []string{"", whole, without} {
+		synctest.Test(t, func(t *testing.T) { // which fails if one call waits for the other's answer
+			n := &pairNode{refused: refused}
+			n.coll.Embedder = "e"
+			n.understood.WithoutNames = without
+			n.arrived.Add(2)
+			s := &Searcher{Backend: n, Embedders: n, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
+			q := snippet.Search{Text: whole, Understand: true}
+			if _, err := s.Search(t.Context(), Request{Collection: "c"}, &q); err != nil {
+				t.Fatal(err)
+			}
+			hasBoth := q.HasTwoVectors() && q.VectorWithoutNames &&
+				q.Vector.At(1) == float32(len(without)) && q.WholeVector.At(1) == float32(len(whole))
+			fellBack := q.Mode == snippet.ByText && q.Vector == nil && q.WholeVector == nil
+			if hasBoth != (refused == "") || fellBack == hasBoth {
+				t.Errorf("the model refuses %q: got the search %+v", refused, q)
+			}
+		})
 	}
 }
