@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/snipdb/snipdb/storage/internal/lang"
 )
 
 // class says what role a character has in tokens.
@@ -155,9 +157,6 @@ func fold(s string, lowerTurkish *cases.Caser) string {
 // stemmer expects the forms with a cedilla. Replacers are safe for concurrent use.
 var equivalentLetters = strings.NewReplacer("œ", "oe", "ș", "ş", "ț", "ţ")
 
-// undecomposable maps Latin letters that have no Unicode decomposition to their base letters.
-var undecomposable = strings.NewReplacer("ł", "l", "ø", "o", "đ", "d", "ð", "d", "ħ", "h", "æ", "ae", "þ", "th")
-
 // digraphs maps letters to the two-letter spellings that are used where a keyboard or a system lacks them.
 var digraphs = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "ø", "oe", "å", "aa")
 
@@ -175,9 +174,9 @@ func (a *Analyzer) withoutAccents(word string) []string {
 	if len(a.unaccented) >= maxCachedWords {
 		clear(a.unaccented)
 	}
-	forms := []string{word, baseLetters(word)}
+	forms := []string{word, lang.BaseLetters(word)}
 	if slices.Contains(withDigraphs, a.name) {
-		forms = append(forms, baseLetters(digraphs.Replace(word)))
+		forms = append(forms, lang.BaseLetters(digraphs.Replace(word)))
 	}
 	for i, form := range forms {
 		if a.stem != nil {
@@ -189,20 +188,6 @@ func (a *Analyzer) withoutAccents(word string) []string {
 	}
 	a.unaccented[strings.Clone(word)] = bare
 	return bare
-}
-
-// baseLetters returns a word without the accents of its Latin letters.
-func baseLetters(word string) string {
-	var b strings.Builder
-	latin := false
-	for _, r := range norm.NFD.String(undecomposable.Replace(word)) {
-		if latin && unicode.Is(unicode.Mn, r) {
-			continue
-		}
-		latin = unicode.Is(unicode.Latin, r)
-		b.WriteRune(r)
-	}
-	return norm.NFC.String(b.String())
 }
 
 // withoutDotless replaces the Turkish ı by i. The two are confused in uppercase text and on keyboards for other
