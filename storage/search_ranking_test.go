@@ -19,6 +19,7 @@ var allModes = []snippet.Mode{snippet.ByText, snippet.ByVector, snippet.Hybrid}
 // memory is a document for the tests of ranking. Each of its texts has the cosine of its vector and the query's.
 type memory struct {
 	id      string
+	title   string
 	owner   snippet.Owner
 	day     int64
 	renewed int64 // a day, or 0
@@ -48,7 +49,7 @@ func storeMemories(t *testing.T, metric snippet.Metric, length float64, all ...m
 		for _, m := range all {
 			c.LastOrdinal++
 			d := &snippet.Document{ID: m.id, Owner: m.owner, Ordinal: c.LastOrdinal, CreatedMs: m.day * dayMs,
-				RenewedMs: m.renewed * dayMs, SnippetCount: len(m.texts), EmbeddedCount: len(m.texts)}
+				Title: m.title, RenewedMs: m.renewed * dayMs, SnippetCount: len(m.texts), EmbeddedCount: len(m.texts)}
 			for i, text := range m.texts {
 				x := m.cosines[i]
 				must(t, b.PutSnippet(c.ID, d, &snippet.Snippet{
@@ -190,6 +191,18 @@ func TestANameAloneMakesNoGoodMatch(t *testing.T) {
 		hits, names := recall(t, db, snippet.Search{Text: test.question})
 		if got := *hits[0].Relevance; names[0] != "a" || got < 0.5 || got >= 0.7 != test.good {
 			t.Errorf("%q finds %s with the relevance %.2f", test.question, names[0], got)
+		}
+	}
+}
+
+func TestANameInTheTitleAloneMakesNoGoodMatch(t *testing.T) {
+	pets := fact("pets", 0, "Has two cats.", 0.7)
+	pets.title = "Lucia"
+	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(3), pets)...)
+	for question, good := range map[string]bool{"When is Lucia's birthday?": false, "Who is Lucia?": true} {
+		hits, names := recall(t, db, snippet.Search{Text: question})
+		if got := *hits[0].Relevance; names[0] != "pets" || got >= 0.7 != good {
+			t.Errorf("%q finds %s with the relevance %.2f", question, names[0], got)
 		}
 	}
 }

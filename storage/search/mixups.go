@@ -20,7 +20,7 @@ func (x *searcher) relevance(number uint64) (float64, error) {
 		return 0, err
 	}
 	similarName := x.names().MayBeMixedUpIn(content)
-	onlyName := relevance > rank.CorrectedNameRelevance && x.sharesOnlyName("", content)
+	onlyName := relevance > rank.CorrectedNameRelevance && x.mayShareOnlyName(content)
 	if !similarName && !onlyName {
 		return relevance, nil
 	}
@@ -33,7 +33,7 @@ func (x *searcher) relevance(number uint64) (float64, error) {
 		relevance = min(relevance, x.capForSimilarName(d.Title+"\n"+content))
 	}
 	sharesDate := x.understanding.Around.Bounded() && x.understanding.Around.Has(d.CreatedMs)
-	if onlyName && !sharesDate && x.sharesOnlyName(d.Title, content) {
+	if onlyName && !sharesDate && text.SharesOnlyName(cmp.Or(x.parsed, x.q.Text), d.Title+"\n"+content) {
 		relevance = min(relevance, rank.CorrectedNameRelevance)
 	}
 	return relevance, nil
@@ -62,15 +62,12 @@ func (x *searcher) capForSimilarName(content string) float64 {
 	return rank.MixUpRelevance
 }
 
-// sharesOnlyName reports whether a name is all that a snippet has of the query, and may be what makes it relevant.
-func (x *searcher) sharesOnlyName(title, content string) bool {
+// mayShareOnlyName reports whether a name may be all that a snippet has of the query, and what makes it relevant.
+func (x *searcher) mayShareOnlyName(content string) bool {
 	if x.q.VectorWithoutNames {
 		if _, isTurn := speaker.Cut(content); isTurn { // the vector for turns doesn't have the name
 			return false
 		}
 	}
-	if title != "" {
-		content = title + "\n" + content
-	}
-	return text.SharesOnlyName(cmp.Or(x.parsed, x.q.Text), content)
+	return text.MayShareOnlyName(cmp.Or(x.parsed, x.q.Text), content)
 }

@@ -6,6 +6,11 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/snipdb/snipdb/storage/internal/lang"
 )
 
 // A query about Mario is close to a text about Maria: by its other words, and even more by its vector, because an
@@ -21,11 +26,11 @@ const minNameLetters = 3
 type Names []queryName
 
 type queryName struct {
-	word string // in lower case
+	capitalizedWord
 	// certain is false if the word would have a capital letter anyway, as the first one of a sentence has.
 	certain bool
-	// before is the word before it, and query the whole text, which may show that it is no name.
-	before, query string
+	// query is the whole text, whose language may show that the word is no name.
+	query string
 }
 
 // NamesIn returns the capitalized words of a query. There are none if the collection's analyzer is for a language other
@@ -37,7 +42,7 @@ func NamesIn(analyzer, query string) (names Names) {
 	heading := isInTitleCase(query)
 	for w := range capitalizedWords(query) {
 		certain := w.inSentence && !heading
-		names = append(names, queryName{word: w.word, certain: certain, before: w.before, query: query})
+		names = append(names, queryName{capitalizedWord: w, certain: certain, query: query})
 		if len(names) == maxTypoWords {
 			break
 		}
@@ -70,7 +75,7 @@ func (names Names) hasLookalike(s string, least difference) bool {
 	// Whether the text has a name takes a scan to find out, so it is found out once.
 	present := make([]bool, len(names))
 	for other := range capitalizedWords(s) {
-		if slices.ContainsFunc(names, func(n queryName) bool { return n.word == other.word }) {
+		if slices.ContainsFunc(names, func(n queryName) bool { return n.isSpellingOf(other) }) {
 			continue
 		}
 		for i, n := range names {
@@ -122,16 +127,23 @@ func (n queryName) looksLike(other string) bool {
 	if n.certain {
 		return true
 	}
-	// Ordinary words begin sentences too: "Book" and "Look", "Move" and "Moved".
+	// Ordinary words begin sentences too: "Book" and "Look", "Move" and "Moved", "Cuándo" and "Cuánto".
 	pastTense := n.word+"d" == other || other+"d" == n.word
-	return n.word[0] == other[0] && !pastTense
+	return n.word[0] == other[0] && !pastTense && !n.hasAccent
 }
 
 // capitalizedWord is a word of a text that may be a name.
 type capitalizedWord struct {
-	word       string // in lower case
+	word       string // in lower case, without accents
+	spelledOut string // the same, but with digraphs for umlauts
 	before     string // the word before it, as it is written
+	hasAccent  bool
 	inSentence bool
+}
+
+// isSpellingOf reports whether two words are the same name, as Müller is the same as Muller and as Mueller.
+func (w capitalizedWord) isSpellingOf(other capitalizedWord) bool {
+	return w.word == other.word || w.spelledOut == other.spelledOut
 }
 
 // capitalizedWords yields the words of a text that may be names.
@@ -150,7 +162,13 @@ func capitalizedWords(s string) iter.Seq[capitalizedWord] {
 				if stopWords()[Standard][word] {
 					continue
 				}
-				if !yield(capitalizedWord{word: word, before: before, inSentence: inSentence}) {
+				w := capitalizedWord{word: word, spelledOut: word, before: before, inSentence: inSentence}
+				if !isASCII(word) {
+					w.word = lang.BaseLetters(word)
+					w.spelledOut = lang.BaseLetters(digraphs.Replace(norm.NFC.String(word)))
+					w.hasAccent = true
+				}
+				if !yield(w) {
 					return
 				}
 			}
@@ -159,13 +177,17 @@ func capitalizedWords(s string) iter.Seq[capitalizedWord] {
 	}
 }
 
-// isSpelledLikeName reports whether a word is long enough for a name, and has only the letters a to z, of which just
-// the first is a capital.
+// isSpelledLikeName reports whether a word is long enough for a name, and has only Latin letters, of which just the
+// first is a capital.
 func isSpelledLikeName(word string) bool {
 	if len(word) < minNameLetters || !isCapitalized(word) {
 		return false
 	}
-	return isASCII(word) && !strings.ContainsFunc(word[1:], func(r rune) bool { return !unicode.IsLower(r) })
+	_, size := utf8.DecodeRuneInString(word)
+	if strings.ContainsFunc(word[size:], func(r rune) bool { return !unicode.IsLower(r) && !unicode.IsMark(r) }) {
+		return false
+	}
+	return isASCII(word) || isASCII(lang.BaseLetters(strings.ToLower(word)))
 }
 
 func beginsWithWord(s, word string) bool {
@@ -175,6 +197,9 @@ func beginsWithWord(s, word string) bool {
 
 func hasWord(s, word string) bool {
 	for w := range strings.FieldsFuncSeq(s, separatesWords) {
+		if !isASCII(w) {
+			w = lang.BaseLetters(strings.ToLower(w))
+		}
 		if strings.EqualFold(w, word) {
 			return true
 		}

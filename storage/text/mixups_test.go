@@ -36,6 +36,13 @@ func TestAnotherNameInPlaceOfTheQuerysIsAMixUp(t *testing.T) {
 		{Standard, "Does Simone play the drums?", "Simon plays the drums.", true},
 		{Standard, "Julia", "Julian lives in Leeds.", true},
 		{Standard, "Ist Mario gegen Nüsse allergisch?", "Maria ist gegen Nüsse allergisch.", true},
+		{Standard, "¿A qué es alérgico Mario?", "María es alérgica a las nueces.", true},
+		{Standard, "Is María allergic?", "Mario is allergic.", true},
+		{Standard, "Is Mario allergic?", "Mari\u0301a is allergic.", true},
+		{Standard, "Is Maria allergic?", "Mario says that María is allergic.", false},
+		{Standard, "Is Jose allergic?", "José is allergic.", false},
+		{Standard, "Is Mueller allergic?", "Müller is allergic.", false},
+		{Standard, "¿Cuándo llega el envío?", "¿Cuánto tarda el envío? Dos días.", false},
 		{Standard, "Czy Marta ma kota?", "Maria ma kota.", true},
 		{Standard, "Did Paula go on a trip?", "Paul went on a trip.", true}, // "go", "on" and "a" are Slavic words too
 		{Standard, "Does Julia go to a café?", "Julian goes to a café.", true},

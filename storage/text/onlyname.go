@@ -17,35 +17,56 @@ const maxQuestionWords = 32
 
 // askedWord is a word of a query.
 type askedWord struct {
-	word string // in lower case
+	word        string // in lower case, without accents
+	capitalized bool
 	// mayBeName is true if the query writes it like a name, or has no capital letters at all.
 	mayBeName bool
 	// isFunctionWord is true if it says little about what is asked.
 	isFunctionWord bool
-	// foundAt is the position of its first occurrence among the words of the hit, from 1. It is 0 if there is none.
+	// foundAt is the position of its first occurrence in the hit, from 1, not counting stop words. It is 0 if there
+	// is none.
 	foundAt int
 }
 
 // SharesOnlyName reports whether a text has a name of a query, and none of the words that say what the query asks about
 // that name. It is false if there are no such words, as in "Who is Ana?". A name is a run of words that both write with
-// a capital letter, so none is found in a script without capitals.
-func SharesOnlyName(query, s string) bool {
-	if strings.ContainsFunc(query, lang.Unspaced) { // its words can't be told apart, so none would seem to be shared
+// a capital letter, so none is found in a script without capitals. "Ana and Ben" is one run.
+func SharesOnlyName(query, s string) bool { return foundRuns(wordsFoundAsNames(query, s)) == 1 }
+
+// MayShareOnlyName is like SharesOnlyName, but also true if a title could supply the name. Titles capitalize ordinary
+// words too, so the query must have a capital letter that its beginning doesn't explain.
+func MayShareOnlyName(query, s string) bool {
+	asked := wordsFoundAsNames(query, s)
+	if len(asked) == 0 {
 		return false
+	}
+	runs := foundRuns(asked)
+	hasSureName := slices.ContainsFunc(asked[1:], func(w askedWord) bool { return w.mayBeName && w.capitalized })
+	return runs == 1 || runs == 0 && hasSureName && !isInTitleCase(query)
+}
+
+// wordsFoundAsNames returns the words of a query, and where a text has them as names. It returns nil if the query has
+// no name, if the text has one of its other words, or if it lacks none.
+func wordsFoundAsNames(query, s string) []askedWord {
+	if strings.ContainsFunc(query, lang.Unspaced) { // its words can't be told apart, so none would seem to be shared
+		return nil
 	}
 	language := guessLanguage(query, s)
 	asked := askedWords(query, language)
 	if !slices.ContainsFunc(asked, func(w askedWord) bool { return w.mayBeName }) {
-		return false
+		return nil
 	}
 	forms := formMatcher{english: language.mayBeEnglish()}
 	position := 0
 	for written := range strings.FieldsFuncSeq(s, separatesWords) {
-		position++
 		word := strings.ToLower(written)
 		if language.hasStopWord(word) {
 			continue
 		}
+		if !isNameParticle(written) {
+			position++
+		}
+		word = lang.BaseLetters(word)
 		for i := range asked {
 			w := &asked[i]
 			isName := w.mayBeName && isCapitalized(written)
@@ -56,7 +77,7 @@ func SharesOnlyName(query, s string) bool {
 			// An English name has no other forms, so "Refunds" is only capitalized because it begins a sentence.
 			isInflected := forms.english && w.word != word
 			if !isName || isInflected {
-				return false
+				return nil
 			}
 			if w.foundAt == 0 {
 				w.foundAt = position
@@ -64,7 +85,20 @@ func SharesOnlyName(query, s string) bool {
 		}
 	}
 	lacks := func(w askedWord) bool { return w.foundAt == 0 && !w.isFunctionWord }
-	return foundRuns(asked) == 1 && slices.ContainsFunc(asked, lacks)
+	if !slices.ContainsFunc(asked, lacks) {
+		return nil
+	}
+	return asked
+}
+
+// isNameParticle reports whether a word is one that names have in lower case: "van Dyke", "Leonardo da Vinci".
+func isNameParticle(written string) bool {
+	switch written {
+	case "van", "von", "der", "den", "ten", "ter", "de", "del", "della", "di", "da", "dos", "du", "la", "le",
+		"al", "el", "bin", "ibn":
+		return true
+	}
+	return false
 }
 
 // askedWords returns the words of a query, or nil if it has too many.
@@ -80,21 +114,35 @@ func askedWords(query string, language languages) (asked []askedWord) {
 		isStopWord := language.hasStopWord(word) || stopWords()[Standard][word]
 		writtenLikeName := anyCase || isCapitalized(written)
 		asked = append(asked, askedWord{
-			word:      word,
-			mayBeName: writtenLikeName && !isStopWord && !language.isCommonNounAfter(before),
+			word:        lang.BaseLetters(word),
+			capitalized: isCapitalized(written),
+			mayBeName:   writtenLikeName && !isStopWord && !language.isCommonNounAfter(before),
 			// The lists of other languages lack many function words, and most languages have none.
 			isFunctionWord: isStopWord || !language.mayBeEnglish() && isShort(word),
 		})
 		before = written
 	}
+	// A particle says nothing if a name follows it. Otherwise "van" is a vehicle.
+	beforeName := false
+	for i, w := range slices.Backward(asked) {
+		inName := beforeName && !w.capitalized && isNameParticle(w.word)
+		if inName {
+			asked[i].isFunctionWord = true
+		}
+		beforeName = inName || w.capitalized
+	}
 	return asked
 }
 
-// foundRuns returns how many runs of words a hit has that are adjacent both there and in the query.
+// foundRuns returns how many runs of words a hit has that are adjacent both there and in the query, in any order and
+// apart from function words.
 func foundRuns(asked []askedWord) (runs int) {
 	previous := 0
 	for _, w := range asked {
-		continuesRun := previous > 0 && w.foundAt == previous+1
+		if w.isFunctionWord && w.foundAt == 0 {
+			continue
+		}
+		continuesRun := previous > 0 && max(w.foundAt-previous, previous-w.foundAt) == 1
 		if w.foundAt > 0 && !continuesRun {
 			runs++
 		}

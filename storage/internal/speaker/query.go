@@ -148,7 +148,7 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 	}
 	var distinct []string
 	for _, s := range speakers {
-		if !slices.ContainsFunc(distinct, func(other string) bool { return strings.EqualFold(s, other) }) {
+		if !slices.ContainsFunc(distinct, func(other string) bool { return isSameName(s, other) }) {
 			distinct = append(distinct, s)
 		}
 	}

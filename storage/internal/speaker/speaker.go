@@ -184,7 +184,7 @@ func occurrences(text, name string) iter.Seq2[int, int] {
 			for _, wanted := range Words(name) {
 				i := strings.Index(word, wanted)
 				switch {
-				case strings.EqualFold(word, wanted):
+				case isSameName(word, wanted):
 					i = 0
 					wanted = word
 				case i < 0 || !isUnspaced(wanted):
@@ -262,7 +262,7 @@ func (t Turn) By(name string) bool {
 	for _, wanted := range Words(name) {
 		found := false
 		for _, word := range Words(t.Label) {
-			found = found || strings.EqualFold(word, wanted)
+			found = found || isSameName(word, wanted)
 		}
 		if !found {
 			return false

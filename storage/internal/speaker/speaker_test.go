@@ -139,6 +139,13 @@ func TestNamed(t *testing.T) {
 // notes are so many that no label is prominent among them.
 var notes = slices.Repeat([]string{"Regal 7"}, 100)
 
+func TestATurnIsByANameWithoutItsAccents(t *testing.T) {
+	turn := Turn{Label: "Élise", Said: "I met José."}
+	if !turn.By("Elise") || !turn.Mentions("Jose") || turn.By("Elisa") {
+		t.Error("Élise and José must be Elise and Jose, and nobody else")
+	}
+}
+
 func TestLabelsThatAlternateAreSpeakers(t *testing.T) {
 	for _, test := range []struct{ chat, query, want string }{
 		{"Jonas: Ich koche.|Lena: Ich nicht.|Jonas: Schade.|Lena: Stimmt.", "Was isst Lena?", `["Lena"] Was isst ?`},
@@ -153,6 +160,9 @@ func TestLabelsThatAlternateAreSpeakers(t *testing.T) {
 		{"민수: 집이야.|지영: 난 밖이야.|민수: 그래.|지영: 응.", "어제 지영이는 뭐 했어?", `["지영"] 어제 이는 뭐 했어?`},
 		{"Ola: Tak.|Jan: Nie.|Ewa: Może.|Ola: Dobrze.|Jan: Źle.|Ewa: Cóż.", "Co je Ewa?", `["Ewa"] Co je ?`},
 		{"林：家です。|田中：外です。|林：はい。|田中：ええ。", "田中さんの家", `["田中"] さんの家`},
+		// Accents make no difference.
+		{"Luc : Oui.|Élise : Non.|Luc : Bon.|Élise : Voilà.", "Où habite Elise ?", `["Elise"] Où habite ?`},
+		{"Jan: Tak.|Lukasz: Nie.|Jan: Dobrze.|Lukasz: Cóż.", "Co je Łukasz?", `["Łukasz"] Co je ?`},
 		// Messages often have no full stop.
 		{"王伟：我今天在家做饭|李娜：我还在公司加班|王伟：那我等你回来|李娜：好", "李娜在哪", `["李娜"] 在哪`},
 		{"Ola: jestem już w domu|Jan: ja jeszcze w pracy|Ola: to czekam na ciebie|Jan: ok", "Co je Jan?", `["Jan"] Co je ?`},

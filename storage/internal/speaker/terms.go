@@ -3,6 +3,9 @@ package speaker
 import (
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/storage/internal/lang"
 )
 
 // No analyzer makes a term that begins with a colon.
@@ -13,9 +16,22 @@ const (
 	AnyQuestion = "::?"
 )
 
+// foldName returns a word of a name without capitals and accents, which people often leave out when they type.
+func foldName(word string) string { return lang.BaseLetters(strings.ToLower(word)) }
+
+// isSameName reports whether two words differ at most in capitals and accents.
+func isSameName(a, b string) bool {
+	if isASCII(a) && isASCII(b) { // the common case needs no allocation
+		return strings.EqualFold(a, b)
+	}
+	return strings.EqualFold(foldName(a), foldName(b))
+}
+
+func isASCII(word string) bool { return utf8.RuneCountInString(word) == len(word) }
+
 // turnsTerm is the term of the turns that have a word in their label. spokenTerm is that of the Spoken ones of these,
 // and questionTerm that of the bare questions.
-func turnsTerm(word string) string    { return ":" + strings.ToLower(word) }
+func turnsTerm(word string) string    { return ":" + foldName(word) }
 func spokenTerm(word string) string   { return turnsTerm(word) + ":" }
 func questionTerm(word string) string { return turnsTerm(word) + ":?" }
 
