@@ -17,6 +17,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -139,17 +140,27 @@ func (s *Server) connContext(ctx context.Context, _ net.Conn) context.Context {
 	return ctx
 }
 
-// connState counts the open connections. net/http calls it with StateNew after
+// connState counts the open connections, and has them take turns. net/http calls it with StateNew after
 // connContext, so a connection does not count itself there.
 func (s *Server) connState(conn net.Conn, state http.ConnState) {
 	trackHeader(conn, state)
 	switch state {
+	case http.StateIdle:
+		yieldToOtherConnections()
 	case http.StateNew:
 		s.opts.Metrics.connections.Set(float64(s.conns.Add(1)))
 	case http.StateClosed, http.StateHijacked:
 		s.opts.Metrics.connections.Set(float64(s.conns.Add(-1)))
 	}
 }
+
+// yieldToOtherConnections makes busy connections take turns. It is called when a response has been sent.
+//
+// A quick client's next request is there by then, especially on the same machine, where the kernel runs the client as
+// soon as the write wakes it. So the connection's goroutine never waits for the network, and Go's scheduler lets it
+// serve one request after the other for a time slice of 10 ms. These are answered at once, while the requests of other
+// connections wait for several such slices. The node's queues can't help, because those requests are still unread.
+func yieldToOtherConnections() { runtime.Gosched() }
 
 // Connections returns how many connections are open.
 func (s *Server) Connections() int64 { return s.conns.Load() }
