@@ -129,12 +129,14 @@ func (x *exchange) send(status int, contentType string, content []byte) {
 	if x.packs(contentType, len(content)) {
 		content = transport.Pack(content)
 	}
-	if status != http.StatusNoContent && status != http.StatusNotModified {
+	hasBody := status != http.StatusNoContent && status != http.StatusNotModified
+	if hasBody {
 		h.Set("Content-Length", strconv.Itoa(len(content)))
 	}
 	x.g.Writer.WriteHeader(status)
 	x.g.Writer.WriteHeaderNow()
-	if len(content) > 0 && !x.head() {
+	if hasBody && len(content) > 0 && !x.head() {
+		transport.Coalesce(x.g.Request, len(content))
 		_, _ = x.g.Writer.Write(content) // it fails only if the client is gone
 	}
 }

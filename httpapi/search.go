@@ -40,10 +40,20 @@ func searchSnippets(c *call) (*reply, error) {
 	if in.EmbeddingsBase64 {
 		form = vectorsAsBase64
 	}
-	const typicalHitBytes = 512
 	out := renderSearch(result.Found, result.Took, form)
-	raw := appendSearchResult(make([]byte, 0, (1+len(out.Hits))*typicalHitBytes), out)
+	raw := appendSearchResult(make([]byte, 0, likelyLength(out)), out)
 	return &reply{status: http.StatusOK, raw: raw, contentType: wire.TypeJSON}, nil
+}
+
+// likelyLength returns a length that a result's JSON seldom exceeds, unless it has vectors or highlights.
+func likelyLength(r *wire.SearchResult) int {
+	const otherFieldsBytes = 256
+	length := otherFieldsBytes
+	for i := range r.Hits {
+		h := &r.Hits[i]
+		length += otherFieldsBytes + len(h.ID) + len(h.Content) + len(h.Title) + len(h.Metadata)
+	}
+	return length
 }
 
 // searchRequest says where the request's search looks.

@@ -48,7 +48,7 @@ func CheckHeaderSize(r *http.Request) error {
 	return nil
 }
 
-// headerListener wraps its connections in headerConn.
+// headerListener wraps its connections in a coalescingConn, and that in a headerConn.
 type headerListener struct {
 	net.Listener
 	slots chan struct{} // a semaphore
@@ -59,7 +59,7 @@ func (l headerListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &headerConn{Conn: conn, slots: l.slots}, nil
+	return &headerConn{Conn: &coalescingConn{Conn: conn}, slots: l.slots}, nil
 }
 
 // headerConn is a connection that waits for a slot before it reads more than LongHeaderBytes of a header. It holds the

@@ -3,6 +3,7 @@
 // requests. It knows nothing of routes or of what a request means.
 //
 //   - server.go, longheader.go, deadline.go: connections, their headers and their deadlines.
+//   - coalesce.go: sending a response in one write.
 //   - body.go, gzip.go, linger.go: reading a body, compression, and draining a body that wasn't read.
 //   - duplex.go: the body of an import, which is read while the response is written.
 //   - gate.go, memory.go, ratelimit.go: the limits on concurrency, memory and rates. metrics.go counts their refusals.
@@ -133,7 +134,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 }
 
 // connContext marks the connections that were opened when only reserved ones were left.
-func (s *Server) connContext(ctx context.Context, _ net.Conn) context.Context {
+func (s *Server) connContext(ctx context.Context, conn net.Conn) context.Context {
+	ctx = withCoalescing(ctx, conn)
 	if s.conns.Load() >= int64(s.opts.MaxConnections-s.opts.ReservedConnections) {
 		return context.WithValue(ctx, reservedKey{}, true)
 	}
