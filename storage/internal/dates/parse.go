@@ -45,6 +45,9 @@ func inWord(r rune) bool {
 
 func split(s string) *text {
 	t := &text{s: norm.NFKC.String(s), isEnglish: lang.IsEnglish(s)}
+	likelyWords := strings.Count(t.s, " ") + 1
+	t.words = make([]word, 0, likelyWords)
+	t.keys = make([]string, 0, likelyWords)
 	for at, written := range lang.Words(t.s, inWord) {
 		t.words = append(t.words, word{written, at, at + len(written)})
 		t.keys = append(t.keys, fold(written))

@@ -33,7 +33,7 @@ func candidates(query string) (list []candidate) {
 			list = appendSubstrings(list, word, at)
 		case !anyCase && unicode.IsLower(first):
 		case kindOf(word) != name: // a role or a heading
-		case strings.HasSuffix(" "+query[:at], " -"): // an excluded word
+		case endsInWords(query[:at], "-"): // an excluded word
 		case caseIsNoClue && isAuxiliary(word) && possessive(query[at+len(word):]) == 0: // "Will it rain?"
 		case marksOrdinaryWord(query[:at]) && !isNameAfterForeignA(query, at):
 		case followsGermanDeterminer(query[:at]) && !lang.IsEnglish(query):
@@ -130,8 +130,7 @@ func followsGermanDeterminer(before string) bool {
 // isNameAfterForeignA reports whether a capitalized word follows an "a" or "an" that isn't the English article:
 // "a María", "an Lena".
 func isNameAfterForeignA(query string, at int) bool {
-	before := " " + query[:at]
-	followsA := strings.HasSuffix(before, " a ") || strings.HasSuffix(before, " an ")
+	followsA := endsInWords(query[:at], "a ") || endsInWords(query[:at], "an ")
 	return followsA && isCapitalized(query[at:]) && !lang.IsEnglish(query)
 }
 
@@ -144,8 +143,14 @@ func isAuxiliary(word string) bool {
 // "Which Python version".
 func marksOrdinaryWord(before string) bool {
 	return strings.EqualFold(before, "which ") ||
-		slices.ContainsFunc([]string{"the", "a", "an", "my", "our", "your", "his", "their", "how to"},
-			func(words string) bool { return strings.HasSuffix(" "+before, " "+words+" ") })
+		slices.ContainsFunc([]string{"the ", "a ", "an ", "my ", "our ", "your ", "his ", "their ", "how to "},
+			func(words string) bool { return endsInWords(before, words) })
+}
+
+// endsInWords reports whether a text ends in a suffix that begins the text or follows a space.
+func endsInWords(text, suffix string) bool {
+	rest, ends := strings.CutSuffix(text, suffix)
+	return ends && (rest == "" || strings.HasSuffix(rest, " "))
 }
 
 // possessive returns the length of the 's with which a text begins, or 0.

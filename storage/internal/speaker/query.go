@@ -16,19 +16,20 @@ import (
 )
 
 // Count returns the document frequencies that Named needs, by term, without those that are 0. docFreq returns one.
-// If there are no turns, it is called once at most.
+// If there are no turns, it is called only once.
 func Count(query string, docFreq func(term string) (int, error)) (map[string]int, error) {
-	list := candidates(norm.NFC.String(query))
-	if len(list) == 0 {
-		return nil, nil
-	}
-	return count(list, docFreq)
-}
-
-func count(list []candidate, docFreq func(term string) (int, error)) (map[string]int, error) {
+	// Most collections have no turns, and nearly every query has a candidate, so the turns are counted first.
 	turns, err := docFreq(AnyTurn)
 	if turns == 0 || err != nil {
 		return nil, err
+	}
+	return count(candidates(norm.NFC.String(query)), turns, docFreq)
+}
+
+// count is Count for some candidates, among snippets with so many turns.
+func count(list []candidate, turns int, docFreq func(term string) (int, error)) (_ map[string]int, err error) {
+	if len(list) == 0 || turns == 0 {
+		return nil, nil
 	}
 	counts := map[string]int{AnyTurn: turns}
 	// has looks a term up once. The first error ends all lookups.
@@ -103,7 +104,11 @@ func (c candidate) isAmongTalkers(counts map[string]int) bool {
 func Speaks(label string, snippets int64, docFreq func(term string) (int, error)) (bool, error) {
 	for _, word := range Words(label) { // the first word stands for the label
 		c := candidate{word: word, capitalized: word != strings.ToLower(word)}
-		counts, err := count([]candidate{c}, docFreq)
+		turns, err := docFreq(AnyTurn)
+		if err != nil {
+			return false, err
+		}
+		counts, err := count([]candidate{c}, turns, docFreq)
 		// No query has marked this label as a name, so a frequent heading must not be enough.
 		talks := counts[turnsTerm(word)] >= 3 && counts[spokenTerm(word)] > 0
 		return talks && c.speaks(counts, snippets), err
