@@ -14,6 +14,7 @@
 //	tokens.go      the tokens of a snippet, with terms for the speaker of a turn, encoded for indexing
 //	query.go       parsing queries: word, +required, -excluded, "a phrase", prefix*
 //	forms.go       expanding the words of a query to their other forms
+//	stems.go       the English stems by which these are found, with their cache
 //	typos.go       correcting the words of a query that no snippet has
 //	lookalikes.go  telling a name from the names that look like it
 //	mixups.go      noticing that a hit has a similar name in place of the query's

@@ -2,13 +2,9 @@ package text
 
 import (
 	_ "embed"
-	"hash/maphash"
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/blevesearch/snowballstem"
-	"github.com/blevesearch/snowballstem/english"
 )
 
 // An analyzer without a language indexes words as they are written. A query finds their other forms by query-time
@@ -50,7 +46,7 @@ func (v *Vocabulary) otherForms(word, inflection string) string {
 	if id, found := v.words.find(word); found {
 		stem = v.stems[id]
 	} else {
-		stem = newStemmer().stemHash(word)
+		stem = stemHash(word)
 	}
 	union := make([]byte, 0, 256)
 	// Leave out an inflection that no snippet has. The vocabulary can't tell that for a term that isn't a word.
@@ -64,28 +60,6 @@ func (v *Vocabulary) otherForms(word, inflection string) string {
 		}
 	}
 	return strings.TrimPrefix(string(union), unionSeparator)
-}
-
-// stemmer is Snowball's English stemmer with a list of irregular forms. It is not safe for concurrent use.
-type stemmer struct{ env *snowballstem.Env }
-
-func newStemmer() *stemmer { return &stemmer{snowballstem.NewEnv("")} }
-
-// stemHash returns a 64-bit hash of a word's stem. A word with other letters than a to z isn't English, and is its own
-// stem. A stop word is no form of any other word: "owned" must not find "own".
-func (s *stemmer) stemHash(word string) uint64 {
-	if stopWords()[Standard][word] {
-		return ^maphash.String(seed, word)
-	}
-	if !isASCII(word) {
-		return maphash.String(seed, word)
-	}
-	if base, ok := irregularForms()[word]; ok {
-		word = base
-	}
-	s.env.SetCurrent(word)
-	english.Stem(s.env)
-	return maphash.String(seed, s.env.Current())
 }
 
 //go:embed irregular.txt

@@ -161,7 +161,6 @@ const (
 // formMatcher compares words without an index or an analyzer.
 type formMatcher struct {
 	english bool
-	stemmer *stemmer // nil until it is needed
 }
 
 // match reports whether two words in lower case are probably forms of the same word.
@@ -184,8 +183,5 @@ func (m *formMatcher) match(a, b string) bool {
 	if shared == 0 && irregularForms()[a] == "" && irregularForms()[b] == "" {
 		return false
 	}
-	if m.stemmer == nil {
-		m.stemmer = newStemmer()
-	}
-	return m.stemmer.stemHash(a) == m.stemmer.stemHash(b)
+	return stemHash(a) == stemHash(b)
 }

@@ -19,9 +19,9 @@ import (
 type Vocabulary struct {
 	mu    sync.RWMutex
 	words termTable
-	// stems has the stemHash of each word. stemmer is nil if the analyzer has stemmed the words already.
+	// stems has the stemHash of each word. It is empty if the analyzer has stemmed the words already.
 	stems   []uint64
-	stemmer *stemmer
+	stemmed bool
 	byStem  hashChains
 	// alphabet has the letters of all words, sorted.
 	alphabet []rune
@@ -29,11 +29,7 @@ type Vocabulary struct {
 
 // NewVocabulary returns an empty vocabulary for the terms of an analyzer.
 func NewVocabulary(analyzer string) *Vocabulary {
-	v := &Vocabulary{}
-	if stemmers[analyzer] == nil {
-		v.stemmer = newStemmer()
-	}
-	return v
+	return &Vocabulary{stemmed: stemmers[analyzer] != nil}
 }
 
 // maxWordLetters is the length of the longest word in a vocabulary. Longer terms are encoded values.
@@ -77,8 +73,8 @@ func (v *Vocabulary) Add(term string) {
 			v.alphabet = slices.Insert(v.alphabet, at, r)
 		}
 	}
-	if v.stemmer != nil {
-		stem := v.stemmer.stemHash(term)
+	if !v.stemmed {
+		stem := stemHash(term)
 		v.stems = append(v.stems, stem)
 		v.byStem.add(uint32(stem))
 	}
