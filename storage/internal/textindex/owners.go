@@ -28,10 +28,10 @@ const (
 	// such an owner takes less than a tenth of a second, for which flushes wait.
 	smallOwnerSnippets = 1 << 12
 	smallOwnerTokens   = 1 << 18
-	// All these indexes take at most 1/ownerCacheShare of the postings cache. The share is small because each has its own
-	// copy of its words. An index is loaded only if it takes at most 1/ownerIndexShare of that.
-	ownerCacheShare = 24
-	ownerIndexShare = 8
+	// All these indexes take at most 1/ownerCacheShare of the postings cache. The share is small because each has its
+	// own copy of its words. An index is loaded only if it takes at most 1/ownerIndexShare of that.
+	ownerCacheShare = 8
+	ownerIndexShare = 24
 	// An index that was used within ownerIdleTime isn't evicted for the load of another. That bounds the work of loading
 	// for any order of searches.
 	ownerIdleTime = time.Minute
