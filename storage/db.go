@@ -38,6 +38,8 @@ type DB struct {
 	// position is that of the last commit.
 	position    atomic.Pointer[Position]
 	commitCount atomic.Uint64
+	// settled is nil while a commit is being written.
+	settled atomic.Pointer[settledState]
 	// idem is what the last committed batch knew about the idempotency queue.
 	idem atomic.Pointer[idemState]
 	// hash is the state hash as of the last commit.
@@ -155,6 +157,7 @@ func (db *DB) load() error {
 		return err
 	}
 	db.position.Store(&p)
+	db.settled.Store(&settledState{position: p})
 	db.hash.Store(&h)
 	return nil
 }
@@ -260,6 +263,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	var row [positionBytes]byte
 	b.rep.put(db.n.families[cfMeta].id, keyPosition, appendPosition(row[:0], at))
 	b.failed = errCommitted
+	db.settled.Store(nil)
 	if err := db.n.writeRep(b.rep.bytes()); err != nil {
 		return fmt.Errorf("storage: commit %s: %w", at, err)
 	}
@@ -268,6 +272,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	db.hash.Store(&hashState{total: b.accounts.total, points: b.accounts.points})
 	db.commitCount.Add(1)
 	db.position.Store(&at)
+	db.settled.Store(&settledState{position: at})
 	db.words.Committed(&b.indexed.Changes)
 	return nil
 }

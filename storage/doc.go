@@ -49,7 +49,7 @@
 //	record.go      values, with record.proto
 //	level.go       format levels
 //	batch*.go      writing; overlay.go lets a batch read its own writes
-//	view.go        reading by key
+//	view.go        reading by key; settled.go has what the views between two commits share
 //	list.go        listings of documents, with cursor.go; list_turns.go has how they wait for CPU time
 //	fields.go      the stored field index
 //	feedrows.go    the change feed

@@ -109,7 +109,7 @@ func (s *searchView) Close() {
 func (s *searchView) Index() uint64 { return s.v.position.Index }
 
 func (s *searchView) Collection(name string) (*snippet.Collection, error) {
-	return readCollection(&s.session, name)
+	return s.collection(name)
 }
 
 func (s *searchView) Document(coll uint32, id string) (*snippet.Document, error) {

@@ -16,12 +16,14 @@ import (
 // called from any goroutine; results are Go-owned copies. A view keeps old data on disk,
 // so use it for one request and close it.
 //
-// Invariant S4: all reads of a view, and its position, use one RocksDB snapshot.
+// Invariant S4: all reads of a view, and its position, are those of one RocksDB snapshot.
 type View struct {
 	db       *DB
 	snap     *snapshot
 	position Position
-	closed   atomic.Bool
+	// settled is nil if the view was made during a commit.
+	settled *settledState
+	closed  atomic.Bool
 	// after is called when the view is closed, for the store's own pin.
 	after func()
 	// listedFor has the owners of the last listing; nil: there was none. listedRows counts the rows that listings have
@@ -37,7 +39,12 @@ func (db *DB) View() (*View, error) {
 	if err := db.enter("view"); err != nil {
 		return nil, err
 	}
-	v := &View{db: db, snap: db.n.newSnapshot()}
+	v := &View{db: db}
+	v.snap, v.settled = db.newSnapshot()
+	if v.settled != nil {
+		v.position = v.settled.position
+		return v, nil
+	}
 	row, err := db.n.get(cfMeta, v.snap, keyPosition, nil)
 	if err == nil {
 		v.position, err = parsePosition(row)
@@ -192,7 +199,7 @@ func read[T any](v *View, fn func(s session) (T, error)) (result T, err error) {
 
 // Collection returns a collection by name, or nil.
 func (v *View) Collection(name string) (*snippet.Collection, error) {
-	return read(v, func(s session) (*snippet.Collection, error) { return readCollection(s, name) })
+	return read(v, func(s session) (*snippet.Collection, error) { return s.collection(name) })
 }
 
 // Collections returns up to limit collections whose names sort after the given one;

@@ -1,0 +1,42 @@
+package storage
+
+import (
+	"sync/atomic"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// settledState has what all views between two commits would otherwise read from RocksDB again and again. Each commit
+// makes a new one, so nothing in it is ever invalidated.
+type settledState struct {
+	position Position
+	// collection is the last one that a view has read, or nil. It never changes, so readers get copies.
+	collection atomic.Pointer[snippet.Collection]
+}
+
+// newSnapshot takes a RocksDB snapshot. state is nil if a commit was being written meanwhile, because the snapshot may
+// or may not have that one. This works like a seqlock: DB.settled is nil during the write, and new after it.
+func (db *DB) newSnapshot() (snap *snapshot, state *settledState) {
+	state = db.settled.Load()
+	snap = db.n.newSnapshot()
+	if db.settled.Load() != state {
+		return snap, nil
+	}
+	return snap, state
+}
+
+// collection returns a collection by name, or nil.
+func (s session) collection(name string) (*snippet.Collection, error) {
+	state := s.v.settled
+	if state == nil {
+		return readCollection(s, name)
+	}
+	if c := state.collection.Load(); c != nil && c.Name == name {
+		return new(*c), nil
+	}
+	c, err := readCollection(s, name)
+	if c != nil {
+		state.collection.Store(new(*c))
+	}
+	return c, err
+}
