@@ -171,6 +171,7 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 		if err != nil {
 			return nil, false, err
 		}
+		hits = slices.Grow(hits, len(kept))
 		for _, hit := range kept {
 			hit.Score -= lower
 			hits = append(hits, hit)

@@ -76,29 +76,35 @@ func (x *searcher) documentOf(hit rank.Scored) (*foundDocument, error) {
 
 // hit reads everything that a hit shows.
 func (x *searcher) hit(hit rank.Scored) (*snippet.Hit, error) {
+	shown := &snippet.Hit{}
+	return shown, x.readHit(shown, hit)
+}
+
+// readHit is hit, into memory of the caller.
+func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	t, err := x.text(hit.Number)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	content := string(t.Content) // the row is valid until the next one is read
 	d, err := x.documentByID(string(t.DocumentID))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	index, err := x.place(d, hit.Number, t.Index)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	shown := &snippet.Hit{Document: *d.Document, Index: index, Content: content, Score: hit.Score}
+	*shown = snippet.Hit{Document: *d.Document, Index: index, Content: content, Score: hit.Score}
 	if x.q.WithEmbeddings {
 		v, err := x.view.Vector(x.coll.ID, d.Owner, hit.Number)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		shown.Vector = bytes.Clone(v)
 	}
 	if similarity, ok, err := x.similarity(hit.Number); err != nil {
-		return nil, err
+		return err
 	} else if ok {
 		shown.Similarity = &similarity
 	}
@@ -107,7 +113,7 @@ func (x *searcher) hit(hit rank.Scored) (*snippet.Hit, error) {
 	}
 	relevance, err := x.relevance(hit.Number)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	shown.Relevance = &relevance
 	if x.textQuery != nil {
@@ -116,7 +122,7 @@ func (x *searcher) hit(hit rank.Scored) (*snippet.Hit, error) {
 	if x.q.Highlight && x.textQuery != nil {
 		shown.Highlights = text.Highlight(x.index.Analyzer, x.textQuery, content)
 	}
-	return shown, nil
+	return nil
 }
 
 // place returns the index of a snippet in its document. written is the index that is stored with its text, which is out

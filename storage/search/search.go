@@ -236,13 +236,11 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	}
 	result.Exact = x.exactly() // only the ranking shows whether it took a shortcut
 	page := hits[min(x.q.Offset, len(hits)):min(end, len(hits))]
-	result.Hits = make([]snippet.Hit, 0, len(page))
-	for _, hit := range page {
-		shown, err := x.hit(hit)
-		if err != nil {
+	result.Hits = make([]snippet.Hit, len(page))
+	for i, hit := range page {
+		if err := x.readHit(&result.Hits[i], hit); err != nil {
 			return nil, err
 		}
-		result.Hits = append(result.Hits, *shown)
 	}
 	return result, nil
 }

@@ -26,7 +26,7 @@ func (x *searcher) firstOf(hits []rank.Scored, cut bool, want int) ([]rank.Score
 // numbers don't depend on the shard. A run of more than rank.MaxTied hits stays sorted by age; cut says that the last
 // run is that long. Without orderAll, only the run that straddles want is sorted, because that decides which hits stay.
 func (x *searcher) sorted(hits []rank.Scored, cut bool, want int, orderAll bool) ([]rank.Scored, error) {
-	var first []rank.Scored
+	first := make([]rank.Scored, 0, min(len(hits), want))
 	for len(hits) > 0 && len(first) < want {
 		tied := hits[:rank.Tied(hits)]
 		hits = hits[len(tied):]
