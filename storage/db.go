@@ -105,14 +105,18 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		return db, nil
 	}
 	n.readFailed = s.readFailed
+	if db.hitRows, err = rowcache.New(o.RowCacheBytes()); err != nil {
+		n.close()
+		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
+	}
 	db.searchPermits = s.searchPermits
 	db.snippetPermits = s.snippetPermits
 	db.vectors = vectorcache.New(vectorDB{db}, db.vectorOptions())
 	if db.words, err = db.openWords(); err != nil {
+		db.hitRows.Close()
 		n.close()
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
 	}
-	db.hitRows = rowcache.New(o.rowCacheBytes())
 	db.filters = docindex.New(filterDB{db}, docindex.Options{
 		LimitBytes: o.filterBytes(),
 		Log:        db.log.With("component", "storage"),
@@ -203,6 +207,9 @@ func (db *DB) Close() error {
 		if err := db.pins.wait(db.opts.closeTimeout()); err != nil {
 			db.closed = fmt.Errorf("storage: close %s: %w", db.dir, err)
 			return
+		}
+		if db.hitRows != nil {
+			db.hitRows.Close()
 		}
 		db.n.close()
 	})

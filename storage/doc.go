@@ -63,6 +63,7 @@
 // Searches and their indexes:
 //
 //	search.go      what package search gets of the database
+//	hitrows.go     reading the rows of hits through internal/rowcache
 //	select.go      finding the documents that a snippet.Selector chooses
 //	indexed.go     what a commit tells the indexes
 //	textrows.go    the database as internal/textindex sees it

@@ -1,9 +1,17 @@
 package storage
 
-import "github.com/snipdb/snipdb/storage/search"
+import (
+	"context"
+
+	"github.com/snipdb/snipdb/storage/search"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
 
 // Package search looks up the methods of these interfaces by type assertions, and would silently go without them.
 var (
 	_ search.DatedView   = (*searchView)(nil)
 	_ search.CreatedView = (*searchView)(nil)
+	_ interface {
+		Prefetch(ctx context.Context, coll uint32, owner snippet.Owner, snippets int64) error
+	} = (*searchView)(nil)
 )

@@ -130,7 +130,7 @@ func (o Options) Effective() map[string]OptionValue {
 
 // SearchBytes returns the most Go memory that the indexes and caches of searches take together.
 func (o Options) SearchBytes() int64 {
-	return o.vectorBytes() + o.filterBytes() + o.postingsBytes() + o.rowCacheBytes()
+	return o.vectorBytes() + o.filterBytes() + o.postingsBytes()
 }
 
 // filterBytes is the memory limit of the filter indexes. A document takes about half as much there as its vector of 384
@@ -140,8 +140,8 @@ func (o Options) filterBytes() int64 { return o.vectorBytes() / 2 }
 // postingsBytes is the memory limit of the text index's caches.
 func (o Options) postingsBytes() int64 { return max(o.vectorBytes()/8, 16*mib) }
 
-// rowCacheBytes is the memory limit of the cached rows of hits.
-func (o Options) rowCacheBytes() int64 { return min(o.vectorBytes()/16, 128*mib) }
+// RowCacheBytes returns the memory limit of the cached rows of hits, which are outside Go's heap.
+func (o Options) RowCacheBytes() int64 { return min(o.vectorBytes()/16, 128*mib) }
 
 func (o Options) vectorBytes() int64 {
 	if o.VectorBytes > 0 {

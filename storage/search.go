@@ -92,11 +92,15 @@ func (d searchDB) View() (search.View, error) {
 		v.Close()
 		return nil, err
 	}
-	return &searchView{s}, nil
+	return &searchView{session: s}, nil
 }
 
 // searchView is a view as a search sees it.
-type searchView struct{ session }
+type searchView struct {
+	session
+	// misses counts, by column family, the reads that the row cache couldn't serve.
+	misses [familyCount]int
+}
 
 // viewOf returns the view behind one that searchDB has opened.
 func viewOf(v search.View) *View { return v.(*searchView).v }
@@ -118,19 +122,6 @@ func (s *searchView) Document(coll uint32, id string) (*snippet.Document, error)
 		return nil, err
 	}
 	return decodeDocument(id, row)
-}
-
-// cached reads a row through the row cache. Batch.writeRows must invalidate the rows of its family.
-func (s *searchView) cached(cf int, key []byte) ([]byte, error) {
-	cache, at := s.v.db.hitRows, s.v.position.Index
-	if row := cache.Get(cf, key, at); row != nil {
-		return row, nil
-	}
-	row, err := s.get(cf, key)
-	if row != nil {
-		cache.Put(cf, key, row, at)
-	}
-	return row, err
 }
 
 func (s *searchView) Text(coll uint32, number uint64) (_ search.Text, ok bool, err error) {

@@ -186,9 +186,9 @@ func (v wordsView) OwnedTexts(
 }
 
 // ownedNumbers returns the sorted numbers of an owner's snippets.
-func (v wordsView) ownedNumbers(ctx context.Context, coll uint32, o snippet.Owner) (numbers []uint64, err error) {
+func (s session) ownedNumbers(ctx context.Context, coll uint32, o snippet.Owner) (numbers []uint64, err error) {
 	prefix := snippet.AppendOwner(appendCollectionPrefix(nil, coll), o)
-	for _, row := range v.rows(ctx, cfSnippetMeta, prefix, prefixEnd(prefix), scanPast, &err) {
+	for _, row := range s.rows(ctx, cfSnippetMeta, prefix, prefixEnd(prefix), scanPast, &err) {
 		number, _, _, err := vectorOf(row)
 		if err != nil {
 			return nil, err

@@ -114,10 +114,15 @@ func (s session) get(cf int, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storage: read %s: %w", familyName(cf), err)
 	}
+	s.keep(value)
+	return value, nil
+}
+
+// keep makes a value that didn't fit into the scratch memory the scratch memory of the next reads.
+func (s session) keep(value []byte) {
 	if cap(value) > cap(s.scratch.value) {
 		s.scratch.value = value
 	}
-	return value, nil
 }
 
 // scan opens a scan of the view's state.

@@ -242,6 +242,10 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 			return nil, err
 		}
 	}
+	if v, ok := x.view.(prefetcher); ok && len(x.known) == 1 {
+		// This runs under the owner's permit, so other owners don't pay for it. The result doesn't depend on it.
+		_ = v.Prefetch(x.ctx, x.coll.ID, x.known[0], x.counts.Snippets)
+	}
 	return result, nil
 }
 

@@ -67,6 +67,11 @@ type DatedView interface {
 	NewestAt(ctx context.Context, coll uint32, owner snippet.Owner, nowMs int64) (ms int64, ok bool, err error)
 }
 
+// prefetcher is a View that may read the rows of a small owner ahead, for the owner's next searches.
+type prefetcher interface {
+	Prefetch(ctx context.Context, coll uint32, owner snippet.Owner, snippets int64) error
+}
+
 // Text is the stored text of a snippet.
 type Text struct {
 	DocumentID []byte

@@ -106,20 +106,20 @@ func parseStatm(statm []byte, pageSize uint64) uint64 {
 
 // goMemoryLimit returns the soft limit for the Go heap; 0 for none. Near it, Go
 // collects garbage more often, so that garbage doesn't close the memory gate. The
-// heap gets what RocksDB leaves, and at least the search indexes, which are never
-// garbage, plus minGoShare.
-func goMemoryLimit(limit uint64, rocksDB, indexes int64) int64 {
+// heap gets what the memory outside it leaves, and at least the search indexes, which
+// are never garbage, plus minGoShare.
+func goMemoryLimit(limit uint64, offHeap, indexes int64) int64 {
 	if limit == 0 {
 		return 0
 	}
-	left := int64(memoryShare*float64(limit)) - rocksDB
+	left := int64(memoryShare*float64(limit)) - offHeap
 	return max(left, indexes+int64(limit/minGoShare))
 }
 
 // tuneGoMemory sets goMemoryLimit and allocates spareHeap, unless GOMEMLIMIT is set. undo
 // reverts both.
-func tuneGoMemory(limit uint64, rocksDB, indexes int64) (undo func()) {
-	soft := goMemoryLimit(limit, rocksDB, indexes)
+func tuneGoMemory(limit uint64, offHeap, indexes int64) (undo func()) {
+	soft := goMemoryLimit(limit, offHeap, indexes)
 	if soft == 0 || os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
@@ -143,7 +143,8 @@ func (s *server) leaveRoomForModels() {
 	}
 	options := s.config.storageOptions()
 	rocksDB, _ := options.MemoryBudget() // the database is open, so its options are valid
-	debug.SetMemoryLimit(goMemoryLimit(limit, rocksDB+s.modelMemory, options.SearchBytes()) + spareHeap)
+	offHeap := rocksDB + options.RowCacheBytes() + s.modelMemory
+	debug.SetMemoryLimit(goMemoryLimit(limit, offHeap, options.SearchBytes()) + spareHeap)
 }
 
 // bodyMemory returns how much memory request bodies may take together: up to 256

@@ -326,7 +326,8 @@ func (s *server) openStorage() (err error) {
 	s.warnOfLowerContainerLimit()
 	s.warnOfLowMemory()
 	tuneMalloc(s.config.memoryLimit())
-	s.resetGoMemory = tuneGoMemory(s.config.memoryLimit(), rocksDBMemory, options.SearchBytes())
+	offHeap := rocksDBMemory + options.RowCacheBytes()
+	s.resetGoMemory = tuneGoMemory(s.config.memoryLimit(), offHeap, options.SearchBytes())
 	s.store, err = storage.OpenStore(s.dir.State(), options, s.shared)
 	return err
 }

@@ -1,0 +1,86 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// How searches read the rows of their hits: through the row cache, which they fill ahead for small owners.
+
+// cached reads a row through the row cache. Batch.writeRows must invalidate the rows of its family.
+func (s *searchView) cached(cf int, key []byte) ([]byte, error) {
+	cache := s.v.db.hitRows
+	if row := cache.Get(cf, key, s.Index(), s.scratch.value); row != nil {
+		s.keep(row)
+		return row, nil
+	}
+	s.misses[cf]++
+	row, err := s.get(cf, key)
+	if row != nil {
+		cache.Put(cf, key, row, s.Index())
+	}
+	return row, err
+}
+
+// A read between the other steps of a search misses the CPU's caches all the way through RocksDB, and takes several
+// times as long as one in a loop over neighbouring keys. So when the searches of a small owner have missed
+// 1/prefetchShare of its texts or of its vectors, the rest is read at once. As in the ski rental problem, that costs
+// about as much as these misses did.
+const (
+	prefetchShare = 3
+	// minPrefetchMisses keeps a few searches from causing a prefetch.
+	minPrefetchMisses = 64
+	// maxPrefetchSnippets bounds the delay of the search that prefetches, to a few milliseconds.
+	maxPrefetchSnippets = 512
+)
+
+// Prefetch ends a search within one owner, who has so many snippets. It counts the search's misses in the row cache,
+// and may fill that with the owner's rows.
+func (s *searchView) Prefetch(ctx context.Context, coll uint32, owner snippet.Owner, snippets int64) error {
+	if snippets > maxPrefetchSnippets {
+		return nil
+	}
+	threshold := max(int(snippets)/prefetchShare, minPrefetchMisses)
+	due := func(cf int) bool {
+		group := snippet.AppendOwner(appendCollectionPrefix(s.key(), coll), owner)
+		return s.misses[cf] > 0 && s.v.db.hitRows.CountMisses(cf, group, s.misses[cf], threshold)
+	}
+	if due(cfText) {
+		if err := s.prefetchTexts(ctx, coll, owner); err != nil {
+			return err
+		}
+	}
+	if due(cfVectors) {
+		return s.prefetchVectors(ctx, coll, owner)
+	}
+	return nil
+}
+
+// prefetchTexts reads the texts and the documents of an owner into the row cache.
+func (s *searchView) prefetchTexts(ctx context.Context, coll uint32, owner snippet.Owner) error {
+	numbers, err := s.ownedNumbers(ctx, coll, owner)
+	if err != nil {
+		return err
+	}
+	for _, number := range numbers {
+		t, ok, err := s.Text(coll, number)
+		if ok {
+			_, err = s.cached(cfDocs, appendDocumentKey(s.key(), coll, string(t.DocumentID)))
+		}
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// prefetchVectors reads the vectors of an owner into the row cache.
+func (s *searchView) prefetchVectors(ctx context.Context, coll uint32, owner snippet.Owner) (err error) {
+	r := vectorRange(coll, &owner)
+	for key, row := range s.rows(ctx, cfVectors, r.lo, r.hi, scanPast, &err) {
+		s.v.db.hitRows.Put(cfVectors, key, row, s.Index())
+	}
+	return err
+}
