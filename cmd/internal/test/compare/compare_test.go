@@ -16,7 +16,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -208,43 +207,22 @@ func measureCalls(
 		return recorder.Summary(elapsed)
 	}
 	run(200 * time.Millisecond) // opens the connections
-	before, client := make([]time.Duration, len(pids)), cpuTime(tb, os.Getpid())
+	before, client := make([]time.Duration, len(pids)), proctest.CPUTime(tb, os.Getpid())
 	for i, pid := range pids {
-		before[i] = cpuTime(tb, pid)
+		before[i] = proctest.CPUTime(tb, pid)
 	}
 	s := run(d)
 	var nodes, most time.Duration
 	for i, pid := range pids {
-		used := cpuTime(tb, pid) - before[i]
+		used := proctest.CPUTime(tb, pid) - before[i]
 		nodes, most = nodes+used, max(most, used)
 	}
-	client = cpuTime(tb, os.Getpid()) - client
+	client = proctest.CPUTime(tb, os.Getpid()) - client
 	if err := failure.Load(); err != nil {
 		tb.Errorf("%s: %v", name, *err)
 	}
 	each := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(s.Count) }
 	return cost{nodes: each(nodes), most: each(most), client: each(client), rate: s.PerSecond, p50: s.P50, p99: s.P99}
-}
-
-// cpuTime is what the processes and their ended children have used so far.
-func cpuTime(tb testing.TB, pids ...int) (sum time.Duration) {
-	tb.Helper()
-	for _, pid := range pids {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil {
-			tb.Fatal(err)
-		}
-		// The name of the program, in brackets, may have spaces.
-		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-		for _, ticks := range fields[11:15] { // utime, stime, cutime and cstime
-			n, err := strconv.Atoi(ticks)
-			if err != nil {
-				tb.Fatal(err)
-			}
-			sum += time.Duration(n) * 10 * time.Millisecond
-		}
-	}
-	return sum
 }
 
 func startSnipdb(tb testing.TB, name string) *database {

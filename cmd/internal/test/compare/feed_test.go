@@ -54,9 +54,9 @@ func measureFeed(b *testing.B, shards int) {
 		pids = append(pids, n.Pid())
 	}
 	idleCPU := func() float64 {
-		before := cpuTime(b, pids...)
+		before := proctest.CPUTime(b, pids...)
 		time.Sleep(idleTime)
-		return float64((cpuTime(b, pids...) - before).Milliseconds()) / idleTime.Seconds()
+		return float64((proctest.CPUTime(b, pids...) - before).Milliseconds()) / idleTime.Seconds()
 	}
 	b.ReportMetric(idleCPU(), "idle-cpu-ms/s")
 

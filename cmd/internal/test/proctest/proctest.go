@@ -39,6 +39,13 @@ const (
 	Election  = 2 * Heartbeat
 )
 
+// testArgs give a node short timeouts and small limits.
+var testArgs = []string{
+	"--heartbeat-timeout", Heartbeat.String(),
+	"--election-timeout", Election.String(),
+	"--profile", "small", "--disk-low-bytes", "1MiB", "--promote-after", "500ms",
+}
+
 // Timeout limits every wait. It only ends a test that would otherwise hang. It is not an assertion about
 // speed, and is long because other programs may be using the CPU and the disk.
 const Timeout = 90 * time.Second
@@ -149,6 +156,8 @@ func build(file, name string, tags []string, sources string, flags ...string) (s
 type Options struct {
 	// Nodes is the number of nodes that form the cluster; 0 means 3.
 	Nodes int
+	// Production leaves out the short timeouts and small limits, so that the nodes have the server's own defaults.
+	Production bool
 	// Args are flags for every node. They override the default ones.
 	Args []string
 	// NodeArgs, if set, returns more flags for a node. It is called once,
@@ -169,7 +178,7 @@ type Cluster struct {
 	Nodes []*Node
 	tb    testing.TB
 	dir   string
-	args  []string
+	args  []string // for every node
 	each  func(n *Node) []string
 	env   func(n *Node) []string
 	tags  []string
@@ -185,6 +194,9 @@ func Start(tb testing.TB, o Options) *Cluster {
 		o.Nodes = 3
 	}
 	c := &Cluster{tb: tb, dir: tb.TempDir(), args: o.Args, each: o.NodeArgs, env: o.NodeEnv, tags: o.Tags, client: http1}
+	if !o.Production {
+		c.args = slices.Concat(testArgs, o.Args)
+	}
 	if o.TLS {
 		c.createCA()
 	}
@@ -390,9 +402,6 @@ func (n *Node) Args() []string {
 	args := []string{
 		"serve", "--node-id", n.ID, "--data-dir", n.Dir,
 		"--http-addr", n.HTTPAddr, "--raft-addr", n.RaftAddr,
-		"--heartbeat-timeout", Heartbeat.String(),
-		"--election-timeout", Election.String(),
-		"--profile", "small", "--disk-low-bytes", "1MiB", "--promote-after", "500ms",
 	}
 	if n.cluster.client != http1 {
 		args = append(args, "--certs-dir", n.CertsDir(), "--root-token-file", n.cluster.rootTokenFile())
