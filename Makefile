@@ -311,6 +311,14 @@ bench: setup ## run each Go benchmark once
 
 COMPARE = go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^$$' -benchtime 1x $(HARNESSES)/compare
 
+# It needs Postgres 17 or newer with pgvector, and says how to install them. The data is in /var/tmp, because /tmp may be
+# in memory, where a sync costs nothing. deploy/manual/BENCHMARKS.md explains the variables.
+bench-postgres: $(if $(WITH),setup,build) ## compare with Postgres 17+ and pgvector, which it needs; NODES=3 SCALE=0.1 LOADS=agent
+	SNIPDB_COMPARE_POSTGRES=1 SNIPDB_COMPARE_PROGRAMS='$(abspath $(POSTGRES))' SNIPDB_COMPARE_TEXTS='$(abspath $(TEXTS))' \
+		SNIPDB_COMPARE_NODES='$(NODES)' SNIPDB_COMPARE_SCALE='$(SCALE)' SNIPDB_COMPARE_LOADS='$(LOADS)' \
+		PROCTEST_SNIPDB='$(abspath $(or $(WITH),bin/snipdb))' TMPDIR="$${TMPDIR:-/var/tmp}" \
+		$(COMPARE)/postgres -bench '^BenchmarkPostgres$$'
+
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
 	SNIPDB_COMPARE='$(or $(WITH),etcd)' $(COMPARE) -bench '^BenchmarkCompareWrites$$'
 
@@ -329,4 +337,4 @@ clean: ## delete bin
 
 .PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
-.PHONY: build-snipctl build-arm64 image-files test-arm64 bench bench-compare bench-feed bench-flood bench-shards clean
+.PHONY: build-snipctl build-arm64 image-files test-arm64 bench bench-postgres bench-compare bench-feed bench-flood bench-shards clean
