@@ -14,6 +14,8 @@ import (
 const (
 	// diskPollInterval is how often a node checks whether its disk allows its role.
 	diskPollInterval = 500 * time.Millisecond
+	// diskIdleInterval takes its place while all disks have space and no entries are applied.
+	diskIdleInterval = 2 * time.Second
 	// lowDiskFactor multiplies the timeouts of a follower with a low disk, so that others stand for
 	// election first.
 	lowDiskFactor = 3
@@ -51,6 +53,7 @@ type diskRole struct {
 func (d *diskRole) run(ctx context.Context) {
 	slow := false
 	for contract.Pause(ctx, diskPollInterval) {
+		applied, _ := d.replica.state.Applied()
 		leads := d.replica.leads()
 		if want := d.gate.Disk().Low && !leads; want != slow {
 			factor := time.Duration(1)
@@ -64,20 +67,32 @@ func (d *diskRole) run(ctx context.Context) {
 			}
 		}
 		mayLead := d.gate.MayLead()
+		anyFull := false
 		if leads {
-			d.look(ctx, !mayLead, time.Now())
+			anyFull = d.look(ctx, !mayLead, time.Now())
 		} else {
 			d.gate.SetVoters(false, false)
 		}
-		if mayLead { // otherwise the gate must learn soon that the disk has space again
-			d.replica.waitIfAlone(ctx)
+		if mayLead && !anyFull { // otherwise the gate must learn soon that there is space again
+			d.waitWhileIdle(ctx, applied)
 		}
 	}
 }
 
+// waitWhileIdle waits for an entry after an index. With other members it doesn't wait long, because no entry is
+// committed once their disks are full.
+func (d *diskRole) waitWhileIdle(ctx context.Context, index uint64) {
+	if !d.replica.isAlone() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, diskIdleInterval-diskPollInterval)
+		defer cancel()
+	}
+	d.replica.waitForEntry(ctx, index)
+}
+
 // look asks the voters about their disks, tells the gate, and hands over to one with space if this
-// node's disk is low.
-func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) {
+// node's disk is low. It reports whether a voter's disk is full.
+func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyFull bool) {
 	others := d.replica.otherVoters()
 	commit := d.replica.commitIndex()
 	full, room, canLead := 0, 0, false
@@ -97,6 +112,13 @@ func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) {
 	count(d.gate.Disk().Full)
 	voters := len(others) + 1
 	d.gate.SetVoters(full > 0 && room < voters/2+1, canLead)
+	d.handOverIfLow(ctx, isLow, canLead, now)
+	return full > 0
+}
+
+// handOverIfLow transfers the leadership if this node's disk is low, another voter can lead, and the last transfer is
+// long enough ago.
+func (d *diskRole) handOverIfLow(ctx context.Context, isLow, canLead bool, now time.Time) {
 	switch {
 	case !isLow:
 		d.logged = false

@@ -29,9 +29,14 @@ type leaderLog struct {
 	leads func() bool
 	alone func() bool // see replica.isAlone
 	sent  *sentSnapshots
+	// notices is told of new entries.
+	notices *notices
 }
 
 func (l leaderLog) StoreLogs(entries []*raft.Log) error {
+	if len(entries) > 0 {
+		l.notices.appended(entries[len(entries)-1].Index)
+	}
 	other := func(entry *raft.Log) bool { return entry.Type != raft.LogCommand }
 	if !l.leads() || l.alone() || slices.ContainsFunc(entries, other) {
 		return l.Log.StoreLogs(entries)

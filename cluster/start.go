@@ -145,9 +145,10 @@ func (g *Group) startRaft() error {
 	if g.fencing.closing.Load() {
 		return contract.ErrShutdown
 	}
+	notices := newNotices(g.o.HeartbeatTimeout, g.o.HeartbeatTimeout/6)
 	transport := newTransport(newStreams(g.endpoint, g.replica.id), transportOptions{
 		Timeout:             2 * g.o.HeartbeatTimeout,
-		RepeatInterval:      g.o.HeartbeatTimeout / 6,
+		Notices:             notices,
 		InstallStallTimeout: installStallTimeout,
 		Sends:               g.replica.sendsTo,
 		HasRoom: func(id raft.ServerID, addr raft.ServerAddress) bool {
@@ -166,7 +167,13 @@ func (g *Group) startRaft() error {
 	}
 	inbox := newInbox(transport, filter.admit)
 	inbox.askCommit = g.askCommitIfWatched
-	entries := leaderLog{Log: g.entries, leads: g.replica.leads, alone: g.replica.isAlone, sent: &g.snapshots.sent}
+	entries := leaderLog{
+		Log:     g.entries,
+		leads:   g.replica.leads,
+		alone:   g.replica.isAlone,
+		sent:    &g.snapshots.sent,
+		notices: notices,
+	}
 	cache, err := raft.NewLogCache(logCacheEntries, entries)
 	if err != nil {
 		return fmt.Errorf("cluster: log cache: %w", err)
@@ -223,7 +230,7 @@ func (g *Group) raftConfig() *raft.Config {
 		c.ElectionTimeout *= divergedFactor
 	}
 	// A leader without a quorum must step down before the others elect a new one. The lease is shorter than the
-	// heartbeat timeout by transportOptions.RepeatInterval, because the transport may return a cached response of
+	// heartbeat timeout by notices.maxSilence, because the transport may return a cached response of
 	// that age, which Raft counts as fresh contact.
 	c.LeaderLeaseTimeout = g.o.HeartbeatTimeout * 5 / 6
 	c.CommitTimeout = g.o.tuning.commitTimeout

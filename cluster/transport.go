@@ -26,8 +26,8 @@ const (
 type transportOptions struct {
 	// Timeout is how long an RPC may make no progress, in sending the request or in waiting for the response.
 	Timeout time.Duration
-	// RepeatInterval is how long a commit notice that a follower has acknowledged is not sent to it again.
-	RepeatInterval time.Duration
+	// Notices spares followers the commit notices that they have acknowledged.
+	Notices *notices
 	// InstallStallTimeout is how long the install of a snapshot may make no progress.
 	InstallStallTimeout time.Duration
 	// Sends reports whether this node leads and sends entries to that node at that address.
@@ -55,7 +55,7 @@ type transportOptions struct {
 //   - A node that comes back gets entries at once, although Raft doubles its pause after each
 //     failure, up to 10 s. See AppendEntries.
 //   - A snapshot may take as long as it makes progress. See InstallSnapshot.
-//   - An idle leader doesn't repeat its commit index all the time. See ackedNotice.
+//   - An idle leader doesn't repeat its commit index all the time. See notices.
 type transport struct {
 	*raft.NetworkTransport
 	o       transportOptions
@@ -66,22 +66,7 @@ type transport struct {
 	stopWaiting context.CancelFunc
 	// installing has the nodes to which a snapshot is being sent.
 	installing sync.Map
-	// lastNotice has the last acknowledged commit notice (*ackedNotice) for each follower, by address.
-	lastNotice sync.Map
 }
-
-// ackedNotice is a commit notice with the follower's response. A commit notice is an AppendEntries without entries,
-// which Raft sends every 50 to 100 ms besides the heartbeats so that followers learn of commits soon.
-//
-// Most notices repeat the previous one, and sending them would be a third of an idle leader's work. So within
-// RepeatInterval, the transport returns the cached response instead.
-type ackedNotice struct {
-	notice   commitNotice
-	response raft.AppendEntriesResponse
-	at       time.Time
-}
-
-type commitNotice struct{ term, lastIndex, lastTerm, commit uint64 }
 
 // Raft silently does without these interfaces if they are missing.
 var (
@@ -121,18 +106,12 @@ func (t *transport) AppendEntries(
 		t.await(id, target, func() bool { return !t.o.OutOfSpace() })
 	}
 	args.LeaderCommitIndex = t.o.Durable(args.LeaderCommitIndex) // see leaderLog
-	current, start := commitNotice{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex}, time.Now()
-	repeats := len(args.Entries) == 0 && !isHeartbeat(args)
-	if last, _ := t.lastNotice.Load(target); repeats && last != nil {
-		if last := last.(*ackedNotice); last.notice == current && start.Sub(last.at) < t.o.RepeatInterval {
-			*resp = last.response
-			return nil
-		}
+	if t.o.Notices.answer(t.ctx, target, args, resp) {
+		return nil
 	}
+	start := time.Now()
 	err := t.recordContact(id, func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
-	if repeats && err == nil && resp.Success {
-		t.lastNotice.Store(target, &ackedNotice{current, *resp, start})
-	}
+	t.o.Notices.sent(target, args, start, resp, err)
 	switch {
 	case err == nil || isHeartbeat(args):
 	case isNoSpace(err):

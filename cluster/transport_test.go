@@ -35,6 +35,7 @@ func testTransport() transportOptions {
 		Restoring:  func(context.Context, raft.ServerID, raft.ServerAddress) bool { return false },
 		OutOfSpace: func() bool { return false },
 		Durable:    func(index uint64) uint64 { return index },
+		Notices:    newNotices(0, 0),
 		Contacts:   newContacts(slog.New(slog.DiscardHandler), 0),
 	}
 }
@@ -152,7 +153,7 @@ func TestAppendWaitsUntilTheNodeIsBack(t *testing.T) {
 	ends("the node is back", done)
 }
 
-// A follower is notified of each commit. The same notice is repeated only after RepeatInterval.
+// A follower is notified of each commit. The same notice is repeated only after a while.
 func TestACommitNoticeIsNotRepeatedAtOnce(t *testing.T) {
 	b := startStreams(t, "n2", "c1", "127.0.0.1:0")
 	follower := newTransport(b, testTransport())
@@ -170,7 +171,8 @@ func TestACommitNoticeIsNotRepeatedAtOnce(t *testing.T) {
 		}
 	})
 	o := testTransport()
-	o.RepeatInterval, o.Timeout = time.Hour, time.Minute
+	o.Notices = newNotices(time.Hour, time.Hour)
+	o.Timeout = time.Minute
 	leader := newTransport(startStreams(t, "n1", "c1", "127.0.0.1:0"), o)
 	t.Cleanup(func() { _ = leader.Close() })
 	to := raft.ServerAddress(b.endpoint.Addr())
