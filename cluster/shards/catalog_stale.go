@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -32,7 +31,7 @@ type gossip struct {
 // The leader of the default shard pushes its catalog to all other shards' nodes, and a node whose polls fail pulls the
 // catalogs of the nodes that it knows.
 func (cs *catalogSyncer) gossipLoop(ctx context.Context) {
-	for contract.Pause(ctx, gossipEvery*cs.o.pollInterval) {
+	for awaitTick(ctx, gossipEvery*cs.o.pollInterval) {
 		g, err := cs.client.servingGroup()
 		if err != nil {
 			continue

@@ -72,7 +72,7 @@ func (ix *idIndex) rebuildLoop(ctx context.Context) {
 	recorded, _ := os.ReadFile(file) // without the file, the rebuild is repeated
 	rebuilt := string(recorded)
 	var partlyRebuilt string // the losses of the last rebuild, even if documents moved during it
-	for ix.o.Name == Default && contract.Pause(ctx, ix.o.pollInterval) {
+	for ix.o.Name == Default && awaitTick(ctx, ix.o.pollInterval) {
 		c := ix.catalog.current()
 		losses := idIndexLosses(c)
 		if losses == rebuilt {

@@ -75,7 +75,7 @@ func (mg *migrator) progress() (documents, remaining, bytes uint64) {
 // shard, starts new migrations.
 func (mg *migrator) migrateLoop(ctx context.Context) {
 	quietSince := time.Now()
-	for contract.Pause(ctx, mg.o.pollInterval) {
+	for awaitTick(ctx, mg.o.pollInterval) {
 		g, err := mg.client.servingGroup()
 		if err != nil || !g.Leader().Self || !mg.catalog.several() {
 			mg.waitsFor.Store(nil)

@@ -29,8 +29,13 @@ func (s *Shards) shareUsageLoop(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		for used := range slices.Chunk(g.TakeUse(), usagePerRequest) {
+		applied, _ := s.o.State.Applied()
+		all := g.TakeUse()
+		for used := range slices.Chunk(all, usagePerRequest) {
 			s.broadcastUsage(ctx, &usageRequest{used})
+		}
+		if len(all) == 0 {
+			s.waitForEntry(ctx, applied) // a write that is charged becomes an entry
 		}
 	}
 }

@@ -226,10 +226,6 @@ func (s *Shards) Start(g Group) {
 
 // awaitSecondShard waits until the cluster has a catalog, and returns false if ctx ends first.
 func (s *Shards) awaitSecondShard(ctx context.Context) bool {
-	// The method is optional, because the interface State is released.
-	state, canWait := s.o.State.(interface {
-		WaitApplied(ctx context.Context, index uint64) error
-	})
 	for {
 		applied, _ := s.o.State.Applied()
 		if s.catalog.several() {
@@ -239,10 +235,30 @@ func (s *Shards) awaitSecondShard(ctx context.Context) bool {
 		if !contract.Pause(ctx, s.o.pollInterval) {
 			return false
 		}
-		if canWait && s.o.Name == Default { // there, it takes an entry to get a catalog
-			_ = state.WaitApplied(ctx, applied+1)
+		if s.o.Name == Default { // there, it takes an entry to get a catalog
+			s.waitForEntry(ctx, applied)
 		}
 	}
+}
+
+// waitForEntry waits until an entry after an index is applied, or ctx ends. It may return earlier.
+func (s *Shards) waitForEntry(ctx context.Context, index uint64) {
+	// The method is optional, because the interface State is released.
+	state, ok := s.o.State.(interface {
+		WaitApplied(ctx context.Context, index uint64) error
+	})
+	if ok {
+		_ = state.WaitApplied(ctx, index+1)
+	}
+}
+
+// tickOrigin is the time from which all loops count their intervals.
+var tickOrigin = time.Now()
+
+// awaitTick sleeps until the next multiple of an interval, and returns false if ctx ends first. Loops that use it wake
+// the process together (timer coalescing), and waking costs more than what they check.
+func awaitTick(ctx context.Context, interval time.Duration) bool {
+	return contract.Pause(ctx, interval-time.Since(tickOrigin).Abs()%interval)
 }
 
 // Close stops everything that Open and Start began, and waits for the goroutines.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -25,7 +24,7 @@ const (
 // newly recovered.
 func (tx *transactions) reportLossesLoop(ctx context.Context) {
 	seen := recoveryPoints(tx.catalog.current())
-	for contract.Pause(ctx, pollInterval) {
+	for awaitTick(ctx, pollInterval) {
 		now := recoveryPoints(tx.catalog.current())
 		for name, end := range now {
 			newlyRecovered := name != tx.o.Name && end != seen[name]

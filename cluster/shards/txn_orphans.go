@@ -53,7 +53,7 @@ func (tx *transactions) activeTxnsOf(ctx context.Context, node string) func(id s
 // first of them decides.
 func (tx *transactions) resolveOrphansLoop(ctx context.Context) {
 	since := map[string]time.Time{} // when this leader first saw each transaction, by id
-	for contract.Pause(ctx, tx.o.orphanAfter/4) {
+	for awaitTick(ctx, tx.o.orphanAfter/4) {
 		g, err := tx.client.servingGroup()
 		if err != nil || !g.Leader().Self {
 			since = nil // a node that leads again gives each coordinator the full time

@@ -121,7 +121,7 @@ func (vs *views) drop(all bool) {
 
 // expireViewsLoop closes the views that other nodes have abandoned, until ctx ends.
 func (cr *clusterReader) expireViewsLoop(ctx context.Context) {
-	for contract.Pause(ctx, reconnectTimeout/4) {
+	for awaitTick(ctx, reconnectTimeout/4) {
 		cr.views.drop(false)
 	}
 }
