@@ -1,11 +1,15 @@
 // Package dates finds days, months and years in texts: "8 May 2023", "2023-05-08", "im März", "3 de marzo de 2023",
-// "2023年3月5日". It knows no relative dates such as "yesterday", and no ambiguous ones such as 05/08/2023.
+// "2023年3月5日". It knows no relative dates such as "yesterday" or "May last year", and no ambiguous ones such as
+// 05/08/2023.
 //
 //	dates.go         the dates of a query and of a text, and their periods
 //	parse.go         words, and the choice among overlapping dates
 //	english.go       English and ISO dates
 //	named.go         the dates of other languages that name their months
 //	numbered.go      those of Chinese, Japanese and Korean, which number them
+//	digits.go        dates in digits alone
+//	ranges.go        two days that share their month
+//	relative.go      the words for another year, which rule out a date without a year
 //	languages.go     reads months.txt, which the command in generate makes from CLDR
 //	prepositions.go  the words that show a month to be a time and not a name, which CLDR doesn't have
 package dates
@@ -58,6 +62,9 @@ func (d Date) start() time.Time {
 func When(query string) (list []Date) {
 	for _, f := range when(query) {
 		list = append(list, f.Date)
+		if f.lastDay != 0 {
+			list = append(list, Date{f.Year, f.Month, f.lastDay})
+		}
 	}
 	return list
 }
@@ -72,7 +79,8 @@ func Words(query string) string {
 }
 
 func when(query string) (list []found) {
-	all := parse(query)
+	t := split(query)
+	all := t.withRanges(t.parse())
 	for i, f := range all {
 		// Both ends of "between May and July" count, although neither would on its own.
 		opens := i+1 < len(all) && f.opensRange(all[i+1])
@@ -81,7 +89,7 @@ func when(query string) (list []found) {
 			list = append(list, f)
 		}
 	}
-	return list
+	return slices.DeleteFunc(list, func(f found) bool { return f.Year == 0 && t.speaksOfOtherYear(f) })
 }
 
 // opensRange reports whether a date and the next one are the ends of a range.
@@ -101,6 +109,8 @@ func (f found) saysWhen() bool {
 	switch {
 	case f.numbered:
 		return !f.isBound
+	case f.lastDay != 0 && f.followsStartOfRange(): // "od" is also "since"
+		return true
 	case f.follows(notWhen):
 		return false
 	case f.Day == 0 && f.follows(beside): // people tell of what happened shortly before or after a day
@@ -152,7 +162,8 @@ func AnyIn(text string, list []Date) bool {
 	if !slices.ContainsFunc(list, func(d Date) bool { return d.mayBeIn(text) }) {
 		return false
 	}
-	return slices.ContainsFunc(parse(text), func(f found) bool { return slices.ContainsFunc(list, f.within) })
+	named := split(text).parse()
+	return slices.ContainsFunc(named, func(f found) bool { return slices.ContainsFunc(list, f.within) })
 }
 
 // mayBeIn is much quicker than parsing, and rules out most texts.
@@ -163,7 +174,7 @@ func (d Date) mayBeIn(text string) bool {
 	if strings.Contains(text, d.Month.String()[:3]) || strings.Contains(text, monthNames[d.Month-1][:3]) {
 		return true
 	}
-	if strings.Contains(text, "-0") || strings.Contains(text, "-1") { // the month of an ISO date
+	if hasJoinedNumbers(text) {
 		return true
 	}
 	return !lang.IsEnglish(text) && mayName(text, d.Month)

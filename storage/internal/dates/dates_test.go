@@ -50,7 +50,7 @@ func TestWhen(t *testing.T) {
 }
 
 func TestWhenInOtherLanguages(t *testing.T) {
-	for want, queries := range map[string][]string{
+	expectPeriods(t, map[string][]string{
 		"2023-03-05 2023-03-06": {
 			"Was war am 5. März 2023?", "am 5. Marz 2023", "am 5. Ma\u0308rz 2023", "le 5 mars 2023 ?",
 			"¿Qué pasó el 5 de marzo de 2023?", "el 5 de Marzo del 2023", "em 5 de março de 2023", "il 5 mar 2023",
@@ -95,13 +95,75 @@ func TestWhenInOtherLanguages(t *testing.T) {
 			"Was ist für den 5. März 2023 geplant?", "seit April 2023", "depuis mars 2023", "jusqu'au 5 mars",
 			"desde el 5 de marzo", "до 5 марта", "vor Mai 2023", "2023年3月以来", "3月5日まで", "截至3月", "3月之前",
 		},
-	} {
+	})
+}
+
+// expectPeriods checks the periods of queries, which are listed by the period that they should have.
+func expectPeriods(t *testing.T, queriesByPeriod map[string][]string) {
+	t.Helper()
+	for want, queries := range queriesByPeriod {
 		for _, query := range queries {
 			if got := period(query); got != want {
 				t.Errorf("%q is %q, want %q", query, got, want)
 			}
 		}
 	}
+}
+
+func TestADateInARelativeYearIsNotGuessed(t *testing.T) {
+	expectPeriods(t, map[string][]string{
+		"": {
+			"What happened in March last year?", "Last year, what did Ana do on 5 March?", "in March of next year",
+			"in March two years ago", "in March of the previous year", "between March and May last year",
+			"in March this year or last year", "Was war im März letzten Jahres?", "letztes Jahr am 5. März",
+			"im März des Vorjahres", "vor zwei Jahren im März", "en mars de l’année dernière", "en mars l'an dernier",
+			"en marzo del año pasado", "a marzo dell'anno scorso", "em março do ano passado", "vorig jaar in maart",
+			"в марте прошлого года", "w marcu zeszłego roku", "i mars i fjor", "i mars förra året", "geçen yıl 5 Mart",
+			"5 Μαρτίου πέρσι", "去年3月发生了什么？", "前年三月五号", "两年前的3月", "昨年の3月に", "来年3月", "작년 3월에",
+			"지난해 3월 5일",
+		},
+		"2026-03-01 2026-04-01": {
+			"in March this year", "im März dieses Jahres", "en mars cette année", "en marzo de este año", "i mars i år",
+			"в марте этого года", "今年3月", "올해 3월에", "3月的年会", "Wer fuhr im März ans Meer?", "Vad är nytt i mars?",
+			"What did the 5-year-old do in March?",
+		},
+		"2026-05-03 2026-05-04": {"Was ging am 3. Mai an Lena?", "Was hat Anna am 3. Mai gesagt?"},
+		"2023-03-01 2023-04-01": {"What did she say of last year in March 2023?"},
+		"2023-03-01 2023-06-01": {"с марта по май 2023 года"},
+	})
+}
+
+func TestDatesInDigits(t *testing.T) {
+	expectPeriods(t, map[string][]string{
+		"2023-03-13 2023-03-14": {
+			"Was war am 13.03.2023?", "am 13.3.2023.", "13. 3. 2023", "le 13/03/2023", "What was on 3/13/2023?",
+			"op 13-03-2023", "2023/03/13", "2023/3/13的会议", "2023.03.13", "2023. 3. 13.",
+		},
+		"2023-03-03 2023-03-04": {"am 3.3.2023", "on 03/03/2023"},
+		"2023-03-04 2023-03-05": {"2023/03/04"},
+		"": {
+			"03/04", "13/03", "13.03.23", "03/04/2023", "03.04.2023", "31.04.2023", "13/13/2023", "13.03/2023",
+			"seit dem 13.03.2023", "seit 2023-03-13", "since 3/13/2023", "v13.3.2023", "10.15.2019", "1.13.3.2023",
+			"13.3.2023.1", "IntelliJ 2023.1.2", "0/13/2023",
+		},
+	})
+}
+
+func TestRangesOfDays(t *testing.T) {
+	expectPeriods(t, map[string][]string{
+		"2026-03-03 2026-03-06": {
+			"Was war vom 3. bis 5. März?", "vom 3. bis zum 5. März", "zwischen dem 3. und dem 5. März", "3.–5. März",
+			"3.-5. März", "am 3. und 5. März", "du 3 au 5 mars", "entre le 3 et le 5 mars", "del 3 al 5 de marzo",
+			"dal 3 al 5 marzo", "с 3 по 5 марта", "od 3 do 5 marca", "from 3 to 5 March", "between 3 and 5 March",
+			"from the 3rd to the 5th of March", "from 3 until 5 March", "from March 3 to 5", "on March 3-5",
+			"on 3-5 March", "3月3日到5日", "3月3日から5日まで", "3월 3일부터 5일까지",
+		},
+		"2023-03-13 2023-03-16": {"vom 13. bis 15.03.2023", "March 13–15, 2023", "13-15 March 2023", "2023年3月13日至15日"},
+		"2026-03-03 2026-05-06": {"from March 3 to 5 May", "vom 3. März bis 5. Mai"},
+		"2026-03-03 2026-03-04": {"Who came on March 3 and 5 days later?"},
+		"2026-03-05 2026-03-06": {"Who moved room 3 to 5 March?"},
+		"":                      {"für den 3. bis 5. März", "Zimmer 3 bis 5. März", "vom 28. bis 3. März"},
+	})
 }
 
 // This fails if a new release of CLDR has a form that readLanguages doesn't expect.
@@ -128,6 +190,7 @@ func TestEveryLanguageHasTwelveMonths(t *testing.T) {
 
 func FuzzWhen(f *testing.F) {
 	f.Add("seit dem 3. März 2023, 十二月三十一日から\xff2024年 tháng 3")
+	f.Add("vom 3.-15.03.2023, March 3–5, 2023, 去年3月3日到5日")
 	f.Fuzz(func(t *testing.T, query string) {
 		if list := When(query); len(list) > 0 {
 			if from, to := Span(list, time.Unix(1e9, 0)); !from.Before(to) {
@@ -142,6 +205,8 @@ func TestAnyIn(t *testing.T) {
 	for text, want := range map[string][3]bool{
 		"The dentist is on 8 May.":     {true, true, false},
 		"due 2026-05-08":               {true, true, true},
+		"fällig am 2026/5/8":           {true, true, true},
+		"Der Termin ist am 18.5.2026.": {false, true, true},
 		"We marry in May 2026!":        {false, true, true},
 		"See you in May":               {false, true, false},
 		"the report of 2026":           {false, false, true},

@@ -12,11 +12,12 @@ func (t *text) englishDates() (list []found) {
 		d, n := parseAt(t.keys[i:])
 		isVerb := n == 1 && t.words[i].written == "may" && t.key(i-1) == "this" // "this may help"
 		if n > 0 && d.exists() && !isVerb {
-			f := t.found(d, i, i+n, english)
-			if d.Month == 0 && !t.isEnglish { // a year is the same in all languages
-				f.languages = append(f.languages, languages().withPrepositions...)
+			isDigits := n == 1 && month(t.key(i)) == 0 // a year or an ISO date
+			if isDigits {
+				list = append(list, t.inAnyLanguage(d, i, i+n))
+			} else {
+				list = append(list, t.found(d, i, i+n, english))
 			}
-			list = append(list, f)
 		}
 		i += max(n, 1)
 	}

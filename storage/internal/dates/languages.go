@@ -18,6 +18,7 @@ type language struct {
 	// fillers may stand between the parts of a date: "3 de marzo".
 	fillers      []string
 	prepositions map[preposition][]string
+	years        yearWords
 }
 
 // monthName is the meaning of a word in one language.
@@ -36,7 +37,7 @@ type table struct {
 	withPrepositions []*language
 }
 
-var english = &language{prepositions: prepositionsOf("en")}
+var english = &language{prepositions: prepositionsOf("en"), years: yearWordsOf("en")}
 
 //go:embed months.txt
 var monthsFile string
@@ -49,7 +50,7 @@ func readLanguages() *table {
 	t := &table{names: map[string][]monthName{}, monthsOfWord: map[string]uint16{}}
 	for _, section := range strings.Split(monthsFile, "\n[")[1:] {
 		code, lines, _ := strings.Cut(section, "]\n")
-		l := &language{prepositions: prepositionsOf(code)}
+		l := &language{prepositions: prepositionsOf(code), years: yearWordsOf(code)}
 		if l.prepositions != nil {
 			t.withPrepositions = append(t.withPrepositions, l)
 		}
@@ -63,6 +64,12 @@ func readLanguages() *table {
 				l.lowercase = true
 			case "fillers":
 				l.fillers = phrases(value)
+			case "year":
+				l.years.nouns = append(l.years.nouns, nounKeys(value)...)
+			case "this-year":
+				l.years.this = append(l.years.this, phrases(value)...)
+			case "other-years":
+				l.years.other = phrases(value)
 			case "wide":
 				for i, name := range phrases(value) {
 					t.add(monthName{l, time.Month(i + 1), false}, inflect(name, phrases(caseEndings[code]))...)

@@ -95,13 +95,18 @@ func (r *reading) take(field byte, word string, i int) bool {
 		r.Year = year(strings.TrimRightFunc(word, unicode.IsLetter)) // "2023г"
 		return r.Year != 0
 	}
-	digits := strings.TrimRightFunc(word, unicode.IsLetter)
-	if utf8.RuneCountInString(word[len(digits):]) > maxOrdinalRunes {
-		return false
-	}
-	r.Day = number(strings.TrimRight(digits, "-:"), 1, 31)
+	r.Day = dayIn(word)
 	r.dayAt = i
 	return r.Day != 0
+}
+
+// dayIn returns the day that a number or an ordinal of any language stands for, or 0.
+func dayIn(word string) int {
+	digits := strings.TrimRightFunc(word, unicode.IsLetter)
+	if utf8.RuneCountInString(word[len(digits):]) > maxOrdinalRunes {
+		return 0
+	}
+	return number(strings.TrimRight(digits, "-:"), 1, 31)
 }
 
 // isPlausible reports whether a reading is more likely a date than a word that happens to be near a number.

@@ -28,6 +28,8 @@ type word struct {
 // found is a date in a text.
 type found struct {
 	Date
+	// lastDay is the end of a range within the month that begins with Day, or 0.
+	lastDay  int
 	from, to int // the offsets in text.s
 	// before are the folded words before it, and written are its own.
 	before, written []string
@@ -44,7 +46,7 @@ func inWord(r rune) bool {
 }
 
 func split(s string) *text {
-	t := &text{s: norm.NFKC.String(s), isEnglish: lang.IsEnglish(s)}
+	t := &text{s: withDashes(norm.NFKC.String(s)), isEnglish: lang.IsEnglish(s)}
 	likelyWords := strings.Count(t.s, " ") + 1
 	t.words = make([]word, 0, likelyWords)
 	t.keys = make([]string, 0, likelyWords)
@@ -101,9 +103,8 @@ func (t *text) found(d Date, first, end int, l *language) found {
 
 // parse returns everything in a text that may be a date. Of overlapping ones, the first counts, and then the longest:
 // "2023. március 5." is a day, and not a year.
-func parse(s string) (list []found) {
-	t := split(s)
-	all := slices.Concat(t.englishDates(), t.namedDates(), t.numberedDates())
+func (t *text) parse() (list []found) {
+	all := slices.Concat(t.englishDates(), t.digitDates(), t.namedDates(), t.numberedDates())
 	slices.SortStableFunc(all, func(a, b found) int { return cmp.Or(a.from-b.from, b.to-a.to) })
 	for _, f := range all {
 		if len(list) == 0 || list[len(list)-1].to <= f.from {
@@ -133,10 +134,10 @@ func endsIn(words, phrases []string) bool {
 // follows reports whether a date follows a preposition of some kind, and perhaps an article, in one of its languages.
 func (f found) follows(kind preposition) bool {
 	return slices.ContainsFunc(f.languages, func(l *language) bool {
-		before := f.before
-		if f.Day != 0 && f.after(l.prepositions[article]...) { // "seit dem 3. Mai"
-			before = before[:len(before)-1]
+		if f.after(l.prepositions[kind]...) {
+			return true
 		}
-		return endsIn(before, l.prepositions[kind])
+		hasArticle := f.Day != 0 && f.after(l.prepositions[article]...) // "seit dem 3. Mai"
+		return hasArticle && endsIn(f.before[:len(f.before)-1], l.prepositions[kind])
 	})
 }

@@ -24,7 +24,8 @@ const englishIn = "in, during, throughout, early, late, mid, last, this, beginni
 // see isPlausible.
 var prepositions = map[string]map[preposition]string{
 	"en": {inMonth: englishIn, inYear: englishIn, notWhen: "for, for the, about, about the, by, until, till, since",
-		beside: "before, after", between: "between, from", and: "and, to, or"},
+		beside: "before, after", between: "between, from", and: "and, to, or",
+		from: "from", until: "until, till, through", article: "the"},
 	"ar": {inMonth: "في, شهر, خلال", inYear: "في, عام, سنة", notWhen: "منذ, حتى", beside: "قبل, بعد",
 		from: "من", until: "إلى, حتى"},
 	"ca": {inMonth: "al, mes", notWhen: "des, fins", between: "entre", and: "i"},

@@ -69,6 +69,9 @@ func run(modules string) error {
 			return err
 		}
 		printLanguage(code, calendars)
+		if err := printYears(filepath.Join(dates, "main"), code); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -172,4 +175,52 @@ func names(byNumber map[string]string, prefix string) string {
 		list[i] = prefix + strings.ToLower(byNumber[strconv.Itoa(i+1)])
 	}
 	return strings.Join(list, ", ")
+}
+
+// yearField has the phrases of a language for years. Past and Future are patterns such as "vor {0} Jahren", by their
+// plural category.
+type yearField struct {
+	DisplayName string
+	Last        string            `json:"relative-type--1"`
+	This        string            `json:"relative-type-0"`
+	Next        string            `json:"relative-type-1"`
+	Past        map[string]string `json:"relativeTime-type-past"`
+	Future      map[string]string `json:"relativeTime-type-future"`
+}
+
+// printYears prints the lines of a section that relative.go uses.
+func printYears(dir, code string) error {
+	var file struct {
+		Main map[string]struct {
+			Dates struct{ Fields struct{ Year yearField } }
+		}
+	}
+	if err := readJSON(filepath.Join(dir, code, "dateFields.json"), &file); err != nil {
+		return err
+	}
+	year := file.Main[code].Dates.Fields.Year
+	// CLDR doesn't list the forms of the noun, but it is what the phrases for the past and the future share.
+	nouns := []string{strings.ToLower(year.DisplayName), longestSharedWord(year.Last, year.Next)}
+	for category, past := range year.Past {
+		nouns = append(nouns, longestSharedWord(past, year.Future[category]))
+	}
+	nouns = slices.DeleteFunc(nouns, func(noun string) bool { return noun == "" })
+	slices.Sort(nouns)
+	fmt.Println("year", strings.Join(slices.Compact(nouns), ", "))
+	fmt.Println("this-year", strings.ToLower(year.This))
+	fmt.Println("other-years", strings.ToLower(year.Last+", "+year.Next))
+	return nil
+}
+
+var wordPattern = regexp.MustCompile(`[\pL\pM]+`)
+
+// longestSharedWord returns the longest word of both phrases in lower case, or "" if they share none.
+func longestSharedWord(first, second string) (longest string) {
+	others := wordPattern.FindAllString(strings.ToLower(second), -1)
+	for _, word := range wordPattern.FindAllString(strings.ToLower(first), -1) {
+		if slices.Contains(others, word) && len(word) > len(longest) {
+			longest = word
+		}
+	}
+	return longest
 }
