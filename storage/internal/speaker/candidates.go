@@ -116,6 +116,12 @@ func isCapitalized(word string) bool {
 	return unicode.IsUpper(first)
 }
 
+// isLowerCase is false for a script without case, as isCapitalized is.
+func isLowerCase(word string) bool {
+	first, _ := utf8.DecodeRuneInString(word)
+	return unicode.IsLower(first)
+}
+
 // germanDeterminer leaves out the articles that are also words of other languages, such as "des" and "den".
 var germanDeterminer = regexp.MustCompile(`(?i)^(der|die|das|dem|zu[mr]|(k?ein|welch)(e[mnrs]?)?)$`)
 

@@ -4,8 +4,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
 )
@@ -49,7 +47,11 @@ func CountExchanges(query string, counts map[string]int, passages Passages) erro
 		n := 0
 		err := passages(term, func(snippets []string) bool {
 			for run := range conversations(snippets...) {
-				n += exchanges(run, c.word)
+				// Headings alternate too: "Symptôme :", "Remède :". In lower case, the query's word may be such a
+				// noun, so somebody must also ask or exclaim.
+				if !isLowerCase(c.word) || slices.ContainsFunc(run, Turn.Spoken) {
+					n += exchanges(run, c.word)
+				}
 			}
 			return n < minExchanges
 		})
@@ -125,9 +127,8 @@ func exchanges(run []Turn, name string) (n int) {
 	var nameTells, otherTells bool
 	for _, t := range run {
 		// Labels in lower case are the keys of a configuration or the topics of a changelog.
-		first, _ := utf8.DecodeRuneInString(t.Label)
 		switch {
-		case unicode.IsLower(first), t.IsQA(), !isSentence(t.Said), t.isBareQuestion(): // it counts for neither side
+		case isLowerCase(t.Label), t.IsQA(), !isSentence(t.Said), t.isBareQuestion(): // it counts for neither side
 		case t.By(name):
 			nameTells = true
 		default:

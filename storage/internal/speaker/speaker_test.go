@@ -177,7 +177,11 @@ func TestLabelsThatAlternateAreSpeakers(t *testing.T) {
 		{"Marek: Tak.|Kasia: Nie.|Marek: No.|Kasia: Cóż.", "Co Kasi dać od Marka?", `["Kasia" "Marek"] Co dać od ?`},
 		{chat: "Jonas: Ja.|Jenna: Nein.|Jonas: Gut.|Jenna: Fein.", query: "Wo wohnt Jenny?"},
 		{chat: "Jonas: Ja.|Andrea: Nein.|Jonas: Gut.|Andrea: Fein.", query: "Wo wohnt Andreas jetzt?"},
+		// A query without capitals.
+		{"Jonas: Kochst du?|Lena: Nein.|Jonas: Schade.|Lena: Stimmt.", "was isst lena", `["lena"] was isst`},
 		// These labels alternate too.
+		{chat: "Symptôme : Lent.|Remède : Attendre.|Symptôme : Plein.|Remède : Vider.", query: "le symptôme lent"},
+		{chat: "Objaw: Wolno.|Rada: Czekać.|Objaw: Pełno.|Rada: Usunąć.", query: "jaka rada na ten objaw?"},
 		{chat: "Vorteil: Billig.|Nachteil: Laut.|Vorteil: Neu.|Nachteil: Groß.", query: "Welchen Nachteil hat Gas?"},
 		{chat: "Name: Ana|Ort: Haus am alten Markt|Name: Bo|Ort: Hof an der Mühle", query: "Ort von Ana"},
 		{chat: "原因：磁盘已满。|对策：删除日志。|原因：网络中断。|对策：重新连接。", query: "磁盘已满的原因"},
