@@ -13,6 +13,10 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
+// secondCallWindow is how long after a memory was created a call with replaces counts as the second step of the same
+// correction. An agent makes that call as soon as it has read the response of the first.
+const secondCallWindow = 10 * time.Minute
+
 // rememberCall is a call of remember, with what stays the same in all its attempts.
 type rememberCall struct {
 	m  *memories
@@ -43,6 +47,8 @@ type version struct {
 	saidAgain bool
 	// keepsLifetime is set if stored expires later than the call asks for, and expires is that time.
 	keepsLifetime bool
+	// inheritsLifetime is set if stored had no lifetime, and gets that of the replaced memories.
+	inheritsLifetime bool
 	// namesake is an owner's memory with the same id, which the call can't overwrite without naming that owner.
 	namesake *wire.Document
 }
@@ -70,15 +76,11 @@ func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
 	if len(disputed) > 0 {
 		out.note(fmt.Sprintf("the replaced memories differ in the metadata %q, so that was not passed on", disputed))
 	}
-	put, err := r.put(v)
-	if err != nil {
-		return nil, err
-	}
 	links, err := r.link(ctx, v, replaced, out)
 	if err != nil {
 		return nil, err
 	}
-	result, err := r.m.write(ctx, r.cl, append([]wire.Operation{put}, links...))
+	result, err := r.write(ctx, v, links)
 	if errors.Is(err, errIDTaken) {
 		r.collisions[v.id] = true
 	}
@@ -89,6 +91,27 @@ func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
 	out.Owner = r.m.shownOwner(out.owner)
 	out.note(forUser(result.warning))
 	return out, nil
+}
+
+// write writes a version together with the links to it. With links that takes a batch, which holds less than a put.
+func (r *rememberCall) write(ctx context.Context, v *version, links []wire.Operation) (written, error) {
+	put, err := r.put(v)
+	if err != nil {
+		return written{}, err
+	}
+	result, err := r.m.write(ctx, r.cl, append([]wire.Operation{put}, links...))
+	if !errors.Is(err, errTooLarge) || len(links) == 0 {
+		return result, err
+	}
+	if !v.saidAgain {
+		return result, errors.New("nothing was stored, because the text is too long to be stored and to replace a " +
+			"memory in one call. Call again without replaces, and then once more with replaces and without id")
+	}
+	patch, err := v.patch()
+	if err != nil {
+		return written{}, err
+	}
+	return r.m.write(ctx, r.cl, append([]wire.Operation{patch}, links...))
 }
 
 // lookUp reads the memories that the arguments name. It returns the version that the call alone describes, and the
@@ -131,7 +154,8 @@ func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []wire.
 }
 
 // identify gives a version without an id that of its duplicate, or else a new one. A duplicate gets the call's tags and
-// metadata in addition to its own, and the lifetime of a current one is never shortened.
+// metadata in addition to its own, and a current one keeps a longer lifetime, except in the second call of a
+// correction.
 func (r *rememberCall) identify(ctx context.Context, v *version, replaced []wire.Document, inherited fields) error {
 	sameText, err := r.withText(ctx, v.owner)
 	if err != nil {
@@ -154,12 +178,28 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []wire
 	if !isCurrent(known) { // a restored version gets its lifetime as a new memory does
 		return nil
 	}
-	v.keepsLifetime = outlives(known.ExpiresAt, v.expires)
 	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
+	if onlyAddsLinks && v.expires != nil {
+		v.inheritsLifetime, err = r.isFromFirstCall(ctx, known)
+		if err != nil || v.inheritsLifetime {
+			return err
+		}
+	}
+	v.keepsLifetime = outlives(known.ExpiresAt, v.expires)
 	if v.keepsLifetime || onlyAddsLinks {
 		v.expires = known.ExpiresAt
 	}
 	return nil
+}
+
+// isFromFirstCall reports whether a memory is permanent only because the call that has just created it had no replaces
+// yet. Any other may be meant to stay, and a lifetime would delete it.
+func (r *rememberCall) isFromFirstCall(ctx context.Context, known *wire.Document) (bool, error) {
+	if known.ExpiresAt != nil || time.Since(known.CreatedAt.Time) > secondCallWindow {
+		return false, nil
+	}
+	older, err := r.m.predecessors(ctx, r.cl, []wire.Document{*known})
+	return len(older) == 0, err
 }
 
 // describe says in out what writing a version does to the memory that has its id.
@@ -176,16 +216,20 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *rememberOu
 		return nil
 	case !v.saidAgain:
 		out.Status = statusOverwritten
-		out.Lost = v.lost()
+		out.Lost = v.lost(r.keepsText(v))
 		if out.Lost != nil {
 			out.note("the memory was overwritten, and no longer has what is in lost; to keep that, send it again")
 		}
 	case isCurrent(v.stored):
 		out.Status = statusKnown
 		out.note("this text was already remembered, so it was not stored again")
+		if v.inheritsLifetime {
+			out.note("it expires when the replaced memory would have; " +
+				"to keep it for good, send it again without replaces")
+		}
 		if v.keepsLifetime {
-			out.note("it keeps its own, longer lifetime; to shorten that, " +
-				"send it again with its id, its tags and metadata, and days")
+			out.note(fmt.Sprintf("it keeps its own, longer lifetime, and expires %s; to shorten that, "+
+				"send it again with its id, its tags and metadata, and days", cmp.Or(out.Expires, "never")))
 		}
 	default:
 		out.Status = statusRestored
@@ -204,7 +248,7 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *rememberOu
 }
 
 // lost returns what the stored memory has and this version lacks, or nil.
-func (v *version) lost() *lostParts {
+func (v *version) lost(keepsText bool) *lostParts {
 	had := userFields(v.stored).without(originFields...)
 	lost := lostParts{Metadata: had.without(v.fields.names()...)}
 	if had[tagsField] != nil {
@@ -220,11 +264,36 @@ func (v *version) lost() *lostParts {
 	if v.expires == nil {
 		lost.Expires = shownExpiry(v.stored.ExpiresAt)
 	}
-	nothingLost := lost.Title == "" && len(lost.Metadata) == 0 && lost.Expires == ""
+	if hasPassages(v.stored) && !keepsText {
+		lost.Passages = v.stored.SnippetCount
+	}
+	nothingLost := lost.Title == "" && len(lost.Metadata) == 0 && lost.Expires == "" && lost.Passages == 0
 	if nothingLost {
 		return nil
 	}
 	return &lost
+}
+
+// keepsText reports whether the memory that has a version's id has the call's text already.
+func (r *rememberCall) keepsText(v *version) bool {
+	return v.stored != nil && slices.Contains(hashesOf(r.in.Text), string(unquoted(metadataOf(v.stored)[hashField])))
+}
+
+// patch returns the operation that writes a version whose text is stored already, without sending that text. Unlike a
+// put, it can't make the memory new for searches with recency.
+func (v *version) patch() (wire.Operation, error) {
+	changes := v.fields.without()
+	changes[replacedByField] = nil
+	metadata, err := json.Marshal(changes)
+	if err != nil {
+		return wire.Operation{}, err
+	}
+	op := conditional(wire.OpPatchDoc, v.stored)
+	op.Patch = &wire.DocumentPatch{Title: &v.title, Metadata: metadata, ExpiresAt: wire.Expiry{Never: true}}
+	if v.expires != nil {
+		op.Patch.ExpiresAt = wire.ExpiresAt(v.expires.Time)
+	}
+	return op, nil
 }
 
 // put returns the operation that writes a version, on the condition that its id is still as it was read.
@@ -240,8 +309,7 @@ func (r *rememberCall) put(v *version) (wire.Operation, error) {
 	}
 	op.Doc = &wire.DocumentInput{Owner: v.owner, Title: v.title, Metadata: metadata, ExpiresAt: v.expires}
 	// A put that doesn't change the text would leave the memory as old as it was, for searches with recency.
-	textStays := v.stored != nil && string(unquoted(metadataOf(v.stored)[hashField])) == r.hash
-	if textStays {
+	if r.keepsText(v) {
 		// This machine's clock may be behind the nodes'.
 		op.Doc.RenewedAt = later(&wire.Time{Time: time.Now()}, &v.stored.UpdatedAt)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
@@ -23,24 +24,42 @@ import (
 // memory is overwritten with another text, and an agent may do that over and over.
 const maxCollisions = 8
 
+// canonical returns the form in which texts are compared: trimmed, and composed (Unicode NFC).
+func canonical(text string) string { return norm.NFC.String(strings.TrimSpace(text)) }
+
+func hashOf(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+
+// hashesOf returns the values of hashField that a memory with this text may have. Earlier releases hashed a text as it
+// was written, so the decomposed form and the given one are among them.
+func hashesOf(text string) []string {
+	text = strings.TrimSpace(text)
+	hashes := []string{hashOf(norm.NFC.String(text)), hashOf(norm.NFD.String(text)), hashOf(text)}
+	slices.Sort(hashes)
+	return slices.Compact(hashes)
+}
+
 // withText returns the owner's memories that have the call's text, with their snippets. It compares the texts too,
 // because another program may have edited a memory without changing its hash.
 func (r *rememberCall) withText(ctx context.Context, owner *wire.Owner) ([]wire.Document, error) {
-	docs, err := r.m.list(ctx, r.cl, client.ListQuery{
-		Filter:       client.Filter{Owner: owner, Metadata: map[string]string{hashField: r.hash}},
-		WithSnippets: true,
-	})
-	if err != nil {
-		return nil, err
+	var docs []wire.Document
+	for _, hash := range hashesOf(r.in.Text) {
+		listed, err := r.m.list(ctx, r.cl, client.ListQuery{
+			Filter:       client.Filter{Owner: owner, Metadata: map[string]string{hashField: hash}},
+			WithSnippets: true,
+		})
+		if err != nil {
+			return nil, err
+		}
+		docs = append(docs, listed...)
 	}
 	docs = slices.DeleteFunc(docs, func(doc wire.Document) bool {
-		return strings.TrimSpace(joinSnippets(&doc, doc.Snippets)) != strings.TrimSpace(r.in.Text)
+		return canonical(joinSnippets(&doc, doc.Snippets)) != canonical(r.in.Text)
 	})
 	if owner != nil || !anyOwned(docs) {
 		return docs, nil
 	}
 	// A listing without an owner has the memories of all owners, unless the token is for one.
-	_, _, err = r.cl.GetCollection(ctx, r.m.collection, remote.Linearizable)
+	_, _, err := r.cl.GetCollection(ctx, r.m.collection, remote.Linearizable)
 	if remote.IsForbidden(err) { // only a token for one owner can list documents, but not read the settings
 		return docs, nil
 	}

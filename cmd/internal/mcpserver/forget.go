@@ -59,6 +59,16 @@ func (m *memories) tryForget(
 	if err != nil {
 		return nil, err
 	}
+	// A chat that was replaced while it had one turn may have grown since. Only a call that names it deletes it.
+	stays := func(d wire.Document) bool { return isRecord(&d) && findDocument(named, d.ID, d.Owner) == nil }
+	var kept []string
+	for _, doc := range history {
+		if stays(doc) {
+			kept = append(kept, doc.ID)
+			ops = append(ops, unlink(&doc))
+		}
+	}
+	history = slices.DeleteFunc(history, stays)
 	// The oldest versions go first. If the write takes several batches and one fails, the rest can still be found.
 	doomed := slices.Concat(former, current, history)
 	for _, doc := range slices.Backward(doomed) {
@@ -76,6 +86,15 @@ func (m *memories) tryForget(
 		case withID(skipped, id) == nil:
 			out.NotFound = append(out.NotFound, id)
 		}
+	}
+	for _, doc := range named {
+		if hasPassages(&doc) {
+			out.note(fmt.Sprintf("all %d passages of %q were deleted", doc.SnippetCount, doc.ID))
+		}
+	}
+	if len(kept) > 0 {
+		out.note(fmt.Sprintf("the former versions %q are chats or other documents of several passages that remember "+
+			"didn't write, so they were kept, and are current again; to delete one, pass its id", kept))
 	}
 	if len(out.NotFound) > 0 {
 		out.note("no memory has the ids in not_found; search for the right ones")

@@ -118,6 +118,13 @@ func linkTo(successor string, doc *wire.Document) wire.Operation {
 	return op
 }
 
+// unlink returns the operation that makes a former version current again.
+func unlink(doc *wire.Document) wire.Operation {
+	op := conditional(wire.OpPatchDoc, doc)
+	op.Patch = &wire.DocumentPatch{Metadata: json.RawMessage(`{"` + replacedByField + `":null}`)}
+	return op
+}
+
 // outlives reports whether the first expiry is later than the second. nil means never.
 func outlives(first, second *wire.Time) bool {
 	if second == nil {
@@ -171,6 +178,9 @@ func (r *rememberCall) link(
 		}
 		switch {
 		case current == old.ID, current == "":
+			if err := r.checkSeen(ctx, &old); err != nil {
+				return nil, err
+			}
 			linked = append(linked, old)
 		case current == v.id: // the call is a repetition
 		case slices.Contains(r.in.Replaces, current): // it joins the history together with its current version

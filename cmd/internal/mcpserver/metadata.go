@@ -14,7 +14,7 @@ import (
 // The fields of the metadata that remember sets.
 const (
 	tagsField = "tags"
-	// hashField has the SHA-256 of the trimmed text, by which duplicates are found. It also marks a document whose
+	// hashField has the SHA-256 of the canonical text, by which duplicates are found. It also marks a document whose
 	// snippets concatenate to the text; those of other documents are separate paragraphs.
 	hashField = "text_sha256"
 	// replacedByField marks a former version, and has the id of its successor. See history.go.

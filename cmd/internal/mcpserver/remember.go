@@ -3,8 +3,6 @@ package mcpserver
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,7 +23,8 @@ const (
 
 type rememberInput struct {
 	Text     string                     `json:"text" jsonschema:"what to remember, understandable without this conversation: names instead of pronouns, dates instead of 'yesterday'. One fact or topic; for another one, call the tool again"`
-	Replaces []string                   `json:"replaces,omitempty" jsonschema:"the ids of memories that this text makes outdated. They are kept as history, and pass on the tags and metadata that you don't give; to a new text also their lifetime"`
+	Replaces []string                   `json:"replaces,omitempty" jsonschema:"the ids of memories that this text makes outdated. They are kept as history, and pass on the tags, metadata and lifetime that you don't give"`
+	Whole    bool                       `json:"whole,omitempty" jsonschema:"rarely needed: confirms that you have read all of each long memory in replaces, and that this text has what is still true of it"`
 	Title    string                     `json:"title,omitempty" jsonschema:"a short title, for longer texts"`
 	Tags     []string                   `json:"tags,omitempty" jsonschema:"a few words to filter by, such as a project's name"`
 	Metadata map[string]json.RawMessage `json:"metadata,omitempty" jsonschema:"other fields to filter by, such as {\"person\": \"Ada\"}"`
@@ -61,6 +60,8 @@ type lostParts struct {
 	Title    string `json:"title,omitempty"`
 	Metadata fields `json:"metadata,omitempty"`
 	Expires  string `json:"expires,omitempty"`
+	// Passages is their number, if there were several. The model may have seen only one.
+	Passages int `json:"passages,omitempty"`
 }
 
 func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*rememberOutput, error) {
@@ -68,8 +69,7 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 	if err := in.validate(); err != nil {
 		return nil, err
 	}
-	sum := sha256.Sum256([]byte(strings.TrimSpace(in.Text)))
-	r := &rememberCall{m: m, cl: c.client, in: in, hash: hex.EncodeToString(sum[:]), collisions: map[string]bool{}}
+	r := &rememberCall{m: m, cl: c.client, in: in, hash: hashOf(canonical(in.Text)), collisions: map[string]bool{}}
 	var remarks notes
 	var err error
 	r.fields, err = in.fields(&remarks)
@@ -222,7 +222,7 @@ func joinSnippets(doc *wire.Document, snippets []wire.Snippet) string {
 	for i := range snippets {
 		texts[i] = snippets[i].Content
 	}
-	if _, verbatim := metadataOf(doc)[hashField]; verbatim {
+	if isRemembered(doc) {
 		return strings.Join(texts, "")
 	}
 	return strings.Join(texts, "\n\n")

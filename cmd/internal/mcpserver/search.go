@@ -252,7 +252,7 @@ func (m *memories) shown(doc *wire.Document, passage string) foundMemory {
 		metadata["_import"], _ = json.Marshal(origin) // it was valid JSON
 	}
 	memory := foundMemory{
-		ID: doc.ID, Title: doc.Title, Text: passage, Partial: doc.SnippetCount > 1, Metadata: metadata,
+		ID: doc.ID, Title: doc.Title, Text: passage, Partial: hasPassages(doc), Metadata: metadata,
 		Owner: m.shownOwner(doc.Owner), Saved: doc.UpdatedAt.Format(time.RFC3339),
 		Expires: shownExpiry(doc.ExpiresAt), ReplacedBy: successorID(doc),
 	}

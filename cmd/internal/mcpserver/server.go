@@ -6,6 +6,7 @@
 //   - attempt.go has the steps by which remember decides what to write.
 //   - duplicates.go recognises a text that is remembered again, and similar.go finds the memories that it may outdate.
 //   - history.go links the versions of a memory.
+//   - passages.go keeps a link from hiding passages that the model hasn't seen.
 //   - metadata.go has the reserved fields, and merges metadata.
 //   - write.go applies conditional writes, and starts over after a conflict.
 //   - arguments.go converts what a model sends to a tool's input.

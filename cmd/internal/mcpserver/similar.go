@@ -22,13 +22,16 @@ const (
 	similarRelevance = 0.4
 	// similarQueryBytes is how much of a long text is searched for. A model reads about as much.
 	similarQueryBytes = 1_000
-	// similarHits is how many hits the neighbours are chosen from. A search can't be limited to the documents without
-	// an owner, so for those it takes ownerlessHits.
-	similarHits   = 10
-	ownerlessHits = 100
+	// similarHits is how many hits the neighbours are chosen from. A search can be limited neither to the documents
+	// of one passage nor to those without an owner.
+	similarHits = 100
 )
 
-// similar returns the owner's current memories that are nearest to the text of the memory with this id.
+// onlyRemembered is the filter for the current memories that remember has written.
+const onlyRemembered = `{"$and":[{"` + hashField + `":{"$exists":true}},` + onlyCurrent + `]}`
+
+// similar returns the owner's current memories that are nearest to the text of the memory with this id. It offers only
+// those that it can show whole: see passages.go.
 func (m *memories) similar(
 	ctx context.Context, cl *client.Client, owner *wire.Owner, id, text string,
 ) ([]foundMemory, error) {
@@ -37,8 +40,7 @@ func (m *memories) similar(
 		Text:      strings.ToValidUTF8(text[:min(len(text), similarQueryBytes)], ""),
 		Syntax:    "plain",
 		GroupBy:   "document",
-		Filter:    json.RawMessage(onlyCurrent),
-		Limit:     new(ownerlessHits),
+		Limit:     new(similarHits),
 		Highlight: true,
 		// The text is no question. Its names and dates are what an outdated fact shares with it, or differs in.
 		Understand: new(false),
@@ -47,23 +49,47 @@ func (m *memories) similar(
 	}
 	if owner != nil {
 		request.Owners = []wire.Owner{*owner}
-		request.Limit = new(similarHits)
 	}
-	found, _, err := cl.Search(ctx, m.collection, request, remote.Linearizable)
-	if err != nil {
-		return nil, err
+	var neighbours []foundMemory
+	for _, filter := range []string{onlyCurrent, onlyRemembered} {
+		request.Filter = json.RawMessage(filter)
+		found, _, err := cl.Search(ctx, m.collection, request, remote.Linearizable)
+		if err != nil {
+			return nil, err
+		}
+		// Hits aren't ordered by their relevance, so the last one alone doesn't tell whether neighbours follow.
+		mayHaveMore := len(found.Hits) == similarHits && slices.ContainsFunc(found.Hits[similarHits/2:], isNeighbour)
+		hits := slices.DeleteFunc(found.Hits, func(hit wire.Hit) bool {
+			return hit.ID == id || !remote.SameOwner(hit.Owner, owner) || !isNeighbour(hit)
+		})
+		neighbours, err = m.addNeighbours(ctx, cl, neighbours, hits)
+		if err != nil {
+			return nil, err
+		}
+		// The second search is for when chats or files have crowded out the memories.
+		if len(neighbours) == similarMemories || !mayHaveMore {
+			break
+		}
 	}
-	hits := slices.DeleteFunc(found.Hits, func(hit wire.Hit) bool {
-		return hit.ID == id || !remote.SameOwner(hit.Owner, owner) || !isNeighbour(hit)
+	return neighbours, nil
+}
+
+// addNeighbours appends the hits that are whole, current memories, until there are similarMemories.
+func (m *memories) addNeighbours(
+	ctx context.Context, cl *client.Client, neighbours []foundMemory, hits []wire.Hit,
+) ([]foundMemory, error) {
+	hits = slices.DeleteFunc(hits, func(hit wire.Hit) bool {
+		isOffered := slices.ContainsFunc(neighbours, func(f foundMemory) bool { return f.ID == hit.ID })
+		return isOffered || hit.Index > 0 // a later passage shows that there are several, without a lookup
 	})
-	hits = hits[:min(len(hits), similarMemories)]
 	docs, err := m.documentsOf(ctx, cl, hits)
 	if err != nil {
 		return nil, err
 	}
-	var neighbours []foundMemory
 	for _, hit := range hits {
-		if doc := findDocument(docs, hit.ID, hit.Owner); doc != nil && isCurrent(doc) {
+		doc := findDocument(docs, hit.ID, hit.Owner)
+		canOffer := doc != nil && isCurrent(doc) && !hasPassages(doc)
+		if canOffer && len(neighbours) < similarMemories {
 			neighbours = append(neighbours, m.shown(doc, hit.Content))
 		}
 	}

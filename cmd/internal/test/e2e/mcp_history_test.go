@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -97,6 +98,14 @@ func (m memoryTest) expiry(id string) time.Time {
 	return doc.ExpiresAt.Time
 }
 
+// putReleased stores a memory as an earlier release did, long ago: with any id, and the hash of the text as written.
+func (m memoryTest) putReleased(id, text string) {
+	m.t.Helper()
+	metadata := toolInput{"text_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(text)))}
+	doc := toolInput{"content": text, "metadata": metadata, "created_at": "2020-01-01T00:00:00Z"}
+	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
+}
+
 // behind starts a server whose requests go through a handler, which passes them on to the node.
 func (m memoryTest) behind(handle func(w http.ResponseWriter, r *http.Request, node http.Handler)) *agent {
 	target, err := url.Parse(m.base)
@@ -143,8 +152,11 @@ func TestFactsChange(t *testing.T) {
 		{"inheritance", factsInheritance},
 		{"lifetimes", factsLifetimes},
 		{"long-history", factsLongHistory},
+		{"passages", factsPassages},
+		{"large", factsLarge},
 		{"by-id", factsByID},
 		{"duplicates", factsDuplicates},
+		{"composed", factsComposed},
 		{"own-metadata", factsOwnMetadata},
 		{"races", factsRaces},
 		{"lost-response", factsLostResponse},
@@ -261,10 +273,86 @@ func factsLifetimes(m memoryTest) {
 		m.t.Errorf("a replacement has extended the life of a former version to %v", got)
 	}
 
-	// A memory that is linked in a second call doesn't inherit a shorter lifetime, and the response says so.
+	// Replacing in a second call has the same result as in the first.
 	temporary := a.stores(toolInput{"text": "G", "days": 7})
-	a.remember("H")
-	a.stores(toolInput{"text": "H", "replaces": temporary}, "longer lifetime", `!"expires"`)
+	successor := a.remember("H")
+	a.stores(toolInput{"text": "H", "replaces": temporary}, `"expires"`, "!longer lifetime")
+	if got := m.expiry(successor); !got.Equal(m.expiry(temporary)) {
+		m.t.Errorf("a memory that was linked in a second call expires at %v", got)
+	}
+	a.stores(toolInput{"text": "H"}, `!"expires"`)
+
+	// A memory that is old, or has replaced a permanent one, stays permanent.
+	m.putReleased("old", "I")
+	a.replace("J", a.remember("K"))
+	for _, text := range []string{"I", "J"} {
+		temporary = a.stores(toolInput{"text": "Before " + text, "days": 7})
+		a.stores(toolInput{"text": text, "replaces": temporary}, "longer lifetime", `!"expires"`)
+	}
+}
+
+// No passage is hidden or deleted that the agent hasn't seen.
+func factsPassages(m memoryTest) {
+	a := m.agent("")
+	// So many chats match better than the fact that they fill a page of hits.
+	var operations []toolInput
+	for i := range 110 {
+		doc := toolInput{"content": []string{"Ben: Ben now drives a Fiat.", "Ben: I am allergic to penicillin."}}
+		operations = append(operations, toolInput{"op": "put_doc", "id": fmt.Sprint("chat-", i), "doc": doc})
+	}
+	fact := a.remember("Ben owns a Fiat.")
+	m.node.Must(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
+	long := a.remember("Ben drives to work. " + strings.Repeat("Some words that fill a paragraph. ", 200))
+
+	const kia = "Ben now drives a Kia."
+	a.stores(toolInput{"text": kia}, `"similar":[{"id":"`+fact, "!chat-", "!"+long)
+	a.isRefused("remember", toolInput{"text": kia, "replaces": []string{fact, "chat-0"}}, "2 passages")
+	a.isRefused("remember", toolInput{"text": kia, "replaces": "chat-0", "whole": true}, "2 passages")
+	a.isRefused("remember", toolInput{"text": kia, "replaces": long}, "whole")
+	a.must("search", toolInput{"query": "Ben owns"}, fact)
+	a.must("read", toolInput{"id": "chat-0"}, "!replaced_by")
+	a.stores(toolInput{"text": kia, "replaces": long, "whole": "true"}, `"replaced":["`+long)
+	a.stores(toolInput{"text": kia, "replaces": long}, `"replaced":["`+long) // a repetition
+
+	// A chat is replaced while it has one turn, and then goes on.
+	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/live"), toolInput{"content": "Ben: Hello."}, nil)
+	successor := a.replace(kia, "live")
+	m.node.Must(http.StatusOK, http.MethodPost, m.path("/docs/live/snippets"), toolInput{"content": "Ben: Bye."}, nil)
+	a.must("forget", toolInput{"ids": successor}, `"former_versions":1`, "live")
+	a.must("search", toolInput{"query": "bye"}, `"id":"live"`)
+
+	// The agent may name such a document itself, and is told what that has deleted.
+	a.must("forget", toolInput{"ids": "chat-1"}, "2 passages")
+	a.stores(toolInput{"text": kia, "id": "chat-2"}, `"lost":{"passages":2}`)
+}
+
+// A text that is too large for a batch replaces a memory in two calls.
+func factsLarge(m memoryTest) {
+	a := m.agent("")
+	old := a.stores(toolInput{"text": "Small.", "tags": "x", "days": 7})
+	large := strings.Repeat(strings.Repeat("-", 99)+" ", 22_000)
+	a.isRefused("remember", toolInput{"text": large, "replaces": old}, "without replaces")
+	id := a.remember(large)
+	a.stores(toolInput{"text": large, "replaces": old}, id, `"replaced":["`+old)
+	a.must("search", toolInput{"tags": "x"}, id, `"expires"`, "!"+old)
+}
+
+func factsComposed(m memoryTest) {
+	a := m.agent("")
+	first := a.remember("Zoe\u0308 mag Ka\u0308se.")
+	for _, text := range []string{"Zo\u00eb mag K\u00e4se.", "Zo\u00eb mag Ka\u0308se."} {
+		a.stores(toolInput{"text": text}, first, "already_remembered")
+	}
+	a.has("Zoe\u0308 mag Ka\u0308se.")
+
+	for id, texts := range map[string]struct{ stored, again string }{
+		"decomposed": {"Cafe\u0301", "Caf\u00e9"},
+		"composed":   {"Th\u00e9", "The\u0301"},
+		"mixed":      {"\u00e9te\u0301", "\u00e9te\u0301"},
+	} {
+		m.putReleased(id, texts.stored)
+		a.stores(toolInput{"text": texts.again}, `{"id":"`+id+`","status":"already_remembered"`)
+	}
 }
 
 // A history may have more versions than one batch takes, and a version may have several snippets.
@@ -316,11 +404,7 @@ func factsDuplicates(m memoryTest) {
 	a.stores(about(toolInput{"person": "Ben", "source": "chat"}), `{"id":"`+ben+`","status":"already_remembered"`)
 	a.must("search", toolInput{"filter": toolInput{"person": "Ana"}}, ana, "!"+ben, "!chat")
 
-	// This is a memory of a release that generated random ids, from long ago.
-	const hash = "37290d74ac4d186e3a8e5785d259d2ec04fac91ae28092e7620ec8bc99e830aa"
-	metadata := toolInput{"text_sha256": hash}
-	old := toolInput{"content": "coffee", "metadata": metadata, "created_at": "2020-01-01T00:00:00Z"}
-	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/old"), old, nil)
+	m.putReleased("old", "coffee")
 	newer := toolInput{"content": "cola", "created_at": "2021-01-01T00:00:00Z"}
 	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/newer"), newer, nil)
 	question := toolInput{"query": "coffee or cola", "recency": "30d"}
