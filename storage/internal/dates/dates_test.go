@@ -115,6 +115,8 @@ func TestADateInARelativeYearIsNotGuessed(t *testing.T) {
 		"": {
 			"What happened in March last year?", "Last year, what did Ana do on 5 March?", "in March of next year",
 			"in March two years ago", "in March of the previous year", "between March and May last year",
+			"in March a year earlier", "in March of that year", "at last year's party in March",
+			"il y a un an en mars", "acum un an în martie",
 			"in March this year or last year", "Was war im März letzten Jahres?", "letztes Jahr am 5. März",
 			"im März des Vorjahres", "vor zwei Jahren im März", "en mars de l’année dernière", "en mars l'an dernier",
 			"en marzo del año pasado", "a marzo dell'anno scorso", "em março do ano passado", "vorig jaar in maart",
@@ -125,9 +127,12 @@ func TestADateInARelativeYearIsNotGuessed(t *testing.T) {
 		"2026-03-01 2026-04-01": {
 			"in March this year", "im März dieses Jahres", "en mars cette année", "en marzo de este año", "i mars i år",
 			"в марте этого года", "今年3月", "올해 3월에", "3月的年会", "Wer fuhr im März ans Meer?", "Vad är nytt i mars?",
-			"What did the 5-year-old do in March?",
+			"What did the 5-year-old do in March?", "Who turned 30 years old in March?",
+			"What did Ana buy for the school year in March?", "Who left in March after ten years?",
 		},
-		"2026-05-03 2026-05-04": {"Was ging am 3. Mai an Lena?", "Was hat Anna am 3. Mai gesagt?"},
+		"2026-01-01 2026-01-02": {"What did Ben cook for New Year on 1 January?"},
+		"2025-08-03 2025-08-04": {"Was an invoice sent on 3 August?"},
+		"2026-05-03 2026-05-04": {"Wer fuhr am 3. Mai ans Meer?", "Was hat Anna am 3. Mai gesagt?"},
 		"2023-03-01 2023-04-01": {"What did she say of last year in March 2023?"},
 		"2023-03-01 2023-06-01": {"с марта по май 2023 года"},
 	})

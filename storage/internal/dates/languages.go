@@ -69,7 +69,7 @@ func readLanguages() *table {
 			case "this-year":
 				l.years.this = append(l.years.this, phrases(value)...)
 			case "other-years":
-				l.years.other = phrases(value)
+				l.years.other = append(l.years.other, phrases(value)...)
 			case "wide":
 				for i, name := range phrases(value) {
 					t.add(monthName{l, time.Month(i + 1), false}, inflect(name, phrases(caseEndings[code]))...)

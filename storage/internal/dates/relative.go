@@ -8,8 +8,9 @@ import (
 )
 
 // A date without a year is taken for the latest one. In "March last year" that is wrong, and a wrong date is worse than
-// none. There are many ways to name another year, but nearly all have the noun: "two years ago", "the previous year".
-// So a query that speaks of a year, other than by its number or as this year, has no date without a year.
+// none. There are many ways to name another year, but nearly all have the noun: "vor zwei Jahren", "l'année d'avant".
+// So a query that speaks of a year, other than by its number or as this year, has no date without a year. That also
+// costs the date of "30 Jahre alt". English doesn't inflect its phrases, so they are listed instead of its noun.
 
 // yearWords are the words with which a language speaks of years.
 type yearWords struct {
@@ -20,17 +21,21 @@ type yearWords struct {
 }
 
 // moreYearWords has the common forms that CLDR lacks, most of them in the genitive.
-var moreYearWords = map[string]struct{ nouns, this string }{
+var moreYearWords = map[string]struct{ nouns, this, other string }{
 	"ar": {nouns: "العام, عام", this: "هذا العام, هذه السنة"},
 	"cs": {nouns: "loni, vloni, roce", this: "tohoto roku"},
 	"de": {nouns: "jahres, jahre, vorjahr, vorjahres", this: "dieses jahres, diesen jahres, diesem jahr"},
-	"en": {nouns: "year, years", this: "this year"},
+	"en": {other: "last year, next year, previous year, prior year, past year, following year, coming year, " +
+		"that year, same year, year ago, years ago, year back, years back, year before, years before, " +
+		"year earlier, years earlier, year after, years after, year later, years later"},
 	"fi": {nouns: "vuoden", this: "tämän vuoden"},
+	"fr": {other: "l’an, un an"},
 	"he": {nouns: "בשנה"},
 	"hi": {nouns: "साल", this: "इस साल"},
 	"hu": {nouns: "tavaly"},
 	"pl": {this: "tego roku"},
 	"pt": {this: "deste ano, neste ano"},
+	"ro": {other: "un an"},
 	"ru": {this: "этого года"},
 	"sv": {nouns: "fjol"},
 	"tr": {nouns: "sene, yılın"},
@@ -39,7 +44,7 @@ var moreYearWords = map[string]struct{ nouns, this string }{
 // yearWordsOf returns a language's words of moreYearWords.
 func yearWordsOf(code string) yearWords {
 	more := moreYearWords[code]
-	return yearWords{nouns: nounKeys(more.nouns), this: phrases(more.this)}
+	return yearWords{nouns: nounKeys(more.nouns), this: phrases(more.this), other: phrases(more.other)}
 }
 
 // nounKey folds a word, unless it is so short that its accent tells it from a common one: the Swedish "år" and "är".
@@ -50,10 +55,13 @@ func nounKey(word string) string {
 	return fold(word)
 }
 
-// nounKeys returns the keys of the words of a list.
+// nounKeys returns the keys of the words of a list. It leaves out the French and Romanian "an", because a short English
+// query with that article and "3 August" can't be told from a Romanian one.
 func nounKeys(list string) (keys []string) {
 	for _, w := range split(list).words {
-		keys = append(keys, nounKey(w.written))
+		if w.written != "an" {
+			keys = append(keys, nounKey(w.written))
+		}
 	}
 	return keys
 }
@@ -67,7 +75,7 @@ func (t *text) speaksOfOtherYear(f found) bool {
 	if f.numbered {
 		return otherNumberedYear.MatchString(t.s)
 	}
-	// The dot of "3. Mai" rules out French, in which the German word "an" is a year.
+	// The dot of "3. Mai" rules out French, in which the German word "ans" means years.
 	hasDot := f.Day != 0 && t.hasDot(len(f.before))
 	needsDot := hasDot && slices.ContainsFunc(f.languages, func(l *language) bool { return l.dot })
 	candidates := slices.DeleteFunc(slices.Clone(f.languages), func(l *language) bool { return needsDot && !l.dot })
