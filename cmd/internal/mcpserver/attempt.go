@@ -76,11 +76,15 @@ func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
 	if len(disputed) > 0 {
 		out.note(fmt.Sprintf("the replaced memories differ in the metadata %q, so that was not passed on", disputed))
 	}
+	put, err := r.put(v)
+	if err != nil {
+		return nil, err
+	}
 	links, err := r.link(ctx, v, replaced, out)
 	if err != nil {
 		return nil, err
 	}
-	result, err := r.write(ctx, v, links)
+	result, err := r.m.write(ctx, r.cl, append([]wire.Operation{put}, links...))
 	if errors.Is(err, errIDTaken) {
 		r.collisions[v.id] = true
 	}
@@ -91,27 +95,6 @@ func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
 	out.Owner = r.m.shownOwner(out.owner)
 	out.note(forUser(result.warning))
 	return out, nil
-}
-
-// write writes a version together with the links to it. With links that takes a batch, which holds less than a put.
-func (r *rememberCall) write(ctx context.Context, v *version, links []wire.Operation) (written, error) {
-	put, err := r.put(v)
-	if err != nil {
-		return written{}, err
-	}
-	result, err := r.m.write(ctx, r.cl, append([]wire.Operation{put}, links...))
-	if !errors.Is(err, errTooLarge) || len(links) == 0 {
-		return result, err
-	}
-	if !v.saidAgain {
-		return result, errors.New("nothing was stored, because the text is too long to be stored and to replace a " +
-			"memory in one call. Call again without replaces, and then once more with replaces and without id")
-	}
-	patch, err := v.patch()
-	if err != nil {
-		return written{}, err
-	}
-	return r.m.write(ctx, r.cl, append([]wire.Operation{patch}, links...))
 }
 
 // lookUp reads the memories that the arguments name. It returns the version that the call alone describes, and the
@@ -277,23 +260,6 @@ func (v *version) lost(keepsText bool) *lostParts {
 // keepsText reports whether the memory that has a version's id has the call's text already.
 func (r *rememberCall) keepsText(v *version) bool {
 	return v.stored != nil && slices.Contains(hashesOf(r.in.Text), string(unquoted(metadataOf(v.stored)[hashField])))
-}
-
-// patch returns the operation that writes a version whose text is stored already, without sending that text. Unlike a
-// put, it can't make the memory new for searches with recency.
-func (v *version) patch() (wire.Operation, error) {
-	changes := v.fields.without()
-	changes[replacedByField] = nil
-	metadata, err := json.Marshal(changes)
-	if err != nil {
-		return wire.Operation{}, err
-	}
-	op := conditional(wire.OpPatchDoc, v.stored)
-	op.Patch = &wire.DocumentPatch{Title: &v.title, Metadata: metadata, ExpiresAt: wire.Expiry{Never: true}}
-	if v.expires != nil {
-		op.Patch.ExpiresAt = wire.ExpiresAt(v.expires.Time)
-	}
-	return op, nil
 }
 
 // put returns the operation that writes a version, on the condition that its id is still as it was read.

@@ -30,8 +30,6 @@ var (
 	errConflict = errors.New("others keep changing these memories; call the tool again")
 	// errIDTaken is the conflict of a write that was to create a document.
 	errIDTaken = fmt.Errorf("the id is taken: %w", errConflict)
-	// errTooLarge stands for a node's advice, which names routes that a model can't use.
-	errTooLarge = errors.New("this is too much for one write; send a shorter text or fewer ids at a time")
 )
 
 // retryConflicts repeats an attempt as long as it returns errConflict.
@@ -127,8 +125,8 @@ func explainWriteError(err error) error {
 		return errConflict
 	case wire.CodeAlreadyExists, wire.CodeOwnerConflict:
 		return errIDTaken
-	case wire.CodeDocumentTooLarge, wire.CodeBodyTooLarge:
-		return errTooLarge
+	case wire.CodeDocumentTooLarge, wire.CodeBodyTooLarge: // the node's advice names routes that a model can't use
+		return errors.New("this is too much for one write; send a shorter text or fewer ids at a time")
 	case wire.CodeQuotaExceeded:
 		return fmt.Errorf("%w; former versions count too: search with history to find some to forget", err)
 	}

@@ -326,15 +326,13 @@ func factsPassages(m memoryTest) {
 	a.stores(toolInput{"text": kia, "id": "chat-2"}, `"lost":{"passages":2}`)
 }
 
-// A text that is too large for a batch replaces a memory in two calls.
+// A text that is too large for a batch replaces nothing, and the error has advice that a model can follow.
 func factsLarge(m memoryTest) {
 	a := m.agent("")
-	old := a.stores(toolInput{"text": "Small.", "tags": "x", "days": 7})
+	old := a.remember("Small.")
 	large := strings.Repeat(strings.Repeat("-", 99)+" ", 22_000)
-	a.isRefused("remember", toolInput{"text": large, "replaces": old}, "without replaces")
-	id := a.remember(large)
-	a.stores(toolInput{"text": large, "replaces": old}, id, `"replaced":["`+old)
-	a.must("search", toolInput{"tags": "x"}, id, `"expires"`, "!"+old)
+	a.isRefused("remember", toolInput{"text": large, "replaces": old}, "shorter text")
+	a.has("Small.")
 }
 
 func factsComposed(m memoryTest) {
