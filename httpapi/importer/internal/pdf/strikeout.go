@@ -18,7 +18,7 @@ import (
 // This file finds struck-out text. A PDF file has no such format: it draws a line over the text, or has an annotation
 // that does. pdftotext doesn't report lines, so they come from pdftops, together with the position of each glyph.
 //
-// "pdftocairo -svg" also has the lines, but takes more time and memory. See BENCHMARKS.md.
+// "pdftocairo -svg" also has the lines, but takes about twice the time and up to five times the memory.
 
 // strikeOutTimeout is how long pdftops may take. It is a third of what a node allows for a file, so that a long file
 // loses only the marks of its last pages.
