@@ -178,7 +178,7 @@ func (r *rememberCall) link(
 		}
 		switch {
 		case current == old.ID, current == "":
-			if err := r.checkSeen(ctx, &old); err != nil {
+			if err := checkReplaceable(&old, &out.notes); err != nil {
 				return nil, err
 			}
 			linked = append(linked, old)

@@ -24,7 +24,6 @@ const (
 type rememberInput struct {
 	Text     string                     `json:"text" jsonschema:"what to remember, understandable without this conversation: names instead of pronouns, dates instead of 'yesterday'. One fact or topic; for another one, call the tool again"`
 	Replaces []string                   `json:"replaces,omitempty" jsonschema:"the ids of memories that this text makes outdated. They are kept as history, and pass on the tags, metadata and lifetime that you don't give. A chat or a file can't be replaced"`
-	Whole    bool                       `json:"whole,omitempty" jsonschema:"rarely needed: confirms that you have read all of each long memory in replaces, and that this text has what is still true of it"`
 	Title    string                     `json:"title,omitempty" jsonschema:"a short title, for longer texts"`
 	Tags     []string                   `json:"tags,omitempty" jsonschema:"a few words to filter by, such as a project's name"`
 	Metadata map[string]json.RawMessage `json:"metadata,omitempty" jsonschema:"other fields to filter by, such as {\"person\": \"Ada\"}"`

@@ -22,16 +22,16 @@ const (
 	similarRelevance = 0.4
 	// similarQueryBytes is how much of a long text is searched for. A model reads about as much.
 	similarQueryBytes = 1_000
-	// similarHits is how many hits the neighbours are chosen from. A search can be limited neither to the documents
-	// of one passage nor to those without an owner.
+	// similarHits is how many hits the neighbours are chosen from. A search can leave out neither chats and
+	// files nor the documents that have an owner.
 	similarHits = 100
 )
 
 // onlyRemembered is the filter for the current memories that remember has written.
 const onlyRemembered = `{"$and":[{"` + hashField + `":{"$exists":true}},` + onlyCurrent + `]}`
 
-// similar returns the owner's current memories that are nearest to the text of the memory with this id. It offers only
-// those that it can show whole: see passages.go.
+// similar returns the owner's current memories that are nearest to the text of the memory with this id. It offers no
+// chats and files, which can't be replaced: see passages.go.
 func (m *memories) similar(
 	ctx context.Context, cl *client.Client, owner *wire.Owner, id, text string,
 ) ([]foundMemory, error) {
@@ -74,13 +74,15 @@ func (m *memories) similar(
 	return neighbours, nil
 }
 
-// addNeighbours appends the hits that are whole, current memories, until there are similarMemories.
+// addNeighbours appends the hits that are current memories, until there are similarMemories.
 func (m *memories) addNeighbours(
 	ctx context.Context, cl *client.Client, neighbours []foundMemory, hits []wire.Hit,
 ) ([]foundMemory, error) {
 	hits = slices.DeleteFunc(hits, func(hit wire.Hit) bool {
 		isOffered := slices.ContainsFunc(neighbours, func(f foundMemory) bool { return f.ID == hit.ID })
-		return isOffered || hit.Index > 0 // a later passage shows that there are several, without a lookup
+		// A later passage shows that there are several, which saves the lookup of most chats and files.
+		ofRecord := hit.Index > 0 && decodeFields(hit.Metadata)[hashField] == nil
+		return isOffered || ofRecord
 	})
 	docs, err := m.documentsOf(ctx, cl, hits)
 	if err != nil {
@@ -88,7 +90,7 @@ func (m *memories) addNeighbours(
 	}
 	for _, hit := range hits {
 		doc := findDocument(docs, hit.ID, hit.Owner)
-		canOffer := doc != nil && isCurrent(doc) && !hasPassages(doc)
+		canOffer := doc != nil && isCurrent(doc) && !isRecord(doc)
 		if canOffer && len(neighbours) < similarMemories {
 			neighbours = append(neighbours, m.shown(doc, hit.Content))
 		}

@@ -305,13 +305,11 @@ func factsPassages(m memoryTest) {
 	long := a.remember("Ben drives to work. " + strings.Repeat("Some words that fill a paragraph. ", 200))
 
 	const kia = "Ben now drives a Kia."
-	a.stores(toolInput{"text": kia}, `"similar":[{"id":"`+fact, "!chat-", "!"+long)
+	a.stores(toolInput{"text": kia}, `"similar":[`, fact, long, `"partial":true`, "!chat-")
 	a.isRefused("remember", toolInput{"text": kia, "replaces": []string{fact, "chat-0"}}, "2 passages")
-	a.isRefused("remember", toolInput{"text": kia, "replaces": "chat-0", "whole": true}, "2 passages")
-	a.isRefused("remember", toolInput{"text": kia, "replaces": long}, "whole")
 	a.must("search", toolInput{"query": "Ben owns"}, fact)
 	a.must("read", toolInput{"id": "chat-0"}, "!replaced_by")
-	a.stores(toolInput{"text": kia, "replaces": long, "whole": "true"}, `"replaced":["`+long)
+	a.stores(toolInput{"text": kia, "replaces": long}, `"replaced":["`+long, "what is still true")
 	a.stores(toolInput{"text": kia, "replaces": long}, `"replaced":["`+long) // a repetition
 
 	// A chat is replaced while it has one turn, and then goes on.
