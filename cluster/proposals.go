@@ -29,18 +29,6 @@ const (
 	maxEntryCommands = 512
 )
 
-// The commit delay: see proposals.delayCommit.
-const (
-	// minWriters is the number of commands, in an entry and in the queue behind it, from which the next entry waits.
-	minWriters = 5
-	// enoughCommands ends the wait. An entry itself costs about two small writes, which is little for so many.
-	enoughCommands = 16
-	// smallEntryBytes is the size above which an entry's own cost doesn't matter, so that the next one doesn't wait.
-	smallEntryBytes = 64 << 10
-	// maxCommitDelay bounds the wait on a slow disk or network.
-	maxCommitDelay = 4 * time.Millisecond
-)
-
 // The states of a proposal. It leaves "waiting" once (invariant G1), so a caller
 // that gives up learns for certain whether its command may still be applied.
 const (
@@ -69,8 +57,8 @@ type proposal struct {
 // proposals forms entries from the commands that wait, and hands them to Raft.
 //
 // One entry is in flight at a time, and the next one is made of what has come
-// meanwhile, so the busier the disk, the larger the entries. Owners take turns,
-// and the commands of each stay in their order.
+// meanwhile. No timer delays a command, and the busier the disk, the larger the
+// entries. Owners take turns, and the commands of each stay in their order.
 //
 // Lock order: mu, the gate's.
 type proposals struct {
@@ -86,11 +74,10 @@ type proposals struct {
 	admit func(w contract.Write, propose bool) error
 	gate  *admission.Gate
 
-	mu       sync.Mutex // guards queue, inFlight, awaited, closed, pending
+	mu       sync.Mutex // guards queue, inFlight, closed, pending
 	nonEmpty *sync.Cond
 	queue    fair.Queue[*proposal]
 	inFlight []*proposal // those of the entry that Raft has not answered yet
-	awaited  int         // the length of the queue for which delayCommit waits, or 0
 	closed   bool
 	newestMs int64         // the newest timestamp in the log, or of a command taken from the queue
 	pending  int           // proposals without an outcome, queued or proposed
@@ -279,9 +266,7 @@ func (p *proposals) enqueue(all ...*proposal) error {
 		p.queue.Push(pr.owner, pr)
 	}
 	p.pending += len(all)
-	if p.queue.Len() >= p.awaited {
-		p.nonEmpty.Signal()
-	}
+	p.nonEmpty.Signal()
 	return nil
 }
 
@@ -370,8 +355,7 @@ func (p *proposals) work() {
 		start := time.Now()
 		future := p.replica.raft.Load().Apply(entry, enqueueTimeout)
 		err := future.Error()
-		took := time.Since(start)
-		p.metrics.entry(len(batch), len(entry), took)
+		p.metrics.entry(len(batch), len(entry), time.Since(start))
 		p.noteTransfer(err)
 		if err != nil {
 			p.settle(nil, p.classify(err))
@@ -379,38 +363,13 @@ func (p *proposals) work() {
 		}
 		failpoint.Hit(failpoint.ProposeAnswer)
 		results, _ := future.Response().([]*command.Result)
-		writers := len(batch) + p.waitingCommands() // before any of them can send its next command
 		p.settle(results, nil)
 		if len(batch) > 1 {
 			// Several clients are writing. Let these get their responses, and others queue their commands, before
 			// the next entry is made and its sync blocks a processor.
 			runtime.Gosched()
 		}
-		p.delayCommit(writers, len(entry), took)
 	}
-}
-
-// delayCommit waits for the next commands of the clients that have just been answered, like commit_delay in Postgres.
-// Without it, clients that write one command after the other form two groups that take turns, and need twice as many
-// syncs. The arguments describe the last entry. The wait is no longer than that entry took.
-func (p *proposals) delayCommit(writers, entryBytes int, took time.Duration) {
-	if writers < minWriters || entryBytes > smallEntryBytes {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.awaited = min(writers, enoughCommands)
-	timer := time.AfterFunc(min(took, maxCommitDelay), func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.awaited = 0
-		p.nonEmpty.Signal()
-	})
-	defer timer.Stop()
-	for p.queue.Len() < p.awaited && !p.closed {
-		p.nonEmpty.Wait()
-	}
-	p.awaited = 0
 }
 
 // settle gives the proposals in flight their results, or an error. It does nothing if there are none.
