@@ -25,8 +25,6 @@ var (
 	raftTimes = []raftMetric{
 		{"raft.leader.lastContact", "leader_last_contact_seconds",
 			"Time since a quorum was last in touch with the leader."},
-		{"raft.replication.appendEntries.rpc", "replicate_seconds",
-			"Time of one AppendEntries, as the leader sees it."},
 		{"raft.replication.heartbeat", "heartbeat_seconds", "Time of one heartbeat, as the leader sees it."},
 		{"raft.rpc.installSnapshot", "install_snapshot_seconds", "Time in which a follower installs a snapshot."},
 	}
@@ -43,6 +41,8 @@ type raftMetrics struct {
 	gometrics.BlackholeSink
 	counters map[string]prometheus.Counter
 	samples  map[string]raftSample
+	// replicate is observed by the transport. Raft's own measurement includes the time for which notices block.
+	replicate prometheus.Histogram
 }
 
 type raftSample struct {
@@ -62,8 +62,14 @@ var processRaftMetrics = sync.OnceValue(func() *raftMetrics {
 			m.samples[h.key] = raftSample{prometheus.NewHistogram(opts), unit}
 		}
 	}
-	histograms(raftTimes, 1e-3, prometheus.ExponentialBuckets(100e-6, 4, 10)) // 100 µs to 26 s
+	seconds := prometheus.ExponentialBuckets(100e-6, 4, 10) // 100 µs to 26 s
+	histograms(raftTimes, 1e-3, seconds)
 	histograms(raftShares, 1, prometheus.LinearBuckets(0.1, 0.1, 10))
+	m.replicate = prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name:    prefix + "replicate_seconds",
+		Help:    "Time of one AppendEntries, as the leader sees it.",
+		Buckets: seconds,
+	})
 	config := gometrics.DefaultConfig("")
 	config.EnableHostname = false
 	config.EnableRuntimeMetrics = false
@@ -83,6 +89,7 @@ func registerRaftMetrics(registerer prometheus.Registerer) {
 	for _, s := range m.samples {
 		registerer.MustRegister(s.Histogram)
 	}
+	registerer.MustRegister(m.replicate)
 }
 
 // IncrCounter implements gometrics.MetricSink.

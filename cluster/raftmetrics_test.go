@@ -33,6 +33,8 @@ func TestRaftReportsToPrometheus(t *testing.T) {
 	// These are ignored: one that is named after a node, and one that is in no table.
 	gometrics.AddSample([]string{"raft", "replication", "heartbeat", "10.0.0.1:7001"}, 1)
 	gometrics.IncrCounter([]string{"some", "other"}, 1)
+	// So is Raft's time for an AppendEntries, which includes the wait of an idle leader's commit notice.
+	gometrics.AddSample([]string{"raft", "replication", "appendEntries", "rpc"}, 1500)
 	want := map[string]float64{
 		"snipdb_cluster_raft_became_candidate_total": 1,
 		"snipdb_cluster_raft_heartbeat_seconds":      2,

@@ -149,6 +149,7 @@ func (g *Group) startRaft() error {
 	transport := newTransport(newStreams(g.endpoint, g.replica.id), transportOptions{
 		Timeout:             2 * g.o.HeartbeatTimeout,
 		Notices:             notices,
+		Replicated:          processRaftMetrics().replicate.Observe,
 		InstallStallTimeout: installStallTimeout,
 		Sends:               g.replica.sendsTo,
 		HasRoom: func(id raft.ServerID, addr raft.ServerAddress) bool {

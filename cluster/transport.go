@@ -28,6 +28,8 @@ type transportOptions struct {
 	Timeout time.Duration
 	// Notices spares followers the commit notices that they have acknowledged.
 	Notices *notices
+	// Replicated is told the seconds of each AppendEntries that a follower has answered, except for heartbeats.
+	Replicated func(seconds float64)
 	// InstallStallTimeout is how long the install of a snapshot may make no progress.
 	InstallStallTimeout time.Duration
 	// Sends reports whether this node leads and sends entries to that node at that address.
@@ -113,7 +115,9 @@ func (t *transport) AppendEntries(
 	err := t.recordContact(id, func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
 	t.o.Notices.sent(target, args, start, resp, err)
 	switch {
-	case err == nil || isHeartbeat(args):
+	case isHeartbeat(args):
+	case err == nil:
+		t.o.Replicated(time.Since(start).Seconds())
 	case isNoSpace(err):
 		t.await(id, target, func() bool { return t.o.HasRoom(id, target) })
 	default:

@@ -36,6 +36,7 @@ func testTransport() transportOptions {
 		OutOfSpace: func() bool { return false },
 		Durable:    func(index uint64) uint64 { return index },
 		Notices:    newNotices(0, 0),
+		Replicated: func(float64) {},
 		Contacts:   newContacts(slog.New(slog.DiscardHandler), 0),
 	}
 }
@@ -172,6 +173,8 @@ func TestACommitNoticeIsNotRepeatedAtOnce(t *testing.T) {
 	})
 	o := testTransport()
 	o.Notices = newNotices(time.Hour, time.Hour)
+	measured := 0
+	o.Replicated = func(float64) { measured++ }
 	o.Timeout = time.Minute
 	leader := newTransport(startStreams(t, "n1", "c1", "127.0.0.1:0"), o)
 	t.Cleanup(func() { _ = leader.Close() })
@@ -188,5 +191,8 @@ func TestACommitNoticeIsNotRepeatedAtOnce(t *testing.T) {
 	serving.Wait()
 	if want := []uint64{5, 6, 0, 0, 8, 8, 9}; !slices.Equal(got, want) {
 		t.Errorf("the follower was told %v, want %v", got, want)
+	}
+	if measured != 5 {
+		t.Errorf("%d requests were measured, want the 5 notices that were sent", measured)
 	}
 }
