@@ -76,12 +76,13 @@ func (g *Gate) isStrained() bool {
 // noteWrite must be called before a write is checked. The first write on an idle node brings the readings of disk and
 // memory up to date, and wakes Run. The pressure of the storage doesn't rise without writes.
 func (g *Gate) noteWrite() {
-	if !g.idle.CompareAndSwap(true, false) {
+	if !g.idle.Load() {
 		g.written.Store(true)
 		return
 	}
 	g.pollDisk(pollInterval)
 	g.pollMemory()
+	g.idle.Store(false) // last, so that writes that come meanwhile wait for the new readings too
 	select {
 	case g.wake <- struct{}{}:
 	default:

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -88,6 +89,27 @@ func TestAWriteWakesAnIdleGate(t *testing.T) {
 			synctest.Wait()
 			if refuses := g.Refusing(contract.StorageStalled) == 1; refuses != stalled {
 				t.Errorf("the storage is stalled: %t; the gate refuses writes: %t", stalled, refuses)
+			}
+		}
+	})
+}
+
+func TestAWriteWaitsForTheReadingThatAnotherHasBegun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := startGate(t)
+		second := make(chan error)
+		g.pollMu.Lock()
+		g.o.DiskFree = func() (free, total uint64, err error) {
+			go func() { second <- g.Check(1, false) }()
+			for range 100 { // synctest.Wait would not return while a goroutine waits for a mutex
+				runtime.Gosched()
+			}
+			return 0, 1 << 40, nil
+		}
+		g.pollMu.Unlock()
+		for _, err := range []error{g.Check(1, false), <-second} {
+			if reasonOf(err) != contract.DiskLow {
+				t.Errorf("a write on a full disk: %v", err)
 			}
 		}
 	})
