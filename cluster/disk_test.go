@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -311,4 +312,28 @@ func TestALeaderOutOfSpaceIsReplaced(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Error("the waiting write has no outcome")
 	}
+}
+
+// No entry can wake the loop that checks the disk, because all writes are refused.
+func TestALoneLeaderAcceptsWritesWhenItsDiskHasSpaceAgain(t *testing.T) {
+	var free atomic.Uint64
+	free.Store(plenty)
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) {
+		o.TickInterval = time.Hour
+		o.Admission.DiskLowBytes = 1 << 30
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return free.Load(), 1 << 40, nil }
+	}
+	n := c.start("n1", 0)
+	c.allReady()
+	free.Store(full)
+	waitFor(t, "the disk is full", func() bool { return n.gate.Disk().Full })
+	_, err := n.proposals.tick(t.Context(), n.replica.term()) // wakes the loop
+	must(t, err)
+	waitFor(t, "the loop has seen the full disk", func() bool {
+		err := n.gate.Check(1, true)
+		return err != nil && strings.Contains(err.Error(), "too few voters")
+	})
+	free.Store(plenty)
+	c.write("after", "x")
 }

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"errors"
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -54,4 +56,29 @@ func TestAnErrorOfRaftSaysWhatItMeans(t *testing.T) {
 			t.Errorf("%v: %s, want %s", err, got, want)
 		}
 	}
+}
+
+// logSearch is the output of a log, and notes whether a line has contained a text.
+type logSearch struct {
+	text  string
+	found atomic.Bool
+}
+
+func (s *logSearch) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), s.text) {
+		s.found.Store(true)
+	}
+	return len(line), nil
+}
+
+// Raft reports nothing while a candidate stays one, so this takes a timer.
+func TestANodeLogsThatItHasNoLeader(t *testing.T) {
+	log := &logSearch{text: "there is no leader"}
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) }
+	c.three()
+	follower := c.follower()
+	log.found.Store(false) // the first election may have been slow
+	c.net.isolate(follower.id, true)
+	waitFor(t, "the warning", log.found.Load)
 }

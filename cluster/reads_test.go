@@ -308,3 +308,21 @@ func TestANewLeaderReadsNothingBeforeItsTick(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// The alert on the staleness has a fixed threshold.
+func TestAnIdleNodePollsAlthoughTheHeartbeatTimeoutIsLong(t *testing.T) {
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) {
+		o.HeartbeatTimeout = 2 * waitLimit
+		o.ElectionTimeout = 2 * waitLimit
+	}
+	n := c.start("n1", 0)
+	c.allReady()
+	rounds := func() uint64 {
+		n.reads.mu.Lock()
+		defer n.reads.mu.Unlock()
+		return n.reads.rounds
+	}
+	before := rounds()
+	waitFor(t, "two more rounds", func() bool { return rounds() >= before+2 }) // the first may come at the fast rate
+}

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -172,4 +174,36 @@ func TestCompactionIsPostponedWithoutRoom(t *testing.T) {
 	}
 	shared.SetRoom(1 << 30)
 	eventually(t, "the compaction is done", func() bool { return files() < 2 })
+}
+
+// logLines is the output of a log.
+type logLines chan string
+
+func (l logLines) Write(line []byte) (int, error) {
+	l <- string(line)
+	return len(line), nil
+}
+
+func TestAWriteThatWaitsForSpaceWakesTheWatcher(t *testing.T) {
+	waitForSpace(t)
+	lines := make(logLines, 4)
+	stop := WaitForSpace(slog.New(slog.NewTextHandler(lines, nil)), func(err error) { t.Error(err) })
+	defer stop() // while the watcher waits for the next event
+	logs := func(want string) {
+		t.Helper()
+		select {
+		case line := <-lines:
+			if !strings.Contains(line, want) {
+				t.Errorf("the log has %q, want %q", line, want)
+			}
+		case <-time.After(30 * time.Second):
+			t.Errorf("the log lacks %q", want)
+		}
+	}
+	for range 2 {
+		end := beginSpaceWait("file")
+		logs("no space left")
+		end()
+		logs("has space again")
+	}
 }
