@@ -341,7 +341,7 @@ func (c *Cache) writeSome() error {
 		if err != nil {
 			return err
 		}
-		c.noteFileWork() // there may be more than one round writes
+		c.noteFileWork() // a round writes at most writeBytes, so chunks may be left
 		c.mu.Lock()
 		u.set.file = u.file
 		u.set.MarkWritten(written)
