@@ -156,7 +156,9 @@ func build(file, name string, tags []string, sources string, flags ...string) (s
 type Options struct {
 	// Nodes is the number of nodes that form the cluster; 0 means 3.
 	Nodes int
-	// Production leaves out the short timeouts and small limits, so that the nodes have the server's own defaults.
+	// Production runs the nodes as a service manager would: with the server's own defaults instead of short timeouts
+	// and small limits, and each in a session of its own. Linux may divide the CPU among sessions (autogroup in
+	// sched(7)), and a node would otherwise have to share its part with the clients.
 	Production bool
 	// Args are flags for every node. They override the default ones.
 	Args []string
@@ -185,6 +187,8 @@ type Cluster struct {
 	join  string
 	// client sends the requests of Node.Do.
 	client *http.Client
+	// production is that of the Options.
+	production bool
 }
 
 // Start starts a cluster and waits until all its nodes are ready.
@@ -194,6 +198,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 		o.Nodes = 3
 	}
 	c := &Cluster{tb: tb, dir: tb.TempDir(), args: o.Args, each: o.NodeArgs, env: o.NodeEnv, tags: o.Tags, client: http1}
+	c.production = o.Production
 	if !o.Production {
 		c.args = slices.Concat(testArgs, o.Args)
 	}
@@ -427,6 +432,7 @@ func (n *Node) Start(more ...string) {
 	}
 	// No process outlives the test, not even one that is killed.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr.Setsid = n.cluster.production
 	cmd.WaitDelay = time.Second
 	if err := cmd.Start(); err != nil {
 		n.tb.Fatalf("proctest: start %s: %v", n.ID, err)
