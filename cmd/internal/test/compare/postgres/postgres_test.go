@@ -17,7 +17,7 @@ import (
 // postgres is called with prepared statements and binary values, and with one round trip for each transaction.
 type postgres struct {
 	*processes
-	vectorType int // the OID that pgvector's type has got
+	vectorType int // the OID of pgvector's type
 	clients    []*pgconn.PgConn
 }
 

@@ -26,7 +26,7 @@ Elsewhere, with conda or micromamba:
     micromamba create -p /var/tmp/postgres -c conda-forge postgresql pgvector
     make bench-postgres POSTGRES=/var/tmp/postgres/bin`
 
-	// nobody runs Postgres for root, which Postgres refuses to run as.
+	// Postgres refuses to run as root, so root starts it as the user nobody.
 	nobody = 65534
 )
 

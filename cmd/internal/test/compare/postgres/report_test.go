@@ -25,8 +25,8 @@ type report struct {
 type row struct {
 	name    string
 	clients int
-	writes  bool
-	bulk    bool // the mean leaves it out, because it is no request of an agent
+	writes  bool // all rounds count, and so does the work that the server has put off
+	bulk    bool // the mean leaves it out, because agents don't send such requests
 	variant bool // it repeats the row before it with one side changed, and the mean leaves it out
 	figures [2]figures
 }

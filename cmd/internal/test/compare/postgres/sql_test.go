@@ -1,6 +1,6 @@
 package postgres
 
-// This file has all that decides how fast Postgres is. Each choice is meant to lower its CPU time, as an expert would,
+// This file has everything that decides how fast Postgres is. Each choice is meant to lower its CPU time, as an expert would,
 // while commits stay as durable as snipdb's. The SQL spells out the constants dimension and limit.
 
 var serverSettings = []string{
@@ -25,7 +25,7 @@ var serverSettings = []string{
 	"enable_seqscan=off",
 	"enable_bitmapscan=off",
 
-	// Autovacuum would come once a minute, at chance moments. Each load of writes ends with a VACUUM instead.
+	// Autovacuum would come once a minute, at random moments. Each load of writes ends with a VACUUM instead.
 	"autovacuum=off",
 }
 
