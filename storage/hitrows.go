@@ -16,12 +16,15 @@ func (s *searchView) cached(cf int, key []byte) ([]byte, error) {
 		s.keep(row)
 		return row, nil
 	}
-	s.misses[cf]++
 	row, err := s.get(cf, key)
-	if row != nil {
-		cache.Put(cf, key, row, s.Index())
+	if row == nil {
+		return nil, err
 	}
-	return row, err
+	// A row that the cache doesn't take is missed every time, so counting it would repeat the prefetch forever.
+	if stored := cache.Put(cf, key, row, s.Index()); stored {
+		s.misses[cf]++
+	}
+	return row, nil
 }
 
 // A read between the other steps of a search misses the CPU's caches all the way through RocksDB, and takes several
@@ -32,12 +35,14 @@ const (
 	prefetchShare = 3
 	// minPrefetchMisses keeps a few searches from causing a prefetch.
 	minPrefetchMisses = 64
-	// maxPrefetchSnippets bounds the delay of the search that prefetches, to a few milliseconds.
+	// These bound the delay of the search that prefetches, to a few milliseconds. maxPrefetchBytes is for texts and
+	// documents. Vectors need no such bound: all have one size, so they are prefetched only if the cache takes them.
 	maxPrefetchSnippets = 512
+	maxPrefetchBytes    = 2 << 20
 )
 
-// Prefetch ends a search within one owner, who has so many snippets. It counts the search's misses in the row cache,
-// and may fill that with the owner's rows.
+// Prefetch is called at the end of a search within one owner; snippets is how many the owner has. It adds the search's
+// misses to the owner's count, and fills the row cache with the owner's rows if that has reached the threshold.
 func (s *searchView) Prefetch(ctx context.Context, coll uint32, owner snippet.Owner, snippets int64) error {
 	if snippets > maxPrefetchSnippets {
 		return nil
@@ -64,13 +69,19 @@ func (s *searchView) prefetchTexts(ctx context.Context, coll uint32, owner snipp
 	if err != nil {
 		return err
 	}
+	readBytes := 0
 	for _, number := range numbers {
 		t, ok, err := s.Text(coll, number)
+		var document []byte
 		if ok {
-			_, err = s.cached(cfDocs, appendDocumentKey(s.key(), coll, string(t.DocumentID)))
+			document, err = s.cached(cfDocs, appendDocumentKey(s.key(), coll, string(t.DocumentID)))
 		}
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
+		}
+		readBytes += len(t.Content) + len(document)
+		if readBytes > maxPrefetchBytes {
+			break
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/internal/rowcache"
@@ -69,7 +70,7 @@ func beginPair(t *testing.T, db *DB, q snippet.Search) (p searchPair) {
 	return p
 }
 
-// compare runs both searches, and returns how many rows the cached one has read from RocksDB.
+// compare runs both searches, and returns how many rows the cached one has read from RocksDB into the cache.
 func (p searchPair) compare(t *testing.T) (reads int) {
 	t.Helper()
 	defer p.cached.Close()
@@ -221,7 +222,7 @@ func TestASmallOwnerWhoKeepsSearchingNeedsNoReads(t *testing.T) {
 		}
 		return n
 	}
-	if n := reads(1); n > 40 {
+	if n := reads(1); n < 20 || n > 40 {
 		t.Errorf("the first search has read %d rows for 10 hits", n)
 	}
 	reads(20)
@@ -235,5 +236,47 @@ func TestASmallOwnerWhoKeepsSearchingNeedsNoReads(t *testing.T) {
 	})
 	if n := reads(20); n > 3 { // a write removes a row with the same tag, which is rare
 		t.Errorf("after another owner's writes, searches have read %d rows", n)
+	}
+}
+
+// The owner's first and last text are short, and those between them are too long for the cache.
+func TestLongTextsAreNotPrefetchedOverAndOver(t *testing.T) {
+	const longTexts = 5
+	db := openWithRowCache(t, 16<<20)
+	var c *snippet.Collection
+	var first uint64
+	commit(t, db, func(b *Batch) {
+		c = newCollection(t, b, "c")
+		first = c.NextSnippet
+		long := strings.Repeat(".", maxPrefetchBytes/(longTexts-1))
+		contents := slices.Concat([]string{"first"}, slices.Repeat([]string{long}, longTexts), []string{"last"})
+		for i, content := range contents {
+			putNote(t, b, c, snippet.Document{ID: fmt.Sprint(i), Owner: owner(1)}, content, nil)
+		}
+		must(t, b.PutCollection(c))
+	})
+	v, err := searchDB{db}.View()
+	must(t, err)
+	defer v.Close()
+	s := v.(*searchView)
+	isCached := func(number uint64) bool {
+		return db.hitRows.Get(cfText, appendTextKey(nil, c.ID, number), s.Index(), nil) != nil
+	}
+
+	for range minPrefetchMisses {
+		_, _, err := s.Text(c.ID, first+1)
+		must(t, err)
+	}
+	must(t, s.Prefetch(t.Context(), c.ID, owner(1), longTexts+2))
+	if isCached(first) {
+		t.Error("reads of a text that the cache doesn't take have caused a prefetch")
+	}
+
+	must(t, s.prefetchTexts(t.Context(), c.ID, owner(1)))
+	if !isCached(first) {
+		t.Error("the prefetch has left out the first text")
+	}
+	if isCached(first + longTexts + 1) {
+		t.Errorf("the prefetch has read more than %d bytes", maxPrefetchBytes)
 	}
 }

@@ -98,7 +98,7 @@ func (d searchDB) View() (search.View, error) {
 // searchView is a view as a search sees it.
 type searchView struct {
 	session
-	// misses counts, by column family, the reads that the row cache couldn't serve.
+	// misses counts, by column family, the rows that were read from RocksDB and added to the row cache.
 	misses [familyCount]int
 }
 

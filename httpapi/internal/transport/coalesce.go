@@ -18,7 +18,8 @@ const (
 	maxCoalescedBytes = 32 << 10
 )
 
-// Coalesce makes a response leave in one write to the socket. The caller must write a body of that length next.
+// Coalesce makes a response leave in one write to the socket. The caller must write a body of that length next, to the
+// request's own connection: if fewer bytes follow, they are never sent.
 func Coalesce(r *http.Request, length int) {
 	if r.ProtoMajor > 1 || length <= httpBufferBytes || length > maxCoalescedBytes {
 		return

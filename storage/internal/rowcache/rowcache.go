@@ -151,22 +151,23 @@ func (s *shard) find(hash uint64, family int, key []byte) (value []byte, since u
 	return nil, 0
 }
 
-// Put stores a copy of the value that the view with the log index at has for a key.
-func (c *Cache) Put(family int, key, value []byte, at uint64) {
+// Put stores a copy of the value that the view with the log index at has for a key, unless it is too large,
+// may be outdated, or is cached already.
+func (c *Cache) Put(family int, key, value []byte, at uint64) (stored bool) {
 	hash := c.hash(family, key)
 	s := c.shardOf(hash)
 	size := headerBytes + len(key) + len(value)
 	if len(value) > maxValueBytes || size > len(s.log) {
-		return
+		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.bucketOf(hash)
 	if at < b.changed { // a later commit may have changed the row
-		return
+		return false
 	}
 	if cached, _ := s.find(hash, family, key); cached != nil { // another search was faster
-		return
+		return false
 	}
 	position, row := s.allocate(size)
 	binary.LittleEndian.PutUint64(row[sinceAt:], b.changed)
@@ -184,6 +185,7 @@ func (c *Cache) Put(family int, key, value []byte, at uint64) {
 	}
 	b.positions[oldest] = position
 	b.tags[oldest] = tagOf(hash)
+	return true
 }
 
 // allocate returns the position and the bytes of a new row. The caller holds mu.
