@@ -33,8 +33,10 @@ func (s *searchView) cached(cf int, key []byte) ([]byte, error) {
 // about as much as these misses did.
 const (
 	prefetchShare = 3
-	// minPrefetchMisses keeps a few searches from causing a prefetch.
-	minPrefetchMisses = 64
+	// These keep a few searches from causing a prefetch, however many rows each of them misses. Otherwise, with more
+	// owners than the cache holds, each search would prefetch rows that are evicted before the owner's next one.
+	minPrefetchMisses   = 64
+	minPrefetchSearches = 4
 	// These bound the delay of the search that prefetches, to a few milliseconds. maxPrefetchBytes is for texts and
 	// documents. Vectors need no such bound: all have one size, so they are prefetched only if the cache takes them.
 	maxPrefetchSnippets = 512
@@ -50,7 +52,8 @@ func (s *searchView) Prefetch(ctx context.Context, coll uint32, owner snippet.Ow
 	threshold := max(int(snippets)/prefetchShare, minPrefetchMisses)
 	due := func(cf int) bool {
 		group := snippet.AppendOwner(appendCollectionPrefix(s.key(), coll), owner)
-		return s.misses[cf] > 0 && s.v.db.hitRows.CountMisses(cf, group, s.misses[cf], threshold)
+		misses := min(s.misses[cf], threshold/minPrefetchSearches+1)
+		return misses > 0 && s.v.db.hitRows.CountMisses(cf, group, misses, threshold)
 	}
 	if due(cfText) {
 		if err := s.prefetchTexts(ctx, coll, owner); err != nil {

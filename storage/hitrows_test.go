@@ -267,7 +267,9 @@ func TestLongTextsAreNotPrefetchedOverAndOver(t *testing.T) {
 		_, _, err := s.Text(c.ID, first+1)
 		must(t, err)
 	}
-	must(t, s.Prefetch(t.Context(), c.ID, owner(1), longTexts+2))
+	for range minPrefetchSearches {
+		must(t, s.Prefetch(t.Context(), c.ID, owner(1), longTexts+2))
+	}
 	if isCached(first) {
 		t.Error("reads of a text that the cache doesn't take have caused a prefetch")
 	}
@@ -278,5 +280,23 @@ func TestLongTextsAreNotPrefetchedOverAndOver(t *testing.T) {
 	}
 	if isCached(first + longTexts + 1) {
 		t.Errorf("the prefetch has read more than %d bytes", maxPrefetchBytes)
+	}
+}
+
+// With many owners in turn, each finds the cache empty. Prefetching for them would only evict the rows of the others.
+func TestOneLargeSearchCausesNoPrefetch(t *testing.T) {
+	const snippets, limit = 200, 100
+	db := openWithRowCache(t, 16<<20)
+	r := rand.New(rand.NewPCG(1, 1))
+	commit(t, db, func(b *Batch) {
+		c := newCollection(t, b, "c")
+		d := put(t, b, c, "d", owner(1), snippets, 64)
+		for index := range snippets {
+			d = changeVector(t, b, c.ID, *d, index, randomHitVector(r))
+		}
+	})
+	q := snippet.Search{Vector: randomHitVector(r), Limit: limit, Owners: []snippet.Owner{owner(1)}}
+	if n := beginPair(t, db, q).compare(t); n < 2*limit || n >= 3*limit { // a text and a vector each
+		t.Errorf("a search has read %d rows for %d hits", n, limit)
 	}
 }
