@@ -14,7 +14,9 @@ func TestCachedStemsAreThoseOfTheStemmer(t *testing.T) {
 				word := string([]byte{'a' + byte(i&15), 'a' + byte(i>>4&15), 'a' + byte(i>>8&15), 'a' + byte(i>>12)})
 				word += ending
 				want := computeStemHash(word)
-				if stemHash(word) != want || stemHash(word) != want { // the second call is usually a hit
+				missed := stemHash(word)
+				cached := stemHash(word) // unless the other goroutine has overwritten it
+				if missed != want || cached != want {
 					t.Errorf("%s has the stem of another word", word)
 					return
 				}

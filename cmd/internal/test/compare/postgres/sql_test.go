@@ -1,7 +1,7 @@
 package postgres
 
-// This file has everything that decides how fast Postgres is. Each choice is meant to lower its CPU time, as an expert would,
-// while commits stay as durable as snipdb's. The SQL spells out the constants dimension and limit.
+// This file has everything that decides how fast Postgres is. Each choice is meant to lower its CPU time, as an
+// expert would, while commits stay as durable as snipdb's. The SQL spells out the constants dimension and limit.
 
 var serverSettings = []string{
 	"fsync=on",
