@@ -279,7 +279,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	db.hash.Store(&hashState{total: b.accounts.total, points: b.accounts.points})
 	db.commitCount.Add(1)
 	db.position.Store(&at)
-	db.settled.Store(&settledState{position: at})
+	db.settled.Store(b.settle(at))
 	db.words.Committed(&b.indexed.Changes)
 	return nil
 }

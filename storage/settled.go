@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"sync/atomic"
 
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -10,8 +11,20 @@ import (
 // makes a new one, so nothing in it is ever invalidated.
 type settledState struct {
 	position Position
-	// collection is the last one that a view has read, or nil. It never changes, so readers get copies.
+	// collection is the last one that the commit has written or a view has read, or nil. It never changes, so readers
+	// get copies.
 	collection atomic.Pointer[snippet.Collection]
+}
+
+// settle returns the state after the batch's commit. The next request usually needs the collection that it has written.
+func (b *Batch) settle(at Position) *settledState {
+	state := &settledState{position: at}
+	// b.collection may be from an earlier batch, or have been rolled back or deleted since.
+	r := b.overlays[cfMeta].lookup(appendCollectionKey(b.key(), b.collection.Name))
+	if r.know == written && bytes.Equal(b.value(&r), b.collectionRow) {
+		state.collection.Store(new(b.collection))
+	}
+	return state
 }
 
 // newSnapshot takes a RocksDB snapshot. state is nil if a commit was being written meanwhile, because the snapshot may

@@ -49,7 +49,22 @@ func TestEachViewHasTheCollectionsOfItsOwnState(t *testing.T) {
 	expect(created, "c", 0)
 	expect(view(), "c", 8)
 
-	commit(t, db, func(b *Batch) { must(t, b.DeleteCollection(c)) })
+	commit(t, db, func(b *Batch) {
+		must(t, b.PutCollection(c))
+		savepoint := b.Savepoint()
+		rolledBack := *c
+		rolledBack.Dimension = 16
+		must(t, b.PutCollection(&rolledBack))
+		b.Rollback(savepoint)
+	})
+	expect(view(), "c", 8)
+
+	commit(t, db, func(b *Batch) {
+		must(t, b.PutCollection(c))
+		must(t, b.DeleteCollection(c))
+	})
+	expect(view(), "c", -1)
+	commit(t, db, func(b *Batch) { b.PutSystem("k", nil) })
 	expect(view(), "c", -1)
 	expect(changed, "c", 8)
 }
