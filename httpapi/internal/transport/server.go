@@ -19,6 +19,7 @@ import (
 	"net"
 	"net/http"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -66,6 +67,8 @@ type Server struct {
 	http *http.Server
 	// conns counts the open connections.
 	conns atomic.Int64
+	// recent tells whether a single connection has had all recent responses.
+	recent streak
 	// reserved bounds the clients' requests on reserved connections. It leaves half of these to operators.
 	reserved *fair.Semaphore
 	// longHeaders is the semaphore of headerConn.
@@ -148,7 +151,9 @@ func (s *Server) connState(conn net.Conn, state http.ConnState) {
 	trackHeader(conn, state)
 	switch state {
 	case http.StateIdle:
-		yieldToOtherConnections()
+		if s.recent.add(conn) < aloneAfter {
+			yieldToOtherConnections()
+		}
 	case http.StateNew:
 		s.opts.Metrics.connections.Set(float64(s.conns.Add(1)))
 	case http.StateClosed, http.StateHijacked:
@@ -163,6 +168,29 @@ func (s *Server) connState(conn net.Conn, state http.ConnState) {
 // serve one request after the other for a time slice of 10 ms. These are answered at once, while the requests of other
 // connections wait for several such slices. The node's queues can't help, because those requests are still unread.
 func yieldToOtherConnections() { runtime.Gosched() }
+
+// aloneAfter is the number of responses in a row after which a connection counts as the only busy one. It then has
+// nobody to take turns with, and yielding would only wake an idle thread. One response on another connection ends that.
+const aloneAfter = 32
+
+// streak counts the responses in a row on one connection.
+type streak struct {
+	mu        sync.Mutex
+	conn      net.Conn
+	responses int
+}
+
+// add counts a response, and returns the length of the streak.
+func (s *streak) add(conn net.Conn) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.conn != conn {
+		s.conn = conn
+		s.responses = 0
+	}
+	s.responses++
+	return s.responses
+}
 
 // Connections returns how many connections are open.
 func (s *Server) Connections() int64 { return s.conns.Load() }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -79,5 +80,17 @@ func TestBusyConnectionsTakeTurns(t *testing.T) {
 	}
 	if turns < requestsEach/2 {
 		t.Errorf("two connections with %d requests each have taken %d turns", requestsEach, turns)
+	}
+}
+
+func TestAResponseOnAnotherConnectionEndsAStreak(t *testing.T) {
+	a, b := net.Pipe()
+	var s streak
+	var lengths []int
+	for _, conn := range []net.Conn{a, a, a, b, a, a} {
+		lengths = append(lengths, s.add(conn))
+	}
+	if want := []int{1, 2, 3, 1, 1, 2}; !slices.Equal(lengths, want) {
+		t.Errorf("the streaks have the lengths %v, want %v", lengths, want)
 	}
 }
