@@ -195,12 +195,38 @@ func (a *Analyzer) Each(s string, fn func(Token)) {
 
 // Count returns the length of a text for BM25: the number of its plain tokens.
 func (a *Analyzer) Count(s string) (n int) {
+	if a.name != None && a.name != turkishName { // see asciiTurkish
+		if words, ok := countASCII(s); ok {
+			return words
+		}
+	}
 	a.Each(s, func(w Token) {
 		if w.Kind == Plain {
 			n++
 		}
 	})
 	return n
+}
+
+// countASCII is the fast path of Count. In ASCII text, each run of letters and digits is one plain token. ok is false
+// if s isn't ASCII, or has a run that is too long for one token. It is written to compile without a branch at the
+// ends of words.
+func countASCII(s string) (words int, ok bool) {
+	run := 0
+	previous := 0
+	for i := range len(s) {
+		inWord := 0
+		if ascii[s[i]] != 0 {
+			inWord = 1
+		}
+		words += inWord &^ previous
+		run = (run + 1) & -inWord
+		if s[i] >= utf8.RuneSelf || run > maxTokenBytes {
+			return 0, false
+		}
+		previous = inWord
+	}
+	return words, true
 }
 
 // tokenizer is the state of one pass over a text.

@@ -2,6 +2,7 @@ package text
 
 import (
 	"hash/crc64"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -119,6 +120,34 @@ func TestLongWordsAreReadOnce(t *testing.T) {
 	for _, piece := range []string{"x", "X", "xY", "-", "x-", "é", "字", "0", "_x"} {
 		if n := a.Count(strings.Repeat(piece, size/len(piece))); n > size {
 			t.Errorf("%q: %d words", piece, n)
+		}
+	}
+}
+
+// The index adds the count of AppendTokens to its statistics, and subtracts that of Count.
+func TestCountAgreesWithTheIndexedTokens(t *testing.T) {
+	pieces := []string{
+		"word", "I", "readFile", "007", "3.10", "C++", " ", " ", "é", "東京",
+		strings.Repeat("a", maxTokenBytes-1), strings.Repeat("B", maxTokenBytes),
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, name := range Analyzers() {
+		a, err := New(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2000 {
+			var s strings.Builder
+			for range random.IntN(8) {
+				s.WriteString(pieces[random.IntN(len(pieces))])
+				for range random.IntN(3) {
+					s.WriteByte(byte(random.IntN(utf8.RuneSelf)))
+				}
+			}
+			_, indexed := a.AppendTokens(nil, "", s.String())
+			if got := a.Count(s.String()); got != indexed.Count {
+				t.Fatalf("%s counts %d tokens in %q, but indexes %d", name, got, s.String(), indexed.Count)
+			}
 		}
 	}
 }
