@@ -260,7 +260,8 @@ func (db *DB) Commit(b *Batch, at Position) error {
 		return fmt.Errorf("storage: commit: %w", b.failed)
 	}
 	// Invariants W1, V1 and D1: the search indexes are updated first.
-	if err := db.words.Commit(&b.indexed.Changes, at.Index, &wordRows{db.n, &b.rep}); err != nil {
+	words := &commitWordRows{wordRows{db.n, &b.rep}, db.hitRows, at.Index}
+	if err := db.words.Commit(&b.indexed.Changes, at.Index, words); err != nil {
 		return fmt.Errorf("storage: commit: %w", err)
 	}
 	if err := db.commitVectors(b, at); err != nil {

@@ -9,7 +9,7 @@ import (
 
 // How searches read the rows of their hits: through the row cache, which they fill ahead for small owners.
 
-// cached reads a row through the row cache. Batch.writeRows must invalidate the rows of its family.
+// cached reads a row through the row cache. Commits must invalidate the rows of its family.
 func (s *searchView) cached(cf int, key []byte) ([]byte, error) {
 	cache := s.v.db.hitRows
 	if row := cache.Get(cf, key, s.Index(), s.scratch.value); row != nil {

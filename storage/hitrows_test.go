@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/internal/rowcache"
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/search"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -53,6 +54,8 @@ func (v uncachedView) Text(coll uint32, number uint64) (search.Text, bool, error
 func (v uncachedView) Vector(coll uint32, owner snippet.Owner, number uint64) (snippet.Vector, error) {
 	return v.s.get(cfVectors, appendVectorKey(nil, coll, owner, number))
 }
+
+func (v uncachedView) TextIndexRows() textindex.Reader { return wordsReader{v.s} }
 
 // searchPair is one search with and without the row cache, in the same state.
 type searchPair struct{ cached, uncached search.Search }

@@ -149,7 +149,7 @@ func (s *searchView) Vectors(
 	return s.vectors(ctx, vectorRange(coll, owner), failed)
 }
 
-func (s *searchView) TextIndexRows() textindex.Reader { return wordsReader{s.session} }
+func (s *searchView) TextIndexRows() textindex.Reader { return searchWords{wordsReader{s.session}, s} }
 
 func (s *searchView) Newest(ctx context.Context, coll uint32, owner snippet.Owner) (ms int64, ok bool, err error) {
 	return s.NewestAt(ctx, coll, owner, 0)

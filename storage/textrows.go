@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/snipdb/snipdb/storage/internal/rowcache"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -91,6 +92,36 @@ func (w *wordRows) Write() error {
 	*w.rep = newRep(w.rep.b)
 	return err
 }
+
+// commitWordRows are the wordRows of the commit with the log index at. They invalidate the row cache (C1), as
+// Batch.writeRows does for the other families.
+type commitWordRows struct {
+	wordRows
+	cache *rowcache.Cache
+	at    uint64
+}
+
+func (w *commitWordRows) Put(key, head, tail []byte) {
+	w.cache.Invalidate(cfWords, key, w.at)
+	w.wordRows.Put(key, head, tail)
+}
+
+func (w *commitWordRows) Delete(key []byte) {
+	w.cache.Invalidate(cfWords, key, w.at)
+	w.wordRows.Delete(key)
+}
+
+// searchWords is the wordsReader of a search, which also has the row cache.
+type searchWords struct {
+	wordsReader
+	view *searchView
+}
+
+var _ textindex.CachingReader = searchWords{}
+
+func (r searchWords) Index() uint64 { return r.view.Index() }
+
+func (r searchWords) GetCached(key []byte) ([]byte, error) { return r.view.cached(cfWords, key) }
 
 // wordsReader reads the rows of the text index in a view.
 type wordsReader struct{ session }

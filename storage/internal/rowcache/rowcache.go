@@ -1,6 +1,7 @@
-// Package rowcache keeps the rows that searches have read for their hits: documents, texts and vectors. A point read
-// from RocksDB takes microseconds even from its block cache, and a search makes three for each hit, which is more than
-// the ranking costs within an owner. RocksDB's own row cache can't be used, because it doesn't support range deletions.
+// Package rowcache keeps the rows that searches have read: the documents, texts and vectors of hits, and the counts of
+// owners. A point read from RocksDB takes microseconds even from its block cache, and a search makes three for each
+// hit, which is more than the ranking costs within an owner. RocksDB's own row cache can't be used, because it doesn't
+// support range deletions.
 //
 // The cache is a circular log with a lossy, set-associative index, as in MICA (Lim et al., NSDI 2014). New rows
 // overwrite the oldest. The log is outside Go's heap, where the garbage collector would double its memory.

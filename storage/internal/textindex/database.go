@@ -73,6 +73,14 @@ type Reader interface {
 	Keys(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
 }
 
+// CachingReader is a Reader with a cache that serves later views too. Only commits invalidate that cache.
+type CachingReader interface {
+	// Index is the Raft index of the view's last commit.
+	Index() uint64
+	// GetCached is Reader.Get through the cache.
+	GetCached(key []byte) ([]byte, error)
+}
+
 // View is one state of the database.
 type View interface {
 	Reader

@@ -193,6 +193,9 @@ type Index struct {
 	// A rebuild must index the texts with numbers below old, and has indexed those below done.
 	old  uint64
 	done atomic.Uint64
+	// rebuiltAt is the Raft index of the last commit before the rebuild ended, or 0 if this process hasn't rebuilt the
+	// index. It is set before searches get the index.
+	rebuiltAt uint64
 	// removed counts the snippets that were deleted since the index was opened.
 	removed atomic.Uint64
 

@@ -251,8 +251,9 @@ func (r *rebuilding) finish() error {
 			return err
 		}
 	}
-	_, release := r.db.Hold()
+	at, release := r.db.Hold()
 	defer release()
+	r.x.rebuiltAt = at
 	r.x.mu.Lock()
 	defer r.x.mu.Unlock()
 	rows := r.db.NewRows()

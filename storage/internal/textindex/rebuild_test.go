@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // unreadableDB is a Database whose views can't be opened.
@@ -31,5 +33,41 @@ func TestAFailedRebuildBacksOff(t *testing.T) {
 	pausedUntil := c.rebuildAfter
 	if err := f.purge(t.Context()); err == nil || !c.rebuildAfter.After(pausedUntil) {
 		t.Errorf("a purge has skipped the rebuild: %v", err)
+	}
+}
+
+// cachingView is a CachingReader that notes whether its cache was asked.
+type cachingView struct {
+	memoryView
+	asked bool
+}
+
+func (v *cachingView) GetCached(key []byte) ([]byte, error) {
+	v.asked = true
+	return v.Get(key)
+}
+
+// A view from the middle of a rebuild has incomplete counts, and the same Raft index as one after its end.
+func TestCountsAreNotCachedFromTheTimeOfARebuild(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.add(1, ownText)
+	owner, _ := ownText(0)
+	usesCache := func() bool {
+		v := &cachingView{memoryView: memoryView{db: f.db}}
+		_, err := f.Search(v, &f.coll, []snippet.Owner{owner})
+		f.must(err)
+		return v.asked
+	}
+	if !usesCache() {
+		t.Error("the cache isn't used before the rebuild")
+	}
+	rebuild := &rebuilding{Indexes: f.Indexes, x: f.index()}
+	f.must(rebuild.finish())
+	if usesCache() {
+		t.Error("the cache is used at the position of the rebuild")
+	}
+	f.add(1, ownText)
+	if !usesCache() {
+		t.Error("the cache isn't used after the next commit")
 	}
 }

@@ -58,7 +58,7 @@ func (w *Indexes) Search(r Reader, coll *snippet.Collection, owners []snippet.Ow
 // count reads the counts of the searched owners.
 func (s *Search) count(owners []snippet.Owner) error {
 	if len(owners) == 0 {
-		row, err := s.r.Get(s.x.key(s.key, rowTotal))
+		row, err := s.countsRow(s.x.key(s.key, rowTotal))
 		if err == nil && row != nil {
 			s.Counts, err = parseCounts(row)
 		}
@@ -72,7 +72,7 @@ func (s *Search) count(owners []snippet.Owner) error {
 		}
 		seen[o] = true
 		s.key = s.x.ownerKey(s.key[:0], o)
-		row, err := s.r.Get(s.key)
+		row, err := s.countsRow(s.key)
 		if err != nil {
 			return err
 		}
@@ -89,6 +89,16 @@ func (s *Search) count(owners []snippet.Owner) error {
 	}
 	s.owners = text.NewOwners(s.numbers)
 	return nil
+}
+
+// countsRow reads a row of counts, through the reader's cache if it has one. A rebuild writes counts between commits,
+// so a view that may be older than the end of the rebuild must not fill the cache. A purge also deletes counts between
+// commits, but only empty ones, which find nothing either way.
+func (s *Search) countsRow(key []byte) ([]byte, error) {
+	if r, ok := s.r.(CachingReader); ok && r.Index() > s.x.rebuiltAt {
+		return r.GetCached(key)
+	}
+	return s.r.Get(key)
 }
 
 // Analyzer returns the name of the analyzer, which may not be the collection's while a new index is built.
