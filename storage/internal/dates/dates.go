@@ -79,6 +79,9 @@ func Words(query string) string {
 }
 
 func when(query string) (list []found) {
+	if !mayHaveDate(query) {
+		return nil
+	}
 	t := split(query)
 	all := t.withRanges(t.parse())
 	for i, f := range all {

@@ -1,6 +1,9 @@
 package dates
 
 import (
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -227,5 +230,20 @@ func TestAnyIn(t *testing.T) {
 		if got := [3]bool{in(day), in(month), in(year)}; got != want {
 			t.Errorf("%q names the day, the month and the year: %v, want %v", text, got, want)
 		}
+	}
+}
+
+func TestTheQuickTestRulesOutNoDate(t *testing.T) {
+	words := slices.Concat(slices.Collect(maps.Keys(languages().names)), monthNames)
+	words = append(words, "Sept", "mid-May", "2023", "13.03.2023", "三月")
+	for _, word := range words {
+		for _, s := range []string{word, "in " + word + ": what", "Was war IM " + strings.ToUpper(word) + "?"} {
+			if !mayHaveDate(s) && len(split(s).parse()) > 0 {
+				t.Errorf("%q has a date, and is ruled out", s)
+			}
+		}
+	}
+	if s := "Where does Ben live?"; mayHaveDate(s) {
+		t.Errorf("%q isn't ruled out", s)
 	}
 }

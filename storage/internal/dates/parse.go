@@ -101,6 +101,24 @@ func (t *text) found(d Date, first, end int, l *language) found {
 	return f
 }
 
+// mayHaveDate is false only if parse would find nothing. It is much quicker, and rules out most texts in ASCII, where
+// every date has a digit or the name of a month.
+func mayHaveDate(s string) bool {
+	for i := range len(s) {
+		if c := s[i]; c >= utf8.RuneSelf || '0' <= c && c <= '9' {
+			return true
+		}
+	}
+	monthsOfWord := languages().monthsOfWord
+	for _, word := range lang.Words(strings.ToLower(s), inWord) {
+		key := strings.TrimSuffix(word, ":")
+		if month(key) != 0 || monthsOfWord[key] != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // parse returns everything in a text that may be a date. Of overlapping ones, the first counts, and then the longest:
 // "2023. március 5." is a day, and not a year.
 func (t *text) parse() (list []found) {
