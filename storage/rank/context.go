@@ -44,17 +44,23 @@ func (r *Ranking) addContext(hits []Scored) error {
 	}
 	// A hit passes on the score that it had before it gained. Otherwise gains would cascade along a document.
 	given := slices.Clone(hits[:sources])
+	sourcesIn := make(map[string][]int, sources) // their indexes in hits, by document
+	for k, source := range places[:sources] {
+		sourcesIn[source.Document] = append(sourcesIn[source.Document], k)
+	}
 	for i, place := range places {
-		if place.Document == "" {
-			continue // the Source has left it out, because it has no neighbour among the sources
+		// Only hits in the documents of the sources gain, also by their sections. A Source may or may not report the
+		// places in other documents, and the result must be the same either way.
+		inDocument := sourcesIn[place.Document]
+		if place.Document == "" || len(inDocument) == 0 {
+			continue
 		}
 		var sum float64    // of the neighbours' scores
 		var before float64 // the score of the snippet just before this one
-		for k, source := range places[:sources] {
-			apart := source.Index - place.Index
+		for _, k := range inDocument {
+			apart := places[k].Index - place.Index
 			inReach := -contextReach <= apart && apart <= contextReach
-			isNeighbour := k != i && inReach && source.Document == place.Document
-			if isNeighbour {
+			if k != i && inReach {
 				sum += given[k].Score
 				if apart == -1 {
 					before = given[k].Score
@@ -71,10 +77,7 @@ func (r *Ranking) addContext(hits []Scored) error {
 				hits[i].Score += float64((replyWeight - contextWeight) * before)
 			}
 		}
-		// Only sections in the documents of the sources are boosted. A Source may or may not report the places in other
-		// documents, and the result must be the same either way.
-		inDocument := func(source Place) bool { return source.Document == place.Document }
-		if place.BeginsNamedSection && slices.ContainsFunc(places[:sources], inDocument) {
+		if place.BeginsNamedSection {
 			hits[i].Score *= sectionBoost
 		}
 	}
