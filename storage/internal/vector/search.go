@@ -40,7 +40,6 @@ type Scope struct {
 // Match is a visible vector and what its quantization says about its score.
 type Match struct {
 	Number uint64
-	Owner  uint32
 	// Score is the dot product of the quantized query and the quantized vector. It is a pure function of the query and
 	// the stored vector, on any CPU.
 	Score float64
@@ -424,9 +423,7 @@ func (sc *scanner) params() C.snip_query {
 func (sc *scanner) offer(row Row, found C.snip_match) {
 	m := Match{Score: float64(found.score), Bound: float64(found.bound)}
 	if sc.best.key(&m) >= sc.best.floor() && sc.scope.sees(row) {
-		c, i := sc.scope.at(row)
-		m.Number = c.numbers[i]
-		m.Owner = sc.scope.FirstOwner + c.states[i].owner
+		m.Number = sc.scope.number(row)
 		if sc.nearest.depth > 0 {
 			if !sc.search.passes(m.Number) { // the fast scan has tested only the low 32 bits of the number
 				return

@@ -197,12 +197,13 @@ func checkSnapshot(tb testing.TB, s *Snapshot, v *memoryView, c *snippet.Collect
 	want := maps.Clone(v.colls[c.ID])
 	maps.DeleteFunc(want, func(k Key, _ snippet.Vector) bool { return owners != nil && !slices.Contains(owners, k.Owner) })
 	for _, m := range matches {
-		key := Key{s.Owners[m.Owner], m.Number}
+		owner, ok := search.Owner(m.Number)
+		key := Key{s.Owners[owner], m.Number}
 		if want[key] == nil {
 			tb.Fatalf("at log index %d, the cache has vector %v, or has it twice", v.index, key)
 		}
 		score, _ := search.Query.Quantized(want[key])
-		if owner, ok := search.Owner(m.Number); !ok || owner != m.Owner || score != m.Score {
+		if !ok || score != m.Score {
 			tb.Fatalf("at log index %d, the cache has %+v; the score is %v, and the lookup %v", v.index, m, score, ok)
 		}
 		delete(want, key)
