@@ -39,15 +39,18 @@ __attribute__((target("avx2"))) static int64_t dot_avx2(const int8_t* a,
                                                         int dim,
                                                         const int8_t* next) {
   __m256i s0 = _mm256_setzero_si256(), s1 = s0;
-  for (int i = 0; i < dim; i += 32) {
+  for (int i = 0; i < dim; i += 64) {
     _mm_prefetch(next + i, _MM_HINT_T0);
-    __m256i a0 = _mm256_cvtepi8_epi16(_mm_loadu_si128((const void*)(a + i)));
-    __m256i a1 =
-        _mm256_cvtepi8_epi16(_mm_loadu_si128((const void*)(a + i + 16)));
-    __m256i b0 = _mm256_loadu_si256((const void*)(b + i));
-    __m256i b1 = _mm256_loadu_si256((const void*)(b + i + 16));
-    s0 = _mm256_add_epi32(s0, _mm256_madd_epi16(a0, b0));
-    s1 = _mm256_add_epi32(s1, _mm256_madd_epi16(a1, b1));
+    for (int step = 0; step < 64; step += 32) {
+      const int j = i + step;
+      __m256i a0 = _mm256_cvtepi8_epi16(_mm_loadu_si128((const void*)(a + j)));
+      __m256i a1 =
+          _mm256_cvtepi8_epi16(_mm_loadu_si128((const void*)(a + j + 16)));
+      __m256i b0 = _mm256_loadu_si256((const void*)(b + j));
+      __m256i b1 = _mm256_loadu_si256((const void*)(b + j + 16));
+      s0 = _mm256_add_epi32(s0, _mm256_madd_epi16(a0, b0));
+      s1 = _mm256_add_epi32(s1, _mm256_madd_epi16(a1, b1));
+    }
   }
   int32_t lanes[16];
   _mm256_storeu_si256((void*)lanes, s0);
@@ -141,7 +144,7 @@ void snip_huge_pages(const void* memory, size_t size) {
 
 // A scan of consecutive rows prefetches so many bytes ahead, and a gather so
 // many, rounded up to whole rows.
-#define SCAN_AHEAD 1024
+#define SCAN_AHEAD 4096
 #define GATHER_AHEAD 2048
 
 // match fills in a row's match, and returns whether the scan keeps it.
