@@ -82,7 +82,7 @@ func (r *Ranking) addContext(hits []Scored) error {
 		}
 	}
 	scaleToOne(hits)
-	slices.SortFunc(hits[:targets], compare) // the others were behind these already
+	sortHits(hits[:targets]) // the others were behind these already
 	return nil
 }
 

@@ -1,7 +1,6 @@
 package rank
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/snipdb/snipdb/storage/internal/speaker"
@@ -67,7 +66,7 @@ func (r *Ranking) preferFact(hits []Scored, statements map[uint64]bool) error {
 		}
 	}
 	scaleToOne(hits)
-	slices.SortFunc(best, compare)
+	sortHits(best)
 	return nil
 }
 

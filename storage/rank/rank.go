@@ -2,8 +2,8 @@ package rank
 
 import (
 	"math"
-	"slices"
 
+	"github.com/snipdb/snipdb/storage/internal/scoresort"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -24,6 +24,11 @@ func compare(a, b Scored) int {
 		return 1
 	}
 	return 0
+}
+
+// sortHits sorts hits by compare.
+func sortHits(hits []Scored) {
+	scoresort.Sort(hits, func(hit Scored) float64 { return hit.Score }, compare)
 }
 
 // worse reports whether a ranks below b.
@@ -106,7 +111,7 @@ func (t *Top) sink(at int) {
 // Best returns the hits that were kept, the best first, and those with equal scores by
 // number. Nothing may be added afterwards.
 func (t *Top) Best() []Scored {
-	slices.SortFunc(t.hits, compare)
+	sortHits(t.hits)
 	return t.hits
 }
 
@@ -253,7 +258,7 @@ func Fuse(how snippet.Fusion, text, vector Side, weight float64) []Scored {
 	default:
 		relative(fused, text, vector, weight)
 	}
-	slices.SortFunc(fused, compare)
+	sortHits(fused)
 	return fused
 }
 

@@ -2,7 +2,6 @@ package rank
 
 import (
 	"math"
-	"slices"
 )
 
 // otherSpeakerWeight is the factor for the turns of others if the query names one speaker, who has nearly always said
@@ -57,7 +56,7 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 		}
 	}
 	scaleToOne(hits)
-	slices.SortFunc(hits, compare)
+	sortHits(hits)
 	return nil
 }
 
@@ -136,6 +135,6 @@ func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Score
 	if r.fusesRelative() {
 		scaleToOne(merged)
 	}
-	slices.SortFunc(merged, compare)
+	sortHits(merged)
 	return merged, nil
 }

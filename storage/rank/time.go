@@ -121,7 +121,7 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 		hits[i].Score = score + float64((boosts[i]/least-1)*(max(score, closeness[i])+floor))
 	}
 	scaleToOne(hits)
-	slices.SortFunc(hits, compare)
+	sortHits(hits)
 	return hits, nil
 }
 

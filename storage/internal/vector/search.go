@@ -19,6 +19,7 @@ import (
 	"unsafe"
 
 	"github.com/snipdb/snipdb/storage/internal/bitset"
+	"github.com/snipdb/snipdb/storage/internal/scoresort"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -496,7 +497,8 @@ func (t *topMatches) sink(at int, m Match) {
 // sorted returns a copy of the matches, the best first.
 func (t *topMatches) sorted() []Match {
 	matches := slices.Clone(t.matches)
-	slices.SortFunc(matches, func(a, b Match) int {
+	key := func(m Match) float64 { return t.key(&m) }
+	scoresort.Sort(matches, key, func(a, b Match) int {
 		if x, y := t.key(&a), t.key(&b); x != y {
 			return cmp.Compare(y, x)
 		}

@@ -46,10 +46,10 @@ var mayImport = map[string][]string{
 	"storage/text": {
 		"storage/internal/bitset", "storage/internal/portable", "storage/internal/speaker", "storage/internal/lang",
 	},
-	"storage/internal/vector": {"storage/snippet", "storage/internal/bitset"},
+	"storage/internal/vector": {"storage/snippet", "storage/internal/bitset", "storage/internal/scoresort"},
 	"storage/rank": {
 		"storage/snippet", "storage/text", "storage/internal/portable", "storage/internal/speaker", "storage/internal/dates",
-		"storage/internal/lang",
+		"storage/internal/lang", "storage/internal/scoresort",
 	},
 
 	"storage/internal/speaker":        {"storage/internal/dates", "storage/internal/lang"},
@@ -58,6 +58,7 @@ var mayImport = map[string][]string{
 	"storage/internal/lang":           {},
 
 	"storage/internal/portable":  {},
+	"storage/internal/scoresort": {},
 	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable"},
 
 	"storage/internal/vectorcache": {"storage/snippet", "storage/internal/vector", "storage/internal/searchqueue"},
