@@ -195,7 +195,7 @@ func (a *Analyzer) Each(s string, fn func(Token)) {
 
 // Count returns the length of a text for BM25: the number of its plain tokens.
 func (a *Analyzer) Count(s string) (n int) {
-	if a.name != None && a.name != turkishName { // see asciiTurkish
+	if a.name != None {
 		if words, ok := countASCII(s); ok {
 			return words
 		}
@@ -208,9 +208,9 @@ func (a *Analyzer) Count(s string) (n int) {
 	return n
 }
 
-// countASCII is the fast path of Count. In ASCII text, each run of letters and digits is one plain token. ok is false
-// if s isn't ASCII, or has a run that is too long for one token. It is written to compile without a branch at the
-// ends of words.
+// countASCII is the fast path of Count. In ASCII text, each run of letters and digits is one plain token, in every
+// language. ok is false if s isn't ASCII, or has a run that is too long for one token. It is written to compile without
+// a branch at the ends of words.
 func countASCII(s string) (words int, ok bool) {
 	run := 0
 	previous := 0

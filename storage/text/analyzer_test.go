@@ -129,6 +129,7 @@ func TestCountAgreesWithTheIndexedTokens(t *testing.T) {
 	pieces := []string{
 		"word", "I", "readFile", "007", "3.10", "C++", " ", " ", "é", "東京",
 		strings.Repeat("a", maxTokenBytes-1), strings.Repeat("B", maxTokenBytes),
+		strings.Repeat("I", maxTokenBytes-1), // twice as long in Turkish lower case
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, name := range Analyzers() {
