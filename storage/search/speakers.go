@@ -39,6 +39,17 @@ func (x *searcher) passages(term string, more func(snippets []string) bool) erro
 		if slices.Contains(read, number) {
 			continue
 		}
+		if passages == maxPassages {
+			break
+		}
+		passages++
+		content, err := x.content(number)
+		if err != nil {
+			return err
+		}
+		if !speaker.MayAlternate(content) {
+			continue
+		}
 		passage, err := x.passageOf(number)
 		if err != nil {
 			return err
@@ -50,8 +61,7 @@ func (x *searcher) passages(term string, more func(snippets []string) bool) erro
 				return err
 			}
 		}
-		passages++
-		if !more(snippets) || passages == maxPassages {
+		if !more(snippets) {
 			break
 		}
 	}

@@ -65,6 +65,17 @@ func CountExchanges(query string, counts map[string]int, passages Passages) erro
 	return nil
 }
 
+// MayAlternate reports whether a snippet has a turn that can make its label count in CountExchanges. One in lower
+// case, as the entries of a glossary have, never does, so its neighbours needn't be read.
+func MayAlternate(snippet string) bool {
+	for line := range firstLines([]string{snippet}) {
+		if t, ok := Cut(line); ok && !isLowerCase(t.Label) {
+			return true
+		}
+	}
+	return false
+}
+
 // talkersIn returns the words of the names that alternate in the lines of one snippet.
 func talkersIn(text string) (words []string) {
 	if strings.Count(text, "\n") < minExchanges {
