@@ -495,7 +495,9 @@ func (d *describer) structSchema(typ reflect.Type) object {
 	}
 	properties, required := object{}, []string{}
 	schema := object{"type": "object", "description": d.comments[typ.Name()], "properties": properties}
-	if !d.answers {
+	// The node refuses unknown fields in every request. Released descriptions don't say so for the limits, and tools
+	// that compare descriptions take the addition for a breaking change.
+	if !d.answers && typ != reflect.TypeFor[wire.LimitsInput]() {
 		schema["additionalProperties"] = false
 	}
 	d.schemas[typ.Name()] = schema
