@@ -11,10 +11,12 @@ import (
 // This file finds out whether a label is a speaker's where one snippet doesn't show it. Each shard looks only at its
 // own snippets, so several shards may decide otherwise than one would.
 
-// A search reads up to maxPassages passages for a label, each of up to passageSnippets snippets.
+// A search reads up to maxPassages passages for a label, each of up to passageSnippets snippets. It gives up
+// after maxSkipped snippets that aren't worth a passage.
 const (
 	maxPassages     = 8
 	passageSnippets = 16
+	maxSkipped      = 32
 )
 
 // passages implements speaker.Passages, beginning with the newest snippet that the filter keeps.
@@ -34,22 +36,23 @@ func (x *searcher) passages(term string, more func(snippets []string) bool) erro
 	}
 	slices.Sort(numbers) // their order depends on the parts of the index
 	var read []uint64
-	passages := 0
+	var passages, skipped int
 	for _, number := range slices.Backward(numbers) {
 		if slices.Contains(read, number) {
 			continue
 		}
-		if passages == maxPassages {
+		if passages == maxPassages || skipped == maxSkipped {
 			break
 		}
-		passages++
 		content, err := x.content(number)
 		if err != nil {
 			return err
 		}
 		if !speaker.MayAlternate(content) {
+			skipped++
 			continue
 		}
+		passages++
 		passage, err := x.passageOf(number)
 		if err != nil {
 			return err
