@@ -100,6 +100,15 @@ func appendHit(b []byte, h *wire.Hit) []byte {
 	}
 	b = appendOwner(jsonbody.AppendText(append(b, `,"title":`...), h.Title), h.Owner)
 	b = append(append(b, `,"metadata":`...), h.Metadata...)
+	if !h.CreatedAt.IsZero() {
+		b = h.CreatedAt.AppendJSON(append(b, `,"created_at":`...))
+	}
+	if !h.UpdatedAt.IsZero() {
+		b = h.UpdatedAt.AppendJSON(append(b, `,"updated_at":`...))
+	}
+	if h.ExpiresAt != nil {
+		b = h.ExpiresAt.AppendJSON(append(b, `,"expires_at":`...))
+	}
 	b = strconv.AppendUint(append(b, `,"revision":`...), h.Revision, 10)
 	return append(appendVector(b, h.Vector, h.VectorBase64), '}')
 }

@@ -48,6 +48,7 @@ func TestDocumentsAndSnippetsAreTheSameJSON(t *testing.T) {
 		result := rapid.MakeCustom[wire.SearchResult](rapid.MakeConfig{Types: map[reflect.Type]*rapid.Generator[any]{
 			reflect.TypeFor[string]():          text.AsAny(),
 			reflect.TypeFor[json.RawMessage](): rapid.Just(doc.Metadata).AsAny(),
+			reflect.TypeFor[wire.Time]():       rapid.Map(number, jsonbody.Time).AsAny(),
 		}}).Draw(t, "result")
 		result.Hits = append([]wire.Hit{}, result.Hits...)
 		same(t, &result, appendSearchResult(nil, &result))

@@ -47,7 +47,7 @@ func searchSnippets(c *call) (*reply, error) {
 
 // likelyLength returns a length that a result's JSON seldom exceeds, unless it has vectors or highlights.
 func likelyLength(r *wire.SearchResult) int {
-	const otherFieldsBytes = 256
+	const otherFieldsBytes = 384
 	length := otherFieldsBytes
 	for i := range r.Hits {
 		h := &r.Hits[i]
@@ -90,6 +90,9 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 			Title:        h.Document.Title,
 			Owner:        renderOwner(h.Document.Owner),
 			Metadata:     json.RawMessage(jsonbody.Metadata(h.Document.Metadata)),
+			CreatedAt:    jsonbody.Time(h.Document.CreatedMs),
+			UpdatedAt:    jsonbody.Time(h.Document.UpdatedMs),
+			ExpiresAt:    expiryOf(h.Document.ExpiresMs),
 			Revision:     h.Document.Revision,
 		}
 		if h.Relevance != nil {

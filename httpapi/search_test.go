@@ -60,3 +60,17 @@ func TestAReplacedFactIsNewAlsoAfterAnExportAndImport(t *testing.T) {
 		}
 	}
 }
+
+func TestAHitHasTheTimesOfItsDocument(t *testing.T) {
+	n := startNode(t, nil)
+	var doc wire.Document
+	n.want(t, 201, &doc, "PUT", notes+"/docs/chat",
+		`{"content":"Yes, last week","created_at":"2001-01-01T00:00:00Z","expires_at":"2200-01-01T00:00:00Z"}`)
+	var result wire.SearchResult
+	n.want(t, 200, &result, "POST", notes+"/search", `{"text":"week"}`)
+	hit := result.Hits[0]
+	got := fmt.Sprint(hit.CreatedAt, hit.UpdatedAt, hit.ExpiresAt)
+	if want := fmt.Sprint(doc.CreatedAt, doc.UpdatedAt, doc.ExpiresAt); got != want {
+		t.Errorf("the hit has the times %s, want %s", got, want)
+	}
+}

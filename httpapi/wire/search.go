@@ -161,6 +161,12 @@ type Hit struct {
 	Title      string          `json:"title"`
 	Owner      *Owner          `json:"owner,omitempty"`
 	Metadata   json.RawMessage `json:"metadata"`
+	// CreatedAt is when the document was created. Nodes of older releases send no times.
+	CreatedAt Time `json:"created_at,omitzero"`
+	// UpdatedAt is when the document was last changed.
+	UpdatedAt Time `json:"updated_at,omitzero"`
+	// ExpiresAt is when the document expires, if it does.
+	ExpiresAt *Time `json:"expires_at,omitempty"`
 	// Revision is that of the document.
 	Revision uint64 `json:"revision"`
 	Vector   Floats `json:"vector,omitempty"`

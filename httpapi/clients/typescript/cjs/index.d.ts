@@ -354,6 +354,10 @@ export interface Hit<Meta extends object = Record<string, unknown>> {
   title: string;
   metadata: Meta;
   owner?: Owner;
+  /** The times are those of the document. Nodes of older releases send none. */
+  createdAt?: Date;
+  updatedAt?: Date;
+  expiresAt?: Date;
   revision: number;
   /** With the option `vectors`. */
   vector?: Float32Array;

@@ -74,6 +74,10 @@ class Hit:
 
     None if the node is of a release without it.
     """
+    created_at: datetime | None = None
+    """The times are those of the document. Nodes of older releases send none."""
+    updated_at: datetime | None = None
+    expires_at: datetime | None = None
 
 
 class Correction(NamedTuple):
@@ -337,6 +341,9 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         highlights=raw.get("highlights", []),
         vector=from_base64(vector) if vector else None,
         relevance=raw.get("relevance"),
+        created_at=_time(raw.get("created_at")),
+        updated_at=_time(raw.get("updated_at")),
+        expires_at=_time(raw.get("expires_at")),
     )
 
 
