@@ -358,6 +358,13 @@ func (rv *remoteView) feed(ctx context.Context, q *feed.Query) (*feed.Batch, err
 	case out.Feed == nil:
 		return nil, fmt.Errorf("shards: the response of shard %s has no feed", rv.shard.name)
 	case out.Feed.Batch != nil:
+		var ids []string
+		for _, c := range out.Feed.Batch.Changes {
+			if c.Document != nil {
+				ids = append(ids, c.Document.ID)
+			}
+		}
+		rv.expect(ids)
 		return out.Feed.Batch, nil
 	case feedErrors[out.Feed.Error] != nil:
 		return nil, feedErrors[out.Feed.Error]

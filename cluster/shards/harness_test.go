@@ -71,6 +71,9 @@ type node struct {
 	// intercept, if it is set, handles all proposals instead of ProposeFor.
 	intercept func(n *node, w contract.Write, c *command.Command) (*command.Result, error)
 
+	// positionReads counts how often a view has told its position, as it does for each read RPC.
+	positionReads atomic.Int64
+
 	// fault is the injected network fault, or nil.
 	fault atomic.Pointer[networkFault]
 	// notReady is the error of Ready, or nil.
@@ -425,6 +428,7 @@ type testView struct {
 }
 
 func (v testView) AppliedPosition() (index, term uint64) {
+	v.n.positionReads.Add(1)
 	return v.Position().Index, v.Position().Term
 }
 

@@ -243,10 +243,13 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 	}
 	out := &snippet.ListPage{}
 	v.locations = nil
-	for _, e := range all {
+	ids := make([]string, len(all))
+	for i, e := range all {
+		ids[i] = e.doc.ID
 		out.Documents = append(out.Documents, *e.doc)
 		v.setLocation(e.doc.ID, e.shard, v.reader(e.shard))
 	}
+	v.expect(ids)
 	if end != nil {
 		out.NextCursor = v.CursorAt(0, q, &end.Document) + "." + end.Shard
 	}

@@ -97,6 +97,7 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 		}
 		probes = next
 	}
+	v.expect(ids)
 	return names, nil
 }
 

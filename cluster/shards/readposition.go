@@ -290,6 +290,7 @@ func (v *view) reopen(ctx context.Context, name string, index uint64) error {
 		remote.id = 0
 		remote.node = nil
 		remote.want = want
+		remote.expect(nil) // what was read ahead belongs to the old view
 		return nil
 	}
 	g, err := v.reads.client.servingGroup()

@@ -8,6 +8,9 @@ import (
 	"sync"
 	"time"
 
+	jsonv2 "github.com/go-json-experiment/json"
+	jsonv1 "github.com/go-json-experiment/json/v1"
+
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -78,6 +81,8 @@ type readRequest struct {
 	From    int  `json:"from,omitempty"`
 	Limit   int  `json:"limit,omitempty"`
 	Vectors bool `json:"vectors,omitempty"`
+	// Ahead are further documents, whose first snippets the response may have too: see readahead.go.
+	Ahead []string `json:"ahead,omitempty"`
 	// Locate are the ids of a multi-get, and Slots the slot in which to look for each.
 	Locate []string `json:"locate,omitempty"`
 	Slots  []byte   `json:"slots,omitempty"`
@@ -100,12 +105,16 @@ type readResponse struct {
 	Collection *snippet.Collection `json:"collection,omitempty"`
 	Found      *lookupResult       `json:"found,omitempty"`
 	Snippets   []snippet.Snippet   `json:"snippets,omitempty"`
+	Ahead      [][]snippet.Snippet `json:"ahead,omitempty"`
 	Located    []*lookupResult     `json:"located,omitempty"`
 	List       *listResponse       `json:"list,omitempty"`
 	Count      *countResponse      `json:"count,omitempty"`
 	Feed       *feedResponse       `json:"feed,omitempty"`
 	Usage      *snippet.UsagePage  `json:"usage,omitempty"`
 }
+
+// responseOptions decode a readResponse as encoding/json would, but in a single pass, which is much faster.
+var responseOptions = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
 
 // maxReadBytes bounds the metadata in one readResponse. With its encoding and the titles, the response then fits into
 // one RPC, which 1,000 documents with the largest metadata don't.
@@ -122,10 +131,6 @@ func fitting[T any](items []T, size func(T) int) int {
 	}
 	return len(items)
 }
-
-// firstSnippets is how many snippets are sent along with a document. Most documents have no more, so reading them takes
-// one RPC.
-const firstSnippets = 16
 
 // view implements View over all shards, for one request. It opens a view of another shard when it first needs one. Its
 // methods must not be called concurrently.
@@ -343,11 +348,8 @@ type remoteView struct {
 	node     *command.Member // the node that keeps the view; nil before the first RPC
 	id       uint64          // the view's id at that node
 	position readPosition    // from the last response; incomplete after a request for a single document
-	// first caches the snippets that came with the last document that was looked up.
-	first struct {
-		document string
-		snippets []snippet.Snippet
-	}
+	// texts and vectors read snippets ahead, without and with their vectors. Some callers alternate between the two.
+	texts, vectors readAhead
 }
 
 // call sends a read to the view's node, or opens the view at any node of the shard. rv.mu must be held.
@@ -371,7 +373,7 @@ func (rv *remoteView) call(ctx context.Context, in *readRequest) (*readResponse,
 		return nil, rv.shard.readError(err)
 	}
 	out := new(readResponse)
-	if err := json.Unmarshal(response, out); err != nil {
+	if err := jsonv2.Unmarshal(response, out, responseOptions); err != nil {
 		return nil, fmt.Errorf("shards: decode the response to a read: %w", err)
 	}
 	rv.node = node
@@ -391,29 +393,8 @@ func (rv *remoteView) lookup(ctx context.Context, collection string, slot byte, 
 	if err != nil {
 		return nil, err
 	}
-	rv.first.document = id
-	rv.first.snippets = out.Snippets
+	rv.texts.fetched = map[string][]snippet.Snippet{id: out.Snippets}
 	return out.Found, nil
-}
-
-func (rv *remoteView) snippets(
-	ctx context.Context, collection string, d *snippet.Document, from, limit int, withVectors bool,
-) ([]snippet.Snippet, error) {
-	rv.mu.Lock()
-	defer rv.mu.Unlock()
-	limit = min(limit, d.SnippetCount-from)
-	first := rv.first.snippets // they came without vectors
-	cached := rv.first.document == d.ID && !withVectors && from+limit <= len(first)
-	if cached {
-		return first[from : from+limit], nil
-	}
-	out, err := rv.call(ctx, &readRequest{
-		Collection: collection, Document: d.ID, From: from, Limit: limit, Vectors: withVectors,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return out.Snippets, nil
 }
 
 func (rv *remoteView) close() {

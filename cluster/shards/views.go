@@ -226,6 +226,9 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	if err == nil && doc != nil && in.Limit > 0 {
 		out.Snippets, err = v.Snippets(ctx, coll.ID, doc, in.From, in.Limit, in.Vectors)
 	}
+	if err == nil {
+		out.Ahead, err = readFirstSnippets(ctx, v, coll.ID, in.Ahead, in.Vectors)
+	}
 	return err
 }
 
