@@ -5,10 +5,11 @@
 //     runs, so it would report "ok" for a change that was never tested.
 //   - It prints the closing line of each package and the output of the tests that failed, and nothing else.
 //   - It reports each skipped test with its reason, in the file $GATE_SKIPPED or else on standard output.
+//   - It names each failed test, in the file $GATE_FAILED if that is set.
 //   - A run in which no test was selected fails.
 //
 // If $GATE_EVENTS names a file, the events of `go test -json` are appended to it. They have the duration and the
-// output of every test. .ci/steps sets both variables.
+// output of every test. .ci/steps sets all three variables.
 package main
 
 import (
@@ -39,6 +40,10 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
+	failed, err := appendTo(os.Getenv("GATE_FAILED"), io.Discard)
+	if err != nil {
+		return err
+	}
 	saved, err := appendTo(os.Getenv("GATE_EVENTS"), io.Discard)
 	if err != nil {
 		return err
@@ -52,7 +57,7 @@ func run(args []string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	err = report(io.TeeReader(events, saved), os.Stdout, skipped)
+	err = report(io.TeeReader(events, saved), os.Stdout, lists{skipped: skipped, failed: failed})
 	_ = events.Close() // if report returned early, go test must not block on the pipe
 	if waitErr := cmd.Wait(); waitErr != nil {
 		return waitErr // a failed build, for example, explains why no test was run
@@ -77,10 +82,15 @@ type event struct {
 type test struct {
 	pkg, name string
 	output    []string
+	failed    bool
+	paused    bool // it waits for its turn among the parallel tests
 }
 
-// report reads the events of `go test -json`. It writes results to out, and one line for each skipped test to skipped.
-func report(events io.Reader, out, skipped io.Writer) error {
+// lists get one line for each test that was skipped or has failed.
+type lists struct{ skipped, failed io.Writer }
+
+// report reads the events of `go test -json`, and writes results to out.
+func report(events io.Reader, out io.Writer, to lists) error {
 	var open []*test
 	started := 0
 	for lines := bufio.NewReader(events); ; {
@@ -104,16 +114,23 @@ func report(events io.Reader, out, skipped io.Writer) error {
 				open[i].output = append(open[i].output, e.Output)
 			}
 		case i >= 0 && e.Action == "skip":
-			fmt.Fprintf(skipped, "%s %s: %s\n", strings.TrimPrefix(e.Package, module), e.Test, open[i].skipReason())
+			fmt.Fprintf(to.skipped, "%s %s: %s\n", strings.TrimPrefix(e.Package, module), e.Test, open[i].skipReason())
 			open = slices.Delete(open, i, i+1)
 		case i >= 0 && e.Action == "pass":
 			open = slices.Delete(open, i, i+1)
+		case i >= 0 && e.Action == "fail":
+			open[i].failed = true
+		case i >= 0 && (e.Action == "pause" || e.Action == "cont"):
+			open[i].paused = e.Action == "pause"
 		case e.Test == "" && e.Action == "fail":
 			// What is still open has failed, or was running when the test binary panicked or timed out.
 			for _, t := range open {
 				if t.pkg == e.Package && len(t.output) > 0 {
 					fmt.Fprintf(out, "=== %s\n%s", t.name, strings.Join(t.output, ""))
 				}
+			}
+			for _, name := range failures(e.Package, open) {
+				fmt.Fprintln(to.failed, strings.TrimPrefix(e.Package, module), name)
 			}
 		case e.Output != "PASS\n" && !strings.HasSuffix(e.Output, "[no test files]\n"):
 			fmt.Fprint(out, e.Output)
@@ -123,6 +140,24 @@ func report(events io.Reader, out, skipped io.Writer) error {
 		return errors.New("no test was run")
 	}
 	return nil
+}
+
+// failures names what has made a package fail.
+func failures(pkg string, open []*test) []string {
+	var names []string
+	for _, t := range open {
+		switch {
+		case t.pkg != pkg || t.paused:
+		case t.failed:
+			names = append(names, t.name)
+		default:
+			names = append(names, t.name+" (didn't finish)")
+		}
+	}
+	if len(names) == 0 {
+		return []string{"(its build or its TestMain)"}
+	}
+	return names
 }
 
 // logEntry matches the start of a message of t.Log or t.Skip.

@@ -19,6 +19,7 @@ func TestStepsReportFailuresAndSkips(t *testing.T) {
 	const makefile = `
 passes: ; @true
 fails: ; @false
+names: ; @echo "pkg TestY" >>"$$GATE_FAILED"; false
 skips: ; @echo "pkg TestX: no browser" >>"$$GATE_SKIPPED"
 offline: ; @echo "govulncheck: no network" >>"$$GATE_SKIPPED"
 `
@@ -32,6 +33,7 @@ offline: ; @echo "govulncheck: no network" >>"$$GATE_SKIPPED"
 	}{
 		{"true", "passes", false, `passes +passed.*\nNothing was skipped`},
 		{"", "fails passes", true, `fails +FAILED.*\npasses +passed`},
+		{"", "names passes", true, `names +FAILED.*\n  pkg TestY\n.*names.json.\npasses +passed.*\nNothing`},
 		{"", "fails skips", true, `pkg TestX: no browser`},
 		{"", "skips passes", false, `pkg TestX: no browser`},
 		{"true", "offline", false, `govulncheck: no network`},

@@ -6,6 +6,19 @@ import (
 	"testing"
 )
 
+var leaked bool
+
+func TestMain(m *testing.M) {
+	m.Run()
+	if leaked {
+		os.Exit(1)
+	}
+}
+
+func TestLeaks(*testing.T) { leaked = true }
+
+func TestWaits(t *testing.T) { t.Parallel() }
+
 func TestPasses(t *testing.T) { t.Log("output of a passing test") }
 
 func TestFails(t *testing.T) { t.Error("output of a failing test") }
