@@ -56,16 +56,18 @@ func importFile(c *call) (*reply, error) {
 // file validates the parameters of an upload.
 func (c *call) file() (write.File, error) {
 	f := write.File{
-		Name:       c.params.Get(wire.ParamName),
-		Data:       c.body,
-		IDPrefix:   c.params.Get(wire.ParamIDPrefix),
-		IDField:    c.params.Get(wire.ParamIDField),
-		TitleField: c.params.Get(wire.ParamTitleField),
-		Dates:      c.params.Get(wire.ParamDates),
-		Decimals:   c.params.Get(wire.ParamDecimals),
-		Sync:       c.query.sync,
-		InFolder:   c.query.inFolder,
-		AllIDs:     c.query.allIDs,
+		Name:        c.params.Get(wire.ParamName),
+		Data:        c.body,
+		IDPrefix:    c.params.Get(wire.ParamIDPrefix),
+		IDField:     c.params.Get(wire.ParamIDField),
+		TitleField:  c.params.Get(wire.ParamTitleField),
+		VectorField: c.params.Get(wire.ParamVectorField),
+		OwnerField:  c.params.Get(wire.ParamOwnerField),
+		Dates:       c.params.Get(wire.ParamDates),
+		Decimals:    c.params.Get(wire.ParamDecimals),
+		Sync:        c.query.sync,
+		InFolder:    c.query.inFolder,
+		AllIDs:      c.query.allIDs,
 	}
 	if f.Name == "" {
 		return f, apierr.Param(wire.ParamName, "is missing; the file's name, such as notes.md, tells its format and id")

@@ -85,6 +85,8 @@ type importRun struct {
 	// newest is the line that was read last; only the reader uses it.
 	newest *importLine
 	body   *transport.StreamReader
+	// sample has some of the applied texts that came with vectors.
+	sample write.Sample
 }
 
 // importDocuments serves the import.
@@ -374,6 +376,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 	line.result.Status = appliedStatus[result.GetOutcome()]
 	line.result.Revision = result.GetDocument().GetRevision()
 	line.result.VectorReport = p.Vectors
+	im.sample.Add(p)
 	return nil
 }
 

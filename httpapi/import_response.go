@@ -90,6 +90,7 @@ func (im *importRun) write(ctx context.Context) error {
 	}
 	last.Done = true
 	im.explainEnd(last)
+	last.Warning = im.x.write.CompareVectors(ctx, &im.sample)
 	text, err := jsonbody.Encode(last)
 	if err != nil {
 		return err

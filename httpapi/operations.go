@@ -88,6 +88,9 @@ func (c *call) takeReceipt() {
 	if r.Replayed {
 		c.g.Writer.Header().Set(wire.HeaderReplayed, "true")
 	}
+	if r.Warning != "" {
+		c.g.Writer.Header().Set(wire.HeaderWarning, r.Warning)
+	}
 	if n := r.Vectors.Reembedded; n > 0 {
 		c.g.Writer.Header().Set(wire.HeaderReembedded, strconv.Itoa(n))
 	}

@@ -152,6 +152,7 @@ var (
 		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
 		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,
 		wire.ParamDates, wire.ParamDecimals, wire.ParamInFolder, wire.ParamAllIDs,
+		wire.ParamVectorField, wire.ParamOwnerField,
 	}
 	changesParams = []string{
 		wire.ParamCursor, wire.ParamMaxWait, wire.ParamLimit, wire.ParamOwnerType, wire.ParamOwnerID,

@@ -31,4 +31,5 @@
 //   - fingerprint.go: the model's name that is stored with vectors, and which settings a collection gets.
 //   - othershards.go: asks the other shards for their model before a shard stores its first vector.
 //   - unrecorded.go: checks old vectors whose settings weren't recorded.
+//   - foreign.go: compares clients' vectors with the model's.
 package embedder

@@ -76,6 +76,9 @@ id gets the file's path as its id, plus its number if the file has several docum
 are split into snippets that keep their headings and fit the collection's model. What "snipctl
 export" writes is imported unchanged. The report counts whatever is left out.
 
+A table of Postgres, as CSV or JSON lines, keeps its vectors, JSON, arrays, booleans and times.
+--vector and --owner-field name the columns with the vector and the owner.
+
 With --sync, unchanged files are skipped, and the documents of files that are gone are deleted.
 Documents that came from elsewhere are never touched. If a file may not be gone, as on a drive that
 isn't mounted or in an incomplete copy, its documents are held back until --force is given.
@@ -94,6 +97,9 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.StringVar(&fl.ID, "id", "", "field with the id")
 	f.StringVar(&fl.Title, "title", "", "field with the title")
 	f.StringSliceVar(&fl.Text, "text", nil, "field with the text, or several, comma-separated")
+	f.StringVar(&fl.Vector, "vector", "", "field with the vector")
+	f.StringVar(&fl.OwnerField, "owner-field", "",
+		"field with the owner's id, as TYPE/FIELD, or FIELD for the type user")
 	f.Var(oneOf(&fl.Kind, "auto", append([]string{"auto"}, importer.Kinds()...)...), "kind",
 		"kind of the files: auto, "+strings.Join(importer.Kinds(), ", "))
 	f.IntVar(&fl.Target, "target", importer.DefaultTarget, "target size of a snippet in bytes, when splitting text")

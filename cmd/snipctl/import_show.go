@@ -69,6 +69,9 @@ func (a *app) printShown(shown []wire.DocumentInput) error {
 	for i, doc := range shown {
 		t := fields("id", whole(doc.ID), "title", orDash(doc.Title), "metadata", orDash(string(doc.Metadata)),
 			"snippets", len(doc.Snippets))
+		if doc.Owner != nil {
+			t.add("owner", display.Owner(doc.Owner))
+		}
 		if len(doc.Snippets) > 0 {
 			t.add("text", clip(display.OneSpace(doc.Snippets[0].Content), shownText))
 		}

@@ -20,6 +20,9 @@ type File struct {
 	// IDField, TitleField and TextFields name the fields of records. If they are empty, common names are tried.
 	IDField, TitleField string
 	TextFields          []string
+	// VectorField names the field with the vector, and OwnerField that with the owner's id, as "TYPE/FIELD", or "FIELD"
+	// for the type "user".
+	VectorField, OwnerField string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have.
 	Sync bool
 	// Dates ("day-first", "month-first") and Decimals ("point", "comma") say how a table's ambiguous values, such as
@@ -37,6 +40,7 @@ func (c *Client) ImportFile(
 		wire.ParamName: f.Name, wire.ParamIDPrefix: f.IDPrefix, wire.ParamIDField: f.IDField,
 		wire.ParamTitleField: f.TitleField, wire.ParamTextFields: strings.Join(f.TextFields, ","),
 		wire.ParamDates: f.Dates, wire.ParamDecimals: f.Decimals,
+		wire.ParamVectorField: f.VectorField, wire.ParamOwnerField: f.OwnerField,
 	} {
 		if value != "" {
 			query.Set(name, value)

@@ -153,7 +153,10 @@ func (c *core) importAttempt(
 	if refused != nil {
 		return n, nil, lineError(r, ep.url, refused)
 	}
-	// Read the summary at the end, so that the connection can be reused.
+	if summary, err := readResult(in); err == nil && summary.Warning != "" {
+		c.warnings.report(summary.Warning, c.opts.OnWarning)
+	}
+	// Read to the end, so that the connection can be reused.
 	_, _ = io.Copy(io.Discard, io.LimitReader(in, maxResultLine))
 	(&trial{c: c, r: r}).succeeded(ep, resp.Header)
 	return n, nil, nil

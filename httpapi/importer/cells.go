@@ -44,7 +44,10 @@ var (
 	codeColumn = regexp.MustCompile(
 		`(?i)version|release|\bzip|postal|\bplz|phone|telefon|\btel\b|code|isbn|sku|^(section|chapter|clause)$`)
 	versionColumn = regexp.MustCompile(`(?i)version$`)
+	// smallFloat matches a number such as 1e-05, as PostgreSQL and Python write it, which is no mixedCode.
+	smallFloat = regexp.MustCompile(`^[1-9]e-\d\d$`)
 
+	isoTime    = regexp.MustCompile(`^\d{4}-\d\d-\d\d($|T\d\d:)`)
 	shortDate  = regexp.MustCompile(`^(\d{1,2})([./-])(\d{1,2})[./-](\d{4})\b`)
 	dateColumn = regexp.MustCompile(`(^|_)(date|datum|fecha|created|updated|modified)(_at|_on)?$`)
 	// dayNumber matches the serial numbers of the days from 1954 to 2091.
@@ -124,7 +127,7 @@ func (in *input) inferFormats(l *layout) ([]columnFormat, error) {
 			if dayNumber.MatchString(cell) {
 				days++
 			}
-			if codes.MatchString(cell) || mixedCode.MatchString(cell) {
+			if codes.MatchString(cell) || mixedCode.MatchString(cell) && !smallFloat.MatchString(cell) {
 				formats[i].decimals = AsText
 			}
 			found[i].observe(cell, fmt.Sprintf("row %d below the column names, column %s", at+1, name))
@@ -274,11 +277,12 @@ var timeLayouts = []string{
 // instants are times with an offset from UTC. Those with "T" and a colon are RFC 3339.
 var instants = []string{
 	"2006-01-02T15:04:05Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02 15:04:05Z0700",
+	"2006-01-02 15:04:05Z07", // PostgreSQL
 }
 
 // date returns a date in the form of RFC 3339; "" if the cell has none.
 func (c *columnFormat) date(cell string) (string, error) {
-	if len(cell) < len("1/1/2024") || len(cell) > len("September 30, 2024, 12:00:00 PM") {
+	if len(cell) < len("1/1/2024") || len(cell) > len("2024-09-30 12:00:00.123456789+05:30") {
 		return "", nil
 	}
 	for _, layout := range instants {
@@ -300,7 +304,7 @@ func (c *columnFormat) date(cell string) (string, error) {
 				if clock == "" {
 					return at.Format(time.DateOnly), nil
 				}
-				return tabular.ISODate(at), nil
+				return tabular.ISODate(at) + at.Format(".999999999"), nil
 			}
 		}
 	}

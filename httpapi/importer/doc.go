@@ -30,8 +30,10 @@
 //	message.go, branches.go      the speakers, times and discarded branches of chats
 //	zones.go                     time zones
 //	table.go, cells.go           CSV, and its numbers and dates
+//	column_types.go              PostgreSQL's JSON, arrays and booleans in CSV
 //	header*.go, sheet*.go        the header of a table, and records from Excel's sheets
 //	record.go, row.go, ids.go    the document of a record, and its id
+//	vectors.go, columns.go       its vector and its owner, and the note on what each column became
 //	split.go, chunk.go           splitting a text into snippets, and a document into writes
 //	metadata.go                  SetMetadata
 //
@@ -42,6 +44,7 @@
 //	office, pdf, parquet    Word, Excel, PowerPoint and EPUB; PDF; Parquet
 //	html                    web pages, the chapters of books, and the head of pdftotext's output
 //	tabular                 cells, and tables in Markdown
+//	postgres                the text forms of vectors and arrays
 //	split                   texts into snippets
 //	markup                  the notation that all readers write
 //	limit, report, textenc  what a file may cost; what is left out; encodings and line ends

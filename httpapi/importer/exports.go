@@ -115,21 +115,23 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 	if hasSnippets && nativeErr != nil && f.isNative() {
 		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
 	}
-	wrapped := f.unwrap()
-	if !wrapped { // before flatten, because the author in a document's metadata is no speaker
+	rec.takenID = f.find(idNames, isID)
+	rec.lifted = f.unwrap()
+	wrapped := len(rec.lifted) > 0
+	if !wrapped { // before lift, because the author in a document's metadata is no speaker
 		rec.speaker, rec.speakerField = f.speaker()
 		rec.speaker = cmp.Or(rec.speaker, around.speaker)
 		rec.plain = f["metadata"].json.Kind() != '{' && f["meta"].json.Kind() != '{'
 	}
-	if in.ID == "" { // take the id before flatten, which may add an unrelated id from the metadata
+	if in.ID == "" { // take the id before lift, which may add an unrelated id from the metadata
 		rec.id = givenID
 		rec.hasID = true
 		if givenID == "" {
 			rec.id = f.takeID()
 		}
 	}
-	rec.textField = f.find(textNames, hasText) // also before flatten, which may add a text from the metadata
-	f.flatten()
+	rec.textField = f.find(textNames, hasText) // also before lift, which may add a text from the metadata
+	rec.lifted = append(rec.lifted, f.lift(metadataNames)...)
 	f.unwrapNode()
 	rec.fields = f
 	if in.findText(f, hasText) {
@@ -340,9 +342,9 @@ func (in *input) hasTextField(rec record) bool {
 	return rec.err == nil && in.findText(rec.fields, func(v value) bool { return string(v.json) != "null" })
 }
 
-// unwrap moves the fields of a wrapped document (see wrappers) to the top level, and reports whether there was one. The
+// unwrap moves the fields of a wrapped document (see wrappers) to the top level, and returns the wrappers' names. The
 // id in the enclosing object takes precedence over an id in the document.
-func (f fields) unwrap() (wrapped bool) {
+func (f fields) unwrap() (lifted []string) {
 	if v := f["values"]; f["metadata"].json != nil && v.json != nil && v.json.Kind() == '[' { // Pinecone's vector
 		delete(f, "values")
 		if len(v.json) > len("[]") {
@@ -364,7 +366,7 @@ func (f fields) unwrap() (wrapped bool) {
 		if err != nil {
 			continue
 		}
-		wrapped = true
+		lifted = append(lifted, name)
 		delete(f, name)
 		id := f.takeID()
 		for outer, v := range f {
@@ -384,7 +386,7 @@ func (f fields) unwrap() (wrapped bool) {
 			f["_id"] = value{text: id}
 		}
 	}
-	return wrapped
+	return lifted
 }
 
 // unwrapNode takes the text out of "_node_content", the string of JSON in which LlamaIndex stores a node. Its other
@@ -419,19 +421,30 @@ func (f fields) takeID() string {
 	return id
 }
 
-// flatten moves the members of "metadata" and "meta" to the top level, without replacing existing fields.
-func (f fields) flatten() {
-	for _, name := range []string{"metadata", "meta"} {
-		inner := f[name].json
-		if f[name].empty {
-			delete(f, name)
-		} else if inner != nil && inner.Kind() == '{' {
-			if members, err := jsonFields(inner); err == nil {
-				delete(f, name)
-				for _, key := range slices.Sorted(maps.Keys(members)) {
-					f.keep(key, members[key])
-				}
+// metadataNames are the fields whose members are the metadata.
+var metadataNames = []string{"metadata", "meta"}
+
+// lift moves the members of the named objects to the top level, without replacing existing fields. It returns the
+// names of those that it has removed.
+func (f fields) lift(names []string) (lifted []string) {
+	for _, name := range names {
+		var members fields
+		if v := f[name]; !v.empty {
+			if v.json.Kind() != '{' {
+				continue
+			}
+			var err error
+			if members, err = jsonFields(v.json); err != nil {
+				continue
 			}
 		}
+		delete(f, name)
+		lifted = append(lifted, name)
+		for _, key := range slices.Sorted(maps.Keys(members)) {
+			member := members[key]
+			member.inner = true
+			f.keep(key, member)
+		}
 	}
+	return lifted
 }

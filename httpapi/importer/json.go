@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/postgres"
 )
 
 const (
@@ -53,7 +54,12 @@ func readJSON(in *input, yield func(record) bool) error {
 		return err
 	}
 	if perLine(head, extension(in.path)) {
-		return readLines(in, r, yield)
+		escaped := postgres.IsEscapedJSON(head)
+		if escaped {
+			in.Note("the backslashes that PostgreSQL's COPY has added are removed")
+		}
+		in.mayBeEscaped = !escaped && postgres.MayBeEscapedJSON(head)
+		return readLines(in, r, escaped, yield)
 	}
 	return readValues(in, r, limit.MaxValue, yield)
 }
@@ -85,12 +91,18 @@ func perLine(head []byte, extension string) bool {
 	return false
 }
 
-func readLines(in *input, r *bufio.Reader, yield func(record) bool) error {
+const escapedAdvice = `if PostgreSQL's COPY or \copy has written this JSON, export it with psql -At, or as CSV`
+
+// readLines reads a value from each line. escaped means that the lines are in the text format of PostgreSQL's COPY.
+func readLines(in *input, r *bufio.Reader, escaped bool, yield func(record) bool) error {
 	bulkID := ""
 	for number := 1; ; number++ {
 		line, err := readLine(r)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("line %d: %w", number, err)
+		}
+		if escaped {
+			line = postgres.Unescape(line)
 		}
 		text := bytes.TrimSpace(line)
 		if action, id := bulkAction(text); action == "delete" {
@@ -103,6 +115,9 @@ func readLines(in *input, r *bufio.Reader, yield func(record) bool) error {
 		if len(text) > 0 {
 			for _, rec := range in.topRecords(text, record{id: bulkID}) {
 				rec.line = number
+				if rec.err != nil && !rec.nested && postgres.IsEscapedJSON(text) { // the head didn't show it
+					rec.err = fmt.Errorf("%w; %s", rec.err, escapedAdvice)
+				}
 				if !yield(rec) {
 					return nil
 				}
@@ -458,7 +473,7 @@ func (c columns) records() (out []record) {
 		if hasText(f["document"]) {
 			rec.textField = "document"
 		}
-		f.flatten()
+		f.lift(metadataNames)
 		f.unwrapNode()
 		out = append(out, rec)
 	}

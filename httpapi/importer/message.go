@@ -40,13 +40,13 @@ const maxSpeaker = 100
 
 // speaker returns who wrote a message, and the field that says so; "" if the fields aren't those of a message.
 func (f fields) speaker() (name, field string) {
-	isPerson := func(v value) bool { return v.person(2) != "" }
+	isPerson := func(v value) bool { return !v.inner && v.person(2) != "" }
 	field = f.find(senderNames, isPerson)
 	if field == "" && f.find(titleNames, hasText) == "" {
 		field = f.find(authorNames, isPerson)
 	}
 	if field == "" {
-		inChat := func(v value) bool { return slices.Contains(chatRoles, strings.ToLower(v.text)) }
+		inChat := func(v value) bool { return !v.inner && slices.Contains(chatRoles, strings.ToLower(v.text)) }
 		field = f.find([]string{"role"}, inChat)
 		if field != "" && isPerson(f["name"]) {
 			field = "name"

@@ -63,6 +63,20 @@ type record struct {
 	// row marks a row of a table, which is found by all its cells with words. columns is nil if they have no order.
 	row     bool
 	columns []column
+	// typed marks a row of a database's table: it has a vector in a string, a column with one of the types of
+	// column_types.go, or a column that the user has named as the vector or the owner.
+	typed bool
+	// vector is the one that chooseVector has taken. nullVector is set if its field is null instead.
+	vector     wire.Floats
+	nullVector bool
+	// vectorColumns are those of the row's table, and bareText is set if these keep other cells out of its text.
+	vectorColumns []string
+	bareText      bool
+	// takenID is the field that had the id, and lifted are those whose members were moved to the top level.
+	takenID string
+	lifted  []string
+	// jsonText has the cells with JSON as they are written. It is the text of a row that has no other.
+	jsonText []string
 	// hidden marks a row that Excel doesn't show.
 	hidden bool
 	// speaker is who wrote a message, and speakerField the field that says so.
@@ -87,6 +101,12 @@ type value struct {
 	empty bool
 	// shown is what Excel shows, if that says more than text: 5.25%, ~~40~~, [text](url).
 	shown string
+	// written is the cell of a CSV file from which json was parsed by the type of its column.
+	written string
+	// isText marks a cell that looks like a vector in a column of texts.
+	isText bool
+	// inner marks a member of an object such as "metadata" that was moved to the top level.
+	inner bool
 }
 
 func textValue(text string) value { return value{text: norm.NFC.String(text)} }
@@ -279,11 +299,17 @@ const titleAsText = "the title is stored as the text, because there is no other"
 
 // document converts a record to a document. Its id is not final yet, see files.uniqueID.
 func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
-	switch {
-	case rec.err != nil:
+	if rec.err != nil {
 		return doc, rec.err
+	}
+	owner, err := in.namedOwner(rec)
+	if err != nil {
+		return doc, err
+	}
+	switch {
 	case rec.doc != nil:
 		doc = in.splitContent(rec)
+		doc.Owner = cmp.Or(owner, doc.Owner)
 		doc.ID, err = in.id(doc.ID, rec)
 		return doc, err
 	case rec.isText:
@@ -295,6 +321,7 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	if err != nil {
 		return doc, err
 	}
+	doc.Owner = owner
 	doc.Title = cutTitle(rec.title)
 	if !rec.isFile {
 		if at := cmp.Or(rec.fields.created(in.Dates), rec.created); !at.IsZero() {
@@ -400,8 +427,11 @@ func (in *input) replace(f fields, name string, by *string) {
 	}
 }
 
-// choose finds the id, the title and the text among the fields, and takes them out.
+// choose finds the vector, the id, the title and the text among the fields, and takes them out.
 func (in *input) choose(rec *record) error {
+	if err := in.chooseVector(rec); err != nil {
+		return err
+	}
 	f := rec.fields
 	usual := idNames
 	if rec.hasID {
@@ -418,15 +448,20 @@ func (in *input) choose(rec *record) error {
 	rec.text = f.join(texts)
 	more := in.otherCells(rec, texts, id, title)
 	for _, name := range append(texts, id, title) {
-		if name != "" {
+		// The application that has filled a table may filter by any member of its metadata.
+		stays := name == title && f[name].inner && (rec.typed || rec.nullVector)
+		if name != "" && !stays {
 			delete(f, name)
 		}
 	}
 	if len(texts) == 0 && !rec.optional {
-		in.guessText(rec)
+		texts = in.guessText(rec)
 	} else {
 		// Some exports repeat the text in a second field.
 		maps.DeleteFunc(f, func(_ string, v value) bool { return v.text != "" && v.text == rec.text })
+	}
+	if rec.typed {
+		in.columns.addRecord(rec, id, title, texts)
 	}
 	if more != "" {
 		rec.text = strings.TrimLeft(cmp.Or(rec.text, rec.title)+"\n\n"+more, "\n")
@@ -446,17 +481,28 @@ func (f fields) join(names []string) string {
 }
 
 // guessText takes the text of a record from all values that read like one, at any depth. Short ones stay in the
-// metadata too, where filters can use them, and so do lists and objects unless they are too large for it.
-func (in *input) guessText(rec *record) {
+// metadata too, where filters can use them, and so do lists and objects unless they are too large for it. It
+// returns the names of their fields.
+func (in *input) guessText(rec *record) (names []string) {
 	const short = 256
 	var texts []string
-	for _, name := range slices.Sorted(maps.Keys(rec.fields)) {
+	candidates := slices.Sorted(maps.Keys(rec.fields))
+	// mem0's text may have two words, and another field repeats it in lemmas.
+	isMem0 := slices.Contains(rec.lifted, "payload") && isScalar(rec.fields["data"]) && isScalar(rec.fields["hash"])
+	if isMem0 {
+		candidates = []string{"data"}
+	}
+	for _, name := range candidates {
 		v := rec.fields[name]
 		found := v.sentences()
+		if isMem0 {
+			found = []string{v.text}
+		}
 		if len(found) == 0 {
 			continue
 		}
 		texts = append(texts, found...)
+		names = append(names, name)
 		in.Note(fmt.Sprintf(
 			"the field %.60q is taken as text, because none has a usual name; --text names others", name))
 		if len(v.json) > snippet.MaxMetadataBytes/2 {
@@ -466,7 +512,12 @@ func (in *input) guessText(rec *record) {
 			delete(rec.fields, name)
 		}
 	}
+	if len(texts) == 0 && rec.title == "" && len(rec.jsonText) > 0 {
+		in.Note("a row's JSON is stored as its text, because there is no other")
+		texts = rec.jsonText
+	}
 	rec.text = strings.Join(texts, "\n\n")
+	return names
 }
 
 // sentences returns the strings in a value that have at least proseWords words.
@@ -520,7 +571,12 @@ func cutTitle(title string) string {
 func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 	f := rec.fields
 	text := in.withoutPictures(rec.text)
-	vector := in.vector(f)
+	vector := rec.vector
+	if rec.hasListVector() {
+		if list := in.listVector(f); list != nil {
+			vector = list
+		}
+	}
 	if vector != nil && len(text) <= snippet.MaxContentBytes {
 		doc.Snippets = []wire.SnippetInput{{Content: text, Vector: vector}}
 	} else {
@@ -530,7 +586,8 @@ func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 		doc.Content = saidBy(rec.speaker, in.split(rec, text, doc.Title))
 	}
 	owner := f["owner"] // it stays metadata unless it has the form of the HTTP API
-	if owner.json != nil && owner.json.Kind() == '{' &&
+	mayNameOwner := doc.Owner == nil && rec.columns == nil
+	if mayNameOwner && owner.json.Kind() == '{' &&
 		json.Unmarshal(owner.json, &doc.Owner, json.RejectUnknownMembers(true)) == nil {
 		delete(f, "owner")
 	}
@@ -588,52 +645,6 @@ func (in *input) split(rec *record, text, title string) []string {
 	return o.Snippets(sections)
 }
 
-// mayBeVector reports whether a field has the name of a vector, and is a list or object that isn't empty.
-func mayBeVector(name string, v value) bool {
-	if v.text != "" || v.empty || len(v.json) <= len("[]") {
-		return false
-	}
-	name = normalizeName(name)
-	return strings.Contains(name, "vector") || strings.Contains(name, "embedding")
-}
-
-// vector removes the record's vector from the fields and returns it. If there are several vectors, it returns nil and
-// leaves them, because it can't tell which belongs to the text. With DropVectors, it removes them all.
-func (in *input) vector(f fields) (vector wire.Floats) {
-	var found []string
-	drop := in.DropVectors
-	for name, v := range f {
-		if !mayBeVector(name, v) {
-			continue
-		}
-		all := map[string]jsontext.Value{"": v.json}
-		if v.json.Kind() == '{' { // named vectors
-			clear(all)
-			if json.Unmarshal(v.json, &all) != nil || all["indices"] != nil { // a sparse one
-				continue
-			}
-		}
-		for _, one := range all {
-			var floats wire.Floats
-			if one.Kind() == '[' && json.Unmarshal(one, &floats) == nil && len(floats) > 1 {
-				found = append(found, name)
-				vector = floats
-			}
-		}
-	}
-	if !drop && len(found) != 1 {
-		return nil
-	}
-	for _, name := range found {
-		delete(f, name)
-	}
-	if drop {
-		in.LeaveOut("vectors", len(found))
-		return nil
-	}
-	return vector
-}
-
 // record converts a record to an item and yields it. It returns false if the consumer has stopped.
 func (f *files) record(in *input, rec record) bool {
 	if !rec.enclosing {
@@ -648,6 +659,8 @@ func (f *files) record(in *input, rec record) bool {
 		item.Number = max(item.Number, rec.line)
 	}
 	item.Doc, item.Err = in.document(&rec)
+	item.NullVector = rec.nullVector
+	f.settleDimension(&item)
 	if len(rec.lines) <= snippet.MaxSnippets { // the text isn't continued in further documents
 		item.Lines = rec.lines
 	}

@@ -24,7 +24,8 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 	if rec.columns != nil {
 		rec.speaker, rec.speakerField = f.speaker()
 	}
-	if len(in.Text) > 0 || f.hasVector() || rec.enclosing {
+	hasVector := rec.vector != nil || rec.bareText || rec.columns == nil && f.hasVector()
+	if len(in.Text) > 0 || hasVector || rec.enclosing {
 		rec.speaker = ""
 		return ""
 	}
@@ -62,6 +63,7 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 		isIDOrTitle := c.name == id || c.name == title
 		switch {
 		case text == "" || slices.Contains(texts, c.name) || c.name == rec.speakerField:
+		case v.written != "" && v.json.Kind() == '{': // a column of JSON is for filters
 		case v.text != "" && v.text == rec.text: // it repeats the text
 		case c.name == title && v.shown == "": // the title has all of it
 		case c.name == id && !isProse(text, 2): // an id is searched for only if it has several words

@@ -43,6 +43,8 @@ type Item struct {
 	Lines []int
 	// Exported is set if the document is a line of an export of snipdb.
 	Exported bool
+	// NullVector is set if the record has a field for a vector, which is null. Later records may have vectors.
+	NullVector bool
 	// Err is set if this document could not be read. Others may follow.
 	Err error
 }
@@ -104,6 +106,16 @@ type Options struct {
 	// ID, Title and Text name the fields that hold the id, the title and the text. If empty, common names are tried.
 	ID, Title string
 	Text      []string
+	// Vector names the field with the vector, and OwnerField that with the owner's id, as "TYPE/FIELD", or "FIELD" for
+	// the type "user". Both may be paths, such as "cmetadata.user_id".
+	Vector, OwnerField string
+	// Dimension is that of the collection. Vectors that are strings, as pgvector writes them, are left out if they have
+	// another. If it is 0, the first document decides: by its vector, or else it is DefaultDimension, which is that of
+	// the embedder that a new collection gets.
+	Dimension, DefaultDimension int
+	// EmbeddedFiles has the files (Item.File) whose vectors the collection's embedder has made so far. Their vectors
+	// that are strings are left out too, unless Vector is set.
+	EmbeddedFiles map[string]bool
 	// DropVectors leaves out the vectors of exports of other databases.
 	DropVectors bool
 	// Separator is the column separator of tables; 0 detects it.
@@ -132,6 +144,9 @@ type Options struct {
 func (o *Options) check() error {
 	if _, _, err := textenc.Lookup(o.Encoding); err != nil {
 		return fmt.Errorf("importer: %w", err)
+	}
+	if ownerType, field := o.ownerField(); o.OwnerField != "" && (ownerType == "" || field == "") {
+		return errors.New("importer: --owner-field must be FIELD or TYPE/FIELD, such as agent/agent_id")
 	}
 	if o.Kind != "" && kindNamed(o.Kind) == nil {
 		return fmt.Errorf("importer: there is no kind of file %q; there are %s", o.Kind, strings.Join(Kinds(), ", "))
@@ -357,6 +372,10 @@ type input struct {
 	file     *io.SectionReader // the copy in memory that randomAccess makes if seekable is nil
 	fileErr  error             // why there is no copy
 	unpacked *limit.Budget
+
+	columns      columnRoles
+	embedded     bool // the file is one of Options.EmbeddedFiles
+	mayBeEscaped bool // see postgres.MayBeEscapedJSON
 }
 
 // randomAccess returns the file for a format that isn't read in order. A stream is read into memory for that.
@@ -388,7 +407,7 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 	f.inputs++
 	in := &input{
 		Options: &f.Options, Remarks: f.remarks, path: validName(name), raw: bufio.NewReaderSize(r, headBytes),
-		serial: f.inputs, unpacked: &f.unpacked,
+		serial: f.inputs, unpacked: &f.unpacked, embedded: f.EmbeddedFiles[f.file],
 	}
 	release, err := in.unpack()
 	defer release()
@@ -424,6 +443,7 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 	}
 	before := f.number
 	err = kind.read(in, func(rec record) bool { return f.record(in, rec) })
+	in.noteColumns()
 	switch {
 	case f.stopped:
 		return errStopped

@@ -50,6 +50,7 @@ type layout struct {
 	sample            [][]string // rows below
 	// written has the comments and the rows above the header as a CSV file has them. It is empty for a sheet.
 	written []string
+	types   tableTypes // only of a CSV file
 }
 
 // rows returns a CSV reader. With lazy, a quotation mark inside a value is read literally.
@@ -246,7 +247,7 @@ func (l *layout) sentenceColumn() int {
 // checkTextColumn returns an error if a table has no text. One without any usual name has a text if a column has
 // sentences. Its first row is then marked as unclear, unless there is evidence that it is a header.
 func (in *input) checkTextColumn(l *layout) error {
-	if in.hasTextColumn(l.names) || in.canGuessText(l) {
+	if in.hasTextColumn(l.names) || in.canGuessText(l) || in.hasTextInJSON(l) {
 		return nil
 	}
 	guess := Guessed(in.from)
@@ -334,6 +335,9 @@ func readTable(in *input, yield func(record) bool) error {
 	if len(l.names) > limit.MaxTableColumns {
 		return fmt.Errorf("the table has more than %d columns", limit.MaxTableColumns)
 	}
+	if r, err = in.inferTypes(r, l, isWholeFile); err != nil {
+		return err
+	}
 	if err := in.checkTextColumn(l); err != nil {
 		return err
 	}
@@ -411,7 +415,7 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 			}
 			continue
 		}
-		if !yield(l.record(row, line+first, formats)) {
+		if !yield(in.rowRecord(l, row, line+first, formats)) {
 			return nil
 		}
 	}
@@ -444,8 +448,8 @@ func spansRows(cell string) bool {
 	return strings.Contains(cell, "\n") && strings.Contains(cell, "\t") && strings.Contains(cell, `"`)
 }
 
-// record makes a record of a row.
-func (l *layout) record(row []string, line int, formats []columnFormat) record {
+// rowRecord makes a record of a row.
+func (in *input) rowRecord(l *layout, row []string, line int, formats []columnFormat) record {
 	rec := record{fields: make(fields, min(len(row), len(l.names))), line: line, row: true}
 	rec.columns = l.columns[:min(len(row), len(l.columns))]
 	for i, cell := range row {
@@ -457,12 +461,33 @@ func (l *layout) record(row []string, line int, formats []columnFormat) record {
 				len(row), len(l.names), l.separator)
 			return rec
 		}
+		if v, ok := in.typedValue(l, i, cell); ok {
+			rec.fields[l.names[i]] = v
+			rec.typed = rec.typed || v.written != ""
+			if v.text == "" && isProse(cell, 1) {
+				rec.jsonText = append(rec.jsonText, cell)
+			}
+			continue
+		}
 		v, err := formats[i].value(cell)
 		if err != nil {
 			rec.err = fmt.Errorf("column %s: %w", l.names[i], err)
 			return rec
 		}
 		rec.fields[l.names[i]] = v
+	}
+	for i, column := range rec.columns {
+		c := &l.types.columns[i]
+		mayGetVectors := c.hasVectorName && c.others == 0 && endsLikeVector(column.name)
+		if c.hasVectors() || mayGetVectors {
+			rec.vectorColumns = append(rec.vectorColumns, column.name)
+		}
+		if c.hasVectors() && (in.DropVectors || in.whyNoVectors(c.dimension) == "") {
+			rec.bareText = true
+		}
+	}
+	if rec.typed {
+		rec.liftColumns()
 	}
 	return rec
 }

@@ -20,11 +20,13 @@ var forAPI = strings.NewReplacer(
 	"--prefix NAME", "id_prefix",
 	" --text", " text_fields",
 	" --title", " title_field",
+	" --vector", " vector_field",
+	" --owner-field", " owner_field",
 	" --id", " id_field",
 )
 
 // tableFlag finds the flags for tables and records, which differ from file to file.
-var tableFlag = regexp.MustCompile(` --(text|title|id|dates|decimals)\b`)
+var tableFlag = regexp.MustCompile(` --(text|title|id|vector|dates|decimals)\b`)
 
 // advise rewrites a message of the importer with forAPI. The clients take the parameters for tables only for a single
 // file, so the message for a file of a folder also says how to pass them.

@@ -37,6 +37,8 @@ const (
 	ParamIDPrefix       = "id_prefix"      // upload: put in front of every id
 	ParamIDField        = "id_field"       // upload: the field of records that has the id
 	ParamTitleField     = "title_field"    // upload: the field with the title
+	ParamVectorField    = "vector_field"   // upload: the field with the vector
+	ParamOwnerField     = "owner_field"    // upload: the field with the owner's id
 	ParamTextFields     = "text_fields"    // upload: the fields with the text, comma-separated
 	ParamDates          = "dates"          // upload: how ambiguous dates of tables are read
 	ParamDecimals       = "decimals"       // upload: the decimal mark of tables

@@ -436,6 +436,8 @@ type ImportResult struct {
 	Failed   int    `json:"failed,omitempty"`
 	// Quota has the figures of a line that was refused with quota_exceeded.
 	Quota *QuotaViolation `json:"quota,omitempty"`
+	// Warning, in the last line, says that the imported vectors may be of another model than the collection's embedder.
+	Warning string `json:"warning,omitempty"`
 	// VectorReport is about the line's vectors, and in the last line about all.
 	VectorReport
 }

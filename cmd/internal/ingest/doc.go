@@ -6,6 +6,7 @@
 // Every import passes these:
 //
 //   - job.go has the entry points, and settings.go creates the collection of an export.
+//   - vectors.go creates the collection of a table with vectors.
 //   - run.go sends the documents as lines of a bulk import, and keeps the report.
 //   - large.go writes what is too large for a line, and deletes the former parts of a shortened text.
 //   - documents.go reads and deletes stored documents.

@@ -23,3 +23,14 @@ func TestARecordIsRecognisedWithoutItsSpeakerAndCells(t *testing.T) {
 		}
 	}
 }
+
+func TestARowIsRecognisedWithItsUnparsedVector(t *testing.T) {
+	stored := &wire.Document{ID: "7", Metadata: []byte(`{"embedding":"[1,2]"}`)}
+	stored.Snippets = []wire.Snippet{{Content: "Ana: pays late\n\nTown: Leeds"}}
+	for text, want := range map[string]bool{"pays late": true, "pays": false} {
+		doc := wire.DocumentInput{ID: "7", Snippets: []wire.SnippetInput{{Content: text}}}
+		if got := new(folderSync).isEarlierImport(stored, &importer.Item{File: "f.csv", Doc: doc}); got != want {
+			t.Errorf("%q: got %v", text, got)
+		}
+	}
+}

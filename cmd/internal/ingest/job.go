@@ -40,6 +40,8 @@ type Job struct {
 	LastRefusal func() time.Time
 
 	quota *wire.Quota // to set after the documents: see importQuota
+	// collectionOptions sets hasEmbedder, and mayGetEmbedder if the collection is missing and there may be a default.
+	hasEmbedder, mayGetEmbedder bool
 }
 
 // Configure gives the collection the settings of the flags, and of an export.
@@ -126,6 +128,10 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	if err := s.prepare(ctx, j.DryRun); err != nil {
 		return nil, fmt.Errorf("nothing is imported: %w", err)
 	}
+	if j.hasEmbedder {
+		o.EmbeddedFiles = s.embeddedFiles()
+		s.options = o
+	}
 	o.Previous = s
 	source, err := j.Open(o)
 	if err != nil {
@@ -171,6 +177,7 @@ func (j *Job) write(ctx context.Context, r *importRun) error {
 		stop := j.Progress(func(elapsed time.Duration) string { return r.line(elapsed, j.LastRefusal()) })
 		defer stop()
 	}
+	r.source.Items = j.creatingCollection(ctx, r.source.Items, r.options.DefaultDimension)
 	return errors.Join(r.run(ctx, j.ContinueFrom), j.importQuota(ctx))
 }
 
@@ -185,17 +192,23 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	settings, ownersToken, err := j.collection(o).settings(ctx, j.DryRun)
 	// A token for one owner needn't name the owner.
 	o.IDsPerOwner = err == nil && !ownersToken && settings.IDs == wire.IDsPerOwner
-	hasModel := err == nil && settings.Embedder != ""
-	mayHaveModel := hasModel || remote.IsMissing(err) || remote.IsForbidden(err)
+	if err == nil {
+		o.Dimension = settings.Dimension
+	}
+	j.hasEmbedder = err == nil && settings.Embedder != ""
+	mayHaveModel := j.hasEmbedder || remote.IsMissing(err) || remote.IsForbidden(err)
+	j.mayGetEmbedder = false
 	window := 0
 	switch {
 	case ownersToken && mayHaveModel:
 		window = usualWindow
 		err = nil
-	case remote.IsMissing(err) && j.HasWindow:
-		err = nil
 	case remote.IsMissing(err):
-		window, err = defaultWindow(ctx, j.Client)
+		var e wire.Embedder
+		e, err = defaultEmbedder(ctx, j.Client)
+		window = e.MaxTokens
+		o.DefaultDimension = e.Dimensions
+		j.mayGetEmbedder = e.Default
 	case err == nil && settings.Embedding != nil:
 		window = settings.Embedding.MaxTokens
 	}
@@ -208,23 +221,23 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	return o, nil
 }
 
-// defaultWindow returns the window of the model that a new collection gets.
-func defaultWindow(ctx context.Context, cl *client.Client) (int, error) {
+// defaultEmbedder returns the embedder that a new collection gets, as far as the token may know it.
+func defaultEmbedder(ctx context.Context, cl *client.Client) (wire.Embedder, error) {
 	status, _, err := cl.Status(ctx)
 	switch {
 	case remote.IsMissing(err):
-		return 0, nil
+		return wire.Embedder{}, nil
 	case remote.IsForbidden(err):
-		return usualWindow, nil
+		return wire.Embedder{Default: true, MaxTokens: usualWindow}, nil
 	case err != nil:
-		return 0, err
+		return wire.Embedder{}, err
 	}
 	for _, node := range status.Nodes {
 		for _, e := range node.Embedders {
 			if e.Default {
-				return e.MaxTokens, nil
+				return e, nil
 			}
 		}
 	}
-	return 0, nil
+	return wire.Embedder{}, nil
 }

@@ -102,3 +102,13 @@ func (s *folderSync) keepAdded(item *importer.Item, v *version, stored *storedDo
 		keepFields(&item.Doc, stored.added)
 	}
 }
+
+// hasUnparsedCell reports whether metadata has a vector, an array or JSON as a string, as earlier releases stored them.
+func hasUnparsedCell(metadata json.RawMessage) bool {
+	for _, value := range fieldsOf(metadata) {
+		if strings.HasPrefix(string(value), `"[`) || strings.HasPrefix(string(value), `"{`) {
+			return true
+		}
+	}
+	return false
+}

@@ -33,6 +33,8 @@ type origin struct {
 	Owner  string `json:"owner,omitempty"`
 	// NamedOwner is set if the document's owner is from the file, rather than from --owner or the token.
 	NamedOwner bool `json:"named_owner,omitempty"`
+	// Vector is set if the document has its vector from the file.
+	Vector bool `json:"vector,omitempty"`
 	// File is the path below Folder.
 	File string `json:"file"`
 	// Hash is that of the file if the file is one document, and otherwise that of the document.
@@ -83,6 +85,7 @@ func (o origin) of(item *importer.Item) origin {
 	o.Hash = item.Hash
 	o.Snippets = len(item.Doc.Content) + len(item.Doc.Snippets)
 	o.NamedOwner = item.Doc.Owner != nil
+	o.Vector = ownDimension(item) > 0
 	o.Fields = hashNames(item.Doc.Metadata)
 	o.Lines = ""
 	if len(item.Lines) <= maxLines {

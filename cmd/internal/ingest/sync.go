@@ -373,6 +373,15 @@ func (s *folderSync) isEarlierImport(doc *wire.Document, item *importer.Item) bo
 		now = display.OneSpace(now)
 		return was[:min(len(was), enough)] == now[:min(len(now), enough)]
 	}
+	// Earlier releases added the cells of a row with a vector or JSON to its text, and saw no title in that JSON.
+	if len(doc.Snippets) > 0 && (doc.Title == "" || doc.Title == item.Doc.Title) {
+		lead, _, _ := strings.Cut(doc.Snippets[0].Content, "\n\n")
+		_, said, _ := strings.Cut(lead, ": ")
+		nowLead, _, _ := strings.Cut(now, "\n\n")
+		if hasUnparsedCell(doc.Metadata) && (lead == nowLead || said == nowLead) {
+			return true
+		}
+	}
 	if doc.Title != item.Doc.Title {
 		return false
 	}

@@ -15,7 +15,7 @@ import (
 // between this check and the command, that write's choice stands.
 func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error {
 	name := o.w.opts.DefaultEmbedder
-	if name == "" || o.ExistingCollection || o.w.hasClientVectors(p, name) {
+	if name == "" || o.ExistingCollection || o.ownVectors || o.w.hasClientVectors(p, name) {
 		return nil
 	}
 	mutations := mutationsOf(p.command)

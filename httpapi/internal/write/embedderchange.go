@@ -88,7 +88,8 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 		return apierr.New(wire.CodeCollectionConflict, "embedder",
 			"the embedder can't become %q: %v", changed.Embedder, err)
 	}
-	return nil
+	p.stored, err = sampleStored(ctx, v, coll)
+	return err
 }
 
 // modelFor is formerSettings.ModelFor for any Embedders.

@@ -19,6 +19,8 @@ type Proposal struct {
 	vectors    vectors
 	// local is the collection in this node's state, once an attempt to submit the command has found it there.
 	local *snippet.Collection
+	// stored has some of the clients' vectors in a collection that the command gives another embedder, or is nil.
+	stored *Sample
 	// Vectors says what Submit has done with vectors that it could not simply take.
 	Vectors wire.VectorReport
 }
@@ -75,6 +77,7 @@ func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, 
 		return nil, err
 	}
 	o.Vectors = p.Vectors
+	o.Warning = o.CompareVectors(ctx, p.stored)
 	return result, nil
 }
 

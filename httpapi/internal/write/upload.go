@@ -44,8 +44,8 @@ type File struct {
 	// IDPrefix goes before all ids. The others name the fields of a table or of records; empty: they are guessed.
 	IDPrefix, IDField, TitleField string
 	TextFields                    []string
-	// Dates and Decimals are as in importer.Options.
-	Dates, Decimals string
+	// These are as in importer.Options.
+	VectorField, OwnerField, Dates, Decimals string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have: see upload_stale.go.
 	Sync bool
 	// InFolder is as in importer.Options. A file that is skipped is no error.
@@ -83,6 +83,10 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 	u.result.Notes = append(u.result.Notes, u.result.Explain()...)
 	if err := u.handleStale(ctx); err != nil {
 		return nil, err
+	}
+	o.Warning = o.CompareVectors(ctx, &u.vectorSample)
+	if o.Warning != "" {
+		u.result.Notes = append(u.result.Notes, o.Warning)
 	}
 	return &u.result, nil
 }
@@ -125,6 +129,8 @@ type upload struct {
 	replaced bool
 	// mixture is the warning about a long text at which an error has ended the upload.
 	mixture string
+	// vectorSample has some of the stored texts that came with vectors.
+	vectorSample Sample
 	// firstWriteMs is when the first document was stored, also in a replay.
 	firstWriteMs int64
 }
@@ -146,7 +152,10 @@ func (u *upload) parse(ctx context.Context) error {
 	f := &u.file
 	options := importer.Options{
 		Window: window.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
-		Dates: f.Dates, Decimals: f.Decimals, InFolder: f.InFolder,
+		Dates: f.Dates, Decimals: f.Decimals, InFolder: f.InFolder, Vector: f.VectorField, OwnerField: f.OwnerField,
+	}
+	if coll != nil {
+		options.Dimension = coll.Dimension
 	}
 	options.IDsPerOwner = coll != nil && coll.IDsPerOwner
 	options.Owner = f.Owner
@@ -164,6 +173,10 @@ func (u *upload) parse(ctx context.Context) error {
 	for i := range u.items {
 		first := &u.items[i].Document.First
 		first.Owner = cmp.Or(first.Owner, f.Owner)
+		// The rows of the first step may all lack their vectors. One with a model may be an embedder's.
+		if s := first.Snippets; len(s) > 0 && s[0].Model == "" && len(s[0].Vector)+len(s[0].VectorBase64) > 0 {
+			o.ownVectors = true
+		}
 	}
 	u.items, err = window.fitItems(ctx, u.items)
 	return err

@@ -240,6 +240,7 @@ func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error)
 		return nil, err
 	}
 	u.result.Add(p.Vectors)
+	u.vectorSample.Add(p)
 	// A batch has the results of its documents as items, and a single put in the result itself.
 	results := append(slices.Clip(result.GetItems()), result)
 	u.applied++

@@ -9,7 +9,8 @@
 //     cuts long texts into snippets, and newid.go makes the ids of new documents.
 //   - propose.go: Submit completes the command with what depends on the collection, and proposes it. The steps are in
 //     defaultembedder.go, embedderchange.go, documentkey.go, embeddedby.go, vectors.go and quota.go.
-//   - purged.go completes a replayed result, and await.go waits for the vectors of the written texts.
+//   - purged.go completes a replayed result, and await.go waits for the vectors of the written texts. foreign.go
+//     compares a client's vectors with the embedder's.
 //
 // Two kinds of writes take several commands: changes by filter (sweep.go) and uploaded files (upload*.go). retry.go has
 // the retry loop of uploads, imports and Qdrant's API, and locks.go the locks with which that API's writes take turns.
@@ -152,6 +153,8 @@ type Receipt struct {
 	Replayed bool
 	// Vectors is the Proposal.Vectors of a command that was applied.
 	Vectors wire.VectorReport
+	// Warning is that of CompareVectors.
+	Warning string
 }
 
 // Operation is the write of one request.
@@ -164,6 +167,8 @@ type Operation struct {
 	w *Writer
 	// texts are those for which AwaitVectors waits.
 	texts []writtenTexts
+	// ownVectors is set if any command of the operation has a client's vectors.
+	ownVectors bool
 }
 
 // Begin returns the operation of a request. Its builder can split texts until ctx ends.

@@ -141,10 +141,11 @@ var mayImport = map[string][]string{
 	},
 
 	// Reading files. httpapi/importer/doc.go explains these packages.
-	"httpapi/importer/internal/limit":   {},
-	"httpapi/importer/internal/report":  {},
-	"httpapi/importer/internal/textenc": {},
-	"httpapi/importer/internal/markup":  {"httpapi/importer/internal/limit"},
+	"httpapi/importer/internal/limit":    {},
+	"httpapi/importer/internal/report":   {},
+	"httpapi/importer/internal/textenc":  {},
+	"httpapi/importer/internal/postgres": {},
+	"httpapi/importer/internal/markup":   {"httpapi/importer/internal/limit"},
 	"httpapi/importer/internal/split": {
 		"httpapi/importer/internal/markup", "httpapi/importer/internal/textenc",
 	},
@@ -167,6 +168,7 @@ var mayImport = map[string][]string{
 		"httpapi/importer/internal/limit", "httpapi/importer/internal/report",
 	},
 	"httpapi/importer": {
+		"httpapi/importer/internal/postgres",
 		"httpapi/wire", "storage/snippet", "httpapi/importer/internal/limit", "httpapi/importer/internal/report",
 		"httpapi/importer/internal/textenc", "httpapi/importer/internal/markup", "httpapi/importer/internal/split",
 		"httpapi/importer/internal/tabular", "httpapi/importer/internal/html", "httpapi/importer/internal/office",

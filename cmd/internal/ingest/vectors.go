@@ -1,0 +1,83 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// ownDimension returns the dimension of the vector that an item brings from another database, or 0.
+func ownDimension(item *importer.Item) int {
+	if item.Err != nil || item.Exported || len(item.Doc.Snippets) == 0 {
+		return 0
+	}
+	return len(item.Doc.Snippets[0].Vector)
+}
+
+// creatingCollection creates a missing collection before the first vector is sent, as importer.Options.Dimension
+// predicts it. Otherwise the lines of the import would race: one without a vector gives the collection the default
+// embedder, and one with a vector gives it none. Leading rows whose vector is null wait for a row that tells.
+func (j *Job) creatingCollection(
+	ctx context.Context, items iter.Seq[importer.Item], defaultDimension int,
+) iter.Seq[importer.Item] {
+	if j.DryRun || !j.mayGetEmbedder {
+		return items
+	}
+	return func(yield func(importer.Item) bool) {
+		var held []importer.Item
+		flush := func() bool {
+			for _, item := range held {
+				if !yield(item) {
+					return false
+				}
+			}
+			held = held[:0]
+			return true
+		}
+		heldBytes := 0
+		leading := true
+		created := false
+		for item := range items {
+			held = append(held, item)
+			heldBytes += item.Size()
+			if leading && heldBytes <= maxHeldBytes && (item.NullVector || item.Err != nil) {
+				continue
+			}
+			var settings wire.CollectionInput
+			hasOwnVectors := leading && (item.NullVector || ownDimension(&item) > 0)
+			if hasOwnVectors {
+				settings.Embedder = new("")
+			}
+			fitsEmbedder := defaultDimension > 0 && ownDimension(&item) == defaultDimension
+			if !created && (hasOwnVectors || fitsEmbedder) {
+				created = true
+				_, _, err := j.Client.PutCollection(ctx, j.Collection, settings, client.IfAbsent())
+				if err != nil && !client.IsAlreadyExists(err) {
+					err = fmt.Errorf("%w: create the collection: %w", importer.ErrInput, err)
+					yield(importer.Item{Number: held[0].Number, Err: err})
+					return
+				}
+			}
+			leading = false
+			if !flush() {
+				return
+			}
+		}
+		flush()
+	}
+}
+
+// embeddedFiles returns importer.Options.EmbeddedFiles for a collection with an embedder. Earlier releases didn't read
+// pgvector's vectors, and a sync must not replace vectors that work by those of an unknown model.
+func (s *folderSync) embeddedFiles() map[string]bool {
+	embedded := map[string]bool{}
+	for file, docs := range s.byFile {
+		embedded[file] = !slices.ContainsFunc(docs, func(doc *storedDocument) bool { return doc.Vector })
+	}
+	return embedded
+}

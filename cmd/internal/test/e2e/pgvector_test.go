@@ -1,0 +1,124 @@
+package e2e
+
+import (
+	"fmt"
+	"hash/fnv"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// pgvectorTable returns CSV with so many rows without a vector, and then three with one. With 32 dimensions and no
+// shift, the vectors are those of modelServer.
+func pgvectorTable(nulls, dimensions, shift int) string {
+	table := "id,content,who,metadata,embedding\n"
+	for i := range nulls {
+		table += fmt.Sprintf("null%d,water,ana,,\n", i)
+	}
+	for _, word := range []string{"coffee", "tea", "milk"} {
+		h := fnv.New32a()
+		_, _ = h.Write([]byte(word))
+		vector := slices.Repeat([]string{"0"}, dimensions)
+		vector[(int(h.Sum32())+shift)%dimensions] = "1"
+		table += fmt.Sprintf(`%s,%[1]s,ana,"{""page"": 1}","[%s]"`+"\n", word, strings.Join(vector, ","))
+	}
+	return table
+}
+
+func TestMovingFromPgvector(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	model := newModelServer(t)
+	options := model.cluster("local", "--default-embedder", "local")
+	options.Nodes = 1
+	n := proctest.Start(t, options).Nodes[0]
+	sh := shell{t, n.URL, ""}
+	cl, err := client.New([]string{n.URL}, client.Options{OnWarning: func(string) {}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	upload := func(collection, table string) string {
+		t.Helper()
+		file := client.File{Name: "t.csv", Data: []byte(table), VectorField: "embedding", OwnerField: "who"}
+		result, _, err := cl.ImportFile(t.Context(), collection, file)
+		if err != nil || result.Failed > 0 {
+			t.Fatal(result, err)
+		}
+		return strings.Join(result.Notes, "\n")
+	}
+
+	// Leading nulls don't give a new collection the default embedder, which has another dimension.
+	wantText(t, sh.run(0, pgvectorTable(300, 8, 0), "import imported -"), "embedding = vector of 8")
+	wantText(t, upload("uploaded", pgvectorTable(600, 8, 0)), "embedding = vector of 8", "who = owner")
+	for _, name := range []string{"imported", "uploaded"} {
+		var c wire.Collection
+		n.Must(http.StatusOK, http.MethodGet, "/v1/collections/"+name, nil, &c)
+		if c.Embedder != "" || c.Embedded != 3 {
+			t.Errorf("the collection is %+v", c)
+		}
+	}
+
+	for shift, name := range []string{"same", "other"} {
+		table := pgvectorTable(0, 32, shift)
+		wantText(t, sh.run(0, table, "import "+name+" - --owner-field who --owner user/ben"),
+			"(3×): the document is stored under another owner than user/ben")
+		for step, said := range []string{
+			sh.run(0, "", "collection update "+name+" --embedder local"),
+			sh.run(0, table, "import "+name+" -"),
+			upload(name, table),
+		} {
+			if strings.Contains(said, "snipctl collection reembed "+name) != (shift != 0) {
+				t.Errorf("step %d with the %s model: %s", step, name, said)
+			}
+		}
+	}
+
+	const misfit = "they have 8 dimensions, and the collection has 32"
+	wantText(t, sh.run(0, pgvectorTable(0, 8, 0), "import same - --wait"), misfit)
+	wantText(t, upload("same", pgvectorTable(0, 8, 0)), misfit)
+
+	model.set(func(_ int, _ []string, w http.ResponseWriter) bool {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return true
+	})
+	wantText(t, sh.run(0, pgvectorTable(0, 32, 0), "import same -"), "were not compared")
+}
+
+// snipctl of e9a9273 has had the texts of such a table embedded, and their search must go on working.
+func TestUpgradeOfASyncedPgvectorTable(t *testing.T) {
+	skipIfShort(t)
+	released := proctest.ReleasedProgram(t, "snipctl", "e9a9273")
+	options := newModelServer(t).cluster("local", "--default-embedder", "local")
+	options.Nodes = 1
+	n := proctest.Start(t, options).Nodes[0]
+	f := &syncedFolder{t, n.URL, "c", filepath.Join(t.TempDir(), "tables")}
+	f.write("ids.csv", pgvectorTable(0, 32, 1), "rows.csv", strings.Replace(pgvectorTable(0, 8, 0), "id,", "kind,", 1))
+	f.check(exec.CommandContext(t.Context(), released, f.command("--sync").Args[1:]...), "6 0 0 0")
+	f.patch("tea", `{"tag":1}`)
+	f.patch("rows.csv:2", `{"mark":2}`)
+	wantModel := func(want string) {
+		t.Helper()
+		var doc wire.Document
+		n.Must(http.StatusOK, http.MethodGet, "/v1/collections/c/docs/tea", nil, &doc)
+		if s := doc.Snippets[0]; !s.Embedded || s.Model != want {
+			t.Errorf("the snippet is %+v, want a vector of the model %q", s, want)
+		}
+	}
+	f.run("6 0 0 0", "--sync", "--wait")
+	f.succeed("0 6 0 0")
+	wantModel("words")
+
+	f.run("3 3 0 0", "--sync", "--vector", "embedding")
+	f.succeed("0 6 0 0")
+	wantModel("")
+	f.wantField("tag", "tea=1")
+	f.wantField("mark", "rows.csv:2=2")
+}

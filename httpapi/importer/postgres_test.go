@@ -1,0 +1,131 @@
+package importer
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestTablesOfPostgres(t *testing.T) {
+	const vector = "id,text,town,embedding\n1,x,Leeds,\"[1,6e-05]\"\n"
+	const two = `{"id":1,"text":"x","a_embedding":"[1,2]","b_embedding":"[3,4]"}`
+	for _, c := range []struct {
+		name, content string
+		o             Options
+		want, note    string
+	}{
+		{"a vector and a null", vector + "2,y,York,\n", Options{},
+			`1||x[1 6e-05]|{"town":"Leeds"}` + "\n" + `2||y|{"town":"York"}`,
+			"embedding = vector of 2 dimensions; id = id; text = text; town = metadata (string)"},
+		{"row_to_json", `{"id":1,"text":"x","metadata":{"name":"N"},"embedding":"[1,2]"}`, Options{},
+			`1|N|x[1 2]|{"name":"N"}`, "id = id; metadata = fields of the metadata"},
+		{"real[]", "id,text,vec\n1,x,\"{1,2}\"\n", Options{}, "1||x[1 2]|", ""},
+		{"another dimension", vector, Options{Dimension: 3}, `1||x⏎⏎town: Leeds|{"town":"Leeds"}`,
+			"they have 2 dimensions, and the collection has 3"},
+		{"two dimensions", "id,text,vector\n1,x,\"[1,2]\"\n2,y,\"[1,2,3]\"\n", Options{}, "1||x[1 2]|\n2||y|", "have 3"},
+		{"dropped vectors", vector, Options{DropVectors: true}, `1||x|{"town":"Leeds"}`, "left out"},
+		{"a vector of zeros", `{"id":1,"text":"x","vector":"[0,0]"}`, Options{}, "1||x|", "zero"},
+		{"a damaged vector", "id,text,vector\n1,x,\"[1,2]\"\n2,y,[1\n3,z,\"[1,2]\"\n", Options{},
+			"1||x[1 2]|\n2||y|{\"vector\":\"[1\"}\n3||z[1 2]|", "is no vector"},
+		{"two vectors", two, Options{}, `1||x|{"a_embedding":"[1,2]","b_embedding":"[3,4]"}`, "--vector"},
+		{"one of two is named", two, Options{Vector: "b_embedding"}, "1||x[3 4]|", ""},
+		{"another doesn't stand in for a null", `{"id":1,"text":"x","embedding":null,"image_vector":"[1,2]"}`,
+			Options{}, `1||x|{"image_vector":"[1,2]"}`, "--vector"},
+		{"an unusual name", "id,text,v\n1,x,\"[1,2]\"\n2,y,\n", Options{Vector: "V"}, "1||x[1 2]|\n2||y|", ""},
+		{"a named vector of Qdrant", `{"id":1,"payload":{"text":"x"},"vector":{"a":[1,2],"b":[3,4]}}`,
+			Options{Vector: "vector.b"}, "1||x[3 4]|", ""},
+		{"a wrong name", vector, Options{Vector: "v"},
+			`error: there is no field "v" for --vector; the fields are embedding, id, text, town`, ""},
+
+		{"jsonb", "text,metadata,more\n" + `x,"{""id"": 7, ""author"": ""Ana""}","{""text"": ""b""}"`, Options{},
+			`f.csv:1||x|{"author":"Ana","id":7,"more":{"text":"b"}}`, "more = metadata (object)"},
+		{"mem0", "id,vector,payload\n" + `1,"[1,2]","{""data"": ""Likes tea"", ""hash"": ""h"", ""l"": ""to like tea""}"`,
+			Options{}, `1||Likes tea[1 2]|{"data":"Likes tea","hash":"h","l":"to like tea"}`, "data = text"},
+		{"a named text in JSON", "id,payload\n" + `1,"{""data"": ""x"", ""n"": 1}"`, Options{Text: []string{"data"}},
+			`1||x|{"n":1}`, ""},
+		{"only JSON", "id,data\n" + `1,"{""colour"": ""red"", ""size"": 1}"`, Options{},
+			`1||{"colour": "red", "size": 1}|{"data":{"colour":"red","size":1}}`, "JSON is stored as its text"},
+		{"arrays", "id,text,a,b,c,d,e\n" + `1,x,"{a,""b \""c"",NULL,""NULL""}","{{1,2},{3,4}}","{t,f}",{},"{01,2}"`,
+			Options{Text: []string{"text"}},
+			`1||x|{"a":["a","b \"c",null,"NULL"],"b":[[1,2],[3,4]],"c":[true,false],"d":[],"e":["01","2"]}`, ""},
+		{"booleans", "id,text,a,b\n1,x,t,f\n2,y,f,\n", Options{}, `1||x|{"a":true,"b":false}` + "\n" + `2||y|{"a":false}`, ""},
+		{"times and floats", "id,text,a,b,c,d\n" +
+			"1,x,2024-03-01 10:00:00+01,2024-03-01 10:00:00.123456+05:30,2024-03-01 10:00:00.5,1e-05", Options{},
+			`1||x|{"a":"2024-03-01T09:00:00Z","b":"2024-03-01T04:30:00.123456Z","c":"2024-03-01T10:00:00.5","d":0.00001}`, ""},
+		{"JSON through COPY", `{"id":1,"text":"a\\nb"}` + "\n" + `{"id":2,"text":"\\"c\\""}`, Options{},
+			"1||a⏎b|\n2||\"c\"|", "COPY"},
+		{"JSON that may have come through COPY", `{"id":1,"text":"C:\\new","vector":"[1,2]"}`, Options{},
+			`1||C:\new[1 2]|`, "psql -At"},
+
+		{"look-alikes", "id,text,sex,form,cites\n" + `1,"{""a"": 1}",f,{name},"[1,2]"`, Options{Text: []string{"text"}},
+			`1||{"a": 1}|{"cites":"[1,2]","form":"{name}","sex":"f"}`, ""},
+		{"look-alikes among texts", "id,text,a,b,attack_vector,vector\n" +
+			`1,"[1,2]",f,"{a,b}","[5,6]","[1,2]"` + "\n" + `2,y,m,"{a, b}",mail,"[3,4]"`, Options{},
+			`1||[1,2][1 2]|{"a":"f","attack_vector":"[5,6]","b":"{a,b}"}` + "\n" +
+				`2||y[3 4]|{"a":"m","attack_vector":"mail","b":"{a, b}"}`, ""},
+		{"strings of JSON", `{"id":1,"text":"x","a":"t","b":"{a,b}","c":"[1,2]"}`, Options{},
+			`1||x|{"a":"t","b":"{a,b}","c":"[1,2]"}`, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			name := nameFor(c.content)
+			if got := read(t, name, c.content, c.o); got != c.want {
+				t.Errorf("got\n%s\nwant\n%s", got, c.want)
+			}
+			result, err := ReadFile(name, []byte(c.content), c.o)
+			if err != nil || !strings.Contains(strings.Join(result.Notes, "\n"), c.note) {
+				t.Errorf("the notes lack %q: %+v, %v", c.note, result, err)
+			}
+		})
+	}
+}
+
+func nameFor(content string) string {
+	if content[0] == '{' {
+		return "f.jsonl"
+	}
+	return "f.csv"
+}
+
+func TestTypesAreInferredFromManyLongRows(t *testing.T) {
+	row := `x,f,f,,"[` + strings.Repeat("0.123456789,", 99) + "1]\"\n"
+	table := "text,sex,done,tags,vector\n" + strings.Repeat(row, 500) + "x,m,f,,\n" + strings.Repeat(row, 500) +
+		"x,f,maybe,{a},\n" + row
+	result, err := ReadFile("f.csv", []byte(table), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for at, want := range map[int]string{
+		0: `{"done":false,"sex":"f"}`, 1001: `{"done":"maybe","sex":"f","tags":["a"]}`, 1002: `{"done":false,"sex":"f"}`,
+	} {
+		if got := string(result.Documents[at].Metadata); got != want {
+			t.Errorf("row %d has %s, want %s", at, got, want)
+		}
+	}
+	if !strings.Contains(fmt.Sprint(result.Notes), `"done" stays text`) {
+		t.Errorf("the notes are %q", result.Notes)
+	}
+}
+
+func TestTheColumnOfTheOwner(t *testing.T) {
+	for _, c := range []struct{ field, content, want string }{
+		{"who", "id,text,who\n1,x,007\n1,y,ben\n3,z,\n", "[&{user 007} &{user ben} <nil>] 0"},
+		{"agent/m.who", "id,text,m\n" + `1,x,"{""who"": 7}"` + "\n2,y,{}\n3,z,\n", "[&{agent 7} <nil> <nil>] 0"},
+		{"payload.who", `{"id":1,"payload":{"text":"x","who":"ana"}}`, "[&{user ana}] 0"},
+		{"who", `{"id":"1","content":"x","metadata":{"who":"ana"}}`, "[&{user ana}] 0"},
+		{"typo", "id,text,who\n1,x,ana\n", "[] 1"},
+		{"who", `{"id":1,"text":"x","who":["ana"]}`, "[] 1"},
+		{"", "id,text,owner\n" + `1,x,"{""type"": ""user"", ""id"": ""ana""}"`, "[<nil>] 0"},
+	} {
+		result, err := ReadFile(nameFor(c.content), []byte(c.content), Options{OwnerField: c.field, IDsPerOwner: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var owners []string
+		for _, doc := range result.Documents {
+			owners = append(owners, fmt.Sprint(doc.Owner))
+		}
+		if got := fmt.Sprint(owners, len(result.Failures)); got != c.want {
+			t.Errorf("%s of %q: the owners and failures are %s, want %s", c.field, c.content, got, c.want)
+		}
+	}
+}

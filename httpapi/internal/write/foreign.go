@@ -1,0 +1,140 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A client's vectors needn't name their model, and another model with the embedder's dimension ranks by chance. So when
+// such vectors meet an embedder, in an import or a change of the collection, a few of their texts are embedded and
+// compared. The result is only a warning: the client may have embedded other text, or search by its own vectors.
+
+const (
+	// sampleTexts is how many texts are embedded for one request.
+	sampleTexts = 5
+	// sameModelCosine leaves room for quantization. Models that share an ancestor stay below it.
+	sameModelCosine = 0.95
+	// compareTimeout bounds how long the comparison delays the response to a write that has been applied.
+	compareTimeout = 3 * time.Second
+)
+
+// comparer is implemented by Embedders that can compare a client's vectors with their own.
+type comparer interface {
+	Similarities(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
+		[]float64, error)
+}
+
+// Sample has the shortest texts among some with a client's vector. They cost least, and no model has truncated them.
+// It is safe for concurrent use.
+type Sample struct {
+	mu    sync.Mutex // guards texts
+	texts []sampledText
+}
+
+type sampledText struct {
+	title, content string
+	vector         snippet.Vector
+}
+
+func (s *Sample) add(text sampledText) {
+	if strings.TrimSpace(text.content) == "" {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at, found := slices.BinarySearchFunc(s.texts, text, func(a, b sampledText) int {
+		return cmp.Or(len(a.content)-len(b.content), strings.Compare(a.content, b.content))
+	})
+	if !found && at < sampleTexts {
+		s.texts = slices.Insert(s.texts[:min(len(s.texts), sampleTexts-1)], at, text)
+	}
+}
+
+// Add samples the documents of a proposal that has been applied.
+func (s *Sample) Add(p *Proposal) {
+	if len(p.vectors.slots) == 0 || p.Vectors.OtherModel > 0 { // the response says already that the model is another
+		return
+	}
+	for _, m := range mutationsOf(p.command) {
+		doc := m.GetPutDocument()
+		for _, in := range doc.GetSnippets() {
+			if len(in.GetVector()) > 0 && !in.GetByEmbedder() {
+				s.add(sampledText{doc.GetTitle(), in.GetContent(), in.GetVector()})
+			}
+		}
+	}
+}
+
+// sampleStored samples the first documents of a collection that have vectors.
+func sampleStored(ctx context.Context, v query.View, coll *snippet.Collection) (*Sample, error) {
+	const listed, read, snippetsEach = 1000, 20, 4
+	page, err := v.Documents(ctx, coll.ID, snippet.ListQuery{Order: snippet.ByID, Limit: listed})
+	if err != nil {
+		return nil, err
+	}
+	docs := slices.DeleteFunc(page.Documents, func(d snippet.Document) bool { return d.EmbeddedCount == 0 })
+	sample := &Sample{}
+	for i := 0; i < len(docs); i += 1 + len(docs)/read {
+		snippets, err := v.Snippets(ctx, coll.ID, &docs[i], 0, snippetsEach, true)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range snippets {
+			if len(s.Vector) > 0 && !s.ByEmbedder {
+				sample.add(sampledText{docs[i].Title, s.Content, s.Vector})
+			}
+		}
+	}
+	return sample, nil
+}
+
+// CompareVectors returns a warning unless the collection's embedder, if it has one, reproduces the vectors of a sample
+// to which nothing is added any more. The warning has no figures, so that clients show it once for many requests.
+func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning string) {
+	embedders, ok := o.w.opts.Embedders.(comparer)
+	if !ok || sample == nil || len(sample.texts) == 0 {
+		return ""
+	}
+	timeout := compareTimeout
+	if deadline, ok := ctx.Deadline(); ok { // the response must still be in time
+		timeout = min(timeout, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	// This node may not have applied the write yet.
+	coll, err := query.CollectionAt(ctx, o.w.node, o.Collection, contract.Linearizable)
+	if err != nil || coll == nil || coll.Embedder == "" {
+		return ""
+	}
+	var texts []snippet.NumberedText
+	var vectors []snippet.Vector
+	for _, text := range sample.texts {
+		texts = append(texts, snippet.NumberedText{Title: text.title, Content: text.content})
+		vectors = append(vectors, text.vector)
+	}
+	remedy := "To replace them, run: snipctl collection reembed " + o.Collection + " (it deletes all vectors of the " +
+		"collection and embeds every text again, which costs the model's time or fees; until then, a text is found " +
+		"by its words only)"
+	cosines, err := embedders.Similarities(ctx, coll, texts, vectors)
+	if err != nil {
+		return fmt.Sprintf("the embedder %q has failed or is busy, so the vectors that came with the texts of %q were "+
+			"not compared with its own. If they are of another model, searches by text rank them wrongly. %s",
+			coll.Embedder, o.Collection, remedy)
+	}
+	differing := slices.DeleteFunc(cosines, func(cosine float64) bool { return cosine >= sameModelCosine })
+	if 3*len(differing) <= len(texts) { // one text may have been edited after it was embedded
+		return ""
+	}
+	return fmt.Sprintf("the vectors that came with the texts of %q differ from those of its embedder %q. They are of "+
+		"another model, or were made of other text, so searches by text may rank them wrongly. They are kept. %s",
+		o.Collection, coll.Embedder, remedy)
+}
