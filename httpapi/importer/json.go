@@ -53,7 +53,8 @@ func readJSON(in *input, yield func(record) bool) error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	if perLine(head, extension(in.path)) {
+	firstLine, _, _ := bytes.Cut(head, []byte("\n"))
+	if perLine(head, extension(in.path)) || postgres.IsEscapedJSON(firstLine) {
 		escaped := postgres.IsEscapedJSON(head)
 		if escaped {
 			in.Note("the backslashes that PostgreSQL's COPY has added are removed")

@@ -27,6 +27,7 @@ func TestTablesOfPostgres(t *testing.T) {
 		{"a vector of zeros", `{"id":1,"text":"x","vector":"[0,0]"}`, Options{}, "1||x|", "zero"},
 		{"a damaged vector", "id,text,vector\n1,x,\"[1,2]\"\n2,y,[1\n3,z,\"[1,2]\"\n", Options{},
 			"1||x[1 2]|\n2||y|{\"vector\":\"[1\"}\n3||z[1 2]|", "is no vector"},
+		{"sparsevec", `{"id":1,"text":"x","vector":"{1:2}/9"}`, Options{}, `1||x|{"vector":"{1:2}/9"}`, "sparse"},
 		{"two vectors", two, Options{}, `1||x|{"a_embedding":"[1,2]","b_embedding":"[3,4]"}`, "--vector"},
 		{"one of two is named", two, Options{Vector: "b_embedding"}, "1||x[3 4]|", ""},
 		{"another doesn't stand in for a null", `{"id":1,"text":"x","embedding":null,"image_vector":"[1,2]"}`,
@@ -76,6 +77,12 @@ func TestTablesOfPostgres(t *testing.T) {
 				t.Errorf("the notes lack %q: %+v, %v", c.note, result, err)
 			}
 		})
+	}
+}
+
+func TestEscapedLinesInAFileNamedJSON(t *testing.T) {
+	if got := read(t, "f.json", `{"id":1,"text":"\\"c\\""}`+"\n", Options{}); got != `1||"c"|` {
+		t.Error(got)
 	}
 }
 

@@ -23,6 +23,9 @@ import (
 // shortVectorName matches the abbreviations that tables use.
 var shortVectorName = regexp.MustCompile(`(?i)(^|_)(vec|emb|embed)($|_)`)
 
+// sparseVector matches pgvector's sparsevec: {1:0.5,7:2}/100.
+var sparseVector = regexp.MustCompile(`^\{\d+:[-+\d.e,:]+\}/\d+$`)
+
 // minUnnamedDimension is how many numbers make a field with another name worth a note.
 const minUnnamedDimension = 32
 
@@ -115,6 +118,8 @@ func (in *input) stringVectors(rec *record) map[string]wire.Floats {
 			vectors[name] = nil
 		case len(vector) >= minUnnamedDimension && !in.isRaw(name):
 			in.Note(fmt.Sprintf("the field %.60q stays metadata; if it is the vector, name it with --vector", name))
+		case strings.HasPrefix(v.text, "{") && sparseVector.MatchString(v.text):
+			in.Note(fmt.Sprintf("the field %.60q has sparse vectors, which can't be searched, and stay metadata", name))
 		case slices.Contains(rec.vectorColumns, name), in.columns.hasVector(name):
 			in.Note(fmt.Sprintf("a value of %.60q is no vector, and stays metadata", name))
 		}
