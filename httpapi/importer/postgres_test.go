@@ -19,6 +19,8 @@ func TestTablesOfPostgres(t *testing.T) {
 			"embedding = vector of 2 dimensions; id = id; text = text; town = metadata (string)"},
 		{"row_to_json", `{"id":1,"text":"x","metadata":{"name":"N"},"embedding":"[1,2]"}`, Options{},
 			`1|N|x[1 2]|{"name":"N"}`, "id = id; metadata = fields of the metadata"},
+		{"a text that is null", vector + "2,,York,\n", Options{},
+			`1||x[1 6e-05]|{"town":"Leeds"}` + "\n" + `2||town: York|{"town":"York"}`, ""},
 		{"real[]", "id,text,vec\n1,x,\"{1,2}\"\n", Options{}, "1||x[1 2]|", ""},
 		{"another dimension", vector, Options{Dimension: 3}, `1||x⏎⏎town: Leeds|{"town":"Leeds"}`,
 			"they have 2 dimensions, and the collection has 3"},

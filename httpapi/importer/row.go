@@ -24,7 +24,12 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 	if rec.columns != nil {
 		rec.speaker, rec.speakerField = f.speaker()
 	}
-	hasVector := rec.vector != nil || rec.bareText || rec.columns == nil && f.hasVector()
+	guessed := len(texts) == 0 && len(f.prose(proseWords)) > 0
+	isReadable := len(texts) > 0 || guessed || title != ""
+	hasVector := rec.columns == nil && f.hasVector()
+	if rec.vector != nil || rec.bareText {
+		hasVector = isReadable // a row whose text is null has nothing but its cells
+	}
 	if len(in.Text) > 0 || hasVector || rec.enclosing {
 		rec.speaker = ""
 		return ""
@@ -38,9 +43,7 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 		rec.speaker = ""
 		rec.speakerField = ""
 	}
-	guessed := len(texts) == 0 && len(f.prose(proseWords)) > 0
 	// A JSON object is treated like a row unless it is a document or message already, or has nothing to read at all.
-	isReadable := len(texts) > 0 || guessed || title != ""
 	isDocument := !rec.plain || hasOwnText || rec.speaker != ""
 	likeRow := isReadable && !isDocument
 	addsCells := rec.row || likeRow
