@@ -241,6 +241,13 @@ func whyWordsOnly(
 	case err != nil:
 	case c.Snippets == 0:
 		reasons = append(reasons, "the collection is empty")
+	case len(in.Vector) == 0 && c.Embedder == "" && c.Embedded > 0:
+		reasons = append(reasons, fmt.Sprintf(
+			"the collection has no embedder, so only the words were searched, not their meaning\n"+
+				"if the nodes' --model is the one that has made its vectors, run: "+
+				"snipctl collection update %[1]s --embedder local\n"+
+				"otherwise, to delete the vectors and embed all %[2]d snippets again: "+
+				"snipctl collection reembed %[1]s --embedder local", collection, c.Snippets))
 	case len(in.Vector) == 0 && c.Embedder == "":
 		reasons = append(reasons, "the collection has no embedder, so only the words were searched, not their meaning\n"+
 			"to search by meaning, start the nodes with --model, and run: snipctl collection update "+collection+

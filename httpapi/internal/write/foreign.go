@@ -126,15 +126,15 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 		"by its words only)"
 	cosines, err := embedders.Similarities(ctx, coll, texts, vectors)
 	if err != nil {
-		return fmt.Sprintf("the embedder %q has failed or is busy, so the vectors that came with the texts of %q were "+
-			"not compared with its own. If they are of another model, searches by text rank them wrongly. %s",
+		return fmt.Sprintf("the embedder %+q has failed or is busy, so the vectors that came with the texts of %q "+
+			"were not compared with its own. If they are of another model, searches by text rank them wrongly. %s",
 			coll.Embedder, o.Collection, remedy)
 	}
 	differing := slices.DeleteFunc(cosines, func(cosine float64) bool { return cosine >= sameModelCosine })
 	if 3*len(differing) <= len(texts) { // one text may have been edited after it was embedded
 		return ""
 	}
-	return fmt.Sprintf("the vectors that came with the texts of %q differ from those of its embedder %q. They are of "+
-		"another model, or were made of other text, so searches by text may rank them wrongly. They are kept. %s",
+	return fmt.Sprintf("the vectors that came with the texts of %q differ from those of its embedder %+q. They are "+
+		"of another model, or were made of other text, so searches by text may rank them wrongly. They are kept. %s",
 		o.Collection, coll.Embedder, remedy)
 }

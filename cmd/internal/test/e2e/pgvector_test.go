@@ -70,6 +70,7 @@ func TestMovingFromPgvector(t *testing.T) {
 		table := pgvectorTable(0, 32, shift)
 		wantText(t, sh.run(0, table, "import "+name+" - --owner-field who --owner user/ben"),
 			"(3×): the document is stored under another owner than user/ben")
+		wantText(t, sh.run(0, "", "search "+name+" espresso"), "embed all 3 snippets again")
 		for step, said := range []string{
 			sh.run(0, "", "collection update "+name+" --embedder local"),
 			sh.run(0, table, "import "+name+" -"),

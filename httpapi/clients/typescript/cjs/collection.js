@@ -188,7 +188,7 @@ class Collection {
             throw new errors_js_1.PutManyError(errors);
         return ids;
     }
-    async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, dates, decimals, sync, wait, ...options } = {}) {
+    async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync, wait, ...options } = {}) {
         if (typeof file !== "object")
             throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
         name ??= (file).name;
@@ -196,7 +196,9 @@ class Collection {
             throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
         const query = this.#filter({ owner });
         const fields = textFields?.join(",");
-        const parameters = (0, documents_js_1.toJSON)({ name, idPrefix, idField, titleField, textFields: fields, dates, decimals, sync });
+        const parameters = (0, documents_js_1.toJSON)({
+            name, idPrefix, idField, titleField, textFields: fields, vectorField, ownerField, dates, decimals, sync,
+        });
         for (const [key, value] of Object.entries(parameters))
             if (value)
                 query.set(key, value);

@@ -282,6 +282,11 @@ function resultsOf(headers, lines) {
     const results = again < 0 ? lines : lines.slice(0, again);
     const index = Math.max(0, ...results.map(({ revision = 0 }) => revision));
     const first = lines[0];
+    const warning = lines.at(-1)?.warning;
+    if (warning) {
+        headers = new Headers(headers);
+        headers.set("X-Snipdb-Warning", warning);
+    }
     if (results.length > 0)
         return { status: 200, headers, body: results, index };
     if (!first?.code)

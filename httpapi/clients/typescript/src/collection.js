@@ -294,14 +294,17 @@ export class Collection {
    * @returns {Promise<FileResult>}
    */
   async putFile(file, {
-    name, owner, idPrefix, idField, titleField, textFields, dates, decimals, sync, wait, ...options
+    name, owner, idPrefix, idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync, wait,
+    ...options
   } = {}) {
     if (typeof file !== "object") throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
     name ??= /** @type {Partial<File>} */ (file).name;
     if (!name) throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
     const query = this.#filter({ owner });
     const fields = textFields?.join(",");
-    const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: fields, dates, decimals, sync });
+    const parameters = toJSON({
+      name, idPrefix, idField, titleField, textFields: fields, vectorField, ownerField, dates, decimals, sync,
+    });
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
     const { result, refused, replaced } = await this.#upload(file, query, { ...options, wait: Boolean(wait) });
     // A name with a folder in it is unlikely to be that of two files.

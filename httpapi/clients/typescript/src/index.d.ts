@@ -403,6 +403,9 @@ export interface FileOptions extends PutOptions {
   idField?: string;
   titleField?: string;
   textFields?: readonly string[];
+  vectorField?: string;
+  /** The field with the owners' ids: "user_id" for the type "user", or "agent/agent_id". */
+  ownerField?: string;
   /** How a table's ambiguous values, such as 01/02/2024 and 1,234, are read. */
   dates?: "day-first" | "month-first" | "text";
   decimals?: "point" | "comma" | "text";

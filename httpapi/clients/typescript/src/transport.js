@@ -449,6 +449,12 @@ function resultsOf(headers, lines) {
   const results = again < 0 ? lines : lines.slice(0, again);
   const index = Math.max(0, ...results.map(({ revision = 0 }) => revision));
   const first = lines[0];
+  // The headers were sent before the node had seen a line, so its warning is in the last one.
+  const warning = lines.at(-1)?.warning;
+  if (warning) {
+    headers = new Headers(headers);
+    headers.set("X-Snipdb-Warning", warning);
+  }
   if (results.length > 0) return { status: 200, headers, body: results, index };
   if (!first?.code) throw new Error("the node answered none of the lines");
   return { status: first.status, headers, body: first, index: 0 };

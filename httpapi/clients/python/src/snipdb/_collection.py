@@ -269,6 +269,8 @@ class Calls:
         id_field: str | None = None,
         title_field: str | None = None,
         text_fields: Sequence[str] | None = None,
+        vector_field: str | None = None,
+        owner_field: str | None = None,
         dates: Literal["day-first", "month-first", "text"] | None = None,
         decimals: Literal["point", "comma", "text"] | None = None,
         sync: bool = False,
@@ -280,7 +282,8 @@ class Calls:
         document that has none; the default is the last part of the path. The fields are those of records, as in a CSV
         file. If only some documents are refused, PutManyError lists them after the others are stored. With sync=True,
         the documents of an earlier upload under this name are deleted if the file no longer has them. `dates` and
-        `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are read.
+        `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are read. `owner_field` has the
+        owners' ids: "user_id" for the type "user", or "agent/agent_id".
 
         Files with the same name replace each other, with a RuntimeWarning; put_folder names them by their paths. So do
         records with the same id of their own, of which the first 250 are compared: give each file an `id_prefix`. With
@@ -296,6 +299,7 @@ class Calls:
             raise TypeError('open the file in binary mode, with "rb"')
         fields = text_fields and ",".join(as_texts(text_fields))
         query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
+        query |= {"vector_field": vector_field, "owner_field": owner_field}
         query |= {"dates": dates, "decimals": decimals, "wait": "embedded" if wait else None}
         query = given(query) | self._filter(None, owner) | {"name": name} | ({"sync": "true"} if sync else {})
         result, failed, raw = yield from self._upload(data, query)

@@ -73,7 +73,9 @@ class Import(Request):
         self.size = sum(len(line) + 1 for _, line in self.lines)
         self.in_doubt = bool(self.lines)
         if done:
-            return Reply(200, {**reply.headers, "x-snipdb-index": str(revision)})
+            # The headers were sent before the node had seen a line, so its warning is in the last one.
+            warning = (failed or {}).get("warning", "")
+            return Reply(200, {**reply.headers, "x-snipdb-index": str(revision), "x-snipdb-warning": warning})
         if failed and failed.get("code"):
             return Reply(failed.get("status", 503), reply.headers, to_json(failed))
         return Reply(error=reply.error or EOFError("the response has no results"))
