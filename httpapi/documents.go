@@ -108,13 +108,14 @@ func (c *call) deleteSelected() (*command.Result, error) {
 				"so nothing was deleted; to delete all documents, delete the collection")
 	}
 	switch {
-	case q.Filter != nil || q.UpdatedSince != nil || q.UpdatedBefore != nil:
+	case hasConditions(q):
 		return c.write.DeleteByFilter(c.ctx(), q, c.requestHash())
 	case c.params.Has(wire.ParamOwnerType): // one range of rows, which the state machine scans itself
 		return c.propose(c.write.Build.DeleteOwner(&wire.Owner{Type: q.Owner.Type, ID: q.Owner.ID}))
 	}
 	return nil, apierr.New(wire.CodeInvalidParameter, wire.ParamOwnerType, "say which documents to delete: id, "+
-		"owner_type and owner_id, filter, metadata.KEY, updated_since, updated_before; to delete all, delete the collection")
+		"owner_type and owner_id, filter, metadata.KEY, created_since, created_before, updated_since, updated_before; "+
+		"to delete all, delete the collection")
 }
 
 func getDocument(c *call, v View) (*reply, error) {
@@ -155,6 +156,7 @@ func listDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.warnIfNotMetadata(q, page)
 	missing := c.reportMissingShards(v)
 	w := newContentWriter(c, v, coll, wire.TypeJSON)
 	w.text(`{"items":[`)

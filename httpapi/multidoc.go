@@ -150,10 +150,15 @@ func patchDocuments(c *call) (*reply, error) {
 
 // selects reports whether a request has any condition that selects documents.
 func (c *call) selects(q snippet.ListQuery) bool {
-	byTime := q.UpdatedSince != nil || q.UpdatedBefore != nil
 	// q.Owner can't tell, because a token for one owner sets it without any parameter.
 	byOwner := c.params.Has(wire.ParamOwnerType)
-	return q.Filter != nil || byTime || byOwner
+	return hasConditions(q) || byOwner
+}
+
+// hasConditions reports whether a query selects documents by more than their owner.
+func hasConditions(q snippet.ListQuery) bool {
+	s := q.Selector()
+	return s.Filter != nil || s.Created.Bounded() || s.Updated.Bounded()
 }
 
 // countDocuments counts the documents that match a filter and, with group_by, how many of them have each value of a
@@ -171,22 +176,29 @@ func countDocuments(c *call, v View) (*reply, error) {
 	if c.params.Has(wire.ParamGroupBy) && field == "" {
 		return nil, apierr.Param(wire.ParamGroupBy, "must be a field of the metadata")
 	}
+	limited := c.params.Has(wire.ParamLimit)
+	if limited && field == "" {
+		return nil, apierr.Param(wire.ParamLimit, "needs group_by: it is the number of the most frequent values")
+	}
 	// The collection's own count is the answer, unless it may include documents that have expired.
 	wholeCollection := !c.selects(q) && c.scope.IsZero()
 	if wholeCollection && field == "" && coll.Expiring == 0 {
 		return &reply{status: http.StatusOK, body: wire.CountResult{Documents: int(coll.Documents), Exact: true}}, nil
 	}
-	exact := true
-	count, err := v.Count(c.ctx(), coll.ID, q, field)
-	if err == nil && count == nil {
-		count, exact, err = query.CountPages(c.ctx(), v, coll, q, field)
+	var count *snippet.Count
+	var exact bool
+	if limited {
+		count, exact, err = query.MostFrequent(c.ctx(), v, coll, q, field, c.query.limit)
+	} else {
+		count, exact, err = query.Count(c.ctx(), v, coll, q, field)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if count.TooManyGroups() {
 		return nil, apierr.New(wire.CodeLimitExceeded, wire.ParamGroupBy,
-			"the field %.100q has more than %d values: choose one with fewer, or a filter", field, snippet.MaxGroups)
+			"the field %.100q has more than %d values: give a limit to get the most frequent ones, or a filter",
+			field, snippet.MaxGroups)
 	}
 	out := wire.CountResult{Documents: count.Documents, Exact: exact}
 	for _, g := range count.Groups() {

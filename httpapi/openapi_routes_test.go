@@ -193,6 +193,8 @@ var parameterSchemas = map[string]object{
 	wire.ParamInFolder:       flagSchema,
 	wire.ParamSync:           flagSchema,
 	wire.ParamTimeout:        durationSchema,
+	wire.ParamCreatedBefore:  timeSchema,
+	wire.ParamCreatedSince:   timeSchema,
 	wire.ParamUpdatedBefore:  timeSchema,
 	wire.ParamUpdatedSince:   timeSchema,
 	wire.ParamWithEmbeddings: schemaRef("VectorForm"),

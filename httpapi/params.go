@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -34,6 +35,8 @@ type parsedQuery struct {
 	verifyMiB     int
 	updatedSince  *int64 // Unix milliseconds
 	updatedBefore *int64
+	createdSince  *int64
+	createdBefore *int64
 	vectors       vectorForm
 	redirect      bool
 	force         bool
@@ -120,6 +123,10 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.dimension, err = parseNumber(name, text, 1, snippet.MaxDimension)
 	case wire.ParamRate:
 		q.verifyMiB, err = parseNumber(name, text, 0, maxVerifyMiB)
+	case wire.ParamCreatedSince:
+		q.createdSince, err = parseTime(name, text)
+	case wire.ParamCreatedBefore:
+		q.createdBefore, err = parseTime(name, text)
 	case wire.ParamUpdatedSince:
 		q.updatedSince, err = parseTime(name, text)
 	case wire.ParamUpdatedBefore:
@@ -335,6 +342,11 @@ func (c *call) listQuery() (snippet.ListQuery, error) {
 		return q, err
 	}
 	q.Limit = c.query.limit
+	q.Cursor = c.params.Get(wire.ParamCursor)
+	if c.params.Has(wire.ParamOrderBy) {
+		q.Order, err = c.fieldOrder()
+		return q, err
+	}
 	q.Order = snippet.ByID
 	if q.UpdatedSince != nil || q.UpdatedBefore != nil {
 		q.Order = snippet.ByUpdated // then the scan covers only that period
@@ -343,10 +355,22 @@ func (c *call) listQuery() (snippet.ListQuery, error) {
 		q.Order = snippet.Order(c.params.Get(wire.ParamOrder))
 	}
 	if err := snippet.ValidateOrder(wire.ParamOrder, q.Order); err != nil {
-		return q, apierr.BadParameter(wire.ParamOrder, err)
+		return q, apierr.New(wire.CodeInvalidParameter, wire.ParamOrder,
+			"%v; for a field of the metadata, use order_by", err)
 	}
-	q.Cursor = c.params.Get(wire.ParamCursor)
 	return q, nil
+}
+
+// fieldOrder parses order_by.
+func (c *call) fieldOrder() (snippet.Order, error) {
+	if c.params.Has(wire.ParamOrder) {
+		return "", apierr.Param(wire.ParamOrderBy, "and order exclude each other: equal values are sorted by id")
+	}
+	field, descending := strings.CutPrefix(c.params.Get(wire.ParamOrderBy), "-")
+	if field == "" || !utf8.ValidString(field) {
+		return "", apierr.Param(wire.ParamOrderBy, "must be a field of the metadata, such as due or -priority")
+	}
+	return snippet.ByField(field, descending), nil
 }
 
 // filter parses the parameters that select documents.
@@ -354,6 +378,7 @@ func (c *call) filter() (q snippet.ListQuery, err error) {
 	if q.Owner, err = c.owner(); err != nil {
 		return q, err
 	}
+	q.CreatedSince, q.CreatedBefore = c.query.createdSince, c.query.createdBefore
 	q.UpdatedSince, q.UpdatedBefore, q.NowMs = c.query.updatedSince, c.query.updatedBefore, c.nowMs()
 	if q.Filter, err = snippet.ParseFilter(wire.ParamFilter, []byte(c.params.Get(wire.ParamFilter))); err != nil {
 		return q, apierr.New(wire.CodeInvalidParameter, wire.ParamFilter, "%v", err)

@@ -134,15 +134,18 @@ var (
 	// filterParams select documents (see call.filter).
 	filterParams = []string{
 		wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamFilter, wire.ParamMetadataPrefix,
-		wire.ParamUpdatedSince, wire.ParamUpdatedBefore,
+		wire.ParamUpdatedSince, wire.ParamUpdatedBefore, wire.ParamCreatedSince, wire.ParamCreatedBefore,
 	}
 	pageParams   = []string{wire.ParamLimit, wire.ParamCursor}
 	vectorParams = []string{wire.ParamWithEmbeddings}
 	// waitParams are those of writes with texts.
-	waitParams    = []string{wire.ParamWait}
-	deleteParams  = append([]string{wire.ParamID}, filterParams...)
-	countParams   = append([]string{wire.ParamGroupBy}, filterParams...)
-	listParams    = append([]string{wire.ParamID, wire.ParamLimit, wire.ParamCursor, wire.ParamOrder, wire.ParamWithSnippets, wire.ParamWithEmbeddings, wire.ParamPartial}, filterParams...)
+	waitParams   = []string{wire.ParamWait}
+	deleteParams = append([]string{wire.ParamID}, filterParams...)
+	countParams  = append([]string{wire.ParamGroupBy, wire.ParamLimit}, filterParams...)
+	listParams   = append([]string{
+		wire.ParamID, wire.ParamLimit, wire.ParamCursor, wire.ParamOrder, wire.ParamOrderBy,
+		wire.ParamWithSnippets, wire.ParamWithEmbeddings, wire.ParamPartial,
+	}, filterParams...)
 	snippetParams = []string{wire.ParamWithEmbeddings, wire.ParamLimit, wire.ParamCursor}
 	exportParams  = append([]string{
 		wire.ParamAfter, wire.ParamAfterOwnerType, wire.ParamAfterOwnerID, wire.ParamPartial,

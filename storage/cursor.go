@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/hex"
 	"hash/crc32"
 	"strconv"
 	"strings"
@@ -17,7 +18,8 @@ import (
 //
 //	1 byte   version
 //	8 bytes  binding: hash of collection, owner, filter and order
-//	n bytes  place: the last document's key, or its time and first ordinal (16 bytes, as in the key)
+//	n bytes  place: the last document's key, or its time and first ordinal (16 bytes, as in the key), or its place in
+//	         a snippet.FieldOrder
 //	4 bytes  CRC-32C of all before, big-endian
 //
 // In a listing over several shards, the binding has 0 for the collection, because each shard has its own id for it, and
@@ -28,12 +30,12 @@ const (
 	cursorBinding = 8
 	cursorCRC     = 4
 	// maxCursorText limits what is decoded.
-	maxCursorText = 2 * (1 + cursorBinding + snippet.MaxKeyBytes + cursorCRC)
+	maxCursorText = 2 * (1 + cursorBinding + snippet.MaxPlaceBytes + cursorCRC)
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// byID reports whether an order is by id. The others are by time.
+// byID reports whether an order is by id.
 func byID(o snippet.Order) bool { return o == snippet.ByID || o == snippet.ByIDDesc }
 
 // descending reports whether an order is descending.
@@ -53,7 +55,11 @@ func binding(coll uint32, q *snippet.ListQuery) []byte {
 	field(string(q.Order))
 	field(q.Owner.Type)
 	field(q.Owner.ID)
-	for _, bound := range []*int64{q.UpdatedSince, q.UpdatedBefore} {
+	bounds := []*int64{q.UpdatedSince, q.UpdatedBefore}
+	if q.CreatedSince != nil || q.CreatedBefore != nil { // without them, the cursors of older releases stay valid
+		bounds = append(bounds, q.CreatedSince, q.CreatedBefore)
+	}
+	for _, bound := range bounds {
 		if bound == nil {
 			field("")
 			continue
@@ -100,6 +106,9 @@ func decodeCursor(coll uint32, q *snippet.ListQuery) ([]byte, error) {
 		return bad("belongs to another listing: collection, owner, filter and order must stay the same")
 	}
 	place := body[1+cursorBinding:]
+	if q.Order.FieldOrder() != nil { // such a place is only compared, so any bytes will do
+		return place, nil
+	}
 	if !byID(q.Order) && len(place) != timePlaceBytes ||
 		byID(q.Order) && snippet.ValidateDocumentKey("cursor", string(place)) != nil {
 		return bad("is not a cursor of this server")
@@ -107,8 +116,13 @@ func decodeCursor(coll uint32, q *snippet.ListQuery) ([]byte, error) {
 	return place, nil
 }
 
-// CursorAt returns the cursor of a page that ends with a document. Only its id, times and ordinal count.
+// CursorAt returns the cursor of a page that ends with a document. Only its id, times and ordinal count. In an order
+// by a field, its place in hexadecimal must stand in for the id.
 func (v *View) CursorAt(coll uint32, q snippet.ListQuery, d *snippet.Document) string {
+	if q.Order.FieldOrder() != nil {
+		place, _ := hex.DecodeString(d.ID) // a node has encoded it, never a client
+		return encodeCursor(coll, &q, place)
+	}
 	l := listing{q: q}
 	return encodeCursor(coll, &q, l.keyOf(d))
 }
@@ -118,6 +132,9 @@ func (v *View) CursorPlace(coll uint32, q snippet.ListQuery) (*snippet.Document,
 	place, err := decodeCursor(coll, &q)
 	if err != nil {
 		return nil, err
+	}
+	if q.Order.FieldOrder() != nil {
+		return &snippet.Document{ID: hex.EncodeToString(place)}, nil
 	}
 	if byID(q.Order) {
 		return &snippet.Document{ID: string(place)}, nil

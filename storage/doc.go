@@ -51,6 +51,7 @@
 //	batch*.go      writing; overlay.go lets a batch read its own writes
 //	view.go        reading by key; settled.go has what the views between two commits share
 //	list.go        listings of documents, with cursor.go; list_turns.go has how they wait for CPU time
+//	list_field.go  listings in the order of a metadata field
 //	fields.go      the stored field index
 //	feedrows.go    the change feed
 //	usage.go       what each owner stores

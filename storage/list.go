@@ -74,6 +74,8 @@ type listing struct {
 	lo, hi   []byte
 	flags    int
 	turn     turn
+	// byField is set for an order by a field of the metadata. The rows are then those of the order by id.
+	byField *snippet.FieldOrder
 }
 
 // newListing checks the query and chooses the rows to scan.
@@ -83,6 +85,10 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 	}
 	if q.Limit == 0 {
 		q.Limit = snippet.DefaultPage
+	}
+	byField := q.Order.FieldOrder()
+	if byField != nil {
+		return newFieldListing(coll, q, byField)
 	}
 	if err := snippet.ValidateOrder("order", q.Order); err != nil {
 		return nil, err
@@ -110,7 +116,10 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 		l.prefix = appendListingPrefix(nil, coll, all)
 	}
 	l.lo, l.hi = l.prefix, prefixEnd(l.prefix)
-	if q.Order == snippet.ByUpdated || q.Order == snippet.ByUpdatedDesc {
+	switch all {
+	case listCreated:
+		l.lo, l.hi = periodKeys(l.prefix, l.selector.Created)
+	case listUpdated:
 		l.lo, l.hi = periodKeys(l.prefix, l.selector.Updated)
 	}
 	if descending(q.Order) {
@@ -144,9 +153,15 @@ func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error
 	if len(l.q.IDs) > 0 {
 		return l.pageOfRanges(ctx, s)
 	}
-	// The scan of a listing by the time of the last change begins and ends at the bounds of that time.
+	if l.byField != nil {
+		return l.pageByField(ctx, s)
+	}
+	// The scan of a listing by a time begins and ends at the bounds of that time.
+	byCreated := l.q.Order == snippet.ByCreated || l.q.Order == snippet.ByCreatedDesc
 	byUpdated := l.q.Order == snippet.ByUpdated || l.q.Order == snippet.ByUpdatedDesc
-	indexable := l.q.Filter != nil || !byUpdated && l.selector.Updated.Bounded()
+	indexable := l.q.Filter != nil ||
+		!byCreated && l.selector.Created.Bounded() ||
+		!byUpdated && l.selector.Updated.Bounded()
 	p := l.newPager(ctx)
 	if done, err := p.scan(ctx, s, indexable); done || err != nil {
 		return &p.page, err
@@ -357,7 +372,7 @@ func (l *listing) document(s session, place, value []byte) (*snippet.Document, e
 		return decodeDocument(string(place), value)
 	}
 	id := string(value)
-	if byID(l.q.Order) {
+	if byID(l.q.Order) || l.byField != nil {
 		id = string(place)
 	}
 	return s.listedDocument(l.coll, id)

@@ -288,16 +288,15 @@ func (s session) appendSnippetNumbers(
 // groupBy is empty. It uses the filter index, and returns nil if there is none or it can't decide on many documents:
 // the caller then counts the pages of Documents with snippet.Count.Add.
 func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
-	count, err := read(v, func(s session) (*snippet.Count, error) { return s.count(ctx, coll, q.Selector(), groupBy) })
+	count, err := read(v, func(s session) (*snippet.Count, error) { return s.count(ctx, coll, &q, groupBy) })
 	if err != nil {
 		return nil, fmt.Errorf("storage: count documents: %w", err)
 	}
 	return count, nil
 }
 
-func (s session) count(
-	ctx context.Context, coll uint32, selector *snippet.Selector, groupBy string,
-) (*snippet.Count, error) {
+func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, groupBy string) (*snippet.Count, error) {
+	selector := q.Selector()
 	t := turn{view: s.v, queue: s.v.db.searchPermits, owners: selector.Owners}
 	defer t.release()
 	if err := t.acquire(ctx); err != nil {
@@ -313,7 +312,7 @@ func (s session) count(
 	if err := s.decide(ctx, coll, selector, m); err != nil {
 		return nil, err
 	}
-	count, unknown, err := m.Count(ctx, groupBy, fewDocuments)
+	count, unknown, err := m.Count(ctx, groupBy, q.Partition, fewDocuments)
 	if err != nil {
 		return nil, err
 	}
@@ -321,6 +320,10 @@ func (s session) count(
 		return nil, nil
 	}
 	// The index doesn't have these documents' values of the field, so they are read.
-	err = s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) { count.Add(d.Metadata, groupBy) })
+	err = s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) {
+		if !count.TooManyGroups() {
+			count.Add(d.Metadata, groupBy)
+		}
+	})
 	return count, err
 }

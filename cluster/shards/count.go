@@ -35,7 +35,9 @@ func countShard(ctx context.Context, v View, collection string, in *countRequest
 		return nil, err
 	}
 	groups := count.Groups()
-	groups = groups[:min(len(groups), snippet.MaxGroups+1)] // enough to show that there are too many
+	if in.Query.Partition == nil {
+		groups = groups[:min(len(groups), snippet.MaxGroups+1)] // enough to show that there are too many
+	}
 	if fitting(groups, func(g snippet.Group) int { return len(g.Value) }) < len(groups) {
 		return nil, nil // the groups don't fit into an RPC
 	}
@@ -71,9 +73,12 @@ func (v *view) Count(ctx context.Context, _ uint32, q snippet.ListQuery, groupBy
 		if !disjoint(v.positions(names)) {
 			return nil, nil // only a list can drop duplicates
 		}
-		total := &snippet.Count{}
+		total := &snippet.Count{Partition: q.Partition}
 		for _, count := range counts {
 			total.Merge(count.Documents, count.Groups)
+			if total.TooManyGroups() {
+				break
+			}
 		}
 		return total, nil
 	}
@@ -86,7 +91,11 @@ func (v *view) count(ctx context.Context, shard string, in *countRequest) (*coun
 	}
 	remote.mu.Lock()
 	defer remote.mu.Unlock()
-	out, err := remote.call(ctx, &readRequest{Collection: v.collection, Count: in})
+	request := &readRequest{Collection: v.collection, Count: in}
+	if needsV2(&in.Query) {
+		request = &readRequest{Collection: v.collection, CountV2: in}
+	}
+	out, err := remote.call(ctx, request)
 	if err != nil {
 		return nil, err
 	}

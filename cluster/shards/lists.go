@@ -3,11 +3,13 @@ package shards
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -16,14 +18,18 @@ import (
 // ordinals, so the name of the shard that created the document breaks ties. A migration keeps all of these. The cursor
 // holds the sort key of the last document, and every shard continues from there.
 
-// listKey is a position in a merged list.
+// listKey is a position in a merged list. In an order by a field of the metadata, the document's place
+// (snippet.FieldOrder) stands in for its id, in hexadecimal, as View.CursorAt takes it.
 type listKey struct {
 	Document snippet.Document `json:"document"` // only the id, the times and the ordinal matter
 	Shard    string           `json:"shard"`
 }
 
 // listKeyOf returns the position of a document that was read from a shard.
-func listKeyOf(d *snippet.Document, shard string) listKey {
+func listKeyOf(order snippet.Order, d *snippet.Document, shard string) listKey {
+	if byField := order.FieldOrder(); byField != nil {
+		return listKey{snippet.Document{ID: hex.EncodeToString(byField.AppendPlace(nil, d))}, shard}
+	}
 	return listKey{
 		snippet.Document{ID: d.ID, CreatedMs: d.CreatedMs, UpdatedMs: d.UpdatedMs, Ordinal: d.FirstOrdinal()},
 		cmp.Or(d.Origin.Shard, shard),
@@ -39,8 +45,10 @@ func compareKeys(order snippet.Order, a, b listKey) int {
 		n = cmp.Or(cmp.Compare(a.Document.CreatedMs, b.Document.CreatedMs), ordinals)
 	case snippet.ByUpdated, snippet.ByUpdatedDesc:
 		n = cmp.Or(cmp.Compare(a.Document.UpdatedMs, b.Document.UpdatedMs), ordinals)
-	default:
+	case snippet.ByID, snippet.ByIDDesc, "":
 		n = strings.Compare(a.Document.ID, b.Document.ID)
+	default: // places by a field are unique, and ascend in both directions
+		return strings.Compare(a.Document.ID, b.Document.ID)
 	}
 	n = cmp.Or(n, strings.Compare(a.Shard, b.Shard))
 	if descending(order) {
@@ -84,7 +92,7 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		}
 		read := len(page.Documents)
 		fresh := slices.DeleteFunc(page.Documents, func(d snippet.Document) bool {
-			return !follows(listKeyOf(&d, shard))
+			return !follows(listKeyOf(q.Order, &d, shard))
 		})
 		out.Documents = append(out.Documents, fresh...)
 		out.End = nil
@@ -107,17 +115,17 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		}
 	}
 	slices.SortFunc(out.Documents, func(a, b snippet.Document) int { // the storage leaves tied documents unordered
-		return compareKeys(q.Order, listKeyOf(&a, shard), listKeyOf(&b, shard))
+		return compareKeys(q.Order, listKeyOf(q.Order, &a, shard), listKeyOf(q.Order, &b, shard))
 	})
 	n := fitting(out.Documents, func(d snippet.Document) int { return len(d.Metadata) })
 	if n < len(out.Documents) {
 		// The page is too large for an RPC, so it ends early.
 		out.Documents = out.Documents[:n]
-		out.End = new(listKeyOf(&out.Documents[n-1], shard))
+		out.End = new(listKeyOf(q.Order, &out.Documents[n-1], shard))
 	} else if out.End != nil && n > 0 {
 		// End has this shard's name, but a document that has migrated here sorts by the name of its origin, and so may
 		// follow End. merge would drop it.
-		if last := listKeyOf(&out.Documents[n-1], shard); compareKeys(q.Order, last, *out.End) > 0 {
+		if last := listKeyOf(q.Order, &out.Documents[n-1], shard); compareKeys(q.Order, last, *out.End) > 0 {
 			out.End = &last
 		}
 	}
@@ -192,14 +200,23 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 	}
 	remote.mu.Lock()
 	defer remote.mu.Unlock()
-	out, err := remote.call(ctx, &readRequest{Collection: v.collection, List: in})
+	request := &readRequest{Collection: v.collection, List: in}
+	if needsV2(&in.ListQuery) {
+		request = &readRequest{Collection: v.collection, ListV2: in}
+	}
+	out, err := remote.call(ctx, request)
 	if err != nil {
 		return nil, err
 	}
 	if out.List == nil {
-		return nil, fmt.Errorf("shards: the response of shard %s has no list", shard)
+		return nil, fmt.Errorf("shards: the response of shard %s has no list: %w", shard, contract.ErrOldRelease)
 	}
 	return out.List, nil
+}
+
+// needsV2 reports whether a query has something that the releases before format level 9 don't know.
+func needsV2(q *snippet.ListQuery) bool {
+	return q.Selector().Created.Bounded() || q.Order.FieldOrder() != nil || q.Partition != nil
 }
 
 // merge merges the shards' pages into one. The result ends no later than the earliest End of a page, because beyond
@@ -221,9 +238,9 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 			d := &page.Documents[n]
 			if at, twice := indexOf[d.ID]; !twice {
 				indexOf[d.ID] = len(all)
-				all = append(all, entry{listKeyOf(d, names[i]), d, names[i]})
+				all = append(all, entry{listKeyOf(q.Order, d, names[i]), d, names[i]})
 			} else if all[at].Document.UpdatedMs < d.UpdatedMs {
-				all[at] = entry{listKeyOf(d, names[i]), d, names[i]}
+				all[at] = entry{listKeyOf(q.Order, d, names[i]), d, names[i]}
 			}
 		}
 		if page.End == nil {

@@ -91,6 +91,10 @@ type readRequest struct {
 	Partial bool          `json:"partial,omitempty"`
 	List    *listRequest  `json:"list,omitempty"`
 	Count   *countRequest `json:"count,omitempty"`
+	// ListV2 and CountV2 replace List and Count for a query of which an older node would ignore a part (needsV2), so
+	// that a deletion would find too much. Such a node ignores these fields as a whole, and sends no result.
+	ListV2  *listRequest  `json:"list_v2,omitempty"`
+	CountV2 *countRequest `json:"count_v2,omitempty"`
 	// Feed reads the change feed, always from a new view.
 	Feed *feed.Query `json:"feed,omitempty"`
 	// Usage reads a page of the owners' usage.

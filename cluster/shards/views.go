@@ -193,14 +193,14 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 		out.Located, err = locate(v, in.Collection, in.Locate, in.Slots)
 		out.Located = out.Located[:fitting(out.Located, (*lookupResult).metadataBytes)]
 		return err
-	case in.Count != nil:
-		out.Count, err = countShard(ctx, v, in.Collection, in.Count)
+	case in.Count != nil, in.CountV2 != nil:
+		out.Count, err = countShard(ctx, v, in.Collection, cmp.Or(in.Count, in.CountV2))
 		return err
 	case in.Usage != nil:
 		out.Usage, err = shardUsage(ctx, v, in.Collection, *in.Usage)
 		return err
-	case in.List != nil:
-		out.List, err = listShard(ctx, v, shard, in.Collection, in.List)
+	case in.List != nil, in.ListV2 != nil:
+		out.List, err = listShard(ctx, v, shard, in.Collection, cmp.Or(in.List, in.ListV2))
 		return err
 	}
 	if in.Document != "" && in.Limit == 0 {

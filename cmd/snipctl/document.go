@@ -212,6 +212,7 @@ func (a *app) docList() *cobra.Command {
 		filter  filterFlags
 		order   string
 		limit   int
+		orderBy string
 		cursor  string
 		all     bool
 		partial bool
@@ -221,6 +222,7 @@ func (a *app) docList() *cobra.Command {
 	filter.add(cmd)
 	f := cmd.Flags()
 	f.StringVar(&order, "order", "", "sort by id (default), created_at or updated_at; prefix with - to reverse")
+	f.StringVar(&orderBy, "order-by", "", "sort by this metadata field instead; prefix with - for the highest first")
 	f.IntVar(&limit, "limit", 100, "documents per page")
 	f.StringVar(&cursor, "cursor", "", "next_cursor of the previous page")
 	f.BoolVar(&all, "all", false, "fetch all pages")
@@ -229,7 +231,9 @@ func (a *app) docList() *cobra.Command {
 		if limit < 1 {
 			return usagef("--limit must be above 0")
 		}
-		q := client.ListQuery{Filter: filter.filter(), Order: order, Limit: limit, Cursor: cursor, Partial: partial}
+		q := client.ListQuery{
+			Filter: filter.filter(), Order: order, OrderBy: orderBy, Limit: limit, Cursor: cursor, Partial: partial,
+		}
 		return a.listDocuments(ctx, cl, args[0], q, all, read.options())
 	})
 	return cmd
@@ -281,8 +285,7 @@ func (a *app) docPatch() *cobra.Command {
 	var (
 		title    string
 		metadata jsonFlag
-		owner    ownerFlag
-		filter   client.Filter
+		filter   filterFlags
 		write    writeFlags
 	)
 	cmd := &cobra.Command{
@@ -294,7 +297,8 @@ func (a *app) docPatch() *cobra.Command {
   snipctl doc patch notes --filter '{"lang":"en"}' --metadata '{"reviewed":true}'`,
 	}
 	f := cmd.Flags()
-	f.Var(&owner, "owner", "owner of the document, or without an ID of all to change, as TYPE/ID")
+	filter.addTimes(cmd)
+	f.Var(&filter.owner, "owner", "owner of the document, or without an ID of all to change, as TYPE/ID")
 	f.StringVar(&filter.Match, "filter", "", "without an ID: documents whose metadata matches this JSON; {} is all")
 	f.StringVar(&title, "title", "", "new title")
 	f.Var(&metadata, "metadata", "JSON merge patch (RFC 7396) for the metadata; null removes a key")
@@ -309,13 +313,14 @@ func (a *app) docPatch() *cobra.Command {
 		if in.Title == nil && in.Metadata == nil {
 			return usagef("nothing to change: give --title or --metadata")
 		}
-		if filter.Owner = owner.one(); len(args) == 1 {
-			if in.Title != nil || in.Metadata == nil || len(opts) > 0 || filter.Owner == nil && filter.Match == "" {
-				return usagef("give an ID, or --filter or --owner with --metadata alone")
+		filter.Owner = filter.owner.one()
+		if len(args) == 1 {
+			if in.Title != nil || in.Metadata == nil || len(opts) > 0 || !filter.set() {
+				return usagef("give an ID, or --filter, --owner or a time with --metadata alone")
 			}
-			return a.patchFound(ctx, cl, args[0], filter, wire.MetadataPatch{Metadata: in.Metadata})
+			return a.patchFound(ctx, cl, args[0], filter.Filter, wire.MetadataPatch{Metadata: in.Metadata})
 		}
-		if filter.Match != "" {
+		if filter.hasConditions() {
 			return usagef("give an ID or a filter, not both")
 		}
 		opts = append(opts, client.OwnedBy(filter.Owner))
@@ -373,22 +378,15 @@ func (a *app) docDelete() *cobra.Command {
 
 func (a *app) deleteDocuments(ctx context.Context, cl *client.Client, coll string, flags *filterFlags) error {
 	if !flags.set() {
-		return usagef("give an ID or a filter: --owner, --metadata, --updated-since, --updated-before")
+		return usagef("give an ID or a filter: --owner, --filter, --metadata, or a time such as --created-before")
 	}
 	return a.deleteFound(ctx, cl, coll, flags.filter())
 }
 
 func (a *app) deleteFound(ctx context.Context, cl *client.Client, coll string, filter client.Filter) error {
-	total := 0
-	for {
-		result, meta, err := cl.DeleteDocuments(ctx, coll, filter)
-		if err != nil {
-			return fmt.Errorf("after %d documents: %w", total, err)
-		}
-		total += result.Deleted
-		if !result.More {
-			return a.print(map[string]any{"deleted": total, "index": meta.Index},
-				fields("deleted", total, "index", meta.Index))
-		}
+	total, meta, err := cl.DeleteMatching(ctx, coll, filter)
+	if err != nil {
+		return err
 	}
+	return a.print(map[string]any{"deleted": total, "index": meta.Index}, fields("deleted", total, "index", meta.Index))
 }

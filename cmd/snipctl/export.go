@@ -32,7 +32,15 @@ func (f *filterFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.Match, "filter", "",
 		`only documents whose metadata matches this JSON: '{"lang":"en","year":{"$gte":2020}}'`)
 	flags.StringToStringVar(&f.Metadata, "metadata", nil, "only documents with this metadata, as KEY=VALUE")
+	f.addTimes(cmd)
+}
+
+func (f *filterFlags) addTimes(cmd *cobra.Command) {
+	flags := cmd.Flags()
 	formats := []string{time.RFC3339}
+	flags.TimeVar(&f.CreatedSince, "created-since", time.Time{}, formats,
+		"only documents created at or after this time, such as 2026-01-31T12:00:00Z")
+	flags.TimeVar(&f.CreatedBefore, "created-before", time.Time{}, formats, "only documents created before this time")
 	flags.TimeVar(&f.UpdatedSince, "updated-since", time.Time{}, formats,
 		"only documents changed at or after this time, such as 2026-01-31T12:00:00Z")
 	flags.TimeVar(&f.UpdatedBefore, "updated-before", time.Time{}, formats, "only documents changed before this time")
@@ -43,7 +51,9 @@ func (f *filterFlags) set() bool { return len(f.owner) > 0 || f.hasConditions() 
 
 // hasConditions reports whether there is a filter other than the owner.
 func (f *filterFlags) hasConditions() bool {
-	return f.Match != "" || len(f.Metadata) > 0 || !f.UpdatedSince.IsZero() || !f.UpdatedBefore.IsZero()
+	byCreated := !f.CreatedSince.IsZero() || !f.CreatedBefore.IsZero()
+	byUpdated := !f.UpdatedSince.IsZero() || !f.UpdatedBefore.IsZero()
+	return f.Match != "" || len(f.Metadata) > 0 || byCreated || byUpdated
 }
 
 func (f *filterFlags) filter() client.Filter {

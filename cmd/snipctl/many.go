@@ -65,6 +65,7 @@ func (a *app) docCount() *cobra.Command {
 		read   readFlags
 		filter filterFlags
 		by     string
+		limit  int
 	)
 	cmd := &cobra.Command{
 		Use:   "count COLLECTION",
@@ -76,8 +77,18 @@ func (a *app) docCount() *cobra.Command {
 	read.add(cmd, client.LevelLinearizable)
 	filter.add(cmd)
 	cmd.Flags().StringVar(&by, "by", "", "count by the values of this metadata field")
+	cmd.Flags().IntVar(&limit, "limit", 0, "with --by: only this many of the most frequent values")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
-		count, _, err := cl.CountDocuments(ctx, args[0], filter.filter(), by, read.options()...)
+		var count *wire.CountResult
+		var err error
+		switch {
+		case !cmd.Flags().Changed("limit"):
+			count, _, err = cl.CountDocuments(ctx, args[0], filter.filter(), by, read.options()...)
+		case by == "":
+			return usagef("--limit needs --by")
+		default:
+			count, _, err = cl.CountMostFrequent(ctx, args[0], filter.filter(), by, limit, read.options()...)
+		}
 		if err != nil {
 			return err
 		}
@@ -100,16 +111,9 @@ func (a *app) docCount() *cobra.Command {
 func (a *app) patchFound(
 	ctx context.Context, cl *client.Client, coll string, filter client.Filter, in wire.MetadataPatch,
 ) error {
-	total := 0
-	for {
-		result, meta, err := cl.PatchDocuments(ctx, coll, filter, in)
-		if err != nil {
-			return fmt.Errorf("after %d documents: %w", total, err)
-		}
-		total += result.Updated
-		if !result.More {
-			return a.print(map[string]any{"updated": total, "index": meta.Index},
-				fields("updated", total, "index", meta.Index))
-		}
+	total, meta, err := cl.PatchMatching(ctx, coll, filter, in)
+	if err != nil {
+		return err
 	}
+	return a.print(map[string]any{"updated": total, "index": meta.Index}, fields("updated", total, "index", meta.Index))
 }

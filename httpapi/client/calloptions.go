@@ -222,7 +222,8 @@ type Meta struct {
 	Replayed bool
 	// Vectors counts the vectors of a write that the collection could not simply take.
 	Vectors wire.VectorReport
-	// Warning is set if the call expected vectors of texts, but the collection has no embedder. It says what to do.
+	// Warning is set if the call expected vectors of texts, but the collection has no embedder, or if OrderBy
+	// seems to be meant as Order. It says what to do.
 	Warning string
 	// Attempts is the number of requests sent, Endpoint where the last one went.
 	Attempts int

@@ -72,6 +72,8 @@ type Filter struct {
 	// UpdatedSince (inclusive) and UpdatedBefore (exclusive) select documents by the
 	// time of their last change.
 	UpdatedSince, UpdatedBefore time.Time
+	// CreatedSince (inclusive) and CreatedBefore (exclusive) select documents by the time of their creation.
+	CreatedSince, CreatedBefore time.Time
 }
 
 func (f Filter) values() url.Values {
@@ -85,6 +87,12 @@ func (f Filter) values() url.Values {
 	}
 	for name, value := range f.Metadata {
 		v.Set(wire.ParamMetadataPrefix+name, value)
+	}
+	if !f.CreatedSince.IsZero() {
+		v.Set(wire.ParamCreatedSince, f.CreatedSince.Format(time.RFC3339Nano))
+	}
+	if !f.CreatedBefore.IsZero() {
+		v.Set(wire.ParamCreatedBefore, f.CreatedBefore.Format(time.RFC3339Nano))
 	}
 	if !f.UpdatedSince.IsZero() {
 		v.Set(wire.ParamUpdatedSince, f.UpdatedSince.Format(time.RFC3339Nano))
@@ -101,6 +109,9 @@ type ListQuery struct {
 	// Order is "id", "created_at" or "updated_at"; a leading "-" reverses it. The
 	// default is "updated_at" if the filter bounds that time, and "id" otherwise.
 	Order string
+	// OrderBy sorts by a field of the metadata instead, such as "due", or "-priority" for the highest first. Documents
+	// without a value are last.
+	OrderBy string
 	// Limit is the maximum number of documents, 0 for the node's default.
 	Limit int
 	// Cursor is the NextCursor of the previous page.
@@ -116,6 +127,9 @@ func (q ListQuery) values() url.Values {
 	v := q.Filter.values()
 	if q.Order != "" {
 		v.Set(wire.ParamOrder, q.Order)
+	}
+	if q.OrderBy != "" {
+		v.Set(wire.ParamOrderBy, q.OrderBy)
 	}
 	if q.Cursor != "" {
 		v.Set(wire.ParamCursor, q.Cursor)
@@ -153,7 +167,7 @@ func (c *Client) DeleteDocument(ctx context.Context, coll, id string, opts ...Wr
 }
 
 // DeleteDocuments deletes the documents that match the filter, up to a limit per
-// call: call it again while the result has More set. An empty filter is an error.
+// call: call it again while the result has More set, or use DeleteMatching. An empty filter is an error.
 func (c *Client) DeleteDocuments(
 	ctx context.Context, coll string, f Filter, opts ...WriteOption,
 ) (*wire.DeleteDocumentsResult, Meta, error) {

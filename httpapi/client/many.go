@@ -2,13 +2,16 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"strconv"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // PatchDocuments merges metadata (RFC 7396) into the documents that match the filter, up
-// to a limit per call: call it again while the result has More set.
+// to a limit per call: call it again while the result has More set, or use PatchMatching.
 func (c *Client) PatchDocuments(
 	ctx context.Context, coll string, f Filter, in wire.MetadataPatch, opts ...WriteOption,
 ) (*wire.PatchDocumentsResult, Meta, error) {
@@ -16,8 +19,52 @@ func (c *Client) PatchDocuments(
 	return send[wire.PatchDocumentsResult](ctx, c, r, in, opts)
 }
 
+// PatchMatching repeats PatchDocuments until all matching documents have the patch, and returns how many it has
+// changed, also with an error. It isn't atomic, and can be called again after a failure.
+func (c *Client) PatchMatching(
+	ctx context.Context, coll string, f Filter, in wire.MetadataPatch, opts ...WriteOption,
+) (int, Meta, error) {
+	return repeatWhileMore(opts, func() (int, bool, Meta, error) {
+		result, meta, err := c.PatchDocuments(ctx, coll, f, in, opts...)
+		if err != nil {
+			return 0, false, meta, err
+		}
+		return result.Updated, result.More, meta, nil
+	})
+}
+
+// DeleteMatching repeats DeleteDocuments until no document matches, and returns how many it has deleted, also with an
+// error. It isn't atomic, and can be called again after a failure.
+func (c *Client) DeleteMatching(ctx context.Context, coll string, f Filter, opts ...WriteOption) (int, Meta, error) {
+	return repeatWhileMore(opts, func() (int, bool, Meta, error) {
+		result, meta, err := c.DeleteDocuments(ctx, coll, f, opts...)
+		if err != nil {
+			return 0, false, meta, err
+		}
+		return result.Deleted, result.More, meta, nil
+	})
+}
+
+// repeatWhileMore repeats a write by filter, and adds up its documents.
+func repeatWhileMore(opts []WriteOption, write func() (n int, more bool, _ Meta, _ error)) (int, Meta, error) {
+	if writeConfig(opts).key != "" { // the nodes would replay the first result forever
+		return 0, Meta{}, errors.New("client: this call makes several writes, so it takes no idempotency key")
+	}
+	total := 0
+	for {
+		n, more, meta, err := write()
+		if err != nil {
+			return total, meta, fmt.Errorf("after %d documents: %w", total, err)
+		}
+		total += n
+		if !more {
+			return total, meta, nil
+		}
+	}
+}
+
 // CountDocuments counts the documents that match the filter. If groupBy names a metadata field, the result also has a
-// count for each of its values.
+// count for each of its values, of which there may be 1,000.
 func (c *Client) CountDocuments(
 	ctx context.Context, coll string, f Filter, groupBy string, opts ...ReadOption,
 ) (*wire.CountResult, Meta, error) {
@@ -25,6 +72,17 @@ func (c *Client) CountDocuments(
 	if groupBy != "" {
 		q.Set(wire.ParamGroupBy, groupBy)
 	}
+	return read[wire.CountResult](ctx, c, path("collections", coll, "count"), q, opts)
+}
+
+// CountMostFrequent is CountDocuments for a field with any number of values. The result has the most frequent limit of
+// them, up to 1,000.
+func (c *Client) CountMostFrequent(
+	ctx context.Context, coll string, f Filter, groupBy string, limit int, opts ...ReadOption,
+) (*wire.CountResult, Meta, error) {
+	q := f.values()
+	q.Set(wire.ParamGroupBy, groupBy)
+	q.Set(wire.ParamLimit, strconv.Itoa(limit))
 	return read[wire.CountResult](ctx, c, path("collections", coll, "count"), q, opts)
 }
 

@@ -18,7 +18,10 @@ const (
 	ParamLimit          = "limit"
 	ParamCursor         = "cursor"
 	ParamOrder          = "order"
+	ParamOrderBy        = "order_by"       // listing: a field of the metadata; with a leading "-", descending
 	ParamWithSnippets   = "with_snippets"  // listing: include the snippets
+	ParamCreatedSince   = "created_since"  // RFC 3339: created at that time or later
+	ParamCreatedBefore  = "created_before" // RFC 3339: created before that time
 	ParamUpdatedSince   = "updated_since"  // RFC 3339: changed at that time or later
 	ParamUpdatedBefore  = "updated_before" // RFC 3339: changed before that time
 	ParamAfter          = "after"          // export: start after this id

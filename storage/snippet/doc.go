@@ -2,7 +2,7 @@
 // and validation, and the filters that select documents. It is pure Go, so that the client and the CLI don't link
 // RocksDB.
 //
-//	snippet.go    collections, owners, documents, snippets and listings
+//	snippet.go    collections, owners, documents, snippets and listings; fieldorder.go sorts those by a field
 //	key.go        document keys, for collections with ids per owner
 //	vector.go     vectors
 //	search.go     searches and their hits

@@ -3,17 +3,41 @@ package snippet
 import (
 	"cmp"
 	"slices"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // MaxGroups bounds the distinct values in a count by a field.
 const MaxGroups = 1_000
+
+const (
+	// maxPartitionBytes bounds the memory of the groups of one Partition. That is about 50,000 short values.
+	maxPartitionBytes = 8 << 20
+	// groupBytes is the memory of a group without its key and its value.
+	groupBytes = 128
+)
+
+// Partition is one of 2^Bits hash partitions of a field's values: those whose hash begins with the bits of Number. The
+// zero Partition has all values. All shards must use the same hash.
+type Partition struct {
+	Bits   uint8
+	Number uint64
+}
+
+func (p *Partition) has(equalityKey string) bool {
+	return p == nil || xxhash.Sum64String(equalityKey)>>(64-p.Bits) == p.Number
+}
 
 // Count is the number of documents that a query finds and, if it groups by a field, their numbers by its values. Values
 // that a filter takes for equal form one group: 1 and 1.0, or one time in several zones. A list counts in the group of
 // each of its elements.
 type Count struct {
 	Documents int
+	// Partition, if not nil, leaves out the groups of all other partitions. The groups are then bounded by their
+	// memory instead of MaxGroups.
+	Partition *Partition
 	groups    map[string]*Group // by equality key
+	bytes     int               // the memory of groups
 }
 
 // Group is a value of a field, with the number of documents that have it.
@@ -49,7 +73,8 @@ func (c *Count) Add(metadata []byte, field string) {
 
 // GroupOf returns the group of a term, for a caller that counts terms instead of metadata: it increments Documents for
 // each document, and then calls Increment for the group of each term. The group is nil for a list, whose elements have
-// terms of their own. ok is false if the term doesn't contain its value, so that the document must be counted with Add.
+// terms of their own, and for a value of another partition. ok is false if the term doesn't contain its value, so that
+// the document must be counted with Add.
 func (c *Count) GroupOf(t Term) (g *Group, ok bool) {
 	if t[1] == '[' && !t.element() {
 		return nil, true
@@ -60,16 +85,20 @@ func (c *Count) GroupOf(t Term) (g *Group, ok bool) {
 	return c.group(t.value()), true
 }
 
-// Increment counts the current document in a group, unless it is counted there already.
+// Increment counts the current document in a group, unless it is counted there already or the group is nil.
 func (c *Count) Increment(g *Group) {
-	if g.last != c.Documents {
+	if g != nil && g.last != c.Documents {
 		g.last = c.Documents
 		g.Documents++
 	}
 }
 
+// group returns the group of a value, or nil if it is of another partition.
 func (c *Count) group(v operand) *Group {
 	key := v.equalityKey()
+	if !c.Partition.has(key) {
+		return nil
+	}
 	value := string(v.appendNormalized(nil))
 	g := c.groups[key]
 	if g == nil {
@@ -78,6 +107,7 @@ func (c *Count) group(v operand) *Group {
 		}
 		g = &Group{Value: value}
 		c.groups[key] = g
+		c.bytes += groupBytes + 2*len(key) // not the value's length, which depends on the spelling that came first
 	}
 	g.Value = min(g.Value, value)
 	return g
@@ -87,13 +117,20 @@ func (c *Count) group(v operand) *Group {
 func (c *Count) Merge(documents int, groups []Group) {
 	c.Documents += documents
 	for _, g := range groups {
-		c.group(canonicalValue([]byte(g.Value))).Documents += g.Documents
+		if sum := c.group(canonicalValue([]byte(g.Value))); sum != nil {
+			sum.Documents += g.Documents
+		}
 	}
 }
 
-// TooManyGroups reports whether there are more than MaxGroups groups. Counting may stop then, so the numbers may be too
-// low.
-func (c *Count) TooManyGroups() bool { return len(c.groups) > MaxGroups }
+// TooManyGroups reports whether there are more than MaxGroups groups, or more than a Partition may have. Counting may
+// stop then, so the numbers may be too low.
+func (c *Count) TooManyGroups() bool {
+	if c.Partition != nil {
+		return c.bytes > maxPartitionBytes
+	}
+	return len(c.groups) > MaxGroups
+}
 
 // Groups returns the groups, the largest first, and groups of equal size by value.
 func (c *Count) Groups() []Group {

@@ -77,7 +77,12 @@ func (s *Search) Selector() *Selector {
 
 // Selector returns the conditions of a listing.
 func (q *ListQuery) Selector() *Selector {
-	s := &Selector{Filter: q.Filter, Updated: Period{q.UpdatedSince, q.UpdatedBefore}, NowMs: q.NowMs}
+	s := &Selector{
+		Filter:  q.Filter,
+		Created: Period{q.CreatedSince, q.CreatedBefore},
+		Updated: Period{q.UpdatedSince, q.UpdatedBefore},
+		NowMs:   q.NowMs,
+	}
 	if !q.Owner.IsZero() {
 		s.Owners = []Owner{q.Owner}
 	}

@@ -248,7 +248,7 @@ func HashContent(content string) [32]byte { return sha256.Sum256([]byte(content)
 // Order is the order of a listing.
 type Order string
 
-// The orders of a listing of documents; "-" is descending.
+// The orders of a listing of documents; "-" is descending. ByField makes the others.
 const (
 	ByID          Order = "id"
 	ByIDDesc      Order = "-id"
@@ -267,6 +267,8 @@ type ListQuery struct {
 	// UpdatedSince and UpdatedBefore keep documents whose last change was at
 	// that time or later, and before it: Unix milliseconds, nil for no bound.
 	UpdatedSince, UpdatedBefore *int64
+	// CreatedSince and CreatedBefore are the same for the time of creation.
+	CreatedSince, CreatedBefore *int64 `json:",omitempty"`
 	Order                       Order
 	// NowMs leaves out documents that have expired by that time; 0 keeps them.
 	NowMs int64
@@ -280,6 +282,8 @@ type ListQuery struct {
 	// IDs, if not empty, keeps the documents that have one of these ids, whatever their owners. It must be sorted and
 	// without duplicates, and needs the order ByID and no Owner.
 	IDs []string `json:",omitempty"`
+	// Partition is that of a count by a field (see Count). Listings ignore it.
+	Partition *Partition `json:",omitempty"`
 }
 
 // ListPage is a page of documents.

@@ -2,7 +2,7 @@
 // embedding and reranking. It knows nothing of HTTP, so every API of the server can use it. Its errors are translated
 // by package apierr.
 //
-//   - view.go: the wait for a consistency level, and listings. document.go: documents by id.
+//   - view.go: the wait for a consistency level, and listings. document.go: documents by id. count.go: counts.
 //   - input.go: NewSearch turns the body of a search into a snippet.Search.
 //   - search.go: Searcher.Search has the steps of a search in order. speakers.go makes the query's vector, and
 //     unreadable.go handles texts that the model can't read. rerank.go and turns.go rerank the hits.
@@ -83,34 +83,6 @@ func Documents(ctx context.Context, v View, coll *snippet.Collection, q snippet.
 		return nil, apierr.BadParameter(field.Field, err)
 	}
 	return page, err
-}
-
-// CountPages counts documents by listing them. It stops after half of the request's remaining time, or at too many
-// groups; then exact is false.
-func CountPages(ctx context.Context, v View, coll *snippet.Collection, query snippet.ListQuery, field string) (
-	count *snippet.Count, exact bool, err error,
-) {
-	count = &snippet.Count{}
-	query.Order = snippet.ByID
-	query.Limit = snippet.MaxPage
-	until := HalfTime(ctx)
-	for time.Now().Before(until) {
-		page, err := Documents(ctx, v, coll, query)
-		if err != nil {
-			return nil, false, err
-		}
-		for i := range page.Documents {
-			count.Add(page.Documents[i].Metadata, field)
-			if count.TooManyGroups() {
-				return count, false, nil
-			}
-		}
-		if page.NextCursor == "" {
-			return count, true, nil
-		}
-		query.Cursor = page.NextCursor
-	}
-	return count, false, nil
 }
 
 // HalfTime returns the time halfway between now and the request's deadline.

@@ -238,7 +238,7 @@ func (a sortKey) compare(b sortKey) int {
 // Count counts the documents, none of which is undecided, and groups them by a field unless that is empty. It leaves
 // out the documents whose values the index doesn't contain, and returns their ids. It stops early if there are more
 // than maxUnknown of these, or too many groups. The error is that of ctx.
-func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
+func (m *Matches) Count(ctx context.Context, field string, partition *snippet.Partition, maxUnknown int) (
 	count *snippet.Count, unknown []string, err error,
 ) {
 	s := m.s
@@ -249,8 +249,8 @@ func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 	if field == "" || inNoDocument {
 		return &snippet.Count{Documents: m.Len()}, nil, nil
 	}
-	count = &snippet.Count{}
-	groups := map[uint32]*snippet.Group{} // by term; nil for the term of a list
+	count = &snippet.Count{Partition: partition}
+	groups := map[uint32]*snippet.Group{} // by term
 	var ofRow []*snippet.Group
 	rows := m.list()
 	for i := 0; i < len(rows) && len(unknown) <= maxUnknown && !count.TooManyGroups(); i++ {
@@ -267,7 +267,7 @@ func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 			g, seen := groups[t]
 			if !seen {
 				g, known = count.GroupOf(s.value(t))
-				if known {
+				if g != nil { // the terms of other partitions would make the map unbounded
 					groups[t] = g
 				}
 			}

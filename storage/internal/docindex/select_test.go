@@ -208,7 +208,7 @@ func compareWithScan(t *testing.T, g generator, s *Snapshot, st state) {
 			wantNumbers)
 	}
 
-	count, unknown, err := m.Count(ctx, field, math.MaxInt)
+	count, unknown, err := m.Count(ctx, field, nil, math.MaxInt)
 	must(t, err)
 	for _, id := range unknown {
 		count.Add(st.documents[id].Metadata, field)

@@ -1,0 +1,83 @@
+package query
+
+import (
+	"context"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Counter is a view that can count with the filter index.
+type Counter interface {
+	View
+	// Count returns nil, nil if it can't.
+	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
+}
+
+// Count counts documents, and groups them by a field unless that is empty. Without the filter index it lists them, and
+// stops after half of the request's remaining time, or at too many groups; then exact is false.
+func Count(ctx context.Context, v Counter, coll *snippet.Collection, q snippet.ListQuery, field string) (
+	count *snippet.Count, exact bool, err error,
+) {
+	count, err = v.Count(ctx, coll.ID, q, field)
+	if err != nil || count != nil {
+		return count, true, err
+	}
+	count = &snippet.Count{Partition: q.Partition}
+	q.Partition = nil
+	q.Order = snippet.ByID
+	q.Limit = snippet.MaxPage
+	until := HalfTime(ctx)
+	for time.Now().Before(until) {
+		page, err := Documents(ctx, v, coll, q)
+		if err != nil {
+			return nil, false, err
+		}
+		for i := range page.Documents {
+			count.Add(page.Documents[i].Metadata, field)
+			if count.TooManyGroups() {
+				return count, false, nil
+			}
+		}
+		if page.NextCursor == "" {
+			return count, true, nil
+		}
+		q.Cursor = page.NextCursor
+	}
+	return count, false, nil
+}
+
+// MostFrequent is Count for a field with any number of values. It keeps the largest limit groups.
+//
+// It is a partitioned hash aggregation: if the groups take too much memory, the values are split by their hash, and
+// each partition is counted in a pass of its own. A value is in the same partition in all shards, so the result is
+// exact, which a merge of each shard's most frequent values would not be.
+func MostFrequent(
+	ctx context.Context, v Counter, coll *snippet.Collection, q snippet.ListQuery, field string, limit int,
+) (best *snippet.Count, exact bool, err error) {
+	best = &snippet.Count{}
+	part := snippet.Partition{}
+	for part.Number < 1<<part.Bits {
+		q.Partition = new(part)
+		count, exact, err := Count(ctx, v, coll, q, field)
+		if err != nil {
+			return nil, false, err
+		}
+		if count.TooManyGroups() {
+			// The remaining partitions are about as large as this one, so they are all halved.
+			part.Bits++
+			part.Number *= 2
+			continue
+		}
+		count.Partition = nil // so that it takes the groups of earlier partitions
+		count.Merge(0, best.Groups())
+		groups := count.Groups()
+		best = &snippet.Count{}
+		best.Merge(count.Documents, groups[:min(len(groups), limit)])
+		if !exact {
+			return best, false, nil
+		}
+		part.Number++
+	}
+	return best, true, nil
+}

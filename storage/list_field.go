@@ -1,0 +1,155 @@
+package storage
+
+import (
+	"bytes"
+	"container/heap"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// No stored index has the order of a metadata field, so each page is a top-N heapsort of the matching documents that
+// follow its cursor. Their values come from the filter index if there is one, and otherwise from the documents.
+
+// newFieldListing is newListing for an order by a field.
+func newFieldListing(coll uint32, q snippet.ListQuery, order *snippet.FieldOrder) (*listing, error) {
+	scanned := q
+	scanned.Order = snippet.ByID
+	scanned.Cursor = ""
+	l, err := newListing(coll, scanned)
+	if err != nil {
+		return nil, err
+	}
+	l.q = q
+	l.byField = order
+	return l, nil
+}
+
+// pageByField reads a page in the order of a field. It never ends early, because any document may be the first.
+func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPage, err error) {
+	first := &firstPlaces{limit: l.q.Limit + 1} // one more shows whether there is another page
+	if l.q.Cursor != "" {
+		first.after, err = decodeCursor(l.coll, &l.q)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := l.offerPlaces(ctx, s, first); err != nil {
+		return nil, fmt.Errorf("storage: list documents: %w", err)
+	}
+	found := first.heap
+	slices.SortFunc(found, func(a, b placedID) int { return bytes.Compare(a.place, b.place) })
+	page := &snippet.ListPage{}
+	if len(found) > l.q.Limit {
+		found = found[:l.q.Limit]
+		page.NextCursor = encodeCursor(l.coll, &l.q, found[len(found)-1].place)
+	}
+	for _, p := range found {
+		d, err := s.listedDocument(l.coll, string(p.id))
+		if err != nil {
+			return nil, err
+		}
+		page.Documents = append(page.Documents, *d)
+	}
+	return page, nil
+}
+
+// offerPlaces offers the places of all matching documents.
+func (l *listing) offerPlaces(ctx context.Context, s session, first *firstPlaces) error {
+	if err := l.turn.acquire(ctx); err != nil {
+		return err
+	}
+	matches, err := s.matches(ctx, l.coll, l.selector)
+	if err != nil {
+		return err
+	}
+	if matches == nil {
+		return l.offerScanned(ctx, s, first)
+	}
+	return matches.EachPlace(ctx, l.byField, func(id, place []byte) error {
+		if place != nil {
+			first.offer(id, place)
+			return nil
+		}
+		d, err := s.listedDocument(l.coll, string(id))
+		if err != nil {
+			return err
+		}
+		return l.offerDocument(ctx, d, first)
+	})
+}
+
+// offerScanned is offerPlaces without the filter index. It reads the few candidates that a stored index names, or else
+// all documents of the owner or of the collection.
+func (l *listing) offerScanned(ctx context.Context, s session, first *firstPlaces) error {
+	ids, err := s.candidateIDs(ctx, l.coll, l.selector, fewDocuments)
+	if err != nil {
+		return err
+	}
+	if ids != nil {
+		return s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) {
+			first.offer([]byte(d.ID), l.byField.AppendPlace(nil, d))
+		})
+	}
+	for key, value := range s.rows(ctx, l.cf, l.lo, l.hi, scanPast, &err) {
+		d, err := l.document(s, key[len(l.prefix):], value)
+		if err != nil {
+			return err
+		}
+		if err := l.offerDocument(ctx, d, first); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// offerDocument offers the place of a document that was read, if it matches.
+func (l *listing) offerDocument(ctx context.Context, d *snippet.Document, first *firstPlaces) error {
+	if err := l.turn.charge(ctx, 1); err != nil {
+		return err
+	}
+	ok, err := l.selector.Matches(ctx, d)
+	if ok {
+		first.offer([]byte(d.ID), l.byField.AppendPlace(nil, d))
+	}
+	return err
+}
+
+// firstPlaces keeps the least places that follow a cursor's.
+type firstPlaces struct {
+	after []byte // nil for the first page
+	limit int
+	heap  placeHeap
+}
+
+// offer copies a document's id and place if it is among the first.
+func (f *firstPlaces) offer(id, place []byte) {
+	switch {
+	case bytes.Compare(place, f.after) <= 0: // it was on an earlier page
+	case len(f.heap) < f.limit:
+		heap.Push(&f.heap, placedID{bytes.Clone(id), bytes.Clone(place)})
+	case bytes.Compare(place, f.heap[0].place) < 0:
+		last := &f.heap[0]
+		last.id = append(last.id[:0], id...)
+		last.place = append(last.place[:0], place...)
+		heap.Fix(&f.heap, 0)
+	}
+}
+
+type placedID struct{ id, place []byte }
+
+// placeHeap is a max-heap by place.
+type placeHeap []placedID
+
+func (h placeHeap) Len() int           { return len(h) }
+func (h placeHeap) Less(i, j int) bool { return bytes.Compare(h[i].place, h[j].place) > 0 }
+func (h placeHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *placeHeap) Push(x any)        { *h = append(*h, x.(placedID)) }
+
+func (h *placeHeap) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
