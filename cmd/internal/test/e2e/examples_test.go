@@ -80,7 +80,8 @@ func TestPythonAndShellExamplesOfTheReadme(t *testing.T) {
 func runManualExamples(t *testing.T, c *proctest.Cluster) {
 	leader := c.Leader()
 	term := newTerminal(t, checkingProxies(t, append(c.Others(leader), leader)))
-	for _, page := range []string{"CONCEPTS", "MEMORY", "API", "EMBEDDINGS", "SEARCH", "UPLOADS", "FEED", "QUOTAS"} {
+	pages := []string{"CONCEPTS", "MEMORY", "API", "EMBEDDINGS", "SEARCH", "LISTS", "UPLOADS", "FEED", "QUOTAS"}
+	for _, page := range pages {
 		var script strings.Builder
 		for _, block := range exampleBlocks(t, "deploy/manual/"+page+".md") {
 			if block[1] == "sh" { // those in Python need the real model

@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Collection = void 0;
 const batch_js_1 = require("./batch.js");
+const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
 const feed_js_1 = require("./feed.js");
@@ -15,6 +16,7 @@ const vectors_js_1 = require("./vectors.js");
 const maxImportLines = 1000;
 const maxImportChars = 1_000_000;
 const maxIDChars = 6000;
+const defaultPage = 100;
 const mostOfPage = 1000;
 const vectorPollInterval = 50;
 const maxPause = 100;
@@ -369,36 +371,60 @@ class Collection {
     #owns({ owner }) {
         return !this.#owner || (owner?.type === this.#owner.type && owner.id === this.#owner.id);
     }
-    async *list({ where, owner, updatedSince, updatedBefore, order, partial, limit = Infinity, ...options } = {}) {
-        const query = this.#filter({ where, owner, updatedSince, updatedBefore });
-        if (order)
-            query.set("order", order);
-        if (partial)
-            query.set("partial", "true");
+    async *list({ limit = Infinity, ...options } = {}) {
+        const { query, rest } = this.#listing(options);
         query.set("limit", String(Math.min(limit, mostOfPage)));
         let left = limit;
-        for await (const doc of this.#pages(query, options)) {
+        for await (const doc of this.#pages(query, rest)) {
             yield doc;
             if (--left === 0)
                 return;
         }
     }
-    async *#pages(query, { vectors = false, texts = true, onMissingShards, ...call } = {}) {
+    async page({ limit = defaultPage, ...options } = {}) {
+        const { query, rest } = this.#listing(options);
+        const documents = [];
+        for (;;) {
+            query.set("limit", String(Math.min(limit - documents.length, mostOfPage)));
+            const { documents: some, nextCursor } = await this.#page(query, rest);
+            documents.push(...some);
+            if (!nextCursor || documents.length >= limit)
+                return { documents, nextCursor };
+            query.set("cursor", nextCursor);
+        }
+    }
+    #listing({ order, orderBy, cursor, partial, ...options }) {
+        const { conditions, rest } = (0, conditions_js_1.conditionsOf)(options);
+        const query = this.#filter(conditions);
+        if (order)
+            query.set("order", order);
+        if (orderBy)
+            query.set("order_by", orderBy);
+        if (cursor)
+            query.set("cursor", cursor);
+        if (partial)
+            query.set("partial", "true");
+        return { query, rest };
+    }
+    async *#pages(query, options) {
+        for (;;) {
+            const { documents, nextCursor } = await this.#page(query, options);
+            yield* documents;
+            if (!nextCursor)
+                return;
+            query.set("cursor", nextCursor);
+        }
+    }
+    async #page(query, { vectors = false, texts = true, onMissingShards, ...call } = {}) {
         if (texts || vectors)
             query.set("with_snippets", "true");
         if (vectors)
             query.set("with_embeddings", "base64");
-        for (;;) {
-            const request = { method: "GET", path: "/docs", query, ...call };
-            const { body } = await (query.has("id") ? this.#byID(request) : this.#call(request));
-            if (body.missing_shards)
-                onMissingShards?.(body.missing_shards);
-            for (const item of body.items)
-                yield (0, documents_js_1.documentOf)(item);
-            if (!body.next_cursor)
-                return;
-            query.set("cursor", body.next_cursor);
-        }
+        const request = { method: "GET", path: "/docs", query, ...call };
+        const { body } = await (query.has("id") ? this.#byID(request) : this.#call(request));
+        if (body.missing_shards)
+            onMissingShards?.(body.missing_shards);
+        return { documents: body.items.map(documents_js_1.documentOf), nextCursor: body.next_cursor };
     }
     async count(options) {
         return ((await this.#count(undefined, options)).documents);
@@ -406,10 +432,13 @@ class Collection {
     async countBy(field, options) {
         return (await this.#count(field, options)).groups ?? [];
     }
-    async #count(field, { where, owner, updatedSince, updatedBefore, ...call } = {}) {
-        const query = this.#filter({ where, owner, updatedSince, updatedBefore });
+    async #count(field, { limit, ...options } = {}) {
+        const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
+        const query = this.#filter(conditions);
         if (field !== undefined)
             query.set("group_by", field);
+        if (field !== undefined && limit !== undefined)
+            query.set("limit", String(limit));
         const { body } = await this.#call({ method: "GET", path: "/count", query, ...call });
         if (body.exact)
             return body;
@@ -450,12 +479,13 @@ class Collection {
         }
         return query;
     }
-    async delete({ ids, where, owner, updatedSince, updatedBefore, ...call }) {
-        if (Boolean(ids) === Boolean(where ?? owner ?? updatedSince ?? updatedBefore)) {
+    async delete({ ids, ...options }) {
+        const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
+        if (Boolean(ids) === (0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
         }
         if (!ids)
-            return await this.#delete(this.#filter({ where, owner, updatedSince, updatedBefore }), call);
+            return await this.#delete(this.#filter(conditions), call);
         let deleted = 0;
         for (const query of inURLs((0, values_js_1.idsOf)(ids))) {
             try {
@@ -471,17 +501,45 @@ class Collection {
         }
         return deleted;
     }
-    async #delete(query, options) {
-        let deleted = 0;
-        for (let more = true; more;) {
-            const { body } = await this.#call({ method: "DELETE", path: "/docs", query, write: true, ...options });
-            deleted += body.deleted;
-            more = body.more;
+    #delete(query, options) {
+        return this.#repeat({ method: "DELETE", query, ...options }, "deleted");
+    }
+    async updateMany({ metadata, ...options }) {
+        const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
+        if (!(0, conditions_js_1.selects)(conditions)) {
+            throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
         }
-        return deleted;
+        const query = this.#filter(conditions);
+        return await this.#repeat({ method: "PATCH", query, body: (0, documents_js_1.toJSON)({ metadata }), ...call }, "updated");
+    }
+    async #repeat(request, counter) {
+        let total = 0;
+        try {
+            for (let more = true; more;) {
+                const { body } = await this.#call({ ...request, path: "/docs", write: true });
+                total += body[counter];
+                more = body.more;
+            }
+        }
+        catch (error) {
+            if (total === 0 || !(error instanceof errors_js_1.SnipdbError))
+                throw error;
+            const detail = `${error.detail}; ${total} documents were ${counter} before that`;
+            throw (0, errors_js_1.amended)(error, { detail, outcome: "unknown" });
+        }
+        return total;
     }
     async update(id, change, options = {}) {
         id = (0, values_js_1.idOf)(id);
+        if (typeof change !== "function") {
+            if (!change || typeof change !== "object") {
+                throw new TypeError("snipdb: a change is a function, or such as { metadata: {…} }");
+            }
+            if (change.content === undefined) {
+                const path = `/docs/${inPath(id)}`;
+                return await this.#store({ method: "PATCH", path, body: (0, documents_js_1.toJSON)(change), ...options }, id);
+            }
+        }
         const end = performance.now() + (options.timeout ?? this.#transport.timeout);
         const ticket = new update_queue_js_1.UpdateTicket(JSON.stringify([this.#path, this.#owner, id]), end);
         try {
@@ -490,7 +548,7 @@ class Collection {
                 const doc = await this.#get(id, options);
                 if (!doc)
                     throw missing(id);
-                const changes = await change(doc);
+                const changes = typeof change === "function" ? await change(doc) : change;
                 if (!changes)
                     return doc;
                 try {

@@ -26,7 +26,7 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     }
     const snippets = [];
     const starts = [0];
-    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: ownerOf(rest.owner) ?? owner, snippets };
+    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner), snippets };
     for (const name of results)
         delete ((fields)[name]);
     let size = 0;
@@ -47,6 +47,13 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     }
     return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
 }
+const readOwners = new WeakMap();
+function storedOwner({ owner, updatedAt }, ofCollection) {
+    const read = updatedAt && readOwners.get(updatedAt);
+    const unchanged = read && read.owner === owner && read.json === JSON.stringify(owner);
+    const copied = updatedAt && !read && !Array.isArray(owner);
+    return unchanged || copied ? (ofCollection ?? ownerOf(owner)) : (ownerOf(owner) ?? ofCollection);
+}
 function fromJSON(json) {
     const shown = {};
     for (const [name, value] of Object.entries(json)) {
@@ -59,6 +66,9 @@ function fromJSON(json) {
         else
             shown[camel(name)] = value;
     }
+    const { updatedAt, owner, snippetCount } = shown;
+    if (updatedAt && snippetCount !== undefined)
+        readOwners.set(updatedAt, { owner, json: JSON.stringify(owner) });
     return shown;
 }
 function documentOf(json) {

@@ -210,20 +210,23 @@ class Transport {
 exports.Transport = Transport;
 const maxQueryChars = 7000;
 const noRoute = ["route_not_found", "method_not_allowed"];
-const bodyForms = new Map([["GET docs", "list"], ["GET count", "count"], ["DELETE docs", "delete"]]);
-function bodyForm({ method, path, query, headers }) {
+const bodyForms = new Map([
+    ["GET docs", "list"], ["GET count", "count"], ["DELETE docs", "delete"], ["PATCH docs", "patch"],
+]);
+function bodyForm({ method, path, query, headers, body }) {
     const cut = path.lastIndexOf("/") + 1;
     const segment = bodyForms.get(`${method} ${path.slice(cut)}`);
     if (!segment || !query.has("filter") || String(query).length <= maxQueryChars)
         return undefined;
     const rest = new URLSearchParams(query);
     rest.delete("filter");
+    const others = typeof body === "string" ? body.slice(1, -1) : "";
     return {
         method: "POST",
         path: path.slice(0, cut) + segment,
         query: rest,
         headers: { ...headers, "Content-Type": "application/json" },
-        body: `{"filter":${query.get("filter")}}`,
+        body: `{"filter":${query.get("filter")}${others && ","}${others}}`,
     };
 }
 const pauses = new Set(["write_conflict", "internal", "overloaded", "embedder_failed", "timeout", "outcome_unknown"]);

@@ -1,4 +1,5 @@
 import { operationsOf } from "./batch.js";
+import { conditionsOf, selects } from "./conditions.js";
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { changesOf } from "./feed.js";
@@ -15,9 +16,10 @@ import { encodeVector } from "./vectors.js";
  *   AppendOptions, CallOptions, Change, ChangesOptions, CollectionOptions, CollectionSettings, CountOptions,
  *   DeleteOptions, Document, DocumentInput, FeedEvent, FileOptions, FileResult, FilterOptions, FolderOptions,
  *   FolderResult, GetOptions, Hits, ID, ListOptions, Operation, Owner, OwnerInput, OwnerUsage, PutOptions, ReadOptions,
- *   SearchOptions, Stored, Vector
+ *   Page, SearchOptions, Stored, UpdateManyOptions, Vector
  * } from "./index.js"
  * @import { Reply, Request, Transport } from "./transport.js"
+ * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
  * @typedef {{ owner?: OwnerInput, ids: string[] }} OwnerIDs documents of a file that have the same owner
  */
 
@@ -26,6 +28,7 @@ import { encodeVector } from "./vectors.js";
 const maxImportLines = 1000;
 const maxImportChars = 1_000_000;
 const maxIDChars = 6000; // characters of the ids in a URL: proxies refuse a first line of more than 8 KiB
+const defaultPage = 100;
 const mostOfPage = 1000;
 const vectorPollInterval = 50; // milliseconds between checks whether the vectors are stored
 const maxPause = 100; // milliseconds between two attempts to update a document
@@ -545,37 +548,74 @@ export class Collection {
   }
 
   /** @param {ListOptions<Meta>} [options] */
-  async *list({ where, owner, updatedSince, updatedBefore, order, partial, limit = Infinity, ...options } = {}) {
-    const query = this.#filter({ where, owner, updatedSince, updatedBefore });
-    if (order) query.set("order", order);
-    if (partial) query.set("partial", "true");
+  async *list({ limit = Infinity, ...options } = {}) {
+    const { query, rest } = this.#listing(options);
     query.set("limit", String(Math.min(limit, mostOfPage)));
     let left = limit;
-    for await (const doc of this.#pages(query, options)) {
+    for await (const doc of this.#pages(query, rest)) {
       yield doc;
       if (--left === 0) return;
     }
+  }
+
+  /** @param {ListOptions<Meta>} [options] */
+  async page({ limit = defaultPage, ...options } = {}) {
+    const { query, rest } = this.#listing(options);
+    /** @type {Document<Meta>[]} */
+    const documents = [];
+    for (;;) {
+      query.set("limit", String(Math.min(limit - documents.length, mostOfPage)));
+      const { documents: some, nextCursor } = await this.#page(query, rest);
+      documents.push(...some);
+      if (!nextCursor || documents.length >= limit) return { documents, nextCursor };
+      query.set("cursor", nextCursor); // a node may end a page early
+    }
+  }
+
+  /**
+   * Returns the query of a listing, and the other options.
+   *
+   * @param {Omit<ListOptions<Meta>, "limit">} options
+   */
+  #listing({ order, orderBy, cursor, partial, ...options }) {
+    const { conditions, rest } = conditionsOf(options);
+    const query = this.#filter(conditions);
+    if (order) query.set("order", order);
+    if (orderBy) query.set("order_by", orderBy);
+    if (cursor) query.set("cursor", cursor);
+    if (partial) query.set("partial", "true");
+    return { query, rest };
   }
 
   /**
    * Reads a listing to its end.
    *
    * @param {URLSearchParams} query
-   * @param {Pick<ListOptions<Meta>, keyof GetOptions | "texts" | "onMissingShards">} [options]
+   * @param {PageOptions} [options]
    * @returns {AsyncGenerator<Document<Meta>, void, undefined>}
    */
-  async *#pages(query, { vectors = false, texts = true, onMissingShards, ...call } = {}) {
+  async *#pages(query, options) {
+    for (;;) {
+      const { documents, nextCursor } = await this.#page(query, options);
+      yield* documents;
+      if (!nextCursor) return;
+      query.set("cursor", nextCursor);
+    }
+  }
+
+  /**
+   * @param {URLSearchParams} query
+   * @param {PageOptions} [options]
+   * @returns {Promise<Page<Meta>>}
+   */
+  async #page(query, { vectors = false, texts = true, onMissingShards, ...call } = {}) {
     if (texts || vectors) query.set("with_snippets", "true");
     if (vectors) query.set("with_embeddings", "base64");
-    for (;;) {
-      /** @type {Request} */
-      const request = { method: "GET", path: "/docs", query, ...call };
-      const { body } = await (query.has("id") ? this.#byID(request) : this.#call(request));
-      if (body.missing_shards) onMissingShards?.(body.missing_shards);
-      for (const item of body.items) yield documentOf(item);
-      if (!body.next_cursor) return;
-      query.set("cursor", body.next_cursor);
-    }
+    /** @type {Request} */
+    const request = { method: "GET", path: "/docs", query, ...call };
+    const { body } = await (query.has("id") ? this.#byID(request) : this.#call(request));
+    if (body.missing_shards) onMissingShards?.(body.missing_shards);
+    return { documents: body.items.map(documentOf), nextCursor: body.next_cursor };
   }
 
   /** @param {CountOptions<Meta>} [options] */
@@ -585,7 +625,7 @@ export class Collection {
 
   /**
    * @param {string} field
-   * @param {CountOptions<Meta>} [options]
+   * @param {CountOptions<Meta> & { limit?: number }} [options]
    * @returns {Promise<{ value: unknown, documents: number }[]>}
    */
   async countBy(field, options) {
@@ -594,11 +634,13 @@ export class Collection {
 
   /**
    * @param {string | undefined} field
-   * @param {CountOptions<Meta>} [options]
+   * @param {CountOptions<Meta> & { limit?: number }} [options]
    */
-  async #count(field, { where, owner, updatedSince, updatedBefore, ...call } = {}) {
-    const query = this.#filter({ where, owner, updatedSince, updatedBefore });
+  async #count(field, { limit, ...options } = {}) {
+    const { conditions, rest: call } = conditionsOf(options);
+    const query = this.#filter(conditions);
     if (field !== undefined) query.set("group_by", field);
+    if (field !== undefined && limit !== undefined) query.set("limit", String(limit));
     const { body } = await this.#call({ method: "GET", path: "/count", query, ...call });
     if (body.exact) return body;
     const detail = `only ${body.documents} documents could be counted in time; give the call a longer timeout`;
@@ -641,7 +683,7 @@ export class Collection {
   /**
    * Returns the query that selects documents.
    *
-   * @param {FilterOptions<Meta>} options
+   * @param {FilterOptions<object>} options
    */
   #filter({ where, owner, ...times }) {
     const query = new URLSearchParams();
@@ -654,11 +696,12 @@ export class Collection {
   }
 
   /** @param {DeleteOptions<Meta>} options */
-  async delete({ ids, where, owner, updatedSince, updatedBefore, ...call }) {
-    if (Boolean(ids) === Boolean(where ?? owner ?? updatedSince ?? updatedBefore)) {
+  async delete({ ids, ...options }) {
+    const { conditions, rest: call } = conditionsOf(options);
+    if (Boolean(ids) === selects(conditions)) {
       throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
     }
-    if (!ids) return await this.#delete(this.#filter({ where, owner, updatedSince, updatedBefore }), call);
+    if (!ids) return await this.#delete(this.#filter(conditions), call);
     let deleted = 0;
     for (const query of inURLs(idsOf(ids))) {
       try {
@@ -677,24 +720,60 @@ export class Collection {
    * @param {URLSearchParams} query
    * @param {CallOptions} options
    */
-  async #delete(query, options) {
-    let deleted = 0;
-    for (let more = true; more; ) {
-      const { body } = await this.#call({ method: "DELETE", path: "/docs", query, write: true, ...options });
-      deleted += body.deleted;
-      more = body.more;
+  #delete(query, options) {
+    return this.#repeat({ method: "DELETE", query, ...options }, "deleted");
+  }
+
+  /** @param {UpdateManyOptions<Meta>} options */
+  async updateMany({ metadata, ...options }) {
+    const { conditions, rest: call } = conditionsOf(options);
+    if (!selects(conditions)) {
+      throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
     }
-    return deleted;
+    const query = this.#filter(conditions);
+    return await this.#repeat({ method: "PATCH", query, body: toJSON({ metadata }), ...call }, "updated");
+  }
+
+  /**
+   * Repeats a write by filter while there are more documents, and adds up a counter of the responses.
+   *
+   * @param {Omit<Relative, "path">} request
+   * @param {"deleted" | "updated"} counter
+   */
+  async #repeat(request, counter) {
+    let total = 0;
+    try {
+      for (let more = true; more; ) {
+        const { body } = await this.#call({ ...request, path: "/docs", write: true });
+        total += body[counter];
+        more = body.more;
+      }
+    } catch (error) {
+      if (total === 0 || !(error instanceof SnipdbError)) throw error;
+      const detail = `${error.detail}; ${total} documents were ${counter} before that`;
+      throw amended(error, { detail, outcome: "unknown" }); // "not_applied" would promise that nothing has changed
+    }
+    return total;
   }
 
   /**
    * @param {ID} id
-   * @param {(doc: Document<Meta>) => Change<Meta> | null | undefined | Promise<Change<Meta> | null | undefined>} change
+   * @param {Change<Meta> | ((doc: Document<Meta>) =>
+   *   Change<Meta> | null | undefined | Promise<Change<Meta> | null | undefined>)} change
    * @param {CallOptions} [options]
    * @returns {Promise<Stored<Meta>>}
    */
   async update(id, change, options = {}) {
     id = idOf(id);
+    if (typeof change !== "function") {
+      if (!change || typeof change !== "object") {
+        throw new TypeError("snipdb: a change is a function, or such as { metadata: {…} }");
+      }
+      if (change.content === undefined) {
+        const path = `/docs/${inPath(id)}`;
+        return await this.#store({ method: "PATCH", path, body: toJSON(change), ...options }, id);
+      }
+    }
     const end = performance.now() + (options.timeout ?? this.#transport.timeout);
     const ticket = new UpdateTicket(JSON.stringify([this.#path, this.#owner, id]), end);
     try {
@@ -702,7 +781,7 @@ export class Collection {
         await ticket.wait(options.signal);
         const doc = await this.#get(id, options);
         if (!doc) throw missing(id);
-        const changes = await change(doc);
+        const changes = typeof change === "function" ? await change(doc) : change;
         if (!changes) return doc;
         try {
           return await this.#change(doc, changes, options);

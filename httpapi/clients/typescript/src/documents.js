@@ -32,7 +32,7 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   /** @type {object[]} */
   const snippets = [];
   const starts = [0]; // of the parts
-  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: ownerOf(rest.owner) ?? owner, snippets };
+  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner), snippets };
   for (const name of results) delete (/** @type {Record<string, unknown>} */ (fields)[name]);
   let size = 0;
   for (const [i, text] of texts.entries()) {
@@ -55,6 +55,29 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
 }
 
 /**
+ * The owner with which each document was read: the object, and its JSON at that time. The key is the document's
+ * `updatedAt`, because a copy such as `{ ...doc, title }` shares that object.
+ *
+ * @type {WeakMap<Date, { owner: Owner | undefined, json: string | undefined }>}
+ */
+const readOwners = new WeakMap();
+
+/**
+ * Returns the owner under which a document is stored: the one that the program has given it, else the collection's,
+ * else the one with which it was read.
+ *
+ * @param {{ owner?: OwnerInput, updatedAt?: Date }} doc only one that was read has `updatedAt`
+ * @param {Owner | undefined} ofCollection
+ */
+function storedOwner({ owner, updatedAt }, ofCollection) {
+  const read = updatedAt && readOwners.get(updatedAt);
+  const unchanged = read && read.owner === owner && read.json === JSON.stringify(owner);
+  // A deep copy, as from JSON, doesn't show whether its owner was changed. But no owner is read as a pair.
+  const copied = updatedAt && !read && !Array.isArray(owner);
+  return unchanged || copied ? (ofCollection ?? ownerOf(owner)) : (ownerOf(owner) ?? ofCollection);
+}
+
+/**
  * Returns a collection, a document, a snippet or a hit as the client shows it.
  *
  * @param {Record<string, any>} json
@@ -69,6 +92,8 @@ export function fromJSON(json) {
     else if (name === "snippets" && Array.isArray(value)) shown[name] = value.map(fromJSON);
     else shown[camel(name)] = value;
   }
+  const { updatedAt, owner, snippetCount } = shown;
+  if (updatedAt && snippetCount !== undefined) readOwners.set(updatedAt, { owner, json: JSON.stringify(owner) });
   return shown;
 }
 

@@ -121,6 +121,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   /**
    * Creates or replaces any number of documents, and returns their ids. A refused document doesn't stop the others: a
    * `PutManyError` lists it after they are stored.
+   *
+   * In a collection with an owner, a document that was read is stored under that owner, whoever had it before. The same
+   * goes for `put` and `batch`. An owner that you have given it wins: `{ ...doc, owner: ["user", "ben"] }`.
    */
   putMany(
     docs: Iterable<DocumentInput<Meta>> | AsyncIterable<DocumentInput<Meta>>,
@@ -175,14 +178,24 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   search(query: string | Vector, options?: SearchOptions<Meta>): Promise<Hits<Meta>>;
 
   /**
-   * Changes a document. If somebody else changes it at the same moment, `change` is called again with the new state.
-   * If it returns nothing, the document stays as it is, also if `change` has changed its own copy.
+   * Changes parts of a document. A change without `content` is one request.
+   *
+   * If `change` is a function and somebody else changes the document at the same moment, it is called again with the
+   * new state. If it returns nothing, the document stays as it is, also if it has changed its own copy.
    */
   update(
     id: ID,
-    change: (doc: Document<Meta>) => Change<Meta> | null | undefined | Promise<Change<Meta> | null | undefined>,
+    change:
+      | Change<Meta>
+      | ((doc: Document<Meta>) => Change<Meta> | null | undefined | Promise<Change<Meta> | null | undefined>),
     options?: CallOptions,
   ): Promise<Stored<Meta>>;
+
+  /** Merges metadata into that of all documents that match, and returns how many have changed. It isn't atomic. */
+  updateMany(options: UpdateManyOptions<Meta>): Promise<number>;
+
+  /** Returns `limit` documents of a list, or fewer at its end. */
+  page(options?: ListOptions<Meta>): Promise<Page<Meta>>;
 
   /** Reads all documents, or those that match a filter. */
   list(options?: ListOptions<Meta>): AsyncGenerator<Document<Meta>, void, undefined>;
@@ -190,8 +203,14 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   /** Counts all documents, or those that match a filter. */
   count(options?: CountOptions<Meta>): Promise<number>;
 
-  /** Counts the documents by the values of a metadata field, the most frequent first. There may be 1,000 values. */
-  countBy(field: string, options?: CountOptions<Meta>): Promise<{ value: unknown; documents: number }[]>;
+  /**
+   * Counts the documents by the values of a metadata field, the most frequent first. `limit` keeps the first 1 to 1,000
+   * of any number of values. Without it, more than 1,000 values are the error `limit_exceeded`.
+   */
+  countBy(
+    field: string,
+    options?: CountOptions<Meta> & { limit?: number },
+  ): Promise<{ value: unknown; documents: number }[]>;
 
   /** Returns what the owner stores, as quotas count it. Without an owner: the sum of `usageByOwner`. */
   usage(options?: ReadOptions): Promise<Usage>;
@@ -470,6 +489,10 @@ export interface GetOptions extends ReadOptions {
 export interface FilterOptions<Meta extends object = Record<string, unknown>> {
   where?: Where<Meta>;
   owner?: OwnerInput;
+  /** Only documents that were created then or later. */
+  createdSince?: Date | string;
+  /** Only documents that were created before. */
+  createdBefore?: Date | string;
   /** Only documents that were changed then or later. */
   updatedSince?: Date | string;
   /** Only documents that were last changed before. */
@@ -482,10 +505,28 @@ export interface DeleteOptions<Meta extends object = Record<string, unknown>> ex
   ids?: readonly ID[];
 }
 
+/** `where: {}` means all documents. */
+export interface UpdateManyOptions<Meta extends object = Record<string, unknown>>
+  extends FilterOptions<Meta>, CallOptions {
+  /** Is merged into the metadata. null removes a field. */
+  metadata: Patch<Meta>;
+}
+
+/** A part of a list. */
+export interface Page<Meta extends object = Record<string, unknown>> {
+  documents: Document<Meta>[];
+  /** Where the next page begins, or undefined at the end. */
+  nextCursor: string | undefined;
+}
+
 export interface ListOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, GetOptions {
   /** Default: `id`, or `updated_at` if that is filtered. */
   order?: "id" | "-id" | "created_at" | "-created_at" | "updated_at" | "-updated_at";
-  /** Default: all. */
+  /** Sorts by a metadata field instead: `due`, or `-priority` for the highest first. Missing values are last. */
+  orderBy?: string;
+  /** The `nextCursor` of a page with the same filter, times and order. */
+  cursor?: string | null | undefined;
+  /** Default: all for `list`, 100 for `page`. */
   limit?: number;
   /** false leaves the texts out, which is quicker. */
   texts?: boolean;
@@ -510,10 +551,6 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   vector?: Vector;
   /** Only documents with these ids. */
   ids?: readonly ID[];
-  /** Only documents that were created then or later. */
-  createdSince?: Date | string;
-  /** Only documents that were created before. */
-  createdBefore?: Date | string;
   mode?: "text" | "vector" | "hybrid";
   /** `plain`: `+required`, `-excluded`, `"a phrase"` and `prefix*` are plain words, not operators. */
   syntax?: "operators" | "plain";

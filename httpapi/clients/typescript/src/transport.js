@@ -301,7 +301,9 @@ export class Transport {
 const maxQueryChars = 7000; // proxies refuse a request line of more than 8 KiB
 const noRoute = ["route_not_found", "method_not_allowed"];
 /** The last path segment of each body form, by the method and the last path segment of its query form. */
-const bodyForms = new Map([["GET docs", "list"], ["GET count", "count"], ["DELETE docs", "delete"]]);
+const bodyForms = new Map([
+  ["GET docs", "list"], ["GET count", "count"], ["DELETE docs", "delete"], ["PATCH docs", "patch"],
+]);
 
 /**
  * Returns a request with its filter in the body, or undefined if the filter can stay in the query. The nodes treat both
@@ -310,18 +312,19 @@ const bodyForms = new Map([["GET docs", "list"], ["GET count", "count"], ["DELET
  * @param {Prepared} request
  * @returns {Prepared | undefined}
  */
-function bodyForm({ method, path, query, headers }) {
+function bodyForm({ method, path, query, headers, body }) {
   const cut = path.lastIndexOf("/") + 1;
   const segment = bodyForms.get(`${method} ${path.slice(cut)}`);
   if (!segment || !query.has("filter") || String(query).length <= maxQueryChars) return undefined;
   const rest = new URLSearchParams(query);
   rest.delete("filter");
+  const others = typeof body === "string" ? body.slice(1, -1) : ""; // the fields of a patch
   return {
     method: "POST",
     path: path.slice(0, cut) + segment,
     query: rest,
     headers: { ...headers, "Content-Type": "application/json" },
-    body: `{"filter":${query.get("filter")}}`,
+    body: `{"filter":${query.get("filter")}${others && ","}${others}}`,
   };
 }
 

@@ -16,6 +16,7 @@ from ._data import (
     Hits,
     OperationResult,
     Owner,
+    Page,
     Quota,
     Usage,
 )
@@ -41,6 +42,7 @@ __all__ = [
     "Hits",
     "OperationResult",
     "Owner",
+    "Page",
     "PutManyError",
     "Quota",
     "QuotaError",

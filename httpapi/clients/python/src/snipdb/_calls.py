@@ -22,7 +22,12 @@ T = TypeVar("T")
 
 MAX_QUERY_BYTES = 7000  # proxies refuse a request line of more than 8 KiB
 # The last path segment of each body form, by the method and the last path segment of its query form.
-BODY_FORMS = {("GET", "docs"): "list", ("GET", "count"): "count", ("DELETE", "docs"): "delete"}
+BODY_FORMS = {
+    ("GET", "docs"): "list",
+    ("GET", "count"): "count",
+    ("DELETE", "docs"): "delete",
+    ("PATCH", "docs"): "patch",
+}
 
 
 @dataclass(slots=True)
@@ -126,7 +131,8 @@ class Request:
         form.method, form.path = "POST", f"{collection}/{BODY_FORMS[self.method, last]}"
         form.query = {name: value for name, value in self.query.items() if name != "filter"}
         form.headers = self.headers | {"Content-Type": "application/json"}
-        form.body = b'{"filter":' + self.query["filter"] + b"}"
+        rest = b"," + self.body.removeprefix(b"{") if self.body else b"}"
+        form.body = b'{"filter":' + self.query["filter"] + rest
         return form
 
     def received(self, reply: Reply) -> Reply:

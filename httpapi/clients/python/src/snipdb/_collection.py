@@ -26,6 +26,7 @@ from ._data import (
     Id,
     OperationResult,
     Owner,
+    Page,
     Quota,
     Usage,
     Vector,
@@ -35,6 +36,7 @@ from ._data import (
     document,
     hits,
     is_one_id,
+    named_owner,
     owner_json,
     owner_of,
     snippets,
@@ -60,6 +62,7 @@ from ._values import as_mapping, identifier, json_value
 Documents: TypeAlias = list[Document]
 Where: TypeAlias = Mapping[str, Any]
 Consistency: TypeAlias = Literal["session", "local", "linearizable"]
+Order: TypeAlias = Literal["id", "-id", "created_at", "-created_at", "updated_at", "-updated_at"]
 Vectors: TypeAlias = Vector | Sequence[Vector | None]
 Given: TypeAlias = Mapping[str, Any] | Document | tuple[Id, str]
 OwnerPair: TypeAlias = Sequence[Id]
@@ -89,6 +92,11 @@ PART_BYTES = 1 << 20
 PARTS_WARNING = (
     "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and if a "
     "part fails, only the beginning is stored. Upgrade the cluster, or write smaller documents"
+)
+
+OTHER_OWNER_WARNING = (
+    "lines of an export are stored under the owners that they name, and not under that of this collection. To change "
+    'their owner, remove their "owner"'
 )
 
 
@@ -228,6 +236,9 @@ class Calls:
         Each is a mapping with the parameters of put, such as {"id": "n1", "text": "…"}, a line of an export, a
         Document, or an id and a text. A refused document doesn't stop the others: PutManyError lists it after
         they are stored. AsyncClient also takes an asynchronous iterable.
+
+        In a collection with an owner, a Document that was read is stored under that owner, whoever had it before. An
+        owner that you have given it, or that a mapping names, wins.
         """
         yield from self._settings.prepare()
         embedder = wait and (yield from self._settings.embedder())
@@ -451,18 +462,20 @@ class Calls:
         *,
         where: Where | None = None,
         owner: OwnerPair | None = None,
+        created_since: datetime | None = None,
+        created_before: datetime | None = None,
+        updated_since: datetime | None = None,
+        updated_before: datetime | None = None,
     ) -> Steps[int]:
-        """Delete documents by their ids, or all that match a filter, and return how many there were.
+        """Delete documents by their ids, or all that match a filter and the times, and return how many there were.
 
         All documents of an owner are deleted if the call names the owner, and no filter. If ids are per owner and
         the collection was opened without an owner, ids mean the documents without an owner.
         """
-        if (ids is None) == (where is None and owner is None):
-            raise ValueError("say which documents to delete: ids, or where, or owner")
-        if ids is None:
-            query = self._filter(where, owner)
-            if where is not None:
-                query["filter"] = to_json(_where(where))  # the nodes refuse an empty one
+        query = self._selection(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        if (ids is None) == (query is None):
+            raise ValueError("say which documents to delete: ids, or where, or owner, or a time such as created_before")
+        if query is not None:
             return (yield from self._delete(query))
         deleted = 0
         for some in _portions(as_ids(ids)):
@@ -558,14 +571,23 @@ class Calls:
             log.warning("search in %s: %s", self.name, found.warning)
         return found
 
-    def update(self, id: Id, change: Callable[[Document], Any]) -> Steps[Document]:
-        """Change a document with a function, which is called again after a concurrent change.
+    def update(self, id: Id, change: Mapping[str, Any] | Callable[[Document], Any]) -> Steps[Document]:
+        """Change parts of a document.
 
-        The function gets the document and returns what to change: {"metadata": {…}}, which is merged into the old
-        one (a None removes a field), or "title", "text", "vectors", "expires_at". None: leave it as it is. What the
-        function changes in its own copy isn't stored.
+        `change` is {"metadata": {…}}, which is merged into the old one (a None removes a field), or has "title",
+        "text", "vectors" or "expires_at". Without a text or vectors that is one request, and the result has no texts.
+
+        It may also be a function that gets the document and returns such a change, or None to leave it as it is. It is
+        called again after a concurrent change. What it changes in its own copy isn't stored.
         """
         id = identifier(id)
+        if not callable(change):
+            if not isinstance(change, Mapping):
+                raise TypeError(f'a change is a function, or such as {{"metadata": {{…}}}}, not {change!r:.100}')
+            if change and change.keys() <= OPERATION_FIELDS["update"]:
+                patch = {name: json_value(value, name) for name, value in change.items()}
+                reply = yield from self._by_id(self._request("PATCH", _doc(id), patch), check=id)
+                return document(json.loads(reply.body))
         deadline = monotonic() + self._cluster.timeout
         ticket = UpdateTicket((self._path, self.owner, id), deadline)
         pause = 0.001
@@ -575,7 +597,7 @@ class Calls:
                 old: Document | None = yield from self.get(id)
                 if old is None:
                     raise _missing(id)
-                changes = yield Callback(change, old)
+                changes = (yield Callback(change, old)) if callable(change) else change
                 if isinstance(changes, Document):
                     raise TypeError('return what to change, such as {"metadata": {…}}, and not the document')
                 if not changes:
@@ -592,63 +614,114 @@ class Calls:
         finally:
             ticket.leave()
 
+    def update_many(
+        self,
+        where: Where | None = None,
+        *,
+        metadata: Mapping[str, Any],
+        owner: OwnerPair | None = None,
+        created_since: datetime | None = None,
+        created_before: datetime | None = None,
+        updated_since: datetime | None = None,
+        updated_before: datetime | None = None,
+    ) -> Steps[int]:
+        """Merge `metadata` into that of all documents that match, and return how many have changed.
+
+        A None removes a field. where={} means all documents. It isn't atomic, and can be repeated after a failure.
+        """
+        query = self._selection(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        if query is None:
+            raise ValueError("say which documents to change: where, or owner, or a time; where={} means all")
+        return (yield from self._repeat("PATCH", query, "updated", {"metadata": json_value(metadata, "metadata")}))
+
     def list(
         self,
         where: Where | None = None,
         *,
-        order: Literal["id", "-id", "created_at", "-created_at", "updated_at", "-updated_at"] | None = None,
+        order: Order | None = None,
+        order_by: str | None = None,
         owner: OwnerPair | None = None,
+        created_since: datetime | None = None,
+        created_before: datetime | None = None,
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
         limit: int | None = None,
+        cursor: str | None = None,
         texts: bool = True,
         vectors: bool = False,
         partial: bool = False,
         on_missing_shards: Callable[[Sequence[str]], object] | None = None,
         consistency: Consistency | None = None,
     ) -> Iterator[Steps[Iterable[Document]]]:
-        """Go through all documents that match a filter. Without texts it is quicker.
+        """Go through all documents that match a filter, or those after the `cursor` of a page.
+
+        Instead of `order`, `order_by` sorts by a field of the metadata: "due", or "-priority" for the highest first.
+        Documents without a value are last. Without texts it is quicker.
 
         With `partial`, shards that are down are left out. For each page that lacks some, their names are logged and
         given to `on_missing_shards`.
         """
-        query = self._filter(where, owner, updated_since, updated_before)
-        query |= {"order": order} if order else {}
-        query |= {"with_snippets": "true", **_vectors(vectors)} if texts or vectors else {}
-        query |= {"partial": "true"} if partial else {}
-        query |= _level(consistency)
-
+        query = self._filter(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        query |= _listing(order, order_by, texts=texts, vectors=vectors, partial=partial) | _level(consistency)
         left = math.inf if limit is None else limit
         more = True
 
         def page() -> Steps[Iterable[Document]]:
-            nonlocal left, more
-            query["limit"] = min(left, MAX_PAGE)
-            result = yield from self._read("/docs", query)
-            if missing := result.get("missing_shards"):
-                log.warning("the listing of %s lacks the shards %s", self.name, ", ".join(missing))
-                if on_missing_shards:
-                    yield Callback(on_missing_shards, missing)
-            left -= len(result["items"])
-            more = "next_cursor" in result
-            query["cursor"] = result.get("next_cursor")
-            return map(document, result["items"])
+            nonlocal left, more, cursor
+            found = yield from self._page(query, left, cursor, on_missing_shards)
+            left -= len(found.documents)
+            cursor = found.next_cursor
+            more = cursor is not None
+            return found.documents
 
         while more and left > 0:
             yield page()
+
+    def page(
+        self,
+        where: Where | None = None,
+        *,
+        order: Order | None = None,
+        order_by: str | None = None,
+        owner: OwnerPair | None = None,
+        created_since: datetime | None = None,
+        created_before: datetime | None = None,
+        updated_since: datetime | None = None,
+        updated_before: datetime | None = None,
+        limit: int = 100,
+        cursor: str | None = None,
+        texts: bool = True,
+        vectors: bool = False,
+        partial: bool = False,
+        on_missing_shards: Callable[[Sequence[str]], object] | None = None,
+        consistency: Consistency | None = None,
+    ) -> Steps[Page]:
+        """Return `limit` documents of a list, or fewer at its end.
+
+        For the next page, pass `next_cursor` of the result as `cursor`, with the same filter, times and order.
+        """
+        query = self._filter(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        query |= _listing(order, order_by, texts=texts, vectors=vectors, partial=partial) | _level(consistency)
+        page = yield from self._page(query, limit, cursor, on_missing_shards)
+        while page.next_cursor and len(page.documents) < limit:  # a node may end a page early
+            rest = yield from self._page(query, limit - len(page.documents), page.next_cursor, on_missing_shards)
+            page = Page(page.documents + rest.documents, rest.next_cursor)
+        return page
 
     def count(
         self,
         where: Where | None = None,
         *,
         owner: OwnerPair | None = None,
+        created_since: datetime | None = None,
+        created_before: datetime | None = None,
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
         consistency: Consistency | None = None,
     ) -> Steps[int]:
         """Count the documents that match a filter."""
-        query = self._filter(where, owner, updated_since, updated_before) | _level(consistency)
-        return int((yield from self._count(query))["documents"])
+        query = self._filter(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        return int((yield from self._count(query | _level(consistency)))["documents"])
 
     def count_by(
         self,
@@ -656,13 +729,20 @@ class Calls:
         where: Where | None = None,
         *,
         owner: OwnerPair | None = None,
+        created_since: datetime | None = None,
+        created_before: datetime | None = None,
+        updated_since: datetime | None = None,
+        updated_before: datetime | None = None,
+        limit: int | None = None,
         consistency: Consistency | None = None,
     ) -> Steps[Sequence[tuple[Any, int]]]:
         """Return each value of a metadata field with the number of its documents, the most frequent first.
 
-        With more than 1,000 values, the error is "limit_exceeded".
+        `limit` keeps the first 1 to 1,000 of any number of values. Without it, more than 1,000 values are the error
+        "limit_exceeded".
         """
-        result = yield from self._count(self._filter(where, owner) | {"group_by": field} | _level(consistency))
+        query = self._filter(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        result = yield from self._count(query | given({"group_by": field, "limit": limit}) | _level(consistency))
         return [(group["value"], group["documents"]) for group in result.get("groups", ())]
 
     def usage(self, *, consistency: Consistency | None = None) -> Steps[Usage]:
@@ -731,6 +811,20 @@ class Calls:
     def _whole(self, call: str) -> None:
         if self.owner:
             raise ValueError(f"{call} affects all owners. Call it on the collection without an owner")
+
+    def _page(
+        self,
+        query: dict[str, Any],
+        limit: float,
+        cursor: str | None,
+        on_missing_shards: Callable[[Sequence[str]], object] | None,
+    ) -> Steps[Page]:
+        result = yield from self._read("/docs", query | given({"limit": min(limit, MAX_PAGE), "cursor": cursor}))
+        if missing := result.get("missing_shards"):
+            log.warning("the listing of %s lacks the shards %s", self.name, ", ".join(missing))
+            if on_missing_shards:
+                yield Callback(on_missing_shards, missing)
+        return Page([*map(document, result["items"])], result.get("next_cursor"))
 
     def _count(self, query: dict[str, Any]) -> Steps[Any]:
         result = yield from self._read("/count", query)
@@ -961,7 +1055,7 @@ class Calls:
                 "title": source.title,
                 "metadata": source.metadata,
                 "vectors": source.vectors,
-                "owner": source.owner,
+                "owner": named_owner(source) if self.owner else source.owner,
                 "created_at": source.created_at,
                 "expires_at": source.expires_at,
             }
@@ -975,10 +1069,7 @@ class Calls:
         id = new_id() if id is None else identifier(id)
         try:
             if "snippets" in fields:  # the API's own form
-                owner = {"owner": owner_json(self.owner)} if self.owner else {}
-                if "metadata" in fields:
-                    fields["metadata"] = json_value(fields["metadata"], "metadata")
-                return id, to_json({"id": id, **owner, **fields})
+                return id, self._export_line(id, fields)
             for name, same in (("content", "text"), ("vector", "vectors")):  # what the API calls them
                 if name in fields:
                     fields[same] = fields.pop(name)
@@ -988,30 +1079,69 @@ class Calls:
         except (TypeError, ValueError) as error:
             raise type(error)(f"document {id!r}: {error}") from None
 
+    def _export_line(self, id: str, fields: dict[str, Any]) -> bytes:
+        if self.owner:
+            own = owner_json(self.owner)
+            if fields.setdefault("owner", own) != own:
+                self._cluster.warn_once(OTHER_OWNER_WARNING)
+        if "metadata" in fields:
+            fields["metadata"] = json_value(fields["metadata"], "metadata")
+        return to_json({"id": id, **fields})
+
     def _delete(self, query: dict[str, Any]) -> Steps[int]:
+        return self._repeat("DELETE", query, "deleted")
+
+    def _repeat(self, method: str, query: dict[str, Any], counter: str, body: object = None) -> Steps[int]:
+        """Repeat a write by filter while there are more documents, and add up a counter of the responses."""
         yield from self._settings.prepare()
-        deleted = 0
+        total = 0
         while True:
-            reply = yield from self._cluster.call(self._request("DELETE", "/docs", query=query))
+            try:
+                reply = yield from self._cluster.call(self._request(method, "/docs", body, query=query))
+            except Error as error:
+                if total:
+                    error.detail += f"; {total} documents were {counter} before that"
+                    error.outcome = "unknown"  # "not_applied" would promise that nothing has changed
+                raise
             result = json.loads(reply.body)
-            deleted += result["deleted"]
+            total += result[counter]
             if not result["more"]:
-                return int(deleted)
+                return int(total)
 
     def _filter(
-        self,
-        where: Where | None,
-        owner: OwnerPair | None,
-        updated_since: datetime | None = None,
-        updated_before: datetime | None = None,
+        self, where: Where | None, owner: OwnerPair | None, times: Mapping[str, Any] | None = None
     ) -> dict[str, Any]:
         query = _owner_query(owner or self.owner)
         if where is not None and (conditions := _where(where)):
             query["filter"] = to_json(conditions)
-        for name, time in (("updated_since", updated_since), ("updated_before", updated_before)):
-            if time:
-                query[name] = json_value(time, name, allow_missing=False)
-        return query
+        return query | {name: time for name, time in (times or {}).items() if time}
+
+    def _selection(self, where: Where | None, owner: OwnerPair | None, times: dict[str, Any]) -> dict[str, Any] | None:
+        """Return the query of a write by filter, or None if there is no condition.
+
+        Unlike a read, it sends an empty filter or time, which may be an unset variable, for the nodes to judge.
+        """
+        if where is None and owner is None and not times:
+            return None
+        return self._filter(None, owner) | times | ({} if where is None else {"filter": to_json(_where(where))})
+
+
+def _times(
+    created_since: datetime | None,
+    created_before: datetime | None,
+    updated_since: datetime | None,
+    updated_before: datetime | None,
+) -> dict[str, Any]:
+    times = {
+        "created_since": created_since, "created_before": created_before,
+        "updated_since": updated_since, "updated_before": updated_before,
+    }  # fmt: skip
+    return {name: json_value(time, name, allow_missing=False) for name, time in given(times).items()}
+
+
+def _listing(order: Order | None, order_by: str | None, *, texts: bool, vectors: bool, partial: bool) -> dict[str, Any]:
+    query = given({"order": order or None, "order_by": order_by, "partial": "true" if partial else None})
+    return query | ({"with_snippets": "true", **_vectors(vectors)} if texts or vectors else {})
 
 
 def _owner_query(owner: OwnerPair | None) -> dict[str, Any]:

@@ -48,6 +48,15 @@ class Document:
 
 
 @dataclass(slots=True)
+class Page:
+    """A part of a list."""
+
+    documents: list[Document]
+    next_cursor: str | None
+    """Where the next page begins, or None at the end."""
+
+
+@dataclass(slots=True)
 class Hit:
     """A text that was found, with the rest of its document."""
 
@@ -300,6 +309,32 @@ def owner_of(raw: Mapping[str, Any]) -> Owner | None:
     return Owner(**raw["owner"]) if raw.get("owner") else None
 
 
+class _ReadOwner(Owner):
+    """The owner of a Document that was read, as opposed to one that the program has given it."""
+
+    revision: int | None = None  # of that Document; None in a copy by dataclasses.asdict
+
+    def __repr__(self) -> str:
+        return repr(Owner(*self))
+
+    def _replace(self, **changes: str) -> Owner:  # type: ignore[override]
+        return Owner(*self)._replace(**changes)
+
+
+def _read_owner(raw: Mapping[str, Any]) -> Owner | None:
+    if not raw.get("owner"):
+        return None
+    owner = _ReadOwner(**raw["owner"])
+    owner.revision = raw["revision"]
+    return owner
+
+
+def named_owner(doc: Document) -> Owner | None:
+    """Return the owner of a Document, unless it is only the one with which it was read."""
+    as_read = isinstance(doc.owner, _ReadOwner) and doc.owner.revision in (None, doc.revision)
+    return None if as_read else doc.owner
+
+
 def _time(text: str | None) -> datetime | None:
     return datetime.fromisoformat(text.replace("Z", "+00:00")) if text else None  # Python 3.10 knows no Z
 
@@ -314,7 +349,7 @@ def document(raw: Mapping[str, Any]) -> Document:
         texts=[snippet["content"] for snippet in found],
         title=raw.get("title", ""),
         metadata=raw.get("metadata") or {},
-        owner=owner_of(raw),
+        owner=_read_owner(raw),
         vectors=vectors,
         embedded=bool(found) and all(snippet["embedded"] for snippet in found),
         revision=raw["revision"],

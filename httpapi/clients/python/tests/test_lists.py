@@ -1,0 +1,100 @@
+"""Pages, orders, conditions on time, changes by filter, and documents that go to another owner."""
+
+from __future__ import annotations
+
+import copy
+from dataclasses import asdict, replace
+from datetime import datetime, timedelta, timezone
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+import snipdb
+
+START = datetime(2020, 1, 1, tzinfo=timezone.utc)
+GUEST, ANA, BEN = (snipdb.Owner("user", name) for name in ("guest", "ana", "ben"))
+
+
+def fill(notes: Any, count: int) -> None:
+    notes.put_many(
+        {"id": n, "text": "chat", "metadata": {"n": n}, "created_at": START + timedelta(days=n)} for n in range(count)
+    )
+
+
+def test_pages_by_a_field(notes: Any) -> None:
+    fill(notes, 12)
+    query = {"order_by": "-n", "created_since": START + timedelta(days=7)}
+    first = notes.page(limit=3, **query)
+    second = notes.page(limit=3, cursor=first.next_cursor, **query)
+    assert [doc.id for doc in first.documents + second.documents] == ["11", "10", "9", "8", "7"]
+    assert second.next_cursor is None
+    assert [*notes.list(cursor=first.next_cursor, **query)] == second.documents
+    hit = notes.search("chat", where={"n": 0})[0]
+    assert (hit.created_at, hit.updated_at) == (START, notes.get(0).updated_at)
+
+
+def test_one_call_covers_more_than_one_request(notes: Any) -> None:
+    fill(notes, 1030)
+    age = START + timedelta(days=1020)
+    assert len(notes.page(limit=1010, texts=False).documents) == 1010
+    assert notes.count_by("n", limit=1) == [(0, 1)]
+    assert notes.update_many(metadata={"old": True}, created_before=age) == 1020
+    assert notes.delete(created_before=age) == 1020
+    assert (notes.count(), notes.count({"old": True})) == (10, 0)
+
+
+def test_an_unset_condition_changes_nothing(notes: Any) -> None:
+    mine = notes.for_owner(ANA)
+    fill(mine, 1)
+    with pytest.raises(ValueError, match="say which"):
+        mine.delete(created_before=None)
+    with pytest.raises(ValueError, match="say which"):
+        mine.delete("0", created_before=START)
+    with pytest.raises(ValueError, match="say which"):
+        mine.update_many(metadata={"n": 1})
+    with pytest.raises(snipdb.Error, match="created_before"):
+        mine.delete(created_before="")
+    assert notes.for_owner(BEN).update_many({}, metadata={"n": 1}) == 0
+    assert mine.update_many({}, metadata={"n": 1}) == 1
+
+
+def test_update_without_a_function(notes: Any) -> None:
+    fill(notes, 1)
+    assert notes.update(0, {"metadata": {"done": True}}).metadata == {"n": 0, "done": True}
+    notes.update(0, {"text": "new", "metadata": {"n": None}})
+    assert (notes.get(0).text, notes.get(0).metadata) == ("new", {"done": True})
+    with pytest.raises(ValueError, match="done"):
+        notes.update(0, {"done": False})
+    with pytest.raises(snipdb.Error, match="not_found"):
+        notes.for_owner(BEN).update(0, {"title": "Mine"})
+
+
+def test_a_document_that_was_read_gets_the_owner_of_the_collection(db: Any) -> None:
+    everybody = db.collection(f"owners-{uuid4()}", ids="per_owner")
+    guest, account = everybody.for_owner(GUEST), everybody.for_owner(ANA)
+    guest.put("read", "text")
+    doc = guest.get("read")
+    of_ben = everybody.put("other", "text", owner=BEN)
+    copies = [
+        (ANA, doc),
+        (ANA, copy.deepcopy(doc)),
+        (ANA, snipdb.Document(**asdict(doc))),
+        (GUEST, replace(doc, owner=GUEST)),
+        (GUEST, snipdb.Document("", ["text"], owner=doc.owner)),
+        (BEN, replace(doc, owner=of_ben.owner)),
+        (BEN, replace(doc, owner=doc.owner._replace(id="ben"))),
+    ]
+    ids = account.put_many(replace(one, id=str(n)) for n, (_, one) in enumerate(copies))
+    assert [one.owner for one in everybody.get(ids)] == [owner for owner, _ in copies]
+    everybody.put_many([replace(doc, id="kept")])
+    assert guest.get("kept")
+    with pytest.warns(RuntimeWarning, match="owners that they name"):
+        account.put_many([{"id": "line", "owner": GUEST._asdict(), "snippets": [{"content": "text"}]}])
+
+
+def test_a_global_id_is_refused_for_another_owner(notes: Any) -> None:
+    guest = notes.for_owner(GUEST)
+    guest.put("diet", "Is a vegetarian.")
+    with pytest.raises(snipdb.PutManyError, match="owner"):
+        notes.for_owner(ANA).put_many(guest.list())

@@ -1,0 +1,75 @@
+// Pages, orders, conditions on time, changes by filter, and documents that go to another owner, with real nodes.
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import test from "node:test";
+import { Snipdb } from "snipdb";
+
+const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
+const db = endpoints && new Snipdb({ endpoints });
+const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
+const day = (n) => new Date(Date.UTC(2020, 0, 1 + n));
+
+/** Runs a test with a guest's collection of some documents, one for each day. */
+function withDocuments(title, length, body) {
+  test(title, withNodes, async () => {
+    const notes = db.collection(`lists-${randomUUID()}`, { owner: ["user", "guest"], ids: "per_owner" });
+    const chat = (_, n) => ({ id: n, content: "chat", metadata: { n }, createdAt: day(n) });
+    await notes.putMany(Array.from({ length }, chat));
+    await body(notes);
+  });
+}
+
+withDocuments("pages by a field", 12, async (notes) => {
+  const query = { orderBy: "-n", createdSince: day(7), limit: 3 };
+  const first = await notes.page(query);
+  const second = await notes.page({ ...query, cursor: first.nextCursor });
+  assert.deepEqual([...first.documents, ...second.documents].map(({ id }) => id), ["11", "10", "9", "8", "7"]);
+  assert.equal(second.nextCursor, undefined);
+  const [hit] = await notes.search("chat", { where: { n: 0 } });
+  assert.deepEqual([hit.createdAt, hit.updatedAt], [day(0), (await notes.get(0)).updatedAt]);
+});
+
+withDocuments("one call covers more than one request", 1030, async (notes) => {
+  assert.equal((await notes.page({ limit: 1010, texts: false })).documents.length, 1010);
+  assert.deepEqual(await notes.countBy("n", { limit: 1 }), [{ value: 0, documents: 1 }]);
+  assert.equal(await notes.updateMany({ metadata: { old: true }, createdBefore: day(1020) }), 1020);
+  assert.equal(await notes.delete({ createdBefore: day(1020) }), 1020);
+  assert.deepEqual([await notes.count(), await notes.count({ where: { old: true } })], [10, 0]);
+});
+
+withDocuments("an unset condition changes nothing", 1, async (notes) => {
+  for (const createdBefore of [undefined, null, "", NaN, new Date(NaN)]) {
+    await assert.rejects(notes.delete({ createdBefore }), TypeError);
+    await assert.rejects(notes.updateMany({ createdBefore, metadata: { n: 1 } }), TypeError);
+  }
+  await assert.rejects(notes.delete({ ids: [0], createdBefore: day(0) }), TypeError);
+  assert.equal(await notes.updateMany({ where: {}, metadata: { n: 1 } }), 1);
+});
+
+withDocuments("update without a function", 1, async (notes) => {
+  assert.deepEqual((await notes.update(0, { metadata: { done: true } })).metadata, { n: 0, done: true });
+  await notes.update(0, { content: "new", metadata: { n: null } });
+  const { content, metadata } = await notes.get(0);
+  assert.deepEqual([content, metadata], ["new", { done: true }]);
+});
+
+withDocuments("a document that was read gets the owner of the collection", 1, async (guest) => {
+  const account = guest.forOwner(["user", "ana"]);
+  await account.putMany(guest.list());
+  const doc = await guest.get(0);
+  await account.batch([{ ...doc, op: "put", id: "batch", revision: undefined }]);
+  assert.equal(await account.count(), 2);
+  const changed = await guest.get(0);
+  changed.owner.id = "ben";
+  for (const [want, copy] of [
+    ["ana", { ...doc, title: "Copy" }],
+    ["ana", JSON.parse(JSON.stringify(doc))],
+    ["guest", { ...doc, owner: guest.owner }],
+    ["guest", { content: "new", owner: doc.owner }],
+    ["ben", { ...structuredClone(doc), owner: ["user", "ben"] }],
+    ["ben", changed],
+  ]) {
+    assert.equal((await account.put(copy)).owner.id, want, JSON.stringify(copy));
+  }
+  assert.equal((await guest.forOwner(undefined).put(doc)).owner.id, "guest");
+});
