@@ -8,7 +8,7 @@
 //
 //   - a delta in memory with the newest texts, which commits add to (commit.go);
 //   - segments in the database, with at least one row for each term. A background goroutine flushes full deltas as
-//     segments and merges small segments (segments.go);
+//     segments and merges small segments;
 //   - the number of snippets and tokens of each owner, written in the same batch as the texts, so that BM25 has exact
 //     statistics at any position;
 //   - tombstones for the snippets that were deleted since their segment was written.
@@ -20,7 +20,12 @@
 //	database.go     what the index needs of the database
 //	index.go        the indexes of all collections, and the keys of their rows
 //	commit.go       applying a commit
-//	segments.go     opening the index; the background goroutine, which flushes and merges
+//	open.go         loading the indexes, and deleting what a crash has left
+//	background.go   the background goroutine
+//	flush.go        turning deltas into segments
+//	merge.go        merging segments, and rewriting them without their deleted snippets
+//	segments.go     the rows of a segment
+//	tombstones.go   the rows of tombstones
 //	rebuild.go      building an index again from the texts
 //	search.go       the index as one search sees it
 //	cache.go        the cache of posting lists

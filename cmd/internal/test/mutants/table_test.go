@@ -255,7 +255,7 @@ var mutants = []mutant{
 		breaks: "a start does not index the texts that are in no segment",
 		edits: []edit{
 			before(
-				"storage/internal/textindex/segments.go", "return x, x.texts(context.Background(), v, r.Covered,",
+				"storage/internal/textindex/open.go", "return x, x.texts(context.Background(), v, r.Covered,",
 				"if reached() {\nreturn x, nil\n}",
 			),
 		},

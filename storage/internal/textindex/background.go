@@ -1,0 +1,119 @@
+package textindex
+
+import (
+	"context"
+	"maps"
+	"time"
+)
+
+// retryAfter is when flushes, merges and rebuilds are tried again after one has failed.
+const retryAfter = time.Minute
+
+// run is the background goroutine. It ends when the database is closed.
+func (w *Indexes) run(ctx context.Context) {
+	defer close(w.done)
+	var retry <-chan time.Time // nil unless maintain has failed
+	// A signal on work and a purge are followed by maintain. The other requests only fill caches, so they skip it, and
+	// their failure is only logged.
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.work:
+		case <-retry:
+		case request := <-w.purgeRequests:
+			w.servePurge(ctx, request)
+		case request := <-w.signatureRequests:
+			if err := w.buildSignatureBlock(ctx, request); err != nil && ctx.Err() == nil {
+				w.log.Error("phrase searches stay slow: the texts for their signatures can't be read", "err", err)
+			}
+			continue
+		case request := <-w.ownerFilterRequests:
+			if err := w.buildOwnerFilter(ctx, request); err != nil && ctx.Err() == nil {
+				w.log.Error("searches within owners stay slow: a segment of the text index can't be read", "err", err)
+			}
+			continue
+		case request := <-w.ownerRequests:
+			if err := w.loadOwner(ctx, request); err != nil && ctx.Err() == nil {
+				w.log.Error("searches within an owner stay slow: its texts can't be read", "err", err)
+			}
+			continue
+		case x := <-w.singlesRequests:
+			if err := w.checkSingles(ctx, x); err != nil && ctx.Err() == nil {
+				w.log.Error("hybrid searches stay slower: the snippets of a collection can't be listed", "err", err)
+			}
+			continue
+		case x := <-w.vocabularyRequests:
+			if err := w.preloadVocabulary(ctx, x); err != nil && ctx.Err() == nil {
+				w.log.Error("can't load the words of a text index after the start; the first search will", "err", err)
+			}
+			continue
+		}
+		retry = nil
+		if err := w.maintain(ctx); err != nil && ctx.Err() == nil {
+			// Searches still work with what is in memory. If RocksDB can't write at all, the state
+			// machine will notice and stop the process.
+			w.log.Error("the text index can't be written; it will be retried", "err", err)
+			retry = time.After(retryAfter)
+		}
+	}
+}
+
+// maintain flushes full deltas, merges segments, rebuilds indexes and deletes obsolete rows, until nothing is left to
+// do.
+func (w *Indexes) maintain(ctx context.Context) error {
+	for again := true; again; {
+		if err := w.flushFull(ctx); err != nil {
+			return err
+		}
+		again = false
+		w.mu.RLock()
+		list := maps.Clone(w.colls)
+		w.mu.RUnlock()
+		for id, c := range list {
+			did, err := w.maintainCollection(ctx, id, c)
+			if err != nil {
+				return err
+			}
+			again = again || did
+		}
+	}
+	w.mu.Lock()
+	dropped := w.dropped
+	w.dropped = false
+	w.mu.Unlock()
+	if dropped {
+		return w.sweep()
+	}
+	return nil
+}
+
+func (w *Indexes) maintainCollection(ctx context.Context, id uint32, c *collectionIndexes) (did bool, err error) {
+	w.mu.RLock()
+	x := c.current
+	wanted := c.analyzer
+	alive := w.colls[id] == c // maintain works on a copy of the map
+	damaged := c.damaged
+	rebuildAfter := c.rebuildAfter
+	w.mu.RUnlock()
+	switch {
+	case !alive:
+		return false, nil
+	case w.outdated(x, wanted) || damaged:
+		if time.Now().Before(rebuildAfter) {
+			return false, nil
+		}
+		err = w.rebuild(ctx, id, c, wanted)
+		w.noteRebuild(c, err)
+	default:
+		from, to := w.mergeable(x)
+		if from == to {
+			from, to, err = w.rewritable(x)
+		}
+		if from == to {
+			return false, err
+		}
+		err = w.merge(ctx, x, from, to)
+	}
+	return true, err
+}

@@ -1,0 +1,163 @@
+package textindex
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/failpoint"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+const (
+	// deltaSnippets is the size at which a delta becomes a segment. Merging such segments twice,
+	// eight at a time, results in maxSegmentSnippets.
+	deltaSnippets = 1 << 14
+	// deltaBytes limits the deltas of all collections together, because a restart has to index their texts again. Above
+	// the limit, the largest deltas are flushed.
+	deltaBytes = 64 << 20
+)
+
+// full reports whether a delta must be written. There are several deltas only if a flush has begun and not ended.
+func (w *Indexes) full(x *Index) bool {
+	deltas := x.state.Load().deltas
+	last := deltas[len(deltas)-1]
+	return len(deltas) > 1 || last.Snippets() >= w.segmentSnippets
+}
+
+// flush writes the oldest delta as a segment. The delta ends between two commits, so the segment
+// has nothing that a crash could undo.
+func (w *Indexes) flush(ctx context.Context, x *Index) error {
+	at, release := w.db.Hold()
+	x.mu.Lock()
+	state := x.state.Load()
+	if len(state.deltas) == 1 {
+		// Freeze the delta: later commits add to a new one, and searches read both until the segment is installed.
+		// If there are two already, an earlier flush has failed after this step.
+		delta := state.deltas[0]
+		next := *state
+		next.deltas = []*text.Delta{delta, text.NewDelta(delta.First + uint64(delta.Snippets()))}
+		w.swap(x, &next)
+	}
+	delta := x.state.Load().deltas[0]
+	x.mu.Unlock()
+	release()
+	segment := &SegmentRecord{From: delta.First, To: delta.First + uint64(delta.Snippets())}
+	out := w.newSegment(x, segment)
+	removed := x.state.Load().tombstones
+	err := delta.Each(func(term string, groups []text.Group) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return out.writeTerm(term, withoutDeleted(groups, removed, at))
+	})
+	if err != nil {
+		return err
+	}
+	w.keepSignatures(x, delta.Signatures())
+	x.keepVocabularyOfFlush(delta, segment)
+	return w.install(x, out, at, func(s *indexState) {
+		s.deltas = s.deltas[1:]
+		if segment.Bytes > 0 { // otherwise all its snippets were deleted
+			s.segments = append(slices.Clone(s.segments), segment)
+		}
+	})
+}
+
+// flushFull writes all full deltas, and also the largest others if all together take too much
+// memory.
+func (w *Indexes) flushFull(ctx context.Context) error {
+	type sized struct {
+		*Index
+		bytes int
+	}
+	var full, others []sized
+	total := 0 // the size of the deltas that stay in memory
+	counted := w.totalDeltaBytes.Load()
+	w.mu.RLock()
+	for _, c := range w.colls {
+		for _, x := range c.all() {
+			one := sized{x, 0}
+			for _, delta := range x.state.Load().deltas {
+				one.bytes += delta.Bytes()
+			}
+			if w.full(x) {
+				full = append(full, one)
+			} else {
+				others = append(others, one)
+				total += one.bytes
+			}
+		}
+	}
+	w.mu.RUnlock()
+	if total > w.deltaBytes {
+		// Go down to half the limit, so that the next commits don't exceed it again at once.
+		slices.SortFunc(others, func(a, b sized) int { return cmp.Compare(b.bytes, a.bytes) })
+		for ; total > w.deltaBytes/2; others = others[1:] {
+			full = append(full, others[0])
+			total -= others[0].bytes
+		}
+	}
+	w.totalDeltaBytes.Add(int64(total) - counted) // Store would lose what a commit has added meanwhile
+	for _, x := range full {
+		if err := w.flush(ctx, x.Index); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withoutDeleted drops the postings of snippets that are deleted at a position.
+func withoutDeleted(groups []text.Group, removed *text.Tombstones, at uint64) []text.Group {
+	kept := groups[:0]
+	for _, g := range groups {
+		g.Postings = slices.DeleteFunc(g.Postings, func(p text.Posting) bool { return removed.Has(p.Number, at) })
+		if len(g.Postings) > 0 {
+			kept = append(kept, g)
+		}
+	}
+	return kept
+}
+
+// install makes a written segment part of the index: first in the stored record, which a restart reads, and then in the
+// state for new searches (W2). It drops the segment's tombstones up to position at, whose snippets the segment doesn't
+// contain.
+func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*indexState)) error {
+	if err := out.close(); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.WordsSegment)
+	v, err := w.db.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	rows := w.db.NewRows()
+	err = x.eachTombstone(v, out.record.From, out.record.To, func(number, position uint64) {
+		if position <= at {
+			rows.Delete(x.tombstoneKey(nil, number))
+		}
+	})
+	if err != nil {
+		return err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	next := *x.state.Load()
+	change(&next)
+	next.tombstones = next.tombstones.Without(out.record.From, out.record.To, at)
+	if err := x.putRecord(rows, &next, !x.building.Load()); err != nil {
+		return err
+	}
+	if err := rows.Write(); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.WordsInstalled)
+	w.swap(x, &next)
+	if out.record.Bytes > 0 { // otherwise the segment isn't in the state
+		w.requestSegmentSignatures(x, out.record)
+	}
+	x.signatures.dropUnused(&next)
+	x.dropStaleVocabulary(&next)
+	return nil
+}
