@@ -168,52 +168,75 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 	}
 	defer db.watchCompaction(func() bool { return ctx.Err() == nil && db.room() > 0 })()
 	for cf := range familyCount {
-		var probed []byte // the end of the last probe
-		for _, key := range db.n.suspects.take(cf) {
-			if probed != nil && key <= string(probed) {
-				continue
-			}
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			around, tombstones, err := db.n.probe(cf, []byte(key))
-			if err == nil && tombstones >= manyTombstones {
-				err = db.n.compactRange(cf, around)
-			}
-			if err != nil {
-				return err
-			}
-			if around.hi == nil { // the probe has reached the end of the family
-				break
-			}
-			probed = around.hi
+		if err := db.compactSuspects(ctx, cf); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// probe reads scanMaxFill rows before a key, and as many from it on. It returns the keys of the outermost two, and the
-// number of tombstones between them. A key is nil if the family ends before that row.
-func (n *native) probe(cf int, key []byte) (around keyRange, tombstones int, err error) {
-	outermost := func(lo, hi []byte, direction int) (last []byte, err error) {
-		sc := n.newScan(cf, nil, lo, hi, direction|scanPast|scanKeysOnly, nil)
-		defer sc.close()
-		sc.suspects = nil // a probe must not cause another one
-		sc.fill = scanMaxFill
-		ok := true
-		for rows := 0; ok && rows < scanMaxFill; rows++ {
-			last, _, ok = sc.next()
+// compactSuspects probes the rows on both sides of each suspect of a column family, and compacts them if they have
+// manyTombstones together.
+func (db *DB) compactSuspects(ctx context.Context, cf int) error {
+	var previous probedRange // from the previous suspect on
+	for _, suspect := range db.n.suspects.take(cf) {
+		if previous.hi != nil && suspect <= string(previous.hi) {
+			continue
 		}
-		tombstones += sc.tombstones
-		return bytes.Clone(last), scanError(cf, sc)
-	}
-	if len(key) > 0 { // no row is before the empty key, and as a bound it would mean none
-		if around.lo, err = outermost(nil, key, scanReverse); err != nil {
-			return around, 0, err
+		if err := ctx.Err(); err != nil {
+			return err
 		}
+		before, err := db.n.probeBefore(cf, []byte(suspect), previous)
+		if err != nil {
+			return err
+		}
+		after := probedRange{keyRange: keyRange{lo: []byte(suspect)}}
+		after.hi, after.tombstones, err = db.n.probe(cf, after.keyRange, 0)
+		if err == nil && before.tombstones+after.tombstones >= manyTombstones {
+			err = db.n.compactRange(cf, keyRange{lo: before.lo, hi: after.hi})
+			after.tombstones = 0
+		}
+		if err != nil || after.hi == nil { // the probe has reached the end of the family
+			return err
+		}
+		previous = after
 	}
-	around.hi, err = outermost(key, nil, 0)
-	return around, tombstones, err
+	return nil
+}
+
+// probedRange is a range with the number of its tombstones. A key is nil at the end of the family.
+type probedRange struct {
+	keyRange
+	tombstones int
+}
+
+// probeBefore probes the rows before a key. If it reaches the previous probe, it takes that one's result instead of
+// reading its rows again, because each backward step in a memtable is a search of its skip list.
+func (n *native) probeBefore(cf int, key []byte, previous probedRange) (before probedRange, err error) {
+	if len(key) == 0 { // no row is before the empty key, and as a bound it would mean none
+		return before, nil
+	}
+	before.hi = key
+	before.lo, before.tombstones, err = n.probe(cf, keyRange{lo: previous.hi, hi: key}, scanReverse)
+	if before.lo == nil {
+		before.lo = previous.lo
+		before.tombstones += previous.tombstones
+	}
+	return before, err
+}
+
+// probe reads scanMaxFill rows from one end of a range. It returns the key of the last one, or nil if there are fewer,
+// and the number of tombstones on the way.
+func (n *native) probe(cf int, r keyRange, direction int) (last []byte, tombstones int, err error) {
+	sc := n.newScan(cf, nil, r.lo, r.hi, direction|scanPast|scanKeysOnly, nil)
+	defer sc.close()
+	sc.suspects = nil // a probe must not cause another one
+	sc.fill = scanMaxFill
+	ok := true
+	for rows := 0; ok && rows < scanMaxFill; rows++ {
+		last, _, ok = sc.next()
+	}
+	return bytes.Clone(last), sc.tombstones, scanError(cf, sc)
 }
 
 // compactRange flushes the memtable if it has keys of a range, and compacts the files that have some. The range
