@@ -288,13 +288,10 @@ func (b *Batch) DeleteSnippetMeta(coll uint32, d *snippet.Document, index int) e
 
 // DeleteContent deletes the text and the vector of a deleted snippet.
 func (b *Batch) DeleteContent(coll uint32, d *snippet.Document, m *SnippetMeta) {
-	row, err := b.get(cfText, appendTextKey(b.key(), coll, m.Number))
-	if err != nil {
-		b.fail(err)
+	if b.failed != nil {
 		return
 	}
-	b.indexed.Removed = append(b.indexed.Removed, textindex.Text{Collection: coll, Owner: d.Owner, Number: m.Number,
-		Content: string(cutText(row).content)})
+	b.indexed.Removed = append(b.indexed.Removed, textindex.Text{Collection: coll, Owner: d.Owner, Number: m.Number})
 	b.indexed.documents.RemoveSnippet(coll, d, m.Number)
 	b.deleteCounted(cfText, appendTextKey(b.key(), coll, m.Number))
 	if m.Embedded {

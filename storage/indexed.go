@@ -54,6 +54,7 @@ func (i *indexed) reset() {
 	clear(i.vectors)
 	i.cut(indexedLen{})
 	i.ReindexesTitles = false
+	i.PacksRows = false
 }
 
 // sees records a collection and its analyzer.

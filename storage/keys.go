@@ -254,6 +254,7 @@ var keyForms = [familyCount][]string{
 	cfWords: {
 		"collection %i build %i[a]", "collection %i build %i[t] all owners", "collection %i build %i[o] owner %o",
 		"collection %i build %i[r] removed number %n",
+		"collection %i build %i[s] segment %i",
 		"collection %i build %i[s] segment %i word %q[\x00] up to owner %i number %n",
 	},
 }

@@ -39,6 +39,7 @@ func TestAPurgeWaitsForOldViewsAndLeavesNoDeletedRow(t *testing.T) {
 	var secret *snippet.Document
 	w.change(func(b *Batch) {
 		w.coll = newCollection(t, b, "c")
+		b.SetLevel(FormatLevel, "test")
 		secret = newDocument(t, b, w.coll, "zsecret", snippet.Owner{Type: "agent", ID: "zsecret"}, 4, 256)
 		for i := range 20 {
 			newDocument(t, b, w.coll, fmt.Sprint("kept", i), snippet.Owner{}, 4, 256)

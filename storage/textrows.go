@@ -30,6 +30,7 @@ func (db *DB) openWords() (*textindex.Indexes, error) {
 		SegmentSnippets: db.opts.SegmentSnippets,
 		CacheBytes:      db.opts.postingsBytes(),
 		ReindexesTitles: level >= TitlesLevel,
+		PacksRows:       level >= packedWordsLevel,
 	})
 }
 
@@ -59,6 +60,11 @@ func (w wordsDB) View() (textindex.View, error) {
 }
 
 func (w wordsDB) Get(key []byte) ([]byte, error) { return w.db.n.get(cfWords, nil, key, nil) }
+
+func (w wordsDB) Content(coll uint32, number uint64) (string, error) {
+	row, err := w.db.n.get(cfText, nil, appendTextKey(nil, coll, number), nil)
+	return string(cutText(row).content), err
+}
 
 func (w wordsDB) NewRows() textindex.Rows { return &wordRows{n: w.db.n, rep: new(newRep(nil))} }
 
@@ -153,8 +159,8 @@ func (r wordsReader) All(ctx context.Context, lo, hi []byte, failed *error) iter
 	return r.rows(ctx, cfWords, lo, hi, scanPast, failed)
 }
 
-func (r wordsReader) Keys(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return r.rows(ctx, cfWords, lo, hi, scanKeysOnly, failed)
+func (r wordsReader) Scan(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
+	return r.rows(ctx, cfWords, lo, hi, 0, failed)
 }
 
 // wordsView is a view as the text index sees it.

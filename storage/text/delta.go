@@ -2,7 +2,6 @@ package text
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"hash/maphash"
 	"math/bits"
@@ -27,6 +26,7 @@ type Delta struct {
 	slots []uint32
 	// snippets has an element for each number from First on. Numbers without a snippet have a zero element.
 	snippets   []snippet
+	added      []uint32 // the indexes of the other elements
 	entries    int
 	signatures PhraseSignatures
 
@@ -35,6 +35,8 @@ type Delta struct {
 	title      []byte
 	titleTerms []uint32
 	seen       []uint32
+	// prefetched only keeps the compiler from removing the loads of prefetch.
+	prefetched byte
 }
 
 // deltaTerm is a term with its posting list. It fills exactly one cache line.
@@ -109,8 +111,7 @@ func (d *Delta) find(text []byte, k key) *uint32 {
 }
 
 // intern returns the index in terms of a token from cutToken, and adds the term if it is new.
-func (d *Delta) intern(text []byte) uint32 {
-	k := keyOf(text)
+func (d *Delta) intern(text []byte, k key) uint32 {
 	slot := d.find(text, k)
 	if *slot == 0 {
 		d.terms = append(d.terms, deltaTerm{key: k, text: string(text), signature: termHash(text)})
@@ -140,23 +141,29 @@ func (d *Delta) Add(number uint64, owner uint32, tokens Tokens) {
 		d.snippets = append(d.snippets, snippet{})
 	}
 	d.snippets = append(d.snippets, snippet{owner: owner, length: uint32(tokens.Count)})
+	d.added = append(d.added, at)
 	if !bytes.Equal(tokens.title, d.title) {
 		d.title, d.titleTerms = append(d.title[:0], tokens.title...), d.titleTerms[:0]
 		for b := tokens.title; len(b) > padding; {
 			var text []byte
 			text, _, b = cutToken(b)
-			d.titleTerms = append(d.titleTerms, d.intern(text))
+			d.titleTerms = append(d.titleTerms, d.intern(text, keyOf(text)))
 		}
 	}
 	seen := d.seen[:0]
 	d.signatures.skipTo(number)
 	d.signatures.hashes = reserve(d.signatures.hashes, tokens.Count)
+	var buffer [prefetchGroup]keyedToken
 	for b := tokens.b; len(b) > padding; {
-		text, plain, rest := cutToken(b)
-		i := d.intern(text)
-		seen, b = d.terms[i].see(seen, i, 1), rest
-		if plain {
-			d.signatures.hashes = append(d.signatures.hashes, d.terms[i].signature)
+		var group []keyedToken
+		group, b = cutTokens(b, &buffer)
+		d.prefetch(group)
+		for j := range group {
+			i := d.intern(group[j].text, group[j].key)
+			seen = d.terms[i].see(seen, i, 1)
+			if group[j].plain {
+				d.signatures.hashes = append(d.signatures.hashes, d.terms[i].signature)
+			}
 		}
 	}
 	d.signatures.skipTo(number + 1)
@@ -168,6 +175,45 @@ func (d *Delta) Add(number uint64, owner uint32, tokens Tokens) {
 		w.entries, w.count = append(reserve(w.entries, 1), entry{at: at, count: w.count}), 0
 	}
 	d.seen, d.entries = seen, d.entries+len(seen)
+}
+
+// prefetchGroup is how many tokens Add looks up together.
+const prefetchGroup = 32
+
+// keyedToken is a token on its way into the delta.
+type keyedToken struct {
+	key
+	text  []byte
+	plain bool
+}
+
+// cutTokens fills a group with the first tokens of Tokens.b.
+func cutTokens(b []byte, group *[prefetchGroup]keyedToken) (tokens []keyedToken, rest []byte) {
+	n := 0
+	for ; n < len(group) && len(b) > padding; n++ {
+		t := &group[n]
+		t.text, t.plain, b = cutToken(b)
+		t.key = keyOf(t.text)
+	}
+	return group[:n], b
+}
+
+// prefetch loads the slots of some tokens, and then their terms (group prefetching). A lookup misses the CPU's caches
+// twice in a row. No branch here depends on what is loaded, so the misses of all tokens overlap.
+func (d *Delta) prefetch(tokens []keyedToken) {
+	if len(d.terms) == 0 {
+		return
+	}
+	var indexes [prefetchGroup]uint32
+	for i := range tokens {
+		slot := d.slots[tokens[i].hash()&uint32(len(d.slots)-1)]
+		indexes[i] = max(slot, 1) - 1
+	}
+	var sum byte
+	for _, i := range indexes[:len(tokens)] {
+		sum += d.terms[i].signature
+	}
+	d.prefetched = sum
 }
 
 // reserve returns the list with capacity for n more elements. It doubles the capacity, because append grows long slices
@@ -210,7 +256,7 @@ func (d *Delta) Bytes() int {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	const perTerm = 100 // its slots, the deltaTerm, and the text
-	return len(d.snippets)*8 + d.entries*12 + len(d.terms)*perTerm + d.signatures.Bytes()
+	return len(d.snippets)*8 + len(d.added)*4 + d.entries*12 + len(d.terms)*perTerm + d.signatures.Bytes()
 }
 
 // DeltaRange is a Part that has some snippets of a delta. It belongs to one search.
@@ -329,52 +375,4 @@ func (d *Delta) TermsWithPrefix(prefix string) []string {
 	}
 	slices.Sort(list)
 	return list
-}
-
-// Each calls fn for each term, in order, with its postings grouped by owner. Nothing may be added to the delta
-// afterwards. fn must not keep the groups.
-func (d *Delta) Each(fn func(term string, groups []Group) error) error {
-	all := make([]*deltaTerm, len(d.terms))
-	for i := range all {
-		all[i] = &d.terms[i]
-	}
-	slices.SortFunc(all, func(a, b *deltaTerm) int { return strings.Compare(a.text, b.text) })
-	// Sort the snippets by owner once, and remember the rank of each. Sorting a term's postings by rank then groups
-	// them by owner.
-	var byOwner []uint32 // omits numbers without a snippet, of which there may be millions
-	ranks := make([]uint32, len(d.snippets))
-	for _, w := range all {
-		for _, e := range w.entries {
-			if ranks[e.at] == 0 {
-				byOwner, ranks[e.at] = append(byOwner, e.at), 1
-			}
-		}
-	}
-	slices.SortFunc(byOwner, func(a, b uint32) int {
-		return cmp.Or(cmp.Compare(d.snippets[a].owner, d.snippets[b].owner), cmp.Compare(a, b))
-	})
-	for rank, at := range byOwner {
-		ranks[at] = uint32(rank)
-	}
-	var flat []Posting
-	var groups []Group
-	for _, w := range all {
-		flat, groups = flat[:0], groups[:0]
-		for _, e := range w.entries {
-			flat = append(flat, Posting{Number: uint64(ranks[e.at]), Count: e.count})
-		}
-		sorted, first := Sorted(flat, 0, uint64(len(byOwner))), 0
-		for i := range sorted {
-			at := byOwner[sorted[i].Number]
-			s := d.snippets[at]
-			sorted[i].Number, sorted[i].Length = d.First+uint64(at), s.length
-			if i+1 == len(sorted) || d.snippets[byOwner[sorted[i+1].Number]].owner != s.owner {
-				groups, first = append(groups, Group{Owner: s.owner, Postings: sorted[first : i+1]}), i+1
-			}
-		}
-		if err := fn(w.text, groups); err != nil {
-			return err
-		}
-	}
-	return nil
 }

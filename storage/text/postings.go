@@ -22,8 +22,7 @@ type Group struct {
 	Postings []Posting
 }
 
-// In a segment, the posting list of a term is grouped by owner, delta-encoded, and stored in chunks, each a row of the
-// database:
+// In a segment, the posting list of a term is grouped by owner, delta-encoded, and stored in chunks:
 //
 //	for each owner, ascending:
 //	  uvarint  owner
@@ -40,7 +39,7 @@ type Group struct {
 // reads only one or two chunks.
 const chunkBytes = 16 << 10
 
-// Chunk is one row of a term's postings.
+// Chunk is one piece of a term's postings.
 type Chunk struct {
 	LastOwner  uint32
 	LastNumber uint64
@@ -50,27 +49,29 @@ type Chunk struct {
 // EncodeChunks calls fn for the chunks of a term, in order. The groups must be sorted by owner. fn
 // must not keep the value.
 func EncodeChunks(groups []Group, fn func(Chunk)) {
-	buffers := chunkBuffers.Get().(*[2][chunkBytes + 64]byte)
-	defer chunkBuffers.Put(buffers)
-	value, body := buffers[0][:0], buffers[1][:0]
+	buffer := chunkBuffers.Get().(*[chunkBytes + 64]byte)
+	defer chunkBuffers.Put(buffer)
+	value := buffer[:0]
 	var last Chunk
 	for _, g := range groups {
 		for rest := g.Postings; len(rest) > 0; {
-			body = body[:0]
+			room := chunkBytes - len(value)
+			// The length of the postings is known only afterwards. It nearly always takes one byte.
+			value = append(binary.AppendUvarint(value, uint64(g.Owner)), 0)
+			start := len(value)
 			var before uint64
-			n := 0
-			for n < len(rest) && len(value)+len(body) < chunkBytes {
-				body = appendPosting(body, rest[n], before)
-				before = rest[n].Number
-				n++
+			for ; len(rest) > 0 && len(value)-start < room; rest = rest[1:] {
+				value = appendPosting(value, rest[0], before)
+				before = rest[0].Number
 			}
-			if n > 0 {
-				value = binary.AppendUvarint(value, uint64(g.Owner))
-				value = binary.AppendUvarint(value, uint64(len(body)))
-				value = append(value, body...)
-				last = Chunk{LastOwner: g.Owner, LastNumber: before}
-				rest = rest[n:]
+			if length := len(value) - start; length < 0x80 {
+				value[start-1] = byte(length)
+			} else {
+				var encoded [binary.MaxVarintLen32]byte
+				value = slices.Replace(value, start-1, start, binary.AppendUvarint(encoded[:0], uint64(length))...)
 			}
+			last.LastOwner = g.Owner
+			last.LastNumber = before
 			if len(value) >= chunkBytes {
 				last.Value = value
 				fn(last)
@@ -86,7 +87,7 @@ func EncodeChunks(groups []Group, fn func(Chunk)) {
 
 // chunkBuffers have room for a chunk plus the posting that overflows it. They are pooled because a segment may have a
 // million terms.
-var chunkBuffers = sync.Pool{New: func() any { return new([2][chunkBytes + 64]byte) }}
+var chunkBuffers = sync.Pool{New: func() any { return new([chunkBytes + 64]byte) }}
 
 func appendPosting(b []byte, p Posting, before uint64) []byte {
 	if p.Count == 1 {

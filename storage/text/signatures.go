@@ -69,6 +69,14 @@ func (s *PhraseSignatures) End() uint64 { return s.First + uint64(len(s.ends)) }
 // Has reports whether a number is in the range that s covers.
 func (s *PhraseSignatures) Has(number uint64) bool { return number >= s.First && number < s.End() }
 
+// Length returns the number of a text's plain tokens, or 0 if s doesn't have the text.
+func (s *PhraseSignatures) Length(number uint64) int {
+	if !s.Has(number) {
+		return 0
+	}
+	return int(s.ends[number-s.First] - s.begin(number-s.First))
+}
+
 // begin returns the offset in hashes of a signature, given its index in ends.
 func (s *PhraseSignatures) begin(at uint64) uint32 {
 	if at == 0 {

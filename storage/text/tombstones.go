@@ -158,11 +158,14 @@ func (r *Tombstones) Count(from, to uint64) (n uint64) {
 		if page == nil {
 			continue
 		}
-		for j := range page.since {
-			if number := i*tombstonePageLen + uint64(j); number >= from && number < to && page.since[j].Load() != 0 {
-				n++
-			}
+		for j := range page.bits {
+			first := i*tombstonePageLen + 64*uint64(j)
+			inRange := bitsBelow(to, first) &^ bitsBelow(from, first)
+			n += uint64(bits.OnesCount64(page.bits[j].Load() & inRange))
 		}
 	}
 	return n
 }
+
+// bitsBelow returns the mask of the numbers below a limit, in the word of a bitmap that begins with the number first.
+func bitsBelow(limit, first uint64) uint64 { return 1<<(max(limit, first)-first) - 1 }

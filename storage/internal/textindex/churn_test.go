@@ -96,7 +96,7 @@ func TestAVocabularyDoesNotGrowWithWordsThatComeAndGo(t *testing.T) {
 	const perSegment = 1000
 	f := newFixture(t, Options{SegmentSnippets: perSegment, CacheBytes: 64 << 20})
 	// This segment stands for the many texts that stay.
-	f.index().state.Load().segments = []*SegmentRecord{{Id: 1 << 20, Bytes: 1 << 30}}
+	f.index().state.Load().segments = []*Segment{{SegmentRecord: &SegmentRecord{Id: 1 << 20, Bytes: 1 << 30}}}
 	largest := uint64(0)
 	for range 50 {
 		old := f.coll.NextSnippet
@@ -115,4 +115,45 @@ func TestAVocabularyDoesNotGrowWithWordsThatComeAndGo(t *testing.T) {
 // lettersOf returns a different word for each number.
 func lettersOf(number uint64) string {
 	return strings.Map(func(digit rune) rune { return digit - '0' + 'k' }, fmt.Sprintf("%012d", number*7919))
+}
+
+func TestARewriteWaitsForSearches(t *testing.T) {
+	f := newFixture(t, Options{SegmentSnippets: 90})
+	for range 2 { // the searches before the first rewrite don't count for the second
+		first := f.coll.NextSnippet
+		f.add(90, ownText)
+		f.remove(func(number uint64) bool { return number >= first && number%3 == 0 })
+		for range searchesPerRewrite {
+			if n := f.rowsOfKind(rowTombstone); n != 30 {
+				t.Fatalf("%d of 30 tombstones are left before the searches", n)
+			}
+			for len(f.work) > 0 {
+				<-f.work
+			}
+			f.open(nil)
+			if len(f.work) > 0 {
+				f.must(f.maintain(t.Context()))
+			}
+		}
+		if n := f.rowsOfKind(rowTombstone); n > 0 {
+			t.Fatalf("%d tombstones are left after the searches", n)
+		}
+	}
+}
+
+func TestARemovedTextIsReadOnlyWithoutItsSignature(t *testing.T) {
+	f := newFixture(t, Options{SegmentSnippets: 10, CacheBytes: 1 << 20})
+	for _, n := range []int{10, 4} { // a segment, and the delta
+		f.add(n, func(number uint64) (snippet.Owner, string) {
+			return snippet.Owner{}, "Ana: " + strings.Repeat("readFile 3.10 café 東京 ", int(number))
+		})
+	}
+	for half, want := range []int{0, 5} {
+		f.remove(func(number uint64) bool { return int(number%2) == half })
+		if f.db.contents != want {
+			t.Errorf("%d texts were read, want %d", f.db.contents, want)
+		}
+		f.must(f.verify())
+		f.restart()
+	}
 }

@@ -1,7 +1,6 @@
 package textindex
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"sync"
@@ -24,8 +23,8 @@ type Changes struct {
 	SeveralSnippets []uint32
 	// Dropped are the deleted collections.
 	Dropped []uint32
-	// ReindexesTitles says that Options.ReindexesTitles holds from this commit on.
-	ReindexesTitles bool
+	// These say that the Options of the same names hold after this commit.
+	ReindexesTitles, PacksRows bool
 }
 
 // Collection is a collection with its analyzer.
@@ -39,7 +38,7 @@ type Text struct {
 	Collection     uint32
 	Owner          snippet.Owner
 	Number         uint64
-	Title, Content string // Title is the document's, and may be empty in Changes.Removed
+	Title, Content string // Title is the document's. Changes.Removed needs neither
 }
 
 // Embedded is a change in the number of an owner's vectors.
@@ -89,6 +88,7 @@ func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 			return err
 		}
 	}
+	c.writeTombstones()
 	for _, change := range c.Embedded {
 		for _, x := range c.of(change.Collection) {
 			counts, err := c.counts(x, change.Owner)
@@ -108,6 +108,9 @@ func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 func (w *Indexes) Committed(changes *Changes) {
 	if changes.ReindexesTitles && !w.reindexesTitles.Swap(true) {
 		w.wake()
+	}
+	if changes.PacksRows {
+		w.packsRows.Store(true)
 	}
 	if len(changes.Dropped) == 0 {
 		return
@@ -220,22 +223,23 @@ func (x *Index) add(number uint64, owner uint32, tokens text.Tokens) int {
 	return delta.Bytes() - before
 }
 
-// remove subtracts a text from the counts and writes its tombstone.
+// remove subtracts a text from the counts and marks it as deleted.
 func (c *commit) remove(gone *Text) error {
 	for _, x := range c.of(gone.Collection) {
 		counts, err := c.counts(x, gone.Owner)
 		if err != nil {
 			return err
 		}
-		count := int64(x.analyzer.Count(gone.Content))
+		count, err := c.lengthOf(x, gone.Number)
+		if err != nil {
+			return err
+		}
 		counts.add(Counts{Snippets: -1, tokens: -count})
 		x.total.add(Counts{Snippets: -1, tokens: -count})
 		x.mu.Lock()
 		x.state.Load().tombstones.Mark(gone.Number, c.at)
 		x.mu.Unlock()
 		c.smallOwners.apply(x.ownerID(counts.number), ownerChange{number: gone.Number, deletedAt: c.at})
-		c.key = x.tombstoneKey(c.key[:0], gone.Number)
-		c.rows.Put(c.key, nil, binary.BigEndian.AppendUint64(nil, c.at))
 		// Without new texts no delta fills, and nothing else would make the goroutine rewrite segments.
 		x.removed.Add(1)
 		if x.removed.Load()%max(c.fewTombstones(), 1) == 0 {
@@ -243,6 +247,19 @@ func (c *commit) remove(gone *Text) error {
 		}
 	}
 	return nil
+}
+
+// lengthOf returns the number of plain tokens of a text that the commit removes. Its phrase signature has a byte for
+// each, which usually saves reading the text. A text that this commit has added can't be read, but is in the delta.
+func (c *commit) lengthOf(x *Index, number uint64) (int64, error) {
+	if length := x.signatureLength(number); length > 0 {
+		return int64(length), nil
+	}
+	content, err := c.db.Content(x.coll, number)
+	if err != nil {
+		return 0, fmt.Errorf("textindex: read a removed text: %w", err)
+	}
+	return int64(x.analyzer.Count(content)), nil
 }
 
 // counts returns an owner's counts, which the caller may change.

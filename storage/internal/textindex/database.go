@@ -7,8 +7,7 @@
 // For each collection, the index has
 //
 //   - a delta in memory with the newest texts, which commits add to (commit.go);
-//   - segments in the database, with at least one row for each term. A background goroutine flushes full deltas as
-//     segments and merges small segments;
+//   - segments in the database. A background goroutine flushes full deltas as segments and merges small segments;
 //   - the number of snippets and tokens of each owner, written in the same batch as the texts, so that BM25 has exact
 //     statistics at any position;
 //   - tombstones for the snippets that were deleted since their segment was written.
@@ -24,7 +23,7 @@
 //	background.go   the background goroutine
 //	flush.go        turning deltas into segments
 //	merge.go        merging segments, and rewriting them without their deleted snippets
-//	segments.go     the rows of a segment
+//	segments.go     the rows of a segment, which segmentwriter.go writes
 //	tombstones.go   the rows of tombstones
 //	rebuild.go      building an index again from the texts
 //	search.go       the index as one search sees it
@@ -58,6 +57,8 @@ type Database interface {
 	View() (View, error)
 	// Get returns a row of the newest state, or nil.
 	Get(key []byte) ([]byte, error)
+	// Content returns the text of a snippet in the newest state, or "".
+	Content(coll uint32, number uint64) (string, error)
 	// NewRows starts a write.
 	NewRows() Rows
 	// Hold blocks commits until release is called. at is the Raft index of the last commit.
@@ -74,8 +75,8 @@ type Reader interface {
 	Few(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
 	// All yields the rows with keys in [lo, hi), without filling the block cache.
 	All(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
-	// Keys yields the keys in [lo, hi).
-	Keys(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
+	// Scan is All, but fills the block cache.
+	Scan(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
 }
 
 // CachingReader is a Reader with a cache that serves later views too. Only commits invalidate that cache.

@@ -42,14 +42,14 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	delta := x.state.Load().deltas[0]
 	x.mu.Unlock()
 	release()
-	segment := &SegmentRecord{From: delta.First, To: delta.First + uint64(delta.Snippets())}
-	out := w.newSegment(x, segment)
-	removed := x.state.Load().tombstones
+	out := w.newSegment(x, delta.First, delta.First+uint64(delta.Snippets()))
+	segment := out.segment
+	deleted := deletedIn(segment, x.state.Load().tombstones, at)
 	err := delta.Each(func(term string, groups []text.Group) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		return out.writeTerm(term, withoutDeleted(groups, removed, at))
+		return out.writeTerm(term, deleted.dropFrom(groups))
 	})
 	if err != nil {
 		return err
@@ -107,16 +107,34 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 	return nil
 }
 
-// withoutDeleted drops the postings of snippets that are deleted at a position.
-func withoutDeleted(groups []text.Group, removed *text.Tombstones, at uint64) []text.Group {
-	kept := groups[:0]
-	for _, g := range groups {
-		g.Postings = slices.DeleteFunc(g.Postings, func(p text.Posting) bool { return removed.Has(p.Number, at) })
-		if len(g.Postings) > 0 {
-			kept = append(kept, g)
-		}
+// deletedSnippets are those that a new segment leaves out: the ones with a tombstone at a position.
+type deletedSnippets struct {
+	tombstones *text.Tombstones // nil if the segment has none
+	at         uint64
+}
+
+func deletedIn(s *Segment, tombstones *text.Tombstones, at uint64) deletedSnippets {
+	if tombstones.Count(s.From, s.To) == 0 {
+		return deletedSnippets{}
 	}
-	return kept
+	return deletedSnippets{tombstones, at}
+}
+
+// dropFrom removes the postings of the snippets in place. A group may be left empty.
+func (d deletedSnippets) dropFrom(groups []text.Group) []text.Group {
+	if d.tombstones == nil {
+		return groups
+	}
+	for i := range groups {
+		kept := groups[i].Postings[:0]
+		for _, p := range groups[i].Postings {
+			if !d.tombstones.Has(p.Number, d.at) {
+				kept = append(kept, p)
+			}
+		}
+		groups[i].Postings = kept
+	}
+	return groups
 }
 
 // install makes a written segment part of the index: first in the stored record, which a restart reads, and then in the
@@ -133,19 +151,14 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	}
 	defer v.Close()
 	rows := w.db.NewRows()
-	err = x.eachTombstone(v, out.record.From, out.record.To, func(number, position uint64) {
-		if position <= at {
-			rows.Delete(x.tombstoneKey(nil, number))
-		}
-	})
-	if err != nil {
+	if err := x.dropTombstones(v, rows, out.segment, at); err != nil {
 		return err
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	next := *x.state.Load()
 	change(&next)
-	next.tombstones = next.tombstones.Without(out.record.From, out.record.To, at)
+	next.tombstones = next.tombstones.Without(out.segment.From, out.segment.To, at)
 	if err := x.putRecord(rows, &next, !x.building.Load()); err != nil {
 		return err
 	}
@@ -154,8 +167,8 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	}
 	failpoint.Hit(failpoint.WordsInstalled)
 	w.swap(x, &next)
-	if out.record.Bytes > 0 { // otherwise the segment isn't in the state
-		w.requestSegmentSignatures(x, out.record)
+	if out.segment.Bytes > 0 { // otherwise the segment isn't in the state
+		w.requestSegmentSignatures(x, out.segment)
 	}
 	x.signatures.dropUnused(&next)
 	x.dropStaleVocabulary(&next)

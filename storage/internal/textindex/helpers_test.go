@@ -1,6 +1,7 @@
 package textindex
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"log/slog"
@@ -23,6 +24,8 @@ type memoryDB struct {
 	afterTexts func() error
 	// gets and iterators count the reads of segments.
 	gets, iterators int
+	// contents counts the calls of Content.
+	contents int
 }
 
 func (db *memoryDB) View() (View, error)    { return memoryView{db: db}, nil }
@@ -34,6 +37,15 @@ func (db *memoryDB) Get(key []byte) ([]byte, error) {
 		db.gets++
 	}
 	return db.rows[string(key)], nil
+}
+
+func (db *memoryDB) Content(_ uint32, number uint64) (string, error) {
+	db.contents++
+	i, found := slices.BinarySearchFunc(db.texts, number, func(t Text, n uint64) int { return cmp.Compare(t.Number, n) })
+	if !found {
+		return "", nil
+	}
+	return db.texts[i].Content, nil
 }
 
 type memoryView struct {
@@ -65,8 +77,22 @@ func (v memoryView) All(_ context.Context, lo, hi []byte, _ *error) iter.Seq2[[]
 	}
 }
 
-func (v memoryView) Keys(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
+func (v memoryView) Scan(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
 	return v.Few(lo, hi, failed)
+}
+
+func (v memoryView) Texts(_ context.Context, _ uint32, from, to uint64, _ *error) iter.Seq[*Text] {
+	return func(yield func(*Text) bool) {
+		for _, t := range v.db.texts {
+			if t.Number >= from && t.Number < to && !yield(&t) {
+				return
+			}
+		}
+	}
+}
+
+func (v memoryView) VectorOwners(context.Context, uint32, *error) iter.Seq[snippet.Owner] {
+	return slices.Values([]snippet.Owner{})
 }
 
 func (v memoryView) OwnedTexts(_ context.Context, _ uint32, o snippet.Owner, failed *error) iter.Seq[*Text] {
@@ -156,6 +182,17 @@ func (f *fixture) add(n int, snippetOf func(number uint64) (snippet.Owner, strin
 	}
 	f.commit(changes)
 	f.must(f.flushFull(f.tb.Context()))
+}
+
+// restart reads the index from its rows again.
+func (f *fixture) restart() {
+	f.coll.Analyzer = text.Standard
+	f.postings = newPostingsCache(f.postings.limit)
+	f.must(f.loadCollection(memoryView{db: f.db}, &f.coll))
+}
+
+func (f *fixture) verify() error {
+	return Verify(f.tb.Context(), memoryView{db: f.db}, &f.coll, func(int) error { return nil })
 }
 
 // loadOwners loads the indexes of small owners that searches have requested.

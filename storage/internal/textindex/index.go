@@ -21,8 +21,8 @@ const (
 	rowRecord    = 'a' // WordsRecord
 	rowOldTitles = 'n' // exists if some texts are indexed with an old title
 	rowOwner     = 'o' // an owner's counts
-	rowTombstone = 'r' // a deleted snippet's number -> the position of the deletion
-	rowSegment   = 's' // segment, term, 0, last owner, last number -> postings
+	rowTombstone = 'r' // see tombstones.go
+	rowSegment   = 's' // see segments.go
 	rowTotal     = 't' // the counts of all owners
 )
 
@@ -108,6 +108,9 @@ type Options struct {
 	// ReindexesTitles says that the database's format level gives a document's snippets new numbers when its title
 	// changes, so that they are indexed again with the new title.
 	ReindexesTitles bool
+	// PacksRows says that the format level allows rows with several terms, or with several tombstones. The index
+	// travels in snapshots, so until then it must stay readable for the previous release.
+	PacksRows bool
 }
 
 // Indexes are the text indexes of a database.
@@ -120,6 +123,8 @@ type Indexes struct {
 	smallOwners     *ownerCache
 	// reindexesTitles is Options.ReindexesTitles. While it is false, snippets stay indexed with their old title.
 	reindexesTitles atomic.Bool
+	// packsRows is Options.PacksRows.
+	packsRows atomic.Bool
 	// totalDeltaBytes is the approximate size of all deltas.
 	totalDeltaBytes atomic.Int64
 	// swaps counts the state changes of all indexes. If it has the same value before and after a view is opened, the
@@ -198,6 +203,9 @@ type Index struct {
 	rebuiltAt uint64
 	// removed counts the snippets that were deleted since the index was opened.
 	removed atomic.Uint64
+	// rewriteDeferred is true while a rewrite waits for searches that would gain from it. slowedSearches counts them.
+	rewriteDeferred atomic.Bool
+	slowedSearches  atomic.Uint64
 
 	singles    singles
 	signatures signatureCache
@@ -216,7 +224,7 @@ type Index struct {
 // indexState lists the parts of an index. It is copy-on-write, except that commits add to the last delta and to the
 // tombstones.
 type indexState struct {
-	segments   []*SegmentRecord
+	segments   []*Segment
 	deltas     []*text.Delta // new texts are added to the last one
 	tombstones *text.Tombstones
 }
@@ -250,8 +258,11 @@ func (w *Indexes) swap(x *Index, next *indexState) {
 
 // putRecord writes the row that describes the index in a state.
 func (x *Index) putRecord(rows Rows, s *indexState, complete bool) error {
-	row, err := proto.Marshal(&WordsRecord{Analyzer: x.name, Version: x.version, Complete: complete,
-		Covered: s.deltas[0].First, Segments: s.segments})
+	record := &WordsRecord{Analyzer: x.name, Version: x.version, Complete: complete, Covered: s.deltas[0].First}
+	for _, segment := range s.segments {
+		record.Segments = append(record.Segments, segment.SegmentRecord)
+	}
+	row, err := proto.Marshal(record)
 	if err != nil {
 		return fmt.Errorf("textindex: encode a record: %w", err)
 	}

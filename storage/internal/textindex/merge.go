@@ -2,16 +2,12 @@ package textindex
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"iter"
 	"slices"
 
 	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/internal/portable"
-	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
 )
 
@@ -29,7 +25,7 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 	state := x.state.Load()
 	// A segment's level is about how many merges have made it. The factor 2 keeps a segment that is somewhat too small
 	// on the level of its peers.
-	level := func(s *SegmentRecord) int {
+	level := func(s *Segment) int {
 		size := float64(max(s.To-s.From, 1)) / float64(w.segmentSnippets)
 		return int(portable.Log(size*2) / portable.Log(float64(mergeSegments)))
 	}
@@ -50,15 +46,56 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 // fewTombstones is the number of deleted snippets that aren't worth rewriting a segment.
 func (w *Indexes) fewTombstones() uint64 { return uint64(w.segmentSnippets / 8) }
 
+// rewritePolicy says how many deleted snippets the segments may keep.
+type rewritePolicy struct {
+	// ofSegment limits the tombstones of a segment, as a share of its numbers.
+	ofSegment float64
+	// ofIndex limits those of all segments, as a share of the snippets that exist. A segment that was rewritten before
+	// has snippets for only some of its numbers, and might never reach the other limit.
+	ofIndex float64
+}
+
+// The later a segment is rewritten, the fewer of its snippets are left to copy. Until then its deleted snippets take
+// disk space, and slow down the searches that read it. So an index follows the lazy policy until searchesPerRewrite
+// searches would have gained from the eager one. LevelDB's seek compaction has the same idea.
+var (
+	eagerRewrites = rewritePolicy{ofSegment: 1.0 / 4, ofIndex: 1.0 / 3}
+	lazyRewrites  = rewritePolicy{ofSegment: 3.0 / 4, ofIndex: 2.0 / 3}
+)
+
+const searchesPerRewrite = 64
+
+// noteSearch counts a search that reads the segments of an index.
+func (w *Indexes) noteSearch(x *Index) {
+	if !x.rewriteDeferred.Load() {
+		return
+	}
+	if searches := x.slowedSearches.Add(1); searches == searchesPerRewrite {
+		w.wake()
+	}
+}
+
 // rewritable returns a range with one segment that should be rewritten without its deleted snippets, or an empty range.
 func (w *Indexes) rewritable(x *Index) (from, to int, err error) {
+	from, to, err = w.rewritableBy(eagerRewrites, x)
+	x.rewriteDeferred.Store(from < to)
+	switch {
+	case from == to:
+		x.slowedSearches.Store(0)
+	case x.slowedSearches.Load() < searchesPerRewrite:
+		return w.rewritableBy(lazyRewrites, x)
+	}
+	return from, to, err
+}
+
+func (w *Indexes) rewritableBy(policy rewritePolicy, x *Index) (from, to int, err error) {
 	state := x.state.Load()
 	var all uint64 // the tombstones of all segments
 	worst := 0     // the segment with the most tombstones for its size
 	worstDensity := 0.0
 	for i, s := range state.segments {
 		gone := state.tombstones.Count(s.From, s.To)
-		if gone > w.fewTombstones() && gone > (s.To-s.From)/4 {
+		if gone > w.fewTombstones() && float64(gone) > policy.ofSegment*float64(s.To-s.From) {
 			return i, i + 1, nil
 		}
 		all += gone
@@ -70,15 +107,12 @@ func (w *Indexes) rewritable(x *Index) (from, to int, err error) {
 	if all <= w.fewTombstones() {
 		return 0, 0, nil
 	}
-	// A segment doesn't know how many snippets it has. One that was rewritten before may have less than a quarter of
-	// its numbers, and would then stay forever. So the tombstones of all segments are limited too, to a third of the
-	// snippets that exist.
 	row, err := w.db.Get(x.key(nil, rowTotal))
 	if err != nil || row == nil {
 		return 0, 0, err
 	}
 	total, err := parseCounts(row)
-	if err != nil || int64(all) <= total.Snippets/3 {
+	if err != nil || float64(all) <= policy.ofIndex*float64(total.Snippets) {
 		return 0, 0, err
 	}
 	return worst, worst + 1, nil
@@ -94,55 +128,10 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 	at := v.Index()
 	state := x.state.Load()
 	old := state.segments[from:to]
-	segment := &SegmentRecord{From: old[0].From, To: old[len(old)-1].To}
-	out := w.newSegment(x, segment)
-	var readers []*termReader
-	defer func() {
-		for _, r := range readers {
-			r.stop()
-		}
-	}()
-	for _, one := range old {
-		lo, hi := x.segmentKey(nil, one.Id), x.segmentKey(nil, one.Id+1)
-		r := &termReader{prefix: len(lo)}
-		r.row, r.stop = iter.Pull2(v.All(ctx, lo, hi, &r.failed))
-		readers = append(readers, r)
-		if err := r.next(); err != nil {
-			return err
-		}
-	}
-	var groups []text.Group
-	for {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		// This is a k-way merge: find the smallest term of all readers, and then take its rows from each of them.
-		var term string
-		var found bool
-		for _, r := range readers {
-			if !r.ok {
-				continue
-			}
-			if !found || r.term < term {
-				term = r.term
-				found = true
-			}
-		}
-		if !found {
-			break
-		}
-		groups = groups[:0]
-		for _, r := range readers {
-			for r.ok && r.term == term {
-				if groups, err = r.take(groups); err != nil {
-					return err
-				}
-			}
-		}
-		if err := out.writeTerm(term, withoutDeleted(join(groups), state.tombstones, at)); err != nil {
-			return err
-		}
-		failpoint.Hit(failpoint.WordsMerge)
+	out := w.newSegment(x, old[0].From, old[len(old)-1].To)
+	segment := out.segment
+	if err := mergeTerms(ctx, v, old, out, deletedIn(segment, state.tombstones, at)); err != nil {
+		return err
 	}
 	x.keepVocabularyOfMerge(old, segment)
 	err = w.install(x, out, at, func(s *indexState) {
@@ -163,51 +152,73 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 	return nil
 }
 
-// join combines the groups of each owner. Their postings are already in order.
-func join(groups []text.Group) []text.Group {
-	slices.SortStableFunc(groups, func(a, b text.Group) int { return cmp.Compare(a.Owner, b.Owner) })
-	joined := groups[:0]
-	for _, g := range groups {
-		if n := len(joined); n > 0 && joined[n-1].Owner == g.Owner {
-			joined[n-1].Postings = append(joined[n-1].Postings, g.Postings...)
-		} else {
-			joined = append(joined, g)
+// mergeTerms writes the posting lists of some segments to a new one, by a k-way merge.
+func mergeTerms(ctx context.Context, v View, old []*Segment, out *segmentWriter, deleted deletedSnippets) error {
+	readers := make([]chunkReader, len(old))
+	for i, segment := range old {
+		r := &readers[i]
+		var stop func()
+		r.pull, stop = iter.Pull(out.x.allChunks(ctx, v, segment, &r.failed))
+		defer stop()
+		if err := r.next(); err != nil {
+			return err
 		}
 	}
-	return joined
+	var merger text.Merger
+	for {
+		term, found := smallestTerm(readers)
+		if !found {
+			return nil
+		}
+		for i := range readers {
+			if err := readers[i].take(term, &merger); err != nil {
+				return err
+			}
+		}
+		if err := out.writeTerm(term, deleted.dropFrom(merger.Take())); err != nil {
+			return err
+		}
+		failpoint.Hit(failpoint.WordsMerge)
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+	}
 }
 
-// termReader reads the rows of a segment in term order.
-type termReader struct {
-	row    func() (key, value []byte, ok bool)
-	stop   func()
-	failed error // of row
-	prefix int   // length of the segment's key
-	term   string
-	value  []byte
-	ok     bool
+// chunkReader is a cursor over the chunks of a segment.
+type chunkReader struct {
+	pull    func() (storedChunk, bool)
+	failed  error // of pull
+	current storedChunk
+	ok      bool // false at the end
 }
 
-func (r *termReader) next() error {
-	key, value, ok := r.row()
-	r.ok = ok
-	if !ok {
-		return r.failed
+func (r *chunkReader) next() error {
+	r.current, r.ok = r.pull()
+	return r.failed
+}
+
+// take adds the chunks of a term to a merger, if the reader is at that term.
+func (r *chunkReader) take(term string, merger *text.Merger) error {
+	for r.ok && string(r.current.term) == term {
+		if err := merger.Add(r.current.postings); err != nil {
+			return corrupt(err)
+		}
+		if err := r.next(); err != nil {
+			return err
+		}
 	}
-	term, _, found := bytes.Cut(key[r.prefix:], []byte{0})
-	if !found || len(value) == 0 {
-		return fmt.Errorf("textindex: read the row %x of a segment: %w", key, snippet.ErrCorrupt)
-	}
-	r.term = string(term)
-	r.value = value[1:] // without the flag of segmentWriter
 	return nil
 }
 
-// take appends the groups of the current row, and reads the next row.
-func (r *termReader) take(groups []text.Group) ([]text.Group, error) {
-	groups, err := text.DecodeGroups(r.value, groups)
-	if err != nil {
-		return groups, errors.Join(err, snippet.ErrCorrupt)
+func smallestTerm(readers []chunkReader) (term string, found bool) {
+	var smallest []byte
+	for i := range readers {
+		r := &readers[i]
+		if r.ok && (!found || bytes.Compare(r.current.term, smallest) < 0) {
+			smallest = r.current.term
+			found = true
+		}
 	}
-	return groups, r.next()
+	return string(smallest), found
 }

@@ -39,6 +39,7 @@ func Open(db Database, o Options) (*Indexes, error) {
 	}
 	w.smallOwners = newOwnerCache(w.postings)
 	w.reindexesTitles.Store(o.ReindexesTitles)
+	w.packsRows.Store(o.PacksRows)
 	if err := w.load(); err != nil {
 		stop()
 		return nil, err
@@ -169,8 +170,12 @@ func (w *Indexes) loadIndex(v View, c *snippet.Collection, build uint32, r *Word
 	}
 	x.version = r.Version
 	state := x.state.Load()
-	state.segments = r.Segments
-	for _, segment := range r.Segments {
+	for _, record := range r.Segments {
+		segment, err := x.openSegment(v, record)
+		if err != nil {
+			return nil, err
+		}
+		state.segments = append(state.segments, segment)
 		x.segments = max(x.segments, segment.Id)
 	}
 	row, err := v.Get(x.key(nil, rowTotal))
@@ -188,11 +193,10 @@ func (w *Indexes) loadIndex(v View, c *snippet.Collection, build uint32, r *Word
 		return nil, err
 	}
 	x.oldTitles.Store(old != nil)
-	mark := func(number, position uint64) { state.tombstones.Mark(number, position) }
-	if err := x.eachTombstone(v, 0, math.MaxUint64, mark); err != nil {
+	if err := x.loadTombstones(v, state.tombstones); err != nil {
 		return nil, err
 	}
-	if err := w.dropSegments(v, x, r.Segments); err != nil {
+	if err := w.dropSegments(v, x, state.segments); err != nil {
 		return nil, err
 	}
 	numberOf := func(o snippet.Owner) (uint32, error) {
@@ -214,7 +218,7 @@ func (w *Indexes) loadIndex(v View, c *snippet.Collection, build uint32, r *Word
 }
 
 // dropSegments deletes the rows of segments that the index doesn't use, which a crash may leave.
-func (w *Indexes) dropSegments(v View, x *Index, live []*SegmentRecord) error {
+func (w *Indexes) dropSegments(v View, x *Index, live []*Segment) error {
 	ids := []uint32{0}
 	for _, segment := range live {
 		ids = append(ids, segment.Id)

@@ -55,7 +55,7 @@ func (f ownerFilter) bytes() int64 { return 8 * int64(len(f)) }
 // ownerFilterRequest asks the background goroutine to build the filter of a segment.
 type ownerFilterRequest struct {
 	x       *Index
-	segment *SegmentRecord
+	segment *Segment
 	cache   *partCache
 }
 
@@ -96,13 +96,9 @@ func (w *Indexes) buildOwnerFilter(ctx context.Context, r ownerFilterRequest) er
 	}
 	maxPairs := w.postings.roomForFilters() / 8 * pairsPerWord
 	var pairs []uint32
-	lo, hi := r.x.segmentKey(nil, r.segment.Id), r.x.segmentKey(nil, r.segment.Id+1)
-	for key, row := range v.All(ctx, lo, hi, &err) {
-		if len(key) < len(lo)+chunkKeySuffix || len(row) == 0 {
-			return damaged("the row %x of a segment is too short", key)
-		}
-		term := maphash.Bytes(termSeed, key[len(lo):len(key)-chunkKeySuffix])
-		damage := text.EachOwner(row[1:], func(owner uint32, _ []byte) error {
+	for c := range r.x.allChunks(ctx, v, r.segment, &err) {
+		term := maphash.Bytes(termSeed, c.term)
+		damage := text.EachOwner(c.postings, func(owner uint32, _ []byte) error {
 			pairs = append(pairs, pairHash(term, owner))
 			return nil
 		})

@@ -212,8 +212,7 @@ func (r *rebuilding) number(o snippet.Owner) (uint32, error) {
 
 // segment writes a delta of old texts as a segment.
 func (r *rebuilding) segment(delta *text.Delta) error {
-	record := &SegmentRecord{From: delta.First, To: delta.First + uint64(delta.Snippets())}
-	out := r.newSegment(r.x, record)
+	out := r.newSegment(r.x, delta.First, delta.First+uint64(delta.Snippets()))
 	err := delta.Each(func(term string, groups []text.Group) error {
 		if err := r.ctx.Err(); err != nil {
 			return err
@@ -225,8 +224,8 @@ func (r *rebuilding) segment(delta *text.Delta) error {
 	}
 	// The segment still has the snippets that were removed after the view.
 	return r.install(r.x, out, r.view.Index(), func(s *indexState) {
-		s.segments = append(slices.Clone(s.segments), record)
-		slices.SortFunc(s.segments, func(a, b *SegmentRecord) int { return cmp.Compare(a.From, b.From) })
+		s.segments = append(slices.Clone(s.segments), out.segment)
+		slices.SortFunc(s.segments, func(a, b *Segment) int { return cmp.Compare(a.From, b.From) })
 	})
 }
 

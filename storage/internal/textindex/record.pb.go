@@ -107,11 +107,13 @@ func (x *WordsRecord) GetSegments() []*SegmentRecord {
 // SegmentRecord describes a segment, an immutable part of the index. It has
 // the snippets with the numbers from..to-1 that were there when it was written.
 type SegmentRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	From          uint64                 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
-	To            uint64                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
-	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	From  uint64                 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	To    uint64                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
+	Bytes uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// packed means that it has rows with several terms, and a term index. From format level 9 on.
+	Packed        bool `protobuf:"varint,5,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +176,13 @@ func (x *SegmentRecord) GetBytes() uint64 {
 	return 0
 }
 
+func (x *SegmentRecord) GetPacked() bool {
+	if x != nil {
+		return x.Packed
+	}
+	return false
+}
+
 var File_storage_internal_textindex_record_proto protoreflect.FileDescriptor
 
 const file_storage_internal_textindex_record_proto_rawDesc = "" +
@@ -184,12 +193,13 @@ const file_storage_internal_textindex_record_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x18\n" +
 	"\acovered\x18\x04 \x01(\x04R\acovered\x12>\n" +
-	"\bsegments\x18\x05 \x03(\v2\".snipdb.textindex.v1.SegmentRecordR\bsegments\"Y\n" +
+	"\bsegments\x18\x05 \x03(\v2\".snipdb.textindex.v1.SegmentRecordR\bsegments\"q\n" +
 	"\rSegmentRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\x04R\x02to\x12\x14\n" +
-	"\x05bytes\x18\x04 \x01(\x04R\x05bytesB5Z3github.com/snipdb/snipdb/storage/internal/textindexb\x06proto3"
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x16\n" +
+	"\x06packed\x18\x05 \x01(\bR\x06packedB5Z3github.com/snipdb/snipdb/storage/internal/textindexb\x06proto3"
 
 var (
 	file_storage_internal_textindex_record_proto_rawDescOnce sync.Once

@@ -135,6 +135,7 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		}
 		return index
 	}
+	s.indexes.noteSearch(s.x)
 	index.Parts = make([]text.Part, 0, len(state.segments)+2*len(state.deltas))
 	form := segmentLists
 	if s.owners != nil {
@@ -218,7 +219,7 @@ func (p *deltaPart) TermsWithPrefix(prefix string) ([]string, error) {
 type segmentPart struct {
 	*Search
 	ctx     context.Context // the search's, which the part doesn't outlive
-	segment *SegmentRecord
+	segment *Segment
 	cache   *partCache
 }
 
@@ -264,19 +265,26 @@ func (p *segmentPart) appendPostings(list []text.Posting, term string) (_ []text
 // lastChunk reads the last chunk of a term, which is empty if the segment doesn't have the term. only says that there
 // are no other chunks.
 func (p *segmentPart) lastChunk(term string) (chunk []byte, only bool, err error) {
-	p.key = p.x.appendChunkKey(p.key[:0], p.segment.Id, term, math.MaxUint32, math.MaxUint64)
+	rowTerm := p.segment.rowTerm(term)
+	p.key = p.x.appendChunkKey(p.key[:0], p.segment.Id, rowTerm, math.MaxUint32, math.MaxUint64)
 	row, err := p.r.Get(p.key)
-	if err != nil || len(row) == 0 {
+	switch {
+	case err != nil || len(row) == 0:
 		return nil, true, err
+	case row[0] == formPacked:
+		chunk, err = findPacked(row[1:], term)
+		return chunk, true, err
+	case rowTerm != term: // the row has only a later term
+		return nil, true, nil
 	}
-	return row[1:], row[0] == 0, nil
+	return row[1:], row[0] == formChunk, nil
 }
 
-// eachChunk calls fn with the chunks of a term, beginning with the first that may have an owner, until fn returns
-// false. lastOwner is the last owner in the chunk, or MaxUint32 in the term's last chunk.
+// eachChunk calls fn with the chunks of a term that has several, from the first that may have an owner, until fn
+// returns false. lastOwner is the last owner in the chunk, or MaxUint32 in the term's last chunk.
 func (p *segmentPart) eachChunk(term string, owner uint32, fn func(chunk []byte, lastOwner uint32) bool) (err error) {
 	lo := p.x.appendChunkKey(nil, p.segment.Id, term, owner, 0)
-	hi := append(append(p.x.segmentKey(nil, p.segment.Id), term...), 1) // in its keys, a 0 follows the term
+	hi := p.x.keyAfter(p.segment.Id, term)
 	for key, row := range p.r.Few(lo, hi, &err) {
 		if len(row) == 0 {
 			return damaged("the row %x of a segment is empty", key)
@@ -418,17 +426,13 @@ func (p *segmentPart) TermsWithPrefix(prefix string) (list []string, err error) 
 
 // eachTerm calls fn for each term with a prefix, in order.
 func (p *segmentPart) eachTerm(prefix string, fn func(term string)) (err error) {
-	lo := append(p.x.segmentKey(nil, p.segment.Id), prefix...)
-	skip := len(lo) - len(prefix)       // the bytes of a key before the term
-	var last string                     // a term with several chunks has several keys
-	hi := append(bytes.Clone(lo), 0xFF) // UTF-8 never has that byte
-	for key := range p.r.Keys(p.ctx, lo, hi, &err) {
-		if len(key) < skip+chunkKeySuffix {
-			return damaged("the key %x of a segment is too short", key)
-		}
-		if term := key[skip : len(key)-chunkKeySuffix]; string(term) != last {
-			last = string(term)
-			fn(last)
+	end := prefix + "\xff" // UTF-8 never has that byte
+	lo := p.x.appendChunkKey(nil, p.segment.Id, prefix, 0, 0)
+	hi := p.x.keyAfter(p.segment.Id, p.segment.rowTerm(end))
+	for c := range chunksOf(p.r.Scan(p.ctx, lo, hi, &err), &err) {
+		// The first and the last row may have other terms too.
+		if c.last && string(c.term) >= prefix && string(c.term) < end {
+			fn(string(c.term))
 		}
 	}
 	return err

@@ -52,6 +52,7 @@ func newOwnedTexts(t *testing.T, cacheBytes int64) *ownedTexts {
 		r: rand.New(rand.NewPCG(1, 1))}
 	for _, n := range []int{40_000, 30_000, 2_500} {
 		o.grow(n)
+		o.commit(&Changes{PacksRows: true}) // so that there are segments with and without packed rows
 	}
 	return o
 }
@@ -161,7 +162,7 @@ func TestDamagedChunksAreReportedAsCorrupt(t *testing.T) {
 	f := newFixture(t, Options{CacheBytes: 1 << 20, SegmentSnippets: 10})
 	f.add(10, func(number uint64) (snippet.Owner, string) { return numberedOwner(int(number)), "term" })
 	key := f.of(f.coll.ID)[0].appendChunkKey(nil, 1, "term", math.MaxUint32, math.MaxUint64)
-	for _, row := range []string{"\x00\x01\x7f", "\x01\x01\x7f", "\x00\x01\x01\x01"} {
+	for _, row := range []string{"\x00\x01\x7f", "\x01\x01\x7f", "\x00\x01\x01\x01", "\x02\x04te", "\x02\x04term\x09"} {
 		f.db.rows[string(key)] = []byte(row)
 		for _, owners := range [][]snippet.Owner{nil, {numberedOwner(0)}} {
 			f.postings = newPostingsCache(1 << 20)

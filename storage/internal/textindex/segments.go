@@ -2,34 +2,71 @@ package textindex
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
+	"iter"
 	"math"
-
-	"github.com/snipdb/snipdb/storage/text"
+	"slices"
+	"strings"
 )
 
-// segmentBatchBytes is how much of a segment is written at once, while commits wait.
-const segmentBatchBytes = 1 << 20
+// A segment stores the chunks of its posting lists (text/postings.go) in term order. A row's key names the last chunk
+// in it: its term, last owner and last number. For a term's last chunk these two numbers are all ones, so that a search
+// can read it with a point lookup.
+//
+// Most terms have only a few postings, and a row costs RocksDB far more than its bytes. So from format level 9 on,
+// neighbouring terms with one chunk each share a row, like the keys in a block of an SSTable. A sparse index, the term
+// index, finds that row. It is stored under the segment's bare key, as the terms of the rows with a 0 between them.
+//
+// The first byte of the other rows is their form.
+const (
+	// formChunk is followed by a chunk: a term's only one, or any but the last of several.
+	formChunk = 0
+	// formLastChunk is followed by the last of a term's several chunks.
+	formLastChunk = 1
+	// formPacked is followed by terms and their only chunks in turn, each after its length as a uvarint.
+	formPacked = 2
+)
 
-// segmentWriter writes the rows of a segment. The key of a term's last row depends only on the term. Most terms have a
-// single row, which a search can therefore read with a point lookup. The first byte of the last row's value says
-// whether the term has other rows.
-type segmentWriter struct {
-	x      *Index
-	record *SegmentRecord
-	rows   Rows
-	key    []byte
-	err    error
+// Segment is an immutable part of an index.
+type Segment struct {
+	*SegmentRecord
+	// termIndex has the distinct terms in the keys of the rows, sorted. It is nil if no row is packed.
+	termIndex []string
 }
 
-func (w *Indexes) newSegment(x *Index, record *SegmentRecord) *segmentWriter {
-	x.segments++
-	record.Id = x.segments
-	return &segmentWriter{x: x, record: record, rows: w.db.NewRows()}
+const termIndexSeparator = "\x00"
+
+// openSegment reads the term index of a segment, if it has one.
+func (x *Index) openSegment(r Reader, record *SegmentRecord) (*Segment, error) {
+	segment := &Segment{SegmentRecord: record}
+	if !record.Packed {
+		return segment, nil
+	}
+	row, err := r.Get(x.segmentKey(nil, record.Id))
+	if err != nil {
+		return nil, err
+	}
+	segment.termIndex = strings.Split(string(row), termIndexSeparator)
+	if len(row) == 0 || !slices.IsSorted(segment.termIndex) {
+		return nil, damaged("the term index of segment %d is missing or out of order", record.Id)
+	}
+	return segment, nil
 }
 
-// chunkKeySuffix is the length of what follows the term in the key of a row with postings.
-const chunkKeySuffix = 1 + 4 + 8
+// rowTerm returns the term in the key of the row that would have a term's last chunk.
+func (s *Segment) rowTerm(term string) string {
+	if i, _ := slices.BinarySearch(s.termIndex, term); i < len(s.termIndex) {
+		return s.termIndex[i]
+	}
+	return term
+}
+
+// In the key of a row with postings, chunkKeyPrefix bytes precede the term, and chunkKeySuffix bytes follow it.
+const (
+	chunkKeyPrefix = 4 + 4 + 1 + 4
+	chunkKeySuffix = 1 + 4 + 8
+)
 
 // appendChunkKey appends the key of a row with postings.
 func (x *Index) appendChunkKey(dst []byte, segment uint32, term string, owner uint32, number uint64) []byte {
@@ -37,40 +74,93 @@ func (x *Index) appendChunkKey(dst []byte, segment uint32, term string, owner ui
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(dst, owner), number)
 }
 
-func (out *segmentWriter) writeTerm(term string, groups []text.Group) error {
-	// The last chunk gets a special key, so each chunk waits until it is known whether another one follows.
-	var waiting text.Chunk
-	var flag byte // 1 if the term has several rows
-	text.EncodeChunks(groups, func(c text.Chunk) {
-		if waiting.Value != nil {
-			out.put(term, waiting.LastOwner, waiting.LastNumber, 0, waiting.Value)
-			flag = 1
+// keyAfter returns a key between the rows of a term and those of the next one.
+func (x *Index) keyAfter(segment uint32, term string) []byte {
+	return append(append(x.segmentKey(nil, segment), term...), 1) // in its keys, a 0 follows the term
+}
+
+func appendPacked(packed []byte, term string, postings []byte) []byte {
+	packed = append(binary.AppendUvarint(packed, uint64(len(term))), term...)
+	return append(binary.AppendUvarint(packed, uint64(len(postings))), postings...)
+}
+
+// cutPacked splits the first term and its chunk off what follows formPacked. ok is false if that is damaged.
+func cutPacked(packed []byte) (term, postings, rest []byte, ok bool) {
+	size, n := binary.Uvarint(packed)
+	if n <= 0 || size > uint64(len(packed)-n) {
+		return nil, nil, nil, false
+	}
+	term, rest = packed[n:n+int(size)], packed[n+int(size):]
+	size, n = binary.Uvarint(rest)
+	if n <= 0 || size > uint64(len(rest)-n) {
+		return nil, nil, nil, false
+	}
+	return term, rest[n : n+int(size)], rest[n+int(size):], true
+}
+
+// findPacked returns the chunk of a term in what follows formPacked, or nil.
+func findPacked(packed []byte, wanted string) ([]byte, error) {
+	for len(packed) > 0 {
+		term, postings, rest, ok := cutPacked(packed)
+		if !ok {
+			return nil, damaged("the row of a segment with the term %q is cut off", wanted)
 		}
-		waiting = c
-		waiting.Value = bytes.Clone(c.Value)
-	})
-	if waiting.Value != nil {
-		out.put(term, math.MaxUint32, math.MaxUint64, flag, waiting.Value)
+		if string(term) == wanted {
+			return postings, nil
+		}
+		packed = rest
 	}
-	return out.err
+	return nil, nil
 }
 
-func (out *segmentWriter) put(term string, owner uint32, number uint64, flag byte, value []byte) {
-	out.key = out.x.appendChunkKey(out.key[:0], out.record.Id, term, owner, number)
-	out.rows.Put(out.key, []byte{flag}, value)
-	out.record.Bytes += uint64(len(out.key) + len(value))
-	if out.rows.Len() >= segmentBatchBytes {
-		out.flush()
-	}
+// storedChunk is a chunk as a scan finds it. Its slices are valid until the next one is read.
+type storedChunk struct {
+	term, postings []byte
+	// rowTerm is the term in the key of its row, and form is that row's.
+	rowTerm []byte
+	form    byte
+	// last says that the term has no further chunks.
+	last bool
 }
 
-func (out *segmentWriter) flush() {
-	if out.err == nil {
-		out.err = out.rows.Write()
-	}
+// allChunks yields the chunks of a segment in order. If an error ends the loop, it is stored in *failed.
+func (x *Index) allChunks(ctx context.Context, r Reader, s *Segment, failed *error) iter.Seq[storedChunk] {
+	lo := x.appendChunkKey(nil, s.Id, "", 0, 0) // after the term index
+	return chunksOf(r.All(ctx, lo, x.segmentKey(nil, s.Id+1), failed), failed)
 }
 
-func (out *segmentWriter) close() error {
-	out.flush()
-	return out.err
+// chunksOf yields the chunks in some rows of a segment. If a row is damaged, it stores the error in *failed.
+func chunksOf(rows iter.Seq2[[]byte, []byte], failed *error) iter.Seq[storedChunk] {
+	return func(yield func(storedChunk) bool) {
+		for key, row := range rows {
+			if len(key) < chunkKeyPrefix+chunkKeySuffix || len(row) == 0 || row[0] > formPacked {
+				*failed = damaged("the row %x of a segment is malformed", key)
+				return
+			}
+			c := storedChunk{
+				rowTerm: key[chunkKeyPrefix : len(key)-chunkKeySuffix],
+				form:    row[0],
+				last:    binary.BigEndian.Uint64(key[len(key)-8:]) == math.MaxUint64,
+			}
+			if c.form != formPacked {
+				c.term = c.rowTerm
+				c.postings = row[1:]
+				if !yield(c) {
+					return
+				}
+				continue
+			}
+			for rest := row[1:]; !bytes.Equal(c.term, c.rowTerm); {
+				var ok bool
+				c.term, c.postings, rest, ok = cutPacked(rest)
+				if !ok {
+					*failed = damaged("the row %x of a segment is cut off", key)
+					return
+				}
+				if !yield(c) {
+					return
+				}
+			}
+		}
+	}
 }

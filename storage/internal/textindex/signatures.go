@@ -86,6 +86,21 @@ func (s *Search) signatures(deltas []*text.Delta, number uint64) *text.PhraseSig
 	return nil
 }
 
+// signatureLength returns the length of a text's signature, or 0 if that isn't in memory.
+func (x *Index) signatureLength(number uint64) int {
+	for _, delta := range slices.Backward(x.state.Load().deltas) {
+		if number >= delta.First {
+			return delta.Signatures().Length(number)
+		}
+	}
+	x.signatures.mu.Lock()
+	defer x.signatures.mu.Unlock()
+	if block := x.signatures.blocks[number/SignatureBlockSize]; block != nil {
+		return block.Length(number)
+	}
+	return 0
+}
+
 // requestSignatures queues a request. It returns false if the queue is full, in which case a later search repeats the
 // request.
 func (w *Indexes) requestSignatures(request signatureRequest) bool {
@@ -98,7 +113,7 @@ func (w *Indexes) requestSignatures(request signatureRequest) bool {
 }
 
 // requestSegmentSignatures requests the blocks that end in a segment.
-func (w *Indexes) requestSegmentSignatures(x *Index, s *SegmentRecord) {
+func (w *Indexes) requestSegmentSignatures(x *Index, s *Segment) {
 	for at := s.From / SignatureBlockSize; at < s.To/SignatureBlockSize; at++ {
 		w.requestSignatures(signatureRequest{x, at, false})
 	}
@@ -146,7 +161,7 @@ func (w *Indexes) keepSignatures(x *Index, delta *text.PhraseSignatures) {
 func (s *signatureCache) dropUnused(state *indexState) {
 	unused := func(at uint64) bool {
 		from, to := at*SignatureBlockSize, (at+1)*SignatureBlockSize
-		overlaps := func(segment *SegmentRecord) bool { return segment.From < to && from < segment.To }
+		overlaps := func(segment *Segment) bool { return segment.From < to && from < segment.To }
 		return to <= state.deltas[0].First && !slices.ContainsFunc(state.segments, overlaps)
 	}
 	s.mu.Lock()

@@ -1,10 +1,8 @@
 package textindex
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 
@@ -62,7 +60,7 @@ func Verify(ctx context.Context, view View, c *snippet.Collection, read func(byt
 	if oldTitles != nil {
 		return nil // some postings come from old titles, so they can't be compared
 	}
-	if err := v.x.eachTombstone(v, 0, math.MaxUint64, v.tombstones.Mark); err != nil {
+	if err := v.x.loadTombstones(v, v.tombstones); err != nil {
 		return err
 	}
 	for _, segment := range record.Segments {
@@ -136,48 +134,46 @@ func (v *verifier) counts() error {
 }
 
 // segment reads the postings of one segment.
-func (v *verifier) segment(segment *SegmentRecord) error {
-	lo, hi := v.x.segmentKey(nil, segment.Id), v.x.segmentKey(nil, segment.Id+1)
-	var last []byte // the previous row's term, if more rows of it must follow
-	var postings []text.Group
-	var err error
-	for key, row := range v.All(v.ctx, lo, hi, &err) {
-		if err := v.read(len(key) + len(row)); err != nil {
+func (v *verifier) segment(record *SegmentRecord) error {
+	segment, err := v.x.openSegment(v, record)
+	if err != nil {
+		return err
+	}
+	var term string
+	continues := false // more chunks of term must follow
+	var merger text.Merger
+	for c := range v.x.allChunks(v.ctx, v, segment, &err) {
+		if err := v.read(len(c.term) + len(c.postings)); err != nil {
 			return err
 		}
-		term, place, found := bytes.Cut(key[len(lo):], []byte{0})
-		if !found || len(place) != 12 || len(row) == 0 {
-			return damaged("the row %x of a segment", key)
-		}
 		// A search reads the last row of a term first, which says whether there are others.
-		isLastRow := binary.BigEndian.Uint64(place[4:]) == math.MaxUint64
-		continues := last != nil
-		previousUnfinished := continues && !bytes.Equal(term, last)
-		wrongFlag := isLastRow && (row[0] != 0) != continues
-		if previousUnfinished || wrongFlag {
-			return damaged("segment %d lacks rows of the term %q", segment.Id, term)
+		previousUnfinished := continues && string(c.term) != term
+		wrongForm := c.last && (c.form == formLastChunk) != continues
+		if previousUnfinished || wrongForm {
+			return damaged("segment %d lacks rows of the term %q", segment.Id, c.term)
 		}
-		last = append(last[:0], term...)
-		if isLastRow {
-			last = nil
+		term = string(c.term)
+		continues = !c.last
+		if segment.rowTerm(term) != string(c.rowTerm) {
+			return damaged("the term index of segment %d doesn't lead to the term %q", segment.Id, term)
 		}
-		if postings, err = text.DecodeGroups(row[1:], postings[:0]); err != nil {
-			return errors.Join(err, snippet.ErrCorrupt)
+		if err := merger.Add(c.postings); err != nil {
+			return corrupt(err)
 		}
-		for _, g := range postings {
+		for _, g := range merger.Take() {
 			for _, p := range g.Postings {
 				if p.Number < segment.From || p.Number >= segment.To {
 					return damaged("segment %d has snippet %d, but covers %d to %d", segment.Id, p.Number,
 						segment.From, segment.To)
 				}
 				if !v.tombstones.Has(p.Number, math.MaxUint64) {
-					v.segments += uint64(p.Count) * v.hash(string(term), g.Owner, p.Number, p.Length)
+					v.segments += uint64(p.Count) * v.hash(term, g.Owner, p.Number, p.Length)
 				}
 			}
 		}
 	}
-	if err == nil && last != nil {
-		return damaged("segment %d lacks rows of the term %q", segment.Id, last)
+	if err == nil && continues {
+		return damaged("segment %d lacks rows of the term %q", segment.Id, term)
 	}
 	return err
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// vocabulary has the words of an index, in which queries look up word forms and typos. It is loaded from the keys of
+// vocabulary has the words of an index, in which queries look up word forms and typos. It is loaded from
 // the segments: in the background after a start, and otherwise by the first search that needs it, so that writes to an
 // index that nobody searches don't pay for it. Later searches only add the terms that the deltas have got since.
 //
@@ -111,7 +111,7 @@ func (w *Indexes) preloadVocabulary(ctx context.Context, x *Index) error {
 	}
 	v := w.vocabularyOf(x)
 	segments := x.state.Load().segments
-	next := slices.IndexFunc(segments, func(s *SegmentRecord) bool { return !v.hasSegments([]*SegmentRecord{s}) })
+	next := slices.IndexFunc(segments, func(s *Segment) bool { return !v.hasSegments([]*Segment{s}) })
 	if next < 0 {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (w *Indexes) preloadVocabulary(ctx context.Context, x *Index) error {
 }
 
 // loadSegments adds the words of the segments that the vocabulary doesn't have yet.
-func (s *Search) loadSegments(ctx context.Context, v *vocabulary, segments []*SegmentRecord) error {
+func (s *Search) loadSegments(ctx context.Context, v *vocabulary, segments []*Segment) error {
 	select {
 	case v.loading <- struct{}{}:
 		defer func() { <-v.loading }()
@@ -143,13 +143,13 @@ func (s *Search) loadSegments(ctx context.Context, v *vocabulary, segments []*Se
 	return nil
 }
 
-func (v *vocabulary) hasSegments(segments []*SegmentRecord) bool {
+func (v *vocabulary) hasSegments(segments []*Segment) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return !slices.ContainsFunc(segments, func(s *SegmentRecord) bool { return !v.segments[s.Id] })
+	return !slices.ContainsFunc(segments, func(s *Segment) bool { return !v.segments[s.Id] })
 }
 
-func (v *vocabulary) markSegment(segment *SegmentRecord) {
+func (v *vocabulary) markSegment(segment *Segment) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.segments[segment.Id] = true
@@ -163,7 +163,7 @@ func (v *vocabulary) addDelta(delta *text.Delta) {
 }
 
 // keepVocabularyOfFlush spares the next search from reading the segment that a delta has become.
-func (x *Index) keepVocabularyOfFlush(delta *text.Delta, segment *SegmentRecord) {
+func (x *Index) keepVocabularyOfFlush(delta *text.Delta, segment *Segment) {
 	if v := x.vocabulary.Load(); v != nil {
 		v.addDelta(delta)
 		v.markSegment(segment)
@@ -171,7 +171,7 @@ func (x *Index) keepVocabularyOfFlush(delta *text.Delta, segment *SegmentRecord)
 }
 
 // keepVocabularyOfMerge spares the next search from reading the result of a merge.
-func (x *Index) keepVocabularyOfMerge(merged []*SegmentRecord, segment *SegmentRecord) {
+func (x *Index) keepVocabularyOfMerge(merged []*Segment, segment *Segment) {
 	if v := x.vocabulary.Load(); v != nil && v.hasSegments(merged) {
 		v.markSegment(segment)
 	}
@@ -179,7 +179,7 @@ func (x *Index) keepVocabularyOfMerge(merged []*SegmentRecord, segment *SegmentR
 
 // dropStaleVocabulary drops a vocabulary in which many words must be those of deleted snippets.
 func (x *Index) dropStaleVocabulary(state *indexState) {
-	const factor, least = 8, 1 << 20
+	const factor, least = 16, 1 << 20
 	v := x.vocabulary.Load()
 	if v == nil {
 		return
@@ -195,7 +195,7 @@ func (x *Index) dropStaleVocabulary(state *indexState) {
 	if v.base == nil && v.hasSegments(state.segments) {
 		v.base = &now
 	}
-	// A word takes less than four times as much in the vocabulary as its row does in a segment.
+	// A word takes less than eight times as much in the vocabulary as it does in a segment.
 	largerThanIndex := now.bytes > factor*indexBytes
 	if now.bytes > least && (largerThanIndex || v.base.outgrownByTurnover(now)) {
 		x.vocabulary.CompareAndSwap(v, nil)
