@@ -118,6 +118,7 @@ GOTEST := go run ./cmd/internal/test/gotest -timeout 15m
 # exclude. A new package belongs to test-unit, and a new test in $(E2E) to test-e2e, unless a pattern here matches it.
 HARNESSES     := ./cmd/internal/test
 E2E           := $(HARNESSES)/e2e
+COZO          := $(HARNESSES)/compare/postgres/cozo
 NOT_UNIT      := /cluster$$|/cluster/shards$$|/test/(e2e|chaos|crashmatrix|mutants|arm64)$$
 SMOKE_TESTS   := ^TestWriteAndReadAtEveryNode$$|^TestLeaderKilledUnderLoadLosesNothing$$
 SHARD_TESTS   := Shard
@@ -211,9 +212,10 @@ lint-vuln:
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:
-	@set -e; for folder in $(CURDIR)/httpapi/clients/python* $(CURDIR)/httpapi/qdrant/tests; do \
+	@set -e; for folder in $(CURDIR)/httpapi/clients/python* $(CURDIR)/httpapi/qdrant/tests $(CURDIR)/$(COZO); do \
 		cd $$folder; \
-		if ! python=$$($(CURDIR)/httpapi/clients/python/venv.sh requirements-dev.txt); then \
+		tools=requirements-dev.txt; [ -e $$tools ] || tools=$(CURDIR)/httpapi/clients/python/$$tools; \
+		if ! python=$$($(CURDIR)/httpapi/clients/python/venv.sh $$tools); then \
 			echo "ruff and mypy for $${folder##*/}: pip can't install them" $(SKIPPED); continue; fi; \
 		$$python -m ruff check --no-cache --quiet .; \
 		$$python -m ruff format --no-cache --quiet --check .; \
@@ -311,13 +313,19 @@ bench: setup ## run each Go benchmark once
 
 COMPARE = go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^$$' -benchtime 1x $(HARNESSES)/compare
 
-# It needs Postgres 17 or newer with pgvector, and says how to install them. The data is in /var/tmp, because /tmp may be
-# in memory, where a sync costs nothing. deploy/manual/BENCHMARKS.md explains the variables.
+# The next two need Postgres 17 or newer with pgvector, and say how to install them. The data is in /var/tmp, because /tmp
+# may be in memory, where a sync costs nothing. deploy/manual/BENCHMARKS.md explains the variables.
+COMPARE_POSTGRES = SNIPDB_COMPARE_PROGRAMS='$(abspath $(POSTGRES))' SNIPDB_COMPARE_TEXTS='$(abspath $(TEXTS))' \
+	SNIPDB_COMPARE_SCALE='$(SCALE)' PROCTEST_SNIPDB='$(abspath $(or $(WITH),bin/snipdb))' TMPDIR="$${TMPDIR:-/var/tmp}" \
+	$(COMPARE)/postgres
+
 bench-postgres: $(if $(WITH),setup,build) ## compare with Postgres 17+ and pgvector, which it needs; NODES=3 SCALE=0.1 LOADS=agent
-	SNIPDB_COMPARE_POSTGRES=1 SNIPDB_COMPARE_PROGRAMS='$(abspath $(POSTGRES))' SNIPDB_COMPARE_TEXTS='$(abspath $(TEXTS))' \
-		SNIPDB_COMPARE_NODES='$(NODES)' SNIPDB_COMPARE_SCALE='$(SCALE)' SNIPDB_COMPARE_LOADS='$(LOADS)' \
-		PROCTEST_SNIPDB='$(abspath $(or $(WITH),bin/snipdb))' TMPDIR="$${TMPDIR:-/var/tmp}" \
-		$(COMPARE)/postgres -bench '^BenchmarkPostgres$$'
+	SNIPDB_COMPARE_POSTGRES=1 SNIPDB_COMPARE_NODES='$(NODES)' SNIPDB_COMPARE_LOADS='$(LOADS)' \
+		$(COMPARE_POSTGRES) -bench '^BenchmarkPostgres$$'
+
+bench-cozo: $(if $(WITH),setup,build) ## 16 workers store documents in CozoDB, Postgres and snipdb; needs Postgres too; SCALE=0.1
+	python=$$(httpapi/clients/python/venv.sh $(COZO)/requirements.txt) && \
+		SNIPDB_COMPARE_COZO=$$python $(COMPARE_POSTGRES) -bench '^BenchmarkCozo$$'
 
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
 	SNIPDB_COMPARE='$(or $(WITH),etcd)' $(COMPARE) -bench '^BenchmarkCompareWrites$$'
@@ -337,4 +345,5 @@ clean: ## delete bin
 
 .PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
-.PHONY: build-snipctl build-arm64 image-files test-arm64 bench bench-postgres bench-compare bench-feed bench-flood bench-shards clean
+.PHONY: build-snipctl build-arm64 image-files test-arm64 clean
+.PHONY: bench bench-postgres bench-cozo bench-compare bench-feed bench-flood bench-shards

@@ -2,6 +2,7 @@
 // pgvector, as servers, for the same durable writes and the same searches, and checks their answers.
 //
 // The loads are in loads_test.go, how they are measured in measure_test.go, and how Postgres is tuned in sql_test.go.
+// `make bench-cozo` is in cozo_test.go. It uses the same servers and texts, and adds CozoDB.
 package postgres
 
 import (

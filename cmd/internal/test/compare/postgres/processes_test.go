@@ -24,7 +24,7 @@ const (
     apt-get install postgresql-17 postgresql-17-pgvector
 Elsewhere, with conda or micromamba:
     micromamba create -p /var/tmp/postgres -c conda-forge postgresql pgvector
-    make bench-postgres POSTGRES=/var/tmp/postgres/bin`
+and add POSTGRES=/var/tmp/postgres/bin to the make command.`
 
 	// Postgres refuses to run as root, so root starts it as the user nobody.
 	nobody = 65534

@@ -127,13 +127,8 @@ func (s *snipdb) search(q query) request {
 
 // bulkLoad includes a first search, which loads the vectors and the vocabulary.
 func (s *snipdb) bulkLoad(docs []document) func() {
-	var lines bytes.Buffer
-	for _, d := range docs {
-		in := documentInput(d)
-		in.ID = d.id
-		must(s.tb, "encode a document", json.NewEncoder(&lines).Encode(in))
-	}
-	message := httpMessage(http.MethodPost, collection+"/import?results=errors", "application/x-ndjson", lines.Bytes())
+	lines := importLines(s.tb, docs)
+	message := httpMessage(http.MethodPost, collection+"/import?results=errors", "application/x-ndjson", lines)
 	return func() {
 		s.connect(1)
 		body, err := s.clients[0].roundTrip(message)
@@ -198,6 +193,17 @@ func (c *httpConn) roundTrip(message []byte) ([]byte, error) {
 		return nil, fmt.Errorf("status %d: %.500s", resp.StatusCode, body)
 	}
 	return body, err
+}
+
+// importLines returns the documents as the body of an import.
+func importLines(tb testing.TB, docs []document) []byte {
+	var lines bytes.Buffer
+	for _, d := range docs {
+		in := documentInput(d)
+		in.ID = d.id
+		must(tb, "encode a document", json.NewEncoder(&lines).Encode(in))
+	}
+	return lines.Bytes()
 }
 
 func documentInput(d document) wire.DocumentInput {
