@@ -86,7 +86,7 @@ run: build ## start three nodes with some data; DIR=dir keeps it
 # Each step is also a target of its own. cluster/TESTING.md describes them.
 LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript
 TEST_STEPS := test-unit test-cluster test-smoke
-FULL_STEPS := test-e2e test-shards test-clients test-models test-chaos test-crash test-mutants test-race test-upgrade
+FULL_STEPS := test-long test-e2e test-shards test-clients test-models test-chaos test-crash test-mutants test-race test-upgrade
 
 lint: setup ## check Go, Python and TypeScript
 	@.ci/steps $(LINT_STEPS)
@@ -100,7 +100,7 @@ quick: setup ## run the short unit tests of the packages that have changed
 test: setup ## run the fast tests, including a cluster of three real nodes
 	@.ci/steps $(TEST_STEPS)
 
-test-full: setup ## run the other tests: end to end, shards, clients, chaos, crashes, races, upgrade
+test-full: setup ## run the other tests: long ones, end to end, shards, clients, chaos, crashes, races, upgrade
 	@.ci/steps $(FULL_STEPS)
 
 lint-and-test: setup ## lint, test and test-full with one summary, as in CI
@@ -119,21 +119,31 @@ GOTEST := go run ./cmd/internal/test/gotest -timeout 15m
 HARNESSES     := ./cmd/internal/test
 E2E           := $(HARNESSES)/e2e
 COZO          := $(HARNESSES)/compare/postgres/cozo
-NOT_UNIT      := /cluster$$|/cluster/shards$$|/test/(e2e|chaos|crashmatrix|mutants|arm64)$$
+OWN_STEPS     := /test/(e2e|chaos|crashmatrix|mutants|arm64)$$
+NOT_UNIT      := /cluster$$|/cluster/shards$$|$(OWN_STEPS)
 SMOKE_TESTS   := ^TestWriteAndReadAtEveryNode$$|^TestLeaderKilledUnderLoadLosesNothing$$
 SHARD_TESTS   := Shard
 CLIENT_TESTS  := ^TestConsole|^TestGenerated|^TestPython|^TestTypeScript|^TestS3$$
 MODEL_TESTS   := ^TestPublished
 UPGRADE_TESTS := ^TestUpgrade
 
-# test-unit runs more at once than two cores would by default, because many of its tests wait for a disk or a timer.
-# The steps after it start Raft clusters, whose election timers would fire if other tests took the CPU away.
+# The line //test:long above a test's function moves it from test-unit or test-cluster to test-long. The pattern would
+# fill a screen, so the commands with it aren't echoed.
+LONG_TESTS = $(shell grep -rhx -A 1 --include='*_test.go' '//test:long' . | sed -n 's/^func \(Test\w*\).*/^\1$$/p' | paste -sd '|')
+
+# test-unit and test-long run more at once than two cores would by default, because many of their tests wait for a disk
+# or a timer. The steps after them start Raft clusters, whose election timers would fire if other tests took the CPU away.
 # So they run one package at a time, and only tests that mostly wait run in parallel.
 test-unit:
-	$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)' $$(go list ./... | grep -vE '$(NOT_UNIT)')
+	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)|$(LONG_TESTS)' \
+		$$(go list ./... | grep -vE '$(NOT_UNIT)')
+
+test-long:
+	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 -run '$(LONG_TESTS)' -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)' \
+		$$(go list $(call packages-with,$(LONG_TESTS)) | grep -vE '$(OWN_STEPS)')
 
 test-cluster:
-	$(GOTEST) -p 1 -parallel 6 ./cluster ./cluster/shards
+	@$(GOTEST) -p 1 -parallel 6 -skip '$(LONG_TESTS)' ./cluster ./cluster/shards
 
 test-smoke:
 	$(GOTEST) -run '$(SMOKE_TESTS)' $(E2E)

@@ -308,6 +308,8 @@ func genPlan(t *rapid.T, tb testing.TB) plan {
 // TestSameLogSameState applies random logs. However a log is cut into batches, whichever
 // entries are delivered twice, and wherever there are restarts, snapshots and restores, the
 // visible state must be the same to the byte, and each command must have the same result.
+//
+//test:long
 func TestSameLogSameState(t *testing.T) {
 	t.Parallel()
 	shared := sharedFor(t)

@@ -389,6 +389,8 @@ func genByEmbedder(t *rapid.T, m *command.Mutation) {
 
 // This is TestSameLogSameState for logs with quotas. Instead of a model, it checks each command against the usage that
 // the documents have before and after it.
+//
+//test:long
 func TestSameLogSameStateWithQuotas(t *testing.T) {
 	t.Parallel()
 	shared, root, run := sharedFor(t), t.TempDir(), 0

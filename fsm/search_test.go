@@ -725,6 +725,8 @@ func newSearchWorld(t *testing.T, seed uint64) *searchWorld {
 
 // TestSearchEqualsBruteForce changes documents in every way, with restarts and restores in
 // between.
+//
+//test:long
 func TestSearchEqualsBruteForce(t *testing.T) {
 	t.Parallel()
 	seeds, rounds := uint64(3), 150
@@ -758,6 +760,8 @@ func TestSearchEqualsBruteForce(t *testing.T) {
 
 // A search sees the state of the index that it returns, whatever is committed, merged,
 // reindexed or restored meanwhile.
+//
+//test:long
 func TestSearchesDuringCommits(t *testing.T) {
 	const searchers, rounds, most = 2, 150, 400
 	type answer struct {

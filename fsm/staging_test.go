@@ -79,6 +79,8 @@ func stagingEntries() [][]*command.Command {
 }
 
 // However a put is staged, and whatever happens to the node meanwhile, it does what the same put does in one command.
+//
+//test:long
 func TestAStagedPutIsAnOrdinaryPut(t *testing.T) {
 	t.Parallel()
 	shared, root, run := sharedFor(t), t.TempDir(), 0

@@ -243,6 +243,7 @@ func returned(content string, byEmbedder *bool) *command.SnippetInput {
 	return s
 }
 
+//test:long
 func TestAnEmbeddersVectorsStayItsOwn(t *testing.T) {
 	unnamed, another := returned("x", nil), returned("x", nil)
 	unnamed.Model, another.Vector = "", snippet.VectorOf([]float32{2, 1})

@@ -150,6 +150,8 @@ func TestDeleteByFilter(t *testing.T) {
 }
 
 // The client of an interrupted export gets an error.
+//
+//test:long
 func TestInterruptedExport(t *testing.T) {
 	n := startNode(t, nil)
 	text := strings.Repeat("x", 250_000)

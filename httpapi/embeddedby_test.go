@@ -36,6 +36,7 @@ func (n *node) vectorOf(t *testing.T, headers ...string) string {
 	return "none"
 }
 
+//test:long
 func TestWhatBecomesOfAVectorThatComesBack(t *testing.T) {
 	n := startNode(t, func(o *settings) { o.RootToken, o.Embedders = rootToken, unlimitedModels{} })
 	root := []string{"Authorization", "Bearer " + rootToken}

@@ -40,6 +40,7 @@ func (n *node) wantIDs(t *testing.T, want string) {
 
 func table(rows ...string) string { return "text\n" + strings.Join(rows, "\n") + "\n" }
 
+//test:long
 func TestAShorterTableLeavesStaleRowsUntilItIsSynced(t *testing.T) {
 	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
 		n := startNode(t, nil)
@@ -71,6 +72,7 @@ func TestSyncFindsRowsWithIDsOfTheirOwn(t *testing.T) {
 	n.wantIDs(t, "r0 x-r0 x-r1 x-r2")
 }
 
+//test:long
 func TestSyncKeepsWhatItIsNotSureAbout(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a.txt:1", `{"content":"a client's own part of the text"}`)
@@ -109,6 +111,7 @@ func (c *steppingClock) now() time.Time {
 	return time.Now().Add(time.Duration(c.reads.Add(1)) * time.Second)
 }
 
+//test:long
 func TestAnUploadAtAQuotaStopsProposingNewRows(t *testing.T) {
 	for _, quota := range []string{`{"documents":10}`, `{"bytes":250}`} {
 		n := startNode(t, nil)
@@ -131,6 +134,7 @@ func TestAnUploadAtAQuotaStopsProposingNewRows(t *testing.T) {
 	}
 }
 
+//test:long
 func TestAnUploadAtAQuotaStopsProposingRowsThatGrow(t *testing.T) {
 	n := startNode(t, nil)
 	const file = "name=a.csv&owner_type=user&owner_id=ann"
@@ -143,6 +147,7 @@ func TestAnUploadAtAQuotaStopsProposingRowsThatGrow(t *testing.T) {
 	}
 }
 
+//test:long
 func TestOneLargeDocumentBeyondAQuotaDoesNotKeepOutSmallOnes(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":100000}}`)
@@ -156,6 +161,8 @@ func TestOneLargeDocumentBeyondAQuotaDoesNotKeepOutSmallOnes(t *testing.T) {
 }
 
 // A row without an owner keeps the owner of the document that it replaces, so such rows don't share a quota.
+//
+//test:long
 func TestOneOwnersQuotaDoesNotKeepOutRowsThatNameNoOwner(t *testing.T) {
 	n := startNode(t, nil)
 	n.upload(t, "name=a.csv&owner_type=user&owner_id=ann", records(20))
@@ -167,6 +174,8 @@ func TestOneOwnersQuotaDoesNotKeepOutRowsThatNameNoOwner(t *testing.T) {
 }
 
 // The continuation that the first request has created and deleted again doesn't make the outcome of a replay unknown.
+//
+//test:long
 func TestAReplayOfARefusedLongTextIsRefusedToo(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+wire.IDsPerOwner+`","quota":{"bytes":1000}}`)
@@ -178,6 +187,7 @@ func TestAReplayOfARefusedLongTextIsRefusedToo(t *testing.T) {
 	}
 }
 
+//test:long
 func TestSyncAddsRowsAtAFullQuota(t *testing.T) {
 	const file = "name=a.csv&sync=true&owner_type=user&owner_id=ann"
 	for _, tt := range []struct{ ids, quota string }{
@@ -229,6 +239,7 @@ func twoParts(section, last string) string {
 	return strings.Repeat("# a\n"+section+"\n", 10_000) + "# a\n" + last + "\n"
 }
 
+//test:long
 func TestAQuotaLeavesAllPartsOfALongTextAsTheyAre(t *testing.T) {
 	n := startNode(t, nil)
 	const file = "name=b.md&owner_type=user&owner_id=ann"
@@ -244,6 +255,7 @@ func TestAQuotaLeavesAllPartsOfALongTextAsTheyAre(t *testing.T) {
 	}
 }
 
+//test:long
 func TestAnUploadSaysThatALongTextIsAMixture(t *testing.T) {
 	n := startNode(t, nil)
 	n.upload(t, "name=b.md", twoParts("old", "old"))
@@ -261,6 +273,7 @@ func TestAnUploadSaysThatALongTextIsAMixture(t *testing.T) {
 	}
 }
 
+//test:long
 func TestALargeUploadBelowTheLevelForStagingChangesNothing(t *testing.T) {
 	n := startNode(t, nil)
 	n.upload(t, "name=a.txt", "old")

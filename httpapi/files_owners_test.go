@@ -44,6 +44,7 @@ func (n *node) ownersAndIDs(t *testing.T) string {
 // inDoubt is a part of the note about documents that may be from another uploader's file.
 const inDoubt = "may be another uploader's file"
 
+//test:long
 func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 	const (
 		global   = `{"ids":"global"}`
@@ -133,6 +134,8 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 }
 
 // The files of bob and eve have the name of the one for several owners, whose rows name bob too.
+//
+//test:long
 func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
 	const file = "name=f.jsonl"
 	withSync := func(t *testing.T, n *node, rows string) { n.upload(t, file+"&sync=true", ownedRows(rows)) }
@@ -175,6 +178,8 @@ func TestSyncFindsTheUnmarkedRowsOfOtherOwners(t *testing.T) {
 }
 
 // Without the mark, only a batch for several owners shows that rows aren't from their owner's own file.
+//
+//test:long
 func TestSyncAfterAnUploadWithoutSync(t *testing.T) {
 	for first, deleted := range map[string]int{"ann bob eve": 2, "ann bob ann": 2, "ann ann -": 2, "ann ann ann": 0} {
 		t.Run(first, func(t *testing.T) {

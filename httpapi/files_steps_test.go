@@ -56,6 +56,7 @@ func (denseModel) TokenLimit(string) (int, func(title, text string) int) {
 	return 256, func(_, text string) int { return 2 * strings.Count(text, "q") }
 }
 
+//test:long
 func TestATextIsContinuedIfFittingItToTheModelAddsSnippets(t *testing.T) {
 	dense := "# a\n" + strings.Repeat("qqq ", 50) + "\n" // one snippet for the importer, and two for the model
 	sections := func(n int) string {

@@ -125,6 +125,8 @@ func TestUploadWithRefusedDocuments(t *testing.T) {
 }
 
 // Wherever an upload is interrupted, its retry applies each step once: it doesn't undo what was changed in between.
+//
+//test:long
 func TestRetriedUploadIsAppliedOnce(t *testing.T) {
 	long, _ := json.Marshal(map[string]string{"id": "long", "text": longText(9000)})
 	file := `{"id":"first","text":"x"}` + "\n" + `{"id":"second","text":"x"}` + "\n" + string(long) + "\n" +

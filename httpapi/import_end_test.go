@@ -120,6 +120,8 @@ func TestImportThatEndsEarlyAnswersAllLines(t *testing.T) {
 
 // The first line is being written, and the second waits for it. Shutdown finishes the first and refuses the
 // second. The third is being written too, which shows that the second has been read.
+//
+//test:long
 func TestShutdownDuringAnImport(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")
@@ -275,6 +277,7 @@ func (n *node) sendFirst(tb testing.TB, query string) (answers int, last wire.Im
 	return answers, parseLines(tb, text)[0]
 }
 
+//test:long
 func TestImportWhoseAnswersAreNotRead(t *testing.T) {
 	leader, follower := startPair(t, func(o *settings) { o.ImportStall = 200 * time.Millisecond })
 	for name, n := range map[string]*node{"leader": leader, "follower": follower} {
@@ -286,6 +289,7 @@ func TestImportWhoseAnswersAreNotRead(t *testing.T) {
 	}
 }
 
+//test:long
 func TestImportWithErrorsOnly(t *testing.T) {
 	leader, follower := startPair(t, nil)
 	for name, n := range map[string]*node{"leader": leader, "follower": follower} {

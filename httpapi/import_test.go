@@ -206,6 +206,8 @@ func TestImportAnswersWhileItReads(t *testing.T) {
 }
 
 // If a client never reads the answers, the server must stop reading lines.
+//
+//test:long
 func TestImportBackpressure(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")

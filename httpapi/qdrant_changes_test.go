@@ -61,6 +61,7 @@ const (
 	oldChunks = `{"filter":{"must":[{"key":"old","match":{"value":1}},{"key":"m.old","match":{"value":1}}]}}`
 )
 
+//test:long
 func TestQdrantChangesManyPointsAtomically(t *testing.T) {
 	// With their vectors, the points don't fit into one command.
 	const dimension, textBytes = 1024, 1000
@@ -109,6 +110,8 @@ func TestQdrantChangesManyPointsAtomically(t *testing.T) {
 }
 
 // Each of these takes one command, whatever else is written.
+//
+//test:long
 func TestQdrantWritesOfOneCommand(t *testing.T) {
 	for _, c := range []struct {
 		textBytes          int
@@ -190,6 +193,7 @@ func TestQdrantChangeThatKeepsLosingChangesNothing(t *testing.T) {
 	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":3}`)
 }
 
+//test:long
 func TestQdrantLimitsOfAFilter(t *testing.T) {
 	const maxConditions = 100_000
 	n := startNode(t, nil)
@@ -227,6 +231,7 @@ func TestQdrantDeletionByIDsLeavesNoPartOfAnUpsert(t *testing.T) {
 	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":0}`)
 }
 
+//test:long
 func TestQdrantChangeOfLargePayloadsStaysWholeIfAllAreOvertaken(t *testing.T) {
 	n, ids := startWithChunks(t, 2, 5000)
 	var commands int

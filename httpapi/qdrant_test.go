@@ -66,6 +66,7 @@ func manyPoints(n, textBytes int) string {
 	return `{"points":[` + strings.Join(points, ",") + "]}"
 }
 
+//test:long
 func TestQdrantHasNoPageLimits(t *testing.T) {
 	const total = 2*snippet.MaxPage + 100
 	n := startNode(t, nil)

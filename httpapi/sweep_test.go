@@ -15,6 +15,8 @@ import (
 )
 
 // A deletion or change by filter in many requests reads the other documents twice, not once a request.
+//
+//test:long
 func TestSweepsGoOnWhereTheyEnded(t *testing.T) {
 	const documents = 4*snippet.MaxOwnerDelete + 600
 	for _, sweep := range []struct{ method, body string }{

@@ -161,6 +161,8 @@ func digestOfRows(n *native, cf, direction int) (string, error) {
 }
 
 // RocksDB drops some errors of a scan, and goes on without the rest of a level (native_reads.cc).
+//
+//test:long
 func TestAScanWithAFailedReadIsCompleteOrFails(t *testing.T) {
 	o := manyFiles()
 	o.ReadOnly = true
@@ -277,6 +279,8 @@ func (q question) ask(ctx context.Context, db *DB) (string, error) {
 
 // A request that meets a failed read fails or is right. Afterwards it is right, so no index or cache has kept anything
 // incomplete.
+//
+//test:long
 func TestARequestWithAFailedReadIsRightOrFails(t *testing.T) {
 	dir := layeredDB(t)
 	for name, q := range questions(t) {
@@ -310,6 +314,8 @@ func TestARequestWithAFailedReadIsRightOrFails(t *testing.T) {
 }
 
 // A compaction that meets a failed read loses nothing. If it fails, so does the next commit, which stops the node.
+//
+//test:long
 func TestACompactionWithAFailedReadLosesNothing(t *testing.T) {
 	dir := layeredDB(t)
 	restartAndRead := func(db *DB) (digests string, err error) {

@@ -228,6 +228,8 @@ func TestDeleteCollection(t *testing.T) {
 
 // TestCheckpointWhileWriting takes checkpoints during commits. Each must be the complete state
 // of one commit.
+//
+//test:long
 func TestCheckpointWhileWriting(t *testing.T) {
 	o := small()
 	db := openDB(t, t.TempDir(), o)

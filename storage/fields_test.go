@@ -11,6 +11,8 @@ import (
 )
 
 // Filters find the same with and without the filter index, also if each of their conditions holds for many documents.
+//
+//test:long
 func TestFiltersFindWhatFewDocumentsHave(t *testing.T) {
 	withAndWithoutFilterIndex(t, testFiltersFindWhatFewDocumentsHave)
 }

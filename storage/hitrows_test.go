@@ -145,6 +145,8 @@ func changeAtRandom(t *testing.T, b *Batch, r *rand.Rand, nowMs int64) {
 }
 
 // Searches run at once or several commits after they began, so old views fill the cache for new ones and vice versa.
+//
+//test:long
 func TestSearchesFindTheSameWithTheRowCache(t *testing.T) {
 	for _, cacheBytes := range []int64{32 << 10, 4 << 20} { // the first is overwritten many times
 		db := openWithRowCache(t, cacheBytes)

@@ -18,6 +18,8 @@ import (
 // TestEachDocumentIsListedOnce reads listings with all orders and filters in pages of random
 // sizes. Documents are added between the pages. Those that exist all the time must be listed
 // exactly once, in order.
+//
+//test:long
 func TestEachDocumentIsListedOnce(t *testing.T) {
 	t.Parallel()
 	o := small()

@@ -95,6 +95,8 @@ var (
 )
 
 // TestModel compares batches, views and restarts with the model.
+//
+//test:long
 func TestModel(t *testing.T) {
 	t.Parallel()
 	opts := small()

@@ -142,6 +142,8 @@ func TestNewRowsHideNoWaste(t *testing.T) {
 }
 
 // The files of a deleted collection go without a compaction, but not while a view shows it, and no others do.
+//
+//test:long
 func TestTheFilesOfADeletedCollectionNeedNoRoomToGo(t *testing.T) {
 	o := small()
 	// RocksDB may rewrite files, which must not change their size.

@@ -77,6 +77,7 @@ func storeNotesWith(t *testing.T, dim int, notes []int) *Store {
 	return st
 }
 
+//test:long
 func TestASearchInSeveralDatabasesIsThatInOne(t *testing.T) {
 	t.Run("exact fusion scores", func(t *testing.T) { compareSeveralWithOne(t, 4) })
 	t.Run("quantized fusion scores", func(t *testing.T) { compareSeveralWithOne(t, 64) })

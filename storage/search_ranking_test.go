@@ -316,6 +316,8 @@ func TestRecencyCountsFromTheRenewalAndNotFromTheFuture(t *testing.T) {
 }
 
 // Pages are parts of one list, and min_relevance only takes hits out of that list.
+//
+//test:long
 func TestPagesAgreeWithTimeAndRelevance(t *testing.T) {
 	var notes []int
 	for note := range 400 {

@@ -6,6 +6,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
+//test:long
 func TestTheSectionThatAQueryNamesBeginsTheHits(t *testing.T) {
 	const steps = "\n\nStop all nodes, move their directories away, and run the command on one machine."
 	for _, c := range []struct{ heading, query, want string }{

@@ -249,6 +249,7 @@ func TestCachedVectorsStayBelowTheirLimit(t *testing.T) {
 	}
 }
 
+//test:long
 func TestReindexAfterMostSnippetsWereDeleted(t *testing.T) {
 	db := searched(t, t.TempDir())
 	var c *snippet.Collection
@@ -368,6 +369,7 @@ func TestCrashAfterReindex(t *testing.T) {
 	}
 }
 
+//test:long
 func TestADamagedTextIndexIsFoundAndRebuilt(t *testing.T) {
 	counts := func(number uint64, others ...int64) []byte {
 		row := binary.AppendUvarint(nil, number)

@@ -69,6 +69,7 @@ func storeTalks(t *testing.T, keeps func(doc int) bool) *Store {
 	return st
 }
 
+//test:long
 func TestSeveralDatabasesUnderstandWhatOneDoes(t *testing.T) {
 	one := storeTalks(t, func(int) bool { return true })
 	stores := []*Store{

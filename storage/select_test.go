@@ -64,6 +64,8 @@ func putNote(t *testing.T, b *Batch, c *snippet.Collection, d snippet.Document, 
 
 // Whatever a filter keeps, and however badly these documents match the query, a search returns the best of them. Here
 // the later documents are the worse hits, by text and by vector.
+//
+//test:long
 func TestFiltersThatKeepOnlyTheWorstHits(t *testing.T) {
 	withAndWithoutFilterIndex(t, func(t *testing.T, db *DB, ready func(*snippet.Collection)) {
 		const n, now = 4000, 50

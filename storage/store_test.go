@@ -147,6 +147,8 @@ var spoiled = map[string]func(t *testing.T, st *Store, scratch string){
 
 // TestFailedInstallKeepsTheOldState installs damaged directories. Readers and the writer must still
 // have the old state, also after a restart, and no files may be left.
+//
+//test:long
 func TestFailedInstallKeepsTheOldState(t *testing.T) {
 	for name, spoil := range spoiled {
 		t.Run(name, func(t *testing.T) {
@@ -272,6 +274,8 @@ func TestOpenStoreRemovesOnlyWhatACrashLeft(t *testing.T) {
 }
 
 // OpenStore must not guess which database is the live one.
+//
+//test:long
 func TestOpenStoreWithoutAValidPointer(t *testing.T) {
 	o := small()
 	s := newShared(t, o)

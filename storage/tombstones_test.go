@@ -82,6 +82,7 @@ func TestAnIdleDatabaseCompactsTheTombstonesOfAllFamilies(t *testing.T) {
 	}
 }
 
+//test:long
 func TestWhichTombstonesAreCompacted(t *testing.T) {
 	const rows = 40_000
 	for _, test := range []struct {

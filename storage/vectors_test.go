@@ -144,6 +144,8 @@ func idsOf(r *snippet.SearchResult) (ids []string) {
 }
 
 // An approximate search misses few of the nearest vectors, and says so. Its pages have each hit once.
+//
+//test:long
 func TestApproximateSearch(t *testing.T) {
 	const documents, dim = 12_000, 256
 	db := openDB(t, t.TempDir(), small())
@@ -248,6 +250,8 @@ func TestTheCollectionAllowsApproximateSearches(t *testing.T) {
 }
 
 // So many vectors may be equal that the index can't tell which are the nearest. Then the search is exact.
+//
+//test:long
 func TestApproximateSearchAmongEqualVectors(t *testing.T) {
 	const documents, equal = 6000, 500
 	db := openDB(t, t.TempDir(), small())
@@ -299,6 +303,8 @@ func (d countedDB) View() (search.View, error) {
 
 // A hybrid search fuses on quantized scores, and reads the stored vectors only of the hits that it returns. Their
 // similarities and min_similarity stay exact, and the result is the same without a cache.
+//
+//test:long
 func TestHybridSearchReadsOnlyTheVectorsOfItsHits(t *testing.T) {
 	const documents, dim = 2000, 96
 	db := openDB(t, t.TempDir(), small())
@@ -471,6 +477,8 @@ func replaceVector(tb testing.TB, b *Batch, c *snippet.Collection, id string, v 
 
 // A start matches the spill file with the digests in the snippets' rows, and reads only the other vectors. A restored
 // state comes without a file. Searches find the same in every case, also if the vectors stay in the file.
+//
+//test:long
 func TestAStartReadsTheSpillFile(t *testing.T) {
 	const documents, dim, newest = 5000, 256, 2048 // the newest vectors may not be in the file yet
 	r := rand.New(rand.NewPCG(1, 1))

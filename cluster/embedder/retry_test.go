@@ -199,6 +199,8 @@ func embedding(t *testing.T, n *memory, m *fakeModel, options Options) (e *Embed
 
 // Servers report a text that they can't embed with all kinds of statuses, and fail the whole call because of it. All
 // other texts must get their vectors promptly, and the bad text must not be retried forever.
+//
+//test:long
 func TestTextsThatAModelRefuses(t *testing.T) {
 	long := strings.Repeat("long ", 700)
 	for _, row := range []struct {

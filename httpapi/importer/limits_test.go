@@ -36,6 +36,7 @@ func numbered(format string, n int) string {
 	return out.String()
 }
 
+//test:long
 func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 	r := strings.Repeat
 	laughs := "---\na0: &a0 [x, x]\n"

@@ -102,6 +102,8 @@ func TestLongTextsAreSplitInAChild(t *testing.T) {
 }
 
 // Whatever a parser does, the caller gets an error that names the limit, and the pool goes on working.
+//
+//test:long
 func TestFaultsStayInTheChild(t *testing.T) {
 	pool := testPool(Options{Memory: func() int64 { return 512 << 20 }})
 	for name, want := range map[string]string{

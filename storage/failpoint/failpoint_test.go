@@ -17,6 +17,8 @@ import (
 
 // Without the build tag, a function with failpoints must have the same instructions as one
 // without.
+//
+//test:long
 func TestFailpointsCostNothingWithoutTheTag(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds a program twice")
@@ -95,6 +97,8 @@ func sources(t *testing.T, f func(path string, text []byte)) {
 }
 
 // `go test ./...` doesn't set the build tag, so this runs the tests that need it.
+//
+//test:long
 func TestWithTheTag(t *testing.T) {
 	if testing.Short() || Enabled {
 		t.Skip("builds the tests a second time")

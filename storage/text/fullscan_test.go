@@ -160,6 +160,8 @@ func (p *fullScan) search(q *Query) (hits []Hit) {
 }
 
 // Pruning must not change the result: hits and scores equal those of a full scan, bit for bit.
+//
+//test:long
 func TestTopHitsEqualAFullScan(t *testing.T) {
 	a, err := New(Standard)
 	if err != nil {

@@ -17,6 +17,8 @@ const (
 )
 
 // This also fails when a new dependency has a license that isn't accepted.
+//
+//test:long
 func TestNoticesOfThePrograms(t *testing.T) {
 	t.Chdir("../../..")
 	var out strings.Builder
@@ -88,6 +90,7 @@ func TestLicensesOfAModule(t *testing.T) {
 	}
 }
 
+//test:long
 func TestUnknownLibraryIsRefused(t *testing.T) {
 	for _, flag := range []string{"-lreadline", "-l:libreadline.a"} {
 		_, err := librariesOf([]listed{{ImportPath: "example.com/m", CgoLDFLAGS: []string{"-l:libz.a", "-lm", flag}}})

@@ -144,6 +144,8 @@ func (g generator) change(t *testing.T, db *database) {
 }
 
 // A snapshot finds, lists and counts what a scan of its state does, also after later commits and new loads.
+//
+//test:long
 func TestSnapshotsEqualAScan(t *testing.T) {
 	for seed := range uint64(4) {
 		g, db := generator{rand.New(rand.NewPCG(seed, 1))}, newDatabase(t, math.MaxInt64)

@@ -167,6 +167,8 @@ func (c *corpus) searches(tb testing.TB, share, adverse float64) (searches []*Se
 }
 
 // Approximate searches find 99 % of the ten nearest vectors, whatever the data and the filter are.
+//
+//test:long
 func TestRecall(t *testing.T) {
 	for i, data := range []struct {
 		name   string
@@ -277,6 +279,8 @@ func TestFilteredSearchesAmongScatteredNumbers(t *testing.T) {
 }
 
 // All instruction sets build the same index and find the same matches, also in a spill file and with a sparse filter.
+//
+//test:long
 func TestApproximateKernelsAgree(t *testing.T) {
 	for _, dim := range []int{64, 200, 4160 + 64} {
 		c := newCorpus(synthetic(dim, 50, 0.8, nil), min(12_000, 1_000_000/dim+200), 5)
@@ -335,6 +339,8 @@ func TestApproximateKernelsAgree(t *testing.T) {
 }
 
 // New vectors are found before and after they are indexed. Deleted ones are not, and don't hide the others.
+//
+//test:long
 func TestTheIndexFollowsItsSet(t *testing.T) {
 	const n = 20_000
 	c := newCorpus(synthetic(128, 200, 0.6, nil), n, 20).build(t)

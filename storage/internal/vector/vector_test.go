@@ -196,6 +196,8 @@ func TestAnExactSearchReadsFewVectors(t *testing.T) {
 
 // A search finds exactly the rows that its view sees and its filter keeps: for each form and size of filter, in all
 // rows and in some spans, and while the rows are resident or spilled.
+//
+//test:long
 func TestSearchesEqualABruteForceScan(t *testing.T) {
 	const loaded, dim, commits, depth = parallelRows + 2000, 16, 30, 40
 	r := rand.New(rand.NewPCG(1, 1))

@@ -136,6 +136,8 @@ func TestTheIndexStaysWithinTheLimit(t *testing.T) {
 }
 
 // Operators raise the limit by what NotResident reports. If that left out the index, they would have to do so again.
+//
+//test:long
 func TestWhatIsNotResidentIncludesTheIndex(t *testing.T) {
 	const n, dim = 6000, 256
 	for _, tc := range []struct {

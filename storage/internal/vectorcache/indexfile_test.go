@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
+//test:long
 func TestTheIndexFile(t *testing.T) {
 	const n, dim = 3000, 64
 	db := newDB(t)

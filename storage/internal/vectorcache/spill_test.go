@@ -237,6 +237,8 @@ func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
 }
 
 // After a file couldn't be written, nobody watches the disk any more. So there must be no new files.
+//
+//test:long
 func TestNoFilesAfterOneFailed(t *testing.T) {
 	db := newDB(t)
 	db.opts.SpareBytes = func() (int64, error) { return 0, os.ErrPermission }

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -74,6 +75,36 @@ func TestMakefileNamesExistingTests(t *testing.T) {
 	for _, name := range namedTest.FindAllString(read(t, "Makefile"), -1) {
 		if !strings.Contains(sources.String(), "\nfunc "+name) {
 			t.Errorf("the Makefile names %s, but no test's name begins like that", name)
+		}
+	}
+}
+
+// A test with the directive must leave `make test`, and must not get lost on its way to `make test-full`.
+func TestLongTestsMoveToTheirStep(t *testing.T) {
+	arguments := map[string]string{}
+	for _, step := range []string{"test-unit", "test-cluster", "test-long"} {
+		out, err := exec.Command("make", "--no-print-directory", step, "GOTEST=echo").Output()
+		if err != nil {
+			t.Fatalf("make %s: %v", step, err)
+		}
+		arguments[step] = string(out)
+	}
+	directive := regexp.MustCompile(`(?m)^//test:long\n(?:func (Test\w+))?`)
+	for _, file := range filesThat(t, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+		for _, match := range directive.FindAllStringSubmatch(read(t, file), -1) {
+			name := match[1]
+			if name == "" {
+				t.Errorf("%s: //test:long must stand directly above a test's function", file)
+				continue
+			}
+			for step, given := range arguments {
+				if !strings.Contains(given, "^"+name+"$") {
+					t.Errorf("%s: the pattern of %s lacks %s", file, step, name)
+				}
+			}
+			if !slices.Contains(strings.Fields(arguments["test-long"]), module+filepath.Dir(file)) {
+				t.Errorf("%s: test-long doesn't run the package of %s", file, name)
+			}
 		}
 	}
 }
