@@ -360,7 +360,7 @@ func (b *Batch) writeRows(at uint64) {
 				b.rep.put(id, key, b.value(r))
 			} else {
 				b.rep.delete(id, key)
-				b.db.n.suspects.deleted(cf, key)
+				b.rep.deletions.add(cf, key)
 			}
 		}
 	}

@@ -275,6 +275,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	if err := db.n.writeRep(b.rep.bytes()); err != nil {
 		return fmt.Errorf("storage: commit %s: %w", at, err)
 	}
+	db.n.suspects.deleted(b.rep.deletions)
 	idem := b.idem
 	db.idem.Store(&idem)
 	db.hash.Store(&hashState{total: b.accounts.total, points: b.accounts.points})

@@ -21,6 +21,8 @@ import (
 type rep struct {
 	b     []byte
 	count uint32
+	// deletions are reported to the suspects once the batch is written.
+	deletions deletionSample
 }
 
 // Operation types; the first of each pair is for column family 0.

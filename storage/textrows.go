@@ -87,7 +87,7 @@ func (w *wordRows) Len() int                   { return len(w.rep.b) }
 
 func (w *wordRows) Delete(key []byte) {
 	w.rep.delete(w.family(), key)
-	w.n.suspects.deleted(cfWords, key)
+	w.rep.deletions.add(cfWords, key)
 }
 
 func (w *wordRows) Write() error {
@@ -95,6 +95,7 @@ func (w *wordRows) Write() error {
 		return nil
 	}
 	err := w.n.writeRep(w.rep.bytes())
+	w.n.suspects.deleted(w.rep.deletions)
 	*w.rep = newRep(w.rep.b)
 	return err
 }

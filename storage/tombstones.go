@@ -54,17 +54,35 @@ type suspects struct {
 
 func newSuspects() *suspects { return &suspects{added: make(chan struct{}, 1)} }
 
-// deleted is told every key that is deleted. It samples them by their hash, because the keys of a deletion follow a
+// deletionSample is a sample of the keys that a write batch deletes.
+type deletionSample []deletedKey
+
+type deletedKey struct {
+	cf  int
+	key []byte
+}
+
+// add is told every key that is deleted. It samples them by their hash, because the keys of a deletion follow a
 // pattern, of which every n-th one could always be of the same listing.
-func (s *suspects) deleted(cf int, key []byte) {
-	if s == nil || xxhash.Sum64(key)%deletionsPerSample != 0 {
+func (d *deletionSample) add(cf int, key []byte) {
+	if xxhash.Sum64(key)%deletionsPerSample == 0 {
+		*d = append(*d, deletedKey{cf, bytes.Clone(key)})
+	}
+}
+
+// deleted is told the sample of a batch after the batch is written. Any earlier, a round could begin during a slow
+// commit, find no tombstones yet, and forget the suspects.
+func (s *suspects) deleted(sample deletionSample) {
+	if s == nil || len(sample) == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sampled[cf]++
-	// This is reservoir sampling: however many keys are deleted, each has the same chance to stay.
-	s.put(cf, rand.IntN(s.sampled[cf]), key)
+	for _, d := range sample {
+		s.sampled[d.cf]++
+		// This is reservoir sampling: however many keys are deleted, each has the same chance to stay.
+		s.put(d.cf, rand.IntN(s.sampled[d.cf]), d.key)
+	}
 }
 
 // skipped is told a key near which a scan has stepped over manyTombstones. This finds those that no commit has reported

@@ -82,6 +82,22 @@ func TestAnIdleDatabaseCompactsTheTombstonesOfAllFamilies(t *testing.T) {
 	}
 }
 
+func TestDeletedKeysAreSuspectsOnlyOnceTheyAreWritten(t *testing.T) {
+	db := withoutRounds(t, t.TempDir())
+	putAndDelete(t, db, manyTombstones, manyTombstones, func(int) bool { return false }, func() {})
+	unwritten := db.NewBatch()
+	defer unwritten.Destroy()
+	must(t, unwritten.DeleteSystemPrefix("k"))
+	unwritten.writeRows(db.Position().Index + 1) // the first step of a commit
+	if early := db.n.suspects.take(cfMeta); len(early) > 0 {
+		t.Errorf("%d suspects before the write", len(early))
+	}
+	commit(t, db, func(b *Batch) { must(t, b.DeleteSystemPrefix("k")) })
+	if len(db.n.suspects.take(cfMeta)) == 0 {
+		t.Error("no suspects after the write")
+	}
+}
+
 //test:long
 func TestWhichTombstonesAreCompacted(t *testing.T) {
 	const rows = 40_000
