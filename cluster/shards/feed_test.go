@@ -188,6 +188,8 @@ func exchangeSlots(t *testing.T, first *node, random *rand.Rand) bool {
 
 // Consumers read small pages at random nodes while documents change and slots move. They get only current states, and
 // start over only if tombstones were removed.
+//
+//test:long
 func TestAMirrorFromTheFeedEqualsTheCollection(t *testing.T) {
 	for i, c := range []struct {
 		name         string

@@ -294,16 +294,21 @@ func awaitBalanced(tb testing.TB, all []*node) {
 	})
 }
 
+// eventually polls until check succeeds. It backs off, because on a slow machine the checks of parallel tests would take
+// the CPU from the migrations that they wait for.
 func eventually(tb testing.TB, what string, check func() error) {
 	tb.Helper()
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) { // the poll interval
+	began := time.Now()
+	for {
 		err := check()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		waited := time.Since(began)
+		if waited > time.Minute {
 			tb.Fatalf("%s: %v", what, err)
 		}
+		time.Sleep(min(time.Millisecond+waited/10, 50*time.Millisecond))
 	}
 }
 

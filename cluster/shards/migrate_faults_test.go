@@ -11,6 +11,8 @@ import (
 )
 
 // The network fails again and again while documents move to a new shard. Every list shows each document once.
+//
+//test:long
 func TestMigrationSurvivesNetworkFailures(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default)

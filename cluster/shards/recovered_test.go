@@ -179,6 +179,8 @@ func TestPointInTimeRestoreKeepsTxnsAtomic(t *testing.T) {
 
 // Both shards are restored to several points in time during a migration. Each time they complete the migration, and
 // have each document once.
+//
+//test:long
 func TestRestoredShardsFinishAMove(t *testing.T) {
 	t.Parallel()
 	first := startNodes(t, Default)[0]
@@ -298,6 +300,8 @@ func TestWhichShardsAreAdmitted(t *testing.T) {
 
 // A shard loses the end of its log during a migration, or just after it. From then on, readers find each document
 // exactly once, unless its loss was logged.
+//
+//test:long
 func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
