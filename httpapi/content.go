@@ -31,7 +31,7 @@ const (
 	contentPiece = 256 << 10
 	// smallResponse has room for most documents.
 	smallResponse = 2 << 10
-	// exportPage is how many documents an export reads at once, without snippets.
+	// exportPage is how many documents an export reads at once from each shard, without snippets.
 	exportPage = 100
 )
 
@@ -219,6 +219,9 @@ func exportDocuments(c *call, v View) (*reply, error) {
 		q.After = after.ID()
 	}
 	_ = http.NewResponseController(c.g.Writer).SetReadDeadline(time.Time{}) // it would end the request
+	if sharded, ok := v.(interface{ AllowLongPages() }); ok {
+		sharded.AllowLongPages()
+	}
 	w := newContentWriter(c, v, coll, wire.TypeNDJSON)
 	w.pieceTimeout = c.s.opts.ImportIdle
 	q.Order, q.Limit = snippet.ByID, exportPage

@@ -181,6 +181,10 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 	}
 }
 
+// AllowLongPages makes the limit of Documents apply to each shard instead of the merged page. It is for callers that read
+// all pages. What is cut off a merged page is read again for the next, so with n shards each document is read n times.
+func (v *view) AllowLongPages() { v.longPages = true }
+
 // pages fetches a page from each of the named shards in parallel.
 func (v *view) pages(ctx context.Context, names []string, in *listRequest) ([]*listResponse, error) {
 	pages := make([]*listResponse, len(names))
@@ -254,7 +258,7 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 	if end != nil {
 		all = slices.DeleteFunc(all, func(e entry) bool { return compareKeys(q.Order, e.listKey, *end) > 0 })
 	}
-	if len(all) > q.Limit {
+	if len(all) > q.Limit && !v.longPages {
 		all = all[:q.Limit]
 		end = &all[q.Limit-1].listKey
 	}

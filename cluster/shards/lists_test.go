@@ -43,6 +43,31 @@ func TestAListHasEachIDOnce(t *testing.T) {
 	}
 }
 
+func TestLongPagesKeepWhatAllShardsHaveSent(t *testing.T) {
+	t.Parallel()
+	n := startNodes(t, Default, "b")[0]
+	var want, got []string
+	for i := range 38 {
+		want = append(want, n.idLike(fmt.Sprintf("d%02d-", i), []string{Default, "b"}[i%2]))
+		n.propose(put(want[i], "x", ""))
+	}
+	v := n.view(contract.Linearizable).(*view)
+	defer v.Close()
+	v.AllowLongPages()
+	coll, err := v.Collection("c")
+	must(t, err)
+	q := snippet.ListQuery{Limit: 10}
+	for range 2 {
+		page, err := v.Documents(t.Context(), coll.ID, q)
+		must(t, err)
+		got = append(got, convert(page.Documents, func(d snippet.Document) string { return d.ID })...)
+		q.Cursor = page.NextCursor
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("two pages have %v", got)
+	}
+}
+
 // ownerSlot returns the slot of an agent's documents.
 func ownerSlot(collection, owner string) byte {
 	return command.Slot(collection, command.OwnerKey(snippet.Owner{Type: "agent", ID: owner}))

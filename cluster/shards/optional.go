@@ -7,6 +7,7 @@ import "github.com/snipdb/snipdb/storage/snippet"
 var _ interface {
 	Total(*snippet.Collection) (*snippet.Collection, error)
 	DataShards() int
+	AllowLongPages()
 	AllowPartial()
 	MissingShards() []string
 } = (*view)(nil)

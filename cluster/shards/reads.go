@@ -160,6 +160,8 @@ type view struct {
 	extra []shardReader
 	// partial is nil unless the client allows partial results.
 	partial *partialRead
+	// longPages is set by AllowLongPages.
+	longPages bool
 }
 
 const (
