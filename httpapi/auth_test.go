@@ -126,6 +126,10 @@ var foreignRequests = map[string]struct {
 	"POST /v1/collections/:collection/patch":  {"?owner_type=agent&owner_id=bob", `{"metadata":{"x":1}}`, 403},
 	"POST /v1/collections/:collection/delete": {"?owner_type=agent&owner_id=bob", `{}`, 403},
 
+	"POST /v1/collections/:collection/remember": {"", `{"text":"x","replaces":["theirs"]}`, 404},
+	"POST /v1/collections/:collection/recall":   {"", `{"ids":["theirs"],"history":true}`, 200},
+	"POST /v1/collections/:collection/forget":   {"", `{"ids":["theirs"],"owner":{"type":"agent","id":"bob"}}`, 403},
+
 	"GET /v1/cluster/identity":               {"", "", 200},
 	"GET /v1/cluster/status":                 {"", "", 403},
 	"GET /v1/cluster/members":                {"", "", 200},

@@ -106,6 +106,17 @@ var operations = map[string]operation{
 	"GET /v1/collections/{collection}/usage": {
 		status: []int{200}, out: wire.UsageList{}, codes: "not_found",
 	},
+	"POST /v1/collections/{collection}/remember": {
+		status: []int{200, 202}, in: wire.RememberInput{}, out: wire.RememberResult{},
+		codes: documentCodes + "not_found already_exists revision_mismatch owner_conflict",
+	},
+	"POST /v1/collections/{collection}/recall": {
+		status: []int{200}, in: wire.RecallInput{}, out: wire.RecallResult{}, codes: "invalid_field embedder_failed",
+	},
+	"POST /v1/collections/{collection}/forget": {
+		status: []int{200}, in: wire.ForgetInput{}, out: wire.ForgetResult{},
+		codes: "invalid_field write_conflict quota_exceeded",
+	},
 	"DELETE /v1/cluster/shards/{shard}": {
 		status: []int{204}, codes: "not_found membership_conflict",
 	},

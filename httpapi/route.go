@@ -99,7 +99,7 @@ func (r *route) writes() bool { return r.Kind >= byProposal }
 // its body is parsed.
 func (r *route) mayOnlyDelete() bool {
 	return r.Method == http.MethodDelete || r.BodyForm == deleteForm || strings.HasSuffix(r.Path, "/batch") ||
-		strings.HasSuffix(r.Path, "/points/delete")
+		strings.HasSuffix(r.Path, "/points/delete") || strings.HasSuffix(r.Path, "/forget")
 }
 
 // body describes the body of a route's requests. The zero value means that there is none.
@@ -124,6 +124,7 @@ var (
 	documentJSON = body{
 		Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: maxCommandBody, Vectors: true,
 	}
+	factJSON     = body{Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: maxCommandBody}
 	searchJSON   = body{Types: []string{wire.TypeJSON}, Max: maxSearchBody, Usual: usualSearchBody}
 	jsonOrVector = body{Types: []string{wire.TypeJSON, wire.TypeVector}, Max: maxCommandBody}
 	importLines  = body{Types: []string{wire.TypeNDJSON}, Max: maxImportLine}
@@ -173,6 +174,8 @@ type reply struct {
 	etag        uint64 // a revision; 0: none
 	location    string
 	written     bool // the route has written the response itself
+	// complete, if set, finishes the body of a write that has succeeded, after the request has left its place.
+	complete func()
 }
 
 func isWrite(method string) bool {

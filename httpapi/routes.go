@@ -64,6 +64,13 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/collections/:collection/delete", Kind: byProposal, Class: classWrite, Role: roleWrite,
 		Serve: deleteDocuments, Body: searchJSON, BodyForm: deleteForm, Params: shortParams(deleteParams)},
 
+	{Method: "POST", Path: "/v1/collections/:collection/remember", Kind: byProposal, Class: classWrite, Role: roleWrite,
+		Serve: rememberFact, Body: factJSON, Params: waitParams},
+	{Method: "POST", Path: "/v1/collections/:collection/recall", Kind: onAnyNode, Class: classRead, Role: roleRead,
+		Serve: recallFacts, Body: searchJSON},
+	{Method: "POST", Path: "/v1/collections/:collection/forget", Kind: byProposal, Class: classWrite, Role: roleWrite,
+		Serve: forgetFacts, Body: searchJSON},
+
 	{Method: "GET", Path: "/v1/cluster/identity", Kind: onThisNode, Class: classAdmin, Role: roleNone, Serve: getIdentity},
 	{Method: "GET", Path: "/v1/cluster/status", Kind: onThisNode, Class: classAdmin, Role: roleRead, Whole: true, Serve: getStatus},
 	{Method: "GET", Path: "/v1/cluster/members", Kind: onThisNode, Class: classAdmin, Role: roleRead, Serve: getMembers},

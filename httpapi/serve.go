@@ -162,6 +162,10 @@ func (x *exchange) serveWrite(leave func()) (*reply, error) {
 	x.beginWrite()
 	defer x.takeReceipt() // also after a panic, whose outcome may be unknown
 	rep, err := x.route.Serve(&x.call)
+	if err == nil && rep.complete != nil {
+		leave()
+		rep.complete()
+	}
 	if err == nil && x.write.HasTexts() {
 		leave() // free the place for other writes during the wait
 		if !x.write.AwaitVectors(x.ctx()) {

@@ -162,7 +162,7 @@ func (a *app) docGet() *cobra.Command {
 	cmd.Flags().BoolVar(&text, "text", false, "print only the text")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		opts := append(read.options(), client.OwnedBy(owner.one()))
-		if embeddings {
+		if embeddings && a.output == "json" {
 			opts = append(opts, client.WithEmbeddings("array"))
 		}
 		if len(args) > 2 {
@@ -262,21 +262,15 @@ func (a *app) listDocuments(
 	if a.output == "json" {
 		return a.printJSON(out)
 	}
-	return a.documentTable(&out)
-}
-
-func (a *app) documentTable(list *wire.DocumentList) error {
-	t := newTable("ID", "OWNER", "TITLE", ">SNIPPETS", ">REVISION", "UPDATED")
-	for _, d := range list.Items {
-		owner := orDash(display.Owner(d.Owner))
-		t.add(whole(d.ID), whole(owner), clip(orDash(d.Title), 40), d.SnippetCount, d.Revision,
-			d.UpdatedAt.Format(time.RFC3339))
+	facts, err := readFacts(ctx, cl, coll, out.Items, opts)
+	if err != nil { // the list is still of use, as when a shard is down
+		fmt.Fprintf(a.stderr, "texts and former versions may not be shown: %s\n", remote.Message(err))
 	}
-	if err := t.render(a.stdout); err != nil {
+	if err := documentTable(out.Items, facts).render(a.stdout); err != nil {
 		return err
 	}
-	if list.NextCursor != "" {
-		fmt.Fprintf(a.stderr, "more with --cursor %s\n", list.NextCursor)
+	if out.NextCursor != "" {
+		fmt.Fprintf(a.stderr, "more with --cursor %s\n", out.NextCursor)
 	}
 	return nil
 }

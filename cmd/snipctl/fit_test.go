@@ -86,7 +86,7 @@ func TestWhatPeopleCopyStaysWhole(t *testing.T) {
 		"token":    {fields("token", secret, "role", "read").render, []string{secret}},
 		"document": {documentFields(&document, client.Meta{}).render, []string{id, "user/" + owner.ID, chinese}},
 		"documents": {
-			func(w io.Writer) error { return appOf(w).documentTable(documents) },
+			documentTable(documents.Items, nil).render,
 			[]string{id, "user/" + owner.ID, chinese, ">" + cluster},
 		},
 		"table of hits": {

@@ -59,6 +59,12 @@ func (cfg *callConfig) moveOwnerToBody(body any) (_ any, err error) {
 	case wire.DocumentInput:
 		in.Owner, err = cfg.ownerOr(in.Owner)
 		body = in
+	case wire.RememberInput:
+		in.Owner, err = cfg.ownerOr(in.Owner)
+		body = in
+	case wire.ForgetInput:
+		in.Owner, err = cfg.ownerOr(in.Owner)
+		body = in
 	case wire.BatchInput:
 		in.Operations = slices.Clone(in.Operations)
 		for i := range in.Operations {

@@ -106,6 +106,18 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`POST /v1/collections/c/search {"text":"a b","limit":1,"vector_base64":"AACAPw=="}`, false, func() (Meta, error) {
 			return metaOnly(cl.Search(ctx, "c", wire.SearchInput{Text: "a b", Vector: wire.Floats{1}, Limit: &one}))
 		}},
+		{`POST /v1/collections/c/remember {"text":"a","owner":{"type":"u","id":"1"}}`, true, func() (Meta, error) {
+			in := wire.RememberInput{Text: "a"}
+			return metaOnly(cl.Remember(ctx, "c", in, OwnedBy(&wire.Owner{Type: "u", ID: "1"})))
+		}},
+		{`POST /v1/collections/c/recall {"text":"a","owner":{"type":"u","id":"1"}}`, false, func() (Meta, error) {
+			in := wire.RecallInput{Text: "a"}
+			return metaOnly(cl.Recall(ctx, "c", in, OwnedBy(&wire.Owner{Type: "u", ID: "1"})))
+		}},
+		{`POST /v1/collections/c/forget {"ids":["d"],"owner":{"type":"u","id":"1"}}`, true, func() (Meta, error) {
+			in := wire.ForgetInput{IDs: []string{"d"}}
+			return metaOnly(cl.Forget(ctx, "c", in, OwnedBy(&wire.Owner{Type: "u", ID: "1"})))
+		}},
 		{`PUT /v1/collections/c {"dimension":1}`, true, func() (Meta, error) {
 			return metaOnly(cl.PutCollection(ctx, "c", wire.CollectionInput{Dimension: &one}))
 		}},

@@ -29,7 +29,7 @@ var synonyms = map[string][]string{
 	"since":    {"after", "from"},
 	"until":    {"before", "to"},
 	"filter":   {"where", "filters", "metadata"},
-	"next":     {"cursor"},
+	"next":     {"cursor", "nextcursor"},
 	"days":     {"ttldays", "expiresindays"},
 	"metadata": {"meta"},
 	"replaces": {"replacesid", "replacesids", "supersedes"},
@@ -51,8 +51,15 @@ func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, into any) (
 			return nil, errors.New("the arguments must be a JSON object")
 		}
 	}
-	maps.DeleteFunc(given, func(_ string, value json.RawMessage) bool { return isAbsent(value) })
 	known := slices.Sorted(maps.Keys(schema.Properties))
+	maps.DeleteFunc(given, func(name string, value json.RawMessage) bool {
+		key := argumentKey(name)
+		isKnown := slices.ContainsFunc(known, func(own string) bool {
+			return argumentKey(own) == key || slices.Contains(synonyms[own], key)
+		})
+		// An unknown argument may be a flag, whose presence alone has a meaning.
+		return string(value) == "null" || isKnown && isAbsent(value)
+	})
 	converted := map[string]any{}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		key := argumentKey(name)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"slices"
 	"testing"
 
@@ -11,10 +12,17 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// fakeNode returns a client of a server that responds with what answer returns, as JSON.
+// fakeNode returns a client of a server that responds with what answer returns, as JSON. It is of a release
+// without the routes of facts.
 func fakeNode(t *testing.T, answer func(http.ResponseWriter, *http.Request) any) *client.Client {
 	t.Helper()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if slices.Contains([]string{"remember", "recall", "forget"}, path.Base(r.URL.Path)) {
+			w.Header().Set("Content-Type", wire.TypeProblem)
+			w.WriteHeader(http.StatusNotFound)
+			_ = json.NewEncoder(w).Encode(wire.Problem{Code: wire.CodeRouteNotFound})
+			return
+		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(answer(w, r))
 	}))

@@ -1,17 +1,20 @@
 package mcpserver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/period"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
-	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/fallback"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -35,11 +38,13 @@ type searchInput struct {
 	History      bool                       `json:"history,omitempty" jsonschema:"also find former versions, which have replaced_by; use it to ask what was true earlier"`
 	MinRelevance *float64                   `json:"min_relevance,omitempty" jsonschema:"from 0 to 1: leave out less relevant memories. Rarely needed: the right memory may have a low relevance"`
 	Limit        int                        `json:"limit,omitempty" jsonschema:"at most so many results; by default 10, and fewer if they are weak"`
+	Next         string                     `json:"next,omitempty" jsonschema:"continues a list without a query: the value of next in the previous response"`
 }
 
 type searchOutput struct {
 	Memories    []foundMemory     `json:"memories"`
 	Corrections []wire.Correction `json:"corrections,omitempty"`
+	Next        string            `json:"next,omitempty"`
 	notes
 }
 
@@ -60,33 +65,75 @@ type foundMemory struct {
 }
 
 func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searchOutput, error) {
-	request, err := in.request(time.Now())
+	now, cursor, err := parseNext(in.Next)
 	if err != nil {
 		return nil, err
 	}
-	out := &searchOutput{Memories: []foundMemory{}}
-	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
-		err = m.newest(ctx, c.client, request, out)
-	} else {
-		// A model that has set a bound of its own gets all hits within it.
-		fewWeak := in.MinRelevance == nil && in.Limit <= 0
-		err = m.find(ctx, c.client, request, fewWeak, out)
+	request, err := in.request(now)
+	if err != nil {
+		return nil, err
 	}
-	if client.IsNotFound(err) { // nobody has remembered anything, so there is no collection
-		err = nil
+	request.Owner = m.owner
+	request.Cursor = cursor
+	found, warning, err := fallback.Recall(ctx, c.client, m.collection, *request, remote.Linearizable)
+	if err != nil {
+		return nil, err
 	}
-	return out, err
+	out := &searchOutput{Memories: []foundMemory{}, Corrections: found.Corrections}
+	if found.Understood != nil {
+		out.note("the search understood " + found.Understood.String())
+	}
+	out.note(found.Warning)
+	out.note(forUser(warning))
+	if found.Unembedded > 0 {
+		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
+	}
+	// A model that has set a bound of its own gets all hits within it.
+	fewWeak := in.MinRelevance == nil && in.Limit <= 0
+	for rank, fact := range found.Facts {
+		memory := m.shown(&fact)
+		if !memory.Weak || !fewWeak || rank < weakRanks {
+			out.Memories = append(out.Memories, memory)
+		}
+	}
+	anyStrong := slices.ContainsFunc(out.Memories, func(f foundMemory) bool { return !f.Weak })
+	if len(out.Memories) > 0 && !anyStrong {
+		out.note("all matches are weak: use one only if its text answers the question")
+	}
+	switch {
+	case found.NextCursor != "":
+		out.Next = fmt.Sprintf("%d:%s", now.UnixMilli(), found.NextCursor)
+		out.note("there are more memories; call again with the same arguments and next, or with a higher limit")
+	case len(out.Memories) < len(found.Facts):
+		out.note("further weak matches were left out; pass a limit to see them")
+	case found.More:
+		out.note("there are more matches; pass a higher limit, or list all memories without a query")
+	}
+	return out, nil
 }
 
-// request validates the arguments and returns them as a search request.
-func (in *searchInput) request(now time.Time) (*wire.SearchInput, error) {
+// parseNext returns the time at which a list began, and its cursor. A cursor is valid only for the same conditions, so
+// "7d" must mean the same time on every page.
+func parseNext(next string) (began time.Time, cursor string, err error) {
+	if next == "" {
+		return time.Now().Truncate(time.Millisecond), "", nil
+	}
+	digits, cursor, _ := strings.Cut(next, ":")
+	ms, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || cursor == "" {
+		return began, "", errors.New("next must be that of the previous response; leave it out to start over")
+	}
+	return time.UnixMilli(ms), cursor, nil
+}
+
+// request validates the arguments and returns them as a request.
+func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
 	limit := foundMemories
 	if in.Limit > 0 {
 		limit = in.Limit
 	}
-	r := &wire.SearchInput{
-		Text: in.Query, Syntax: "plain", GroupBy: "document",
-		Limit: new(min(limit, snippet.MaxHits)),
+	r := &wire.RecallInput{
+		Text: in.Query, Tags: splitCommas(in.Tags), History: in.History, Limit: new(min(limit, snippet.MaxHits)),
 	}
 	if in.MinRelevance != nil {
 		r.MinRelevance = *in.MinRelevance
@@ -115,136 +162,24 @@ func (in *searchInput) request(now time.Time) (*wire.SearchInput, error) {
 		}
 		r.Recency = halfLife.String()
 	}
-	var conditions []any
-	for _, tag := range splitCommas(in.Tags) {
-		conditions = append(conditions, map[string]any{tagsField: map[string]string{"$contains": tag}})
-	}
-	if len(in.Filter) > 0 {
-		conditions = append(conditions, in.Filter)
-	}
-	if !in.History {
-		// It comes last, because a node warns only of the first field that no document has.
-		conditions = append(conditions, json.RawMessage(onlyCurrent))
+	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
+		r.Text = ""
+		if r.Around != nil { // a list has no ranking that could prefer that period, so it is used as a filter
+			r.UpdatedSince = cmp.Or(r.UpdatedSince, r.Around.From)
+			r.UpdatedBefore = cmp.Or(r.UpdatedBefore, r.Around.To)
+		}
 	}
 	var err error
-	if len(conditions) > 0 {
-		r.Filter, err = json.Marshal(map[string]any{"$and": conditions})
+	if len(in.Filter) > 0 {
+		r.Filter, err = json.Marshal(in.Filter)
 	}
 	return r, err
 }
 
-// find adds the best hits to out. With fewWeak, it leaves out the weak ones after the first weakRanks hits.
-func (m *memories) find(
-	ctx context.Context, cl *client.Client, r *wire.SearchInput, fewWeak bool, out *searchOutput,
-) error {
-	if m.owner != nil {
-		r.Owners = []wire.Owner{*m.owner}
-	}
-	found, meta, err := cl.Search(ctx, m.collection, *r, remote.Linearizable)
-	if remote.IsOlderNode(err) {
-		r.MinRelevance = 0
-		r.Recency = ""
-		r.Around = nil
-		out.note("the database is of an older release, so min_relevance, recency and around have no effect")
-		found, meta, err = cl.Search(ctx, m.collection, *r, remote.Linearizable)
-	}
-	if err != nil {
-		return err
-	}
-	out.Corrections = found.Corrections
-	if found.Understood != nil {
-		out.note("the search understood " + found.Understood.String())
-	}
-	for warning := range strings.SplitSeq(found.Warning, "; ") {
-		if !strings.Contains(warning, replacedByField) { // no document has that field until a memory is replaced
-			out.note(warning)
-		}
-	}
-	out.note(forUser(meta.Warning))
-	if found.Unembedded > 0 {
-		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
-	}
-	// A node of an older release reports no relevance, and all its hits would count as weak. It is recognized by hits
-	// that match words and still have the relevance 0, which no other node returns.
-	anyRelevant := slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Relevance > 0 })
-	anyByWords := slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.TextScore != nil })
-	rated := anyRelevant || !anyByWords
-	docs, err := m.documentsOf(ctx, cl, found.Hits)
-	if err != nil {
-		return err
-	}
-	leftOut := false
-	for rank, hit := range found.Hits {
-		doc := findDocument(docs, hit.ID, hit.Owner)
-		if doc == nil { // it was deleted since the search
-			continue
-		}
-		memory := m.shown(doc, hit.Content)
-		if rated {
-			// Weak follows from the rounded value, so that it agrees with the number that the model sees.
-			memory.Relevance = new(math.Round(100*hit.Relevance) / 100)
-			memory.Weak = *memory.Relevance < wire.WeakRelevance
-		}
-		if memory.Weak && fewWeak && rank >= weakRanks {
-			leftOut = true
-			continue
-		}
-		out.Memories = append(out.Memories, memory)
-	}
-	anyStrong := slices.ContainsFunc(out.Memories, func(f foundMemory) bool { return !f.Weak })
-	if len(out.Memories) > 0 && !anyStrong {
-		out.note("all matches are weak: use one only if its text answers the question")
-	}
-	if leftOut {
-		out.note("further weak matches were left out; pass a limit to see them")
-	}
-	return nil
-}
-
-// newest adds the most recently changed memories to out. A listing has no ranking that could prefer the period of
-// around, so that period is used as a filter.
-func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.SearchInput, out *searchOutput) error {
-	q := client.ListQuery{
-		Filter: client.Filter{Owner: m.owner, Match: string(r.Filter)},
-		Order:  "-updated_at", Limit: *r.Limit, WithSnippets: true,
-	}
-	if r.Around != nil {
-		q.UpdatedSince = r.Around.From.Time
-		q.UpdatedBefore = r.Around.To.Time
-	}
-	if r.UpdatedSince != nil {
-		q.UpdatedSince = r.UpdatedSince.Time
-	}
-	if r.UpdatedBefore != nil {
-		q.UpdatedBefore = r.UpdatedBefore.Time
-	}
-	for {
-		page, _, err := cl.ListDocuments(ctx, m.collection, q, remote.Linearizable)
-		if err != nil {
-			return err
-		}
-		for i := range page.Items {
-			first := ""
-			if passages := page.Items[i].Snippets; len(passages) > 0 {
-				first = passages[0].Content
-			}
-			out.Memories = append(out.Memories, m.shown(&page.Items[i], first))
-		}
-		// A page may end early, because of its size or the filter.
-		q.Cursor = page.NextCursor
-		q.Limit = *r.Limit - len(out.Memories)
-		if q.Cursor == "" || q.Limit <= 0 {
-			return nil
-		}
-	}
-}
-
-// shown returns a document as a search result, with one of its passages.
-func (m *memories) shown(doc *wire.Document, passage string) foundMemory {
-	metadata := metadataOf(doc)
-	for _, name := range reservedFields {
-		delete(metadata, name)
-	}
+// shown returns a fact as a search result.
+func (m *memories) shown(f *wire.Fact) foundMemory {
+	var metadata map[string]json.RawMessage
+	_ = json.Unmarshal(f.Metadata, &metadata) // the node has checked that it is an object
 	// An import records the line of every snippet of a file, which would cost an agent tokens with each hit.
 	var origin map[string]json.RawMessage
 	if json.Unmarshal(metadata["_import"], &origin) == nil && origin["lines"] != nil {
@@ -252,12 +187,25 @@ func (m *memories) shown(doc *wire.Document, passage string) foundMemory {
 		metadata["_import"], _ = json.Marshal(origin) // it was valid JSON
 	}
 	memory := foundMemory{
-		ID: doc.ID, Title: doc.Title, Text: passage, Partial: hasPassages(doc), Metadata: metadata,
-		Owner: m.shownOwner(doc.Owner), Saved: doc.UpdatedAt.Format(time.RFC3339),
-		Expires: shownExpiry(doc.ExpiresAt), ReplacedBy: successorID(doc),
+		ID: f.ID, Title: f.Title, Text: f.Text, Partial: f.SnippetCount > 1, Metadata: metadata,
+		Owner: m.shownOwner(f.Owner), Saved: f.UpdatedAt.Format(time.RFC3339),
+		Expires: shownExpiry(f.ExpiresAt), ReplacedBy: f.ReplacedBy,
 	}
-	if memory.ReplacedBy != "" {
-		memory.Created = doc.CreatedAt.Format(time.RFC3339)
+	if f.ReplacedBy != "" {
+		memory.Created = f.CreatedAt.Format(time.RFC3339)
+	}
+	if f.Relevance != nil {
+		// Weak follows from the rounded value, so that it agrees with the number that the model sees.
+		memory.Relevance = new(math.Round(*f.Relevance*100) / 100)
+		memory.Weak = *memory.Relevance < wire.WeakRelevance
 	}
 	return memory
+}
+
+// shownExpiry returns an expiry as results have it; "" for never.
+func shownExpiry(expiry *wire.Time) string {
+	if expiry == nil {
+		return ""
+	}
+	return expiry.UTC().Format(time.RFC3339)
 }

@@ -22,7 +22,7 @@ func TestSearchReturnsTheBestFewAndMarksWeakOnes(t *testing.T) {
 		"only weak hits":     {[]float64{0.2, 0}, searchInput{}, "0? 1?", "all matches are weak"},
 		"no hits":            {nil, searchInput{}, "", ""},
 		"later weak hits":    {falling, searchInput{}, "0 1 2? 3? 4? 6", "further weak matches were left out"},
-		"with a limit":       {falling, searchInput{Limit: 7}, "0 1 2? 3? 4? 5? 6", ""},
+		"with a limit":       {falling, searchInput{Limit: 7}, "0 1 2? 3? 4? 5? 6", "there are more matches"},
 		"min_relevance 0":    {falling, searchInput{MinRelevance: new(0.0)}, "0 1 2? 3? 4? 5? 6 7?", ""},
 		"min_relevance 0.3":  {falling, searchInput{MinRelevance: new(0.3)}, "0 1 2? 6", ""},
 		"rounded up to 0.5":  {[]float64{0.499}, searchInput{}, "0", ""},

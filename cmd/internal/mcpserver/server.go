@@ -1,21 +1,15 @@
 // Package mcpserver gives agents a memory, through the Model Context Protocol. It presents a collection as the tools
-// search, read, remember and forget, and reaches the nodes with the HTTP client. snipctl mcp runs it.
+// search, read, remember and forget, and reaches the nodes with the HTTP client. snipctl mcp runs it. The rules
+// of facts and their versions are the server's, in httpapi/internal/facts.
 //
 //   - server.go has the transports: standard input and output, and HTTP.
 //   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
-//   - attempt.go has the steps by which remember decides what to write.
-//   - duplicates.go recognises a text that is remembered again, and similar.go finds the memories that it may outdate.
-//   - history.go links the versions of a memory.
-//   - passages.go keeps a link from hiding passages that the model hasn't seen.
-//   - metadata.go has the reserved fields, and merges metadata.
-//   - write.go applies conditional writes, and starts over after a conflict.
 //   - arguments.go converts what a model sends to a tool's input.
 //   - owners.go finds the memory that an id and an owner name.
 //
 // # A new field of a document
 //
-// A model sees only those fields that foundMemory and readOutput have, and sets those of rememberInput. attempt.go
-// copies them into a put. If the text is known already, that put must also have the fields of the stored document.
+// A model sees only those fields that foundMemory and readOutput have, and sets those of rememberInput.
 package mcpserver
 
 import (

@@ -101,6 +101,9 @@ func makeGoCalls(t *testing.T, endpoint string) {
 	ok(cl.PatchDocument(ctx, c, "a", wire.DocumentPatch{Title: new("Title")}, own, wait))
 	ok(cl.GetDocument(ctx, c, "a", own, vectors))
 	ok(cl.Search(ctx, c, wire.SearchInput{Text: "text"}))
+	ok(cl.Remember(ctx, c, wire.RememberInput{ID: "fact", Text: "fact"}))
+	ok(cl.Recall(ctx, c, wire.RecallInput{Text: "fact"}))
+	ok(cl.Forget(ctx, c, wire.ForgetInput{IDs: []string{"fact"}}))
 
 	ok(cl.PutVectors(ctx, c, "a", "", [][]float32{{2}}))
 	ok(cl.AppendSnippets(ctx, c, "a", wire.SnippetsInput{Snippets: doc.Snippets}))

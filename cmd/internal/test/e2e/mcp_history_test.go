@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -98,16 +99,36 @@ func (m memoryTest) expiry(id string) time.Time {
 	return doc.ExpiresAt.Time
 }
 
+func textHash(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+
 // putReleased stores a memory as an earlier release did, long ago: with any id, and the hash of the text as written.
 func (m memoryTest) putReleased(id, text string) {
 	m.t.Helper()
-	metadata := toolInput{"text_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(text)))}
+	metadata := toolInput{"text_sha256": textHash(text)}
 	doc := toolInput{"content": text, "metadata": metadata, "created_at": "2020-01-01T00:00:00Z"}
 	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
 }
 
 // behind starts a server whose requests go through a handler, which passes them on to the node.
 func (m memoryTest) behind(handle func(w http.ResponseWriter, r *http.Request, node http.Handler)) *agent {
+	m.base = m.proxy(handle)
+	return m.agent("")
+}
+
+// withoutFactRoutes makes a node look like one of a release without them.
+func withoutFactRoutes(w http.ResponseWriter, r *http.Request, node http.Handler) {
+	if isFactRoute(r) {
+		r.URL.Path += "-unknown"
+	}
+	node.ServeHTTP(w, r)
+}
+
+func isFactRoute(r *http.Request) bool {
+	return slices.Contains([]string{"remember", "recall", "forget"}, path.Base(r.URL.Path))
+}
+
+// proxy returns the URL of a handler that passes requests on to the node.
+func (m memoryTest) proxy(handle func(w http.ResponseWriter, r *http.Request, node http.Handler)) string {
 	target, err := url.Parse(m.base)
 	if err != nil {
 		m.t.Fatal(err)
@@ -115,12 +136,14 @@ func (m memoryTest) behind(handle func(w http.ResponseWriter, r *http.Request, n
 	node := httputil.NewSingleHostReverseProxy(target)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handle(w, r, node) }))
 	m.t.Cleanup(proxy.Close)
-	m.base = proxy.URL
-	return m.agent("")
+	return proxy.URL
 }
 
 // isWrite reports whether a request changes something.
-func isWrite(r *http.Request) bool {
+func (m memoryTest) isWrite(r *http.Request) bool {
+	if isFactRoute(r) && m.base != m.node.URL { // it meets withoutFactRoutes
+		return false
+	}
 	return r.Method != http.MethodGet && !readByPost.MatchString(r.URL.Path)
 }
 
@@ -128,7 +151,7 @@ func isWrite(r *http.Request) bool {
 func (m memoryTest) overtakenBy(rival func()) *agent {
 	var once sync.Once
 	return m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
-		if isWrite(r) {
+		if m.isWrite(r) {
 			once.Do(rival)
 		}
 		node.ServeHTTP(w, r)
@@ -142,6 +165,9 @@ func TestFactsChange(t *testing.T) {
 	c := proctest.Start(t, proctest.Options{Nodes: 1})
 	c.AddShard("b", 1)
 	n := c.Nodes[0]
+	direct := memoryTest{shell: shell{t: t, base: n.URL}, node: n}
+	// Each case runs twice: with the rules in the node, and with the rules in snipctl.
+	bases := map[string]string{"": n.URL, "-fallback": direct.proxy(withoutFactRoutes)}
 	for _, test := range []struct {
 		name string
 		run  func(memoryTest)
@@ -162,9 +188,24 @@ func TestFactsChange(t *testing.T) {
 		{"lost-response", factsLostResponse},
 		{"owners", factsOwners},
 		{"quota-and-export", factsQuotaAndExport},
-		{"tokens", factsTokens}, // last, because from then on the nodes want a token
+		{"successors", factsSuccessors},
+		{"later-text", factsLaterText},
+		{"undo", factsUndo},
+		{"unknown-arguments", factsUnknownArguments},
+		{"cut-list", factsCutList},
+		{"doc-list", factsDocList},
 	} {
-		t.Run(test.name, func(t *testing.T) { test.run(memoryTest{shell{t: t, base: n.URL}, n, test.name}) })
+		for suffix, base := range bases {
+			name := test.name + suffix
+			t.Run(name, func(t *testing.T) { test.run(memoryTest{shell{t: t, base: base}, n, name}) })
+		}
+	}
+	// These come last, because from now on the nodes want a token.
+	var admin wire.Token
+	n.Must(http.StatusCreated, http.MethodPost, "/v1/tokens", wire.TokenInput{Role: "admin"}, &admin)
+	for suffix, base := range bases {
+		name := "tokens" + suffix
+		t.Run(name, func(t *testing.T) { factsTokens(memoryTest{shell{t: t, base: base}, n, name}, admin) })
 	}
 }
 
@@ -214,7 +255,7 @@ func factsChains(m memoryTest) {
 
 	// Another program has linked two documents in a cycle.
 	for id, successor := range map[string]string{"P": "Q", "Q": "P"} {
-		doc := toolInput{"content": id, "metadata": toolInput{replacedBy: successor}}
+		doc := toolInput{"content": id, "metadata": toolInput{replacedBy: successor, "text_sha256": textHash(id)}}
 		m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
 	}
 	a.must("forget", toolInput{"ids": a.replace("R", "P")}, `"former_versions":2`)
@@ -364,7 +405,8 @@ func factsLongHistory(m memoryTest) {
 	for batch := range 2 {
 		var operations []toolInput
 		for i := range 510 {
-			doc := toolInput{"content": "old", "metadata": toolInput{replacedBy: "head"}}
+			metadata := toolInput{replacedBy: "head", "text_sha256": textHash("old")}
+			doc := toolInput{"content": "old", "metadata": metadata}
 			operations = append(operations, toolInput{"op": "put_doc", "id": fmt.Sprint(batch, "-", i), "doc": doc})
 		}
 		m.node.Must(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
@@ -450,7 +492,7 @@ func factsRaces(m memoryTest) {
 func factsLostResponse(m memoryTest) {
 	var failing atomic.Bool
 	a := m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
-		if !isWrite(r) || !failing.Load() {
+		if !m.isWrite(r) || !failing.Load() {
 			node.ServeHTTP(w, r)
 			return
 		}
@@ -466,8 +508,9 @@ func factsLostResponse(m memoryTest) {
 }
 
 func factsOwners(m memoryTest) {
+	name := m.collection
 	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
-		m.collection = "owners-" + ids
+		m.collection = name + "-" + ids
 		m.run(0, "", "collection create "+m.collection+" --ids "+ids)
 		a1 := m.agent("--owner agent/a1")
 		a2 := m.agent("--owner agent/a2")
@@ -511,8 +554,8 @@ func factsQuotaAndExport(m memoryTest) {
 			lines.WriteString(line)
 		}
 	}
-	m.collection = "copy"
-	m.run(0, lines.String(), "import copy -")
+	m.collection += "-copy"
+	m.run(0, lines.String(), "import "+m.collection+" -")
 	copied := m.agent("--owner agent/a1")
 	copied.has("A>B", "B")
 	copied.must("forget", toolInput{"ids": second})
@@ -520,9 +563,7 @@ func factsQuotaAndExport(m memoryTest) {
 }
 
 // A token implies its owner. With global ids, an owner can't derive the id that another one has for a text.
-func factsTokens(m memoryTest) {
-	var admin wire.Token
-	m.node.Must(http.StatusCreated, http.MethodPost, "/v1/tokens", wire.TokenInput{Role: "admin"}, &admin)
+func factsTokens(m memoryTest, admin wire.Token) {
 	start := func(owner string) *agent {
 		var token wire.Token
 		in := wire.TokenInput{Role: "write", Owner: &wire.Owner{Type: "agent", ID: owner}}

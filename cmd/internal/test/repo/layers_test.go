@@ -118,6 +118,7 @@ var mayImport = map[string][]string{
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
 		"storage/snippet", "storage/feed", "httpapi/internal/apierr", "httpapi/internal/query", "httpapi/internal/write",
 		"httpapi/internal/transport", "httpapi/internal/jsonbody", "httpapi/internal/julep", "httpapi/qdrant",
+		"httpapi/internal/facts",
 	},
 	"httpapi/internal/transport": {"cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "fsm/command"},
 	"httpapi/internal/jsonbody":  {"httpapi/internal/apierr", "httpapi/wire"},
@@ -138,6 +139,12 @@ var mayImport = map[string][]string{
 	"httpapi/internal/write": {
 		"httpapi/internal/apierr", "httpapi/internal/query", "httpapi/importer", "httpapi/parser", "httpapi/wire",
 		"httpapi/loader", "cluster/contract", "fsm/command", "storage/snippet",
+	},
+
+	// The rules of facts, which snipctl also runs if a node lacks them.
+	"httpapi/internal/facts": {"httpapi/wire", "storage/snippet"},
+	"httpapi/fallback": {
+		"httpapi/internal/facts", "httpapi/client", "httpapi/importer", "httpapi/wire", "storage/snippet",
 	},
 
 	// Reading files. httpapi/importer/doc.go explains these packages.
@@ -203,7 +210,7 @@ var mayImport = map[string][]string{
 	"cmd/internal/period":   {"httpapi/wire"},
 	"cmd/internal/remote":   {"httpapi/client", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/mcpserver": {
-		"cmd/internal/period", "cmd/internal/remote", "httpapi/client", "httpapi/importer", "httpapi/wire",
+		"cmd/internal/period", "cmd/internal/remote", "httpapi/client", "httpapi/fallback", "httpapi/wire",
 		"storage/snippet",
 	},
 	"cmd/internal/display": {"httpapi/wire"},
@@ -213,7 +220,7 @@ var mayImport = map[string][]string{
 	},
 	"httpapi/loader": {"httpapi/importer", "httpapi/wire", "storage/snippet"},
 	"cmd/snipctl": {
-		"cmd/internal/display", "cmd/internal/ingest",
+		"cmd/internal/display", "cmd/internal/ingest", "httpapi/fallback",
 		"cmd/internal/mcpserver", "cmd/internal/period", "cmd/internal/remote",
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
 		"storage/snippet", "storage/atomicfile",

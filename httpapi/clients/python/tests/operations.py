@@ -16,6 +16,8 @@ notes.update("a", {"title": "Title"})
 notes.get("a", vectors=True)
 notes.get(["a"])
 notes.search("text")
+notes.forget(notes.remember("fact", wait=None).id)
+notes.recall("fact")
 notes.page(order="id", cursor=notes.page(limit=1).next_cursor, vectors=True, partial=True)
 cursor = [*notes.changes(vectors=True)][-1].cursor
 next(notes.changes(cursor, follow=True, on_caught_up=lambda _: notes.delete(["a"])))

@@ -5,6 +5,7 @@ const batch_js_1 = require("./batch.js");
 const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
+const facts_js_1 = require("./facts.js");
 const feed_js_1 = require("./feed.js");
 const folder_js_1 = require("./folder.js");
 const ids_js_1 = require("./ids.js");
@@ -598,6 +599,24 @@ class Collection {
         const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
         const about = Object.entries({ exact, warning, corrections, understood, missingShards });
         return Object.defineProperties(hits.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
+    }
+    async remember(text, { wait = "embedded", timeout, signal, ...options } = {}) {
+        const body = { text, owner: this.#owner, ...(0, facts_js_1.rememberBody)(options) };
+        const reply = await this.#create({ method: "POST", path: "/remember", body, wait: Boolean(wait), timeout, signal });
+        return (0, facts_js_1.rememberedOf)(reply.body);
+    }
+    async recall(text, { timeout, signal, consistency, ...options } = {}) {
+        const body = { text, owner: this.#owner, ...(0, facts_js_1.recallBody)(options) };
+        const reply = await this.#call({ method: "POST", path: "/recall", body, consistency, timeout, signal });
+        return (0, facts_js_1.factsOf)(reply.body);
+    }
+    async forget(ids, { timeout, signal, ...unknown } = {}) {
+        const nothing = { forgotten: [], formerVersions: 0, kept: [], notFound: [], notes: [] };
+        const body = { owner: this.#owner, ...(0, documents_js_1.toJSON)(unknown), ids: (0, values_js_1.idsOf)(ids) };
+        if (body.ids.length === 0)
+            return nothing;
+        const reply = await this.#call({ method: "POST", path: "/forget", body, write: true, timeout, signal });
+        return { ...nothing, ...(0, documents_js_1.fromJSON)(reply.body) };
     }
     async #byID(request, check) {
         const shared = request.shared ?? (request.write ? { key: (0, ids_js_1.newID)(), mayBeApplied: false } : undefined);

@@ -178,6 +178,21 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   search(query: string | Vector, options?: SearchOptions<Meta>): Promise<Hits<Meta>>;
 
   /**
+   * Stores a fact once, and returns similar ones, which it may make outdated. To undo a wrong replacement, remember the
+   * replaced text again.
+   */
+  remember(text: string, options?: RememberOptions<Meta>): Promise<Remembered<Meta>>;
+
+  /**
+   * Finds the current facts for a question, the best first. Without one, it lists the last changed. A match of a former
+   * version counts for its successor, and the conditions apply to that.
+   */
+  recall(text?: string, options?: RecallOptions<Meta>): Promise<Facts<Meta>>;
+
+  /** Deletes up to 1,000 current facts with their former versions. Given a former version, it deletes only that. */
+  forget(ids: ID | Iterable<ID>, options?: CallOptions): Promise<Forgotten>;
+
+  /**
    * Changes parts of a document. A change without `content` is one request.
    *
    * If `change` is a function and somebody else changes the document at the same moment, it is called again with the
@@ -393,6 +408,98 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
   understood: { speakers: string[]; around?: { from: Date; to: Date } };
   /** With `partial`: the shards that didn't respond, whose documents are missing. */
   missingShards: string[];
+}
+
+export interface RememberOptions<Meta extends object = Record<string, unknown>> extends CallOptions {
+  /**
+   * These facts become former versions, and pass on the tags, metadata and lifetime that aren't given. If another fact
+   * has replaced one of them first, the error is "revision_mismatch".
+   */
+  replaces?: ID | Iterable<ID>;
+  title?: string;
+  tags?: string | readonly string[];
+  metadata?: Partial<Meta>;
+  /** The lifetime. */
+  days?: number;
+  /** A document that has this id is overwritten. With `new`, the error is "already_exists" instead. */
+  id?: ID;
+  new?: boolean;
+  /** By default, the call returns when the fact can be found by its meaning. */
+  wait?: "embedded" | false;
+}
+
+export interface Remembered<Meta extends object = Record<string, unknown>> {
+  id: string;
+  status: "created" | "already_remembered" | "restored" | "overwritten";
+  owner?: Owner;
+  expiresAt?: Date;
+  replaced: string[];
+  /** The metadata that it has taken over from the replaced facts. */
+  inherited: Partial<Meta>;
+  /** What an overwritten document had besides its text, and this one lacks. */
+  lost?: { title?: string; metadata?: Partial<Meta>; expiresAt?: Date; snippetCount?: number };
+  /** Current facts that the text may make outdated. To replace one, call again with its id in `replaces`. */
+  similar: Fact<Meta>[];
+  notes: string[];
+}
+
+export interface RecallOptions<Meta extends object = Record<string, unknown>>
+  extends ReadOptions,
+    Pick<SearchOptions<Meta>, "where" | "limit" | "minRelevance" | "recency" | "around" | "rerank">,
+    Pick<SearchOptions<Meta>, "createdSince" | "createdBefore" | "updatedSince" | "updatedBefore"> {
+  /** Only facts with all these tags. */
+  tags?: string | readonly string[];
+  /** Lists these documents. It excludes a question, `limit` and `cursor`. */
+  ids?: readonly ID[];
+  /** Returns former versions themselves. */
+  history?: boolean;
+  /** Continues a list: the `nextCursor` of the previous result. */
+  cursor?: string;
+  /** Returns every text that matches, such as several turns of a chat. By default, a document is returned once. */
+  allSnippets?: boolean;
+  /** Returns only the beginning of longer texts. */
+  maxTextBytes?: number;
+}
+
+/** A document with the text that matches best, or else its first one. */
+export interface Fact<Meta extends object = Record<string, unknown>> {
+  id: string;
+  text: string;
+  title?: string;
+  metadata: Meta;
+  owner?: Owner;
+  /** Which of the document's texts it is. */
+  index: number;
+  snippetCount: number;
+  createdAt: Date;
+  updatedAt: Date;
+  expiresAt?: Date;
+  /** From 0 to 1, as in a search. Absent in a list. */
+  relevance?: number;
+  /** The former version whose match has counted for this fact. */
+  matchedId?: string;
+  /** The successor, if this is a former version. */
+  replacedBy?: string;
+  /** The last successor, if this is a former version. */
+  currentId?: string;
+}
+
+export interface Facts<Meta extends object = Record<string, unknown>>
+  extends Array<Fact<Meta>>,
+    Pick<Hits<Meta>, "warning" | "corrections"> {
+  /** The result was cut. Continue a list with `nextCursor`. For a question, raise the limit. */
+  readonly more: boolean;
+  readonly nextCursor?: string;
+}
+
+export interface Forgotten {
+  forgotten: string[];
+  /** How many further documents were deleted, as their history. */
+  formerVersions: number;
+  /** Replaced documents whose text `remember` didn't write. They are current again. */
+  kept: string[];
+  notFound: string[];
+  notes: string[];
 }
 
 export interface CallOptions {

@@ -2,6 +2,7 @@ import { operationsOf } from "./batch.js";
 import { conditionsOf, selects } from "./conditions.js";
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
+import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
 import { changesOf } from "./feed.js";
 import { filesOf, idsPerWait, ignored, nameClash, refusesFile, warnOfFolderClashes } from "./folder.js";
 import { newID } from "./ids.js";
@@ -18,6 +19,7 @@ import { encodeVector } from "./vectors.js";
  *   FolderResult, GetOptions, Hits, ID, ListOptions, Operation, Owner, OwnerInput, OwnerUsage, PutOptions, ReadOptions,
  *   Page, SearchOptions, Stored, UpdateManyOptions, Vector
  * } from "./index.js"
+ * @import { Facts, Forgotten, RecallOptions, RememberOptions, Remembered } from "./index.js"
  * @import { Reply, Request, Transport } from "./transport.js"
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
  * @typedef {{ owner?: OwnerInput, ids: string[] }} OwnerIDs documents of a file that have the same owner
@@ -841,6 +843,42 @@ export class Collection {
     // Not enumerable, because the result is compared and copied as a list.
     const about = Object.entries({ exact, warning, corrections, understood, missingShards });
     return Object.defineProperties(hits.map(fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
+  }
+
+  /**
+   * @param {string} text
+   * @param {RememberOptions<Meta>} [options]
+   * @returns {Promise<Remembered<Meta>>}
+   */
+  async remember(text, { wait = "embedded", timeout, signal, ...options } = {}) {
+    const body = { text, owner: this.#owner, ...rememberBody(options) };
+    const reply = await this.#create({ method: "POST", path: "/remember", body, wait: Boolean(wait), timeout, signal });
+    return rememberedOf(reply.body);
+  }
+
+  /**
+   * @param {string} [text]
+   * @param {RecallOptions<Meta>} [options]
+   * @returns {Promise<Facts<Meta>>}
+   */
+  async recall(text, { timeout, signal, consistency, ...options } = {}) {
+    const body = { text, owner: this.#owner, ...recallBody(options) };
+    const reply = await this.#call({ method: "POST", path: "/recall", body, consistency, timeout, signal });
+    return factsOf(reply.body);
+  }
+
+  /**
+   * @param {ID | Iterable<ID>} ids
+   * @param {CallOptions} [options]
+   * @returns {Promise<Forgotten>}
+   */
+  async forget(ids, { timeout, signal, ...unknown } = {}) {
+    const nothing = { forgotten: [], formerVersions: 0, kept: [], notFound: [], notes: [] };
+    // The node refuses an unknown option, such as dryRun, which must not be ignored.
+    const body = { owner: this.#owner, ...toJSON(unknown), ids: idsOf(ids) };
+    if (body.ids.length === 0) return nothing;
+    const reply = await this.#call({ method: "POST", path: "/forget", body, write: true, timeout, signal });
+    return { ...nothing, ...fromJSON(reply.body) };
   }
 
   /**

@@ -11,6 +11,8 @@ await notes.update("a", { title: "Title" });
 await notes.get("a", { vectors: true });
 await notes.get(["a"]);
 await notes.search("text");
+await notes.forget((await notes.remember("fact", { wait: false })).id);
+await notes.recall("fact");
 await notes.page({ order: "id", cursor: (await notes.page({ limit: 1 })).nextCursor, vectors: true, partial: true });
 let cursor;
 for await (const change of notes.changes({ vectors: true })) cursor = change.cursor;

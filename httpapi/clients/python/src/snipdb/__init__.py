@@ -21,6 +21,7 @@ from ._data import (
     Usage,
 )
 from ._errors import Error, PutManyError, QuotaError
+from ._facts import Fact, Facts, Forgotten, Remembered
 from ._local import local
 from ._values import json_value
 
@@ -36,8 +37,11 @@ __all__ = [
     "Correction",
     "Document",
     "Error",
+    "Fact",
+    "Facts",
     "FileResult",
     "FolderResult",
+    "Forgotten",
     "Hit",
     "Hits",
     "OperationResult",
@@ -46,6 +50,7 @@ __all__ = [
     "PutManyError",
     "Quota",
     "QuotaError",
+    "Remembered",
     "Usage",
     "__version__",
     "json_value",

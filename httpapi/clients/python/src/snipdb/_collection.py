@@ -43,6 +43,7 @@ from ._data import (
     to_base64,
 )
 from ._errors import Error, PutManyError, error_of
+from ._facts import FactCalls
 from ._feed import MAX_WAIT, Feed
 from ._files import (
     IDS_PER_WAIT,
@@ -100,7 +101,7 @@ OTHER_OWNER_WARNING = (
 )
 
 
-class Calls:
+class Calls(FactCalls):
     """The calls of a collection."""
 
     def __init__(self, cluster: Cluster, settings: Settings, owner: OwnerPair | None) -> None:

@@ -1,4 +1,4 @@
-package mcpserver
+package facts
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package mcpserver
+package facts
 
 import (
 	"bytes"
@@ -7,8 +7,6 @@ import (
 	"math"
 	"reflect"
 	"slices"
-
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // The fields of the metadata that remember sets.
@@ -19,19 +17,24 @@ const (
 	hashField = "text_sha256"
 	// replacedByField marks a former version, and has the id of its successor. See history.go.
 	replacedByField = "_snipdb_replaced_by"
+	// replacedTextField says which text was replaced: {"sha256": its hash, "by": the successor's id}. The id ties it to
+	// its link, because programs that don't know the field copy it, or leave it beside another link. See mark.go.
+	replacedTextField = "_snipdb_replaced_text"
 )
 
 var (
 	// reservedFields are neither shown to a model nor taken from it.
-	reservedFields = []string{hashField, replacedByField}
+	reservedFields = []string{hashField, replacedByField, replacedTextField}
 	// originFields say which file a document is from. A sync would delete another document that had a copy of them.
-	originFields = []string{"_import", "_upload"}
+	originFields = []string{"_import", "_upload", "_upload_by"}
+	// fileFields describe an imported file. Other documents may have fields of their own with these names.
+	fileFields = []string{"path", "format", "converted_from"}
 )
 
 // fields is decoded metadata. Its numbers are json.Numbers, which keep their digits.
 type fields map[string]any
 
-// decodeFields decodes an object that a node or decodeArguments has checked.
+// decodeFields decodes an object that has been validated.
 func decodeFields(object []byte) fields {
 	var f fields
 	decoder := json.NewDecoder(bytes.NewReader(object))
@@ -43,14 +46,25 @@ func decodeFields(object []byte) fields {
 }
 
 // userFields returns a document's metadata without the reserved fields.
-func userFields(doc *wire.Document) fields {
+func userFields(doc *document) fields {
 	return decodeFields(doc.Metadata).without(reservedFields...)
 }
 
-// metadataOf returns all fields of a document's metadata, as they are written.
-func metadataOf(doc *wire.Document) (raw map[string]json.RawMessage) {
-	_ = json.Unmarshal(doc.Metadata, &raw) // the node has checked that it is an object
-	return raw
+// encode returns the JSON of a value that is made of strings and valid JSON, and so can always be encoded.
+func encode(value any) json.RawMessage {
+	var out bytes.Buffer
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false) // a model should see "<" as it was remembered
+	_ = encoder.Encode(value)
+	return bytes.TrimSpace(out.Bytes())
+}
+
+// optional returns the fields as JSON, or nil if there are none.
+func (f fields) optional() json.RawMessage {
+	if len(f) == 0 {
+		return nil
+	}
+	return encode(f)
 }
 
 // names returns the names of the fields, sorted.

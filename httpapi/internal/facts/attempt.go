@@ -1,37 +1,33 @@
-package mcpserver
+package facts
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // secondCallWindow is how long after a memory was created a call with replaces counts as the second step of the same
 // correction. An agent makes that call as soon as it has read the response of the first.
 const secondCallWindow = 10 * time.Minute
 
-// rememberCall is a call of remember, with what stays the same in all its attempts.
+// rememberCall is a call of Remember.
 type rememberCall struct {
-	m  *memories
-	cl *client.Client
-	in rememberInput
-	// hash is the value of hashField.
-	hash string
+	// If in.Owner is nil, the token or the named memories may imply an owner.
+	in     wire.RememberInput
+	hashes textHashes
 	// fields is the metadata that the call gives, with its tags.
 	fields fields
-	// owner is that of --owner or of the argument. If it is nil, the token or the named memories may imply one.
-	owner *wire.Owner
-	// idKey is the secret from which newID derives ids, together with the text.
-	idKey string
 	// collisions has the ids under which earlier attempts have failed to create the memory.
 	collisions map[string]bool
+
+	// These are set anew for each attempt.
+	m     *memory
+	notes notes
 }
 
 // version is a memory as it is about to be written.
@@ -42,20 +38,20 @@ type version struct {
 	fields  fields
 	expires *wire.Time // nil: never
 	// stored is the document that has the id so far, or nil.
-	stored *wire.Document
-	// saidAgain is set if stored has the same text. It then has its snippets too.
+	stored *document
+	// saidAgain is set if stored has the same text.
 	saidAgain bool
 	// keepsLifetime is set if stored expires later than the call asks for, and expires is that time.
 	keepsLifetime bool
 	// inheritsLifetime is set if stored had no lifetime, and gets that of the replaced memories.
 	inheritsLifetime bool
 	// namesake is an owner's memory with the same id, which the call can't overwrite without naming that owner.
-	namesake *wire.Document
+	namesake *document
 }
 
 // attempt reads what the call depends on, and writes the memory together with the links to it. It returns errConflict
 // if something has changed in between.
-func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
+func (r *rememberCall) attempt(ctx context.Context) (*wire.RememberResult, error) {
 	v, replaced, err := r.lookUp(ctx)
 	if err != nil {
 		return nil, err
@@ -69,14 +65,14 @@ func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
 	var overruled []string
 	v.fields, overruled = v.fields.merge(inherited)
 
-	out := &rememberOutput{ID: v.id, Expires: shownExpiry(v.expires), Inherited: inherited.without(overruled...)}
+	out := &wire.RememberResult{ID: v.id, ExpiresAt: v.expires, Inherited: inherited.without(overruled...).optional()}
 	if err := r.describe(ctx, v, out); err != nil {
 		return nil, err
 	}
 	if len(disputed) > 0 {
-		out.note(fmt.Sprintf("the replaced memories differ in the metadata %q, so that was not passed on", disputed))
+		r.notes.add("the replaced memories differ in the metadata %q, so that was not passed on", disputed)
 	}
-	put, err := r.put(v)
+	put, err := r.put(ctx, v)
 	if err != nil {
 		return nil, err
 	}
@@ -84,27 +80,39 @@ func (r *rememberCall) attempt(ctx context.Context) (*rememberOutput, error) {
 	if err != nil {
 		return nil, err
 	}
-	result, err := r.m.write(ctx, r.cl, append([]wire.Operation{put}, links...))
+	ops := append([]wire.Operation{put}, links...)
+	atomic := min(len(ops), snippet.MaxBatch)
+	result, err := r.m.store.Write(ctx, ops[:atomic], true)
 	if errors.Is(err, errIDTaken) {
 		r.collisions[v.id] = true
 	}
 	if err != nil {
 		return nil, err
 	}
-	out.owner = cmp.Or(result.owner, v.owner)
-	out.Owner = r.m.shownOwner(out.owner)
-	out.note(forUser(result.warning))
-	return out, nil
+	out.Owner = cmp.Or(result.Owner, v.owner)
+	if result.Replayed { // what this attempt has planned didn't happen
+		id := cmp.Or(result.ID, v.id)
+		return &wire.RememberResult{
+			ID: id, Owner: out.Owner, Status: statusKnown, ExpiresAt: out.ExpiresAt, Replaced: out.Replaced,
+		}, nil
+	}
+	out.Notes = r.notes
+	return out, r.m.writeOverflow(ctx, ops[atomic:])
 }
 
 // lookUp reads the memories that the arguments name. It returns the version that the call alone describes, and the
 // memories to replace.
-func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []wire.Document, err error) {
-	v = &version{id: r.in.ID, owner: r.owner, title: r.in.Title, fields: r.fields}
-	var named, skipped []wire.Document
-	if ids := r.in.namedIDs(); len(ids) > 0 {
-		named, skipped, err = r.m.changeable(ctx, r.cl, r.owner, ids)
+func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []document, err error) {
+	v = &version{id: r.in.ID, owner: r.in.Owner, title: r.in.Title, fields: r.fields}
+	var named, skipped []document
+	if ids := namedIDs(&r.in); len(ids) > 0 {
+		named, skipped, err = r.m.changeable(ctx, r.in.Owner, ids)
 		if err != nil {
+			return nil, nil, err
+		}
+	}
+	for i := range named {
+		if err := r.m.inspect(ctx, &named[i]); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -112,25 +120,32 @@ func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []wire.
 		v.owner = named[0].Owner
 	}
 	if len(ownedBy(v.owner, named)) < len(named) {
-		return nil, nil, errors.New("nothing was stored, because these memories have different owners")
+		return nil, nil, refuse(wire.CodeOwnerConflict, "replaces",
+			"nothing was stored, because these memories have different owners")
 	}
 	for _, id := range r.in.Replaces {
 		if other := withID(skipped, id); other != nil && withID(named, id) == nil {
-			return nil, nil, fmt.Errorf("nothing was stored, because the memory %q has an owner; "+
-				"pass the owner of its search result, such as %q", id, r.m.shownOwner(other.Owner))
+			return nil, nil, refuse(wire.CodeNotFound, "replaces",
+				"nothing was stored, because the memory %q has an owner; "+
+					"pass the owner of its search result, such as %q", id, ownerName(other.Owner))
 		}
 		old := withID(named, id)
 		if old == nil {
-			return nil, nil, fmt.Errorf("nothing was stored, because no memory has the id %q; "+
-				"search for the right one, or leave it out of replaces", id)
+			return nil, nil, refuse(wire.CodeNotFound, "replaces",
+				"nothing was stored, because no memory has the id %q; "+
+					"search for the right one, or leave it out of replaces", id)
 		}
 		replaced = append(replaced, *old)
 	}
-	v.expires = r.in.expiry(replaced)
+	v.expires = expiry(&r.in, replaced)
 	v.stored = withID(named, r.in.ID)
 	if v.stored == nil && r.collisions[r.in.ID] { // it exists, but not for this owner
-		return nil, nil, fmt.Errorf("the id %q is taken by another owner's document; choose another id, or none. "+
-			"For each owner to have its own ids, the user must create a collection with --ids per_owner", r.in.ID)
+		return nil, nil, refuse(wire.CodeOwnerConflict, "id",
+			"the id %q is taken by another owner's document; choose another id, or none. "+
+				"For each owner to have its own ids, the user must create a collection with --ids per_owner", r.in.ID)
+	}
+	if v.stored != nil && r.in.IfAbsent {
+		return nil, nil, refuse(wire.CodeAlreadyExists, "id", "nothing was stored, because the id %q is taken", r.in.ID)
 	}
 	v.namesake = withID(skipped, r.in.ID)
 	return v, replaced, nil
@@ -139,8 +154,12 @@ func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []wire.
 // identify gives a version without an id that of its duplicate, or else a new one. A duplicate gets the call's tags and
 // metadata in addition to its own, and a current one keeps a longer lifetime, except in the second call of a
 // correction.
-func (r *rememberCall) identify(ctx context.Context, v *version, replaced []wire.Document, inherited fields) error {
-	sameText, err := r.withText(ctx, v.owner)
+func (r *rememberCall) identify(ctx context.Context, v *version, replaced []document, inherited fields) error {
+	access, err := r.m.store.Access(ctx)
+	if err != nil {
+		return err
+	}
+	sameText, err := r.withText(ctx, v.owner, access)
 	if err != nil {
 		return err
 	}
@@ -149,7 +168,7 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []wire
 		return err
 	}
 	if known == nil {
-		v.id = r.newID(sameText)
+		v.id = r.newID(sameText, access)
 		return nil
 	}
 	v.id = known.ID
@@ -158,7 +177,12 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []wire
 	v.saidAgain = true
 	v.title = cmp.Or(known.Title, v.title)
 	v.fields, _ = userFields(known).merge(v.fields)
-	if !isCurrent(known) { // a restored version gets its lifetime as a new memory does
+	if !known.remembered { // another program's document only loses its link
+		v.title = known.Title
+		v.expires = known.ExpiresAt
+		return nil
+	}
+	if known.former { // a restored version gets its lifetime as a new memory does
 		return nil
 	}
 	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
@@ -177,80 +201,85 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []wire
 
 // isFromFirstCall reports whether a memory is permanent only because the call that has just created it had no replaces
 // yet. Any other may be meant to stay, and a lifetime would delete it.
-func (r *rememberCall) isFromFirstCall(ctx context.Context, known *wire.Document) (bool, error) {
+func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document) (bool, error) {
 	if known.ExpiresAt != nil || time.Since(known.CreatedAt.Time) > secondCallWindow {
 		return false, nil
 	}
-	older, err := r.m.predecessors(ctx, r.cl, []wire.Document{*known})
+	older, err := r.m.predecessors(ctx, []document{*known})
 	return len(older) == 0, err
 }
 
 // describe says in out what writing a version does to the memory that has its id.
-func (r *rememberCall) describe(ctx context.Context, v *version, out *rememberOutput) error {
+func (r *rememberCall) describe(ctx context.Context, v *version, out *wire.RememberResult) error {
 	switch {
 	case v.stored == nil:
 		out.Status = statusCreated
 		if v.namesake != nil {
-			out.note(fmt.Sprintf("a new memory without an owner was created; the one that %q has with this id "+
-				"is unchanged, unless you pass that owner", r.m.shownOwner(v.namesake.Owner)))
+			r.notes.add("a new memory without an owner was created; the one that %q has with this id "+
+				"is unchanged, unless you pass that owner", ownerName(v.namesake.Owner))
 		} else if r.in.ID != "" {
-			out.note("no memory had this id, so a new one was created")
+			r.notes.add("no memory had this id, so a new one was created")
 		}
 		return nil
 	case !v.saidAgain:
 		out.Status = statusOverwritten
 		out.Lost = v.lost(r.keepsText(v))
 		if out.Lost != nil {
-			out.note("the memory was overwritten, and no longer has what is in lost; to keep that, send it again")
+			r.notes.add("the memory was overwritten, and no longer has what is in lost; to keep that, send it again")
 		}
-	case isCurrent(v.stored):
+	case !v.stored.former:
 		out.Status = statusKnown
-		out.note("this text was already remembered, so it was not stored again")
+		r.notes.add("this text was already remembered, so it was not stored again")
 		if v.inheritsLifetime {
-			out.note("it expires when the replaced memory would have; " +
+			r.notes.add("it expires when the replaced memory would have; " +
 				"to keep it for good, send it again without replaces")
 		}
 		if v.keepsLifetime {
-			out.note(fmt.Sprintf("it keeps its own, longer lifetime, and expires %s; to shorten that, "+
-				"send it again with its id, its tags and metadata, and days", cmp.Or(out.Expires, "never")))
+			r.notes.add("it keeps its own, longer lifetime, and expires %s; to shorten that, "+
+				"send it again with its id, its tags and metadata, and days", shownExpiry(v.expires))
 		}
 	default:
 		out.Status = statusRestored
 	}
 	if r.in.Title != "" && r.in.Title != v.title {
-		out.note(fmt.Sprintf("it keeps its title %q", v.title))
+		r.notes.add("it keeps its title %q", v.title)
 	}
 	// A former version becomes current again. Only the model can tell whether its successor is outdated now.
-	current, err := r.m.currentID(ctx, r.cl, v.stored)
-	staysCurrent := current != "" && current != v.id && !slices.Contains(r.in.Replaces, current)
-	if staysCurrent {
-		out.note(fmt.Sprintf("it had been replaced by %q, and now both are current; "+
-			"if that one is outdated, call remember again with its id in replaces", current))
+	current, err := r.m.current(ctx, v.stored)
+	staysCurrent := current != nil && current.ID != v.id && !slices.Contains(r.in.Replaces, current.ID)
+	if !staysCurrent {
+		return err
 	}
-	return err
+	r.notes.add("it had been replaced by %q, and now both are current; "+
+		"if that one is outdated, call remember again with its id in replaces", current.ID)
+	if current.ExpiresAt != nil { // it may have inherited that lifetime from a wrong replacement
+		r.notes.add("that one expires %s; to keep it for good, remember its text again", shownExpiry(current.ExpiresAt))
+	}
+	return nil
 }
 
 // lost returns what the stored memory has and this version lacks, or nil.
-func (v *version) lost(keepsText bool) *lostParts {
+func (v *version) lost(keepsText bool) *wire.LostParts {
 	had := userFields(v.stored).without(originFields...)
-	lost := lostParts{Metadata: had.without(v.fields.names()...)}
+	metadata := had.without(v.fields.names()...)
 	if had[tagsField] != nil {
 		kept := asList(v.fields[tagsField])
 		dropped := slices.DeleteFunc(asList(had[tagsField]), func(tag any) bool { return containsValue(kept, tag) })
 		if len(dropped) > 0 {
-			lost.Metadata[tagsField] = dropped
+			metadata[tagsField] = dropped
 		}
 	}
+	lost := wire.LostParts{Metadata: metadata.optional()}
 	if v.title == "" {
 		lost.Title = v.stored.Title
 	}
 	if v.expires == nil {
-		lost.Expires = shownExpiry(v.stored.ExpiresAt)
+		lost.ExpiresAt = v.stored.ExpiresAt
 	}
 	if hasPassages(v.stored) && !keepsText {
-		lost.Passages = v.stored.SnippetCount
+		lost.SnippetCount = v.stored.SnippetCount
 	}
-	nothingLost := lost.Title == "" && len(lost.Metadata) == 0 && lost.Expires == "" && lost.Passages == 0
+	nothingLost := lost.Title == "" && len(lost.Metadata) == 0 && lost.ExpiresAt == nil && lost.SnippetCount == 0
 	if nothingLost {
 		return nil
 	}
@@ -259,21 +288,21 @@ func (v *version) lost(keepsText bool) *lostParts {
 
 // keepsText reports whether the memory that has a version's id has the call's text already.
 func (r *rememberCall) keepsText(v *version) bool {
-	return v.stored != nil && slices.Contains(hashesOf(r.in.Text), string(unquoted(metadataOf(v.stored)[hashField])))
+	return v.stored != nil && v.stored.hash == r.hashes.composed
 }
 
 // put returns the operation that writes a version, on the condition that its id is still as it was read.
-func (r *rememberCall) put(v *version) (wire.Operation, error) {
-	stored, _ := fields{hashField: r.hash}.merge(v.fields)
-	metadata, err := json.Marshal(stored)
-	if err != nil {
-		return wire.Operation{}, err
+func (r *rememberCall) put(ctx context.Context, v *version) (wire.Operation, error) {
+	if v.saidAgain && !v.stored.remembered {
+		notGiven := v.fields.without(r.fields.names()...)
+		return unlink(v.stored, v.fields.without(notGiven.names()...)), nil
 	}
+	metadata, _ := fields{hashField: r.hashes.composed}.merge(v.fields)
 	op := wire.Operation{Op: wire.OpPutDoc, ID: v.id, IfAbsent: true}
 	if v.stored != nil {
 		op = conditional(wire.OpPutDoc, v.stored)
 	}
-	op.Doc = &wire.DocumentInput{Owner: v.owner, Title: v.title, Metadata: metadata, ExpiresAt: v.expires}
+	op.Doc = &wire.DocumentInput{Owner: v.owner, Title: v.title, Metadata: encode(metadata), ExpiresAt: v.expires}
 	// A put that doesn't change the text would leave the memory as old as it was, for searches with recency.
 	if r.keepsText(v) {
 		// This machine's clock may be behind the nodes'.
@@ -285,8 +314,7 @@ func (r *rememberCall) put(v *version) (wire.Operation, error) {
 		op.Doc.Verbatim = true
 		return op, nil
 	}
-	for _, passage := range v.stored.Snippets { // the same snippets keep their vectors
-		op.Doc.Content = append(op.Doc.Content, passage.Content)
-	}
-	return op, nil
+	texts, err := r.m.texts(ctx, v.stored, v.stored.SnippetCount) // the same snippets keep their vectors
+	op.Doc.Content = texts
+	return op, err
 }

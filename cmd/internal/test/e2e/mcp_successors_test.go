@@ -1,0 +1,165 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// These are cases of TestFactsChange.
+
+// finds checks the texts that a search returns, in order.
+func (a *agent) finds(arguments toolInput, want ...string) {
+	a.t.Helper()
+	var got []string
+	for _, memory := range decoded[struct{ Memories []struct{ Text string } }](a, "search", arguments).Memories {
+		got = append(got, memory.Text)
+	}
+	if !slices.Equal(got, want) {
+		a.t.Errorf("search %v: got %q, want %q", arguments, got, want)
+	}
+}
+
+// putForeign creates a document as another program does. The id may be followed by a query.
+func (m memoryTest) putForeign(id, text string, metadata toolInput) {
+	m.t.Helper()
+	doc := toolInput{"content": text, "metadata": metadata}
+	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
+}
+
+func factsSuccessors(m memoryTest) {
+	a := m.agent("")
+	const question, bath, cello = "Priya lives where?", "Priya bought a house in Bath.", "Priya plays cello."
+	leeds := a.remember("Priya lives in Leeds.", "old")
+	a.remember(cello)
+	bristol := a.replace("Priya moved to Bristol.", leeds)
+	last := a.stores(toolInput{"text": bath, "replaces": bristol, "tags": "new"})
+	a.finds(toolInput{"query": question}, bath, cello)
+	a.finds(toolInput{"query": "Leeds", "history": true}, "Priya lives in Leeds.")
+
+	// The conditions are those of the successor.
+	a.finds(toolInput{"query": "Leeds", "tags": "new"}, bath)
+	a.finds(toolInput{"query": "Leeds", "tags": "old"})
+	var doc wire.Document
+	m.node.Must(http.StatusOK, http.MethodGet, m.path("/docs/"+last+"?consistency=linearizable"), nil, &doc)
+	a.finds(toolInput{"query": "Leeds", "since": doc.UpdatedAt.Format(time.RFC3339Nano)}, bath)
+	a.finds(toolInput{"query": "Leeds", "until": doc.UpdatedAt.Add(-time.Millisecond).Format(time.RFC3339Nano)})
+	a.must("search", toolInput{"query": "Leeds", "filter": toolInput{"colour": "red"}}, "no document has", "colour")
+	a.stores(toolInput{"text": "She lives abroad."}, `"similar":[{"id":"`+last, "!Leeds")
+
+	for id, link := range map[string]any{
+		"dangling": "gone", "self": "self", "p": "q", "q": "p", "number": 7, "list": []string{last}, "control": "\x01",
+		"theirs?owner_type=agent&owner_id=a2": last,
+	} {
+		m.putForeign(id, "A zebra.", toolInput{replacedBy: link})
+	}
+	a.finds(toolInput{"query": "zebra"})
+}
+
+// Text that comes after a replacement is never hidden, expired or deleted.
+func factsLaterText(m memoryTest) {
+	a := m.agent("")
+	m.putForeign("chat", "chat", nil)
+	m.putForeign("note", "note", toolInput{"path": "note.md", "format": "markdown", "_upload_by": "x"})
+	m.putForeign("untouched", "untouched", nil)
+	own := a.remember("own")
+	replaces := []string{"chat", "note", "untouched", own}
+	correction := a.stores(toolInput{"text": "new", "replaces": replaces, "days": 1}, "!inherited")
+	// These links are as an earlier release wrote them.
+	m.putForeign("unhashed", "unhashed", toolInput{replacedBy: correction})
+	m.putForeign("hashed", "hashed", toolInput{replacedBy: correction, "text_sha256": textHash("hashed")})
+	m.putForeign("edited", "edited", toolInput{replacedBy: correction, "text_sha256": textHash("before")})
+	a.has("chat>new", "edited", "hashed>new", "new", "note>new", "own>new", "unhashed>new", "untouched>new")
+
+	m.node.Must(http.StatusOK, http.MethodPost, m.path("/docs/chat/snippets"), toolInput{"content": "turn"}, nil)
+	for id, text := range map[string]string{"note": "note 2", own: "own 2"} {
+		m.node.Must(http.StatusOK, http.MethodPatch, m.path("/docs/"+id+"/snippets/0"), toolInput{"content": text}, nil)
+	}
+	a.finds(toolInput{"query": "turn"}, "turn")
+	a.must("read", toolInput{"id": "note"}, "!replaced_by")
+	correction = a.stores(toolInput{"text": "newer", "replaces": correction, "days": 0.5})
+	for _, id := range []string{"chat", "note", "untouched", "unhashed", "edited"} {
+		if expiry := m.expiry(id); !expiry.IsZero() {
+			m.t.Errorf("%s expires at %v", id, expiry)
+		}
+	}
+	a.must("forget", toolInput{"ids": correction}, `"former_versions":2`, "were kept")
+	a.has("chat", "edited", "note 2", "own 2", "unhashed", "untouched")
+}
+
+// The steps are those of the tools' descriptions.
+func factsUndo(m memoryTest) {
+	a := m.agent("")
+	m.putForeign("note", "shellfish", toolInput{"tags": []string{"food"}})
+	peanuts := a.remember("peanuts", "food")
+	wrong := a.stores(toolInput{"text": "penicillin", "replaces": []string{peanuts, "note"}, "days": 1})
+	for _, id := range []string{peanuts, "note"} {
+		text := decoded[struct{ Text string }](a, "read", toolInput{"id": id}).Text
+		a.stores(toolInput{"text": text}, `{"id":"`+id+`","status":"restored"`, "both are current")
+		if expiry := m.expiry(id); !expiry.IsZero() {
+			m.t.Errorf("%s expires at %v", text, expiry)
+		}
+	}
+	a.has("peanuts", "penicillin", "shellfish")
+	a.must("forget", toolInput{"ids": wrong}, "!former_versions")
+	a.must("search", toolInput{"tags": "food"}, "peanuts", "shellfish")
+}
+
+func factsUnknownArguments(m memoryTest) {
+	a := m.agent("")
+	a.stores(toolInput{"id": "journal", "text": "Monday", "append": true}, "ignored: append")
+	for _, value := range []any{true, false, "", 0} {
+		a.isRefused("remember", toolInput{"id": "journal", "text": "Tuesday", "append": value}, "append")
+		a.isRefused("forget", toolInput{"ids": "journal", "dry_run": value}, "dry_run")
+	}
+	a.has("Monday")
+	a.stores(toolInput{"id": "journal", "content": "Tuesday", "append": nil, "tag": ""}, "overwritten")
+	next := a.stores(toolInput{"text": "Friday", "replaces": "journal", "why": "late"}, "ignored: why")
+	a.must("forget", toolInput{"id": next, "dry_run": nil})
+	a.has()
+}
+
+func factsCutList(m memoryTest) {
+	a := m.agent("")
+	a.replace("Task 0", a.remember("Draft", "todo"))
+	for i := 1; i < 6; i++ {
+		a.remember(fmt.Sprint("Task ", i), "todo")
+	}
+	type page struct {
+		Memories   []struct{ Text string }
+		Next, Note string
+	}
+	arguments := toolInput{"tags": "todo", "since": "7d", "limit": 3}
+	first := decoded[page](a, "search", arguments)
+	arguments["next"] = first.Next
+	second := decoded[page](a, "search", arguments)
+	seen := map[string]bool{}
+	for _, memory := range slices.Concat(first.Memories, second.Memories) {
+		seen[memory.Text] = true
+	}
+	if len(seen) != 6 || seen["Draft"] || first.Note == "" || second.Next+second.Note != "" {
+		m.t.Errorf("the pages are %+v and %+v", first, second)
+	}
+	a.must("search", toolInput{"query": "task", "limit": 5}, "more matches")
+	a.must("search", toolInput{"query": "task", "limit": 6}, "!more matches")
+	a.isRefused("search", toolInput{"next": "2"}, "previous response")
+}
+
+func factsDocList(m memoryTest) {
+	a := m.agent("--owner agent/a1")
+	a.stores(toolInput{"id": "1", "text": "Lives in\nLeeds.", "tags": "home"})
+	a.stores(toolInput{"id": "2", "text": "Likes \x1b[31mjazz."})
+	a.stores(toolInput{"id": "3", "text": "Moved to Bristol.", "replaces": "1"})
+	for flags, want := range map[string]string{
+		"":           `\n2 [^\x1b]*jazz.*\n3 .*Moved to Bristol. \[home\].*\n1 .*former: Lives in Leeds`,
+		" --limit 1": `former: Lives in Leeds. \[home\] \(replaced by 3\)`,
+	} {
+		if got := m.run(0, "", "doc list "+m.collection+flags); !regexp.MustCompile(want).MatchString(got) {
+			m.t.Errorf("doc list%s shows\n%s\nwant %s", flags, got, want)
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/cmd/internal/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/fallback"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+const (
+	// headlineLength is how many characters of a text stand in for a title, and headlineBytes is enough for them.
+	headlineLength = 60
+	headlineBytes  = 400
+	// factsPerRequest is so low that a response is never cut, even with the largest metadata.
+	factsPerRequest = 200
+)
+
+// listedMetadata is what a table of documents needs of their metadata.
+type listedMetadata struct {
+	Tags any `json:"tags"`
+	Link any `json:"_snipdb_replaced_by"`
+}
+
+func listedMetadataOf(d *wire.Document) (m listedMetadata) {
+	_ = json.Unmarshal(d.Metadata, &m) // the node has checked that it is an object
+	return m
+}
+
+// readFacts returns, by document key, the facts of the documents that have no title or may be former versions.
+func readFacts(
+	ctx context.Context, cl *client.Client, coll string, docs []wire.Document, opts []client.ReadOption,
+) (map[string]wire.Fact, error) {
+	var keys []string
+	for _, d := range docs {
+		if d.Title == "" && d.SnippetCount > 0 || listedMetadataOf(&d).Link != nil {
+			keys = append(keys, remote.DocumentKey(d.ID, d.Owner))
+		}
+	}
+	facts := map[string]wire.Fact{}
+	for _, group := range remote.FiltersOf(keys) {
+		for ids := range slices.Chunk(group.IDs, factsPerRequest) {
+			in := wire.RecallInput{IDs: ids, Owner: group.Owner, History: true, MaxTextBytes: headlineBytes}
+			found, _, err := fallback.Recall(ctx, cl, coll, in, opts...)
+			if err != nil {
+				return facts, err
+			}
+			for _, f := range found.Facts {
+				facts[remote.DocumentKey(f.ID, f.Owner)] = f
+			}
+		}
+	}
+	return facts, nil
+}
+
+// documentTable returns a row for each document. A former version stands below its successor, or else below its current
+// version. If neither is listed, it keeps its place and names its successor.
+func documentTable(docs []wire.Document, facts map[string]wire.Fact) *table {
+	listed := map[string]bool{}
+	for _, d := range docs {
+		listed[remote.DocumentKey(d.ID, d.Owner)] = true
+	}
+	var top []wire.Document
+	below := map[string][]wire.Document{}
+	for _, d := range docs {
+		f := facts[remote.DocumentKey(d.ID, d.Owner)]
+		parent := remote.DocumentKey(f.ReplacedBy, d.Owner)
+		if !listed[parent] {
+			parent = remote.DocumentKey(f.CurrentID, d.Owner)
+		}
+		if f.CurrentID != "" && listed[parent] {
+			below[parent] = append(below[parent], d)
+		} else {
+			top = append(top, d)
+		}
+	}
+
+	t := newTable("ID", "OWNER", "TITLE", ">SNIPPETS", ">REVISION", "UPDATED")
+	var add func(docs []wire.Document, nested bool)
+	add = func(docs []wire.Document, nested bool) {
+		for _, d := range docs {
+			key := remote.DocumentKey(d.ID, d.Owner)
+			if !listed[key] {
+				continue
+			}
+			delete(listed, key)
+			t.add(whole(d.ID), whole(orDash(display.Owner(d.Owner))), headline(&d, facts[key], nested),
+				d.SnippetCount, d.Revision, d.UpdatedAt.Format(time.RFC3339))
+			add(below[key], true)
+		}
+	}
+	add(top, false)
+	add(docs, false) // links that have changed between two requests may form a cycle, which has no top
+	return t
+}
+
+// headline returns a document's title, or else the beginning of its text with its tags. It marks a former version.
+func headline(d *wire.Document, f wire.Fact, nested bool) string {
+	text := cmp.Or(clip(d.Title, 40), clip(strings.Join(strings.Fields(f.Text), " "), headlineLength), "-")
+	if tags := listedMetadataOf(d).Tags; d.Title == "" && tags != nil {
+		if _, isList := tags.([]any); !isList {
+			tags = []any{tags}
+		}
+		text += " " + clip(fmt.Sprint(tags), 40)
+	}
+	switch {
+	case nested:
+		return "└ former: " + text
+	case f.ReplacedBy != "":
+		return fmt.Sprintf("former: %s (replaced by %s)", text, clip(f.ReplacedBy, 40))
+	}
+	return text
+}

@@ -1,0 +1,55 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Remember stores a fact. The facts in Replaces become its former versions in the same atomic write, and IsConflict
+// reports that another fact has replaced one of them first. The result has similar facts, which may be outdated too.
+// With WaitEmbedded, the next Recall finds the fact by its meaning.
+func (c *Client) Remember(
+	ctx context.Context, coll string, in wire.RememberInput, opts ...WriteOption,
+) (*wire.RememberResult, Meta, error) {
+	return write[wire.RememberResult](ctx, c, http.MethodPost, path("collections", coll, "remember"), in, opts)
+}
+
+// Recall searches the current facts, or lists them if there is no text. A match of a former version counts for its
+// successor. A collection that doesn't exist has no facts.
+func (c *Client) Recall(
+	ctx context.Context, coll string, in wire.RecallInput, opts ...ReadOption,
+) (_ *wire.RecallResult, _ Meta, err error) {
+	cfg := readConfig(opts)
+	if cfg.embeddings != "" {
+		return nil, Meta{}, errors.New("client: Recall does not take WithEmbeddings")
+	}
+	in.Owner, err = cfg.ownerOr(in.Owner)
+	if err != nil {
+		return nil, Meta{}, err
+	}
+	r := &request{
+		method: http.MethodPost,
+		path:   path("collections", coll, "recall"),
+		query:  url.Values{},
+		kind:   kindRead,
+		pin:    cfg.endpoint,
+	}
+	if err := c.addConsistency(cfg, r.query); err != nil {
+		return nil, Meta{}, err
+	}
+	if err := r.encode(in); err != nil {
+		return nil, Meta{}, err
+	}
+	return call[wire.RecallResult](ctx, c, r)
+}
+
+// Forget deletes current facts with their former versions. Given a former version, it deletes only that one.
+func (c *Client) Forget(
+	ctx context.Context, coll string, in wire.ForgetInput, opts ...WriteOption,
+) (*wire.ForgetResult, Meta, error) {
+	return write[wire.ForgetResult](ctx, c, http.MethodPost, path("collections", coll, "forget"), in, opts)
+}

@@ -1,0 +1,237 @@
+"""The calls of an agent's memory, and their results. The nodes have the rules."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Literal
+
+from ._calls import Request, Steps
+from ._cluster import Cluster, log
+from ._data import Correction, Id, Metadata, Owner, _time, as_ids, owner_json, owner_of
+from ._settings import Settings, given
+from ._values import identifier, json_value
+
+
+@dataclass(slots=True)
+class Fact:
+    """A document with the text that matches best, or else its first one."""
+
+    id: str
+    text: str
+    title: str
+    metadata: Metadata
+    owner: Owner | None
+    index: int
+    """Which of the document's texts it is."""
+    snippet_count: int
+    created_at: datetime | None
+    updated_at: datetime | None
+    expires_at: datetime | None
+    relevance: float | None
+    """From 0 to 1, as in a search. None in a list."""
+    matched_id: str | None
+    """The former version whose match has counted for this fact."""
+    replaced_by: str | None
+    """The successor, if this is a former version."""
+    current_id: str | None
+    """The last successor, if this is a former version."""
+
+
+class Facts(list[Fact]):
+    """The result of recall."""
+
+    more: bool = False
+    """The result was cut. Continue a list with `next_cursor`. For a question, raise the limit."""
+    next_cursor: str | None = None
+    warning: str = ""
+    corrections: Sequence[Correction] = ()
+
+
+@dataclass(slots=True)
+class Remembered:
+    """The result of remember."""
+
+    id: str
+    status: str
+    """One of "created", "already_remembered", "restored" and "overwritten"."""
+    owner: Owner | None
+    expires_at: datetime | None
+    replaced: list[str]
+    inherited: Metadata
+    """The metadata that it has taken over from the replaced facts."""
+    lost: dict[str, Any]
+    """What an overwritten document had besides its text, and this one lacks."""
+    similar: list[Fact]
+    """Current facts that the text may make outdated. To replace one, call again with its id in `replaces`."""
+    notes: list[str]
+
+
+@dataclass(slots=True)
+class Forgotten:
+    """The result of forget."""
+
+    forgotten: list[str]
+    former_versions: int
+    """How many further documents were deleted, as their history."""
+    kept: list[str]
+    """Replaced documents whose text remember didn't write. They are current again."""
+    not_found: list[str]
+    notes: list[str]
+
+
+class FactCalls:
+    """The part of a collection's calls that is about facts."""
+
+    _cluster: Cluster
+    _settings: Settings
+    owner: Owner | None
+
+    def remember(
+        self,
+        text: str,
+        *,
+        replaces: Id | Iterable[Id] | None = None,
+        title: str | None = None,
+        tags: str | Iterable[str] | None = None,
+        metadata: Mapping[str, Any] | None = None,
+        days: float | None = None,
+        id: Id | None = None,
+        new: bool = False,
+        wait: Literal["embedded"] | None = "embedded",
+    ) -> Steps[Remembered]:
+        """Store a fact once, and return similar ones, which it may make outdated.
+
+        The facts in `replaces` become its former versions, and pass on the tags, metadata and lifetime that aren't
+        given. If another fact has replaced one of them first, the error is "revision_mismatch". To undo a wrong
+        replacement, remember the replaced text again.
+
+        A document that has `id` is overwritten. With new=True, the error is "already_exists" instead.
+        """
+        body = self._fact_body(
+            text=text,
+            replaces=None if replaces is None else as_ids(replaces),
+            title=title,
+            tags=_tags(tags),
+            days=days,
+            id=None if id is None else identifier(id),
+            if_absent=new or None,
+        )
+        if metadata is not None:  # unlike a filter, it may have missing values
+            body["metadata"] = json_value(metadata, "metadata")
+        request = Request("POST", f"{self._settings.path}/remember", query=given({"wait": wait}), body=body, write=True)
+        raw = json.loads((yield from self._settings.write(request)).body)
+        return Remembered(
+            id=raw["id"],
+            status=raw["status"],
+            owner=owner_of(raw),
+            expires_at=_time(raw.get("expires_at")),
+            replaced=raw.get("replaced", []),
+            inherited=raw.get("inherited", {}),
+            lost=raw.get("lost", {}),
+            similar=[_fact(one) for one in raw.get("similar", ())],
+            notes=raw.get("notes", []),
+        )
+
+    def recall(
+        self,
+        text: str | None = None,
+        *,
+        tags: str | Iterable[str] | None = None,
+        where: Mapping[str, Any] | None = None,
+        ids: Id | Iterable[Id] | None = None,
+        history: bool = False,
+        limit: int | None = None,
+        cursor: str | None = None,
+        all_snippets: bool = False,
+        max_text_bytes: int | None = None,
+        updated_since: datetime | None = None,
+        updated_before: datetime | None = None,
+        created_since: datetime | None = None,
+        created_before: datetime | None = None,
+        min_relevance: float | None = None,
+        recency: timedelta | str | None = None,
+        around: tuple[datetime | str | None, datetime | str | None] | None = None,
+        rerank: bool | None = None,
+        consistency: Literal["session", "local", "linearizable"] | None = None,
+    ) -> Steps[Facts]:
+        """Find the current facts for a question, best first. Without one, list the last changed.
+
+        A match of a former version counts for its successor, and the conditions apply to that. With `history`, former
+        versions are returned themselves. openapi.json explains each parameter.
+        """
+        body = self._fact_body(
+            text=text,
+            tags=_tags(tags),
+            filter=where,
+            ids=None if ids is None else as_ids(ids),
+            history=history or None,
+            limit=limit,
+            cursor=cursor,
+            all_snippets=all_snippets or None,
+            max_text_bytes=max_text_bytes,
+            updated_since=updated_since,
+            updated_before=updated_before,
+            created_since=created_since,
+            created_before=created_before,
+            min_relevance=min_relevance,
+            recency=f"{recency.total_seconds():f}s" if isinstance(recency, timedelta) else recency,
+            around=None if around is None else given(dict(zip(("from", "to"), around, strict=True))),
+            rerank=rerank,
+        )
+        request = Request("POST", f"{self._settings.path}/recall", query=given({"consistency": consistency}), body=body)
+        raw = json.loads((yield from self._cluster.call(request)).body)
+        found = Facts(map(_fact, raw["facts"]))
+        found.more = raw["more"]
+        found.next_cursor = raw.get("next_cursor")
+        found.warning = raw.get("warning", "")
+        found.corrections = [Correction(one["from"], one["to"]) for one in raw.get("corrections", ())]
+        if found.warning:
+            log.warning("recall in %s: %s", self._settings.name, found.warning)
+        return found
+
+    def forget(self, ids: Id | Iterable[Id]) -> Steps[Forgotten]:
+        """Delete up to 1,000 current facts with their former versions. Given a former version, delete only that."""
+        body = self._fact_body(ids=as_ids(ids))
+        raw: dict[str, Any] = {}
+        if body["ids"]:
+            request = Request("POST", f"{self._settings.path}/forget", body=body, write=True)
+            raw = json.loads((yield from self._cluster.call(request)).body)
+        return Forgotten(
+            forgotten=raw.get("forgotten", []),
+            former_versions=raw.get("former_versions", 0),
+            kept=raw.get("kept", []),
+            not_found=raw.get("not_found", []),
+            notes=raw.get("notes", []),
+        )
+
+    def _fact_body(self, **fields: object) -> dict[str, Any]:
+        fields["owner"] = owner_json(self.owner) if self.owner else None
+        return {name: json_value(value, name, allow_missing=False) for name, value in given(fields).items()}
+
+
+def _tags(tags: str | Iterable[str] | None) -> list[str] | None:
+    if tags is None:
+        return None
+    return [tags] if isinstance(tags, str) else [*tags]
+
+
+def _fact(raw: Mapping[str, Any]) -> Fact:
+    return Fact(
+        id=raw["id"],
+        text=raw["text"],
+        title=raw.get("title", ""),
+        metadata=raw["metadata"],
+        owner=owner_of(raw),
+        index=raw["index"],
+        snippet_count=raw["snippet_count"],
+        created_at=_time(raw["created_at"]),
+        updated_at=_time(raw["updated_at"]),
+        expires_at=_time(raw.get("expires_at")),
+        relevance=raw.get("relevance"),
+        matched_id=raw.get("matched_id"),
+        replaced_by=raw.get("replaced_by"),
+        current_id=raw.get("current_id"),
+    )

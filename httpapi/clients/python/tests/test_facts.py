@@ -1,0 +1,36 @@
+"""An agent's memory, with real nodes."""
+
+from __future__ import annotations
+
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+import snipdb
+
+
+def test_a_fact_changes(db: Any) -> None:
+    name = f"facts-{uuid4()}"
+    memory, other = (db.collection(name, owner=("user", id), ids="per_owner", embedder="local") for id in "ab")
+    assert memory.recall() == []
+    old = memory.remember("Priya lives in Leeds.", tags="home", metadata={"n": 1}, days=7)
+    other.remember("Priya lives in Leeds.")
+    assert [fact.id for fact in memory.remember("Priya lives in Leeds no more.").similar] == [old.id]
+    new = memory.remember("Priya lives in Leeds no more.", replaces=old.id)
+    assert (new.replaced, new.inherited, new.expires_at) == ([old.id], {"n": 1, "tags": ["home"]}, old.expires_at)
+    with pytest.raises(snipdb.Error, match="revision_mismatch"):
+        memory.remember("She moved to York.", replaces=[old.id])
+    last = memory.remember("She moved to Bristol.", replaces=[new.id])
+
+    [found] = memory.recall("Where does Priya live?", tags="home", where={"n": 1})
+    assert (found.text, found.owner, found.replaced_by) == ("She moved to Bristol.", ("user", "a"), None)
+    first = memory.recall(history=True, limit=2)
+    rest = memory.recall(history=True, cursor=first.next_cursor)
+    assert (first.more, rest.more) == (True, False)
+    assert {fact.id: fact.replaced_by for fact in first + rest} == {old.id: new.id, new.id: last.id, last.id: None}
+
+    assert memory.forget([]).forgotten == []
+    assert other.forget(last.id).not_found == [last.id]
+    assert memory.forget(last.id).former_versions == 2
+    assert (memory.count(), other.count()) == (0, 1)

@@ -1,0 +1,35 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.rememberBody = rememberBody;
+exports.rememberedOf = rememberedOf;
+exports.recallBody = recallBody;
+exports.factsOf = factsOf;
+const documents_js_1 = require("./documents.js");
+const values_js_1 = require("./values.js");
+const tagsOf = (tags) => (typeof tags === "string" ? [tags] : tags);
+function rememberBody({ replaces, tags, id, new: absent, ...others }) {
+    return {
+        replaces: replaces === undefined ? undefined : (0, values_js_1.idsOf)(replaces),
+        tags: tagsOf(tags),
+        id: id === undefined ? undefined : (0, values_js_1.idOf)(id),
+        if_absent: absent,
+        ...(0, documents_js_1.toJSON)(others),
+    };
+}
+function rememberedOf({ similar = [], lost, ...json }) {
+    const result = (0, documents_js_1.fromJSON)({ replaced: [], inherited: {}, notes: [], ...json });
+    return { ...result, similar: similar.map(documents_js_1.fromJSON), lost: lost && (0, documents_js_1.fromJSON)(lost) };
+}
+function recallBody({ where, tags, ids, recency, ...others }) {
+    return {
+        filter: where && JSON.parse((0, documents_js_1.filterOf)(where)),
+        tags: tagsOf(tags),
+        ids: ids && (0, values_js_1.idsOf)(ids),
+        recency: typeof recency === "number" ? `${recency}ms` : recency,
+        ...(0, documents_js_1.toJSON)(others),
+    };
+}
+function factsOf({ facts, more, next_cursor: nextCursor, warning, corrections = [] }) {
+    const about = Object.entries({ more, nextCursor, warning, corrections });
+    return Object.defineProperties(facts.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
+}

@@ -1,0 +1,31 @@
+// An agent's memory, with real nodes: SNIPDB_ENDPOINTS=http://…,http://… node --test
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import test from "node:test";
+import { Snipdb } from "snipdb";
+
+const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
+const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
+
+test("a fact changes", withNodes, async () => {
+  const everybody = new Snipdb({ endpoints }).collection(`facts-${randomUUID()}`, { ids: "per_owner", embedder: "" });
+  const [memory, other] = ["a", "b"].map((id) => everybody.forOwner(["user", id]));
+  const old = await memory.remember("Priya lives in Leeds.", { tags: "home", metadata: { due_at: 1 } });
+  await other.remember("Priya lives in Leeds.", { wait: false });
+  const { similar } = await memory.remember("Priya moved to Bristol.");
+  const moved = await memory.remember("Priya moved to Bristol.", { replaces: similar[0].id });
+  assert.deepEqual([moved.replaced, moved.inherited], [[old.id], { due_at: 1, tags: ["home"] }]);
+  await assert.rejects(memory.remember("York.", { replaces: [old.id] }), { code: "revision_mismatch" });
+
+  const found = await memory.recall("Leeds", { tags: "home", where: { due_at: 1 }, createdSince: new Date(0) });
+  assert.deepEqual(found.map((fact) => [fact.text, fact.matchedId]), [["Priya moved to Bristol.", old.id]]);
+  assert.ok(found[0].createdAt instanceof Date);
+  const first = await memory.recall("", { history: true, limit: 1 });
+  const rest = await memory.recall("", { history: true, cursor: first.nextCursor });
+  assert.deepEqual([first.more, rest.more, rest.length], [true, false, 1]);
+
+  assert.deepEqual((await memory.forget([])).forgotten, []);
+  assert.deepEqual((await other.forget(moved.id)).notFound, [moved.id]);
+  assert.equal((await memory.forget(moved.id)).formerVersions, 1);
+  assert.deepEqual([await memory.count(), await other.count()], [0, 1]);
+});

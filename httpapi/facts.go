@@ -1,0 +1,111 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/facts"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// rememberFact stores a fact in place of those that it replaces, and responds with similar ones.
+func rememberFact(c *call) (_ *reply, err error) {
+	var in wire.RememberInput
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	in.Owner, err = c.ownerOfFacts(in.Owner)
+	if err != nil {
+		return nil, err
+	}
+	s := &factStore{c: c, want: contract.Consistency{Level: contract.Linearizable}}
+	defer s.close()
+	out, err := facts.Remember(c.ctx(), s, in)
+	if err != nil {
+		return nil, s.failure(err)
+	}
+	addSimilar := func() {
+		defer s.close()
+		// The fact is stored, so a slow embedder must not make the request miss its deadline.
+		ctx, cancel := context.WithDeadline(c.ctx(), query.HalfTime(c.ctx()))
+		defer cancel()
+		facts.AddSimilar(ctx, s, in.Text, out, func(err error) string { return apierr.Translate(err).Detail })
+	}
+	return &reply{status: http.StatusOK, body: out, complete: addSimilar}, nil
+}
+
+// recallFacts searches or lists what is current.
+func recallFacts(c *call) (_ *reply, err error) {
+	var in wire.RecallInput
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	in.Owner, err = c.ownerOfFacts(in.Owner)
+	if err != nil {
+		return nil, err
+	}
+	want, err := c.consistency()
+	if err != nil {
+		return nil, err
+	}
+	s := &factStore{c: c, want: want}
+	defer s.close()
+	out, err := facts.Recall(c.ctx(), s, in)
+	if err != nil {
+		return nil, s.failure(err)
+	}
+	if in.Text != "" && len(out.Facts) == 0 {
+		c.warnIfNoEmbedder(false)
+	}
+	return &reply{status: http.StatusOK, body: out}, nil
+}
+
+// forgetFacts deletes facts with their former versions.
+func forgetFacts(c *call) (_ *reply, err error) {
+	var in wire.ForgetInput
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	in.Owner, err = c.ownerOfFacts(in.Owner)
+	if err != nil {
+		return nil, err
+	}
+	s := &factStore{c: c, want: contract.Consistency{Level: contract.Linearizable}}
+	defer s.close()
+	out, err := facts.Forget(c.ctx(), s, in)
+	if err != nil {
+		return nil, s.failure(err)
+	}
+	return &reply{status: http.StatusOK, body: out}, nil
+}
+
+// ownerOfFacts checks the owner of a request's body. Without one, it returns the token's owner, or nil.
+func (c *call) ownerOfFacts(given *wire.Owner) (*wire.Owner, error) {
+	if given == nil {
+		return renderOwner(c.scope), nil
+	}
+	owner := snippet.Owner{Type: given.Type, ID: given.ID}
+	if owner.IsZero() {
+		return nil, apierr.Field("owner", "needs a type and an id")
+	}
+	if err := snippet.ValidateOwner("owner", owner); err != nil {
+		return nil, err
+	}
+	return given, c.allowOwner(owner)
+}
+
+// failure returns an error of package facts as the request's.
+func (s *factStore) failure(err error) error {
+	if refused, ok := errors.AsType[*facts.Error](err); ok {
+		err = &apierr.Error{Code: refused.Code, Field: refused.Field, Detail: refused.Detail}
+	}
+	if s.applied { // a very long history takes several commands (H1)
+		return &contract.OutcomeUnknownError{Cause: err}
+	}
+	return err
+}

@@ -1,0 +1,275 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/facts"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const (
+	// factMemoryStep is the unit in which a request reserves memory for the documents that it has listed.
+	factMemoryStep = 1 << 20
+	// factOverheadBytes estimates what a listed document takes besides its title and metadata.
+	factOverheadBytes = 1 << 10
+)
+
+// factStore implements facts.Store for one request. Its reads share a view until the next search or write.
+type factStore struct {
+	c    *call
+	want contract.Consistency
+
+	view query.View          // nil until the next read
+	coll *snippet.Collection // of the view; nil if there is none
+	// page has the documents of the last List. A view of several shards can read the snippets of only these.
+	page []snippet.Document
+
+	// unreserved is the size of the listed documents that reservations don't cover yet.
+	unreserved   int64
+	reservations []func()
+
+	commits int  // how many were tried
+	applied bool // a command has changed something
+}
+
+func (s *factStore) openView(ctx context.Context) error {
+	if s.view != nil {
+		return nil
+	}
+	v, err := query.Open(ctx, s.c.s.node, s.want)
+	if err != nil {
+		return err
+	}
+	s.view = v
+	s.c.index, s.c.term = v.AppliedPosition()
+	s.coll, err = v.Collection(s.c.collection)
+	return err
+}
+
+func (s *factStore) closeView() {
+	if s.view != nil {
+		s.view.Close()
+	}
+	s.view = nil
+	s.page = nil
+}
+
+// close releases the view and the memory. The store can be used again.
+func (s *factStore) close() {
+	s.closeView()
+	for _, free := range s.reservations {
+		free()
+	}
+	s.reservations = nil
+}
+
+func (s *factStore) Access(ctx context.Context) (facts.Access, error) {
+	err := s.openView(ctx)
+	return facts.Access{
+		IDsPerOwner: s.coll != nil && s.coll.IDsPerOwner, OneOwner: !s.c.scope.IsZero(), Token: s.c.bearerToken(),
+	}, err
+}
+
+func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList, error) {
+	out := &wire.DocumentList{}
+	if err := s.openView(ctx); err != nil || s.coll == nil {
+		return out, err
+	}
+	page, err := s.read(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	s.page = page.Documents
+	out.NextCursor = page.NextCursor
+	for _, doc := range page.Documents {
+		out.Items = append(out.Items, renderDocument(s.coll.Name, &doc))
+		s.unreserved += int64(factOverheadBytes + len(doc.Title) + len(doc.Metadata))
+	}
+	// A history may be of any size, and the request keeps all of it.
+	for ; s.unreserved >= factMemoryStep; s.unreserved -= factMemoryStep {
+		free, err := s.c.s.memory.Reserve(ctx, factMemoryStep)
+		if err != nil {
+			return nil, err
+		}
+		s.reservations = append(s.reservations, free)
+	}
+	return out, nil
+}
+
+// read returns a page of the documents that the query selects and the token may see (H10).
+func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPage, err error) {
+	list := snippet.ListQuery{
+		Owner: s.c.scope, Order: snippet.ByID, NowMs: s.c.nowMs(),
+		Limit: cmp.Or(q.Limit, snippet.DefaultPage), Cursor: q.Cursor,
+	}
+	if q.Owner != nil {
+		list.Owner = snippet.Owner{Type: q.Owner.Type, ID: q.Owner.ID}
+	}
+	if err := s.c.allowOwner(list.Owner); err != nil {
+		return nil, err
+	}
+	idsAreUnique := !s.coll.IDsPerOwner || !list.Owner.IsZero()
+	if len(q.IDs) > 0 && idsAreUnique {
+		return s.lookUp(ctx, query.Lookup{Owner: list.Owner, NowMs: list.NowMs}, q.IDs)
+	}
+	list.IDs = slices.Sorted(slices.Values(q.IDs))
+	if q.Newest {
+		list.Order = snippet.ByUpdatedDesc
+	}
+	if q.UpdatedSince != nil {
+		list.UpdatedSince = new(query.DocumentTime(q.UpdatedSince.Time))
+	}
+	if q.UpdatedBefore != nil {
+		list.UpdatedBefore = new(query.DocumentTime(q.UpdatedBefore.Time))
+	}
+	list.Filter, err = snippet.ParseFilter("filter", q.Filter)
+	if err != nil {
+		return nil, err
+	}
+	return s.view.Documents(ctx, s.coll.ID, list)
+}
+
+func (s *factStore) lookUp(ctx context.Context, lookup query.Lookup, ids []string) (*snippet.ListPage, error) {
+	keys := make([]snippet.Key, len(ids))
+	for i, id := range ids {
+		keys[i] = lookup.Key(s.coll, id)
+	}
+	if err := query.Gather(ctx, s.view, keys); err != nil {
+		return nil, err
+	}
+	page := &snippet.ListPage{}
+	for _, key := range keys {
+		doc, err := query.Document(s.view, s.coll.ID, key)
+		if err != nil {
+			return nil, err
+		}
+		if !lookup.Missing(doc) {
+			page.Documents = append(page.Documents, *doc)
+		}
+	}
+	return page, nil
+}
+
+// locate returns a listed document as the view has it, or nil if it is gone.
+func (s *factStore) locate(ctx context.Context, doc *wire.Document) (*snippet.Document, error) {
+	lookup := query.Lookup{Owner: s.c.scope, NowMs: s.c.nowMs()}
+	if doc.Owner != nil {
+		lookup.Owner = snippet.Owner{Type: doc.Owner.Type, ID: doc.Owner.ID}
+	}
+	for i := range s.page {
+		if s.page[i].Key().ID() == doc.ID && s.page[i].Owner == lookup.Owner {
+			return &s.page[i], nil
+		}
+	}
+	if err := s.openView(ctx); err != nil || s.coll == nil {
+		return nil, err
+	}
+	s.page = nil
+	page, err := s.lookUp(ctx, lookup, []string{doc.ID})
+	if err != nil || len(page.Documents) == 0 {
+		return nil, err
+	}
+	return &page.Documents[0], nil
+}
+
+func (s *factStore) Texts(ctx context.Context, doc *wire.Document, n int) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		stored, err := s.locate(ctx, doc)
+		for from := 0; err == nil && stored != nil && from < min(n, stored.SnippetCount); {
+			var piece []snippet.Snippet
+			piece, err = s.view.Snippets(ctx, s.coll.ID, stored, from, min(snippetPiece, n-from), false)
+			if err == nil && len(piece) == 0 {
+				err = fmt.Errorf("httpapi: snippet %d of document %s is missing", from, stored.Key())
+			}
+			for i := range piece {
+				if !yield(piece[i].Content, nil) {
+					return
+				}
+			}
+			from += len(piece)
+		}
+		if err != nil {
+			yield("", err)
+		}
+	}
+}
+
+func (s *factStore) Search(ctx context.Context, in wire.SearchInput) (*wire.SearchResult, error) {
+	s.closeView() // the next one must have the documents of the hits
+	q, err := query.NewSearch(&in)
+	if err != nil {
+		return nil, err
+	}
+	if s.c.route.writes() { // the write has left its place, and searches like any reader
+		leave, err := s.c.s.gates[classRead].Enter(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer leave()
+	}
+	r := query.Request{Collection: s.c.collection, Scope: s.c.scope, Consistency: s.want}
+	result, err := s.c.s.searcher.Search(ctx, r, q)
+	if err != nil || result.Found == nil {
+		return &wire.SearchResult{}, err
+	}
+	s.c.index, s.c.term = result.Index, result.Term
+	return renderSearch(result.Found, result.Took, noVectors), nil
+}
+
+func (s *factStore) Write(ctx context.Context, ops []wire.Operation, commit bool) (facts.Written, error) {
+	s.closeView()
+	o := s.c.write
+	o.Idempotency = nil
+	if commit {
+		defer s.close() // the attempt is over
+		// A refusal is stored under its key too, so each attempt has its own. A retry of the request replays the
+		// refusals, and then the commit that was applied, whatever operations it would send now.
+		o.Idempotency = s.c.idempotency()
+		if o.Idempotency != nil && s.commits > 0 {
+			o.Idempotency.Key += fmt.Sprint(" ", s.commits)
+		}
+		s.commits++
+	}
+	result, err := s.propose(ctx, ops)
+	if err != nil {
+		if contract.Outcome(err) == contract.OutcomeNotApplied {
+			o.Begun = s.applied // so a read that fails in the next attempt is not_applied too
+		}
+		return facts.Written{}, facts.WriteError(apierr.Translate(err).Code, err)
+	}
+	s.applied = true
+	first := result.GetDocument()
+	if items := result.GetItems(); len(items) > 0 {
+		first = items[0].GetDocument()
+	}
+	return facts.Written{ID: first.Key().ID(), Replayed: result.GetReplayed()}, nil
+}
+
+// propose sends one command. A single put is no batch, so that it may be larger than one.
+func (s *factStore) propose(ctx context.Context, ops []wire.Operation) (*command.Result, error) {
+	o := s.c.write
+	o.Build = o.NewBuilder(ctx)
+	if put := ops[0]; len(ops) == 1 && put.Op == wire.OpPutDoc {
+		m, err := o.Build.PutDocument(put.ID, put.Doc)
+		if err != nil {
+			return nil, err
+		}
+		o.Condition = &command.Condition{IfAbsent: put.IfAbsent, IfRevision: put.IfRevision}
+		return o.Propose(ctx, m, snippet.Owner{})
+	}
+	bodies := make([]write.OperationBody, len(ops))
+	for i, op := range ops {
+		bodies[i].Operation = op
+	}
+	return o.Batch(ctx, bodies)
+}

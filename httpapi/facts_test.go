@@ -1,0 +1,92 @@
+package httpapi
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func (n *node) remember(t *testing.T, body string, headers ...string) (out wire.RememberResult) {
+	t.Helper()
+	n.want(t, 200, &out, "POST", "/v1/collections/c/remember", body, headers...)
+	return out
+}
+
+// wantFacts checks the texts that a recall returns, joined by "|".
+func (n *node) wantFacts(t *testing.T, body, want string) {
+	t.Helper()
+	var out wire.RecallResult
+	n.want(t, 200, &out, "POST", "/v1/collections/c/recall", body)
+	var texts []string
+	for _, f := range out.Facts {
+		texts = append(texts, f.Text)
+	}
+	if got := strings.Join(texts, "|"); got != want {
+		t.Errorf("recall %s: got %q, want %q", body, got, want)
+	}
+}
+
+// putLinked stores documents with the ids from..to-1 and one text, each linked to the id that successor returns.
+func (n *node) putLinked(t *testing.T, from, to int, text string, successor func(int) string) {
+	t.Helper()
+	const put = `{"op":"put_doc","id":"%d","doc":{"content":%q,"metadata":{"_snipdb_replaced_by":%q}}}`
+	var ops []string
+	for i := from; i < to; i++ {
+		ops = append(ops, fmt.Sprintf(put, i, text, successor(i)))
+	}
+	n.want(t, 200, nil, "POST", "/v1/collections/c/batch", `{"operations":[`+strings.Join(ops, ",")+`]}`)
+}
+
+// A late retry would otherwise restore an outdated fact, or delete one that was remembered again.
+func TestARetryOfAFactIsAppliedOnce(t *testing.T) {
+	n := startNode(t, nil)
+	first := n.remember(t, `{"text":"A"}`, wire.HeaderIdempotencyKey, "a")
+	second := n.remember(t, `{"text":"B","replaces":["`+first.ID+`"]}`)
+	if again := n.remember(t, `{"text":"A"}`, wire.HeaderIdempotencyKey, "a"); again.ID != first.ID {
+		t.Errorf("the retry has the result %+v, want the id %s", again, first.ID)
+	}
+	n.wantFacts(t, `{}`, "B")
+
+	forget := `{"ids":["` + second.ID + `"]}`
+	n.want(t, 200, nil, "POST", "/v1/collections/c/forget", forget, wire.HeaderIdempotencyKey, "f")
+	n.wantFacts(t, `{"history":true}`, "")
+	n.remember(t, `{"text":"C","id":"`+second.ID+`"}`)
+	n.want(t, 200, nil, "POST", "/v1/collections/c/forget", forget, wire.HeaderIdempotencyKey, "f")
+	n.wantFacts(t, `{}`, "C")
+}
+
+func TestFormerVersionsCrowdOutNoCurrentFact(t *testing.T) {
+	n := startNode(t, nil)
+	const other = "The status page is on the wiki."
+	n.remember(t, `{"text":"`+other+`","tags":["wiki"]}`)
+	n.remember(t, `{"text":"Done.","id":"head"}`)
+	for _, from := range []int{0, 600} { // more than one search can return
+		n.putLinked(t, from, from+600, "status", func(int) string { return "head" })
+	}
+	n.wantFacts(t, `{"text":"status"}`, "Done.|"+other)
+	n.wantFacts(t, `{"text":"status","tags":["wiki"]}`, other)
+	n.wantFacts(t, `{"limit":2}`, "Done.|"+other)
+}
+
+func TestLinksAreFollowedUpToABound(t *testing.T) {
+	n := startNode(t, nil)
+	next := func(i int) string { return fmt.Sprint(i + 1) }
+	n.putLinked(t, 0, 1, "beyond", next)
+	n.putLinked(t, 1, 2, "reachable", next)
+	n.putLinked(t, 2, 1001, "step", next)
+	n.remember(t, `{"text":"Done.","id":"1001"}`)
+	n.wantFacts(t, `{"text":"reachable"}`, "Done.")
+	n.wantFacts(t, `{"text":"beyond"}`, "")
+}
+
+func TestRecallOfSnippets(t *testing.T) {
+	n := startNode(t, nil)
+	n.wantFacts(t, `{"text":"tea"}`, "") // there is no collection yet
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/chat", `{"content":["café","tea tea","tea with hot milk"]}`)
+	n.wantFacts(t, `{"text":"tea"}`, "tea tea")
+	n.wantFacts(t, `{"text":"tea","all_snippets":true,"limit":2}`, "tea tea|tea with hot milk")
+	n.wantFacts(t, `{"ids":["chat","unknown"],"max_text_bytes":4}`, "caf")
+	n.wantFacts(t, `{"created_before":"2001-01-01T00:00:00Z"}`, "")
+}

@@ -1,0 +1,72 @@
+package facts
+
+import (
+	"encoding/json"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// maxTags bounds the tags that a recall asks for.
+const maxTags = 1_000
+
+// The filters for documents with and without a link. Only the text tells whether that link still counts.
+var (
+	withLink    = json.RawMessage(`{"` + replacedByField + `":{"$exists":true}}`)
+	withoutLink = json.RawMessage(`{"` + replacedByField + `":{"$exists":false}}`)
+)
+
+// conditions select the documents that a recall may return.
+type conditions struct {
+	// source is the request's filter together with its tags, or nil. filter is the same, parsed.
+	source           json.RawMessage
+	filter           *snippet.Filter
+	created, updated wire.Period
+}
+
+func conditionsOf(in *wire.RecallInput) (c conditions, err error) {
+	c.created = wire.Period{From: in.CreatedSince, To: in.CreatedBefore}
+	c.updated = wire.Period{From: in.UpdatedSince, To: in.UpdatedBefore}
+	if len(in.Tags) > maxTags {
+		return c, invalid("tags", "may have %d items, it has %d", maxTags, len(in.Tags))
+	}
+	var parts []json.RawMessage
+	for _, tag := range in.Tags {
+		parts = append(parts, encode(fields{tagsField: fields{"$contains": tag}}))
+	}
+	c.source = allOf(append(parts, in.Filter)...)
+	c.filter, err = snippet.ParseFilter("filter", c.source)
+	return c, err
+}
+
+// keepAll reports whether there is no condition.
+func (c *conditions) keepAll() bool {
+	return c.source == nil && c.created == wire.Period{} && c.updated == wire.Period{}
+}
+
+func (c *conditions) keep(doc *document) bool {
+	return within(c.created, doc.CreatedAt) && within(c.updated, doc.UpdatedAt) && c.filter.Matches(doc.Metadata)
+}
+
+func within(p wire.Period, t wire.Time) bool {
+	tooEarly := p.From != nil && t.Before(p.From.Time)
+	tooLate := p.To != nil && !t.Before(p.To.Time)
+	return !tooEarly && !tooLate
+}
+
+// allOf returns the conjunction of the filters that aren't absent; nil if there is none.
+func allOf(filters ...json.RawMessage) json.RawMessage {
+	var given []json.RawMessage
+	for _, filter := range filters {
+		if len(filter) > 0 && string(filter) != "null" {
+			given = append(given, filter)
+		}
+	}
+	switch len(given) {
+	case 0:
+		return nil
+	case 1:
+		return given[0]
+	}
+	return encode(fields{"$and": given})
+}

@@ -1,0 +1,220 @@
+package facts
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// document is a stored document without its snippets.
+type document struct {
+	wire.Document
+	// link is the value of replacedByField, whether it still counts or not.
+	link string
+
+	// memory.inspect sets these. A document with a link is inspected when it is read, so former is always valid.
+	hash       string
+	remembered bool
+	former     bool
+}
+
+func (d *document) key() snippet.Key { return keyOf(d.ID, d.Owner) }
+
+// fact returns the document as a result, with one of its snippets.
+func (d *document) fact(index int, text string) wire.Fact {
+	metadata := rawFields(d.Metadata)
+	verbatim := metadata[hashField] != nil
+	for _, name := range reservedFields {
+		delete(metadata, name)
+	}
+	f := wire.Fact{
+		ID: d.ID, Owner: d.Owner, Title: d.Title, Text: text, Index: index, SnippetCount: d.SnippetCount,
+		Metadata: encode(metadata), CreatedAt: d.CreatedAt, UpdatedAt: d.UpdatedAt, ExpiresAt: d.ExpiresAt,
+		Verbatim: verbatim,
+	}
+	if d.former {
+		f.ReplacedBy = d.link
+	}
+	return f
+}
+
+// memory reads documents for one call, or for one attempt of a write.
+type memory struct {
+	store Store
+	// loaded has the documents that load has looked for; nil for one that doesn't exist.
+	loaded map[snippet.Key]*document
+	// followed counts the documents that were read because a link led to them.
+	followed int
+}
+
+func newMemory(s Store) *memory { return &memory{store: s, loaded: map[snippet.Key]*document{}} }
+
+// page returns a page of a listing, and the cursor of the next.
+func (m *memory) page(ctx context.Context, q Query) (docs []document, cursor string, err error) {
+	page, err := m.store.List(ctx, q)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, item := range page.Items {
+		doc := document{Document: item, link: linkIn(item.Metadata)}
+		if doc.link != "" {
+			if err := m.inspect(ctx, &doc); err != nil {
+				return nil, "", err
+			}
+		}
+		docs = append(docs, doc)
+	}
+	return docs, page.NextCursor, nil
+}
+
+// list returns all pages of a listing.
+func (m *memory) list(ctx context.Context, q Query) (all []document, err error) {
+	for {
+		docs, cursor, err := m.page(ctx, q)
+		all = append(all, docs...)
+		if err != nil || cursor == "" {
+			return all, err
+		}
+		q.Cursor = cursor
+	}
+}
+
+// load reads the documents with these keys into m.loaded.
+func (m *memory) load(ctx context.Context, keys ...snippet.Key) error {
+	var missing []snippet.Key
+	for _, key := range keys {
+		if _, known := m.loaded[key]; !known {
+			m.loaded[key] = nil
+			missing = append(missing, key)
+		}
+	}
+	for _, q := range byOwner(missing) {
+		docs, err := m.list(ctx, q)
+		if err != nil {
+			return err
+		}
+		for _, doc := range ownedBy(q.Owner, docs) {
+			m.loaded[doc.key()] = &doc
+		}
+	}
+	return nil
+}
+
+// texts returns the contents of a document's first n snippets.
+func (m *memory) texts(ctx context.Context, doc *document, n int) (texts []string, err error) {
+	for text, err := range m.store.Texts(ctx, &doc.Document, n) {
+		if err != nil {
+			return nil, err
+		}
+		texts = append(texts, text)
+	}
+	return texts, nil
+}
+
+// beginning returns a document as a result, with its first snippet.
+func (m *memory) beginning(ctx context.Context, doc *document) (wire.Fact, error) {
+	texts, err := m.texts(ctx, doc, 1)
+	if len(texts) == 0 {
+		return doc.fact(0, ""), err
+	}
+	return doc.fact(0, texts[0]), nil
+}
+
+// changeable returns the documents with these ids that a call may change. If ids are per owner and neither the call nor
+// its token has an owner, those are the ownerless ones, and skipped has the rest.
+func (m *memory) changeable(
+	ctx context.Context, owner *wire.Owner, ids []string,
+) (docs, skipped []document, err error) {
+	docs, err = m.list(ctx, Query{Owner: owner, IDs: ids})
+	if err != nil || owner != nil {
+		return docs, nil, err
+	}
+	access, err := m.store.Access(ctx)
+	if err != nil || !access.IDsPerOwner || access.OneOwner {
+		return docs, nil, err
+	}
+	ownerless := ownedBy(nil, docs)
+	return ownerless, slices.DeleteFunc(docs, func(d document) bool { return d.Owner == nil }), nil
+}
+
+// keyOf identifies a document within a call, whichever kind of ids the collection has.
+func keyOf(id string, owner *wire.Owner) snippet.Key {
+	if owner == nil {
+		return snippet.KeyOf(id, snippet.Owner{})
+	}
+	return snippet.KeyOf(id, snippet.Owner{Type: owner.Type, ID: owner.ID})
+}
+
+// byOwner returns a query for each owner of these keys, because a query can name only one.
+func byOwner(keys []snippet.Key) (queries []Query) {
+	position := map[snippet.Owner]int{}
+	for _, key := range keys {
+		owner := key.Owner()
+		i, ok := position[owner]
+		if !ok {
+			i = len(queries)
+			position[owner] = i
+			queries = append(queries, Query{})
+			if !owner.IsZero() {
+				queries[i].Owner = &wire.Owner{Type: owner.Type, ID: owner.ID}
+			}
+		}
+		queries[i].IDs = append(queries[i].IDs, key.ID())
+	}
+	return queries
+}
+
+func sameOwner(a, b *wire.Owner) bool { return a == b || a != nil && b != nil && *a == *b }
+
+func ownerName(owner *wire.Owner) string { return owner.Type + "/" + owner.ID }
+
+// findDocument returns the document with this id and owner, or nil.
+func findDocument(docs []document, id string, owner *wire.Owner) *document {
+	i := slices.IndexFunc(docs, func(d document) bool { return d.ID == id && sameOwner(d.Owner, owner) })
+	if i < 0 {
+		return nil
+	}
+	return &docs[i]
+}
+
+// withID returns the first document with this id, or nil.
+func withID(docs []document, id string) *document {
+	i := slices.IndexFunc(docs, func(d document) bool { return d.ID == id })
+	if i < 0 {
+		return nil
+	}
+	return &docs[i]
+}
+
+// ownedBy returns the documents of an owner; for nil, those that have none.
+func ownedBy(owner *wire.Owner, docs []document) []document {
+	return slices.DeleteFunc(slices.Clone(docs), func(d document) bool { return !sameOwner(d.Owner, owner) })
+}
+
+// distinctIDs validates the ids of a request, and returns them without repetitions.
+func distinctIDs(field string, given []string, most int) (ids []string, err error) {
+	if len(given) > most {
+		return nil, invalid(field, "takes %d ids at a time; call again for the others", most)
+	}
+	for _, id := range given {
+		if err := snippet.ValidateID(field, id); err != nil {
+			return nil, err
+		}
+		if !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
+}
+
+// rawFields returns the fields of stored metadata, as they are written.
+func rawFields(metadata []byte) map[string]json.RawMessage {
+	var raw map[string]json.RawMessage
+	if json.Unmarshal(metadata, &raw) != nil || raw == nil { // it is absent or null
+		return map[string]json.RawMessage{}
+	}
+	return raw
+}

@@ -1,0 +1,130 @@
+package facts
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// A duplicate is a memory with the same owner and text, and with metadata that doesn't conflict. "Allergic to
+// penicillin." about Ana is no duplicate of the same text about Ben.
+
+// maxCollisions is how many derived ids a call tries in vain before it takes a random one. An id stays taken if its
+// memory is overwritten with another text, and an agent may do that over and over.
+const maxCollisions = 8
+
+// withText returns the owner's memories that have the call's text. It hashes their texts too, because another program
+// may have edited one without changing its metadata.
+func (r *rememberCall) withText(ctx context.Context, owner *wire.Owner, access Access) ([]document, error) {
+	filter := fields{hashField: fields{"$in": r.hashes.all()}}
+	if len(r.in.Replaces) == 0 { // the call may undo the replacement of another program's document
+		filter = fields{"$or": []fields{filter, {replacedTextField + ".sha256": r.hashes.composed}}}
+	}
+	docs, err := r.m.list(ctx, Query{Owner: owner, Filter: encode(filter)})
+	if err != nil {
+		return nil, err
+	}
+	if !access.OneOwner { // a listing without an owner has the memories of all owners
+		docs = ownedBy(owner, docs)
+	}
+	var same []document
+	for _, doc := range docs {
+		if err := r.m.inspect(ctx, &doc); err != nil {
+			return nil, err
+		}
+		if doc.hash == r.hashes.composed && (doc.remembered || doc.former) {
+			same = append(same, doc)
+		}
+	}
+	return same, nil
+}
+
+// duplicate returns the one of the memories with the call's text that the call means, or nil if it means a new one.
+func (r *rememberCall) duplicate(
+	ctx context.Context, sameText, replaced []document, inherited fields,
+) (*document, error) {
+	var candidates []*document
+	var itself *document
+	for i := range sameText {
+		doc := &sameText[i]
+		switch {
+		case !userFields(doc).agreesWith(r.fields):
+		case slices.Contains(r.in.Replaces, doc.ID):
+			itself = doc
+		default:
+			candidates = append(candidates, doc)
+		}
+	}
+	wanted, _ := r.fields.merge(inherited)
+	slices.SortStableFunc(candidates, func(a, b *document) int { return compareFit(a, b, wanted) })
+	for _, doc := range candidates {
+		if userFields(doc).agreesWith(inherited) {
+			return doc, nil
+		}
+	}
+	// The candidates conflict with what the call would inherit. That is normal among the versions of one memory.
+	for _, doc := range candidates {
+		related, err := r.isVersionOf(ctx, doc, replaced)
+		if err != nil || related {
+			return doc, err
+		}
+	}
+	if len(candidates) == 0 || candidates[0].former {
+		return itself, nil
+	}
+	// It may be the correction, with "city": "Lyon" for "Porto", or another fact, with "person": "Ben" for "Ana".
+	_, conflicts := userFields(candidates[0]).merge(inherited)
+	return nil, refuse(wire.CodeInvalidField, "metadata",
+		"nothing was stored: the memory %q has this text, but other values for %q than the memory "+
+			"to replace. Call again with the right values in metadata", candidates[0].ID, conflicts)
+}
+
+// compareFit orders duplicates, the best first: a current one, then the one whose fields differ least from the wanted.
+func compareFit(a, b *document, wanted fields) int {
+	if a.former != b.former {
+		if !a.former {
+			return -1
+		}
+		return 1
+	}
+	missing := func(doc *document) int { return len(wanted.without(userFields(doc).names()...)) }
+	return cmp.Or(cmp.Compare(missing(a), missing(b)), cmp.Compare(len(userFields(a)), len(userFields(b))))
+}
+
+// isVersionOf reports whether a memory is a former version of one of the replaced, or has replaced one already.
+func (r *rememberCall) isVersionOf(ctx context.Context, doc *document, replaced []document) (bool, error) {
+	if slices.ContainsFunc(replaced, func(old document) bool { return old.former && old.link == doc.ID }) {
+		return true, nil
+	}
+	current, err := r.m.currentID(ctx, doc)
+	return slices.Contains(r.in.Replaces, current), err
+}
+
+// newID returns the id for a new memory. It is derived from the text (content addressing), so that calls which have all
+// found no duplicate choose the same id. Only one of them can create it, and the others find it when they start over.
+func (r *rememberCall) newID(sameText []document, access Access) string {
+	if len(r.collisions) >= maxCollisions {
+		return uuid.NewString()
+	}
+	var secret []byte
+	if !access.IDsPerOwner {
+		// With global ids, any writer can tell that an id is taken. If it could derive the ids of other owners' texts,
+		// it could confirm a guess of such a text.
+		secret = []byte(access.Token)
+	}
+	const customVersion = 8 // RFC 9562, section 5.8
+	for n := 0; ; n++ {
+		name := fmt.Appendf(nil, "%q %d", string(keyOf(r.hashes.composed, r.in.Owner)), n)
+		id := uuid.NewHash(hmac.New(sha256.New, secret), uuid.Nil, name, customVersion).String()
+		if !r.collisions[id] && withID(sameText, id) == nil {
+			return id
+		}
+	}
+}

@@ -1,0 +1,92 @@
+// Package facts has the rules of an agent's memory: storing a fact that replaces others, finding similar facts,
+// searching what is current, and forgetting a fact with its former versions. It needs only the listings, searches and
+// conditional batches of a Store. A node runs it on its own state, and package fallback over HTTP for older nodes.
+//
+//   - remember.go, recall.go and forget.go have the three calls.
+//   - attempt.go has the steps by which remember decides what to write.
+//   - duplicates.go recognises a text that is remembered again, and similar.go finds the facts that it may outdate.
+//   - search.go counts the match of a former version for its successor, and conditions.go filters that successor.
+//   - mark.go decides whether a document is a former version, and history.go follows the links between versions.
+//   - documents.go reads documents, texthash.go hashes their texts, and metadata.go merges their metadata.
+//   - write.go applies conditional writes, and starts over after a conflict.
+//
+// # A new field of a document
+//
+// attempt.go copies the fields of wire.RememberInput into a put. If the text is known already, that put must also have
+// the fields of the stored document. document.fact fills a wire.Fact.
+package facts
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Store is a collection as one caller may see it. A collection that doesn't exist is empty. For Remember and Forget,
+// its reads must be linearizable.
+type Store interface {
+	Access(ctx context.Context) (Access, error)
+	// List returns a page of documents without their snippets. It may be short, or empty, and still have a cursor.
+	List(ctx context.Context, q Query) (*wire.DocumentList, error)
+	// Texts yields the contents of a document's first n snippets.
+	Texts(ctx context.Context, doc *wire.Document, n int) iter.Seq2[string, error]
+	Search(ctx context.Context, in wire.SearchInput) (*wire.SearchResult, error)
+	// Write applies operations atomically, and passes its error through WriteError. The commit is the one write of an
+	// attempt that a retry of the request must not apply again.
+	Write(ctx context.Context, ops []wire.Operation, commit bool) (Written, error)
+}
+
+// Access says what an id means to the caller.
+type Access struct {
+	IDsPerOwner bool
+	// OneOwner is set if the token sees only one owner's documents, even if a query names no owner.
+	OneOwner bool
+	// Token is the caller's secret, with which the ids of new facts are derived.
+	Token string
+}
+
+// Query selects documents: by IDs, or else by the other conditions.
+type Query struct {
+	Owner                       *wire.Owner // nil: everybody's
+	IDs                         []string
+	Filter                      json.RawMessage
+	UpdatedSince, UpdatedBefore *wire.Time
+	Newest                      bool // the last changed first
+	Limit                       int
+	Cursor                      string
+}
+
+// Written is what a write reports.
+type Written struct {
+	// ID and Owner are those of the first operation's document, if the store knows them.
+	ID    string
+	Owner *wire.Owner
+	// Replayed is set if nothing was written, because an earlier request with the same idempotency key has committed.
+	Replayed bool
+}
+
+// Error is a refusal by the rules of this package.
+type Error struct {
+	Code   wire.Code
+	Field  string
+	Detail string
+}
+
+func (e *Error) Error() string { return e.Detail }
+
+func refuse(code wire.Code, field, format string, args ...any) error {
+	return &Error{Code: code, Field: field, Detail: fmt.Sprintf(format, args...)}
+}
+
+// invalid returns the error of a field of the input. The text goes on after the field's name.
+func invalid(field, format string, args ...any) error {
+	return refuse(wire.CodeInvalidField, field, field+" "+format, args...)
+}
+
+// notes collects remarks for a person or a language model.
+type notes []string
+
+func (n *notes) add(format string, args ...any) { *n = append(*n, fmt.Sprintf(format, args...)) }

@@ -1,0 +1,240 @@
+package facts
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A memory that another one has replaced stays as a former version: its metadata has the id of its successor. The
+// versions of a memory form a tree, whose root is the current one. The calls keep three invariants:
+//
+//   - All versions have the same owner.
+//   - No remembered version outlives its successor, so history expires with its memory.
+//   - The write that adds a link also removes that of its target, so concurrent calls form no cycle.
+//
+// Other programs can write and delete the same documents, so a link may lead nowhere, or form a cycle.
+
+const (
+	// maxLinks is how many links are followed from one former version. The bound also ends a cycle.
+	maxLinks = 1_000
+	// maxFollowed is how many documents one call reads in all because links lead to them.
+	maxFollowed = 4_000
+)
+
+// current follows the links from a document within its owner, and returns its current version, or nil if there is none.
+func (m *memory) current(ctx context.Context, doc *document) (*document, error) {
+	for links := 0; doc != nil && doc.former; links++ {
+		if links == maxLinks || snippet.ValidateID("id", doc.link) != nil {
+			return nil, nil
+		}
+		next := keyOf(doc.link, doc.Owner)
+		if _, known := m.loaded[next]; !known && m.followed < maxFollowed {
+			m.followed++
+			if err := m.load(ctx, next); err != nil {
+				return nil, err
+			}
+		}
+		doc = m.loaded[next]
+	}
+	return doc, nil
+}
+
+// currentID returns the id of a document's current version, or "" if there is none.
+func (m *memory) currentID(ctx context.Context, doc *document) (string, error) {
+	current, err := m.current(ctx, doc)
+	if current == nil {
+		return "", err
+	}
+	return current.ID, nil
+}
+
+// predecessors returns the documents that have a link to one of these, also if their text has changed since.
+func (m *memory) predecessors(ctx context.Context, docs []document) ([]document, error) {
+	var found []document
+	for chunk := range slices.Chunk(docs, snippet.MaxPage) {
+		var keys []snippet.Key
+		for _, doc := range chunk {
+			keys = append(keys, doc.key())
+		}
+		for _, group := range byOwner(keys) {
+			filter := encode(fields{replacedByField: fields{"$in": group.IDs}})
+			listed, err := m.list(ctx, Query{Owner: group.Owner, Filter: filter})
+			if err != nil {
+				return nil, err
+			}
+			// The filter also matches a list that has the id, which is no link.
+			unrelated := func(d document) bool { return !slices.Contains(group.IDs, d.link) }
+			found = append(found, slices.DeleteFunc(ownedBy(group.Owner, listed), unrelated)...)
+		}
+	}
+	return found, nil
+}
+
+// formerVersions returns the whole history of some memories, without themselves. own has the versions that end with
+// their successors, and foreign those whose text another program has written or changed. The search is breadth-first,
+// so each version comes after its successor.
+func (m *memory) formerVersions(ctx context.Context, docs []document) (own, foreign []document, err error) {
+	visited := map[snippet.Key]bool{}
+	for _, doc := range docs {
+		visited[doc.key()] = true
+	}
+	for len(docs) > 0 {
+		older, err := m.predecessors(ctx, docs)
+		if err != nil {
+			return nil, nil, err
+		}
+		docs = nil
+		for _, doc := range older {
+			if visited[doc.key()] {
+				continue
+			}
+			visited[doc.key()] = true
+			if doc.former { // otherwise it is current, and what it has replaced is its own history
+				docs = append(docs, doc)
+			}
+			if doc.former && doc.remembered {
+				own = append(own, doc)
+			} else {
+				foreign = append(foreign, doc)
+			}
+		}
+	}
+	return own, foreign, nil
+}
+
+// outlives reports whether the first expiry is later than the second. nil means never.
+func outlives(first, second *wire.Time) bool {
+	if second == nil {
+		return false
+	}
+	return first == nil || first.After(second.Time)
+}
+
+// later returns the later of two expiries.
+func later(first, second *wire.Time) *wire.Time {
+	if outlives(second, first) {
+		return second
+	}
+	return first
+}
+
+// shownExpiry returns an expiry for a note.
+func shownExpiry(expiry *wire.Time) string {
+	if expiry == nil {
+		return "never"
+	}
+	return expiry.UTC().Format(time.RFC3339)
+}
+
+// inheritedFields returns the metadata that a memory takes over from those that it replaces: the fields that the call
+// doesn't give. If the replaced memories conflict on a field, it is left out and named in disputed.
+func inheritedFields(replaced []document, given fields) (inherited fields, disputed []string) {
+	for i := range replaced {
+		own := userFields(&replaced[i]).without(originFields...)
+		isFile := !replaced[i].remembered && own["path"] != nil && own["format"] != nil
+		if isFile {
+			own = own.without(fileFields...)
+		}
+		var conflicts []string
+		inherited, conflicts = inherited.merge(own.without(given.names()...))
+		disputed = append(disputed, conflicts...)
+	}
+	slices.Sort(disputed)
+	return inherited.without(disputed...), slices.Compact(disputed)
+}
+
+// link returns the operations that make the replaced memories former versions of v, and adds their ids to out.
+func (r *rememberCall) link(
+	ctx context.Context, v *version, replaced []document, out *wire.RememberResult,
+) ([]wire.Operation, error) {
+	var linked []document
+	for _, old := range replaced {
+		if old.ID == v.id {
+			r.notes.add("a memory can't replace itself, so it stays current")
+			continue
+		}
+		current, err := r.m.currentID(ctx, &old)
+		if err != nil {
+			return nil, err
+		}
+		switch {
+		case current == old.ID, current == "":
+			if err := checkReplaceable(&old, &r.notes); err != nil {
+				return nil, err
+			}
+			linked = append(linked, old)
+		case current == v.id: // the call is a repetition
+		case slices.Contains(r.in.Replaces, current): // it joins the history together with its current version
+		default:
+			return nil, refuse(wire.CodeRevisionMismatch, "replaces",
+				"nothing was stored, because %q has already been replaced by %q. "+
+					"Read that memory; if it is outdated too, pass its id in replaces", old.ID, current)
+		}
+		out.Replaced = append(out.Replaced, old.ID)
+	}
+	var ops []wire.Operation
+	shortened := false
+	for i := range linked {
+		op := linkTo(v.id, &linked[i])
+		if linked[i].remembered && outlives(linked[i].ExpiresAt, v.expires) {
+			op.Patch.ExpiresAt = wire.ExpiresAt(v.expires.Time)
+			shortened = true
+		}
+		ops = append(ops, op)
+	}
+	older, err := r.expireHistory(ctx, v, linked)
+	if err != nil {
+		return nil, err
+	}
+	if shortened || len(older) > 0 {
+		r.notes.add("its former versions will expire with it")
+	}
+	return append(ops, older...), nil
+}
+
+// checkReplaceable returns an error for a chat or a file. A long memory is about one topic and can be replaced, but the
+// model may have seen only one of its passages, so a note says how many are hidden.
+func checkReplaceable(old *document, remarks *notes) error {
+	if isRecord(old) {
+		return refuse(wire.CodeInvalidField, "replaces",
+			"nothing was stored, because %q is a chat, a file or another document of %d passages "+
+				"that remember didn't write. Replacing it would hide them all. Call again without this id in replaces",
+			old.ID, old.SnippetCount)
+	}
+	if hasPassages(old) {
+		remarks.add("all %d passages of %q are history now; if you haven't seen them all, read that "+
+			"memory, and remember what is still true", old.SnippetCount, old.ID)
+	}
+	return nil
+}
+
+// expireHistory returns the operations that keep the former versions of v and of the linked memories from outliving v.
+func (r *rememberCall) expireHistory(
+	ctx context.Context, v *version, linked []document,
+) ([]wire.Operation, error) {
+	onlySaidAgain := v.saidAgain && !v.stored.former && len(r.in.Replaces) == 0 // that shortens no lifetime
+	if v.expires == nil || onlySaidAgain {
+		return nil, nil
+	}
+	roots := slices.Clone(linked)
+	if v.stored != nil {
+		roots = append(roots, *v.stored)
+	}
+	history, _, err := r.m.formerVersions(ctx, roots)
+	if err != nil {
+		return nil, err
+	}
+	var ops []wire.Operation
+	for i := range history {
+		if outlives(history[i].ExpiresAt, v.expires) {
+			op := patch(&history[i], nil)
+			op.Patch.ExpiresAt = wire.ExpiresAt(v.expires.Time)
+			ops = append(ops, op)
+		}
+	}
+	return ops, nil
+}

@@ -1,0 +1,82 @@
+package facts
+
+import (
+	"context"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Metadata stays on a document when its text is edited or appended to. So what the metadata says about a text counts
+// only while the text has the hash that is stored with it:
+//
+//   - A document is a former version while it has the text that was replaced. With any other text it is current.
+//   - A document is remembered while it has the text that remember wrote. No other is deleted, or given a shorter
+//     life, as part of a history.
+
+// inspect reads a document's text, and sets the fields that depend on it.
+func (m *memory) inspect(ctx context.Context, doc *document) error {
+	if doc.hash != "" {
+		return nil
+	}
+	hasher := newTextHasher()
+	for text, err := range m.store.Texts(ctx, &doc.Document, doc.SnippetCount) {
+		if err != nil {
+			return err
+		}
+		hasher.add(text)
+	}
+	hashes := hasher.sum()
+	metadata := decodeFields(doc.Metadata)
+	storedHash, hasHash := metadata[hashField].(string)
+	doc.hash = hashes.composed
+	doc.remembered = slices.Contains(hashes.all(), storedHash)
+
+	replaced, _ := metadata[replacedTextField].(map[string]any)
+	switch {
+	case doc.link == "":
+	case replaced["by"] == doc.link:
+		doc.former = replaced["sha256"] == doc.hash
+	case hasHash: // an earlier release or another program has written the link, and not said which text it replaced
+		doc.former = doc.remembered
+	default:
+		doc.former = true
+	}
+	return nil
+}
+
+// linkIn returns the value of replacedByField, or "". Anybody can write that field, so it needn't be a string.
+func linkIn(metadata []byte) string {
+	switch value := rawFields(metadata)[replacedByField]; {
+	case value == nil, string(value) == "null":
+		return ""
+	case value[0] == '"':
+		link, _ := decodeFields(metadata)[replacedByField].(string)
+		return link
+	default:
+		return string(value)
+	}
+}
+
+// linkTo returns the operation that makes an inspected document a former version of the fact with this id.
+func linkTo(successor string, doc *document) wire.Operation {
+	return patch(doc, fields{
+		replacedByField:   successor,
+		replacedTextField: fields{"sha256": doc.hash, "by": successor},
+	})
+}
+
+// unlink returns the operation that removes a document's link, and sets other fields of its metadata.
+func unlink(doc *document, others fields) wire.Operation {
+	metadata := others.without()
+	metadata[replacedByField] = nil
+	metadata[replacedTextField] = nil
+	return patch(doc, metadata)
+}
+
+// isRecord reports whether an inspected document is a chat or a file of several passages. It can't be replaced: a
+// search shows one passage, and an id doesn't say which of them is outdated.
+func isRecord(doc *document) bool { return hasPassages(doc) && !doc.remembered }
+
+// hasPassages reports whether a search result shows only a part of a document.
+func hasPassages(doc *document) bool { return doc.SnippetCount > 1 }

@@ -1,0 +1,155 @@
+package facts
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const (
+	defaultLimit = 10
+	// maxResultBytes is the size of texts and metadata at which a result is cut.
+	maxResultBytes = 16 << 20
+	// pageDocuments is how many documents are read at a time. A list can be cut only between two such pages.
+	pageDocuments = 16
+	// maxListed is how many documents a list looks at before it returns a cursor, however few of them were current.
+	maxListed = 4_000
+)
+
+// recallCall is a call of Recall.
+type recallCall struct {
+	m          *memory
+	in         wire.RecallInput
+	conditions conditions
+	limit      int
+	out        *wire.RecallResult
+	// bytes is the size of out.Facts.
+	bytes int
+}
+
+// Recall searches or lists the current facts, or with History all versions.
+func Recall(ctx context.Context, s Store, in wire.RecallInput) (_ *wire.RecallResult, err error) {
+	r := &recallCall{m: newMemory(s), in: in, limit: defaultLimit, out: &wire.RecallResult{Facts: []wire.Fact{}}}
+	if in.Limit != nil {
+		r.limit = *in.Limit
+	}
+	r.conditions, err = conditionsOf(&in)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case r.limit < 1 || r.limit > snippet.MaxHits:
+		err = invalid("limit", "must be 1 to %d, it is %d", snippet.MaxHits, r.limit)
+	case in.MaxTextBytes < 0:
+		err = invalid("max_text_bytes", "must be above 0")
+	case in.IDs != nil:
+		err = r.listByIDs(ctx)
+	case strings.TrimSpace(in.Text) == "":
+		err = r.listNewest(ctx)
+	case in.Cursor != "":
+		err = invalid("cursor", "continues a list, which has no text; for more matches, raise the limit")
+	default:
+		err = r.search(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.out, nil
+}
+
+func (r *recallCall) isFull() bool { return len(r.out.Facts) >= r.limit || r.bytes >= maxResultBytes }
+
+// excludes reports whether a document is left out of the result.
+func (r *recallCall) excludes(doc document) bool {
+	return doc.former && !r.in.History || !r.conditions.keep(&doc)
+}
+
+// add appends a document's fact to the result.
+func (r *recallCall) add(ctx context.Context, doc *document, f wire.Fact) (err error) {
+	if doc.former {
+		f.CurrentID, err = r.m.currentID(ctx, doc)
+	}
+	if r.in.MaxTextBytes > 0 {
+		f.Text = strings.Clone(prefix(f.Text, r.in.MaxTextBytes)) // the copy lets go of the rest
+	}
+	r.bytes += len(f.Text) + len(f.Metadata)
+	r.out.Facts = append(r.out.Facts, f)
+	return err
+}
+
+// addBeginnings appends documents with their first snippets.
+func (r *recallCall) addBeginnings(ctx context.Context, docs ...document) error {
+	for _, doc := range docs {
+		f, err := r.m.beginning(ctx, &doc)
+		if err != nil {
+			return err
+		}
+		if err := r.add(ctx, &doc, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *recallCall) listByIDs(ctx context.Context) error {
+	ids, err := distinctIDs("ids", r.in.IDs, snippet.MaxPage)
+	switch {
+	case err != nil:
+		return err
+	case len(ids) == 0:
+		return invalid("ids", "is empty: leave it out to list all facts")
+	case r.in.Text != "" || r.in.Limit != nil || r.in.Cursor != "":
+		return invalid("ids", "can't be combined with text, limit or cursor")
+	}
+	docs, err := r.m.list(ctx, Query{Owner: r.in.Owner, IDs: ids})
+	if err != nil {
+		return err
+	}
+	for _, doc := range slices.DeleteFunc(docs, r.excludes) {
+		if r.bytes >= maxResultBytes {
+			r.out.More = true
+			break
+		}
+		if err := r.addBeginnings(ctx, doc); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listNewest lists the most recently changed facts. Once it has enough, it reads on until it meets another, so that a
+// complete list has no cursor.
+func (r *recallCall) listNewest(ctx context.Context) error {
+	q := Query{
+		Owner: r.in.Owner, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
+		UpdatedSince: r.in.UpdatedSince, UpdatedBefore: r.in.UpdatedBefore,
+	}
+	for listed := 0; listed < maxListed; {
+		q.Limit = pageDocuments
+		if !r.isFull() {
+			q.Limit = min(pageDocuments, r.limit-len(r.out.Facts))
+		}
+		docs, cursor, err := r.m.page(ctx, q)
+		if err != nil {
+			return err
+		}
+		listed += len(docs)
+		docs = slices.DeleteFunc(docs, r.excludes)
+		if r.isFull() && len(docs) > 0 {
+			break
+		}
+		if err := r.addBeginnings(ctx, docs...); err != nil || cursor == "" {
+			return err
+		}
+		q.Cursor = cursor
+	}
+	r.out.More = true
+	r.out.NextCursor = q.Cursor
+	return nil
+}
+
+// prefix returns the whole characters among the first n bytes of a text.
+func prefix(text string, n int) string { return strings.ToValidUTF8(text[:min(len(text), n)], "") }

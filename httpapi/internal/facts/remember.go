@@ -1,0 +1,115 @@
+package facts
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const (
+	// maxDays bounds the lifetime of a memory, so that its expiry time is valid.
+	maxDays = 36_500
+	// maxReplaces bounds the memories that one call replaces, so that one atomic batch holds them.
+	maxReplaces = 500
+)
+
+// The values of wire.RememberResult.Status.
+const (
+	statusCreated     = "created"
+	statusOverwritten = "overwritten"
+	statusKnown       = "already_remembered"
+	statusRestored    = "restored" // a former version is current again
+)
+
+// Remember stores a fact, and makes those that it replaces former versions, in one atomic write. AddSimilar completes
+// the result.
+func Remember(ctx context.Context, s Store, in wire.RememberInput) (*wire.RememberResult, error) {
+	r := &rememberCall{in: in, collisions: map[string]bool{}}
+	if err := r.validate(); err != nil {
+		return nil, err
+	}
+	var remarks notes
+	r.fields = givenFields(&in, &remarks)
+	r.hashes = hashesOf(in.Text)
+	return retryConflicts(ctx, func() (*wire.RememberResult, error) {
+		r.m = newMemory(s)
+		r.notes = slices.Clone(remarks)
+		return r.attempt(ctx)
+	})
+}
+
+// validate checks the input, and removes repeated ids.
+func (r *rememberCall) validate() (err error) {
+	in := &r.in
+	switch {
+	case strings.TrimSpace(in.Text) == "":
+		return refuse(wire.CodeInvalidField, "text", "the text is empty")
+	case in.Days < 0:
+		return invalid("days", "must be above 0")
+	case len(in.Tags) > maxTags:
+		return invalid("tags", "may have %d items, it has %d", maxTags, len(in.Tags))
+	case in.ID != "":
+		if err := snippet.ValidateID("id", in.ID); err != nil {
+			return err
+		}
+	}
+	if _, err := snippet.CanonicalMetadata("metadata", in.Metadata); err != nil {
+		return err
+	}
+	in.Replaces, err = distinctIDs("replaces", in.Replaces, maxReplaces)
+	return err
+}
+
+// namedIDs returns the ids in the arguments.
+func namedIDs(in *wire.RememberInput) []string {
+	if in.ID == "" {
+		return in.Replaces
+	}
+	return append([]string{in.ID}, in.Replaces...)
+}
+
+// givenFields returns the metadata and the tags as one object. A field with a reserved name is renamed, so that it
+// neither hides the memory nor is lost.
+func givenFields(in *wire.RememberInput, remarks *notes) fields {
+	f := decodeFields(in.Metadata)
+	for _, reserved := range reservedFields {
+		if f[reserved] == nil {
+			continue
+		}
+		name := reserved
+		for f[name] != nil {
+			name = "user_" + strings.TrimPrefix(name, "_")
+		}
+		f[name] = f[reserved]
+		remarks.add("the metadata field %s is reserved, so it was stored as %s", reserved, name)
+	}
+	var tags []any
+	for _, tag := range in.Tags {
+		tags = append(tags, tag)
+	}
+	if len(tags) > 0 {
+		f[tagsField] = mergeTags(tags, f[tagsField])
+	}
+	return f.without(reservedFields...)
+}
+
+// expiry returns when the memory expires; nil: never. Without days, that is when the last of the replaced would have.
+func expiry(in *wire.RememberInput, replaced []document) *wire.Time {
+	switch {
+	case in.Days > maxDays:
+		return nil
+	case in.Days > 0:
+		return &wire.Time{Time: time.Now().Add(time.Duration(in.Days * float64(24*time.Hour)))}
+	case len(replaced) == 0:
+		return nil
+	}
+	last := replaced[0].ExpiresAt
+	for _, old := range replaced {
+		last = later(last, old.ExpiresAt)
+	}
+	return last
+}

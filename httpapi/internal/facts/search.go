@@ -1,0 +1,204 @@
+package facts
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A question is often in the words of the outdated fact: "Where does Priya live?" matches "Priya lives in Leeds", and
+// not "Priya moved to Bristol". So former versions are ranked with all others, and the hits are then collapsed: a
+// current fact takes the best rank of any of its versions.
+
+// spareHits is how many hits the first search fetches beyond twice the limit, for those that collapse.
+const spareHits = 10
+
+// match is a hit, and the document for which it counts.
+type match struct {
+	hit *wire.Hit
+	doc *document
+}
+
+// matches yields the hits in order, each with its document. With follow, that is the current version, and a hit that
+// has none is left out. Documents are read only as far as the loop goes.
+func (m *memory) matches(ctx context.Context, hits []wire.Hit, follow bool) iter.Seq2[match, error] {
+	return func(yield func(match, error) bool) {
+		for page := range slices.Chunk(hits, pageDocuments) {
+			keys := make([]snippet.Key, len(page))
+			for i, hit := range page {
+				keys[i] = keyOf(hit.ID, hit.Owner)
+			}
+			err := m.load(ctx, keys...)
+			for i, key := range keys {
+				doc := m.loaded[key] // nil if it was deleted since the search
+				if err == nil && follow {
+					doc, err = m.current(ctx, doc)
+				}
+				if err != nil {
+					yield(match{}, err)
+					return
+				}
+				if doc != nil && !yield(match{&page[i], doc}, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// factOf returns a match as a result. A successor has the text of its own best hit, or else its first snippet.
+func (m *memory) factOf(ctx context.Context, found match, hits []wire.Hit) (f wire.Fact, err error) {
+	doc := found.doc
+	if found.hit.ID == doc.ID {
+		return doc.fact(found.hit.Index, found.hit.Content), nil
+	}
+	own := slices.IndexFunc(hits, func(h wire.Hit) bool { return h.ID == doc.ID && sameOwner(h.Owner, doc.Owner) })
+	if own >= 0 {
+		f = doc.fact(hits[own].Index, hits[own].Content)
+	} else {
+		f, err = m.beginning(ctx, doc)
+	}
+	f.MatchedID = found.hit.ID
+	return f, err
+}
+
+// search runs the searches of plan in turn. A later one is needed only if an earlier one has used up all hits that a
+// search can have, so whatever it adds ranks lower.
+func (r *recallCall) search(ctx context.Context) error {
+	plan, err := r.plan(ctx)
+	if err != nil {
+		return err
+	}
+	for _, request := range plan {
+		hits, err := r.collect(ctx, request)
+		if err != nil || r.out.More {
+			return err
+		}
+		// If no hit has counted, the narrower search may still correct a typo, or warn of a field of the filter.
+		onlyUseless := hits > 0 && len(r.out.Facts) == 0
+		if hits < snippet.MaxHits && !onlyUseless {
+			return nil
+		}
+		if r.isFull() {
+			break
+		}
+	}
+	r.out.More = r.isFull()
+	return nil
+}
+
+// plan returns the searches of a recall, from the widest to the narrowest.
+func (r *recallCall) plan(ctx context.Context) ([]wire.SearchInput, error) {
+	in := &r.in
+	wide := wire.SearchInput{
+		Text: in.Text, Syntax: "plain",
+		MinRelevance: in.MinRelevance, Recency: in.Recency, Around: in.Around, Rerank: in.Rerank,
+	}
+	if !in.AllSnippets {
+		wide.GroupBy = "document"
+	}
+	if in.Owner != nil {
+		wide.Owners = []wire.Owner{*in.Owner}
+	}
+	asked := wide
+	asked.Filter = r.conditions.source
+	asked.CreatedSince, asked.CreatedBefore = in.CreatedSince, in.CreatedBefore
+	asked.UpdatedSince, asked.UpdatedBefore = in.UpdatedSince, in.UpdatedBefore
+	if in.History {
+		return []wire.SearchInput{asked}, nil
+	}
+	// No number of former versions can crowd the current facts out of this one.
+	narrow := asked
+	narrow.Filter = allOf(asked.Filter, withoutLink)
+	if r.conditions.keepAll() {
+		return []wire.SearchInput{asked, narrow}, nil
+	}
+	links, err := r.m.store.List(ctx, Query{Owner: in.Owner, Filter: withLink, Limit: 1})
+	if err != nil {
+		return nil, err
+	}
+	if len(links.Items) == 0 && links.NextCursor == "" {
+		return []wire.SearchInput{asked}, nil
+	}
+	// A former version needn't meet the conditions that its successor does. A filter can say so, but the bounds on
+	// time can't, so they are only checked afterwards.
+	if asked.Filter != nil {
+		wide.Filter = encode(fields{"$or": []json.RawMessage{asked.Filter, withLink}})
+	}
+	return []wire.SearchInput{wide, asked, narrow}, nil
+}
+
+// collect adds the matches of a search, and returns the number of its hits. While too few count, it asks for more
+// (iterative deepening).
+func (r *recallCall) collect(ctx context.Context, request wire.SearchInput) (hits int, err error) {
+	for depth := 2*r.limit + spareHits; ; depth *= 8 {
+		request.Limit = new(min(depth, snippet.MaxHits))
+		found, err := r.m.store.Search(ctx, request)
+		if err != nil {
+			return 0, err
+		}
+		if len(r.out.Facts) == 0 {
+			r.describe(found)
+		}
+		err = r.addMatches(ctx, found.Hits)
+		exhausted := len(found.Hits) < depth || depth == snippet.MaxHits
+		if err != nil || r.out.More || exhausted {
+			return len(found.Hits), err
+		}
+	}
+}
+
+// describe copies what a search says about itself.
+func (r *recallCall) describe(found *wire.SearchResult) {
+	r.out.Unembedded = found.Unembedded
+	r.out.Corrections = found.Corrections
+	r.out.Understood = found.Understood
+	// A search warns of a field that no document has, but the link's is not the caller's mistake.
+	aboutLink := func(warning string) bool { return strings.Contains(warning, replacedByField) }
+	r.out.Warning = strings.Join(slices.DeleteFunc(strings.Split(found.Warning, "; "), aboutLink), "; ")
+}
+
+// addMatches adds the facts that the result doesn't have yet, and sets More at the first that doesn't fit.
+func (r *recallCall) addMatches(ctx context.Context, hits []wire.Hit) error {
+	// A node of an older release reports no relevance. It is recognised by hits that match words and still have the
+	// relevance 0, which no other node returns.
+	anyRelevant := slices.ContainsFunc(hits, func(hit wire.Hit) bool { return hit.Relevance > 0 })
+	anyByWords := slices.ContainsFunc(hits, func(hit wire.Hit) bool { return hit.TextScore != nil })
+	for found, err := range r.m.matches(ctx, hits, !r.in.History) {
+		if err != nil {
+			return err
+		}
+		if r.excludes(*found.doc) || r.has(found) {
+			continue
+		}
+		if r.isFull() {
+			r.out.More = true
+			break
+		}
+		f, err := r.m.factOf(ctx, found, hits)
+		if err != nil {
+			return err
+		}
+		if anyRelevant || !anyByWords {
+			f.Relevance = new(found.hit.Relevance)
+		}
+		if err := r.add(ctx, found.doc, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// has reports whether a match would repeat a fact of the result.
+func (r *recallCall) has(found match) bool {
+	bySnippet := r.in.AllSnippets && found.hit.ID == found.doc.ID
+	return slices.ContainsFunc(r.out.Facts, func(f wire.Fact) bool {
+		sameDocument := f.ID == found.doc.ID && sameOwner(f.Owner, found.doc.Owner)
+		return sameDocument && (!bySnippet || f.Index == found.hit.Index)
+	})
+}

@@ -1,0 +1,109 @@
+package facts
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// No threshold tells a correction ("moved to Lyon") from a second true fact ("also allergic to penicillin"). But an
+// outdated fact is nearly always among the nearest neighbours of its correction. So remember offers those, and the
+// model decides.
+
+const (
+	// similarMemories is how many neighbours remember offers at most.
+	similarMemories = 3
+	// similarRelevance is the lowest relevance of a neighbour. An offer costs only tokens, so it includes weak hits.
+	similarRelevance = 0.4
+	// similarQueryBytes is how much of a long text is searched for. A model reads about as much.
+	similarQueryBytes = 1_000
+	// similarHits is how many hits the neighbours are chosen from. A search can leave out neither chats and
+	// files nor the documents that have an owner.
+	similarHits = 100
+)
+
+// AddSimilar completes the result of Remember with the owner's current facts that are nearest to its text. The fact is
+// stored, so a failure is only a note, in the words of explain.
+func AddSimilar(ctx context.Context, s Store, text string, out *wire.RememberResult, explain func(error) string) {
+	if err := newMemory(s).similar(ctx, text, out); err != nil {
+		out.Notes = append(out.Notes, "it is stored, but the search for similar memories has failed: "+explain(err))
+	}
+}
+
+func (m *memory) similar(ctx context.Context, text string, out *wire.RememberResult) error {
+	request := wire.SearchInput{
+		Text:      prefix(strings.TrimSpace(text), similarQueryBytes),
+		Syntax:    "plain",
+		GroupBy:   "document",
+		Limit:     new(similarHits),
+		Highlight: true,
+		// The text is no question. Its names and dates are what an outdated fact shares with it, or differs in.
+		Understand: new(false),
+		Typos:      new(false),
+		Rerank:     new(false),
+	}
+	if out.Owner != nil {
+		request.Owners = []wire.Owner{*out.Owner}
+	}
+	onlyRemembered := allOf(encode(fields{hashField: fields{"$exists": true}}), withoutLink)
+	for _, filter := range []json.RawMessage{nil, onlyRemembered} {
+		request.Filter = filter
+		found, err := m.store.Search(ctx, request)
+		if err != nil {
+			return err
+		}
+		// Hits aren't ordered by their relevance, so the last one alone doesn't tell whether neighbours follow.
+		mayHaveMore := len(found.Hits) == similarHits && slices.ContainsFunc(found.Hits[similarHits/2:], isNeighbour)
+		if err := m.addNeighbours(ctx, found.Hits, out); err != nil {
+			return err
+		}
+		// The second search is for when chats, files or former versions have crowded out the memories.
+		if len(out.Similar) == similarMemories || !mayHaveMore {
+			break
+		}
+	}
+	return nil
+}
+
+// addNeighbours adds the current versions of hits, until there are similarMemories. It offers only what can be
+// replaced.
+func (m *memory) addNeighbours(ctx context.Context, hits []wire.Hit, out *wire.RememberResult) error {
+	hits = slices.DeleteFunc(hits, func(hit wire.Hit) bool {
+		return !sameOwner(hit.Owner, out.Owner) || !isNeighbour(hit)
+	})
+	for found, err := range m.matches(ctx, hits, true) {
+		if err != nil || len(out.Similar) == similarMemories {
+			return err
+		}
+		doc := found.doc
+		if hasPassages(doc) && rawFields(doc.Metadata)[hashField] != nil { // only then does isRecord need the text
+			if err := m.inspect(ctx, doc); err != nil {
+				return err
+			}
+		}
+		isOffered := slices.ContainsFunc(out.Similar, func(f wire.Fact) bool { return f.ID == doc.ID })
+		if doc.ID == out.ID || isOffered || isRecord(doc) {
+			continue
+		}
+		f, err := m.factOf(ctx, found, hits)
+		if err != nil {
+			return err
+		}
+		out.Similar = append(out.Similar, f)
+	}
+	return nil
+}
+
+// isNeighbour reports whether a hit is near enough to be offered.
+func isNeighbour(hit wire.Hit) bool {
+	if hit.Relevance >= similarRelevance {
+		return true
+	}
+	// A correction often shares only a name with the outdated fact, which gives a low relevance by words. So without
+	// vectors, one shared word is enough. Highlights don't mark stop words.
+	sharesWord := slices.ContainsFunc(hit.Highlights, func(h string) bool { return strings.Contains(h, "<em>") })
+	return hit.Similarity == nil && sharesWord
+}

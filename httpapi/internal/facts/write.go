@@ -1,0 +1,80 @@
+package facts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Models call tools in parallel, and several processes may serve one memory. So remember and forget use optimistic
+// concurrency control: they read, write on the condition that nothing has changed, and otherwise start over.
+
+const (
+	// conflictTimeout is how long a call starts over while others keep changing its memories.
+	conflictTimeout = 10 * time.Second
+	// maxConflictPause bounds the exponential backoff between two attempts.
+	maxConflictPause = 100 * time.Millisecond
+)
+
+var (
+	// errConflict means that a write was refused because one of its documents has changed since it was read.
+	errConflict = refuse(wire.CodeWriteConflict, "", "others keep changing these memories; try again")
+	// errIDTaken is the conflict of a write that was to create a document.
+	errIDTaken = fmt.Errorf("the id is taken: %w", errConflict)
+)
+
+// retryConflicts repeats an attempt as long as it returns errConflict.
+func retryConflicts[Out any](ctx context.Context, attempt func() (Out, error)) (Out, error) {
+	deadline := time.Now().Add(conflictTimeout)
+	for pause := time.Millisecond; ; pause = min(2*pause, maxConflictPause) {
+		out, err := attempt()
+		if !errors.Is(err, errConflict) || time.Now().After(deadline) {
+			return out, err
+		}
+		select {
+		case <-time.After(rand.N(pause)): // the jitter keeps competing calls from colliding again
+		case <-ctx.Done():
+			return out, err
+		}
+	}
+}
+
+// conditional returns an operation on a document that fails if the document has changed.
+func conditional(kind string, doc *document) wire.Operation {
+	return wire.Operation{Op: kind, ID: doc.ID, Owner: doc.Owner, IfRevision: doc.Revision}
+}
+
+// patch returns the operation that merges fields into a document's metadata.
+func patch(doc *document, metadata fields) wire.Operation {
+	op := conditional(wire.OpPatchDoc, doc)
+	op.Patch = &wire.DocumentPatch{Metadata: metadata.optional()}
+	return op
+}
+
+// writeOverflow applies, in order, the operations that don't fit into a call's atomic batch. Only a very long history
+// has any.
+func (m *memory) writeOverflow(ctx context.Context, ops []wire.Operation) error {
+	for batch := range slices.Chunk(ops, snippet.MaxBatch) {
+		if _, err := m.store.Write(ctx, batch, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WriteError returns the error for Store.Write, given its code. If a condition has failed, the call starts over.
+func WriteError(code wire.Code, err error) error {
+	switch code {
+	case wire.CodeRevisionMismatch, wire.CodeNotFound:
+		return errConflict
+	case wire.CodeAlreadyExists, wire.CodeOwnerConflict:
+		return errIDTaken
+	}
+	return err
+}
