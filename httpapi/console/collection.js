@@ -3,9 +3,10 @@
 import { ask, at, documentKey, Failure, ownedBy, ownerIn, query } from "./api.js";
 import { loadOne, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
+import { currentOf, hasLink, headline, isGenerated, loadFacts, withHistories } from "./facts.js";
 import * as filters from "./filter.js";
 import { ago, count, counted, duration, nameClass, ownerName } from "./format.js";
-import { address, beginning, excerpts, list } from "./hits.js";
+import { address, beginning, excerpts, formerMark, list, tagButtons } from "./hits.js";
 import { resting } from "./live.js";
 import { requestAsCode } from "./request.js";
 import { usage } from "./usage.js";
@@ -61,6 +62,8 @@ export function collectionPage(name, params, tools) {
   let cursor;
   /** @type {Document[]} */
   let documents = [];
+  /** @type {import("./facts.js").Facts} */
+  let facts = new Map();
   /** @type {SearchResult | undefined} */
   let result;
   /**
@@ -152,6 +155,7 @@ export function collectionPage(name, params, tools) {
       [sent, response] = await (like ? findSimilar(like, signal) : findText(signal));
       offset = perPage;
     }
+    await learnFacts(response.hits.filter(hasLink), further, signal);
     more = response.hits.length === perPage && offset < 1000;
     const others = response.hits.filter(
       (hit) => !like || documentKey(hit) !== documentKey(like) || hit.index !== like.index,
@@ -229,11 +233,18 @@ export function collectionPage(name, params, tools) {
     const page = await (whole.length <= 7000
       ? ask(at(name, "docs") + whole, { signal })
       : ask(at(name, "list") + query(short), { method: "POST", json: { filter }, signal }));
+    await learnFacts(page.items.filter((one) => !one.title || hasLink(one)), further, signal);
     result = undefined;
     cursor = page.next_cursor;
     more = cursor !== undefined;
     documents = further ? [...documents, ...page.items] : page.items;
     learn(page.items);
+  }
+
+  /** @param {(Document | Hit)[]} found @param {boolean} further @param {AbortSignal} signal */
+  async function learnFacts(found, further, signal) {
+    const loaded = await loadFacts(name, found, filters.filter(conditions), signal);
+    facts = new Map([...(further ? facts : []), ...loaded]);
   }
 
   /** Remembers the fields that can be filtered by. @param {(Document | Hit)[]} found */
@@ -429,7 +440,7 @@ export function collectionPage(name, params, tools) {
           null,
           `${counted(response.unembedded, "snippet has", "snippets have")} no vector yet, so their meaning is not found.`,
         ),
-      hits.length > 0 ? list(name, hits, narrow) : h("p.empty", null, advice()),
+      hits.length > 0 ? list(name, hits, facts, narrow) : h("p.empty", null, advice()),
     );
   }
 
@@ -489,17 +500,24 @@ export function collectionPage(name, params, tools) {
       h(
         "ul.documents",
         null,
-        documents.map((one) =>
-          h(
-            "li",
-            { key: documentKey(one) },
-            h("a.hit", { href: address(name, one), dir: "auto", class: nameClass(one) }, one.title || one.id),
-            one.title && one.title !== one.id && h("small", null, one.id),
-            one.owner && h("small", { dir: "auto" }, ownerName(one.owner)),
-            h("small.number", null, `${counted(one.snippet_count, "snippet")} · ${ago(one.updated_at)}`),
-          ),
-        ),
+        withHistories(documents, facts, (current) => ({ title: "", revision: 0, ...current })).map(row),
       ),
+    );
+  }
+
+  /** @param {Document} one */
+  function row(one) {
+    const fact = facts.get(documentKey(one));
+    const title = one.title || headline(fact?.text ?? "") || one.id;
+    return h(
+      "li",
+      { key: documentKey(one), class: currentOf(one, facts) ? "former" : "" },
+      formerMark(name, fact),
+      h("a.hit", { href: address(name, one), dir: "auto", class: nameClass({ id: one.id, title }) }, title),
+      title !== one.id && !isGenerated(one.id) && h("small", null, one.id),
+      one.owner && h("small", { dir: "auto" }, ownerName(one.owner)),
+      tagButtons(one, narrow),
+      h("small.number", null, `${counted(one.snippet_count, "snippet")} · ${ago(one.updated_at)}`),
     );
   }
 

@@ -3,9 +3,10 @@
 // Every change is for the revision that is on the page. If somebody else changed the document in between, the
 // node refuses, and the page shows both versions.
 
-import { ask, at, Failure, newKey, ownedBy, ownerIn, query, send } from "./api.js";
+import { ask, at, documentKey, Failure, newKey, ownedBy, ownerIn, query, send } from "./api.js";
 import { confirm } from "./dialog.js";
 import { h } from "./draw.js";
+import { hasLink, headline, isGenerated, loadFacts, reservedFields } from "./facts.js";
 import { ago, counted, moment, ownerName } from "./format.js";
 import { address } from "./hits.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
@@ -49,6 +50,11 @@ export function documentPage(collection, id, params, tools) {
   let candidates = [];
   /** @type {Document | undefined} */
   let doc;
+  /**
+   * If the document is a former version, it and its current one.
+   * @type {import("./facts.js").Facts}
+   */
+  let versions = new Map();
   /** Counts the replacements of `doc`, so that a late response to an earlier request can be ignored. */
   let version = 0;
   /** @type {Snippet[]} */
@@ -120,6 +126,7 @@ export function documentPage(collection, id, params, tools) {
       all.push(...page.items);
       from = page.next_cursor;
     } while (from && all.length <= last);
+    versions = await loadFacts(collection, [head].filter(hasLink));
     if (version !== before && !anyway) return false;
     [doc, snippets, cursor] = [head, all, from];
     version++;
@@ -414,7 +421,7 @@ export function documentPage(collection, id, params, tools) {
     h(
       "div.heading",
       null,
-      h("h1", { dir: "auto" }, now.title || id),
+      h("h1", { dir: "auto" }, now.title || (isGenerated(id) && headline(snippets[0]?.content ?? "")) || id),
       h(
         "div.actions",
         null,
@@ -455,6 +462,7 @@ export function documentPage(collection, id, params, tools) {
       h(
         "dl.facts",
         null,
+        replacedBy(now),
         fact("Id", id),
         now.owner && fact("Owner", ownerName(now.owner)),
         fact(
@@ -467,10 +475,20 @@ export function documentPage(collection, id, params, tools) {
         ),
         now.expires_at && fact("Expires", moment(now.expires_at)),
         Object.entries(now.metadata ?? {}).map(([name, value]) =>
-          fact(name, typeof value === "string" ? value : JSON.stringify(value)),
+          !reservedFields.includes(name) && fact(name, typeof value === "string" ? value : JSON.stringify(value)),
         ),
       ),
     );
+
+  /** @param {Document} now */
+  function replacedBy(now) {
+    const own = versions.get(documentKey(now));
+    // After an edit on this page, the document may be current again.
+    if (!own?.replaced_by || own.updated_at !== now.updated_at) return undefined;
+    const target = { id: own.current_id ?? own.replaced_by, owner };
+    const text = headline(versions.get(documentKey(target))?.text ?? "") || target.id;
+    return fact("Former version of", h("a", { href: address(collection, target) }, text));
+  }
 
   /** @param {string} name @param {import("./draw.js").Child} value */
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", { dir: "auto" }, value));

@@ -2,7 +2,8 @@
 
 import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
-import { nameClass, ownerName } from "./format.js";
+import { currentOf, headline, isGenerated, reservedFields, tagsOf, withHistories } from "./facts.js";
+import { ago, nameClass, ownerName } from "./format.js";
 import { inline, markdown, mayBeMarkdown } from "./markdown.js";
 
 /** @typedef {import("./api.js").Hit} Hit */
@@ -13,6 +14,8 @@ const shown = 360;
 const rendered = 600;
 /** How many lines of source code are shown. */
 const codeLines = 8;
+/** How many tags are shown, and how many other fields. */
+const mostTags = 5;
 /** Finds signs of Markdown: a heading, a list, a quote, a table, code, bold text or a link. */
 const markup = /^(#{1,6}|[-*>]|\d+\.) \S|^\||`|\*\*\S|\]\(/m;
 
@@ -215,26 +218,57 @@ const relevance = (value) =>
 const figure = (name, value, digits) =>
   h("span.figure", null, h("span", null, name), h("span", null, value?.toFixed(digits) ?? "–"));
 
-/** @param {string} collection @param {Hit[]} hits @param {(field: string, value: string) => void} narrow */
-export function list(collection, hits, narrow) {
+/** A memory has neither a title nor an id that could head it, so its text does. @param {Hit} hit */
+const isNameless = (hit) => !hit.title && isGenerated(hit.id);
+
+/** @param {string} collection @param {Hit} hit */
+function heading(collection, hit) {
+  const name = isNameless(hit) ? marking(wordSplitter(hit))(headline(hit.content) || hit.id) : hit.title || hit.id;
+  return h(
+    "h3",
+    { dir: "auto", class: nameClass(hit) },
+    h("a.hit", { href: address(collection, hit) }, name),
+  );
+}
+
+/**
+ * Says that a document is a former version, with a link to its successor.
+ * @param {string} collection @param {import("./facts.js").Fact | undefined} fact
+ */
+export function formerMark(collection, fact) {
+  if (!fact?.replaced_by) return undefined;
+  const href = address(collection, { id: fact.replaced_by, owner: fact.owner });
+  return h("a.replaced", { href, title: "Show what has replaced it" }, "Former version");
+}
+
+/**
+ * A current version that the search hasn't found has the score of its former one.
+ * @param {import("./facts.js").Fact} current @param {Hit} former @returns {Hit}
+ */
+function inPlaceOf(current, { score, relevance }) {
+  return { title: "", ...current, content: current.text, index: 0, score, relevance };
+}
+
+/**
+ * @param {string} collection @param {Hit[]} hits @param {import("./facts.js").Facts} facts
+ * @param {(field: string, value: string) => void} narrow
+ */
+export function list(collection, hits, facts, narrow) {
   const both =
     hits.some((hit) => hit.text_score !== undefined) && hits.some((hit) => hit.similarity !== undefined);
   return h(
     "ol.hits",
     null,
-    hits.map((hit) =>
+    withHistories(hits, facts, inPlaceOf).map((hit) =>
       h(
         "li",
-        { key: `${documentKey(hit)}/${hit.index}` },
+        { key: `${documentKey(hit)}/${hit.index}`, class: currentOf(hit, facts) ? "former" : "" },
         h(
           "div",
           null,
-          h(
-            "h3",
-            { dir: "auto", class: nameClass(hit) },
-            h("a.hit", { href: address(collection, hit) }, hit.title || hit.id),
-          ),
-          textOf(hit),
+          formerMark(collection, facts.get(documentKey(hit))),
+          heading(collection, hit),
+          !(isNameless(hit) && headline(hit.content) === hit.content.trim()) && textOf(hit),
           tags(hit, narrow),
         ),
         h(
@@ -263,28 +297,37 @@ export function list(collection, hits, narrow) {
  * @param {Hit} hit
  * @param {(field: string, value: string) => void} narrow
  */
-function tags({ owner, metadata }, narrow) {
+function tags(hit, narrow) {
+  const { owner, metadata } = hit;
+  const hidden = [...reservedFields, "tags", owner && "owner"];
   const simple = Object.entries(metadata ?? {}).filter(
-    ([field, value]) => typeof value !== "object" && String(value).length <= 40 && !(owner && field === "owner"),
+    ([field, value]) => typeof value !== "object" && String(value).length <= 40 && !hidden.includes(field),
   );
   if (owner) simple.unshift(["owner", ownerName(owner)]);
-  return (
-    simple.length > 0 &&
-    h(
-      "div.tags",
-      null,
-      simple.slice(0, 5).map(([field, value]) =>
-        h(
-          "button.tag",
-          {
-            key: field,
-            type: "button",
-            title: `Only documents whose ${field} is ${value}`,
-            onclick: () => narrow(field, String(value)),
-          },
-          `${field}: ${value}`,
-        ),
-      ),
-    )
-  );
+  const buttons = [
+    ...tagButtons(hit, narrow),
+    ...simple.slice(0, mostTags).map(([field, value]) => tagButton(field, String(value), `${field}: ${value}`, narrow)),
+  ];
+  const time = !hit.title && hit.updated_at && h("small", null, ago(hit.updated_at));
+  return (buttons.length > 0 || time) && h("div.tags", null, buttons, time);
 }
+
+/** @param {Hit | import("./api.js").Document} one @param {(field: string, value: string) => void} narrow */
+export const tagButtons = (one, narrow) =>
+  [...new Set(tagsOf(one))].slice(0, mostTags).map((tag) => tagButton("tags", tag, headline(tag), narrow));
+
+/**
+ * @param {string} field @param {string} value @param {string} label
+ * @param {(field: string, value: string) => void} narrow
+ */
+const tagButton = (field, value, label, narrow) =>
+  h(
+    "button.tag",
+    {
+      key: `${field}: ${value}`,
+      type: "button",
+      title: `Only documents with ${field}: ${value}`,
+      onclick: () => narrow(field, value),
+    },
+    label,
+  );

@@ -342,6 +342,20 @@ for (const [path, format, content, place, passage] of [
 await page.locator("[data-line='7']").waitFor();
 await check(page, "source code");
 
+// An agent's memory: texts stand in for titles, and a former version is below its successor.
+const leeds = await api("POST", "memory/remember", { text: "Priya lives in Leeds.", tags: ["home"] });
+await api("POST", "memory/remember", { text: "Priya likes <b>jazz</b>." });
+await api("POST", "memory/remember", { text: "She moved to Bristol.", replaces: [leeds.id] });
+for (const [search, rows] of [["", ".documents"], ["?q=Priya+lives", ".hits"]]) {
+  await page.goto(`${url}/#/memory${search}`);
+  await page.locator(`${rows} .former`, { hasText: /Former version.*Leeds.*home/ }).waitFor();
+  const texts = ["She moved to Bristol.", "Priya lives in Leeds.", "Priya likes <b>jazz</b>."];
+  assert.deepEqual(await page.locator("a.hit").allInnerTexts(), texts);
+  await check(page, `the memory's ${rows}`);
+}
+await page.locator(".former a.hit").click();
+await page.locator("dl.facts").getByRole("link", { name: "She moved to Bristol." }).waitFor();
+
 // Ids per owner: an export with three documents "profile" becomes a new collection.
 const profiles = [
   { id: "profile", content: "Nobody likes tea." },
@@ -434,7 +448,7 @@ const longID = "a-long-name-of-a-folder/".repeat(8) + "notes";
 await api("PUT", `paths/docs/${encodeURIComponent(longID)}`, { content: "gantry" });
 await api("PUT", "paths/docs/file", { title: "File", content: "boom", metadata: { format: "text", path: longID } });
 for (const [hash, selector] of [
-  ["#/paths", ".documents a"],
+  ["#/paths", ".documents small"],
   ["#/paths?q=gantry", ".hits h3"],
   ["#/paths?q=boom", ".place"],
 ]) {
