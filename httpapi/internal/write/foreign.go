@@ -34,15 +34,15 @@ type comparer interface {
 }
 
 // Sample has the shortest texts among some with a client's vector. They cost least, and no model has truncated them.
-// It is safe for concurrent use.
+// Those that name no model come first. It is safe for concurrent use.
 type Sample struct {
 	mu    sync.Mutex // guards texts
 	texts []sampledText
 }
 
 type sampledText struct {
-	title, content string
-	vector         snippet.Vector
+	title, content, model string
+	vector                snippet.Vector
 }
 
 func (s *Sample) add(text sampledText) {
@@ -52,7 +52,7 @@ func (s *Sample) add(text sampledText) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at, found := slices.BinarySearchFunc(s.texts, text, func(a, b sampledText) int {
-		return cmp.Or(len(a.content)-len(b.content), strings.Compare(a.content, b.content))
+		return cmp.Or(len(a.model)-len(b.model), len(a.content)-len(b.content), strings.Compare(a.content, b.content))
 	})
 	if !found && at < sampleTexts {
 		s.texts = slices.Insert(s.texts[:min(len(s.texts), sampleTexts-1)], at, text)
@@ -68,7 +68,7 @@ func (s *Sample) Add(p *Proposal) {
 		doc := m.GetPutDocument()
 		for _, in := range doc.GetSnippets() {
 			if len(in.GetVector()) > 0 && !in.GetByEmbedder() {
-				s.add(sampledText{doc.GetTitle(), in.GetContent(), in.GetVector()})
+				s.add(sampledText{doc.GetTitle(), in.GetContent(), in.GetModel(), in.GetVector()})
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func sampleStored(ctx context.Context, v query.View, coll *snippet.Collection) (
 		}
 		for _, s := range snippets {
 			if len(s.Vector) > 0 && !s.ByEmbedder {
-				sample.add(sampledText{docs[i].Title, s.Content, s.Vector})
+				sample.add(sampledText{docs[i].Title, s.Content, s.Model, s.Vector})
 			}
 		}
 	}
@@ -118,8 +118,14 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	var texts []snippet.NumberedText
 	var vectors []snippet.Vector
 	for _, text := range sample.texts {
+		if text.model != "" && o.w.opts.Embedders.CheckModel(coll.Embedder, text.model) == nil {
+			continue // its model is known to be the embedder's
+		}
 		texts = append(texts, snippet.NumberedText{Title: text.title, Content: text.content})
 		vectors = append(vectors, text.vector)
+	}
+	if len(texts) == 0 {
+		return ""
 	}
 	remedy := "To replace them, run: snipctl collection reembed " + o.Collection + " (it deletes all vectors of the " +
 		"collection and embeds every text again, which costs the model's time or fees; until then, a text is found " +
