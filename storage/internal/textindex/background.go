@@ -21,6 +21,7 @@ func (w *Indexes) run(ctx context.Context) {
 			return
 		case <-w.work:
 		case <-retry:
+		case <-w.recheck:
 		case request := <-w.purgeRequests:
 			w.servePurge(ctx, request)
 		case request := <-w.signatureRequests:

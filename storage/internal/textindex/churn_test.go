@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -117,27 +119,24 @@ func lettersOf(number uint64) string {
 	return strings.Map(func(digit rune) rune { return digit - '0' + 'k' }, fmt.Sprintf("%012d", number*7919))
 }
 
-func TestARewriteWaitsForSearches(t *testing.T) {
-	f := newFixture(t, Options{SegmentSnippets: 90})
-	for range 2 { // the searches before the first rewrite don't count for the second
-		first := f.coll.NextSnippet
-		f.add(90, ownText)
-		f.remove(func(number uint64) bool { return number >= first && number%3 == 0 })
-		for range searchesPerRewrite {
-			if n := f.rowsOfKind(rowTombstone); n != 30 {
-				t.Fatalf("%d of 30 tombstones are left before the searches", n)
+func TestARewriteWaitsUntilDeletionsPauseOrSomebodySearches(t *testing.T) {
+	for _, searched := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t, Options{SegmentSnippets: 90})
+			f.add(90, ownText)
+			f.remove(func(number uint64) bool { return number%3 == 0 })
+			begun := time.Now()
+			if searched {
+				f.open(nil)
 			}
-			for len(f.work) > 0 {
-				<-f.work
-			}
-			f.open(nil)
-			if len(f.work) > 0 {
+			for f.rowsOfKind(rowTombstone) > 0 && time.Since(begun) < time.Minute {
+				<-f.recheck
 				f.must(f.maintain(t.Context()))
 			}
-		}
-		if n := f.rowsOfKind(rowTombstone); n > 0 {
-			t.Fatalf("%d tombstones are left after the searches", n)
-		}
+			if took := time.Since(begun); took > activityPause || searched == (took == activityPause) {
+				t.Errorf("searched %t: the segment was rewritten after %v", searched, took)
+			}
+		})
 	}
 }
 

@@ -240,6 +240,7 @@ func (c *commit) remove(gone *Text) error {
 		x.state.Load().tombstones.Mark(gone.Number, c.at)
 		x.mu.Unlock()
 		c.smallOwners.apply(x.ownerID(counts.number), ownerChange{number: gone.Number, deletedAt: c.at})
+		x.deletions.note()
 		// Without new texts no delta fills, and nothing else would make the goroutine rewrite segments.
 		x.removed.Add(1)
 		if x.removed.Load()%max(c.fewTombstones(), 1) == 0 {

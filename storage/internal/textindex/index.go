@@ -139,6 +139,8 @@ type Indexes struct {
 
 	// work wakes the background goroutine.
 	work chan struct{}
+	// recheck wakes it while a rewrite waits for deletions to end. Only that goroutine uses it.
+	recheck <-chan time.Time
 	// purgeRequests hands it the calls of Purge.
 	purgeRequests chan purgeRequest
 	// signatureRequests queues the blocks of phrase signatures for the background goroutine to build. All blocks
@@ -203,9 +205,8 @@ type Index struct {
 	rebuiltAt uint64
 	// removed counts the snippets that were deleted since the index was opened.
 	removed atomic.Uint64
-	// rewriteDeferred is true while a rewrite waits for searches that would gain from it. slowedSearches counts them.
-	rewriteDeferred atomic.Bool
-	slowedSearches  atomic.Uint64
+	// deletions, and searches that read the segments, decide how soon these are rewritten.
+	deletions, searches activity
 
 	singles    singles
 	signatures signatureCache

@@ -5,6 +5,8 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/internal/portable"
@@ -56,33 +58,31 @@ type rewritePolicy struct {
 }
 
 // The later a segment is rewritten, the fewer of its snippets are left to copy. Until then its deleted snippets take
-// disk space, and slow down the searches that read it. So an index follows the lazy policy until searchesPerRewrite
-// searches would have gained from the eager one. LevelDB's seek compaction has the same idea.
+// disk space, and slow down the searches that read it. So an index follows the lazy policy only while deletions go on
+// and no search reads its segments.
 var (
 	eagerRewrites = rewritePolicy{ofSegment: 1.0 / 4, ofIndex: 1.0 / 3}
 	lazyRewrites  = rewritePolicy{ofSegment: 3.0 / 4, ofIndex: 2.0 / 3}
 )
 
-const searchesPerRewrite = 64
+// activityPause is the time after which deletions or searches count as ended.
+const activityPause = 500 * time.Millisecond
 
-// noteSearch counts a search that reads the segments of an index.
-func (w *Indexes) noteSearch(x *Index) {
-	if !x.rewriteDeferred.Load() {
-		return
-	}
-	if searches := x.slowedSearches.Add(1); searches == searchesPerRewrite {
-		w.wake()
-	}
+// activity remembers when something last happened.
+type activity struct{ last atomic.Pointer[time.Time] }
+
+func (a *activity) note() { a.last.Store(new(time.Now())) }
+
+func (a *activity) ongoing() bool {
+	last := a.last.Load()
+	return last != nil && time.Since(*last) < activityPause
 }
 
 // rewritable returns a range with one segment that should be rewritten without its deleted snippets, or an empty range.
 func (w *Indexes) rewritable(x *Index) (from, to int, err error) {
 	from, to, err = w.rewritableBy(eagerRewrites, x)
-	x.rewriteDeferred.Store(from < to)
-	switch {
-	case from == to:
-		x.slowedSearches.Store(0)
-	case x.slowedSearches.Load() < searchesPerRewrite:
+	if from < to && x.deletions.ongoing() && !x.searches.ongoing() {
+		w.recheck = time.After(activityPause / 4)
 		return w.rewritableBy(lazyRewrites, x)
 	}
 	return from, to, err

@@ -135,7 +135,7 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		}
 		return index
 	}
-	s.indexes.noteSearch(s.x)
+	s.x.searches.note()
 	index.Parts = make([]text.Part, 0, len(state.segments)+2*len(state.deltas))
 	form := segmentLists
 	if s.owners != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -54,6 +55,10 @@ func (f *fixture) checkWord(word string, owners ...snippet.Owner) {
 
 // The format level rises on the way, so merges read both layouts. Runs of deleted snippets cross the ends of segments.
 func TestSegmentsEqualTheTextsThroughMergesAndRestarts(t *testing.T) {
+	synctest.Test(t, changeAndCompareSegments) // rewrites depend on the clock
+}
+
+func changeAndCompareSegments(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	f := newFixture(t, Options{SegmentSnippets: 100})
 	for round := range 60 {
