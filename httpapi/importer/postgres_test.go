@@ -24,7 +24,8 @@ func TestTablesOfPostgres(t *testing.T) {
 		{"real[]", "id,text,vec\n1,x,\"{1,2}\"\n", Options{}, "1||x[1 2]|", ""},
 		{"another dimension", vector, Options{Dimension: 3}, `1||x⏎⏎town: Leeds|{"town":"Leeds"}`,
 			"they have 2 dimensions, and the collection has 3"},
-		{"two dimensions", "id,text,vector\n1,x,\"[1,2]\"\n2,y,\"[1,2,3]\"\n", Options{}, "1||x[1 2]|\n2||y|", "have 3"},
+		{"two dimensions", "id,text,vector\n1,x,\"[1,2]\"\n2,y,\"[1,2,3]\"\n", Options{},
+			"1||x[1 2]|\n2||y|", "have 3"},
 		{"dropped vectors", vector, Options{DropVectors: true}, `1||x|{"town":"Leeds"}`, "left out"},
 		{"a vector of zeros", `{"id":1,"text":"x","vector":"[0,0]"}`, Options{}, "1||x|", "zero"},
 		{"a damaged vector", "id,text,vector\n1,x,\"[1,2]\"\n2,y,[1\n3,z,\"[1,2]\"\n", Options{},
@@ -42,7 +43,8 @@ func TestTablesOfPostgres(t *testing.T) {
 
 		{"jsonb", "text,metadata,more\n" + `x,"{""id"": 7, ""author"": ""Ana""}","{""text"": ""b""}"`, Options{},
 			`f.csv:1||x|{"author":"Ana","id":7,"more":{"text":"b"}}`, "more = metadata (object)"},
-		{"mem0", "id,vector,payload\n" + `1,"[1,2]","{""data"": ""Likes tea"", ""hash"": ""h"", ""l"": ""to like tea""}"`,
+		{"mem0", "id,vector,payload\n" +
+			`1,"[1,2]","{""data"": ""Likes tea"", ""hash"": ""h"", ""l"": ""to like tea""}"`,
 			Options{}, `1||Likes tea[1 2]|{"data":"Likes tea","hash":"h","l":"to like tea"}`, "data = text"},
 		{"a named text in JSON", "id,payload\n" + `1,"{""data"": ""x"", ""n"": 1}"`, Options{Text: []string{"data"}},
 			`1||x|{"n":1}`, ""},
@@ -51,10 +53,12 @@ func TestTablesOfPostgres(t *testing.T) {
 		{"arrays", "id,text,a,b,c,d,e\n" + `1,x,"{a,""b \""c"",NULL,""NULL""}","{{1,2},{3,4}}","{t,f}",{},"{01,2}"`,
 			Options{Text: []string{"text"}},
 			`1||x|{"a":["a","b \"c",null,"NULL"],"b":[[1,2],[3,4]],"c":[true,false],"d":[],"e":["01","2"]}`, ""},
-		{"booleans", "id,text,a,b\n1,x,t,f\n2,y,f,\n", Options{}, `1||x|{"a":true,"b":false}` + "\n" + `2||y|{"a":false}`, ""},
+		{"booleans", "id,text,a,b\n1,x,t,f\n2,y,f,\n", Options{},
+			`1||x|{"a":true,"b":false}` + "\n" + `2||y|{"a":false}`, ""},
 		{"times and floats", "id,text,a,b,c,d\n" +
 			"1,x,2024-03-01 10:00:00+01,2024-03-01 10:00:00.123456+05:30,2024-03-01 10:00:00.5,1e-05", Options{},
-			`1||x|{"a":"2024-03-01T09:00:00Z","b":"2024-03-01T04:30:00.123456Z","c":"2024-03-01T10:00:00.5","d":0.00001}`, ""},
+			`1||x|{"a":"2024-03-01T09:00:00Z","b":"2024-03-01T04:30:00.123456Z","c":"2024-03-01T10:00:00.5","d":0.00001}`,
+			""},
 		{"JSON through COPY", `{"id":1,"text":"a\\nb"}` + "\n" + `{"id":2,"text":"\\"c\\""}`, Options{},
 			"1||a⏎b|\n2||\"c\"|", "COPY"},
 		{"JSON that may have come through COPY", `{"id":1,"text":"C:\\new","vector":"[1,2]"}`, Options{},
@@ -104,7 +108,9 @@ func TestTypesAreInferredFromManyLongRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	for at, want := range map[int]string{
-		0: `{"done":false,"sex":"f"}`, 1001: `{"done":"maybe","sex":"f","tags":["a"]}`, 1002: `{"done":false,"sex":"f"}`,
+		0:    `{"done":false,"sex":"f"}`,
+		1001: `{"done":"maybe","sex":"f","tags":["a"]}`,
+		1002: `{"done":false,"sex":"f"}`,
 	} {
 		if got := string(result.Documents[at].Metadata); got != want {
 			t.Errorf("row %d has %s, want %s", at, got, want)

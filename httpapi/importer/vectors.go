@@ -162,7 +162,7 @@ func (in *input) vectorField(rec *record, vectors map[string]wire.Floats) (strin
 func (in *input) whyNoVectors(dimension int) string {
 	switch {
 	case in.DropVectors:
-		return "--drop-vectors says so"
+		return "the import was told to drop vectors"
 	case in.Dimension != 0 && in.Dimension != dimension:
 		return fmt.Sprintf("they have %d dimensions, and the collection has %d; a new collection would keep them",
 			dimension, in.Dimension)
