@@ -18,8 +18,8 @@ func TestListingsByAField(t *testing.T) {
 		{"9999999999999999"}, {"1e16", "10000000000000000"}, {"10000000000000001"},
 		{`""`}, {`"10"`}, {`"2"`}, {`"2026-03-01"`}, {`"2026-03-01T12:00:00+02:00"`, `"2026-03-01 10:00:00Z"`},
 		{`"2026-03-01T10:00:00.5Z"`}, {`"2026-03-01T06:00:00-05:00"`}, {`"2026-03-02"`}, {`"9999-12-31T23:59:59-05:00"`},
-		{`"Z"`}, {`"a"`}, {`"a\u0000"`}, {`"a\""`}, {`"ab"`}, {tooLong + `b"`, tooLong + `a"`}, {long + `a"`}, {long + `b"`},
-		{`"ä"`}, {"false"}, {"true"},
+		{`"Z"`}, {`"a"`}, {`"a\u0000"`}, {`"a\""`}, {`"ab"`}, {tooLong + `b"`, tooLong + `a"`},
+		{long + `a"`}, {long + `b"`}, {`"ä"`}, {"false"}, {"true"},
 	}
 	withAndWithoutFilterIndex(t, func(t *testing.T, db *DB, ready func(*snippet.Collection)) {
 		var c *snippet.Collection

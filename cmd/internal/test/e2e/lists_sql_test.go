@@ -77,8 +77,8 @@ func (s *sqlRun) metadata() json.RawMessage {
 		fmt.Sprintf(`"priority":%d`, s.rand.IntN(15)-3),
 		fmt.Sprintf(`"due":%q`, due.Format(time.RFC3339)),
 		fmt.Sprintf(`"source":{"name":"s%02d"}`, s.rand.IntN(1+s.rand.IntN(40))),
-		`"mixed":` + s.oneOf("-2.5", "1", "1.0", "9007199254740993", "9007199254740992", `""`, `"1"`, `"a"`, `"B"`, `"é"`,
-			"true", "false", "null", "[1]", "{}"),
+		`"mixed":` + s.oneOf("-2.5", "1", "1.0", "9007199254740993", "9007199254740992", `""`, `"1"`, `"a"`,
+			`"B"`, `"é"`, "true", "false", "null", "[1]", "{}"),
 	}
 	fields = slices.DeleteFunc(fields, func(string) bool { return s.rand.IntN(6) == 0 })
 	return json.RawMessage("{" + strings.Join(fields, ",") + "}")
