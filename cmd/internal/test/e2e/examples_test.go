@@ -175,7 +175,7 @@ func (term *terminal) runPython(python, code string) {
 }
 
 // readByPost matches the paths of the reads that have a body.
-var readByPost = regexp.MustCompile(`/(search|recall|list|count|export)$`)
+var readByPost = regexp.MustCompile(`^/v1/collections/[^/]+/(search|recall|list|count|export)$`)
 
 // checkingProxies returns the URL of a proxy for each node. A read fails the test if it might miss the last write:
 // it must go to the node that acknowledged that write, or ask for more than a session read. The response wouldn't
