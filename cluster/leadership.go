@@ -108,8 +108,7 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 	keepUpSince := map[raft.ServerID]time.Time{}
 	for {
 		if l.state.ClusterID() == "" {
-			name := &command.Command_InitCluster{InitCluster: &command.InitCluster{ClusterId: l.identity.clusterID()}}
-			_, _ = l.proposals.system(ctx, "name the cluster", &command.Command{Op: name})
+			l.initCluster(ctx)
 		}
 		if l.state.TickTerm() != term || time.Since(ticked) >= l.o.TickInterval {
 			failpoint.Hit(failpoint.TickBefore)
@@ -124,7 +123,9 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 			_, _ = l.proposals.system(ctx, "record own address", setMember(own))
 		}
 		l.membership.promoteReady(ctx, keepUpSince)
-		l.raiseLevel(ctx)
+		if l.membership.ready() == nil {
+			l.raiseLevel(ctx)
+		}
 		l.removeExpired(ctx, &lastExpiryCheck)
 		due := ticked.Add(l.o.TickInterval)
 		if nextCheck := lastExpiryCheck.Add(expiryInterval); l.expired != nil && nextCheck.Before(due) {
@@ -133,6 +134,15 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 		if !l.pause(ctx, due) {
 			return
 		}
+	}
+}
+
+// initCluster gives a new cluster its id and its format level. It precedes the first tick, which makes the nodes ready,
+// so that a client's first request isn't refused for the level.
+func (l *leadership) initCluster(ctx context.Context) {
+	name := &command.Command_InitCluster{InitCluster: &command.InitCluster{ClusterId: l.identity.clusterID()}}
+	if _, err := l.proposals.system(ctx, "name the cluster", &command.Command{Op: name}); err == nil {
+		l.raiseLevel(ctx)
 	}
 }
 

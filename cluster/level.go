@@ -8,10 +8,11 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// raiseLevel raises the format level to the highest one that all members support.
+// raiseLevel raises the format level to the highest one that all members support. The leader must have applied an
+// entry of its term, or its list of members may be outdated.
 func (l *leadership) raiseLevel(ctx context.Context) {
 	now, highest := l.state.Level()
-	if now >= highest || l.membership.ready() != nil {
+	if now >= highest {
 		return
 	}
 	level, _ := l.roster.knownLevel(ctx, l.replica.servers())

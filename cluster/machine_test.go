@@ -34,6 +34,7 @@ type machineState struct {
 	Replaces    []string
 	Clock       int64
 	TickTerm    uint64
+	FirstLevel  uint32 // at the first tick
 	Level       uint32
 	Members     map[string]*command.Member
 	Docs        map[string]uint64 // to the index of the last change
@@ -100,6 +101,9 @@ func (m *machine) execute(l *raft.Log, c *command.Command) *command.Result {
 			m.s.Cluster, m.s.Replaces = op.InitCluster.GetClusterId(), op.InitCluster.GetReplaces()
 		}
 	case *command.Command_Tick:
+		if m.s.TickTerm == 0 {
+			m.s.FirstLevel = m.s.Level
+		}
 		m.s.TickTerm = max(m.s.TickTerm, op.Tick.GetTerm())
 	case *command.Command_SetLevel:
 		m.s.Level = op.SetLevel.GetLevel()

@@ -104,6 +104,19 @@ func TestALearnerGetsAVoteOnlyByPromotion(t *testing.T) {
 	c.voters("n1,n2", "")
 }
 
+// No node is ready before the first tick.
+func TestANewClusterHasItsFormatLevelBeforeItIsReady(t *testing.T) {
+	c := newTestCluster(t)
+	c.opts = func(id string, _ *nodeOptions) { c.nodes[id].sm.upgrade(2) }
+	n1 := c.start("n1", 0)
+	eventually(t, "the node is ready", n1.Ready)
+	n1.sm.get(func(s *machineState) {
+		if s.FirstLevel != 2 {
+			t.Errorf("the level at the first tick was %d", s.FirstLevel)
+		}
+	})
+}
+
 func TestTheFormatLevelWaitsForAllMembers(t *testing.T) {
 	c := newTestCluster(t)
 	c.opts = func(id string, o *nodeOptions) { o.Learner = id == "l1" }
