@@ -14,7 +14,7 @@ import (
 const (
 	// firstSnippets is how many snippets of a document are sent before they are requested. Most documents have no more.
 	firstSnippets = 16
-	// readAheadBytes ends a read-ahead, after the current document.
+	// readAheadBytes limits a read-ahead. The requested snippets alone may nearly fill the response.
 	readAheadBytes = 256 << 10
 	// snippetOverhead is about the size of a snippet without its text and vector, in bytes.
 	snippetOverhead = 256
@@ -104,13 +104,16 @@ func readFirstSnippets(
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, first)
 		for i := range first {
 			size += snippetOverhead + len(first[i].Content) + len(first[i].Vector)
 		}
-		if size >= readAheadBytes {
+		if size > readAheadBytes {
+			if len(all) == 0 { // an empty result would look like that of an older release
+				all = append(all, nil)
+			}
 			break
 		}
+		all = append(all, first)
 	}
 	return all, nil
 }

@@ -90,3 +90,20 @@ func putWithVectors(id string, snippets int) *command.Mutation {
 	}
 	return m
 }
+
+// The first snippets of a document can have 16 MiB. In JSON, those of two documents may not fit into one RPC.
+func TestALargeDocumentIsNotReadAhead(t *testing.T) {
+	t.Parallel()
+	n := startNodes(t, Default)[0]
+	n.propose(put("small", "x", ""))
+	n.propose(put("large", strings.Repeat("x", readAheadBytes), ""))
+	v, coll := n.collection()
+	defer v.Close()
+	for ids, want := range map[string][]int{"small large small": {1}, "large small": {0}} {
+		all, err := readFirstSnippets(t.Context(), v, coll.ID, strings.Fields(ids), false)
+		must(t, err)
+		if got := convert(all, func(first []snippet.Snippet) int { return len(first) }); !slices.Equal(got, want) {
+			t.Errorf("%s: the documents come with %v snippets, want %v", ids, got, want)
+		}
+	}
+}
