@@ -25,10 +25,15 @@ import (
 // cell can't tell, because f and {name} are also text. So a column has a type only if all its cells so far parse as
 // that type, and one of them is unlikely to be text.
 
-// A sample for the types has typeSampleRows rows, within typeSampleBytes. With vectors, sampleBytes are a dozen rows.
 const (
-	typeSampleRows  = 1000
-	typeSampleBytes = 16 << 20
+	// typeFileBytes is how much of a file is read twice to infer the types, and typeStreamBytes how much of a stream is
+	// buffered for that. With vectors, sampleBytes are only a dozen rows.
+	typeFileBytes   = 256 << 20
+	typeStreamBytes = 16 << 20
+	// typeSampleRows is after how many rows that ends, if no column seems to have a type.
+	typeSampleRows = 1000
+	// vectorSampleCells is how many cells decide whether a column has vectors, which are slow to parse.
+	vectorSampleCells = 100
 )
 
 // typeSet is a set of the types that a cell or a column may have.
@@ -52,7 +57,7 @@ type columnType struct {
 	possible, evident, likely typeSet
 	hasTrue, hasFalse         bool
 	// A column with the name of a vector counts its cells. A few damaged ones must not cost the others their vectors.
-	hasVectorName   bool
+	minDimension    int // see Options.minDimension
 	vectors, others int
 	dimension       int // of its first vector
 }
@@ -74,8 +79,8 @@ var (
 
 // observe narrows the column's types by a cell that isn't empty.
 func (c *columnType) observe(cell string) {
-	if c.hasVectorName {
-		if vector := parseVector(cell); len(vector) > 1 {
+	if c.minDimension > 0 {
+		if vector := parseVector(cell); len(vector) >= c.minDimension {
 			c.vectors++
 			c.dimension = cmp.Or(c.dimension, len(vector))
 			c.possible = 0 // it stays text until chooseVector takes it
@@ -159,21 +164,29 @@ func (in *input) inferTypes(r *bufio.Reader, l *layout, isWholeFile bool) (*bufi
 		// Beside a text, a column such as "notes" is ordinary metadata.
 		isSpare := hasTextName && !in.namesColumns() && slices.Contains(summaryNames, normalizeName(name))
 		if !in.isRaw(name) || isSpare {
-			t.columns[i] = columnType{possible: anyType, hasVectorName: in.namesVector(name)}
+			t.columns[i] = columnType{possible: anyType, minDimension: in.minDimension(name)}
+		}
+		if in.Decimals == AsText || codeColumn.MatchString(name) { // as for a cell with one number
+			t.columns[i].possible &^= typeNumberArray
 		}
 	}
 	for _, row := range l.sample {
 		t.observe(row)
 	}
 	mayHaveTypes := slices.ContainsFunc(t.columns, func(c columnType) bool { return c.possible != 0 })
-	hasFewRows := len(l.sample) > 0 && len(l.sample) < typeSampleRows
-	if mayHaveTypes && hasFewRows && !isWholeFile {
-		r = bufio.NewReaderSize(r, typeSampleBytes)
-		head, err := r.Peek(typeSampleBytes)
+	switch {
+	case !mayHaveTypes, isWholeFile, len(l.sample) == 0:
+	case in.seekable != nil:
+		file := io.NewSectionReader(in.seekable, 0, in.seekable.Size())
+		again := input{Options: in.Options, raw: bufio.NewReaderSize(file, headBytes)}
+		l.observeFurtherRows(again.text(), typeFileBytes)
+	default:
+		r = bufio.NewReaderSize(r, typeStreamBytes)
+		head, err := r.Peek(typeStreamBytes)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return nil, err
 		}
-		l.observeFurtherRows(head)
+		l.observeFurtherRows(bytes.NewReader(head), typeStreamBytes)
 	}
 	for i := range t.columns {
 		c := &t.columns[i]
@@ -184,30 +197,36 @@ func (in *input) inferTypes(r *bufio.Reader, l *layout, isWholeFile bool) (*bufi
 
 func (t *tableTypes) observe(row []string) {
 	for i, cell := range row[:min(len(row), len(t.columns))] {
-		if cell != "" {
-			t.columns[i].observe(cell)
+		if c := &t.columns[i]; cell != "" && c.vectors < vectorSampleCells {
+			c.observe(cell)
 			t.fromPostgres = t.fromPostgres || postgresTime.MatchString(cell)
 		}
 	}
 }
 
-// observeFurtherRows observes the rows that head, the beginning of the file, has below l.sample.
-func (l *layout) observeFurtherRows(head []byte) {
-	if len(head) == typeSampleBytes { // its last line may be incomplete
-		head = head[:bytes.LastIndexByte(head, '\n')+1]
-	}
+// observeFurtherRows observes the rows below l.sample, within the first maxBytes of a file. It stops at an error, which
+// readRows reports.
+func (l *layout) observeFurtherRows(file io.Reader, maxBytes int64) {
+	head := &io.LimitedReader{R: file, N: maxBytes}
+	r := bufio.NewReader(head)
 	if l.hint {
-		_, head, _ = bytes.Cut(head, []byte("\n"))
+		_, _ = r.ReadSlice('\n')
 	}
-	head = head[min(l.commentBytes, len(head)):]
-	separators := &separatorCounter{r: bytes.NewReader(head), separator: []byte(string(l.separator))}
+	_, _ = r.Discard(l.commentBytes)
+	guard := &limit.Reader{R: r}
+	separators := &separatorCounter{r: guard, separator: []byte(string(l.separator))}
 	table := rows(separators, l.separator, l.lazy)
-	for at := range typeSampleRows {
+	seemsTyped := func(c columnType) bool { return c.possible&(c.evident|c.likely) != 0 }
+	for at := 0; ; at++ {
+		if at%typeSampleRows == 0 && at > 0 && !slices.ContainsFunc(l.types.columns, seemsTyped) {
+			return
+		}
+		guard.Left = limit.MaxValue
 		// A row with more separators than a few vectors have is too costly to be parsed twice.
 		separators.count = limit.MaxObjects - 4*snippet.MaxDimension
 		row, err := table.Read()
-		if err != nil {
-			return // readRows reports what is wrong
+		if err != nil || head.N == 0 { // at maxBytes, the row may be incomplete
+			return
 		}
 		if at > l.above+len(l.sample) {
 			l.types.observe(tabular.TrimCells(row))

@@ -79,7 +79,12 @@ func (in *input) namedOwner(rec *record) (*wire.Owner, error) {
 		rec.lifted = []string{"metadata"}
 	}
 	ownerType, field := in.ownerField()
-	name, v, err := rec.lookUp(field, "--owner-field")
+	// A column and a member of the metadata may have the same name, and neither may stand in for the other.
+	asWritten := record{fields: rec.unlifted, columns: rec.columns}
+	name, v, err := asWritten.lookUp(field, "--owner-field")
+	if err != nil {
+		name, v, err = rec.lookUp(field, "--owner-field")
+	}
 	switch {
 	case err != nil && in.Owner == nil: // it may be a typo, and a document can't get an owner later
 		return nil, err

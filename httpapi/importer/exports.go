@@ -116,6 +116,9 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
 	}
 	rec.takenID = f.find(idNames, isID)
+	if in.OwnerField != "" {
+		rec.unlifted = maps.Clone(f)
+	}
 	rec.lifted = f.unwrap()
 	wrapped := len(rec.lifted) > 0
 	if !wrapped { // before lift, because the author in a document's metadata is no speaker

@@ -2,6 +2,8 @@ package importer
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -70,6 +72,20 @@ func TestTablesOfPostgres(t *testing.T) {
 			`1,"[1,2]",f,"{a,b}","[5,6]","[1,2]"` + "\n" + `2,y,m,"{a, b}",mail,"[3,4]"`, Options{},
 			`1||[1,2][1 2]|{"a":"f","attack_vector":"[5,6]","b":"{a,b}"}` + "\n" +
 				`2||y[3 4]|{"a":"m","attack_vector":"mail","b":"{a, b}"}`, ""},
+		{"coordinates", "id,text,speed_vector\n1,x,\"[1,2,3]\"\n", Options{Dimension: 384},
+			`1||x|{"speed_vector":"[1,2,3]"}`, "--vector"},
+		{"a size", `{"id":1,"text":"x","embed_size":"[640,480]"}`, Options{}, `1||x|{"embed_size":"[640,480]"}`, ""},
+		{"too many numbers for coordinates", `{"id":1,"text":"x","text_vec":"[1,2,3,4,5,6,7,8]"}`, Options{},
+			"1||x[1 2 3 4 5 6 7 8]|", ""},
+		{"a list of strings beside the vector", `{"id":1,"text":"x","vector_ids":["a"],"embedding":"[1,2]"}`,
+			Options{}, `1||x[1 2]|{"vector_ids":["a"]}`, ""},
+		{"a list of numbers beside the vector", `{"id":1,"text":"x","meta":{"rgb_vector":[7,8,9]},"embedding":"[1,2]"}`,
+			Options{}, `1||x[1 2]|{"rgb_vector":[7,8,9]}`, ""},
+		{"arrays of codes", "id,text,versions,zip\n" + `1,x,"{1.10,2.0}","{10115,20095}"`, Options{},
+			`1||x|{"versions":["1.10","2.0"],"zip":["10115","20095"]}`, ""},
+		{"a note in place of the text", "id,text,notes\n" + `1,,"{a,b}"`, Options{}, "1||{a,b}|", ""},
+		{"members without a name, and like the text", "text,meta\n" + `tea,"{"""": 2, ""tag"": ""tea""}"`, Options{},
+			`f.csv:1||tea|{"":2,"tag":"tea"}`, ""},
 		{"strings of JSON", `{"id":1,"text":"x","a":"t","b":"{a,b}","c":"[1,2]"}`, Options{},
 			`1||x|{"a":"t","b":"{a,b}","c":"[1,2]"}`, ""},
 	} {
@@ -92,6 +108,33 @@ func TestEscapedLinesInAFileNamedJSON(t *testing.T) {
 	}
 }
 
+func TestADamagedLineDoesNotUnescapeTheOthers(t *testing.T) {
+	lines := `{"id":1,"text":"\"C:\\new\""}` + "\n" + `{"id":2,"text":"\\"c\\""}`
+	if got := read(t, "f.jsonl", lines, Options{}); !strings.HasPrefix(got, `1||"C:\new"|`) {
+		t.Error(got)
+	}
+}
+
+func TestAFoldersTableWithoutTheNamedVectorIsReadAsUsual(t *testing.T) {
+	for _, content := range []string{
+		"id,text\n1,x\n", "id,text,town,vector\n1,x,York,\"[1,2]\"\n", `{"id":1,"text":"x","vector":[1,2]}`,
+	} {
+		for _, embedded := range []bool{false, true} {
+			name := nameFor(content)
+			o := Options{InFolder: true, EmbeddedFiles: map[string]bool{name: embedded}}
+			want, _ := ReadFile(name, []byte(content), o)
+			o.Vector = "v"
+			got, err := ReadFile(name, []byte(content), o)
+			if err != nil || len(got.Documents) != 1 || !reflect.DeepEqual(got.Documents, want.Documents) {
+				t.Fatalf("%q: got %+v, %v, want %+v", content, got, err, want)
+			}
+			if !strings.Contains(fmt.Sprint(got.Notes), `no field "v"`) {
+				t.Errorf("%q: the notes are %q", content, got.Notes)
+			}
+		}
+	}
+}
+
 func nameFor(content string) string {
 	if content[0] == '{' {
 		return "f.jsonl"
@@ -99,24 +142,40 @@ func nameFor(content string) string {
 	return "f.csv"
 }
 
-func TestTypesAreInferredFromManyLongRows(t *testing.T) {
-	row := `x,f,f,,"[` + strings.Repeat("0.123456789,", 99) + "1]\"\n"
-	table := "text,sex,done,tags,vector\n" + strings.Repeat(row, 500) + "x,m,f,,\n" + strings.Repeat(row, 500) +
-		"x,f,maybe,{a},\n" + row
+// A table may be sorted by a column, so that its first rows say little about it.
+func TestTypesAreInferredFromTheLastRowToo(t *testing.T) {
+	row := `x,f,f,"[` + strings.Repeat("0.123456789,", 30) + "1]\"\n"
+	table := "text,sex,done,vector\n" + strings.Repeat(row, 1100) + "x,m,f,\n"
+	const want = `{"done":false,"sex":"f"}`
 	result, err := ReadFile("f.csv", []byte(table), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at, want := range map[int]string{
-		0:    `{"done":false,"sex":"f"}`,
-		1001: `{"done":"maybe","sex":"f","tags":["a"]}`,
-		1002: `{"done":false,"sex":"f"}`,
-	} {
-		if got := string(result.Documents[at].Metadata); got != want {
-			t.Errorf("row %d has %s, want %s", at, got, want)
+	if got := string(result.Documents[0].Metadata); got != want {
+		t.Errorf("the first row of a file has %s", got)
+	}
+	stream, err := Stream(strings.NewReader(table), Options{Prefix: "p"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	items := slices.Collect(stream.Items)
+	if got := string(items[0].Doc.Metadata); got != want || len(items) != 1101 {
+		t.Errorf("the first of %d rows of a stream has %s", len(items), got)
+	}
+}
+
+func TestAColumnThatIsEmptyAtFirstGetsItsTypeLater(t *testing.T) {
+	table := "text,tags\n" + strings.Repeat(strings.Repeat("x", 300)+",\n", 1100) + "x,\"{a,b}\"\nx,none\nx,{c}\n"
+	result, err := ReadFile("f.csv", []byte(table), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []string{`{"tags":["a","b"]}`, `{"tags":"none"}`, `{"tags":["c"]}`} {
+		if got := string(result.Documents[1100+i].Metadata); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	if !strings.Contains(fmt.Sprint(result.Notes), `"done" stays text`) {
+	if !strings.Contains(fmt.Sprint(result.Notes), `"tags" stays text`) {
 		t.Errorf("the notes are %q", result.Notes)
 	}
 }
@@ -127,6 +186,11 @@ func TestTheColumnOfTheOwner(t *testing.T) {
 		{"agent/m.who", "id,text,m\n" + `1,x,"{""who"": 7}"` + "\n2,y,{}\n3,z,\n", "[&{agent 7} <nil> <nil>] 0"},
 		{"payload.who", `{"id":1,"payload":{"text":"x","who":"ana"}}`, "[&{user ana}] 0"},
 		{"who", `{"id":"1","content":"x","metadata":{"who":"ana"}}`, "[&{user ana}] 0"},
+		{"who", "id,text,who,meta\n" + `1,x,,"{""who"": ""ben""}"`, "[<nil>] 0"},
+		{"who", `{"id":1,"text":"x","who":null,"meta":{"who":"ben"}}`, "[<nil>] 0"},
+		{"who", `{"id":1,"who":"ana","payload":{"text":"x","who":"ben"}}`, "[&{user ana}] 0"},
+		{"who", `{"id":1,"text":"x","meta":{"who":"ben"}}`, "[&{user ben}] 0"},
+		{"meta.who", "id,text,who,meta\n" + `1,x,ana,"{""who"": ""ben""}"` + "\n2,y,ana,{}", "[&{user ben} <nil>] 0"},
 		{"typo", "id,text,who\n1,x,ana\n", "[] 1"},
 		{"who", `{"id":1,"text":"x","who":["ana"]}`, "[] 1"},
 		{"", "id,text,owner\n" + `1,x,"{""type"": ""user"", ""id"": ""ana""}"`, "[<nil>] 0"},

@@ -69,12 +69,16 @@ type record struct {
 	// vector is the one that chooseVector has taken. nullVector is set if its field is null instead.
 	vector     wire.Floats
 	nullVector bool
+	// namedVector is set if Options.Vector applies to the record.
+	namedVector bool
 	// vectorColumns are those of the row's table, and bareText is set if these keep other cells out of its text.
 	vectorColumns []string
 	bareText      bool
 	// takenID is the field that had the id, and lifted are those whose members were moved to the top level.
 	takenID string
 	lifted  []string
+	// unlifted has the fields as they were before that, if Options.OwnerField is set.
+	unlifted fields
 	// jsonText has the cells with JSON as they are written. It is the text of a row that has no other.
 	jsonText []string
 	// hidden marks a row that Excel doesn't show.
@@ -295,6 +299,9 @@ func (f fields) prose(words int) (names []string) {
 	return names
 }
 
+// shortText is the length in bytes up to which a text may also be a value for filters.
+const shortText = 256
+
 const titleAsText = "the title is stored as the text, because there is no other"
 
 // document converts a record to a document. Its id is not final yet, see files.uniqueID.
@@ -443,13 +450,18 @@ func (in *input) choose(rec *record) error {
 	if err := cmp.Or(idErr, titleErr, textErr); err != nil {
 		return err
 	}
-	rec.id = cmp.Or(strings.TrimSpace(f[id].plain()), rec.id)
-	rec.title = cmp.Or(strings.TrimSpace(f[title].plain()), rec.title)
+	if id != "" { // JSON may have a member without a name
+		rec.id = cmp.Or(strings.TrimSpace(f[id].plain()), rec.id)
+	}
+	if title != "" {
+		rec.title = cmp.Or(strings.TrimSpace(f[title].plain()), rec.title)
+	}
 	rec.text = f.join(texts)
 	more := in.otherCells(rec, texts, id, title)
+	// The application that has filled a table may filter by any member of its metadata.
+	isForFilters := func(v value) bool { return v.inner && (rec.typed || rec.nullVector) }
 	for _, name := range append(texts, id, title) {
-		// The application that has filled a table may filter by any member of its metadata.
-		stays := name == title && f[name].inner && (rec.typed || rec.nullVector)
+		stays := name == title && isForFilters(f[name])
 		if name != "" && !stays {
 			delete(f, name)
 		}
@@ -458,7 +470,10 @@ func (in *input) choose(rec *record) error {
 		texts = in.guessText(rec)
 	} else {
 		// Some exports repeat the text in a second field.
-		maps.DeleteFunc(f, func(_ string, v value) bool { return v.text != "" && v.text == rec.text })
+		maps.DeleteFunc(f, func(_ string, v value) bool {
+			stays := isForFilters(v) && len(v.text) <= shortText
+			return v.text != "" && v.text == rec.text && !stays
+		})
 	}
 	if rec.typed {
 		in.columns.addRecord(rec, id, title, texts)
@@ -473,7 +488,7 @@ func (in *input) choose(rec *record) error {
 func (f fields) join(names []string) string {
 	var parts []string
 	for _, name := range names {
-		if text := cmp.Or(f[name].shown, f[name].plain()); strings.TrimSpace(text) != "" {
+		if text := cmp.Or(f[name].shown, cmp.Or(f[name].written, f[name].plain())); strings.TrimSpace(text) != "" {
 			parts = append(parts, text)
 		}
 	}
@@ -484,7 +499,6 @@ func (f fields) join(names []string) string {
 // metadata too, where filters can use them, and so do lists and objects unless they are too large for it. It
 // returns the names of their fields.
 func (in *input) guessText(rec *record) (names []string) {
-	const short = 256
 	var texts []string
 	candidates := slices.Sorted(maps.Keys(rec.fields))
 	// mem0's text may have two words, and another field repeats it in lemmas.
@@ -508,7 +522,7 @@ func (in *input) guessText(rec *record) (names []string) {
 		if len(v.json) > snippet.MaxMetadataBytes/2 {
 			in.LeaveOut("fields that are too large for metadata, except for their texts", 1)
 			delete(rec.fields, name)
-		} else if len(v.text) > short {
+		} else if len(v.text) > shortText {
 			delete(rec.fields, name)
 		}
 	}
@@ -573,7 +587,7 @@ func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 	text := in.withoutPictures(rec.text)
 	vector := rec.vector
 	if rec.hasListVector() {
-		if list := in.listVector(f); list != nil {
+		if list := in.listVector(rec); list != nil {
 			vector = list
 		}
 	}

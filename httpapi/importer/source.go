@@ -374,6 +374,7 @@ type input struct {
 	unpacked *limit.Budget
 
 	columns      columnRoles
+	single       bool // as in files
 	embedded     bool // the file is one of Options.EmbeddedFiles
 	mayBeEscaped bool // see postgres.MayBeEscapedJSON
 }
@@ -407,7 +408,7 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 	f.inputs++
 	in := &input{
 		Options: &f.Options, Remarks: f.remarks, path: validName(name), raw: bufio.NewReaderSize(r, headBytes),
-		serial: f.inputs, unpacked: &f.unpacked, embedded: f.EmbeddedFiles[f.file],
+		serial: f.inputs, unpacked: &f.unpacked, embedded: f.EmbeddedFiles[f.file], single: f.single,
 	}
 	release, err := in.unpack()
 	defer release()

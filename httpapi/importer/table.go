@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -478,13 +479,16 @@ func (in *input) rowRecord(l *layout, row []string, line int, formats []columnFo
 	}
 	for i, column := range rec.columns {
 		c := &l.types.columns[i]
-		mayGetVectors := c.hasVectorName && c.others == 0 && endsLikeVector(column.name)
+		mayGetVectors := c.minDimension > 0 && c.others == 0 && endsLikeVector(column.name)
 		if c.hasVectors() || mayGetVectors {
 			rec.vectorColumns = append(rec.vectorColumns, column.name)
 		}
-		if c.hasVectors() && (in.DropVectors || in.whyNoVectors(c.dimension) == "") {
+		if c.hasVectors() && (in.DropVectors || in.whyNoVectors(c.dimension, in.usesNamedVector(&rec)) == "") {
 			rec.bareText = true
 		}
+	}
+	if in.OwnerField != "" {
+		rec.unlifted = maps.Clone(rec.fields)
 	}
 	if rec.typed {
 		rec.liftColumns()

@@ -23,6 +23,12 @@ import (
 // shortVectorName matches the abbreviations that tables use.
 var shortVectorName = regexp.MustCompile(`(?i)(^|_)(vec|emb|embed)($|_)`)
 
+// embeddingName matches the names that mean nothing but an embedding, unlike "speed_vector" and "embed_size".
+var embeddingName = regexp.MustCompile(`(?i)^(vector|vec|emb|embed)s?$|embeddings?$`)
+
+// minEmbeddingDimension is how many numbers it takes under a less clear name. Fewer may be coordinates or a colour.
+const minEmbeddingDimension = 8
+
 // sparseVector matches pgvector's sparsevec: {1:0.5,7:2}/100.
 var sparseVector = regexp.MustCompile(`^\{\d+:[-+\d.e,:]+\}/\d+$`)
 
@@ -39,19 +45,40 @@ func isVectorName(name string) bool {
 	return strings.Contains(name, "vector") || strings.Contains(name, "embedding")
 }
 
-// namesVector reports whether a string in this field may be a vector.
-func (o *Options) namesVector(name string) bool {
-	if o.Vector != "" && normalizeName(name) == normalizeName(o.Vector) {
-		return true
+// minDimension returns how many numbers make a string in this field a vector, or 0 if its name isn't that of one.
+func (o *Options) minDimension(name string) int {
+	switch {
+	case o.Vector != "" && normalizeName(name) == normalizeName(o.Vector):
+		return 2
+	case !isVectorName(name) && !shortVectorName.MatchString(name), o.isRaw(name):
+		return 0
+	case embeddingName.MatchString(name):
+		return 2
 	}
-	return (isVectorName(name) || shortVectorName.MatchString(name)) && !o.isRaw(name)
+	return minEmbeddingDimension
+}
+
+// usesNamedVector reports whether Options.Vector applies to a record. A folder may have other tables too.
+func (in *input) usesNamedVector(rec *record) bool {
+	if in.Vector == "" {
+		return false
+	}
+	_, _, err := rec.lookUp(in.Vector, "--vector")
+	return err == nil || in.single
 }
 
 // chooseVector takes a vector that is a string, or that the user has named, out of the fields. It leaves lists to
 // listVector.
 func (in *input) chooseVector(rec *record) error {
 	f := rec.fields
-	if in.Vector == "" && rec.hasListVector() {
+	rec.namedVector = in.usesNamedVector(rec)
+	if in.Vector != "" && !rec.namedVector {
+		in.Note(fmt.Sprintf("a record has no field %.60q for --vector, so the usual names are tried", in.Vector))
+	}
+	hasEmbeddingString := f.find([]string{"embedding", "vector"}, func(v value) bool {
+		return !v.inner && strings.HasPrefix(v.text, "[")
+	}) != ""
+	if !rec.namedVector && !hasEmbeddingString && rec.hasListVector() {
 		return nil
 	}
 	vectors := in.stringVectors(rec)
@@ -67,7 +94,7 @@ func (in *input) chooseVector(rec *record) error {
 		case in.DropVectors:
 			in.LeaveOut("vectors", 1)
 			delete(f, other)
-		case in.Vector != "":
+		case rec.namedVector:
 			in.LeaveOut(otherVectors, 1)
 			delete(f, other)
 		default:
@@ -84,7 +111,7 @@ func (in *input) chooseVector(rec *record) error {
 		return nil
 	}
 	rec.typed = true
-	why := in.whyNoVectors(len(vector))
+	why := in.whyNoVectors(len(vector), rec.namedVector)
 	if why == "" && snippet.VectorOf(vector).Validate() != nil {
 		why = "all their numbers are zero"
 	}
@@ -110,13 +137,18 @@ func (in *input) stringVectors(rec *record) map[string]wire.Floats {
 	}
 	for name, v := range rec.fields {
 		vector := parseVector(v.text)
+		minDimension := 0
+		if len(vector) > 1 || v.empty { // most fields are neither, and their names needn't be examined
+			minDimension = in.minDimension(name)
+		}
+		hasVectorName := minDimension > 0
 		switch {
 		case v.inner: // metadata that only looks like a vector
-		case len(vector) > 1 && !v.isText && in.namesVector(name):
+		case hasVectorName && len(vector) >= minDimension && !v.isText:
 			vectors[name] = vector
-		case v.empty && in.namesVector(name) && (endsLikeVector(name) || in.columns.hasVector(name)):
+		case hasVectorName && v.empty && (endsLikeVector(name) || in.columns.hasVector(name)):
 			vectors[name] = nil
-		case len(vector) >= minUnnamedDimension && !in.isRaw(name):
+		case hasVectorName && !v.empty, len(vector) >= minUnnamedDimension && !in.isRaw(name):
 			in.Note(fmt.Sprintf("the field %.60q stays metadata; if it is the vector, name it with --vector", name))
 		case strings.HasPrefix(v.text, "{") && sparseVector.MatchString(v.text):
 			in.Note(fmt.Sprintf("the field %.60q has sparse vectors, which can't be searched, and stay metadata", name))
@@ -134,7 +166,7 @@ func endsLikeVector(name string) bool { return vectorSuffix.MatchString(name) }
 
 // vectorField returns the field with the vector of the text, or "". It adds the one that the user names to vectors.
 func (in *input) vectorField(rec *record, vectors map[string]wire.Floats) (string, error) {
-	if in.Vector == "" {
+	if !rec.namedVector {
 		names := slices.Sorted(maps.Keys(vectors))
 		if len(names) > 1 { // "embedding" belongs to the text rather than "title_embedding"
 			names = slices.DeleteFunc(names, func(name string) bool { return !isRole(name) })
@@ -159,14 +191,14 @@ func (in *input) vectorField(rec *record, vectors map[string]wire.Floats) (strin
 }
 
 // whyNoVectors returns why the strings of this file are not stored as vectors; "" if they are.
-func (in *input) whyNoVectors(dimension int) string {
+func (in *input) whyNoVectors(dimension int, named bool) string {
 	switch {
 	case in.DropVectors:
 		return "the import was told to drop vectors"
 	case in.Dimension != 0 && in.Dimension != dimension:
-		return fmt.Sprintf("they have %d dimensions, and the collection has %d; a new collection would keep them",
-			dimension, in.Dimension)
-	case in.embedded && in.Vector == "":
+		return fmt.Sprintf("they have %d dimensions, and the collection has %d; "+
+			"to keep them, first create a collection without an embedder", dimension, in.Dimension)
+	case in.embedded && !named:
 		return "it has done so for this file before; name the field with --vector to store them instead"
 	}
 	return ""
@@ -217,7 +249,8 @@ func listsIn(v value) (lists []jsontext.Value) {
 
 // listVector removes a vector that is a list from the fields and returns it. If there are several, it returns nil and
 // leaves them, because it can't tell which belongs to the text. With DropVectors, it removes them all.
-func (in *input) listVector(f fields) (vector wire.Floats) {
+func (in *input) listVector(rec *record) (vector wire.Floats) {
+	f := rec.fields
 	var found []string
 	for name, v := range f {
 		if !mayBeVector(name, v) {
@@ -235,9 +268,11 @@ func (in *input) listVector(f fields) (vector wire.Floats) {
 	case in.DropVectors:
 		in.LeaveOut("vectors", len(found))
 		vector = nil
-	case in.Vector != "":
+	case rec.namedVector:
 		in.LeaveOut(otherVectors, len(found))
 		vector = nil
+	case rec.vector != nil: // it was a string, so the lists are metadata
+		return nil
 	case len(found) > 1:
 		in.Note("a record has several vectors, which stay metadata; name one with --vector to leave the others out")
 		return nil

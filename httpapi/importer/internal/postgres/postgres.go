@@ -109,7 +109,7 @@ var copyEscapes = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\r`, "\r", `\t`, "
 func Unescape(line []byte) []byte { return []byte(copyEscapes.Replace(string(line))) }
 
 // IsEscapedJSON reports whether lines of JSON have passed through the text format of COPY, which doubles backslashes:
-// one is valid only after Unescape, and none only before.
+// one is valid only after Unescape, and no valid one has a single backslash.
 func IsEscapedJSON(lines []byte) (escaped bool) {
 	for line := range bytes.Lines(lines) {
 		if !bytes.Contains(line, []byte(`\`)) {
@@ -117,7 +117,7 @@ func IsEscapedJSON(lines []byte) (escaped bool) {
 		}
 		before := jsontext.Value(line).IsValid()
 		after := jsontext.Value(Unescape(line)).IsValid()
-		if before && !after {
+		if before && (!after || !hasOnlyDoubledBackslashes(line)) {
 			return false
 		}
 		if after && !before {
@@ -130,6 +130,10 @@ func IsEscapedJSON(lines []byte) (escaped bool) {
 // MayBeEscapedJSON reports whether lines of JSON seem to have escaped line breaks or tabs, and no single backslash.
 // A path such as C:\new looks the same.
 func MayBeEscapedJSON(lines []byte) bool {
-	allDoubled := bytes.Count(lines, []byte(`\`)) == 2*bytes.Count(lines, []byte(`\\`))
-	return allDoubled && (bytes.Contains(lines, []byte(`\\n`)) || bytes.Contains(lines, []byte(`\\t`)))
+	hasEscapes := bytes.Contains(lines, []byte(`\\n`)) || bytes.Contains(lines, []byte(`\\t`))
+	return hasEscapes && hasOnlyDoubledBackslashes(lines)
+}
+
+func hasOnlyDoubledBackslashes(text []byte) bool {
+	return bytes.Count(text, []byte(`\`)) == 2*bytes.Count(text, []byte(`\\`))
 }
