@@ -111,7 +111,7 @@ type Options struct {
 	Vector, OwnerField string
 	// Dimension is that of the collection. Vectors that are strings, as pgvector writes them, are left out if they have
 	// another. If it is 0, the first document decides: by its vector, or else it is DefaultDimension, which is that of
-	// the embedder that a new collection gets.
+	// the embedder that a new collection gets, or negative if that is unknown.
 	Dimension, DefaultDimension int
 	// EmbeddedFiles has the files (Item.File) whose vectors the collection's embedder has made so far. Their vectors
 	// that are strings are left out too, unless Vector is set.

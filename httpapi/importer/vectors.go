@@ -114,6 +114,7 @@ func (in *input) chooseVector(rec *record) error {
 	why := in.whyNoVectors(len(vector), rec.namedVector)
 	if why == "" && snippet.VectorOf(vector).Validate() != nil {
 		why = "all their numbers are zero"
+		rec.nullVector = true // it is a placeholder, and must not decide the collection's dimension
 	}
 	if why != "" {
 		in.LeaveOut("vectors", 1)
@@ -190,14 +191,18 @@ func (in *input) vectorField(rec *record, vectors map[string]wire.Floats) (strin
 	return name, nil
 }
 
+const keepVectorsAdvice = "to keep them, first create a collection without an embedder"
+
 // whyNoVectors returns why the strings of this file are not stored as vectors; "" if they are.
 func (in *input) whyNoVectors(dimension int, named bool) string {
 	switch {
 	case in.DropVectors:
 		return "the import was told to drop vectors"
+	case in.Dimension < 0:
+		return "the new collection has begun with a text without a vector; " + keepVectorsAdvice
 	case in.Dimension != 0 && in.Dimension != dimension:
-		return fmt.Sprintf("they have %d dimensions, and the collection has %d; "+
-			"to keep them, first create a collection without an embedder", dimension, in.Dimension)
+		return fmt.Sprintf("they have %d dimensions, and the collection has %d; %s",
+			dimension, in.Dimension, keepVectorsAdvice)
 	case in.embedded && !named:
 		return "it has done so for this file before; name the field with --vector to store them instead"
 	}

@@ -177,7 +177,7 @@ func (j *Job) write(ctx context.Context, r *importRun) error {
 		stop := j.Progress(func(elapsed time.Duration) string { return r.line(elapsed, j.LastRefusal()) })
 		defer stop()
 	}
-	r.source.Items = j.creatingCollection(ctx, r.source.Items, r.options.DefaultDimension)
+	r.source.Items = j.creatingCollection(ctx, r)
 	return errors.Join(r.run(ctx, j.ContinueFrom), j.importQuota(ctx))
 }
 
@@ -221,14 +221,15 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	return o, nil
 }
 
-// defaultEmbedder returns the embedder that a new collection gets, as far as the token may know it.
+// defaultEmbedder returns the embedder that a new collection gets, as far as the token may know it. An unknown
+// dimension is negative.
 func defaultEmbedder(ctx context.Context, cl *client.Client) (wire.Embedder, error) {
 	status, _, err := cl.Status(ctx)
 	switch {
 	case remote.IsMissing(err):
 		return wire.Embedder{}, nil
 	case remote.IsForbidden(err):
-		return wire.Embedder{Default: true, MaxTokens: usualWindow}, nil
+		return wire.Embedder{Default: true, MaxTokens: usualWindow, Dimensions: -1}, nil
 	case err != nil:
 		return wire.Embedder{}, err
 	}

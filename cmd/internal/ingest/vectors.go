@@ -22,16 +22,21 @@ func ownDimension(item *importer.Item) int {
 // creatingCollection creates a missing collection before the first vector is sent, as importer.Options.Dimension
 // predicts it. Otherwise the lines of the import would race: one without a vector gives the collection the default
 // embedder, and one with a vector gives it none. Leading rows whose vector is null wait for a row that tells.
-func (j *Job) creatingCollection(
-	ctx context.Context, items iter.Seq[importer.Item], defaultDimension int,
-) iter.Seq[importer.Item] {
+func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[importer.Item] {
+	items := r.source.Items
+	defaultDimension := r.options.DefaultDimension
 	if j.DryRun || !j.mayGetEmbedder {
 		return items
 	}
 	return func(yield func(importer.Item) bool) {
 		var held []importer.Item
+		lacksEmbedder := false
 		flush := func() bool {
 			for _, item := range held {
+				if lacksEmbedder && item.Err == nil && !item.Exported && ownDimension(&item) == 0 {
+					r.note("the text gets no vector, and is found by its words only: the new collection has no " +
+						"embedder, because the import begins with a table of vectors")
+				}
 				if !yield(item) {
 					return false
 				}
@@ -62,6 +67,7 @@ func (j *Job) creatingCollection(
 					yield(importer.Item{Number: held[0].Number, Err: err})
 					return
 				}
+				lacksEmbedder = hasOwnVectors && err == nil
 			}
 			leading = false
 			if !flush() {

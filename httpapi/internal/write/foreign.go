@@ -3,6 +3,7 @@ package write
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +26,8 @@ const (
 	sameModelCosine = 0.95
 	// compareTimeout bounds how long the comparison delays the response to a write that has been applied.
 	compareTimeout = 3 * time.Second
+	// comparePause is how long imports skip the comparison after a timeout, or each of their requests would wait.
+	comparePause = time.Minute
 )
 
 // comparer is implemented by Embedders that can compare a client's vectors with their own.
@@ -38,6 +41,8 @@ type comparer interface {
 type Sample struct {
 	mu    sync.Mutex // guards texts
 	texts []sampledText
+	// stored marks a sample of a collection. missed is set if that has vectors, but the sampled documents have none.
+	stored, missed bool
 }
 
 type sampledText struct {
@@ -82,7 +87,7 @@ func sampleStored(ctx context.Context, v query.View, coll *snippet.Collection) (
 		return nil, err
 	}
 	docs := slices.DeleteFunc(page.Documents, func(d snippet.Document) bool { return d.EmbeddedCount == 0 })
-	sample := &Sample{}
+	sample := &Sample{stored: true, missed: len(docs) == 0 && coll.Embedded > 0 && coll.Embedder == ""}
 	for i := 0; i < len(docs); i += 1 + len(docs)/read {
 		snippets, err := v.Snippets(ctx, coll.ID, &docs[i], 0, snippetsEach, true)
 		if err != nil {
@@ -101,7 +106,12 @@ func sampleStored(ctx context.Context, v query.View, coll *snippet.Collection) (
 // to which nothing is added any more. The warning has no figures, so that clients show it once for many requests.
 func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning string) {
 	embedders, ok := o.w.opts.Embedders.(comparer)
-	if !ok || sample == nil || len(sample.texts) == 0 {
+	switch {
+	case !ok, sample == nil:
+		return ""
+	case sample.missed:
+		return o.notCompared("the first documents have no vectors")
+	case len(sample.texts) == 0:
 		return ""
 	}
 	timeout := compareTimeout
@@ -127,14 +137,17 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	if len(texts) == 0 {
 		return ""
 	}
-	remedy := "To replace them, run: snipctl collection reembed " + o.Collection + " (it deletes all vectors of the " +
-		"collection and embeds every text again, which costs the model's time or fees; until then, a text is found " +
-		"by its words only)"
+	unavailable := o.notCompared(fmt.Sprintf("the embedder %+q has failed or is busy", coll.Embedder))
+	timedOut, isSlow := o.w.slowEmbedders.Load(coll.Embedder)
+	if isSlow && !sample.stored && time.Since(timedOut.(time.Time)) < comparePause {
+		return unavailable
+	}
 	cosines, err := embedders.Similarities(ctx, coll, texts, vectors)
 	if err != nil {
-		return fmt.Sprintf("the embedder %+q has failed or is busy, so the vectors that came with the texts of %q "+
-			"were not compared with its own. If they are of another model, searches by text rank them wrongly. %s",
-			coll.Embedder, o.Collection, remedy)
+		if timeout == compareTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			o.w.slowEmbedders.Store(coll.Embedder, time.Now())
+		}
+		return unavailable
 	}
 	differing := slices.DeleteFunc(cosines, func(cosine float64) bool { return cosine >= sameModelCosine })
 	if 3*len(differing) <= len(texts) { // one text may have been edited after it was embedded
@@ -142,5 +155,16 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	}
 	return fmt.Sprintf("the vectors that came with the texts of %q differ from those of its embedder %+q. They are "+
 		"of another model, or were made of other text, so searches by text may rank them wrongly. They are kept. %s",
-		o.Collection, coll.Embedder, remedy)
+		o.Collection, coll.Embedder, o.reembedAdvice())
+}
+
+func (o *Operation) notCompared(why string) string {
+	return fmt.Sprintf("%s, so the vectors that came with the texts of %q were not compared with the embedder's. "+
+		"If they are of another model, searches by text rank them wrongly. %s", why, o.Collection, o.reembedAdvice())
+}
+
+func (o *Operation) reembedAdvice() string {
+	return "To replace them, run: snipctl collection reembed " + o.Collection + " (it deletes all vectors of the " +
+		"collection and embeds every text again, which costs the model's time or fees; until then, a text is found " +
+		"by its words only)"
 }

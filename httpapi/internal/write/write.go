@@ -114,6 +114,8 @@ type Writer struct {
 	locks  locks
 	// creating maps the name of each collection that createCollection is creating to a channel that is closed then.
 	creating sync.Map
+	// slowEmbedders maps the name of an embedder to the time at which a comparison of vectors last timed out.
+	slowEmbedders sync.Map
 	// written is the highest index of a write that was answered through this node.
 	written atomic.Uint64
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"hash/fnv"
 	"net/http"
@@ -56,7 +57,8 @@ func TestMovingFromPgvector(t *testing.T) {
 	}
 
 	// Leading nulls don't give a new collection the default embedder, which has another dimension.
-	wantText(t, sh.run(0, pgvectorTable(300, 8, 0), "import imported -"), "embedding = vector of 8")
+	wantText(t, sh.run(0, pgvectorTable(300, 8, 0), "import imported -"), "embedding = vector of 8",
+		"(300×): the text gets no vector")
 	wantText(t, upload("uploaded", pgvectorTable(600, 8, 0)), "embedding = vector of 8", "who = owner")
 	for _, name := range []string{"imported", "uploaded"} {
 		var c wire.Collection
@@ -86,11 +88,20 @@ func TestMovingFromPgvector(t *testing.T) {
 	wantText(t, sh.run(0, pgvectorTable(0, 8, 0), "import same - --wait"), misfit)
 	wantText(t, upload("same", pgvectorTable(0, 8, 0)), misfit)
 
-	model.set(func(_ int, _ []string, w http.ResponseWriter) bool {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		return true
+	// After a timeout, the next import doesn't ask the embedder, which would answer by now.
+	hanging, release := context.WithCancel(t.Context())
+	defer release()
+	model.set(func(int, []string, http.ResponseWriter) bool {
+		<-hanging.Done()
+		return false
 	})
 	wantText(t, sh.run(0, pgvectorTable(0, 32, 0), "import same -"), "were not compared")
+	release()
+	wantText(t, sh.run(0, pgvectorTable(0, 32, 0), "import same -"), "were not compared")
+
+	// A collection is sampled by its first ids, and these have no vectors.
+	upload("late", strings.ReplaceAll(pgvectorTable(1000, 32, 1), "null", "a"))
+	wantText(t, sh.run(0, "", "collection update late --embedder local"), "the first documents have no vectors")
 }
 
 // snipctl of e9a9273 has had the texts of such a table embedded, and their search must go on working.
