@@ -37,6 +37,7 @@ func onDisks(t *testing.T) (*testCluster, *disks) {
 	}
 	c := newTestCluster(t)
 	c.opts = func(id string, o *nodeOptions) {
+		o.useDefaultTimers()
 		o.Admission.DiskLowBytes = 1 << 30
 		o.Admission.DiskFree = func() (uint64, uint64, error) { return d.free[id].Load(), 1 << 40, nil }
 	}

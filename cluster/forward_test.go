@@ -16,6 +16,7 @@ import (
 func TestAFollowerProposes(t *testing.T) {
 	c := newTestCluster(t)
 	c.opts = func(id string, o *nodeOptions) {
+		o.useDefaultTimers()
 		if id != "n1" {
 			o.Now = func() time.Time { return time.Now().Add(-time.Hour) }
 		}

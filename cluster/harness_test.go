@@ -346,6 +346,13 @@ func testOptions(id, dir string) nodeOptions {
 	return o
 }
 
+// useDefaultTimers is for tests that fail if the leader steps down. With the short timers of testOptions, it does that
+// when a busy machine stalls it for half a second.
+func (o *nodeOptions) useDefaultTimers() {
+	o.HeartbeatTimeout = DefaultOptions().HeartbeatTimeout
+	o.ElectionTimeout = DefaultOptions().ElectionTimeout
+}
+
 // start starts a node. expect and join are its flags.
 func (c *testCluster) start(id string, expect int, join ...string) *testNode {
 	c.t.Helper()

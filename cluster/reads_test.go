@@ -18,6 +18,7 @@ var linearizable = contract.Consistency{Level: contract.Linearizable}
 func TestReadsWaitForNoTimer(t *testing.T) {
 	c := newTestCluster(t)
 	c.opts = func(_ string, o *nodeOptions) {
+		o.useDefaultTimers()
 		o.tuning.commitTimeout, o.tuning.pollInterval, o.TickInterval = time.Hour, time.Hour, time.Hour
 	}
 	c.startOfThree("n1", "n2", "n3")

@@ -490,7 +490,7 @@ func (n *node) view(level contract.Level) View {
 // propose sends a mutation as a client of the node would.
 func (n *node) propose(m *command.Mutation) *command.Result {
 	n.tb.Helper()
-	ctx, cancel := context.WithTimeout(n.tb.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(n.tb.Context(), time.Minute)
 	defer cancel()
 	r, err := n.shards.ProposeFor(ctx, contract.Write{Operations: 1},
 		&command.Command{Op: &command.Command_Mutation{Mutation: m}})

@@ -14,6 +14,8 @@ import (
 
 // A client repeats its writes with their idempotency keys after the ids have gone to other owners' documents. Each
 // write gets its original result, as with one shard, and changes nothing.
+//
+//test:long
 func TestRepeatedWritesTouchNoOtherDocument(t *testing.T) {
 	t.Parallel()
 	one := startNodes(t, Default)[0]

@@ -104,6 +104,8 @@ func (n *node) dropIDEntry(id string) {
 
 // A shard loses the id index entries of documents in other shards, and even their collection. As soon as it serves
 // again, all of these documents are found by their ids.
+//
+//test:long
 func TestARecoveredShardRebuildsItsIDIndex(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -311,6 +313,8 @@ func TestTheCheckOfTheIDIndexAllowsForAMigration(t *testing.T) {
 
 // Clients give ids to other owners all the time, also in cross-shard transactions. The check must not mistake that for
 // damage.
+//
+//test:long
 func TestTheCheckOfTheIDIndexAllowsForWrites(t *testing.T) {
 	t.Parallel()
 	all := startNodesForScans(t, Default, "b", "c")

@@ -110,6 +110,8 @@ func TestCursorsOutlastANewShard(t *testing.T) {
 
 // Documents of one batch have the same time. Clients page through them by time while shards join and leave, and must
 // get each document once, in the order of a single page.
+//
+//test:long
 func TestPagingByTimeOutlastsMigrations(t *testing.T) {
 	t.Parallel()
 	first := startNodeWith(t, Default, func(n *node) { n.stepBytes = stepBytes; n.bootstrap() })

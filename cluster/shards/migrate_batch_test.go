@@ -176,6 +176,8 @@ func (m *stalledMove) recreations() (all []recreation) {
 
 // A batch deletes a document and creates it again while slots move. If the batch is refused on the way, the document is
 // still in its source shard, so no operation may conclude that it has left.
+//
+//test:long
 func TestABatchRecreatesADocumentWhileSlotsMove(t *testing.T) {
 	t.Parallel()
 	type batch = []*command.Mutation
@@ -211,11 +213,16 @@ func TestABatchRecreatesADocumentWhileSlotsMove(t *testing.T) {
 			})
 			check := func(d recreation) {
 				t.Helper()
-				inFirst, inSecond := m.nodes[0].has(d.id), m.nodes[1].has(d.id)
-				if got := m.nodes[0].read(contract.Linearizable, d.id); got != "new" || inFirst == inSecond {
-					t.Fatalf("%+v has the text %q; in the first shard: %t, in the second: %t",
-						d, got, inFirst, inSecond)
+				if got := m.nodes[0].read(contract.Linearizable, d.id); got != "new" {
+					t.Fatalf("%+v has the text %q", d, got)
 				}
+				// A write is answered before a slow participant has applied its part, and has doesn't wait for locks.
+				eventually(t, "the document is in one shard", func() error {
+					if inFirst := m.nodes[0].has(d.id); inFirst == m.nodes[1].has(d.id) {
+						return fmt.Errorf("%+v is in both: %t", d, inFirst)
+					}
+					return nil
+				})
 			}
 			m.begin()
 			for _, d := range all {

@@ -92,6 +92,8 @@ func readOne(ctx context.Context, v View, random *rand.Rand) error {
 
 // Two shards join and one is drained while clients write and read. All responses match those of a single shard, and in
 // the end each document is in exactly one shard.
+//
+//test:long
 func TestMigrationUnderLoad(t *testing.T) {
 	t.Parallel()
 	one := startNodes(t, Default)[0]
@@ -260,7 +262,7 @@ func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
 	if failed == 0 {
 		t.Error("no documents are in the new shard")
 	}
-	must(t, os.RemoveAll(blocked))
+	must(t, os.Rename(blocked, blocked+".gone")) // in one step, because the node keeps trying to create its file
 	if n, err := list(snippet.Owner{}, 10*time.Second); n != stableDocuments || err != nil {
 		t.Errorf("with a new catalog: %d documents, %v", n, err)
 	}

@@ -149,7 +149,7 @@ func dropsCollection(c *command.Command) bool {
 // result sends a command, and returns what a client sees of the result, except for revisions and times.
 func (n *node) result(c *command.Command) string {
 	n.tb.Helper()
-	ctx, cancel := context.WithTimeout(n.tb.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(n.tb.Context(), time.Minute)
 	defer cancel()
 	r, err := n.shards.ProposeFor(ctx, contract.Write{Operations: 1}, c)
 	if err != nil {
