@@ -260,6 +260,7 @@ func TestRecoveringADivergedNodeNeedsAFlag(t *testing.T) {
 // one.
 func TestCheckStateComparesNow(t *testing.T) {
 	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
 	c.three()
 	at := c.write("a", "1").GetIndex()
 	report, err := c.follower().CheckState(t.Context(), true)

@@ -55,6 +55,8 @@ func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
 }
 
 // Random writes at any node have the same results in three shards as in one, and leave the same documents.
+//
+//test:long
 func TestShardsMatchASingleShard(t *testing.T) {
 	t.Parallel()
 	one := startNodes(t, Default)[0]

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -267,6 +268,8 @@ func TestInputFromATerminal(t *testing.T) {
 }
 
 func TestNodeWithCertificates(t *testing.T) {
+	// Otherwise the first handshake loads the roots, which on a busy machine takes longer than status waits.
+	_, _ = x509.SystemCertPool()
 	node := httptest.NewUnstartedServer(http.NotFoundHandler())
 	node.Config.ErrorLog = log.New(io.Discard, "", 0)
 	node.StartTLS()

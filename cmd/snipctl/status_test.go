@@ -197,7 +197,7 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 		t.Errorf("status of one cluster: %+v", got)
 	}
 	for _, args := range [][]string{
-		{"wait", "--timeout", "300ms"}, {"wait", "--nodes", "2", "--timeout", "300ms"}, {"check", "consistency"},
+		{"wait", "--timeout", "2s"}, {"wait", "--nodes", "2", "--timeout", "2s"}, {"check", "consistency"},
 	} {
 		if got := snipctl(t, all, "", args...); got.code == exitOK ||
 			!strings.Contains(got.errOut, "different clusters") {

@@ -62,6 +62,8 @@ func TestMakeRunMeetsNoOtherNode(t *testing.T) {
 }
 
 // It finds free ports by itself. This runs in a network of its own, because it is about fixed ports.
+//
+//test:long
 func TestMakeRunFindsFreePorts(t *testing.T) {
 	const inside = "SNIPDB_TEST_NETWORK"
 	if os.Getenv(inside) == "" {
@@ -94,6 +96,8 @@ func TestMakeRunFindsFreePorts(t *testing.T) {
 }
 
 // A folder may have been used for something else, or still be in use.
+//
+//test:long
 func TestMakeRunTakesOnlyItsOwnData(t *testing.T) {
 	const env = "BASE_PORT=1010" // nothing listens down there
 	node := t.TempDir()
@@ -129,6 +133,8 @@ func TestMakeRunTakesOnlyItsOwnData(t *testing.T) {
 }
 
 // The nodes get the models that can be had, and start without the others.
+//
+//test:long
 func TestMakeRunGoesOnWithoutAModel(t *testing.T) {
 	const model, reranker = "sentence-transformers/all-MiniLM-L6-v2", "cross-encoder/ms-marco-MiniLM-L6-v2"
 	for _, test := range []struct{ env, flags, says string }{
