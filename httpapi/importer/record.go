@@ -335,7 +335,11 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 			doc.CreatedAt = &wire.Time{Time: at}
 		}
 	}
-	if strings.TrimSpace(rec.text) == "" {
+	// A row may have only a vector or empty JSON. If it failed, a sync would delete nothing of its file any more.
+	isTableRow := rec.vector != nil || rec.typed && rec.columns != nil
+	isBlank := strings.TrimSpace(rec.text) == ""
+	idIsText := isBlank && isTableRow && doc.Title == "" && !rec.optional
+	if isBlank && !idIsText {
 		switch {
 		case rec.optional:
 			return doc, ErrSkip
@@ -354,6 +358,10 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	}
 	if doc.ID, err = in.id(rec.id, rec); err != nil {
 		return doc, err
+	}
+	if idIsText {
+		rec.text = doc.ID
+		in.Note("a row's id is stored as its text, because there is no other; --text names a field for it")
 	}
 	if err := errors.Join(in.checkText(rec.text), in.checkText(doc.Title)); err != nil {
 		return doc, err

@@ -191,7 +191,7 @@ func (in *input) vectorField(rec *record, vectors map[string]wire.Floats) (strin
 	return name, nil
 }
 
-const keepVectorsAdvice = "to keep them, first create a collection without an embedder"
+const keepVectorsAdvice = `to keep them, import into a new collection: snipctl collection create NAME --embedder ""`
 
 // whyNoVectors returns why the strings of this file are not stored as vectors; "" if they are.
 func (in *input) whyNoVectors(dimension int, named bool) string {

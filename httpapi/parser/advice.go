@@ -18,6 +18,7 @@ var forAPI = strings.NewReplacer(
 	"--dates ", "dates=",
 	"--decimals ", "decimals=",
 	"--prefix NAME", "id_prefix",
+	`snipctl collection create NAME --embedder ""`, `create it with the embedder ""`,
 	" --text", " text_fields",
 	" --title", " title_field",
 	" --vector", " vector_field",

@@ -42,6 +42,8 @@ type Job struct {
 	quota *wire.Quota // to set after the documents: see importQuota
 	// collectionOptions sets hasEmbedder, and mayGetEmbedder if the collection is missing and there may be a default.
 	hasEmbedder, mayGetEmbedder bool
+	// createdForVectors is set if createForOwnVectors has created the collection.
+	createdForVectors bool
 }
 
 // Configure gives the collection the settings of the flags, and of an export.
@@ -61,6 +63,9 @@ func (j *Job) Configure(ctx context.Context) error {
 	}
 	if in == (wire.CollectionInput{}) {
 		return nil // the first write creates the collection
+	}
+	if err := j.createForOwnVectors(ctx, in); err != nil {
+		return err
 	}
 	_, _, err := j.Client.PutCollection(ctx, j.Collection, in)
 	return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"os"
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/client"
@@ -19,18 +20,62 @@ func ownDimension(item *importer.Item) int {
 	return len(item.Doc.Snippets[0].Vector)
 }
 
+// createForOwnVectors creates a missing collection with the settings of the flags and no embedder, if the source begins
+// with vectors that don't fit the default one. The settings alone would give it that embedder.
+func (j *Job) createForOwnVectors(ctx context.Context, settings wire.CollectionInput) error {
+	if settings.Embedder != nil {
+		return nil
+	}
+	dimension := j.firstDimension()
+	if dimension == 0 {
+		return nil
+	}
+	e, err := defaultEmbedder(ctx, j.Client)
+	if err != nil || e.Dimensions <= 0 || e.Dimensions == dimension {
+		return err
+	}
+	settings.Embedder = new("")
+	_, _, err = j.Client.PutCollection(ctx, j.Collection, settings, client.IfAbsent())
+	if client.IsAlreadyExists(err) {
+		return nil
+	}
+	j.createdForVectors = err == nil
+	return err
+}
+
+// firstDimension returns the dimension of the vector with which the source begins, after any nulls. It returns 0 if
+// there is none, and for a pipe, which can't be read twice. The import itself reports errors.
+func (j *Job) firstDimension() int {
+	info, err := os.Stat(j.Name)
+	if j.Name == "-" || err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+		return 0
+	}
+	source, err := j.Open(j.Options)
+	if err != nil {
+		return 0
+	}
+	size := 0
+	for item := range source.Items {
+		size += item.Size()
+		if size > maxHeldBytes || item.Err == nil && !item.NullVector {
+			return ownDimension(&item)
+		}
+	}
+	return 0
+}
+
 // creatingCollection creates a missing collection before the first vector is sent, as importer.Options.Dimension
 // predicts it. Otherwise the lines of the import would race: one without a vector gives the collection the default
 // embedder, and one with a vector gives it none. Leading rows whose vector is null wait for a row that tells.
 func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[importer.Item] {
 	items := r.source.Items
 	defaultDimension := r.options.DefaultDimension
-	if j.DryRun || !j.mayGetEmbedder {
+	lacksEmbedder := j.createdForVectors && !j.hasEmbedder
+	if j.DryRun || !j.mayGetEmbedder && !lacksEmbedder {
 		return items
 	}
 	return func(yield func(importer.Item) bool) {
 		var held []importer.Item
-		lacksEmbedder := false
 		flush := func() bool {
 			for _, item := range held {
 				if lacksEmbedder && item.Err == nil && !item.Exported && ownDimension(&item) == 0 {
@@ -46,7 +91,7 @@ func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[imp
 		}
 		heldBytes := 0
 		leading := true
-		created := false
+		created := lacksEmbedder
 		for item := range items {
 			held = append(held, item)
 			heldBytes += item.Size()

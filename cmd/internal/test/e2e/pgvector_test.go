@@ -60,7 +60,11 @@ func TestMovingFromPgvector(t *testing.T) {
 	wantText(t, sh.run(0, pgvectorTable(300, 8, 0), "import imported -"), "embedding = vector of 8",
 		"(300×): the text gets no vector")
 	wantText(t, upload("uploaded", pgvectorTable(600, 8, 0)), "embedding = vector of 8", "who = owner")
-	for _, name := range []string{"imported", "uploaded"} {
+	folder := &syncedFolder{t, n.URL, "owned", filepath.Join(t.TempDir(), "tables")}
+	folder.write("t.csv", pgvectorTable(2, 8, 0))
+	folder.run("5 0 0 0", "--sync", "--ids", "per_owner", "--owner-field", "who")
+	folder.run("0 5 0 0", "--sync", "--ids", "per_owner", "--owner-field", "who")
+	for _, name := range []string{"imported", "uploaded", "owned"} {
 		var c wire.Collection
 		n.Must(http.StatusOK, http.MethodGet, "/v1/collections/"+name, nil, &c)
 		if c.Embedder != "" || c.Embedded != 3 {
