@@ -29,6 +29,7 @@
 //	snippets.go, vectors.go       snippets; the vectors of embedders
 //	staging.go                    puts that are larger than a log entry
 //	quota.go, feed.go, expiry.go  quotas; the change feed; finding expired documents
+//	formerversion.go              the expiry of a replaced fact whose text changes
 //	purge.go, purge_scan.go       removing what stored results and the id index say of deleted data
 //	snapshot.go, offline.go       snapshots and backups; replaying the log of a stopped node
 //	metrics.go                    metrics

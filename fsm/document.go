@@ -56,6 +56,7 @@ func (c *change) store(d *snippet.Document, outcome command.Outcome) (*command.R
 	d.Revision = c.revision
 	d.Change = c.nextChange(d.Owner)
 	d.UpdatedMs = max(d.UpdatedMs, c.proposedMs)
+	c.restoreOwnExpiry(d)
 	if c.stored != nil && c.stored.ExpiresMs != 0 {
 		c.coll.Expiring--
 	}
@@ -131,6 +132,7 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.textChanged = changed
 	switch {
 	case in.GetRenewedMs() != 0: // the put brings the time along, for example from an export
 		d.RenewedMs = in.GetRenewedMs()

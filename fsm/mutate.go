@@ -19,6 +19,8 @@ type change struct {
 	stored    *snippet.Document   // the document before the change; nil if it is new
 	// snippetBytes is by how much the document's snippets have grown, as a quota counts them.
 	snippetBytes int
+	// textChanged is set once a text of the document was added, removed or moved.
+	textChanged bool
 }
 
 // change begins a mutation: it checks that the collection is available, and reads it.

@@ -110,6 +110,7 @@ func (c *change) addSnippet(d *snippet.Document, index int, in *command.SnippetI
 		ContentHash: [32]byte(in.GetContentHash()),
 	}
 	c.coll.NextSnippet++
+	c.textChanged = true
 	if len(in.GetVector()) > 0 {
 		s.Model = in.GetModel()
 		s.Vector = in.GetVector()
@@ -201,6 +202,7 @@ func (c *change) dropContent(d *snippet.Document, m *storage.SnippetMeta) {
 	c.countEmbedding(d, m.Embedded, false)
 	c.snippetBytes -= m.UsedBytes(c.coll.Dimension)
 	c.b.DeleteContent(c.coll.ID, d, m)
+	c.textChanged = true
 }
 
 // resize sets the number of snippets. Call it after their rows are written.
