@@ -77,6 +77,7 @@ func (s *factStore) Access(ctx context.Context) (facts.Access, error) {
 	err := s.openView(ctx)
 	return facts.Access{
 		IDsPerOwner: s.coll != nil && s.coll.IDsPerOwner, OneOwner: !s.c.scope.IsZero(), Token: s.c.bearerToken(),
+		MayBeRetry: s.coll != nil && s.c.key != "",
 	}, err
 }
 
@@ -245,14 +246,20 @@ func (s *factStore) Write(ctx context.Context, ops []wire.Operation, commit bool
 		if contract.Outcome(err) == contract.OutcomeNotApplied {
 			o.Begun = s.applied // so a read that fails in the next attempt is not_applied too
 		}
-		return facts.Written{}, facts.WriteError(apierr.Translate(err).Code, err)
+		return facts.Written{Replayed: o.Replayed}, facts.WriteError(apierr.Translate(err).Code, err)
 	}
 	s.applied = true
-	first := result.GetDocument()
-	if items := result.GetItems(); len(items) > 0 {
-		first = items[0].GetDocument()
+	written := facts.Written{Replayed: result.GetReplayed()}
+	for _, item := range append(slices.Clip(result.GetItems()), result) { // a batch or a single put
+		switch doc := item.GetDocument(); {
+		case doc == nil:
+		case item.GetOutcome() == command.Outcome_DELETED:
+			written.Deleted = append(written.Deleted, renderResultDocument(doc))
+		default:
+			written.Stored = append(written.Stored, renderResultDocument(doc))
+		}
 	}
-	return facts.Written{ID: first.Key().ID(), Replayed: result.GetReplayed()}, nil
+	return written, nil
 }
 
 // propose sends one command. A single put is no batch, so that it may be larger than one.

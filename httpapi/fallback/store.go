@@ -145,7 +145,7 @@ func (s *store) send(ctx context.Context, ops []wire.Operation) (facts.Written, 
 		return facts.Written{}, err
 	}
 	s.warning = meta.Warning
-	return facts.Written{Owner: doc.Owner}, nil
+	return facts.Written{Stored: []wire.Document{*doc}}, nil
 }
 
 // refusesField reports whether a node has refused a field that its release doesn't know.

@@ -20,9 +20,9 @@ type rememberInput struct {
 	Title    string                     `json:"title,omitempty" jsonschema:"a short title, for longer texts"`
 	Tags     []string                   `json:"tags,omitempty" jsonschema:"a few words to filter by, such as a project's name"`
 	Metadata map[string]json.RawMessage `json:"metadata,omitempty" jsonschema:"other fields to filter by, such as {\"person\": \"Ada\"}"`
-	ID       string                     `json:"id,omitempty" jsonschema:"rarely needed: an id of your choice. A memory that has it is overwritten, and loses its text, tags, metadata and lifetime. To correct a memory, use replaces"`
+	ID       string                     `json:"id,omitempty" jsonschema:"rarely needed: an id of your choice. A memory that has it is overwritten, and loses its text, tags, metadata and lifetime. To correct a memory, use replaces instead"`
 	Owner    string                     `json:"owner,omitempty" jsonschema:"with replaces or id: the owner of those memories, if their search results have one"`
-	Days     float64                    `json:"days,omitempty" jsonschema:"forget it after so many days; by default, it is kept, or lives as long as the memories in replaces"`
+	Days     float64                    `json:"days,omitempty" jsonschema:"forget it after so many days, with the memories that it replaces; by default, it is kept, or lives as long as the memories in replaces"`
 }
 
 type rememberOutput struct {
@@ -54,6 +54,9 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 	request := wire.RememberInput{
 		Text: in.Text, Replaces: idList(in.Replaces), Title: in.Title, Tags: splitCommas(in.Tags), Metadata: metadata,
 		Days: in.Days, ID: in.ID, IfAbsent: len(c.unknown) > 0,
+	}
+	if len(c.unknown) > 0 && in.Days > 0 && len(request.Replaces) > 0 {
+		return nil, c.refuseUnknown("delete the replaced memories when the new one expires")
 	}
 	var remarks notes
 	if in.Owner != "" && in.ID == "" && len(request.Replaces) == 0 {

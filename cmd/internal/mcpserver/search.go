@@ -59,6 +59,8 @@ type foundMemory struct {
 	Metadata  map[string]json.RawMessage `json:"metadata,omitempty"`
 	Saved     string                     `json:"saved"` // or last changed
 	Expires   string                     `json:"expires,omitempty"`
+	// MatchedFormer explains a result whose text has nothing of the query, as after a wrong replacement.
+	MatchedFormer bool `json:"matched_former_version,omitempty"`
 	// Only a former version has these two. Its Saved is usually the time at which it was replaced.
 	Created    string `json:"created,omitempty"`
 	ReplacedBy string `json:"replaced_by,omitempty"`
@@ -189,7 +191,7 @@ func (m *memories) shown(f *wire.Fact) foundMemory {
 	memory := foundMemory{
 		ID: f.ID, Title: f.Title, Text: f.Text, Partial: f.SnippetCount > 1, Metadata: metadata,
 		Owner: m.shownOwner(f.Owner), Saved: f.UpdatedAt.Format(time.RFC3339),
-		Expires: shownExpiry(f.ExpiresAt), ReplacedBy: f.ReplacedBy,
+		Expires: shownExpiry(f.ExpiresAt), ReplacedBy: f.ReplacedBy, MatchedFormer: f.MatchedID != "",
 	}
 	if f.ReplacedBy != "" {
 		memory.Created = f.CreatedAt.Format(time.RFC3339)

@@ -52,7 +52,17 @@ type version struct {
 // attempt reads what the call depends on, and writes the memory together with the links to it. It returns errConflict
 // if something has changed in between.
 func (r *rememberCall) attempt(ctx context.Context) (*wire.RememberResult, error) {
-	v, replaced, err := r.lookUp(ctx)
+	v := &version{id: r.in.ID, owner: r.in.Owner, title: r.in.Title, fields: r.fields}
+	out, err := r.write(ctx, v)
+	if _, refused := errors.AsType[*Error](err); refused && !errors.Is(err, errConflict) {
+		return r.replayOr(ctx, v, err)
+	}
+	return out, err
+}
+
+// write completes the version that the call alone describes, and writes it.
+func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberResult, error) {
+	replaced, err := r.lookUp(ctx, v)
 	if err != nil {
 		return nil, err
 	}
@@ -89,49 +99,47 @@ func (r *rememberCall) attempt(ctx context.Context) (*wire.RememberResult, error
 	if err != nil {
 		return nil, err
 	}
-	out.Owner = cmp.Or(result.Owner, v.owner)
 	if result.Replayed { // what this attempt has planned didn't happen
-		id := cmp.Or(result.ID, v.id)
-		return &wire.RememberResult{
-			ID: id, Owner: out.Owner, Status: statusKnown, ExpiresAt: out.ExpiresAt, Replaced: out.Replaced,
-		}, nil
+		return r.replayed(result), nil
+	}
+	out.Owner = v.owner
+	if len(result.Stored) > 0 { // the token may have implied the owner
+		out.Owner = result.Stored[0].Owner
 	}
 	out.Notes = r.notes
 	return out, r.m.writeOverflow(ctx, ops[atomic:])
 }
 
-// lookUp reads the memories that the arguments name. It returns the version that the call alone describes, and the
-// memories to replace.
-func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []document, err error) {
-	v = &version{id: r.in.ID, owner: r.in.Owner, title: r.in.Title, fields: r.fields}
+// lookUp reads the memories that the arguments name, and sets what follows for v. It returns the memories to replace.
+func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []document, err error) {
 	var named, skipped []document
 	if ids := namedIDs(&r.in); len(ids) > 0 {
 		named, skipped, err = r.m.changeable(ctx, r.in.Owner, ids)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	for i := range named {
 		if err := r.m.inspect(ctx, &named[i]); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if len(named) > 0 {
 		v.owner = named[0].Owner
 	}
 	if len(ownedBy(v.owner, named)) < len(named) {
-		return nil, nil, refuse(wire.CodeOwnerConflict, "replaces",
+		return nil, refuse(wire.CodeOwnerConflict, "replaces",
 			"nothing was stored, because these memories have different owners")
 	}
 	for _, id := range r.in.Replaces {
 		if other := withID(skipped, id); other != nil && withID(named, id) == nil {
-			return nil, nil, refuse(wire.CodeNotFound, "replaces",
+			return nil, refuse(wire.CodeNotFound, "replaces",
 				"nothing was stored, because the memory %q has an owner; "+
 					"pass the owner of its search result, such as %q", id, ownerName(other.Owner))
 		}
 		old := withID(named, id)
 		if old == nil {
-			return nil, nil, refuse(wire.CodeNotFound, "replaces",
+			return nil, refuse(wire.CodeNotFound, "replaces",
 				"nothing was stored, because no memory has the id %q; "+
 					"search for the right one, or leave it out of replaces", id)
 		}
@@ -140,15 +148,15 @@ func (r *rememberCall) lookUp(ctx context.Context) (v *version, replaced []docum
 	v.expires = expiry(&r.in, replaced)
 	v.stored = withID(named, r.in.ID)
 	if v.stored == nil && r.collisions[r.in.ID] { // it exists, but not for this owner
-		return nil, nil, refuse(wire.CodeOwnerConflict, "id",
+		return nil, refuse(wire.CodeOwnerConflict, "id",
 			"the id %q is taken by another owner's document; choose another id, or none. "+
 				"For each owner to have its own ids, the user must create a collection with --ids per_owner", r.in.ID)
 	}
 	if v.stored != nil && r.in.IfAbsent {
-		return nil, nil, refuse(wire.CodeAlreadyExists, "id", "nothing was stored, because the id %q is taken", r.in.ID)
+		return nil, refuse(wire.CodeAlreadyExists, "id", "nothing was stored, because the id %q is taken", r.in.ID)
 	}
 	v.namesake = withID(skipped, r.in.ID)
-	return v, replaced, nil
+	return replaced, nil
 }
 
 // identify gives a version without an id that of its duplicate, or else a new one. A duplicate gets the call's tags and
@@ -183,6 +191,8 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 		return nil
 	}
 	if known.former { // a restored version gets its lifetime as a new memory does
+		isItself := func(d document) bool { return d.ID == known.ID }
+		v.expires = expiry(&r.in, slices.DeleteFunc(slices.Clone(replaced), isItself))
 		return nil
 	}
 	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
@@ -240,6 +250,9 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *wire.Remem
 		}
 	default:
 		out.Status = statusRestored
+		if own := ownExpiry(v.stored); own != nil && v.expires == nil {
+			r.notes.add("it was to expire %s, and is now kept for good", shownExpiry(own))
+		}
 	}
 	if r.in.Title != "" && r.in.Title != v.title {
 		r.notes.add("it keeps its title %q", v.title)

@@ -24,7 +24,7 @@ const maxCollisions = 8
 // may have edited one without changing its metadata.
 func (r *rememberCall) withText(ctx context.Context, owner *wire.Owner, access Access) ([]document, error) {
 	filter := fields{hashField: fields{"$in": r.hashes.all()}}
-	if len(r.in.Replaces) == 0 { // the call may undo the replacement of another program's document
+	if len(r.in.Replaces) <= 1 { // the call may undo the replacement of another program's document
 		filter = fields{"$or": []fields{filter, {replacedTextField + ".sha256": r.hashes.composed}}}
 	}
 	docs, err := r.m.list(ctx, Query{Owner: owner, Filter: encode(filter)})
@@ -39,7 +39,8 @@ func (r *rememberCall) withText(ctx context.Context, owner *wire.Owner, access A
 		if err := r.m.inspect(ctx, &doc); err != nil {
 			return nil, err
 		}
-		if doc.hash == r.hashes.composed && (doc.remembered || doc.former) {
+		undoes := doc.former && (len(r.in.Replaces) == 0 || r.in.Replaces[0] == doc.ID)
+		if doc.hash == r.hashes.composed && (doc.remembered || undoes) {
 			same = append(same, doc)
 		}
 	}

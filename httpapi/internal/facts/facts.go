@@ -8,7 +8,7 @@
 //   - search.go counts the match of a former version for its successor, and conditions.go filters that successor.
 //   - mark.go decides whether a document is a former version, and history.go follows the links between versions.
 //   - documents.go reads documents, texthash.go hashes their texts, and metadata.go merges their metadata.
-//   - write.go applies conditional writes, and starts over after a conflict.
+//   - write.go applies conditional writes, and starts over after a conflict. replay.go answers retries.
 //
 // # A new field of a document
 //
@@ -39,13 +39,15 @@ type Store interface {
 	Write(ctx context.Context, ops []wire.Operation, commit bool) (Written, error)
 }
 
-// Access says what an id means to the caller.
+// Access describes the caller, and what an id means to it.
 type Access struct {
 	IDsPerOwner bool
 	// OneOwner is set if the token sees only one owner's documents, even if a query names no owner.
 	OneOwner bool
 	// Token is the caller's secret, with which the ids of new facts are derived.
 	Token string
+	// MayBeRetry is set if the request has an idempotency key, and the collection exists.
+	MayBeRetry bool
 }
 
 // Query selects documents: by IDs, or else by the other conditions.
@@ -61,10 +63,9 @@ type Query struct {
 
 // Written is what a write reports.
 type Written struct {
-	// ID and Owner are those of the first operation's document, if the store knows them.
-	ID    string
-	Owner *wire.Owner
-	// Replayed is set if nothing was written, because an earlier request with the same idempotency key has committed.
+	// Stored and Deleted have the documents in the order of the operations. Unless it replays, a store may omit them.
+	Stored, Deleted []wire.Document
+	// Replayed is set if the result, or the refusal, is that of an earlier request with the same idempotency key.
 	Replayed bool
 }
 

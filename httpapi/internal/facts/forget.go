@@ -26,29 +26,44 @@ func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*
 	if err != nil {
 		return nil, err
 	}
-	out := &wire.ForgetResult{Forgotten: []string{}}
-	if len(named) > 0 {
-		if err := m.delete(ctx, named, out); err != nil {
-			return nil, err
-		}
+	d, err := m.planDeletion(ctx, named)
+	if err != nil {
+		return nil, err
 	}
+	written, err := m.commitDeletion(ctx, d.ops, owner, ids[0])
+	if err != nil {
+		return nil, err
+	}
+	if written.Replayed {
+		d = replayedDeletion(written)
+	}
+	out := &wire.ForgetResult{Forgotten: []string{}}
 	var remarks notes
 	for _, id := range ids {
-		switch {
-		case withID(named, id) != nil:
+		switch doc := withID(d.deleted, id); {
+		case doc != nil:
 			out.Forgotten = append(out.Forgotten, id)
+			if hasPassages(doc) {
+				remarks.add("all %d passages of %q were deleted", doc.SnippetCount, id)
+			}
 		case withID(skipped, id) == nil:
 			out.NotFound = append(out.NotFound, id)
 		}
 	}
-	for _, doc := range named {
-		if hasPassages(&doc) {
-			remarks.add("all %d passages of %q were deleted", doc.SnippetCount, doc.ID)
+	out.FormerVersions = len(d.deleted) - len(out.Forgotten)
+	var expiring []string
+	for _, doc := range d.kept {
+		out.Kept = append(out.Kept, doc.ID)
+		if doc.ExpiresAt != nil { // an earlier release may have shortened its life, and kept no record of that
+			expiring = append(expiring, doc.ID)
 		}
 	}
 	if len(out.Kept) > 0 {
 		remarks.add("the replaced documents %q have a text that remember didn't write, so they were kept, "+
 			"and are current again; to delete one, pass its id", out.Kept)
+	}
+	if len(expiring) > 0 {
+		remarks.add("of those, %q will still expire", expiring)
 	}
 	if len(out.NotFound) > 0 {
 		remarks.add("no memory has the ids in not_found; search for the right ones")
@@ -61,42 +76,70 @@ func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*
 	return out, nil
 }
 
-// delete deletes the named documents, and the history of those that are current. It reports on that history in out.
-func (m *memory) delete(ctx context.Context, named []document, out *wire.ForgetResult) error {
+// deletion is what a call of Forget changes.
+type deletion struct {
+	deleted []document
+	kept    []document // these only lose their links
+	ops     []wire.Operation
+}
+
+// planDeletion returns the deletion of the named documents, and of the history of those that are current.
+func (m *memory) planDeletion(ctx context.Context, named []document) (d deletion, _ error) {
 	current := slices.DeleteFunc(slices.Clone(named), func(d document) bool { return d.former })
 	history, foreign, err := m.formerVersions(ctx, current)
 	if err != nil {
-		return err
+		return d, err
 	}
-	var ops []wire.Operation
 	for _, doc := range foreign {
 		if findDocument(named, doc.ID, doc.Owner) != nil {
 			history = append(history, doc)
 			continue
 		}
-		out.Kept = append(out.Kept, doc.ID)
-		ops = append(ops, unlink(&doc, nil))
+		d.kept = append(d.kept, doc)
+		d.ops = append(d.ops, unlink(&doc, nil))
 	}
 	alone := slices.DeleteFunc(slices.Clone(named), func(d document) bool {
 		return !d.former || findDocument(history, d.ID, d.Owner) != nil
 	})
 	bypasses, err := m.bypass(ctx, alone)
 	if err != nil {
-		return err
+		return d, err
 	}
-	ops = append(ops, bypasses...)
+	d.ops = append(d.ops, bypasses...)
 	// The oldest versions go first. If the write takes several batches and one fails, the rest can still be found.
-	doomed := slices.Concat(alone, current, history)
-	for _, doc := range slices.Backward(doomed) {
-		ops = append(ops, conditional(wire.OpDeleteDoc, &doc))
+	d.deleted = slices.Concat(alone, current, history)
+	for _, doc := range slices.Backward(d.deleted) {
+		d.ops = append(d.ops, conditional(wire.OpDeleteDoc, &doc))
 	}
-	out.FormerVersions = len(doomed) - len(named)
-	overflow := max(len(ops)-snippet.MaxBatch, 0)
-	if err := m.writeOverflow(ctx, ops[:overflow]); err != nil {
-		return err
+	return d, nil
+}
+
+// commitDeletion applies the operations of a deletion. The commit begins with the request's first id even if
+// no document has it, so that a retry finds it: see replay.go.
+func (m *memory) commitDeletion(
+	ctx context.Context, ops []wire.Operation, owner *wire.Owner, firstID string,
+) (Written, error) {
+	var commit []wire.Operation
+	if i := slices.IndexFunc(ops, func(op wire.Operation) bool { return op.ID == firstID }); i >= 0 {
+		commit = append(commit, ops[i])
+		ops = slices.Delete(ops, i, i+1)
+	} else {
+		access, err := m.store.Access(ctx)
+		if err != nil {
+			return Written{}, err
+		}
+		if access.MayBeRetry {
+			commit = append(commit, wire.Operation{
+				Op: wire.OpDeleteDoc, ID: firstID, Owner: owner, MissingOK: true, IfRevision: noRevision,
+			})
+		}
 	}
-	_, err = m.store.Write(ctx, ops[overflow:], true)
-	return err
+	overflow := max(len(commit)+len(ops)-snippet.MaxBatch, 0)
+	commit = append(commit, ops[overflow:]...)
+	if err := m.writeOverflow(ctx, ops[:overflow]); err != nil || len(commit) == 0 {
+		return Written{}, err
+	}
+	return m.store.Write(ctx, commit, true)
 }
 
 // bypass returns the operations that link the predecessors of some former versions to the next version that stays.

@@ -154,7 +154,13 @@ func (r *rememberCall) link(
 	var linked []document
 	for _, old := range replaced {
 		if old.ID == v.id {
-			r.notes.add("a memory can't replace itself, so it stays current")
+			switch {
+			case !r.keepsText(v):
+				r.notes.add("a memory can't replace itself, so its previous text is gone; " +
+					"to keep a text as history, pass replaces without id")
+			case !old.former: // a former version is named to undo its replacement
+				r.notes.add("a memory can't replace itself, so it stays current")
+			}
 			continue
 		}
 		current, err := r.m.currentID(ctx, &old)
@@ -181,7 +187,7 @@ func (r *rememberCall) link(
 	for i := range linked {
 		op := linkTo(v.id, &linked[i])
 		if linked[i].remembered && outlives(linked[i].ExpiresAt, v.expires) {
-			op.Patch.ExpiresAt = wire.ExpiresAt(v.expires.Time)
+			op = linkUntil(v.id, &linked[i], v.expires)
 			shortened = true
 		}
 		ops = append(ops, op)
@@ -193,7 +199,8 @@ func (r *rememberCall) link(
 	if shortened || len(older) > 0 {
 		r.notes.add("its former versions will expire with it")
 	}
-	return append(ops, older...), nil
+	extended, err := r.restoreHistory(ctx, v, linked)
+	return slices.Concat(ops, older, extended), err
 }
 
 // checkReplaceable returns an error for a chat or a file. A long memory is about one topic and can be replaced, but the
@@ -231,9 +238,36 @@ func (r *rememberCall) expireHistory(
 	var ops []wire.Operation
 	for i := range history {
 		if outlives(history[i].ExpiresAt, v.expires) {
-			op := patch(&history[i], nil)
-			op.Patch.ExpiresAt = wire.ExpiresAt(v.expires.Time)
-			ops = append(ops, op)
+			ops = append(ops, linkUntil(history[i].link, &history[i], v.expires))
+		}
+	}
+	return ops, nil
+}
+
+// restoreHistory returns the operations that give the former versions of a restored memory the lifetimes back that its
+// replacement has shortened. None gets a longer one than its successor.
+func (r *rememberCall) restoreHistory(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
+	if v.stored == nil || !v.stored.former {
+		return nil, nil
+	}
+	history, _, err := r.m.formerVersions(ctx, []document{*v.stored})
+	if err != nil {
+		return nil, err
+	}
+	expiries := map[string]*wire.Time{v.id: v.expires}
+	var ops []wire.Operation
+	for _, doc := range history {
+		expiry, ok := expiries[doc.link]
+		if !ok { // its successor is another program's document
+			expiry = v.expires
+		}
+		if own := ownExpiry(&doc); outlives(expiry, own) {
+			expiry = own
+		}
+		expiries[doc.ID] = expiry
+		// A batch can change a document only once at its revision.
+		if outlives(expiry, doc.ExpiresAt) && withID(linked, doc.ID) == nil {
+			ops = append(ops, linkUntil(doc.link, &doc, expiry))
 		}
 	}
 	return ops, nil

@@ -3,6 +3,8 @@ package facts
 import (
 	"context"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -13,6 +15,7 @@ import (
 //   - A document is a former version while it has the text that was replaced. With any other text it is current.
 //   - A document is remembered while it has the text that remember wrote. No other is deleted, or given a shorter
 //     life, as part of a history.
+//   - That shorter life ends with the text too. The state machine sees to that, in fsm/formerversion.go.
 
 // inspect reads a document's text, and sets the fields that depend on it.
 func (m *memory) inspect(ctx context.Context, doc *document) error {
@@ -66,6 +69,42 @@ func linkTo(successor string, doc *document) wire.Operation {
 	})
 }
 
+// linkUntil is linkTo that also gives the document an expiry, and records its own.
+func linkUntil(successor string, doc *document, expiry *wire.Time) wire.Operation {
+	op := patch(doc, fields{
+		replacedByField: successor,
+		replacedTextField: fields{
+			"sha256": doc.hash, "by": successor, "expires_ms": unixMs(expiry), "own_expires_ms": unixMs(ownExpiry(doc)),
+		},
+	})
+	op.Patch.ExpiresAt.Never = true
+	if expiry != nil {
+		op.Patch.ExpiresAt = wire.ExpiresAt(expiry.Time)
+	}
+	return op
+}
+
+// unixMs returns an expiry as replacedTextField has it; 0 for never.
+func unixMs(expiry *wire.Time) int64 {
+	if expiry == nil {
+		return 0
+	}
+	return expiry.UnixMilli()
+}
+
+// ownExpiry returns when a document would expire if no successor had shortened its life; nil: never.
+func ownExpiry(doc *document) *wire.Time {
+	mark := rawFields(rawFields(doc.Metadata)[replacedTextField])
+	own, err := strconv.ParseInt(string(mark["own_expires_ms"]), 10, 64)
+	switch {
+	case err != nil, string(mark["expires_ms"]) != strconv.FormatInt(unixMs(doc.ExpiresAt), 10):
+		return doc.ExpiresAt
+	case own == 0:
+		return nil
+	}
+	return later(doc.ExpiresAt, &wire.Time{Time: time.UnixMilli(own)})
+}
+
 // unlink returns the operation that removes a document's link, and sets other fields of its metadata.
 func unlink(doc *document, others fields) wire.Operation {
 	metadata := others.without()
@@ -75,7 +114,8 @@ func unlink(doc *document, others fields) wire.Operation {
 }
 
 // isRecord reports whether an inspected document is a chat or a file of several passages. It can't be replaced: a
-// search shows one passage, and an id doesn't say which of them is outdated.
+// search shows one passage, and an id doesn't say which of them is outdated. The hash protects only later text, and
+// this protects the passages that are there already.
 func isRecord(doc *document) bool { return hasPassages(doc) && !doc.remembered }
 
 // hasPassages reports whether a search result shows only a part of a document.

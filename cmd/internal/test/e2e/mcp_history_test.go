@@ -190,7 +190,9 @@ func TestFactsChange(t *testing.T) {
 		{"quota-and-export", factsQuotaAndExport},
 		{"successors", factsSuccessors},
 		{"later-text", factsLaterText},
+		{"own-expiry", factsOwnExpiry},
 		{"undo", factsUndo},
+		{"undo-with-owner", factsUndoWithOwner},
 		{"unknown-arguments", factsUnknownArguments},
 		{"cut-list", factsCutList},
 		{"doc-list", factsDocList},
@@ -199,6 +201,10 @@ func TestFactsChange(t *testing.T) {
 			name := test.name + suffix
 			t.Run(name, func(t *testing.T) { test.run(memoryTest{shell{t: t, base: base}, n, name}) })
 		}
+	}
+	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+		name := "retries-" + ids
+		t.Run(name, func(t *testing.T) { factsRetries(memoryTest{shell{t: t, base: n.URL}, n, name}, ids) })
 	}
 	// These come last, because from now on the nodes want a token.
 	var admin wire.Token

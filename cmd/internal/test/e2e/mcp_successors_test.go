@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"reflect"
 	"regexp"
 	"slices"
 	"time"
@@ -40,6 +41,8 @@ func factsSuccessors(m memoryTest) {
 	last := a.stores(toolInput{"text": bath, "replaces": bristol, "tags": "new"})
 	a.finds(toolInput{"query": question}, bath, cello)
 	a.finds(toolInput{"query": "Leeds", "history": true}, "Priya lives in Leeds.")
+	a.must("search", toolInput{"query": "Leeds"}, `"matched_former_version":true`)
+	a.must("search", toolInput{"query": "Bath"}, "!matched_former_version")
 
 	// The conditions are those of the successor.
 	a.finds(toolInput{"query": "Leeds", "tags": "new"}, bath)
@@ -82,13 +85,115 @@ func factsLaterText(m memoryTest) {
 	a.finds(toolInput{"query": "turn"}, "turn")
 	a.must("read", toolInput{"id": "note"}, "!replaced_by")
 	correction = a.stores(toolInput{"text": "newer", "replaces": correction, "days": 0.5})
-	for _, id := range []string{"chat", "note", "untouched", "unhashed", "edited"} {
+	for _, id := range []string{"chat", "note", "untouched", "unhashed", "edited", own} {
 		if expiry := m.expiry(id); !expiry.IsZero() {
 			m.t.Errorf("%s expires at %v", id, expiry)
 		}
 	}
 	a.must("forget", toolInput{"ids": correction}, `"former_versions":2`, "were kept")
 	a.has("chat", "edited", "note 2", "own 2", "unhashed", "untouched")
+}
+
+// A former version gets its own lifetime back with another text, however often that was shortened.
+func factsOwnExpiry(m memoryTest) {
+	a := m.agent("")
+	permanent := a.remember("A")
+	temporary := a.stores(toolInput{"text": "B", "days": 30})
+	want := map[string]time.Time{permanent: {}, temporary: m.expiry(temporary)}
+	week := a.stores(toolInput{"text": "C", "replaces": []string{permanent, temporary}, "days": 7})
+	day := a.stores(toolInput{"text": "D", "replaces": week, "days": 1})
+	for id, own := range want {
+		m.node.Must(http.StatusOK, http.MethodPost, m.path("/docs/"+id+"/snippets"), toolInput{"content": "more"}, nil)
+		if got := m.expiry(id); !got.Equal(own) {
+			m.t.Errorf("appended text expires at %v, want %v", got, own)
+		}
+	}
+	a.must("forget", toolInput{"ids": day}, temporary+`\"] will still expire`)
+	a.has("A", "B")
+
+	// So it does if the replacement is undone, but it doesn't outlive its own successor.
+	oldest := a.remember("E")
+	month := a.stores(toolInput{"text": "F", "replaces": oldest, "days": 30})
+	other := a.remember("G")
+	want = map[string]time.Time{oldest: m.expiry(month), month: m.expiry(month), other: {}}
+	a.stores(toolInput{"text": "wrong", "replaces": a.replace("H", month, other), "days": 1})
+	a.stores(toolInput{"text": "H"}, `"restored"`, "!was to expire")
+	for id, own := range want {
+		if got := m.expiry(id); !got.Equal(own) {
+			m.t.Errorf("after the undo, a former version expires at %v, want %v", got, own)
+		}
+	}
+	a.stores(toolInput{"text": "F"}, "was to expire")
+}
+
+// A retry has the result of the first request. Of so many ids and owners, some are in different shards.
+func factsRetries(m memoryTest, ids string) {
+	m.run(0, "", "collection create "+m.collection+" --ids "+ids)
+	for i := range 12 {
+		var owner *wire.Owner
+		if i%2 == 1 {
+			owner = &wire.Owner{Type: "user", ID: fmt.Sprint(i)}
+		}
+		post := func(status int, route, key string, in, out any) {
+			m.t.Helper()
+			key = fmt.Sprint(m.collection, key, i)
+			m.node.Must(status, http.MethodPost, m.path(route), in, out, wire.HeaderIdempotencyKey, key)
+		}
+		remember := func(text, id string, replaces ...string) string {
+			m.t.Helper()
+			var out wire.RememberResult
+			in := wire.RememberInput{Text: fmt.Sprint(text, i), ID: id, IfAbsent: true, Replaces: replaces, Owner: owner}
+			post(http.StatusOK, "/remember", text, in, &out)
+			return out.ID
+		}
+		chain := func() [3]string {
+			first := remember("A", fmt.Sprint("a", i))
+			second := remember("B", "", first)
+			return [3]string{first, second, remember("C", "", second)}
+		}
+		versions := chain()
+		if again := chain(); again != versions {
+			m.t.Errorf("the retries have stored %q, want %q", again, versions)
+		}
+		for range 2 {
+			late := wire.RememberInput{Text: "late", Replaces: versions[:1], Owner: owner}
+			post(http.StatusPreconditionFailed, "/remember", "late", late, nil)
+		}
+
+		want := wire.ForgetResult{Forgotten: versions[2:], FormerVersions: 2}
+		if i%3 == 0 {
+			want.NotFound = []string{fmt.Sprint("unknown", i)}
+		}
+		in := wire.ForgetInput{IDs: slices.Concat(want.NotFound, want.Forgotten), Owner: owner}
+		for attempt := range 3 {
+			if attempt == 2 {
+				chain()
+				remember("D", versions[2])
+			}
+			var got wire.ForgetResult
+			post(http.StatusOK, "/forget", "forget", in, &got)
+			got.Notes = nil
+			if !reflect.DeepEqual(got, want) {
+				m.t.Errorf("attempt %d of forget: got %+v, want %+v", attempt, got, want)
+			}
+		}
+	}
+	m.agent("").has("D0", "D1", "D10", "D11", "D2", "D3", "D4", "D5", "D6", "D7", "D8", "D9")
+}
+
+// Without --owner, a text alone means a memory without an owner.
+func factsUndoWithOwner(m memoryTest) {
+	own := m.agent("--owner agent/a1")
+	peanuts := own.remember("peanuts", "food")
+	m.putForeign("note?owner_type=agent&owner_id=a1", "shellfish", nil)
+	all := m.agent("")
+	wrong := all.stores(toolInput{"text": "penicillin", "replaces": []string{peanuts, "note"}, "days": 1})
+	for id, text := range map[string]string{peanuts: "peanuts", "note": "shellfish"} {
+		all.stores(toolInput{"text": text, "owner": "agent/a1", "replaces": id}, `"restored"`, "!itself")
+	}
+	all.must("forget", toolInput{"ids": wrong}, "!former_versions")
+	own.has("peanuts", "shellfish")
+	own.must("search", toolInput{"tags": "food"}, "peanuts", "!expires")
 }
 
 // The steps are those of the tools' descriptions.
@@ -116,7 +221,9 @@ func factsUnknownArguments(m memoryTest) {
 		a.isRefused("remember", toolInput{"id": "journal", "text": "Tuesday", "append": value}, "append")
 		a.isRefused("forget", toolInput{"ids": "journal", "dry_run": value}, "dry_run")
 	}
+	a.isRefused("remember", toolInput{"text": "Off", "replaces": "journal", "days": 1, "dry_run": true}, "dry_run")
 	a.has("Monday")
+	a.stores(toolInput{"id": "journal", "text": "Sunday", "replaces": "journal"}, "previous text is gone")
 	a.stores(toolInput{"id": "journal", "content": "Tuesday", "append": nil, "tag": ""}, "overwritten")
 	next := a.stores(toolInput{"text": "Friday", "replaces": "journal", "why": "late"}, "ignored: why")
 	a.must("forget", toolInput{"id": next, "dry_run": nil})
