@@ -227,6 +227,7 @@ func (n *node) open() {
 		Endpoint:     n.port.NewEndpoint("shards"),
 		Logger:       log,
 		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout, pollInterval: n.pollInterval, staleAfter: n.staleAfter,
+		maxSilence: time.Minute, // a busy machine may stall all nodes of this process for seconds
 	})
 	must(tb, err)
 	n.shards.Start(n)

@@ -185,7 +185,7 @@ func (r *remoteShard) callNode(ctx context.Context, n *command.Member, route str
 	watchdog := time.AfterFunc(pingAfter, func() {
 		for ctx.Err() == nil {
 			silence := min(time.Since(begun), time.Since(conns.Heard(n.GetRaftAddr(), n.GetNodeId())))
-			if silence >= maxSilence {
+			if silence >= r.client.o.maxSilence {
 				cancel()
 				return
 			}

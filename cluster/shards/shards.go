@@ -47,7 +47,7 @@ type Options struct {
 	CheckModel func(ctx context.Context, collection, model string) error
 
 	// These override the constants of the same names in tests; 0 keeps the constant.
-	orphanAfter, lockTimeout, pollInterval, staleAfter time.Duration
+	orphanAfter, lockTimeout, pollInterval, staleAfter, maxSilence time.Duration
 }
 
 // State is what this package reads from the local replica of the shard's state machine. The methods don't wait for
@@ -182,6 +182,7 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.lockTimeout = cmp.Or(o.lockTimeout, lockTimeout)
 	o.pollInterval = cmp.Or(o.pollInterval, pollInterval)
 	o.staleAfter = cmp.Or(o.staleAfter, staleAfter)
+	o.maxSilence = cmp.Or(o.maxSilence, maxSilence)
 	s := assemble(o)
 	if err := o.Endpoint.Open(membership{s.catalog}); err != nil {
 		return nil, err
