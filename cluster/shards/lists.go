@@ -25,9 +25,9 @@ type listKey struct {
 	Shard    string           `json:"shard"`
 }
 
-// listKeyOf returns the position of a document that was read from a shard.
-func listKeyOf(order snippet.Order, d *snippet.Document, shard string) listKey {
-	if byField := order.FieldOrder(); byField != nil {
+// listKeyOf returns the position of a document that was read from a shard. byField is nil in the other orders.
+func listKeyOf(byField *snippet.FieldOrder, d *snippet.Document, shard string) listKey {
+	if byField != nil {
 		return listKey{snippet.Document{ID: hex.EncodeToString(byField.AppendPlace(nil, d))}, shard}
 	}
 	return listKey{
@@ -79,6 +79,7 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		return &listResponse{}, err
 	}
 	q := in.ListQuery
+	byField := q.Order.FieldOrder()
 	out := &listResponse{}
 	follows := func(k listKey) bool { return in.From == nil || compareKeys(q.Order, k, *in.From) > 0 }
 	if in.From != nil {
@@ -92,7 +93,7 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		}
 		read := len(page.Documents)
 		fresh := slices.DeleteFunc(page.Documents, func(d snippet.Document) bool {
-			return !follows(listKeyOf(q.Order, &d, shard))
+			return !follows(listKeyOf(byField, &d, shard))
 		})
 		out.Documents = append(out.Documents, fresh...)
 		out.End = nil
@@ -115,17 +116,17 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		}
 	}
 	slices.SortFunc(out.Documents, func(a, b snippet.Document) int { // the storage leaves tied documents unordered
-		return compareKeys(q.Order, listKeyOf(q.Order, &a, shard), listKeyOf(q.Order, &b, shard))
+		return compareKeys(q.Order, listKeyOf(byField, &a, shard), listKeyOf(byField, &b, shard))
 	})
 	n := fitting(out.Documents, func(d snippet.Document) int { return len(d.Metadata) })
 	if n < len(out.Documents) {
 		// The page is too large for an RPC, so it ends early.
 		out.Documents = out.Documents[:n]
-		out.End = new(listKeyOf(q.Order, &out.Documents[n-1], shard))
+		out.End = new(listKeyOf(byField, &out.Documents[n-1], shard))
 	} else if out.End != nil && n > 0 {
 		// End has this shard's name, but a document that has migrated here sorts by the name of its origin, and so may
 		// follow End. merge would drop it.
-		if last := listKeyOf(q.Order, &out.Documents[n-1], shard); compareKeys(q.Order, last, *out.End) > 0 {
+		if last := listKeyOf(byField, &out.Documents[n-1], shard); compareKeys(q.Order, last, *out.End) > 0 {
 			out.End = &last
 		}
 	}
@@ -234,6 +235,7 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 		doc   *snippet.Document
 		shard string // that has the document now
 	}
+	byField := q.Order.FieldOrder()
 	var all []entry
 	var end *listKey
 	indexOf := map[string]int{} // index in all, by id
@@ -242,9 +244,9 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 			d := &page.Documents[n]
 			if at, twice := indexOf[d.ID]; !twice {
 				indexOf[d.ID] = len(all)
-				all = append(all, entry{listKeyOf(q.Order, d, names[i]), d, names[i]})
+				all = append(all, entry{listKeyOf(byField, d, names[i]), d, names[i]})
 			} else if all[at].Document.UpdatedMs < d.UpdatedMs {
-				all[at] = entry{listKeyOf(q.Order, d, names[i]), d, names[i]}
+				all[at] = entry{listKeyOf(byField, d, names[i]), d, names[i]}
 			}
 		}
 		if page.End == nil {
