@@ -54,6 +54,9 @@ func repeatWhileMore(opts []WriteOption, write func() (n int, more bool, _ Meta,
 	for {
 		n, more, meta, err := write()
 		if err != nil {
+			if failed, ok := errors.AsType[*Error](err); ok && total > 0 {
+				failed.Problem.Outcome = OutcomeUnknownToNode // "not_applied" would promise that nothing has changed
+			}
 			return total, meta, fmt.Errorf("after %d documents: %w", total, err)
 		}
 		total += n
