@@ -46,6 +46,21 @@ func (f *filterFlags) addTimes(cmd *cobra.Command) {
 	flags.TimeVar(&f.UpdatedBefore, "updated-before", time.Time{}, formats, "only documents changed before this time")
 }
 
+// refuseEmpty is for a change or deletion. It refuses a flag whose value a client.Filter takes for no condition, such
+// as that of an unset variable, because the command would then cover too many documents.
+func (f *filterFlags) refuseEmpty(cmd *cobra.Command) error {
+	for name, empty := range map[string]bool{
+		"filter":         f.Match == "",
+		"created-before": f.CreatedBefore.IsZero(),
+		"updated-before": f.UpdatedBefore.IsZero(),
+	} {
+		if empty && cmd.Flags().Changed(name) {
+			return usagef("--%s is empty or zero: give it a value, or leave it out", name)
+		}
+	}
+	return nil
+}
+
 // set reports whether there is a filter.
 func (f *filterFlags) set() bool { return len(f.owner) > 0 || f.hasConditions() }
 
