@@ -232,7 +232,8 @@ func Refusal(r *command.Result, batch bool) error {
 		Quota:           renderQuotaViolation(r.GetQuota()),
 	}
 	if code == wire.CodeOwnerConflict { // the state machine's text is part of the stored format
-		e.Detail += `; for each owner to have its own ids, create the collection with {"ids": "per_owner"}`
+		e.Detail += "; give the document another id. " +
+			`For each owner to have its own ids, create a collection with {"ids": "per_owner"}`
 	}
 	if !batch {
 		return e
