@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import json
 from dataclasses import asdict, replace
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -96,5 +97,41 @@ def test_a_document_that_was_read_gets_the_owner_of_the_collection(db: Any) -> N
 def test_a_global_id_is_refused_for_another_owner(notes: Any) -> None:
     guest = notes.for_owner(GUEST)
     guest.put("diet", "Is a vegetarian.")
-    with pytest.raises(snipdb.PutManyError, match="owner"):
+    with pytest.raises(snipdb.PutManyError, match="another id"):
         notes.for_owner(ANA).put_many(guest.list())
+    notes.for_owner(ANA).put_many(replace(doc, id=f"ana-{doc.id}") for doc in guest.list())
+    assert notes.get("ana-diet").owner == ANA
+
+
+def test_revisions_do_not_decide_on_the_owner(notes: Any) -> None:
+    notes.batch([{"op": "put", "id": owner.id, "text": "text", "owner": owner} for owner in (GUEST, BEN)])
+    doc, of_ben = notes.get(["guest", "ben"])
+    assert doc.revision == of_ben.revision
+    copies = [replace(doc, owner=of_ben.owner), replace(doc, revision=0), replace(doc, updated_at=None)]
+    ids = notes.for_owner(ANA).put_many(replace(one, id=str(n)) for n, one in enumerate(copies))
+    assert [one.owner for one in notes.get(ids)] == [BEN, ANA, ANA]
+
+
+@pytest.mark.parametrize("owner", ["", [], {}])
+def test_an_empty_owner_does_not_mean_all_owners(notes: Any, owner: Any) -> None:
+    fill(notes.for_owner(ANA), 1)
+    with pytest.raises(ValueError, match="an owner is"):
+        notes.update_many(metadata={"n": 1}, owner=owner, created_since=START)
+    with pytest.raises(ValueError, match="an owner is"):
+        notes.delete(owner=owner, created_since=START)
+
+
+def test_the_fields_of_a_hit_are_json(notes: Any) -> None:
+    fill(notes, 1)
+    hit = notes.search("chat")[0]
+    assert json.loads(json.dumps(asdict(hit)))["text"] == "chat"
+    for one in (replace(hit, score=1), copy.deepcopy(hit)):
+        assert (one.created_at, one.updated_at) == (START, hit.updated_at)
+
+
+def test_a_write_by_filter_that_fails_halfway_says_so(notes: Any) -> None:
+    fill(notes, 1000)
+    notes.put("last", "chat", metadata={"full": "x" * 65_500})  # the patch makes it too large
+    with pytest.raises(snipdb.Error, match="1000 documents were updated") as failed:
+        notes.update_many({}, metadata={"more": "x" * 100})
+    assert failed.value.outcome == "unknown"

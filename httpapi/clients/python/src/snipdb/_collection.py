@@ -1122,6 +1122,7 @@ class Calls(FactCalls):
 
         Unlike a read, it sends an empty filter or time, which may be an unset variable, for the nodes to judge.
         """
+        owner = as_owner(owner)  # refuses one such as "", which _filter would leave out
         if where is None and owner is None and not times:
             return None
         return self._filter(None, owner) | times | ({} if where is None else {"filter": to_json(_where(where))})

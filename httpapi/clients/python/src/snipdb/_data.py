@@ -5,9 +5,9 @@ import sys
 from array import array
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, field, fields
+from dataclasses import InitVar, dataclass, field, fields
 from datetime import datetime
-from typing import Any, Literal, NamedTuple, TypeAlias, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypedDict
 from uuid import UUID
 
 from ._values import identifier
@@ -56,7 +56,15 @@ class Page:
     """Where the next page begins, or None at the end."""
 
 
-@dataclass(slots=True)
+# The times of a hit are attributes but not fields, because programs pass dataclasses.asdict(hit) to json.dumps, which
+# refuses a datetime.
+if TYPE_CHECKING:
+    _HitTime: TypeAlias = datetime | None
+else:
+    _HitTime = InitVar[datetime | None]
+
+
+@dataclass
 class Hit:
     """A text that was found, with the rest of its document."""
 
@@ -83,10 +91,13 @@ class Hit:
 
     None if the node is of a release without it.
     """
-    created_at: datetime | None = None
+    created_at: _HitTime = None
     """The times are those of the document. Nodes of older releases send none."""
-    updated_at: datetime | None = None
-    expires_at: datetime | None = None
+    updated_at: _HitTime = None
+    expires_at: _HitTime = None
+
+    def __post_init__(self, *times: datetime | None) -> None:
+        self.created_at, self.updated_at, self.expires_at = times
 
 
 class Correction(NamedTuple):
@@ -312,7 +323,9 @@ def owner_of(raw: Mapping[str, Any]) -> Owner | None:
 class _ReadOwner(Owner):
     """The owner of a Document that was read, as opposed to one that the program has given it."""
 
-    revision: int | None = None  # of that Document; None in a copy by dataclasses.asdict
+    # That Document and its copies share these very objects, while others may only have equal times and revisions.
+    # A copy by dataclasses.asdict has none.
+    times: tuple[datetime | None, ...] = ()
 
     def __repr__(self) -> str:
         return repr(Owner(*self))
@@ -321,17 +334,19 @@ class _ReadOwner(Owner):
         return Owner(*self)._replace(**changes)
 
 
-def _read_owner(raw: Mapping[str, Any]) -> Owner | None:
+def _read_owner(raw: Mapping[str, Any], *times: datetime | None) -> Owner | None:
     if not raw.get("owner"):
         return None
     owner = _ReadOwner(**raw["owner"])
-    owner.revision = raw["revision"]
+    owner.times = times
     return owner
 
 
 def named_owner(doc: Document) -> Owner | None:
     """Return the owner of a Document, unless it is only the one with which it was read."""
-    as_read = isinstance(doc.owner, _ReadOwner) and doc.owner.revision in (None, doc.revision)
+    if not isinstance(doc.owner, _ReadOwner):
+        return doc.owner
+    as_read = not doc.owner.times or any(time is doc.created_at or time is doc.updated_at for time in doc.owner.times)
     return None if as_read else doc.owner
 
 
@@ -344,17 +359,19 @@ def document(raw: Mapping[str, Any]) -> Document:
     vectors = None
     if any("vector_base64" in snippet for snippet in found):
         vectors = [_read_vector(s) if "vector_base64" in s else None for s in found]
+    created_at = _time(raw.get("created_at"))
+    updated_at = _time(raw.get("updated_at"))
     return Document(
         id=raw["id"],
         texts=[snippet["content"] for snippet in found],
         title=raw.get("title", ""),
         metadata=raw.get("metadata") or {},
-        owner=_read_owner(raw),
+        owner=_read_owner(raw, created_at, updated_at),
         vectors=vectors,
         embedded=bool(found) and all(snippet["embedded"] for snippet in found),
         revision=raw["revision"],
-        created_at=_time(raw.get("created_at")),
-        updated_at=_time(raw.get("updated_at")),
+        created_at=created_at,
+        updated_at=updated_at,
         expires_at=_time(raw.get("expires_at")),
     )
 
