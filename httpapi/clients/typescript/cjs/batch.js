@@ -3,17 +3,17 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.operationsOf = operationsOf;
 const documents_js_1 = require("./documents.js");
 const values_js_1 = require("./values.js");
-function operationsOf(operations, defaultOwner) {
+function operationsOf(operations, defaultOwner, warner) {
     const list = Symbol.iterator in Object(operations) ? [...operations] : undefined;
     if (!list?.every((operation) => operation && typeof operation === "object")) {
         throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
     }
-    return list.map((operation) => operationOf(operation, defaultOwner));
+    return list.map((operation) => operationOf(operation, defaultOwner, warner));
 }
-function operationOf({ op, revision, new: absent, ...rest }, defaultOwner) {
+function operationOf({ op, revision, new: absent, ...rest }, defaultOwner, warner) {
     const conditions = { if_revision: (0, values_js_1.revisionOf)(revision), if_absent: absent };
     if (op === "put") {
-        const { id, fields } = (0, documents_js_1.inputOf)((rest), defaultOwner);
+        const { id, fields } = (0, documents_js_1.inputOf)((rest), defaultOwner, warner);
         return { op: "put_doc", id, ...conditions, doc: fields };
     }
     const { id, owner, ...given } = rest;

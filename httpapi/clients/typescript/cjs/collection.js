@@ -85,7 +85,7 @@ class Collection {
         return this.#put(doc, options);
     }
     async #put(doc, { new: absent, ...options } = {}) {
-        return await this.#putInput((0, documents_js_1.inputOf)(doc, this.#owner), { absent, ...options });
+        return await this.#putInput((0, documents_js_1.inputOf)(doc, this.#owner, this.#transport), { absent, ...options });
     }
     #putInput({ id, fields, parts }, options) {
         return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, parts);
@@ -163,7 +163,7 @@ class Collection {
                 await scope.#untilEmbedded(sent, options);
         };
         for await (const doc of docs) {
-            const { id, fields, parts } = (0, documents_js_1.inputOf)(doc, this.#owner);
+            const { id, fields, parts } = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
             ids.push(id);
             if (parts.length > 1) {
                 if (waiting.length > 0)
@@ -291,7 +291,7 @@ class Collection {
         return { result, refused, replaced, byOwner };
     }
     async batch(operations, { wait, ...options } = {}) {
-        const body = { operations: (0, batch_js_1.operationsOf)(operations, this.#owner) };
+        const body = { operations: (0, batch_js_1.operationsOf)(operations, this.#owner, this.#transport) };
         if (body.operations.length === 0)
             return [];
         try {
@@ -486,7 +486,7 @@ class Collection {
             throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
         }
         if (!ids)
-            return await this.#delete(this.#filter(conditions), call);
+            return await this.#delete(this.#filter(conditions), (0, conditions_js_1.callOptionsOf)(call));
         let deleted = 0;
         for (const query of inURLs((0, values_js_1.idsOf)(ids))) {
             try {
@@ -506,7 +506,8 @@ class Collection {
         return this.#repeat({ method: "DELETE", query, ...options }, "deleted");
     }
     async updateMany({ metadata, ...options }) {
-        const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
+        const { conditions, rest } = (0, conditions_js_1.conditionsOf)(options);
+        const call = (0, conditions_js_1.callOptionsOf)(rest);
         if (!(0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
         }

@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.conditionsOf = conditionsOf;
 exports.selects = selects;
+exports.callOptionsOf = callOptionsOf;
 function conditionsOf({ where, owner, createdSince, createdBefore, updatedSince, updatedBefore, ...rest }) {
     return { conditions: { where, owner, createdSince, createdBefore, updatedSince, updatedBefore }, rest };
 }
@@ -12,4 +13,14 @@ function selects(conditions) {
             throw new TypeError(`snipdb: ${name} can't be "${value}"; give it a value, or leave it out`);
     }
     return given.length > 0;
+}
+const harmless = ["order", "orderBy", "texts", "vectors", "consistency", "partial", "onMissingShards"];
+function callOptionsOf({ timeout, signal, ...others }) {
+    for (const [name, value] of Object.entries(others)) {
+        if (value === undefined || harmless.includes(name))
+            continue;
+        const known = Object.keys(conditionsOf({}).conditions).join(", ");
+        throw new TypeError(`snipdb: a write by filter has no option "${name}"; its conditions are ${known}`);
+    }
+    return { timeout, signal };
 }

@@ -12,8 +12,10 @@ const values_js_1 = require("./values.js");
 const vectors_js_1 = require("./vectors.js");
 const maxPartBytes = 1_900_000;
 const encoder = new TextEncoder();
+const copyWarning = "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
+    'as a pair, such as owner: ["user", "ben"]';
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
-function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner) {
+function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
     const id = (0, values_js_1.idOf)(givenID ?? (0, ids_js_1.newID)());
     const unchanged = read.length > 0 && content === contentOf(read);
     const texts = unchanged ? read.map((snippet) => snippet.content) : typeof content === "string" ? [content] : content;
@@ -26,7 +28,7 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     }
     const snippets = [];
     const starts = [0];
-    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner), snippets };
+    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner, warner), snippets };
     for (const name of results)
         delete ((fields)[name]);
     let size = 0;
@@ -48,11 +50,18 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
 }
 const readOwners = new WeakMap();
-function storedOwner({ owner, updatedAt }, ofCollection) {
+function storedOwner({ owner, updatedAt, snippetCount }, ofCollection, warner) {
+    const given = ownerOf(owner);
+    if (!given || !ofCollection)
+        return given ?? ofCollection;
     const read = updatedAt && readOwners.get(updatedAt);
-    const unchanged = read && read.owner === owner && read.json === JSON.stringify(owner);
-    const copied = updatedAt && !read && !Array.isArray(owner);
-    return unchanged || copied ? (ofCollection ?? ownerOf(owner)) : (ownerOf(owner) ?? ofCollection);
+    if (read)
+        return read.owner === owner && read.json === JSON.stringify(owner) ? ofCollection : given;
+    if (snippetCount === undefined || Array.isArray(owner))
+        return given;
+    if (given.type !== ofCollection.type || given.id !== ofCollection.id)
+        warner?.warnOnce(copyWarning);
+    return ofCollection;
 }
 function fromJSON(json) {
     const shown = {};

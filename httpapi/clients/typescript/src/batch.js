@@ -2,20 +2,22 @@ import { inputOf, ownerOf, toJSON } from "./documents.js";
 import { idOf, revisionOf } from "./values.js";
 
 /** @import { DocumentInput, Operation, Owner } from "./index.js" */
+/** @import { Warner } from "./documents.js" */
 
 /**
  * Returns the operations of a batch as the API takes them.
  *
  * @param {Iterable<Operation<object>>} operations
  * @param {Owner | undefined} defaultOwner
+ * @param {Warner} warner
  */
-export function operationsOf(operations, defaultOwner) {
+export function operationsOf(operations, defaultOwner, warner) {
   // Array.from would make an empty batch of a single operation.
   const list = Symbol.iterator in Object(operations) ? [...operations] : undefined;
   if (!list?.every((operation) => operation && typeof operation === "object")) {
     throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
   }
-  return list.map((operation) => operationOf(operation, defaultOwner));
+  return list.map((operation) => operationOf(operation, defaultOwner, warner));
 }
 
 /**
@@ -23,11 +25,12 @@ export function operationsOf(operations, defaultOwner) {
  *
  * @param {Operation<object> & { new?: boolean }} operation
  * @param {Owner | undefined} defaultOwner
+ * @param {Warner} warner
  */
-function operationOf({ op, revision, new: absent, ...rest }, defaultOwner) {
+function operationOf({ op, revision, new: absent, ...rest }, defaultOwner, warner) {
   const conditions = { if_revision: revisionOf(revision), if_absent: absent };
   if (op === "put") {
-    const { id, fields } = inputOf(/** @type {DocumentInput} */ (rest), defaultOwner);
+    const { id, fields } = inputOf(/** @type {DocumentInput} */ (rest), defaultOwner, warner);
     return { op: "put_doc", id, ...conditions, doc: fields };
   }
   const { id, owner, ...given } = rest;

@@ -1,5 +1,5 @@
 import { operationsOf } from "./batch.js";
-import { conditionsOf, selects } from "./conditions.js";
+import { callOptionsOf, conditionsOf, selects } from "./conditions.js";
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
@@ -158,7 +158,7 @@ export class Collection {
    * @param {PutOptions & { new?: boolean, revision?: number }} [options]
    */
   async #put(doc, { new: absent, ...options } = {}) {
-    return await this.#putInput(inputOf(doc, this.#owner), { absent, ...options });
+    return await this.#putInput(inputOf(doc, this.#owner, this.#transport), { absent, ...options });
   }
 
   /**
@@ -269,7 +269,7 @@ export class Collection {
       if (embedder) await scope.#untilEmbedded(sent, options);
     };
     for await (const doc of docs) {
-      const { id, fields, parts } = inputOf(doc, this.#owner);
+      const { id, fields, parts } = inputOf(doc, this.#owner, this.#transport);
       ids.push(id);
       if (parts.length > 1) {
         // A put of its own has more time than an import, and can fall back to parts.
@@ -418,7 +418,7 @@ export class Collection {
    * @returns {Promise<{ id: string, revision: number }[]>}
    */
   async batch(operations, { wait, ...options } = {}) {
-    const body = { operations: operationsOf(operations, this.#owner) };
+    const body = { operations: operationsOf(operations, this.#owner, this.#transport) };
     if (body.operations.length === 0) return [];
     try {
       const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
@@ -703,7 +703,7 @@ export class Collection {
     if (Boolean(ids) === selects(conditions)) {
       throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
     }
-    if (!ids) return await this.#delete(this.#filter(conditions), call);
+    if (!ids) return await this.#delete(this.#filter(conditions), callOptionsOf(call));
     let deleted = 0;
     for (const query of inURLs(idsOf(ids))) {
       try {
@@ -728,7 +728,8 @@ export class Collection {
 
   /** @param {UpdateManyOptions<Meta>} options */
   async updateMany({ metadata, ...options }) {
-    const { conditions, rest: call } = conditionsOf(options);
+    const { conditions, rest } = conditionsOf(options);
+    const call = callOptionsOf(rest);
     if (!selects(conditions)) {
       throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
     }

@@ -1,4 +1,4 @@
-/** @import { FilterOptions } from "./index.js" */
+/** @import { CallOptions, FilterOptions } from "./index.js" */
 
 /**
  * Separates the options that select documents from the others.
@@ -22,4 +22,22 @@ export function selects(conditions) {
     if (!value) throw new TypeError(`snipdb: ${name} can't be "${value}"; give it a value, or leave it out`);
   }
   return given.length > 0;
+}
+
+// A program may pass the same options to a list and to a deletion. These don't say which documents are meant.
+const harmless = ["order", "orderBy", "texts", "vectors", "consistency", "partial", "onMissingShards"];
+
+/**
+ * Checks the options of a write by filter other than its conditions. If it ignored one such as `created_before` or
+ * `limit`, it would change too much.
+ *
+ * @param {CallOptions} options
+ */
+export function callOptionsOf({ timeout, signal, ...others }) {
+  for (const [name, value] of Object.entries(others)) {
+    if (value === undefined || harmless.includes(name)) continue;
+    const known = Object.keys(conditionsOf({}).conditions).join(", ");
+    throw new TypeError(`snipdb: a write by filter has no option "${name}"; its conditions are ${known}`);
+  }
+  return { timeout, signal };
 }

@@ -3,10 +3,15 @@ import { idOf, jsonOf } from "./values.js";
 import { decodeVector, encodeVector } from "./vectors.js";
 
 /** @import { DocumentInput, Owner, OwnerInput, Snippet } from "./index.js" */
+/** @typedef {{ warnOnce(warning: string): void }} Warner */
 
 // Every cluster takes a write of up to 2 MiB as stored. This leaves room for the metadata.
 const maxPartBytes = 1_900_000;
 const encoder = new TextEncoder();
+
+const copyWarning =
+  "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
+  'as a pair, such as owner: ["user", "ben"]';
 
 // The read-only fields of a document.
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
@@ -17,8 +22,9 @@ const results = ["collection", "revision", "updated_at", "snippet_count", "embed
  *
  * @param {DocumentInput<object> & { snippets?: Snippet[] }} input may have been read from a collection
  * @param {Owner | undefined} owner of documents that name none
+ * @param {Warner} [warner]
  */
-export function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner) {
+export function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
   const id = idOf(givenID ?? newID());
   const unchanged = read.length > 0 && content === contentOf(read);
   const texts = unchanged ? read.map((snippet) => snippet.content) : typeof content === "string" ? [content] : content;
@@ -32,7 +38,7 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   /** @type {object[]} */
   const snippets = [];
   const starts = [0]; // of the parts
-  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner), snippets };
+  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner, warner), snippets };
   for (const name of results) delete (/** @type {Record<string, unknown>} */ (fields)[name]);
   let size = 0;
   for (const [i, text] of texts.entries()) {
@@ -66,15 +72,20 @@ const readOwners = new WeakMap();
  * Returns the owner under which a document is stored: the one that the program has given it, else the collection's,
  * else the one with which it was read.
  *
- * @param {{ owner?: OwnerInput, updatedAt?: Date }} doc only one that was read has `updatedAt`
+ * @param {{ owner?: OwnerInput, updatedAt?: Date, snippetCount?: number }} doc
  * @param {Owner | undefined} ofCollection
+ * @param {Warner} [warner]
  */
-function storedOwner({ owner, updatedAt }, ofCollection) {
+function storedOwner({ owner, updatedAt, snippetCount }, ofCollection, warner) {
+  const given = ownerOf(owner);
+  if (!given || !ofCollection) return given ?? ofCollection;
   const read = updatedAt && readOwners.get(updatedAt);
-  const unchanged = read && read.owner === owner && read.json === JSON.stringify(owner);
-  // A deep copy, as from JSON, doesn't show whether its owner was changed. But no owner is read as a pair.
-  const copied = updatedAt && !read && !Array.isArray(owner);
-  return unchanged || copied ? (ofCollection ?? ownerOf(owner)) : (ownerOf(owner) ?? ofCollection);
+  if (read) return read.owner === owner && read.json === JSON.stringify(owner) ? ofCollection : given;
+  // Only a document that was read has a snippetCount, and no owner is read as a pair.
+  if (snippetCount === undefined || Array.isArray(owner)) return given;
+  // This is a deep copy, as from JSON, which doesn't show whether its owner was changed.
+  if (given.type !== ofCollection.type || given.id !== ofCollection.id) warner?.warnOnce(copyWarning);
+  return ofCollection;
 }
 
 /**

@@ -11,11 +11,11 @@ const day = (n) => new Date(Date.UTC(2020, 0, 1 + n));
 
 /** Runs a test with a guest's collection of some documents, one for each day. */
 function withDocuments(title, length, body) {
-  test(title, withNodes, async () => {
+  test(title, withNodes, async (t) => {
     const notes = db.collection(`lists-${randomUUID()}`, { owner: ["user", "guest"], ids: "per_owner" });
     const chat = (_, n) => ({ id: n, content: "chat", metadata: { n }, createdAt: day(n) });
     await notes.putMany(Array.from({ length }, chat));
-    await body(notes);
+    await body(notes, t);
   });
 }
 
@@ -72,4 +72,39 @@ withDocuments("a document that was read gets the owner of the collection", 1, as
     assert.equal((await account.put(copy)).owner.id, want, JSON.stringify(copy));
   }
   assert.equal((await guest.forOwner(undefined).put(doc)).owner.id, "guest");
+});
+
+withDocuments("a named owner is never replaced silently", 1, async (guest, t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const account = new Snipdb({ endpoints }).collection(guest.name, { owner: ["user", "ana"] });
+  const owner = { type: "user", id: "ben" };
+  const row = { content: "a row of the application's own database", owner, updatedAt: day(0) };
+  assert.equal((await account.put(row)).owner.id, "ben");
+  const doc = await guest.get(0);
+  await account.put(doc);
+  await account.put(structuredClone(await account.get(0)));
+  assert.equal(warn.mock.callCount(), 0);
+  assert.equal((await account.put({ ...structuredClone(doc), owner })).owner.id, "ana");
+  assert.match(warn.mock.calls[0].arguments[0], /as a pair/);
+  assert.equal((await account.put({ ...doc, updatedAt: undefined })).owner.id, "ana");
+});
+
+withDocuments("a write by filter ignores no unknown condition", 1, async (notes) => {
+  const where = { n: 0 };
+  for (const unknown of [{ created_before: day(0) }, { limit: 0 }, { dryRun: true }]) {
+    await assert.rejects(notes.delete({ where, ...unknown }), /no option/);
+  }
+  await assert.rejects(notes.updateMany({ where, ids: ["other"], metadata: { n: 1 } }), /no option "ids"/);
+  assert.equal(await notes.delete({ where, order: "id", texts: false, limit: undefined, timeout: 60_000 }), 1);
+});
+
+withDocuments("a deletion that fails halfway says so", 1001, async ({ name }) => {
+  let deletions = 0;
+  const dropBeforeTheSecond = async (url, init) => {
+    if (init.method === "DELETE" && ++deletions === 2) await db.collection(name).drop();
+    return await fetch(url, init);
+  };
+  const notes = new Snipdb({ endpoints, fetch: dropBeforeTheSecond }).collection(name);
+  const failure = { code: "not_found", outcome: "unknown", message: /1000 documents were deleted/ };
+  await assert.rejects(notes.delete({ createdSince: day(0) }), failure);
 });
