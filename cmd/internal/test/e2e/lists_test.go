@@ -1,11 +1,13 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -77,7 +79,8 @@ func groupRows(count *wire.CountResult) (rows []string) {
 	return rows
 }
 
-// Between the pages, other documents are created, get other values and are deleted, and a shard joins.
+// Between the pages, other documents are created, get other values and are deleted, and a shard joins. Another
+// client also writes while the pages are read.
 func TestPagingByAFieldWhileOthersWrite(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -92,6 +95,7 @@ func TestPagingByAFieldWhileOthersWrite(t *testing.T) {
 	}
 	const unchanged = 100
 	putListed(t, cl, "m", unchanged, metadata("unchanged"))
+	defer keepRewriting(t, cl)()
 	pages := 0
 	write := func() {
 		pages++
@@ -118,6 +122,25 @@ func TestPagingByAFieldWhileOthersWrite(t *testing.T) {
 		if len(got) != unchanged || !slices.Equal(got, want) {
 			t.Errorf("by %s:\ngot  %v\nwant %v", order, got, want)
 		}
+	}
+}
+
+// keepRewriting gives some documents ever new values of the field n, until stop is called.
+func keepRewriting(t *testing.T, cl *client.Client) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			doc := wire.DocumentInput{Metadata: fmt.Appendf(nil, `{"n":%d}`, i%5)}
+			if _, _, err := cl.PutDocument(t.Context(), listed, fmt.Sprintf("m0%dx", i%9), doc); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		writer.Wait()
 	}
 }
 
@@ -178,5 +201,28 @@ func TestAnOldShardIgnoresNoCondition(t *testing.T) {
 	top, _, err := cl.CountMostFrequent(t.Context(), listed, client.Filter{}, "n", 1)
 	if err != nil || !slices.Equal(groupRows(top), []string{"1 40"}) {
 		t.Errorf("the count is %+v, %v", top, err)
+	}
+}
+
+// The new node finds the documents itself, and sends the leader only their ids.
+func TestADeletionByAgeThroughAnOldLeader(t *testing.T) {
+	skipIfShort(t)
+	released := proctest.Release(t, "e9a9273")
+	t.Parallel()
+	mixed := startRelease(t, released)
+	follower := mixed.AddNode("n2")
+	follower.Start()
+	follower.WaitReady()
+	cl := listClient(t, follower)
+	putListed(t, cl, "new", 3, func(int) string { return "{}" })
+	const docs = "/v1/collections/" + listed + "/docs"
+	follower.Must(http.StatusCreated, http.MethodPut, docs+"/old", map[string]any{"created_at": time.Unix(1, 0)}, nil)
+	var result wire.DeleteDocumentsResult
+	follower.Must(http.StatusOK, http.MethodDelete, docs+"?created_before=2001-01-01T00:00:00Z", nil, &result)
+	if result.Deleted != 1 {
+		t.Errorf("deleted %d documents, want 1", result.Deleted)
+	}
+	if mixed.Leader() == follower {
+		t.Skip("an election has made the new node the leader")
 	}
 }
