@@ -135,3 +135,41 @@ def test_a_write_by_filter_that_fails_halfway_says_so(notes: Any) -> None:
     with pytest.raises(snipdb.Error, match="1000 documents were updated") as failed:
         notes.update_many({}, metadata={"more": "x" * 100})
     assert failed.value.outcome == "unknown"
+
+
+def test_a_document_without_its_texts_is_not_put(notes: Any) -> None:
+    notes.put("a", "text", vectors=[1, 0])
+    for doc in (notes.update("a", {"title": "New"}), *notes.list(texts=False), *notes.get(["a"], texts=False)):
+        for one in (doc, replace(doc, id="b"), copy.deepcopy(doc), snipdb.Document(**asdict(doc))):
+            with pytest.raises(ValueError, match="without its texts"):
+                notes.put_many([one])
+        with pytest.raises(ValueError, match="without its texts"):
+            notes.put(doc.id, doc.texts)
+    assert [(one.texts, one.vectors) for one in notes.list(vectors=True)] == [(["text"], [[1, 0]])]
+    notes.put_many([replace(doc, texts=[])])
+    notes.put_many(notes.list(texts=False))  # now it has none to lose
+    assert notes.get("a").texts == []
+
+
+@pytest.mark.filterwarnings("error:snipdb")
+def test_a_copy_that_loses_its_vectors_warns(db: Any) -> None:
+    guest = db.collection(f"owners-{uuid4()}", ids="per_owner", embedder="", owner=GUEST)
+    guest.put_many([{"id": "a", "text": "text", "vectors": [1, 0]}, ("b", "no vector")])
+    guest.put_many(guest.list())
+    guest.for_owner(BEN).put_many(guest.list(vectors=True))
+    db.collection(f"embedded-{uuid4()}", embedder="local").put_many(guest.list())
+    with pytest.warns(RuntimeWarning, match="vectors=True"):
+        guest.for_owner(ANA).put_many(guest.list())
+    with pytest.warns(RuntimeWarning, match="vectors=True"):
+        db.collection(f"other-{uuid4()}", embedder="").put_many(guest.list())
+
+
+def test_mistaken_calls_say_what_to_do(notes: Any) -> None:
+    fill(notes, 1)
+    for time in (START.date(), timedelta(days=90)):
+        with pytest.raises(TypeError, match="created_before is a datetime"):
+            notes.count(created_before=time)
+    with pytest.raises(ValueError, match="not both"):
+        notes.delete([0], created_before=START)
+    with pytest.raises(ValueError, match="metadata"):
+        notes.update(0, {"done": True})

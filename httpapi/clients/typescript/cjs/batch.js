@@ -8,7 +8,9 @@ function operationsOf(operations, defaultOwner, warner) {
     if (!list?.every((operation) => operation && typeof operation === "object")) {
         throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
     }
-    return list.map((operation) => operationOf(operation, defaultOwner, warner));
+    const converted = list.map((operation) => operationOf(operation, defaultOwner, warner));
+    const hadVectors = converted.flatMap(({ id, doc }, i) => doc && list[i]?.op === "put" && (0, documents_js_1.omitsVectors)(list[i]) ? [{ id, owner: doc.owner }] : []);
+    return { converted, hadVectors };
 }
 function operationOf({ op, revision, new: absent, ...rest }, defaultOwner, warner) {
     const conditions = { if_revision: (0, values_js_1.revisionOf)(revision), if_absent: absent };

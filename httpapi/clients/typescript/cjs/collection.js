@@ -85,7 +85,28 @@ class Collection {
         return this.#put(doc, options);
     }
     async #put(doc, { new: absent, ...options } = {}) {
-        return await this.#putInput((0, documents_js_1.inputOf)(doc, this.#owner, this.#transport), { absent, ...options });
+        const stored = await this.#putInput((0, documents_js_1.inputOf)(doc, this.#owner, this.#transport), { absent, ...options });
+        if ((0, documents_js_1.omitsVectors)(doc))
+            await this.#warnOfLostVectors([stored], options);
+        return stored;
+    }
+    async #warnOfLostVectors(written, { timeout, signal }) {
+        const keyOf = ({ id, owner }) => JSON.stringify([id, owner?.type, owner?.id]);
+        const keys = new Set(written.map(keyOf));
+        try {
+            for (const query of inURLs(written.map(({ id }) => id))) {
+                const docs = await this.#getMany(query.getAll("id"), { timeout, signal });
+                if (!docs.some((doc) => keys.has(keyOf(doc)) && doc.snippets.some(({ embedded }) => !embedded)))
+                    continue;
+                if (await this.#settings.embedder({ timeout, signal }))
+                    return;
+                return this.#transport.warnOnce(`documents that had vectors are stored in "${this.#name}" without them, and it has no embedder. Before you ` +
+                    "delete the originals, read them with { vectors: true } and put them again");
+            }
+        }
+        catch {
+            this.#transport.warnOnce(`can't check that the documents in "${this.#name}" have kept their vectors`);
+        }
     }
     #putInput({ id, fields, parts }, options) {
         return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, parts);
@@ -143,6 +164,7 @@ class Collection {
         const ids = [];
         const errors = [];
         let waiting = [];
+        const hadVectors = [];
         let size = 0;
         await this.#settings.prepare();
         const embedder = wait && (await this.#settings.embedder(options));
@@ -165,6 +187,8 @@ class Collection {
         for await (const doc of docs) {
             const { id, fields, parts } = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
             ids.push(id);
+            if ((0, documents_js_1.omitsVectors)(doc))
+                hadVectors.push({ id, owner: fields.owner });
             if (parts.length > 1) {
                 if (waiting.length > 0)
                     await flush();
@@ -187,6 +211,7 @@ class Collection {
             size += line.length + 1;
         }
         await flush();
+        await this.#warnOfLostVectors(hadVectors, options);
         if (errors.length > 0)
             throw new errors_js_1.PutManyError(errors);
         return ids;
@@ -291,13 +316,15 @@ class Collection {
         return { result, refused, replaced, byOwner };
     }
     async batch(operations, { wait, ...options } = {}) {
-        const body = { operations: (0, batch_js_1.operationsOf)(operations, this.#owner, this.#transport) };
+        const { converted, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#owner, this.#transport);
+        const body = { operations: converted };
         if (body.operations.length === 0)
             return [];
         try {
             const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
             const { headers } = reply;
             warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
+            await this.#warnOfLostVectors(hadVectors, options);
             return reply.body.results.map(({ id, revision = 0 }) => ({ id, revision }));
         }
         catch (error) {
@@ -480,7 +507,8 @@ class Collection {
         }
         return query;
     }
-    async delete({ ids, ...options }) {
+    async delete({ ids, ...options }, misplaced) {
+        (0, conditions_js_1.refuseMisplaced)(misplaced);
         const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
         if (Boolean(ids) === (0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
@@ -505,7 +533,8 @@ class Collection {
     #delete(query, options) {
         return this.#repeat({ method: "DELETE", query, ...options }, "deleted");
     }
-    async updateMany({ metadata, ...options }) {
+    async updateMany({ metadata, ...options }, misplaced) {
+        (0, conditions_js_1.refuseMisplaced)(misplaced);
         const { conditions, rest } = (0, conditions_js_1.conditionsOf)(options);
         const call = (0, conditions_js_1.callOptionsOf)(rest);
         if (!(0, conditions_js_1.selects)(conditions)) {

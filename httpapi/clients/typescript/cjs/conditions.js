@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.conditionsOf = conditionsOf;
 exports.selects = selects;
 exports.callOptionsOf = callOptionsOf;
+exports.refuseMisplaced = refuseMisplaced;
 function conditionsOf({ where, owner, createdSince, createdBefore, updatedSince, updatedBefore, ...rest }) {
     return { conditions: { where, owner, createdSince, createdBefore, updatedSince, updatedBefore }, rest };
 }
@@ -23,4 +24,11 @@ function callOptionsOf({ timeout, signal, ...others }) {
         throw new TypeError(`snipdb: a write by filter has no option "${name}"; its conditions are ${known}`);
     }
     return { timeout, signal };
+}
+function refuseMisplaced(argument) {
+    for (const [name, value] of Object.entries(argument ?? {})) {
+        if (value === undefined || ["timeout", "signal", ...harmless].includes(name))
+            continue;
+        throw new TypeError(`snipdb: this call takes one object, so "${name}" can't be in a second argument`);
+    }
 }

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.filterOf = void 0;
+exports.filterOf = exports.omitsVectors = void 0;
 exports.inputOf = inputOf;
 exports.fromJSON = fromJSON;
 exports.documentOf = documentOf;
@@ -17,7 +17,10 @@ const copyWarning = "a copy of another owner's document is stored under the owne
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
     const id = (0, values_js_1.idOf)(givenID ?? (0, ids_js_1.newID)());
-    const unchanged = read.length > 0 && content === contentOf(read);
+    if (rest.snippetCount && read.length === 0 && !content) {
+        throw new TypeError(`snipdb: document "${id}" was returned without its texts; read it with get, or use update`);
+    }
+    const unchanged = (read.length > 0 || rest.snippetCount === 0) && content === contentOf(read);
     const texts = unchanged ? read.map((snippet) => snippet.content) : typeof content === "string" ? [content] : content;
     if (!Array.isArray(texts) || texts.some((text) => typeof text !== "string")) {
         throw new TypeError(`snipdb: the content of document "${id}" is not text`);
@@ -49,6 +52,8 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     }
     return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
 }
+const omitsVectors = ({ snippets = [], vector, vectors }) => !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
+exports.omitsVectors = omitsVectors;
 const readOwners = new WeakMap();
 function storedOwner({ owner, updatedAt, snippetCount }, ofCollection, warner) {
     const given = ownerOf(owner);

@@ -1,11 +1,11 @@
-import { inputOf, ownerOf, toJSON } from "./documents.js";
+import { inputOf, omitsVectors, ownerOf, toJSON } from "./documents.js";
 import { idOf, revisionOf } from "./values.js";
 
 /** @import { DocumentInput, Operation, Owner } from "./index.js" */
 /** @import { Warner } from "./documents.js" */
 
 /**
- * Returns the operations of a batch as the API takes them.
+ * Returns the operations of a batch as the API takes them, and the documents that are put without their vectors.
  *
  * @param {Iterable<Operation<object>>} operations
  * @param {Owner | undefined} defaultOwner
@@ -17,7 +17,11 @@ export function operationsOf(operations, defaultOwner, warner) {
   if (!list?.every((operation) => operation && typeof operation === "object")) {
     throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
   }
-  return list.map((operation) => operationOf(operation, defaultOwner, warner));
+  const converted = list.map((operation) => operationOf(operation, defaultOwner, warner));
+  const hadVectors = converted.flatMap(({ id, doc }, i) =>
+    doc && list[i]?.op === "put" && omitsVectors(list[i]) ? [{ id, owner: doc.owner }] : [],
+  );
+  return { converted, hadVectors };
 }
 
 /**
@@ -26,6 +30,7 @@ export function operationsOf(operations, defaultOwner, warner) {
  * @param {Operation<object> & { new?: boolean }} operation
  * @param {Owner | undefined} defaultOwner
  * @param {Warner} warner
+ * @returns {{ id: string, doc?: { owner: Owner | undefined }, [name: string]: unknown }}
  */
 function operationOf({ op, revision, new: absent, ...rest }, defaultOwner, warner) {
   const conditions = { if_revision: revisionOf(revision), if_absent: absent };

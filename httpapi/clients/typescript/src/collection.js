@@ -1,6 +1,6 @@
 import { operationsOf } from "./batch.js";
-import { callOptionsOf, conditionsOf, selects } from "./conditions.js";
-import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
+import { callOptionsOf, conditionsOf, refuseMisplaced, selects } from "./conditions.js";
+import { documentOf, filterOf, fromJSON, inputOf, merge, omitsVectors, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
 import { changesOf } from "./feed.js";
@@ -158,7 +158,34 @@ export class Collection {
    * @param {PutOptions & { new?: boolean, revision?: number }} [options]
    */
   async #put(doc, { new: absent, ...options } = {}) {
-    return await this.#putInput(inputOf(doc, this.#owner, this.#transport), { absent, ...options });
+    const stored = await this.#putInput(inputOf(doc, this.#owner, this.#transport), { absent, ...options });
+    if (omitsVectors(doc)) await this.#warnOfLostVectors([stored], options);
+    return stored;
+  }
+
+  /**
+   * Reads back documents that were put without the vectors they had: a copy loses them, the original doesn't.
+   *
+   * @param {{ id: string, owner?: Owner }[]} written
+   * @param {CallOptions} options
+   */
+  async #warnOfLostVectors(written, { timeout, signal }) {
+    const keyOf = (/** @type {typeof written[0]} */ { id, owner }) => JSON.stringify([id, owner?.type, owner?.id]);
+    const keys = new Set(written.map(keyOf));
+    try {
+      for (const query of inURLs(written.map(({ id }) => id))) {
+        const docs = await this.#getMany(query.getAll("id"), { timeout, signal });
+        if (!docs.some((doc) => keys.has(keyOf(doc)) && doc.snippets.some(({ embedded }) => !embedded))) continue;
+        if (await this.#settings.embedder({ timeout, signal })) return;
+        return this.#transport.warnOnce(
+          `documents that had vectors are stored in "${this.#name}" without them, and it has no embedder. Before you ` +
+            "delete the originals, read them with { vectors: true } and put them again",
+        );
+      }
+    } catch {
+      // The write has succeeded, and must not seem to have failed.
+      this.#transport.warnOnce(`can't check that the documents in "${this.#name}" have kept their vectors`);
+    }
   }
 
   /**
@@ -250,6 +277,7 @@ export class Collection {
     const errors = [];
     /** @type {{ id: string, owner: Owner | undefined, line: string }[]} */
     let waiting = [];
+    const hadVectors = [];
     let size = 0;
     await this.#settings.prepare();
     const embedder = wait && (await this.#settings.embedder(options));
@@ -271,6 +299,7 @@ export class Collection {
     for await (const doc of docs) {
       const { id, fields, parts } = inputOf(doc, this.#owner, this.#transport);
       ids.push(id);
+      if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });
       if (parts.length > 1) {
         // A put of its own has more time than an import, and can fall back to parts.
         if (waiting.length > 0) await flush();
@@ -289,6 +318,7 @@ export class Collection {
       size += line.length + 1;
     }
     await flush();
+    await this.#warnOfLostVectors(hadVectors, options);
     if (errors.length > 0) throw new PutManyError(errors);
     return ids;
   }
@@ -418,12 +448,14 @@ export class Collection {
    * @returns {Promise<{ id: string, revision: number }[]>}
    */
   async batch(operations, { wait, ...options } = {}) {
-    const body = { operations: operationsOf(operations, this.#owner, this.#transport) };
+    const { converted, hadVectors } = operationsOf(operations, this.#owner, this.#transport);
+    const body = { operations: converted };
     if (body.operations.length === 0) return [];
     try {
       const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
       const { headers } = reply;
       warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
+      await this.#warnOfLostVectors(hadVectors, options);
       return reply.body.results.map((/** @type {Stored} */ { id, revision = 0 }) => ({ id, revision }));
     } catch (error) {
       if (!(error instanceof SnipdbError) || error.operation === undefined) throw error;
@@ -697,8 +729,12 @@ export class Collection {
     return query;
   }
 
-  /** @param {DeleteOptions<Meta>} options */
-  async delete({ ids, ...options }) {
+  /**
+   * @param {DeleteOptions<Meta>} options
+   * @param {unknown} [misplaced]
+   */
+  async delete({ ids, ...options }, misplaced) {
+    refuseMisplaced(misplaced);
     const { conditions, rest: call } = conditionsOf(options);
     if (Boolean(ids) === selects(conditions)) {
       throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
@@ -726,8 +762,12 @@ export class Collection {
     return this.#repeat({ method: "DELETE", query, ...options }, "deleted");
   }
 
-  /** @param {UpdateManyOptions<Meta>} options */
-  async updateMany({ metadata, ...options }) {
+  /**
+   * @param {UpdateManyOptions<Meta>} options
+   * @param {unknown} [misplaced]
+   */
+  async updateMany({ metadata, ...options }, misplaced) {
+    refuseMisplaced(misplaced);
     const { conditions, rest } = conditionsOf(options);
     const call = callOptionsOf(rest);
     if (!selects(conditions)) {

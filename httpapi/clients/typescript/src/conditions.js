@@ -41,3 +41,15 @@ export function callOptionsOf({ timeout, signal, ...others }) {
   }
   return { timeout, signal };
 }
+
+/**
+ * Refuses conditions in a second argument of a write by filter, where other calls have their options.
+ *
+ * @param {unknown} argument
+ */
+export function refuseMisplaced(argument) {
+  for (const [name, value] of Object.entries(argument ?? {})) {
+    if (value === undefined || ["timeout", "signal", ...harmless].includes(name)) continue;
+    throw new TypeError(`snipdb: this call takes one object, so "${name}" can't be in a second argument`);
+  }
+}

@@ -20,13 +20,16 @@ const results = ["collection", "revision", "updated_at", "snippet_count", "embed
  * Returns the id of a document, and its other fields under the API's names. `parts` has its snippets again, in groups
  * that each fit into one write, in case the nodes refuse the whole.
  *
- * @param {DocumentInput<object> & { snippets?: Snippet[] }} input may have been read from a collection
+ * @param {DocumentInput<object> & { snippets?: Snippet[], snippetCount?: number }} input may have been read
  * @param {Owner | undefined} owner of documents that name none
  * @param {Warner} [warner]
  */
 export function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
   const id = idOf(givenID ?? newID());
-  const unchanged = read.length > 0 && content === contentOf(read);
+  if (rest.snippetCount && read.length === 0 && !content) {
+    throw new TypeError(`snipdb: document "${id}" was returned without its texts; read it with get, or use update`);
+  }
+  const unchanged = (read.length > 0 || rest.snippetCount === 0) && content === contentOf(read);
   const texts = unchanged ? read.map((snippet) => snippet.content) : typeof content === "string" ? [content] : content;
   if (!Array.isArray(texts) || texts.some((text) => typeof text !== "string")) {
     throw new TypeError(`snipdb: the content of document "${id}" is not text`);
@@ -59,6 +62,14 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   }
   return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
 }
+
+/**
+ * Reports whether a document was read without the vectors that it has, and wasn't given others.
+ *
+ * @param {{ content?: unknown, snippets?: Snippet[], vector?: unknown, vectors?: unknown }} doc
+ */
+export const omitsVectors = ({ snippets = [], vector, vectors }) =>
+  !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
 
 /**
  * The owner with which each document was read: the object, and its JSON at that time. The key is the document's

@@ -108,3 +108,36 @@ withDocuments("a deletion that fails halfway says so", 1001, async ({ name }) =>
   const failure = { code: "not_found", outcome: "unknown", message: /1000 documents were deleted/ };
   await assert.rejects(notes.delete({ createdSince: day(0) }), failure);
 });
+
+withDocuments("a write by filter ignores no condition in a second argument", 1, async (notes) => {
+  const where = { n: 0 };
+  await assert.rejects(notes.updateMany({ where, metadata: { n: 1 } }, { createdBefore: day(0) }), /one object/);
+  await assert.rejects(notes.delete({ where }, { createdBefore: day(0) }), /one object/);
+  assert.equal(await notes.delete({ where }, { timeout: 60_000 }), 1);
+});
+
+withDocuments("a document without its texts is not put, unless it has none", 1, async (notes) => {
+  const { documents } = await notes.page({ texts: false });
+  for (const doc of [...documents, await notes.update(0, { title: "New" })]) {
+    await assert.rejects(notes.putMany([doc]), /without its texts/);
+  }
+  assert.equal((await notes.get(0)).content, "chat");
+  await notes.put({ id: "empty", content: [] });
+  assert.deepEqual(await notes.forOwner(["user", "ana"]).putMany(notes.list()), ["0", "empty"]);
+});
+
+test("a copy that loses its vectors warns", withNodes, async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const guest = db.collection(`lists-${randomUUID()}`, { owner: ["user", "guest"], ids: "per_owner", embedder: "" });
+  await guest.putMany([{ id: "a", content: "text", vector: [1, 0] }, { id: "b", content: "no vector" }]);
+  await guest.putMany(guest.list());
+  await guest.forOwner(["user", "ben"]).putMany(guest.list({ vectors: true }));
+  await db.collection(`lists-${randomUUID()}`, { embedder: "local" }).putMany(guest.list());
+  assert.equal(warn.mock.callCount(), 0);
+  const account = () => new Snipdb({ endpoints }).collection(guest.name, { owner: ["user", randomUUID()] });
+  const doc = await guest.get("a");
+  await account().putMany(guest.list());
+  await account().put(doc);
+  await account().batch([{ ...doc, op: "put", revision: undefined }]);
+  assert.deepEqual(warn.mock.calls.map((call) => call.arguments[0].includes("vectors: true")), [true, true, true]);
+});

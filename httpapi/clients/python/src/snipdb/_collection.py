@@ -8,7 +8,7 @@ import os
 import random
 import warnings
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from pathlib import Path
 from threading import Event
 from time import monotonic
@@ -93,6 +93,11 @@ PART_BYTES = 1 << 20
 PARTS_WARNING = (
     "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and if a "
     "part fails, only the beginning is stored. Upgrade the cluster, or write smaller documents"
+)
+
+LOST_VECTORS_WARNING = (
+    'documents that had vectors are stored in "{}" without them, and it has no embedder. Before you delete the '
+    "originals, read them with vectors=True and put them again"
 )
 
 OTHER_OWNER_WARNING = (
@@ -240,17 +245,23 @@ class Calls(FactCalls):
 
         In a collection with an owner, a Document that was read is stored under that owner, whoever had it before. An
         owner that you have given it, or that a mapping names, wins.
+
+        A Document that was returned without its texts is a ValueError. If one was read without its vectors and so loses
+        them, there is a RuntimeWarning, unless the collection's embedder makes new ones.
         """
         yield from self._settings.prepare()
         embedder = wait and (yield from self._settings.embedder())
         request = Import(self._path)
         ids: list[str] = []
         lacks_vectors = False
+        had_vectors: set[tuple[Owner | None, str]] = set()
 
         def add(some: Iterable[Given]) -> Steps[None]:
             nonlocal lacks_vectors
             for one in some:
                 id, line = self._line(one)
+                if isinstance(one, Document) and one.embedded and one.vectors is None:
+                    had_vectors.add((self.owner or as_owner(one.owner), id))
                 if wait and not embedder and not lacks_vectors:
                     lacks_vectors = _lacks_vectors(json.loads(line))
                 if request.full(line):
@@ -267,6 +278,7 @@ class Calls(FactCalls):
         yield from self._send(request, embedder)
         if lacks_vectors:
             self._settings.warn_of_no_embedder()
+        yield from self._warn_of_lost_vectors(had_vectors)
         if request.refused:
             raise PutManyError(request.refused)
         return ids
@@ -475,7 +487,7 @@ class Calls(FactCalls):
         """
         query = self._selection(where, owner, _times(created_since, created_before, updated_since, updated_before))
         if (ids is None) == (query is None):
-            raise ValueError("say which documents to delete: ids, or where, or owner, or a time such as created_before")
+            raise ValueError("say which documents to delete: by ids, or by where, an owner or a time, but not both")
         if query is not None:
             return (yield from self._delete(query))
         deleted = 0
@@ -950,6 +962,18 @@ class Calls(FactCalls):
             scope = self if own else self.for_owner(None)  # which finds the documents of all owners
             yield from scope._until_embedded([id for id, _ in lines])
 
+    def _warn_of_lost_vectors(self, written: set[tuple[Owner | None, str]]) -> Steps[None]:
+        """Read back documents that were put without the vectors they had: a copy loses them, the original doesn't."""
+        try:
+            for some in _portions([id for _, id in written]):
+                found = yield from self.get(some)
+                if any(doc.texts and not doc.embedded and (doc.owner, doc.id) in written for doc in found):
+                    if not (yield from self._settings.embedder()):
+                        self._cluster.warn_once(LOST_VECTORS_WARNING.format(self.name))
+                    return
+        except Error as error:  # the write has succeeded, and must not seem to have failed
+            log.warning("%s: can't check that the documents have kept their vectors: %s", self.name, error)
+
     def _upload(self, data: bytes, query: dict[str, Any]) -> Steps[tuple[FileResult, PutManyError | None, Any]]:
         """Send a file. Return what is stored, what is refused, and the whole response."""
         request = Request("POST", f"{self._path}/files", query=query, write=True)
@@ -1016,7 +1040,8 @@ class Calls(FactCalls):
     def _change(self, old: Document, changes: dict[str, Any]) -> Steps[Document]:
         unknown = changes.keys() - {"metadata", "title", "text", "vectors", "model", "expires_at"}
         if unknown:
-            raise ValueError(f"an update can't change {', '.join(sorted(unknown))}")
+            names = ", ".join(sorted(unknown))
+            raise ValueError(f"an update can't change {names}. Fields of your own belong in its 'metadata'")
         for name in changes.keys() & {"metadata", "title", "expires_at"}:
             changes[name] = json_value(changes[name], name)
         if "text" not in changes and "vectors" not in changes:
@@ -1138,6 +1163,9 @@ def _times(
         "created_since": created_since, "created_before": created_before,
         "updated_since": updated_since, "updated_before": updated_before,
     }  # fmt: skip
+    for name, time in times.items():
+        if type(time) is date or isinstance(time, timedelta):
+            raise TypeError(f"{name} is a datetime, such as datetime.now() - timedelta(days=90), not {time!r}")
     return {name: json_value(time, name, allow_missing=False) for name, time in given(times).items()}
 
 

@@ -220,8 +220,17 @@ class OperationResult(NamedTuple):
     revision: int
 
 
+class _UnreadTexts(list[str]):
+    """The empty `texts` of a Document whose texts weren't in the response. Writing them would erase the stored ones."""
+
+
 def as_texts(value: object) -> list[str]:
     """Take one text, or several."""
+    if isinstance(value, _UnreadTexts) and not value:
+        raise ValueError(
+            "the document was returned without its texts, so a put would erase them. Read it with get, or change it "
+            "with update"
+        )
     if isinstance(value, str):
         return [value]
     if not isinstance(value, Iterable) or isinstance(value, Mapping | bytes | bytearray):
@@ -356,6 +365,7 @@ def _time(text: str | None) -> datetime | None:
 
 def document(raw: Mapping[str, Any]) -> Document:
     found = raw.get("snippets") or []
+    unread = not found and raw.get("snippet_count")
     vectors = None
     if any("vector_base64" in snippet for snippet in found):
         vectors = [_read_vector(s) if "vector_base64" in s else None for s in found]
@@ -363,7 +373,7 @@ def document(raw: Mapping[str, Any]) -> Document:
     updated_at = _time(raw.get("updated_at"))
     return Document(
         id=raw["id"],
-        texts=[snippet["content"] for snippet in found],
+        texts=_UnreadTexts() if unread else [snippet["content"] for snippet in found],
         title=raw.get("title", ""),
         metadata=raw.get("metadata") or {},
         owner=_read_owner(raw, created_at, updated_at),
