@@ -260,7 +260,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 		return fmt.Errorf("storage: commit: %w", b.failed)
 	}
 	// Invariants W1, V1 and D1: the search indexes are updated first.
-	words := &commitWordRows{wordRows{db.n, &b.rep}, db.hitRows, at.Index}
+	words := &commitWordRows{wordRows{n: db.n, rep: &b.rep}, db.hitRows, at.Index}
 	if err := db.words.Commit(&b.indexed.Changes, at.Index, words); err != nil {
 		return fmt.Errorf("storage: commit: %w", err)
 	}

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/linxGnu/grocksdb"
+
 	"github.com/snipdb/snipdb/storage/internal/rowcache"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -77,17 +79,23 @@ func (w wordsDB) Hold() (at uint64, release func()) {
 type wordRows struct {
 	n   *native
 	rep *rep
+	// dropped are the ranges that rep deletes.
+	dropped []grocksdb.Range
 }
 
 func (w *wordRows) family() uint32 { return w.n.families[cfWords].id }
 
 func (w *wordRows) Put(key, head, tail []byte) { w.rep.putTwo(w.family(), key, head, tail) }
-func (w *wordRows) DeleteRange(lo, hi []byte)  { w.rep.deleteRange(w.family(), lo, hi) }
 func (w *wordRows) Len() int                   { return len(w.rep.b) }
 
 func (w *wordRows) Delete(key []byte) {
 	w.rep.delete(w.family(), key)
 	w.rep.deletions.add(cfWords, key)
+}
+
+func (w *wordRows) DeleteRange(lo, hi []byte) {
+	w.rep.deleteRange(w.family(), lo, hi)
+	w.dropped = append(w.dropped, grocksdb.Range{Start: slices.Clone(lo), Limit: slices.Clone(hi)})
 }
 
 func (w *wordRows) Write() error {
@@ -96,6 +104,8 @@ func (w *wordRows) Write() error {
 	}
 	err := w.n.writeRep(w.rep.bytes())
 	w.n.suspects.deleted(w.rep.deletions)
+	w.n.suspects.dropped(w.dropped)
+	w.dropped = nil
 	*w.rep = newRep(w.rep.b)
 	return err
 }

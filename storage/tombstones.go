@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/linxGnu/grocksdb"
 )
 
 // This file compacts the ranges of keys that are mostly tombstones, which every scan would have to step over. These are
@@ -50,6 +51,8 @@ type suspects struct {
 	keys [familyCount][]string
 	// sampled counts the samples of deleted keys since the last take.
 	sampled [familyCount]int
+	// ranges are those that the text index has deleted (reclaim_words.go).
+	ranges []grocksdb.Range
 }
 
 func newSuspects() *suspects { return &suspects{added: make(chan struct{}, 1)} }
@@ -107,6 +110,11 @@ func (s *suspects) put(cf, place int, key []byte) {
 	case place < maxSuspects:
 		s.keys[cf][place] = string(key)
 	}
+	s.signal()
+}
+
+// signal wakes the goroutine.
+func (s *suspects) signal() {
 	select {
 	case s.added <- struct{}{}:
 	default:
@@ -190,7 +198,7 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return db.compactDropped(ctx)
 }
 
 // compactSuspects probes the rows on both sides of each suspect of a column family, and compacts them if they have
