@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -152,12 +154,18 @@ func (r *rememberCall) link(
 	ctx context.Context, v *version, replaced []document, out *wire.RememberResult,
 ) ([]wire.Operation, error) {
 	var linked []document
+	var ops []wire.Operation
+	shortened := false
 	for _, old := range replaced {
 		if old.ID == v.id {
 			switch {
 			case !r.keepsText(v):
-				r.notes.add("a memory can't replace itself, so its previous text is gone; " +
-					"to keep a text as history, pass replaces without id")
+				op, err := r.copyToHistory(ctx, v)
+				if err != nil {
+					return nil, err
+				}
+				ops = append(ops, op)
+				shortened = outlives(old.ExpiresAt, v.expires)
 			case !old.former: // a former version is named to undo its replacement
 				r.notes.add("a memory can't replace itself, so it stays current")
 			}
@@ -182,8 +190,6 @@ func (r *rememberCall) link(
 		}
 		out.Replaced = append(out.Replaced, old.ID)
 	}
-	var ops []wire.Operation
-	shortened := false
 	for i := range linked {
 		op := linkTo(v.id, &linked[i])
 		if linked[i].remembered && outlives(linked[i].ExpiresAt, v.expires) {
@@ -201,6 +207,28 @@ func (r *rememberCall) link(
 	}
 	extended, err := r.restoreHistory(ctx, v, linked)
 	return slices.Concat(ops, older, extended), err
+}
+
+// copyToHistory returns the operation that keeps the text which v overwrites as a former version, under a new id. It is
+// for a call that has the same id in id and in replaces.
+func (r *rememberCall) copyToHistory(ctx context.Context, v *version) (wire.Operation, error) {
+	old := v.stored
+	texts, err := r.m.texts(ctx, old, old.SnippetCount)
+	if err != nil {
+		return wire.Operation{}, err
+	}
+	expiry := old.ExpiresAt
+	if outlives(expiry, v.expires) {
+		expiry = v.expires
+	}
+	metadata, _ := markUntil(v.id, old, expiry).merge(userFields(old).without(originFields...))
+	metadata[hashField] = old.hash // so it is forgotten with its successor
+	id := uuid.NewString()
+	r.notes.add("its previous text is kept as the former version %q", id)
+	return wire.Operation{Op: wire.OpPutDoc, ID: id, Doc: &wire.DocumentInput{
+		Owner: old.Owner, Title: old.Title, Content: texts, Metadata: encode(metadata),
+		CreatedAt: &old.CreatedAt, ExpiresAt: expiry,
+	}}, nil
 }
 
 // checkReplaceable returns an error for a chat or a file. A long memory is about one topic and can be replaced, but the

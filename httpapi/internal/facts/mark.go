@@ -71,17 +71,22 @@ func linkTo(successor string, doc *document) wire.Operation {
 
 // linkUntil is linkTo that also gives the document an expiry, and records its own.
 func linkUntil(successor string, doc *document, expiry *wire.Time) wire.Operation {
-	op := patch(doc, fields{
-		replacedByField: successor,
-		replacedTextField: fields{
-			"sha256": doc.hash, "by": successor, "expires_ms": unixMs(expiry), "own_expires_ms": unixMs(ownExpiry(doc)),
-		},
-	})
+	op := patch(doc, markUntil(successor, doc, expiry))
 	op.Patch.ExpiresAt.Never = true
 	if expiry != nil {
 		op.Patch.ExpiresAt = wire.ExpiresAt(expiry.Time)
 	}
 	return op
+}
+
+// markUntil returns the metadata of a former version that gets this expiry.
+func markUntil(successor string, doc *document, expiry *wire.Time) fields {
+	return fields{
+		replacedByField: successor,
+		replacedTextField: fields{
+			"sha256": doc.hash, "by": successor, "expires_ms": unixMs(expiry), "own_expires_ms": unixMs(ownExpiry(doc)),
+		},
+	}
 }
 
 // unixMs returns an expiry as replacedTextField has it; 0 for never.

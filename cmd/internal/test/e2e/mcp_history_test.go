@@ -194,6 +194,7 @@ func TestFactsChange(t *testing.T) {
 		{"undo", factsUndo},
 		{"undo-with-owner", factsUndoWithOwner},
 		{"unknown-arguments", factsUnknownArguments},
+		{"same-id", factsSameID},
 		{"cut-list", factsCutList},
 		{"doc-list", factsDocList},
 	} {

@@ -223,11 +223,30 @@ func factsUnknownArguments(m memoryTest) {
 	}
 	a.isRefused("remember", toolInput{"text": "Off", "replaces": "journal", "days": 1, "dry_run": true}, "dry_run")
 	a.has("Monday")
-	a.stores(toolInput{"id": "journal", "text": "Sunday", "replaces": "journal"}, "previous text is gone")
 	a.stores(toolInput{"id": "journal", "content": "Tuesday", "append": nil, "tag": ""}, "overwritten")
 	next := a.stores(toolInput{"text": "Friday", "replaces": "journal", "why": "late"}, "ignored: why")
 	a.must("forget", toolInput{"id": next, "dry_run": nil})
 	a.has()
+}
+
+// An agent with fixed ids names the same one in id and in replaces.
+func factsSameID(m memoryTest) {
+	collection := m.collection
+	for i, flags := range []string{"", "--owner agent/a1", "--owner agent/a1 --ids per_owner"} {
+		m.collection = fmt.Sprint(collection, i)
+		a := m.agent(flags)
+		a.stores(toolInput{"id": "diet", "text": "vegan", "tags": "food"})
+		for _, text := range []string{"keto", "keto", "paleo"} {
+			a.stores(toolInput{"id": "diet", "text": text, "replaces": "diet", "days": 1}, `"overwritten"`)
+		}
+		m.agent("--owner agent/a2").must("forget", toolInput{"ids": "diet"}, `"not_found":["diet"]`)
+		a.has("keto>paleo", "paleo", "vegan>paleo")
+		a.finds(toolInput{"query": "vegan"}, "paleo")
+		a.must("search", toolInput{"query": "vegan", "tags": "food", "history": true}, `"expires"`)
+		a.stores(toolInput{"text": "vegan"}, `"restored"`, "!was to expire")
+		a.must("forget", toolInput{"ids": "diet"})
+		a.has("vegan")
+	}
 }
 
 func factsCutList(m memoryTest) {
