@@ -32,6 +32,7 @@ import (
 //
 // At most settings.ImportWindow lines are between the reader and the writer. That gives backpressure: if the client
 // doesn't read its results, the writer blocks, the window fills, the reader stops, and TCP holds the client back.
+// Results are held back while a proxy may still be sending the body: see holdResponse.
 
 // importBuffer is the reader's buffer; lines may be longer.
 const importBuffer = 64 << 10
@@ -85,6 +86,8 @@ type importRun struct {
 	// newest is the line that was read last; only the reader uses it.
 	newest *importLine
 	body   *transport.StreamReader
+	// response is used only by the writer.
+	response *importResponseWriter
 	// sample has some of the applied texts that came with vectors.
 	sample write.Sample
 }
@@ -178,13 +181,8 @@ func (im *importRun) run() error {
 	im.giveUp = giveUp
 	im.reading, im.end = context.WithCancelCause(ctx)
 	im.body.Ask(im.x.g.GetHeader("Expect"))
-	lines := bufio.NewReaderSize(im.body, importBuffer)
-	// The header goes out before the first line comes in, so that a client that
-	// waits for it before it sends does not wait for ever.
-	written := im.x.writeWithin(im.x.s.opts.ImportIdle)
-	im.x.startStream(wire.TypeNDJSON)
-	im.x.g.Writer.Flush()
-	written()
+	held := im.holdResponse()
+	lines := bufio.NewReaderSize(held, importBuffer)
 
 	// When the server stops, no further line is proposed. Shutdown waits for those that have been.
 	unwatch := context.AfterFunc(im.x.s.running, func() {
@@ -196,6 +194,7 @@ func (im *importRun) run() error {
 	go func() {
 		defer close(read)
 		im.end(im.read(ctx, waits, lines))
+		held.Wait()
 		im.body.Discard()
 	}()
 	writeErr := im.write(ctx)

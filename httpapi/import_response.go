@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -25,26 +27,88 @@ var errStalled = errors.New("httpapi: the answers of an import are not read")
 type importResponseWriter struct {
 	c       *call
 	stalled func()
+	// due is closed when the response should begin, and nil once it has. Until then the results collect in held.
+	due  <-chan struct{}
+	held []byte
+	// overflowed is called if the response begins early, because held has reached settings.ImportWindowBytes.
+	overflowed func()
+	// err is the first error of the connection.
+	err error
 }
 
-func (w importResponseWriter) Write(p []byte) (int, error) {
+// holdResponse prepares the response without sending any of it, and returns the body, whose reading releases it.
+func (im *importRun) holdResponse() *transport.HeldBody {
+	x := im.x
+	o := &x.s.opts
+	x.g.Header("X-Accel-Buffering", "no") // nginx then passes each result on at once
+	x.startStream(wire.TypeNDJSON)
+	due, release := context.WithCancel(im.reading)
+	im.response = &importResponseWriter{
+		c:       &x.call,
+		stalled: func() { im.end(errStalled) },
+		due:     due.Done(),
+		// If the proxy now stops sending, the last line must say so before the proxy's own timeout.
+		overflowed: func() { im.body.ShortenIdle(o.ImportStall) },
+	}
+	readAhead := o.ImportWindowBytes
+	if x.sent.ContentLength > readAhead { // it would take memory, and not reach the end
+		readAhead = 0
+	}
+	return transport.NewHeldBody(im.body, transport.HoldFor(x.sent, x.query.errorsOnly), o.ImportHold, readAhead, release)
+}
+
+func (w *importResponseWriter) Write(p []byte) (int, error) {
+	if w.due == nil {
+		w.send(p)
+		return len(p), w.err
+	}
+	w.held = append(w.held, p...)
+	select {
+	case <-w.due:
+		w.begin()
+	default:
+		if int64(len(w.held)) >= w.c.s.opts.ImportWindowBytes {
+			w.overflowed()
+			w.begin()
+		}
+	}
+	return len(p), w.err
+}
+
+// begin sends the header and the results that were held back, if it hasn't yet.
+func (w *importResponseWriter) begin() {
+	if w.due == nil {
+		return
+	}
+	w.due = nil
+	w.send(nil)
+	for piece := range slices.Chunk(w.held, importBuffer) {
+		w.send(piece)
+	}
+	w.held = nil
+}
+
+// send writes to the connection, unless that has failed before.
+func (w *importResponseWriter) send(p []byte) {
+	if w.err != nil {
+		return
+	}
 	o := &w.c.s.opts
 	defer w.c.writeWithin(o.ImportStall + o.ImportIdle)()
 	timer := time.AfterFunc(o.ImportStall, w.stalled)
 	defer timer.Stop()
-	n, err := w.c.g.Writer.Write(p)
+	_, err := w.c.g.Writer.Write(p)
 	if err == nil {
 		err = http.NewResponseController(w.c.g.Writer).Flush()
 	}
 	if err != nil {
-		return n, fmt.Errorf("%w: %w", errClientGone, err)
+		w.err = fmt.Errorf("%w: %w", errClientGone, err)
 	}
-	return n, nil
 }
 
 // write sends the results in the order of the lines. A last line says why the import ended, and where to resume.
 func (im *importRun) write(ctx context.Context) error {
-	out := bufio.NewWriterSize(importResponseWriter{&im.x.call, func() { im.end(errStalled) }}, importBuffer)
+	out := bufio.NewWriterSize(im.response, importBuffer)
 	flush := out.Flush
 	if im.x.query.errorsOnly {
 		// Nothing is sent before the body has ended, so that no client, however
@@ -88,6 +152,7 @@ func (im *importRun) write(ctx context.Context) error {
 			return fmt.Errorf("httpapi: import: write results: %w", err)
 		}
 	}
+	im.response.begin()
 	last.Done = true
 	im.explainEnd(last)
 	last.Warning = im.x.write.CompareVectors(ctx, &im.sample)
@@ -108,6 +173,9 @@ func (im *importRun) next() *importLine {
 	case line := <-im.queue:
 		<-im.slots
 		return line
+	case <-im.response.due:
+		im.response.begin()
+		return im.next()
 	case <-im.reading.Done():
 	}
 	// Reading has ended. Once this holds the lock, enqueue adds no more lines, so an empty queue stays empty.
@@ -135,6 +203,9 @@ func (im *importRun) await(ctx context.Context, line *importLine, flush func() e
 	select {
 	case <-line.done:
 		return nil
+	case <-im.response.due:
+		im.response.begin()
+		return im.await(ctx, line, flush)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -162,7 +233,9 @@ func (im *importRun) explainEnd(last *wire.ImportResult) {
 		e.Detail = fmt.Sprintf("the line after %d is longer than %d bytes; nothing after it was read",
 			last.LastLine, maxImportLine)
 	default:
-		e.Detail = fmt.Sprintf("the body broke off, or nothing came for %v", o.ImportIdle)
+		e.Detail = fmt.Sprintf("the body broke off, or nothing came for %v. A proxy may stop sending once the response "+
+			"has begun: then send fewer lines at a time, or ask for %s=%s, which answers at the end",
+			im.body.Idle(), wire.ParamResults, resultsErrors)
 	}
 	last.Status = e.Code.Info().Status
 	last.Code = string(e.Code)

@@ -113,6 +113,8 @@ type settings struct {
 	// ImportWindow lines at a time, so that they leave room for other writes.
 	ImportWindow      int
 	ImportWindowBytes int64
+	// ImportHold is how long a client waits for the response to an import that it hasn't ended: see transport.Hold.
+	ImportHold time.Duration
 	// ImportIdle ends an import whose client sends nothing for that long.
 	ImportIdle time.Duration
 	// ImportStall ends an import whose client doesn't read its answers for that long.
@@ -152,6 +154,7 @@ func newSettings(o Options) settings {
 		EmbedTimeout:        9 * time.Minute,
 		ImportWindow:        1024,
 		ImportWindowBytes:   8 << 20,
+		ImportHold:          2 * time.Second,
 		ImportIdle:          2 * time.Minute,
 		ImportStall:         30 * time.Second,
 		ImportRetry:         time.Minute,

@@ -24,9 +24,11 @@ type StreamReader struct {
 	stopped func() bool
 	// gone is called when the client goes away after its whole body was read.
 	gone func()
-	// mu guards answered, and makes it one step to check for the end and set a new deadline. Otherwise a reader could
-	// overwrite the deadline with which Finish interrupts it.
+	// mu guards idle, blocked and answered. It also makes it one step to check for the end and set a new deadline.
+	// Otherwise a reader could overwrite the deadline with which Finish interrupts it.
 	mu sync.Mutex
+	// blocked is set during a read of Read.
+	blocked bool
 	// answered is set when the last result is written, or the client is gone.
 	answered bool
 	// over is set when there is no more to read: the body has ended, or a read has failed. Only the reading goroutine
@@ -78,6 +80,7 @@ func (d *StreamReader) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	_ = d.control.SetReadDeadline(time.Now().Add(d.idle))
+	d.blocked = true
 	d.mu.Unlock()
 	n, err := d.request.Body.Read(p)
 	d.rest()
@@ -93,11 +96,29 @@ func (d *StreamReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// rest clears the deadline after a read in HTTP/2. There it would close the body even while nobody reads, which happens
+// Idle returns how long a read may wait.
+func (d *StreamReader) Idle() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.idle
+}
+
+// ShortenIdle lowers the time that a read may wait, also for one that is waiting.
+func (d *StreamReader) ShortenIdle(idle time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.idle = min(d.idle, idle)
+	if d.blocked {
+		_ = d.control.SetReadDeadline(time.Now().Add(d.idle))
+	}
+}
+
+// rest ends a read. In HTTP/2 it clears the deadline, which would close the body even while nobody reads. That happens
 // whenever the lines wait for the node.
 func (d *StreamReader) rest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.blocked = false
 	if d.request.ProtoMajor > 1 && !d.answered {
 		_ = d.control.SetReadDeadline(time.Time{})
 	}

@@ -1,0 +1,134 @@
+package transport
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// A half-duplex proxy, such as nginx, stops sending a request as soon as the response begins. A full-duplex client may
+// do the opposite, and send no more until it has a response. HTTP/1 doesn't say which of them the peer is, so the
+// response to a streamed request is held back until its body has arrived, or the peer seems to wait for it.
+
+// Hold says when a response begins although its request hasn't ended.
+type Hold int
+
+const (
+	// HoldNothing begins it at once.
+	HoldNothing Hold = iota
+	// HoldBriefly begins it after a delay.
+	HoldBriefly
+	// HoldUntilPause begins it when nothing has arrived for that delay.
+	HoldUntilPause
+	// HoldUntilEnd doesn't begin it.
+	HoldUntilEnd
+)
+
+var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Real-Ip"}
+
+// HoldFor chooses the Hold for a request. summaryOnly says that the client expects no results while it sends.
+func HoldFor(r *http.Request, summaryOnly bool) Hold {
+	has := func(name string) bool { return r.Header.Get(name) != "" }
+	proxied := r.Close || slices.ContainsFunc(proxyHeaders, has) // nginx sends "Connection: close" by default
+	complete := r.ContentLength >= 0                             // the sender has the whole body already
+	switch {
+	case r.ProtoMajor > 1: // always full duplex
+		return HoldNothing
+	case r.ProtoMinor == 0: // nginx's default
+		return HoldUntilEnd
+	case !proxied && !complete:
+		return HoldNothing
+	case summaryOnly, proxied && complete:
+		return HoldUntilPause
+	}
+	return HoldBriefly
+}
+
+// HeldBody reads the body of a request whose response is held back.
+type HeldBody struct {
+	source  io.Reader
+	hold    Hold
+	delay   time.Duration
+	release func()
+	timer   *time.Timer // of HoldBriefly
+
+	// ahead has the pieces that were read ahead. It is closed after the last, and then aheadErr is set.
+	ahead    chan []byte
+	aheadErr error
+	piece    []byte // the rest of the current one
+}
+
+// The sizes of the pieces that are read ahead. If they are smaller on average than a TCP segment, reading ahead waits
+// for Read.
+const (
+	smallPiece = 1 << 10
+	largePiece = 64 << 10
+)
+
+// NewHeldBody returns a reader of source that calls release when the response should begin, maybe more than once.
+//
+// It reads up to readAhead bytes in the background. A body of that size therefore ends at the speed of the network,
+// and the client sees progress even if a rate limit slows down the caller. The caller must call Wait.
+func NewHeldBody(source io.Reader, hold Hold, delay time.Duration, readAhead int64, release func()) *HeldBody {
+	b := &HeldBody{source: source, hold: hold, delay: delay, release: release}
+	if hold == HoldNothing {
+		release()
+		readAhead = 0
+	}
+	if hold == HoldBriefly {
+		b.timer = time.AfterFunc(delay, release)
+	}
+	b.ahead = make(chan []byte, readAhead/smallPiece)
+	go b.readAhead(readAhead)
+	return b
+}
+
+func (b *HeldBody) readAhead(limit int64) {
+	defer close(b.ahead)
+	buffer := make([]byte, min(limit, largePiece))
+	for limit > 0 && b.aheadErr == nil {
+		var n int
+		n, b.aheadErr = b.readSource(buffer)
+		limit -= int64(n)
+		b.ahead <- bytes.Clone(buffer[:n])
+	}
+}
+
+func (b *HeldBody) readSource(p []byte) (int, error) {
+	if b.hold == HoldUntilPause {
+		pause := time.AfterFunc(b.delay, b.release)
+		defer pause.Stop()
+	}
+	n, err := b.source.Read(p)
+	if err != nil {
+		b.release()
+	}
+	return n, err
+}
+
+func (b *HeldBody) Read(p []byte) (int, error) {
+	for more := true; more && len(b.piece) == 0; {
+		b.piece, more = <-b.ahead
+	}
+	if len(b.piece) > 0 {
+		n := copy(p, b.piece)
+		b.piece = b.piece[n:]
+		return n, nil
+	}
+	if b.aheadErr != nil {
+		return 0, b.aheadErr
+	}
+	return b.readSource(p)
+}
+
+// Wait drops what was read ahead, and returns when the source is no longer in use.
+func (b *HeldBody) Wait() {
+	if b.timer != nil {
+		b.timer.Stop()
+	}
+	for more := true; more; {
+		_, more = <-b.ahead
+	}
+}
