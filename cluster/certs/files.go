@@ -49,6 +49,8 @@ func NodeID(cert *x509.Certificate) string {
 type Files struct {
 	dir  string
 	name string // of the certificate: "node" or "client"
+	// create is the subcommand of snipdb cert that makes the certificate.
+	create string
 	// check decides whether the certificate can be used.
 	check func(*x509.Certificate) error
 	log   *slog.Logger
@@ -81,23 +83,60 @@ func OpenNode(dir, id string, hosts []string, log *slog.Logger) (*Files, error) 
 		}
 		return nil
 	}
-	f, err := open(dir, "node", check, log)
+	f, err := open(dir, "node", "create-node "+id+" HOST...", check, log)
 	if err != nil {
-		return nil, advise(err, "make a certificate with: snipdb cert create-node %s HOST... --certs-dir %s --ca-key FILE", id, dir)
+		return nil, advise(err, "%s", f.remedy(err))
 	}
 	return f, nil
 }
 
 // OpenClient loads ca.crt, and client.crt and client.key if they are there.
 func OpenClient(dir string) (*Files, error) {
-	f, err := open(dir, "client", func(*x509.Certificate) error { return nil }, slog.New(slog.DiscardHandler))
+	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+		return nil, fmt.Errorf("%s is a file; name the folder that has ca.crt, such as %s", dir, filepath.Dir(dir))
+	}
+	anyName := func(*x509.Certificate) error { return nil }
+	f, err := open(dir, "client", "create-client NAME", anyName, slog.New(slog.DiscardHandler))
 	if invalid := (x509.CertificateInvalidError{}); errors.As(err, &invalid) {
-		return nil, fmt.Errorf("%w; make a new one with: snipdb cert create-client NAME --certs-dir %s --ca-key FILE", err, dir)
+		return nil, fmt.Errorf("%w; %s", err, f.remedy(err))
 	}
 	if unreadable(err) != "" {
 		return nil, advise(err, "")
 	}
 	return f, err
+}
+
+// remedy says what to do about files that can't be used.
+func (f *Files) remedy(err error) string {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	outsideValidity := ok && invalid.Reason == x509.Expired
+	switch {
+	case outsideValidity && time.Now().Before(invalid.Cert.NotBefore):
+		return "correct the clock of this machine. If it is right, correct that of the machine that made the " +
+			"certificate, and " + f.renewal()
+	case !outsideValidity && f.prepared():
+		return "run snipdb prepare on the cluster's folder, and copy all files of this node's own folder again"
+	}
+	return f.renewal()
+}
+
+// renewal says how to get a new certificate.
+func (f *Files) renewal() string {
+	const renew = "run `snipdb prepare FOLDER --renew` on the cluster's folder, and copy the folders in it again"
+	if f.prepared() {
+		return renew
+	}
+	// The files of a prepared cluster may have been copied without their settings.
+	return fmt.Sprintf("make a certificate with: snipdb cert %s --certs-dir %s --ca-key FILE. In a prepared cluster, %s",
+		f.create, f.dir, renew)
+}
+
+// prepared reports whether snipdb prepare has written the directory.
+func (f *Files) prepared() bool {
+	return slices.ContainsFunc([]string{"snipdb.yaml", "snipctl.yaml"}, func(name string) bool {
+		text, _ := os.ReadFile(filepath.Join(f.dir, name))
+		return bytes.HasPrefix(text, []byte("# Written by snipdb prepare"))
+	})
 }
 
 // advise appends advice to an error. If a file exists but can't be read, the advice is to fix its permissions,
@@ -117,8 +156,8 @@ func unreadable(err error) string {
 	return ""
 }
 
-func open(dir, name string, check func(*x509.Certificate) error, log *slog.Logger) (*Files, error) {
-	f := &Files{dir: dir, name: name, check: check, log: log, lastRead: time.Now()}
+func open(dir, name, create string, check func(*x509.Certificate) error, log *slog.Logger) (*Files, error) {
+	f := &Files{dir: dir, name: name, create: create, check: check, log: log, lastRead: time.Now()}
 	var err error
 	f.current, err = f.load(nil)
 	return f, err
@@ -158,6 +197,9 @@ func (f *Files) now() *loaded {
 	case err != nil && time.Since(f.complained) >= complainEvery:
 		f.complained = time.Now()
 		f.log.Error("the new certificates can't be used; going on with the old ones", "error", err)
+	case time.Now().After(f.current.expires) && time.Since(f.complained) >= complainEvery:
+		f.complained = time.Now()
+		f.log.Error("the certificate has expired, so new connections fail", "dir", f.dir, "what to do", f.renewal())
 	}
 	return f.current
 }

@@ -48,6 +48,9 @@ func Cause(err error) string {
 		return "no answer in time"
 	case errors.As(e.Cause, new(x509.UnknownAuthorityError)):
 		return e.Cause.Error() + "; set --certs-dir or SNIPCTL_CERTS_DIR to a folder with the cluster's ca.crt"
+	case isExpiry(e.Cause):
+		return e.Cause.Error() + "; if the clocks are right, renew the certificates with `snipdb prepare FOLDER --renew` " +
+			"(or `snipdb cert`, if they were made by hand), and copy them to the nodes"
 	case e.Cause != nil:
 		return e.Cause.Error()
 	case e.Problem.Code == wire.CodeUnauthorized && strings.HasSuffix(e.Problem.Detail, "Bearer TOKEN"):
@@ -94,4 +97,13 @@ func IsUnavailable(err error) bool {
 		return true
 	}
 	return false
+}
+
+// isExpiry reports whether either side of a connection has found the other's certificate expired. Package tls has no
+// type for the alert that it receives.
+func isExpiry(err error) bool {
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
+		return invalid.Reason == x509.Expired
+	}
+	return err != nil && strings.HasSuffix(err.Error(), "tls: expired certificate")
 }
