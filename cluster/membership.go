@@ -272,6 +272,13 @@ func (m *membership) onAnnounce(ctx context.Context, req *announceRequest) (*ann
 		return nil, contract.ErrNoLeader
 	}
 	id, addr := m.replica.otherLeader()
+	if s, known := m.replica.server(id); known && id == req.Member.ID && req.Fresh {
+		// Either the leader has just lost its data, or it still runs and the new node must be told so.
+		err := m.roster.mayReplace(ctx, s, req.Member.RaftAddr, true)
+		if _, inUse := errors.AsType[*contract.MembershipError](err); inUse {
+			return nil, err
+		}
+	}
 	if id == "" || id == req.Member.ID {
 		if !req.Fresh {
 			if err := m.roster.learnAddress(ctx, req.Member.ID, req.Member.RaftAddr); err != nil {

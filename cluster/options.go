@@ -67,6 +67,8 @@ type tuning struct {
 	pollInterval time.Duration
 	// joinPollInterval overrides the constant of that name.
 	joinPollInterval time.Duration
+	// unreachableAfter overrides the constant of that name.
+	unreachableAfter time.Duration
 }
 
 // DefaultOptions returns the defaults. Set DataDir.
@@ -84,6 +86,7 @@ func DefaultOptions() Options {
 			commitTimeout:    50 * time.Millisecond,
 			pollInterval:     250 * time.Millisecond,
 			joinPollInterval: joinPollInterval,
+			unreachableAfter: unreachableAfter,
 		},
 	}
 }

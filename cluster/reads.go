@@ -49,6 +49,7 @@ type reads struct {
 	roster  *roster
 	fencing *fencingState
 	quorum  *quorum
+	port    *leaderPort
 	wake    chan struct{}
 	// caughtUp is set when this node has applied everything that was committed at some time after
 	// its start.
@@ -75,6 +76,7 @@ func (g *Group) newReads() *reads {
 			timeout: g.o.HeartbeatTimeout,
 			askers:  map[raft.ServerID]*asker{},
 		},
+		port: &leaderPort{tuning: g.o.tuning, roster: g.roster, log: g.log},
 		wake: make(chan struct{}, 1),
 	}
 }
@@ -210,7 +212,10 @@ func (g *reads) commitByLeader(ctx context.Context) (contract.ReadStamp, error) 
 	}
 	applied, appliedTerm := g.state.Applied()
 	var resp readIndexResponse
-	if err := g.roster.call(ctx, addr, routeReadIndex, &empty{}, &resp); err != nil {
+	sent := time.Now()
+	err := g.roster.call(ctx, addr, routeReadIndex, &empty{}, &resp)
+	g.port.called(addr, sent, err)
+	if err != nil {
 		return contract.ReadStamp{}, err
 	}
 	g.fencing.uptime.observe(time.Duration(resp.LedMs) * time.Millisecond)

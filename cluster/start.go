@@ -59,6 +59,7 @@ func (g *Group) start(ctx context.Context) error {
 	}
 	g.endpoint.Serve(g.routes())
 	g.tasks.run(g.reads.run)
+	g.tasks.run(g.reads.port.run)
 	if err := g.begin(ctx, hasState); err != nil {
 		return err
 	}

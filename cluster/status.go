@@ -50,9 +50,9 @@ func (g *Group) Leader() contract.LeaderInfo {
 // Members returns the members, sorted by id.
 func (g *Group) Members() []contract.Member { return g.roster.members() }
 
-// Ready returns nil if this node can serve: it is a member, it knows the leader, it has caught up since its start, and
-// it votes or is a learner. Otherwise it returns ErrShutdown, ErrNotReady or ErrNoLeader, wrapped with what it waits
-// for.
+// Ready returns nil if this node can serve: it is a member, it knows and reaches the leader, it has caught up since its
+// start, and it votes or is a learner. Otherwise it returns ErrShutdown, ErrNotReady or ErrNoLeader, wrapped with what
+// it waits for.
 func (g *Group) Ready() error {
 	if err := g.fencing.checkMember(); err != nil {
 		return err
@@ -78,6 +78,9 @@ func (g *Group) Ready() error {
 	case leader.Self && state.TickTerm() != leader.Term:
 		return fmt.Errorf("%w: the new leader catches up", contract.ErrNotReady)
 	case !leader.Self && !g.reads.caughtUp.Load():
+		if err := g.reads.port.failingFor(0); err != nil {
+			return fmt.Errorf("%w: it can't catch up: %v", contract.ErrNotReady, err)
+		}
 		applied, commit := g.reads.progress()
 		return fmt.Errorf("%w: it catches up with the leader: entry %d of %d is applied", contract.ErrNotReady,
 			applied, commit)
@@ -85,6 +88,9 @@ func (g *Group) Ready() error {
 		// Kubernetes stops the next node once this one is ready. This check comes last because an emptied node that is
 		// still replaying the log may find its old vote there.
 		return contract.ErrNoVote
+	}
+	if err := g.reads.port.failingFor(g.o.tuning.unreachableAfter); err != nil {
+		return fmt.Errorf("%w: %v", contract.ErrLeaderUnreachable, err)
 	}
 	return nil
 }

@@ -162,3 +162,6 @@ const (
 	OutcomeNotApplied = "not_applied"
 	OutcomeUnknown    = "unknown"
 )
+
+// ErrLeaderUnreachable is the ErrNotReady of a follower that gets its leader's entries, but can't connect to it.
+var ErrLeaderUnreachable = fmt.Errorf("%w: it can't forward writes", ErrNotReady)

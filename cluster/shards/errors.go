@@ -69,8 +69,10 @@ func (r *remoteShard) readError(err error) error {
 }
 
 // isCurrent reports whether a result of Group.Ready means that the node's replica keeps up with its leader. A member
-// that waits for its vote does, although it is not ready.
-func isCurrent(ready error) bool { return ready == nil || errors.Is(ready, contract.ErrNoVote) }
+// that waits for its vote or can't connect to the leader does, although it is not ready.
+func isCurrent(ready error) bool {
+	return ready == nil || errors.Is(ready, contract.ErrNoVote) || errors.Is(ready, contract.ErrLeaderUnreachable)
+}
 
 // wasRefused reports whether a node certainly did not run an RPC, because it is down or not ready.
 func wasRefused(err error) bool {

@@ -172,6 +172,18 @@ func (e *Endpoint) DialStream(ctx context.Context, addr, node string) (net.Conn,
 	return &stream{dial: dial, timeout: e.port.limits.handshake, conn: c}, nil
 }
 
+// Ping returns nil if a node answers the handshake of a new connection, even with a refusal.
+func (e *Endpoint) Ping(ctx context.Context, addr, node string) error {
+	c, err := e.dial(ctx, addr, hello{Kind: kindRequest, To: node})
+	if refused, ok := errors.AsType[*refusedError](err); ok && refused.Node == node {
+		return nil
+	}
+	if err == nil {
+		_ = c.Close()
+	}
+	return err
+}
+
 // dial connects and runs the handshake, within the context and the time limit
 // of a handshake.
 func (e *Endpoint) dial(ctx context.Context, addr string, h hello) (*conn, error) {
