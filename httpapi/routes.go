@@ -83,6 +83,8 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/cluster/snapshot", Kind: onThisNode, Class: classAdmin, Serve: takeSnapshot},
 	{Method: "GET", Path: "/v1/cluster/consistency", Kind: onThisNode, Class: classAdmin, Serve: compareStates},
 	{Method: "POST", Path: "/v1/cluster/consistency", Kind: onThisNode, Class: classAdmin, Serve: compareStates},
+	{Method: "GET", Path: "/v1/cluster/report", Kind: onThisNode, Class: classAdmin, Serve: getReport,
+		Params: []string{wire.ParamOnly, wire.ParamStore}},
 	{Method: "GET", Path: "/v1/cluster/verification", Kind: onThisNode, Class: classAdmin, Serve: getVerification},
 	{Method: "POST", Path: "/v1/cluster/verification", Kind: onThisNode, Class: classAdmin, Serve: startVerification, Params: []string{wire.ParamRate}},
 	{Method: "DELETE", Path: "/v1/cluster/verification", Kind: onThisNode, Class: classAdmin, Serve: stopVerification},

@@ -1,8 +1,11 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
+	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -13,6 +16,25 @@ func getIdentity(c *call) (*reply, error) {
 func getStatus(c *call) (*reply, error) {
 	status, err := c.s.admin.Status(c.ctx())
 	return &reply{status: http.StatusOK, body: status}, err
+}
+
+// reporter is an Admin that can probe the node's surroundings.
+type reporter interface {
+	Report(ctx context.Context, only, store string) (*wire.Report, error)
+}
+
+func getReport(c *call) (*reply, error) {
+	store := c.params.Get(wire.ParamStore)
+	if store != "" && !strings.HasPrefix(store, "file:///") {
+		return nil, apierr.Param(wire.ParamStore, "must be the URL of a folder, such as file:///mnt/backups")
+	}
+	node, ok := c.s.admin.(reporter)
+	if !ok {
+		empty := wire.Report{Node: c.s.backend.NodeID(), Observations: []wire.Observation{}}
+		return &reply{status: http.StatusOK, body: empty}, nil
+	}
+	report, err := node.Report(c.ctx(), c.params.Get(wire.ParamOnly), store)
+	return &reply{status: http.StatusOK, body: report}, err
 }
 
 // takeSnapshot takes a snapshot of this node. The other nodes have their own.

@@ -159,6 +159,20 @@ func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, er
 	return vectors[0], nil
 }
 
+// Probe embeds a short text, without the cache and the circuit breaker. A server that limits the rate passes. The error
+// has no key and no URL.
+func (e *Embedders) Probe(ctx context.Context, name string) error {
+	m := e.models[name]
+	if m == nil {
+		return e.unknown(name)
+	}
+	_, err := m.call(ctx, bert.Interactive, warmUpTimeout, []string{probeText})
+	if isLimited(err) {
+		return nil
+	}
+	return err
+}
+
 // answersProbe reports whether a server that has failed a query embeds a harmless text. One that has asked to be left
 // alone is not called.
 func (m *model) answersProbe(ctx context.Context, failure error) bool {

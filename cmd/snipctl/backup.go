@@ -74,6 +74,14 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 		if failed {
 			err = fmt.Errorf("%s on node %s failed: %s", use, task.Node, task.Error)
 		}
+		switch {
+		case in.Action == wire.BackupVerify: // also after a failure, which this may explain
+			err = errors.Join(err, a.checkSharedFolder(ctx, task, in.To))
+		case in.Action == wire.BackupCreate && !failed:
+			if notShared := a.checkSharedFolder(ctx, task, in.To); notShared != nil {
+				a.warn(notShared.Error())
+			}
+		}
 		if failed && len(task.Backups) == 0 && a.output == "table" {
 			return err
 		}

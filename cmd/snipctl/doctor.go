@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cluster/certs"
 	"github.com/snipdb/snipdb/cmd/internal/doctor"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
@@ -21,14 +22,15 @@ import (
 func (a *app) doctorCommand() *cobra.Command {
 	var (
 		dirs   []string
-		memory = settings.Bytes(1 << 30)
+		memory settings.Bytes
 		local  bool
 	)
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Look for common problems: disk, limits, memory, clocks, versions, backups",
-		Long: `Checks this machine's limits, the speed of the disks under --data-dir, and all nodes it can
-find through --endpoints. Each finding says what to do. The exit code is 1 if a check fails.
+		Short: "Look for common problems: ports, settings, certificates, disks, clocks, backups",
+		Long: `Asks all nodes that it can find through --endpoints what they see, and compares them. It also
+measures the disks under --data-dir, and with --local or --memory checks this machine's limits.
+Each finding says what to do. The exit code is 1 if a check fails.
 
   snipctl doctor --data-dir /var/lib/snipdb`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -45,15 +47,19 @@ find through --endpoints. Each finding says what to do. The exit code is 1 if a 
 					Advice:  "Use --data-dir with a node's data directory to measure its disk.",
 				})
 			}
-			checks = append(checks, doctor.Machine(uint64(memory))...)
+			// Running nodes are judged by their own limits and settings, and may be on other machines.
+			if local || memory > 0 {
+				checks = append(checks, doctor.Machine(uint64(memory))...)
+			}
 			if !local {
-				checks = append(checks, a.examine(cmd.Context())...)
+				checks = append(checks, confirmed(cmd.Context(), a.examine)...)
 			}
 			return a.printChecks(checks)
 		},
 	}
 	cmd.Flags().StringSliceVar(&dirs, "data-dir", nil, "data directories on this machine whose disks to measure")
-	cmd.Flags().Var(&memory, "memory", "the --memory of the node that will run on this machine")
+	cmd.Flags().Var(&memory, "memory",
+		"the --memory of the node that will run on this machine (default: what it would choose)")
 	cmd.Flags().BoolVar(&local, "local", false, "check this machine only, no nodes")
 	return cmd
 }
@@ -76,29 +82,26 @@ func (a *app) printChecks(checks []doctor.Check) error {
 
 // examine checks the nodes at the endpoints and all members that they know.
 func (a *app) examine(ctx context.Context) []doctor.Check {
-	views := a.survey(ctx)
-	status, err := merge(views)
+	checks, usable := a.ownCertificate()
+	if !usable {
+		return checks
+	}
+	views, status, err := a.withMembers(ctx, a.surveyWithin(ctx, a.endpoints, patientTimeout), patientTimeout)
 	if err != nil {
-		advice := "Start the nodes, or give their addresses with --endpoints."
-		if code := client.CodeOf(err); code == wire.CodeUnauthorized || code == wire.CodeForbidden {
-			advice = "Give a valid admin token with --token-file."
-		}
-		return []doctor.Check{{
+		return append(checks, doctor.Check{
 			Name:    "reachable",
 			Where:   strings.Join(a.endpoints, ","),
 			Verdict: doctor.Fail,
-			Found:   err.Error(),
-			Advice:  advice,
-		}}
+			Found:   "no endpoint returned the cluster's status: " + remote.Cause(err),
+			Advice:  accessAdvice(err, "Start the nodes, or give their addresses with --endpoints."),
+		})
 	}
-	views = append(views, a.surveyOf(ctx, unasked(status, views))...)
-	if status, err = merge(views); err != nil {
-		return []doctor.Check{{Name: "reachable", Where: "cluster", Verdict: doctor.Fail, Found: err.Error()}}
-	}
-	checks := []doctor.Check{sameCluster(views)}
+	reports, missing := a.reports(ctx, views, "", "")
+	checks = append(checks, sameCluster(views))
 	for _, part := range shardStatuses(status) {
-		checks = append(checks, doctor.Nodes(part)...)
+		checks = append(checks, doctor.Nodes(part, doctor.CutOff(reports, part.Leader)...)...)
 	}
+	checks = slices.Concat(checks, missing, doctor.Compare(reports, status.Nodes), duplicates(views))
 	checks = append(checks, doctor.IDs(status)...)
 	checks = append(checks, doctor.Versions(status, version))
 	checks = append(checks, a.idIndexChecks(ctx, views)...)
@@ -109,7 +112,52 @@ func (a *app) examine(ctx context.Context) []doctor.Check {
 			members = append(members, n.ID)
 		}
 	}
-	return append(append(checks, doctor.Clocks(members, clockSamplesOf(views))), a.nodeMetrics(ctx, status, views)...)
+	checks = append(checks, doctor.Clocks(members, clockSamplesOf(views)))
+	return append(checks, a.nodeMetrics(ctx, status, views, reports)...)
+}
+
+// ownCertificate checks the certificate of snipctl, if it has one.
+func (a *app) ownCertificate() (checks []doctor.Check, usable bool) {
+	if a.certsDir == "" {
+		return nil, true
+	}
+	files, err := certs.OpenClient(a.certsDir)
+	if err != nil {
+		return []doctor.Check{{Name: "certificate", Where: "here", Verdict: doctor.Fail, Found: err.Error()}}, false
+	}
+	if expires, _ := files.Expires(); !expires.IsZero() {
+		checks = append(checks, doctor.Certificate("here", "client.crt", expires))
+	}
+	return checks, true
+}
+
+// accessAdvice says what to do if a node runs, but it and snipctl don't accept each other's credentials. For other
+// errors it returns otherwise.
+func accessAdvice(err error, otherwise string) string {
+	switch code := client.CodeOf(err); {
+	case code == wire.CodeUnauthorized || code == wire.CodeForbidden:
+		return "Give a valid admin token with --token-file. A root token works only at nodes that have it in their " +
+			"--root-token-file."
+	case strings.Contains(remote.Cause(err), "tls: "):
+		return "The node runs, but one side refuses the other's certificate. Correct that before you restart anything."
+	}
+	return otherwise
+}
+
+// duplicates finds the endpoints at which a second node runs with the id of a member.
+func duplicates(views []view) (checks []doctor.Check) {
+	for _, v := range views {
+		if member := v.original(views); member != nil {
+			checks = append(checks, doctor.Check{
+				Name:    "node id",
+				Where:   v.node,
+				Verdict: doctor.Fail,
+				Found:   "in use by the member at " + member.HTTPAddr + ", and the node at " + v.endpoint + " has it too",
+				Advice:  "To move the node, stop the old one. Otherwise give the new one an id of its own.",
+			})
+		}
+	}
+	return checks
 }
 
 // sameCluster fails if nodes of different clusters answered. Each cluster may be healthy, but it
@@ -146,12 +194,14 @@ func clockSamplesOf(views []view) []doctor.ClockSample {
 }
 
 // nodeMetrics checks the metrics of every endpoint, in parallel.
-func (a *app) nodeMetrics(ctx context.Context, status *wire.Status, views []view) []doctor.Check {
+func (a *app) nodeMetrics(
+	ctx context.Context, status *wire.Status, views []view, reports []wire.Report,
+) []doctor.Check {
 	cl, err := a.client()
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*surveyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, patientTimeout)
 	defer cancel()
 	results := make([][]doctor.Check, len(views))
 	values := make([]map[string]float64, len(views))
@@ -164,22 +214,22 @@ func (a *app) nodeMetrics(ctx context.Context, status *wire.Status, views []view
 				Where:   v.endpoint,
 				Verdict: doctor.Warn,
 				Found:   remote.Cause(v.err),
-				Advice:  "Clients can't use this address.",
+				Advice:  accessAdvice(v.err, "Clients can't use this address."),
 			}}
 			continue
 		}
 		wait.Go(func() { results[i], values[i] = metricsOf(ctx, cl, v.endpoint, status) })
 	}
 	wait.Wait()
-	return append(slices.Concat(results...), doctor.Backups(backupNodes(views, values))...)
+	return append(slices.Concat(results...), doctor.Backups(backupNodes(views, values, reports))...)
 }
 
 // backupNodes returns what each node reports about backups. metrics has those of each view, or nil.
-func backupNodes(views []view, metrics []map[string]float64) (nodes []doctor.BackupNode) {
+func backupNodes(views []view, metrics []map[string]float64, reports []wire.Report) (nodes []doctor.BackupNode) {
 	home := homeCluster(views)
 	for i, v := range views {
 		known := slices.ContainsFunc(nodes, func(n doctor.BackupNode) bool { return n.ID == v.node })
-		if metrics[i] == nil || v.foreign(home) || known {
+		if metrics[i] == nil || v.foreign(home) || known || v.original(views) != nil {
 			continue
 		}
 		node := doctor.BackupNode{
@@ -188,7 +238,11 @@ func backupNodes(views []view, metrics []map[string]float64) (nodes []doctor.Bac
 		for _, n := range v.status.Nodes {
 			if n.ID == v.node && n.ClockMs != 0 {
 				node.Now = time.UnixMilli(n.ClockMs)
+				node.Started = n.Started.Time
 			}
+		}
+		if at := slices.IndexFunc(reports, func(r wire.Report) bool { return r.Node == v.node }); at >= 0 {
+			node.Report = reports[at]
 		}
 		nodes = append(nodes, node)
 	}

@@ -30,21 +30,23 @@ type view struct {
 
 // survey asks every endpoint for the cluster's status, in parallel, so that the result doesn't
 // depend on a single node.
-func (a *app) survey(ctx context.Context) []view { return a.surveyOf(ctx, a.endpoints) }
+func (a *app) survey(ctx context.Context) []view {
+	return a.surveyWithin(ctx, a.endpoints, surveyTimeout)
+}
 
-func (a *app) surveyOf(ctx context.Context, endpoints []string) []view {
+func (a *app) surveyWithin(ctx context.Context, endpoints []string, limit time.Duration) []view {
 	views := make([]view, len(endpoints))
 	var wait sync.WaitGroup
 	for i, endpoint := range endpoints {
-		wait.Go(func() { views[i] = a.ask(ctx, endpoint) })
+		wait.Go(func() { views[i] = a.ask(ctx, endpoint, limit) })
 	}
 	wait.Wait()
 	return views
 }
 
-func (a *app) ask(ctx context.Context, endpoint string) view {
+func (a *app) ask(ctx context.Context, endpoint string, limit time.Duration) view {
 	v := view{endpoint: endpoint}
-	v.err = a.once(ctx, endpoint, func(ctx context.Context, cl *client.Client) error {
+	v.err = a.onceWithin(ctx, endpoint, limit, func(ctx context.Context, cl *client.Client) error {
 		v.sent = time.Now()
 		status, meta, err := cl.Status(ctx)
 		v.rtt = time.Since(v.sent)
@@ -57,7 +59,13 @@ func (a *app) ask(ctx context.Context, endpoint string) view {
 
 // once calls one endpoint without retries, which would delay the whole table.
 func (a *app) once(ctx context.Context, endpoint string, call func(context.Context, *client.Client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, min(a.timeout, surveyTimeout))
+	return a.onceWithin(ctx, endpoint, surveyTimeout, call)
+}
+
+func (a *app) onceWithin(
+	ctx context.Context, endpoint string, limit time.Duration, call func(context.Context, *client.Client) error,
+) error {
+	ctx, cancel := context.WithTimeout(ctx, min(a.timeout, limit))
 	defer cancel()
 	o := a.clientOptions()
 	var first error
@@ -89,6 +97,7 @@ func merge(views []view) (*wire.Status, error) {
 			silent = append(silent, v)
 		case v.foreign(home):
 			foreign = append(foreign, v)
+		case v.original(views) != nil: // the member's own errors name the second node
 		default:
 			members = append(members, v)
 		}
@@ -204,6 +213,37 @@ func (v view) foreign(home string) bool {
 	return v.err == nil && v.status.ClusterID != "" && v.status.ClusterID != home
 }
 
+// original returns the member that has the id of the view's node, if the others reach it at another address.
+func (v view) original(views []view) *wire.NodeStatus {
+	own := v.statusOf(v.node)
+	if own == nil {
+		return nil
+	}
+	for _, other := range views {
+		n := other.statusOf(v.node)
+		if n == nil || other.node == v.node || !n.Reachable || n.RaftAddr == own.RaftAddr {
+			continue
+		}
+		sameGroup := other.status.ClusterID == v.status.ClusterID && other.status.Shard == v.status.Shard
+		if sameGroup || v.status.ClusterID == "" {
+			return n
+		}
+	}
+	return nil
+}
+
+// statusOf returns what the view says about a node of its shard, or nil.
+func (v view) statusOf(id string) *wire.NodeStatus {
+	if v.err != nil {
+		return nil
+	}
+	at := slices.IndexFunc(v.status.Nodes, func(n wire.NodeStatus) bool { return n.ID == id })
+	if at < 0 {
+		return nil
+	}
+	return &v.status.Nodes[at]
+}
+
 // addForeign adds a node of another cluster, or replaces the member with the same id.
 func addForeign(out *wire.Status, v view, home string) {
 	line := wire.NodeStatus{ID: v.node, HTTPAddr: v.endpoint, Role: "unknown"}
@@ -287,7 +327,7 @@ func unasked(s *wire.Status, views []view) []string {
 	var out []string
 	for _, n := range s.Nodes {
 		asked := slices.ContainsFunc(views, func(v view) bool {
-			return sameAddress(v.endpoint, n.HTTPAddr) || v.err == nil && v.node == n.ID
+			return sameAddress(v.endpoint, n.HTTPAddr) || v.err == nil && v.node == n.ID && v.original(views) == nil
 		})
 		if n.HTTPAddr != "" && !asked {
 			out = append(out, n.HTTPAddr)

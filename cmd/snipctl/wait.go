@@ -26,9 +26,9 @@ func (a *app) waitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "wait [COLLECTION]",
 		Short: "Wait until the cluster is ready, or a collection is embedded",
-		Long: `Waits until all endpoints are ready, there is a leader, and no node still has to get its vote or to
-rebuild a text index. After that, the next node may be stopped or get a new disk. The exit code is 5
-if it takes longer than --timeout.
+		Long: `Waits until all endpoints are ready, there is a leader, the running nodes reach each other, and no
+node still has to get its vote or to rebuild a text index. After that, the next node may be stopped
+or get a new disk. The exit code is 5 if it takes longer than --timeout.
 
   snipctl wait --nodes 3 --timeout 2m
 
@@ -113,10 +113,12 @@ func (a *app) waitEmbedded(ctx context.Context, cl *client.Client, collection st
 // number of nodes, and no node waiting for its vote. A node that lost its data has no vote until it has caught up.
 // Stopping the next node before that could cost the majority.
 func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
-	if err := a.allReady(ctx); err != nil {
-		return nil, err
-	}
+	notReady := a.allReady(ctx)
 	views := a.survey(ctx)
+	if notReady != nil {
+		// A node doesn't know that its own port is closed. It only misses its leader.
+		return nil, errors.Join(notReady, closedPorts(views))
+	}
 	if err := oneCluster(views); err != nil {
 		return nil, err
 	}
@@ -124,6 +126,14 @@ func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkMembers(status, nodes); err != nil {
+		return nil, errors.Join(err, closedPorts(views))
+	}
+	return status, a.checkRaftPorts(ctx, views)
+}
+
+// checkMembers has the conditions of complete that the status decides.
+func checkMembers(status *wire.Status, nodes int) error {
 	reachable := 0
 	var without []string
 	for _, n := range status.Nodes {
@@ -136,15 +146,15 @@ func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
 	}
 	switch {
 	case checkLeaders(status) != nil:
-		return nil, checkLeaders(status)
+		return checkLeaders(status)
 	case checkCatalogs(status) != nil:
-		return nil, checkCatalogs(status)
+		return checkCatalogs(status)
 	case reachable < nodes:
-		return nil, fmt.Errorf("%d of %d nodes are reachable", reachable, nodes)
+		return fmt.Errorf("%d of %d nodes are reachable", reachable, nodes)
 	case len(without) > 0:
-		return nil, fmt.Errorf("%s has no vote yet, until it has caught up", strings.Join(without, ", "))
+		return fmt.Errorf("%s has no vote yet, until it has caught up", strings.Join(without, ", "))
 	}
-	return status, checkTextIndexes(status)
+	return checkTextIndexes(status)
 }
 
 // checkTextIndexes returns an error while a node rebuilds a text index. After an upgrade, its searches may miss hits

@@ -115,6 +115,20 @@ func (c *Client) StartVerification(
 	return call[wire.Verification](ctx, c, r)
 }
 
+// Report returns what one node sees around it. only limits it to the probes of that name, and store is the URL of a
+// folder to look at instead of the backup store in the node's settings. Both may be empty.
+func (c *Client) Report(ctx context.Context, endpoint, only, store string) (*wire.Report, Meta, error) {
+	query := url.Values{}
+	if only != "" {
+		query.Set(wire.ParamOnly, only)
+	}
+	if store != "" {
+		query.Set(wire.ParamStore, store)
+	}
+	r := &request{method: http.MethodGet, path: path("cluster", "report"), kind: kindNode, pin: endpoint, query: query}
+	return call[wire.Report](ctx, c, r)
+}
+
 // Verification returns the latest full scan of one node's state.
 func (c *Client) Verification(ctx context.Context, endpoint string) (*wire.Verification, Meta, error) {
 	r := &request{method: http.MethodGet, path: path("cluster", "verification"), kind: kindNode, pin: endpoint}

@@ -31,6 +31,8 @@ const (
 	ParamResults        = "results"        // import: all, or errors only
 	ParamForce          = "force"          // removal of a member: even without a quorum; of a shard: give it up
 	ParamPartial        = "partial"        // listing, export: leave out the shards that are down
+	ParamOnly           = "only"           // report: the name of the probes to run
+	ParamStore          = "store"          // report: a folder of backups
 	ParamRate           = "mib_per_second" // of a verification
 	ParamFilter         = "filter"         // JSON, as in a search
 	ParamID             = "id"             // of a document; may be repeated

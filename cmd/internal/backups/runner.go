@@ -6,6 +6,7 @@
 //   - coordinator.go backs up all shards together, through the jobs on other nodes that jobs.go starts and serves.
 //   - shards.go has what a shard's backup needs so that all shards can be restored to one point in time, and
 //     incomplete.go reports the backups for which there is no such point.
+//   - inspect.go says what this node sees in a store, for its report.
 //   - purge.go has what package purge needs of backups, and redact.go hides credentials in the URL of a store.
 package backups
 

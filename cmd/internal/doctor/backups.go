@@ -6,13 +6,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/probe"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// How old the newest backup and the end of the archived log may be, as in the alerts.
+// How old the newest backup and the end of the archived log may be, as in the alerts. A slower schedule raises both.
 const (
 	backupWarn = 26 * time.Hour
 	logFail    = 15 * time.Minute
+	// backupTime is how long a backup may be overdue.
+	backupTime = 2 * time.Hour
+	// firstBackup is how long after its start a node may be without a backup.
+	firstBackup = time.Minute
 )
 
 // BackupNode is what a node reports about backups.
@@ -25,6 +30,8 @@ type BackupNode struct {
 	Now time.Time
 	// Metrics are as in the function Metrics.
 	Metrics map[string]float64
+	Started time.Time
+	Report  wire.Report
 }
 
 // metric returns the value of a metric of backups, whatever its labels are.
@@ -38,9 +45,31 @@ func (n BackupNode) metric(name string) float64 {
 	return 0
 }
 
-// age returns how long ago the time in a metric was.
-func (n BackupNode) age(name string) time.Duration {
-	return max(0, n.Now.Sub(time.Unix(int64(n.metric(name)), 0))).Round(time.Second)
+// interval returns a setting of the node's schedule; 0 if it is unknown.
+func (n BackupNode) interval(setting string) (d time.Duration) {
+	for _, o := range n.Report.Observations {
+		if o.Name == probe.Setting && o.Subject == setting {
+			d, _ = time.ParseDuration(o.Value)
+		}
+	}
+	return d
+}
+
+// newest returns the Unix times of the newest backup that the node knows, and of the end of its log; 0 without one.
+func (n BackupNode) newest() (taken, until int64) {
+	if r := n.Report; r.BackupTaken != nil && r.BackupUntil != nil {
+		return r.BackupTaken.Unix(), r.BackupUntil.Unix()
+	}
+	emptyStore := func(o wire.Observation) bool { return o.Name == probe.BackupStore && o.Value == probe.NoBackup }
+	if slices.ContainsFunc(n.Report.Observations, emptyStore) {
+		return 0, 0 // the metrics may remember a backup that is gone
+	}
+	return int64(n.metric("newest_timestamp_seconds")), int64(n.metric("log_timestamp_seconds"))
+}
+
+// age returns how long ago a Unix time was.
+func (n BackupNode) age(seconds int64) time.Duration {
+	return max(0, n.Now.Sub(time.Unix(seconds, 0))).Round(time.Second)
 }
 
 // Backups judges whether backups are being made. Only one node of each shard makes them, so it doesn't help that others
@@ -54,7 +83,7 @@ func Backups(nodes []BackupNode) (checks []Check) {
 		}
 		switch {
 		case scheduled && n.Chosen:
-			checks = append(checks, scheduleCheck(n))
+			checks = append(checks, scheduleCheck(n, nodes))
 		case scheduled && n.metric("scheduled") == 0:
 			checks = append(checks, newCheck("backups", n.ID, Warn,
 				"it has no backup section: when it is its turn to make the backups, there are none", configureAdvice))
@@ -72,12 +101,17 @@ const configureAdvice = "Give the node the same backup section as the others, an
 	"restart it."
 
 // scheduleCheck judges the node whose turn it is to make the backups.
-func scheduleCheck(n BackupNode) Check {
-	const (
-		name   = "backups"
-		newest = "newest_timestamp_seconds"
-		log    = "log_timestamp_seconds"
-	)
+func scheduleCheck(n BackupNode, all []BackupNode) Check {
+	const name = "backups"
+	// The turn may have just passed to this node, so what the others know counts too.
+	var newest, log int64
+	for _, other := range all {
+		if other.Shard == n.Shard {
+			taken, until := other.newest()
+			newest = max(newest, taken)
+			log = max(log, until)
+		}
+	}
 	advice := "The log of node " + n.ID + " says why. Check that it can write to the store."
 	where := "cluster"
 	if n.Shard != "" {
@@ -89,11 +123,15 @@ func scheduleCheck(n BackupNode) Check {
 			"no backups are being made: it is the turn of "+n.ID+", which has no backup section", configureAdvice)
 	case n.metric("schedule_failing") == 1:
 		return newCheck(name, where, Fail, "no backups are being made: the last attempt of "+n.ID+" has failed", advice)
-	case n.metric(newest) == 0 || n.metric(log) == 0:
+	case log == 0 && n.Now.Sub(n.Started) < firstBackup:
+		return newCheck(name, where, Skip, n.ID+" has just started, and knows of no backup yet", "")
+	case newest == 0 || log == 0:
 		return newCheck(name, where, Warn, n.ID+" knows of no backup yet",
 			"The first one may take a while. If this lasts, see the node's log.")
 	}
-	return newCheck(name, where, judge(n.age(log) > logFail, n.age(newest) > backupWarn),
+	logIsOld := n.age(log) > max(logFail, 2*n.interval(probe.BackupLogEvery))
+	backupIsOld := n.age(newest) > max(backupWarn, n.interval(probe.BackupEvery)+backupTime)
+	return newCheck(name, where, judge(logIsOld, backupIsOld),
 		fmt.Sprintf("the newest is %v old, and the archived log ends %v ago", n.age(newest), n.age(log)), advice)
 }
 

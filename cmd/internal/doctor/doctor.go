@@ -4,7 +4,7 @@
 //
 // doctor.go judges the nodes' status, clocks and metrics; backups.go the backups and the id
 // index; collections.go the settings of collections; and local.go the machine that snipctl
-// runs on.
+// runs on. reports.go compares what the nodes see.
 package doctor
 
 import (
@@ -78,6 +78,9 @@ const (
 	certificateWarn = 30 * 24 * time.Hour
 	certificateFail = 7 * 24 * time.Hour
 
+	// How long after the last start of a node the versions may differ.
+	upgradeTime = 24 * time.Hour
+
 	// How many entries a node may be behind. Its reads are outdated by as much.
 	lagWarn = 1000
 	lagFail = 100_000
@@ -106,8 +109,8 @@ func Worst(checks []Check) Verdict {
 	return worst
 }
 
-// Nodes judges the status of a cluster, or of one of its shards.
-func Nodes(s *wire.Status) []Check {
+// Nodes judges the status of a cluster, or of one of its shards. cutOff are nodes that the leader can't reach.
+func Nodes(s *wire.Status, cutOff ...string) []Check {
 	where := "cluster"
 	if s.Shard != "" {
 		where = "shard " + s.Shard
@@ -128,7 +131,8 @@ func Nodes(s *wire.Status) []Check {
 			voters++
 		}
 		// A node that starts or gets a snapshot can neither vote nor acknowledge a write.
-		if n.Voter && n.Reachable && !n.Restoring && n.Role != "unknown" {
+		running := n.Reachable && !n.Restoring && n.Role != "unknown"
+		if n.Voter && running && !slices.Contains(cutOff, n.ID) {
 			up++
 		}
 		if !n.Reachable {
@@ -147,7 +151,8 @@ func Nodes(s *wire.Status) []Check {
 func majority(where string, voters, up int, without []string) Check {
 	all, quorum := voters+len(without), voters/2+1
 	found := fmt.Sprintf("%d of %d voters are up, %d are needed", up, all, quorum)
-	advice := "One more failure stops all writes. Start the missing nodes, and let them get the data: `snipctl wait`."
+	advice := "One more failure stops all writes. Start or reconnect the missing nodes, and let them get the data: " +
+		"`snipctl wait`."
 	if len(without) > 0 {
 		found += "; no vote yet: " + strings.Join(without, ", ")
 		advice = "Don't stop a node until all have their votes: `snipctl wait`. Remove those that won't come back."
@@ -160,7 +165,12 @@ func majority(where string, voters, up int, without []string) Check {
 		advice = "Writes fail until enough are up. " +
 			"If they are lost for good, go on with `snipdb recover`, as the runbook says."
 	}
-	return newCheck("majority", where, judge(up < quorum, up == quorum && all > 1), found, advice)
+	c := newCheck("majority", where, judge(up < quorum, up == quorum && all > 1), found, advice)
+	if c.Verdict == OK && all%2 == 0 {
+		c.Advice = fmt.Sprintf("%d voters survive no more failures than %d. A removed node joins again if it is "+
+			"started with an empty data directory: see `snipctl members list`.", all, all-1)
+	}
+	return c
 }
 
 func nameOf(n wire.NodeStatus) string {
@@ -295,11 +305,13 @@ func IDs(s *wire.Status) (checks []Check) {
 	return checks
 }
 
-// Versions checks that all nodes and snipctl have the same version.
+// Versions checks that all nodes and snipctl have the same version, unless an upgrade may be in progress.
 func Versions(s *wire.Status, own string) Check {
 	byVersion := map[string][]string{}
+	upgrading := false
 	for _, n := range s.Nodes {
 		if n.Reachable {
+			upgrading = upgrading || time.Since(n.Started.Time) < upgradeTime
 			byVersion[n.Version] = append(byVersion[n.Version], n.ID)
 		}
 	}
@@ -313,9 +325,13 @@ func Versions(s *wire.Status, own string) Check {
 	if snipctlDiffers {
 		found = append(found, own+" (snipctl)")
 	}
-	return newCheck("version", "cluster", judge(false, len(byVersion) > 1 || snipctlDiffers),
+	c := newCheck("version", "cluster", judge(false, len(byVersion) > 1 || snipctlDiffers),
 		strings.Join(found, ", "),
 		"Upgrade all nodes and snipctl to the same version, one node at a time, the leader last.")
+	if upgrading && len(byVersion) > 1 {
+		c.Verdict = OK // with the advice
+	}
+	return c
 }
 
 // ClockSample is one reading of a node's clock.
@@ -410,14 +426,23 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 	checks = append(checks, memoryLimit(node, values, budget)...)
 	for _, file := range []string{"node.crt", "ca.crt"} {
 		if seconds, ok := values[`snipdb_certificate_expiry_timestamp_seconds{file="`+file+`"}`]; ok {
-			expires := time.Unix(int64(seconds), 0).UTC()
-			left := time.Until(expires)
-			checks = append(checks, newCheck("certificate", node, judge(left < certificateFail, left < certificateWarn),
-				fmt.Sprintf("%s is valid until %s", file, expires.Format(time.DateTime)),
-				"Make a new one with `snipdb cert`. The node uses it without a restart."))
+			checks = append(checks, Certificate(node, file, time.Unix(int64(seconds), 0)))
 		}
 	}
 	return append(checks, vectorMemory(node, values)...)
+}
+
+// Certificate judges how long the certificate in a file is still valid.
+func Certificate(where, file string, expires time.Time) Check {
+	advice := "Run `snipdb prepare FOLDER --renew` on the cluster's folder, and copy the folders in it again. " +
+		"Nodes need no restart. Certificates that were made by hand are renewed with `snipdb cert`."
+	if file == "ca.crt" {
+		advice = "Follow \"Replace the CA\" in the manual's SECURITY.md. Until then, `snipdb prepare FOLDER --renew` " +
+			"can't extend a certificate beyond this date."
+	}
+	left := time.Until(expires)
+	return newCheck("certificate", where, judge(left < certificateFail, left < certificateWarn),
+		fmt.Sprintf("%s is valid until %s", file, expires.UTC().Format(time.DateTime)), advice)
 }
 
 // memoryLimit warns if a node's models and budgets don't fit into its memory limit.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -91,15 +92,20 @@ func space(dir string) Check {
 	if err != nil {
 		return newCheck("disk space", dir, Skip, err.Error(), "")
 	}
-	return newCheck("disk space", dir, judge(free < diskFail, free < diskWarn),
+	mark := max(total/20, 64<<20) // a node's default low-water mark on a small disk
+	return newCheck("disk space", dir, judge(free < min(diskFail, mark), free < min(diskWarn, diskSpare*mark)),
 		fmt.Sprintf("%s of %s free", bytesText(free), bytesText(total)),
 		"Free space, or move the data directory.")
 }
 
-// goMemory is what a node needs in addition to RocksDB's budget.
+// goMemory is what a node needs in addition to RocksDB's budget, unless that is smaller.
 const goMemory = 512 << 20
 
-// Machine checks the limits of this machine and shell, for a node with the given memory budget.
+// defaultBudget is RocksDB's budget in the default profile.
+const defaultBudget = 1 << 30
+
+// Machine checks the limits of this machine and shell, for a node with the given memory budget. 0 means the budget
+// that a node would choose here.
 func Machine(budget uint64) []Check {
 	return []Check{openFiles(), machineMemory(budget)}
 }
@@ -119,10 +125,18 @@ func machineMemory(budget uint64) Check {
 	if err != nil {
 		return newCheck("memory", "here", Skip, err.Error(), "")
 	}
+	return judgeMemory(available, limit, budget)
+}
+
+// judgeMemory judges a machine's available memory. limit is that of the container, or 0.
+func judgeMemory(available, limit, budget uint64) Check {
 	if limit > 0 {
 		available = min(available, limit)
 	}
-	return newCheck("memory", "here", judge(available < budget, available < budget+goMemory),
+	if budget == 0 {
+		budget = min(defaultBudget, cmp.Or(limit/2, defaultBudget))
+	}
+	return newCheck("memory", "here", judge(available < budget, available < budget+min(budget, goMemory)),
 		fmt.Sprintf("%s available for a budget of %s", bytesText(available), bytesText(budget)),
 		"Lower --memory, or use --profile small.")
 }

@@ -84,6 +84,7 @@ func (b *backend) Loading() int                          { return b.fsm.Loading(
 type admin struct {
 	*cluster.Group
 	*backups.Runner
+	*reporter
 	purge  *purge.Runner
 	shards *shards.Shards
 	store  *storage.Store

@@ -83,6 +83,7 @@ type Config struct {
 	// unknownVariables are environment variables that start with SNIPDB_ but
 	// match no setting. They are logged.
 	unknownVariables []string
+	loaded           loaded
 }
 
 // Minimums; anything lower is a misconfiguration.

@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/fsm/snapshot"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -25,7 +26,10 @@ var _ interface {
 } = (*backend)(nil)
 
 // What httpapi looks for in its Admin.
-var _ interface{ Scheduled() string } = (*admin)(nil)
+var _ interface {
+	Scheduled() string
+	Report(ctx context.Context, only, store string) (*wire.Report, error)
+} = (*admin)(nil)
 
 // What httpapi/internal/query looks for in the Embedders.
 var _ interface {

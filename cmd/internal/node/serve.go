@@ -12,6 +12,7 @@
 //     reports nodes whose embedders differ.
 //   - budget.go checks that the settings and models fit into the memory limit, and memory.go and malloc_linux.go keep
 //     the process within it.
+//   - report.go and report_settings.go have the probes whose results snipctl doctor compares.
 //   - reclaim.go frees the disk space of deleted data, and metrics.go exports the statistics of the process and of
 //     storage.
 package node
@@ -86,6 +87,8 @@ type server struct {
 	backups       *backups.Runner
 	purge         *purge.Runner
 	api           *httpapi.Server
+	// ping connects to the Raft port of a node of any shard.
+	ping func(ctx context.Context, addr, node string) error
 	// served receives the error with which the API's accept loop ended.
 	served chan error
 }
@@ -394,7 +397,10 @@ func (s *server) serveAPI() error {
 	registerReady(cluster.GroupRegisterer(s.registry, s.config.Shard), s.shards.Ready)
 	s.api, err = httpapi.New(
 		&backend{shards: s.shards, group: s.group, fsm: s.fsm},
-		&admin{Group: s.group, Runner: s.backups, purge: s.purge, shards: s.shards, store: s.store},
+		&admin{
+			Group: s.group, Runner: s.backups, purge: s.purge, shards: s.shards, store: s.store,
+			reporter: &reporter{s: s, identify: discoverer(s.certs)},
+		},
 		options,
 	)
 	if err != nil {

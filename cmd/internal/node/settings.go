@@ -34,7 +34,11 @@ func (c *Config) Load(f *pflag.FlagSet, file string, environ []string) error {
 	c.unknownVariables = slices.DeleteFunc(values.Unknown, failpoint.IsVariable)
 	c.containerMemory = cgroup.MemoryLimit("/")
 	c.complete()
-	return c.Validate()
+	if err := c.Validate(); err != nil {
+		return err
+	}
+	c.remember(f, file)
+	return nil
 }
 
 // CheckFile returns the problems of a configuration file that are the same on every machine, such as unknown keys and

@@ -17,6 +17,9 @@ func (s *server) openShards(ctx context.Context) (err error) {
 	if err := s.checkShard(); err != nil {
 		return err
 	}
+	// The endpoint of a Raft group is named after its shard, and no shard's name has a slash.
+	endpoint := s.host.NewEndpoint("/shards")
+	s.ping = endpoint.Ping
 	s.shards, err = shards.Open(ctx, shards.Options{
 		Name:         s.config.Shard,
 		NodeID:       s.config.NodeID,
@@ -25,11 +28,10 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		MayBootstrap: s.config.BootstrapExpect > 0,
 		Identify:     discoverer(s.certs),
 		State:        shardState{s.fsm},
-		// The endpoint of a Raft group is named after its shard, and no shard's name has a slash.
-		Endpoint:   s.host.NewEndpoint("/shards"),
-		Logger:     s.log,
-		Registerer: cluster.GroupRegisterer(s.registry, s.config.Shard),
-		CheckModel: s.checkModel,
+		Endpoint:     endpoint,
+		Logger:       s.log,
+		Registerer:   cluster.GroupRegisterer(s.registry, s.config.Shard),
+		CheckModel:   s.checkModel,
 	})
 	return err
 }

@@ -206,7 +206,8 @@ var mayImport = map[string][]string{
 	"cmd/internal/notices":  {},
 	"cmd/internal/settings": {},
 	"cmd/internal/bench":    {"httpapi/client", "httpapi/wire", "storage/snippet"},
-	"cmd/internal/doctor":   {"cmd/internal/cgroup", "httpapi/wire", "storage/snippet"},
+	"cmd/internal/probe":    {"httpapi/wire"},
+	"cmd/internal/doctor":   {"cmd/internal/probe", "cmd/internal/cgroup", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/period":   {"httpapi/wire"},
 	"cmd/internal/remote":   {"httpapi/client", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/mcpserver": {
@@ -222,12 +223,14 @@ var mayImport = map[string][]string{
 	"cmd/snipctl": {
 		"cmd/internal/display", "cmd/internal/ingest", "httpapi/fallback",
 		"cmd/internal/mcpserver", "cmd/internal/period", "cmd/internal/remote",
+		"cluster/certs", "cmd/internal/probe",
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
 		"storage/snippet", "storage/atomicfile",
 	},
 	"cmd/internal/datadir": {"cluster/raftlog", "storage/atomicfile"},
 	"cmd/internal/jobs":    {"cluster/contract"},
 	"cmd/internal/backups": {
+		"cmd/internal/probe",
 		"storage", "fsm", "fsm/backup", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
 		"cmd/internal/jobs",
 	},
@@ -246,7 +249,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
 		"cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
 		"cluster/embedder/bert", "cluster/embedder/hub", "cluster/fair",
-		"cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
+		"cmd/internal/probe", "cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
 		"cmd/internal/purge",
 	},
 	"cmd/internal/prepare": {

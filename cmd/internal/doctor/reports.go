@@ -1,0 +1,205 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/cmd/internal/probe"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// rule says what it means if a probe fails on a node, or if nodes get different values.
+type rule struct {
+	verdict Verdict
+	fine    string // the finding if neither is the case
+	differ  string // introduces different values
+	advice  string
+}
+
+var rules = map[string]rule{
+	probe.RaftPort: {
+		verdict: Fail,
+		fine:    "the running nodes reach each other",
+		advice: "The node runs. Open this port to all nodes in the firewalls of both sides, or correct its --raft-addr " +
+			"and --raft-advertise. If the error is about TLS, see the other findings.",
+	},
+	probe.APIAddress: {
+		verdict: Warn,
+		fine:    "the running nodes reach each other",
+		advice: "Joining nodes, redirects and snipctl use this address. Open the port to all nodes, or correct " +
+			"--http-advertise.",
+	},
+	probe.BackupStore: {
+		verdict: Fail,
+		fine:    "the nodes see the same backups",
+		differ:  "the nodes don't see the same store",
+		advice: "A restore may find an old state, or none. Give all nodes access to one bucket, or mount one shared " +
+			"folder on all of them. Then run `snipctl backup create`.",
+	},
+	probe.Folder: {
+		verdict: Fail,
+		fine:    "the nodes can write to their folders",
+		advice:  "Put the folder back, mount it read-write, or give it to the user that runs the node.",
+	},
+	probe.Authority: {
+		verdict: Warn,
+		fine:    "the nodes trust the same CA",
+		differ:  "the nodes have different CAs",
+		advice: "Certificates of every CA in a node's ca.crt work there. Finish \"Replace the CA\" in the manual's " +
+			"SECURITY.md, and copy the files of each step to all nodes.",
+	},
+	probe.Setting: {
+		verdict: Warn,
+		fine:    "the nodes agree where they must",
+		differ:  "the nodes differ",
+		advice:  "Give all nodes the same value, and restart those that change, one at a time.",
+	},
+	probe.SettingsFile: {
+		verdict: Warn,
+		fine:    "no change waits for a restart",
+		advice: "Undo the change, or restart the nodes one at a time, with `snipctl wait` after each. A node with " +
+			"another data-dir starts empty.",
+	},
+	probe.NextStart: {
+		verdict: Fail,
+		fine:    "settings and certificates can be loaded",
+		advice:  "The node runs with what it loaded earlier, but won't start again. Correct its files before a restart.",
+	},
+	probe.ModelServer: {
+		verdict: Fail,
+		fine:    "the nodes get responses",
+		advice:  "Check that the server runs, and the node's URL, model and key for it.",
+	},
+}
+
+// laterRule is for the probes of a later release.
+var laterRule = rule{verdict: Warn, fine: "no problem", differ: "the nodes differ", advice: "See the nodes' logs."}
+
+// topic is what several nodes have observed.
+type topic struct{ subject, peer string }
+
+// nodesBy has the ids of the nodes that have reported each text.
+type nodesBy map[string][]string
+
+func (n nodesBy) String() string {
+	var parts []string
+	for text, ids := range n {
+		parts = append(parts, strings.Join(slices.Sorted(slices.Values(ids)), ", ")+": "+text)
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, "; ")
+}
+
+// tally has the observations of one topic.
+type tally struct {
+	topic
+	values, errors nodesBy
+	// definite is true if some error is not a timeout.
+	definite bool
+}
+
+// Compare judges the nodes' reports: no probe may fail, and all nodes must get the same values. It ignores probes of
+// peers that are down according to nodes, because Nodes reports those.
+func Compare(reports []wire.Report, nodes []wire.NodeStatus) (checks []Check) {
+	running := map[string]bool{}
+	for _, n := range nodes {
+		running[n.ID] = n.Reachable
+	}
+	byName := map[string][]*tally{}
+	for _, report := range reports {
+		for _, o := range report.Observations {
+			if o.Peer == "" || running[o.Peer] {
+				byName[o.Name] = count(byName[o.Name], report.Node, o)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		r := cmp.Or(rules[name], laterRule)
+		var found []Check
+		for _, t := range byName[name] {
+			found = append(found, t.judge(name, r)...)
+		}
+		if len(found) == 0 {
+			found = []Check{newCheck(name, "cluster", OK, r.fine, "")}
+		}
+		checks = append(checks, found...)
+	}
+	return checks
+}
+
+// count adds a node's observation to the tally of its topic.
+func count(all []*tally, node string, o wire.Observation) []*tally {
+	about := topic{subject: o.Subject, peer: o.Peer}
+	at := slices.IndexFunc(all, func(t *tally) bool { return t.topic == about })
+	if at < 0 {
+		at = len(all)
+		all = append(all, &tally{topic: about, values: nodesBy{}, errors: nodesBy{}})
+	}
+	t := all[at]
+	if o.Value != "" {
+		t.values[o.Value] = append(t.values[o.Value], node)
+	}
+	if o.Error != "" {
+		t.errors[o.Error] = append(t.errors[o.Error], node)
+		t.definite = t.definite || !o.TimedOut
+	}
+	return all
+}
+
+func (t *tally) judge(name string, r rule) (checks []Check) {
+	if t.peer != "" && len(t.errors) > 0 {
+		found := fmt.Sprintf("%s can't be reached from %s", t.subject, t.errors)
+		return []Check{newCheck(name, t.peer, r.verdict, found, r.advice)}
+	}
+	prefix := ""
+	if t.subject != "" {
+		prefix = t.subject + ": "
+	}
+	if len(t.values) > 1 {
+		found := fmt.Sprintf("%s%s (%s)", prefix, r.differ, t.values)
+		checks = append(checks, newCheck(name, "cluster", r.verdict, found, r.advice))
+	}
+	verdict := r.verdict
+	if !t.definite { // a store or a model server may only be slow
+		verdict = Warn
+	}
+	for _, text := range slices.Sorted(maps.Keys(t.errors)) {
+		checks = append(checks, newCheck(name, strings.Join(t.errors[text], ","), verdict, prefix+text, r.advice))
+	}
+	return checks
+}
+
+// ReportOfStatus returns what a node's status says about the others' Raft ports, through which it has asked them. It
+// stands in for a report, which takes an administrator and a node that knows the route.
+func ReportOfStatus(node string, s *wire.Status) wire.Report {
+	nodes := slices.Clone(s.Nodes)
+	for _, shard := range s.Shards {
+		if shard.Name != s.Shard && shard.State != wire.ShardDrained {
+			nodes = append(nodes, shard.Nodes...)
+		}
+	}
+	report := wire.Report{Node: node}
+	for _, n := range nodes {
+		if !n.Reachable {
+			report.Observations = append(report.Observations, wire.Observation{
+				Name: probe.RaftPort, Subject: n.RaftAddr, Peer: n.ID, Error: strings.Join(n.Errors, "; "),
+			})
+		}
+	}
+	return report
+}
+
+// CutOff returns the nodes whose Raft port a leader can't reach.
+func CutOff(reports []wire.Report, leader string) (ids []string) {
+	for _, report := range reports {
+		for _, o := range report.Observations {
+			if report.Node == leader && o.Name == probe.RaftPort && o.Error != "" {
+				ids = append(ids, o.Peer)
+			}
+		}
+	}
+	return ids
+}

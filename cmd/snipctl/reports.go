@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/probe"
+	"github.com/snipdb/snipdb/cmd/internal/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+const (
+	// patientTimeout replaces surveyTimeout where a busy node must not be taken for a dead one.
+	patientTimeout = 3 * time.Second
+	// reportTimeout limits the request for a report, for which a node gets the status and then runs its probes.
+	reportTimeout = patientTimeout + probe.Timeout
+	// recheckPause is the time after which a finding is checked again. A node loads new certificates within it.
+	recheckPause = time.Second
+)
+
+// confirmed runs checks, and once more if they find something. The nodes are not asked at the same instant, so a
+// backup or an election in between looks like a fault.
+func confirmed(ctx context.Context, run func(context.Context) []doctor.Check) []doctor.Check {
+	checks := run(ctx)
+	if doctor.Worst(checks) == doctor.OK {
+		return checks
+	}
+	select {
+	case <-ctx.Done():
+		return checks
+	case <-time.After(recheckPause):
+		return run(ctx)
+	}
+}
+
+// withMembers adds the views of the members that are not among the endpoints, and merges all.
+func (a *app) withMembers(ctx context.Context, views []view, limit time.Duration) ([]view, *wire.Status, error) {
+	status, err := merge(views)
+	if err != nil {
+		return views, nil, err
+	}
+	views = slices.Concat(views, a.surveyWithin(ctx, unasked(status, views), limit))
+	status, err = merge(views)
+	return views, status, err
+}
+
+// memberViews returns one view of each node of the cluster that has responded.
+func memberViews(views []view) (members []view) {
+	home := homeCluster(views)
+	for _, v := range views {
+		known := slices.ContainsFunc(members, func(m view) bool { return m.node == v.node })
+		if v.err == nil && !known && !v.foreign(home) && v.original(views) == nil {
+			members = append(members, v)
+		}
+	}
+	return members
+}
+
+// reports asks the nodes what they see, in parallel. only and store are as in client.Report. For a node that gives no
+// report, it uses the status, and missing says why.
+func (a *app) reports(
+	ctx context.Context, views []view, only, store string,
+) (reports []wire.Report, missing []doctor.Check) {
+	views = memberViews(views)
+	reports = make([]wire.Report, len(views))
+	errs := make([]error, len(views))
+	var wait sync.WaitGroup
+	for i, v := range views {
+		wait.Go(func() {
+			reports[i] = doctor.ReportOfStatus(v.node, v.status)
+			errs[i] = a.onceWithin(ctx, v.endpoint, reportTimeout, func(ctx context.Context, cl *client.Client) error {
+				report, _, err := cl.Report(ctx, v.endpoint, only, store)
+				if err == nil {
+					reports[i] = *report
+				}
+				return err
+			})
+		})
+	}
+	wait.Wait()
+	for i, err := range errs {
+		if err != nil {
+			missing = append(missing, missingReport(views[i].node, err))
+		}
+	}
+	return reports, missing
+}
+
+func missingReport(node string, err error) doctor.Check {
+	c := doctor.Check{Name: "report", Where: node, Verdict: doctor.Skip}
+	refused, ok := errors.AsType[*client.Error](err)
+	switch {
+	case ok && refused.Status == http.StatusNotFound:
+		c.Found = "it runs an older release, so its settings and files aren't compared"
+	case ok && refused.Status == http.StatusForbidden:
+		c.Found = "only an administrator may compare its settings and files"
+	default:
+		c.Verdict = doctor.Warn
+		c.Found = remote.Cause(err)
+		c.Advice = "Its settings and files weren't compared. Try again."
+	}
+	return c
+}
+
+// failures returns the failed checks of one name as an error, or nil.
+func failures(checks []doctor.Check, name string) error {
+	var errs []error
+	for _, c := range checks {
+		if c.Name == name && c.Verdict == doctor.Fail {
+			errs = append(errs, fmt.Errorf("%s (%s): %s. %s", c.Name, c.Where, c.Found, c.Advice))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// closedPorts returns an error if the views show that a running node can't be reached by another one.
+func closedPorts(views []view) error {
+	var reports []wire.Report
+	for _, v := range memberViews(views) {
+		reports = append(reports, doctor.ReportOfStatus(v.node, v.status))
+	}
+	var nodes []wire.NodeStatus
+	if status, err := merge(views); err == nil {
+		nodes = status.Nodes
+	}
+	return failures(doctor.Compare(reports, nodes), probe.RaftPort)
+}
+
+// checkRaftPorts is closedPorts for all members, also those that are not among the endpoints.
+func (a *app) checkRaftPorts(ctx context.Context, views []view) error {
+	views, status, err := a.withMembers(ctx, views, surveyTimeout)
+	if err != nil {
+		return err
+	}
+	// Reports decide, because a status uses open connections, which a firewall may have spared, and has little patience
+	// with a busy node. But they would wait for a machine that is down, so then it takes a suspicion.
+	someDown := slices.ContainsFunc(status.Nodes, func(n wire.NodeStatus) bool { return !n.Reachable })
+	if someDown && closedPorts(views) == nil {
+		return nil
+	}
+	reports, _ := a.reports(ctx, views, probe.RaftPort, "")
+	return errors.Join(ctx.Err(), failures(doctor.Compare(reports, status.Nodes), probe.RaftPort))
+}
+
+// checkSharedFolder returns an error if the store of a task is a folder in which the nodes see different backups. to is
+// the store that the user has named, or "".
+func (a *app) checkSharedFolder(ctx context.Context, task *wire.BackupTask, to string) error {
+	if !strings.HasPrefix(task.To, "file://") {
+		return nil
+	}
+	views, _, _ := a.withMembers(ctx, a.surveyWithin(ctx, a.endpoints, patientTimeout), patientTimeout)
+	checks := confirmed(ctx, func(ctx context.Context) []doctor.Check {
+		reports, _ := a.reports(ctx, views, probe.BackupStore, to)
+		return doctor.Compare(reports, nil)
+	})
+	return failures(checks, probe.BackupStore)
+}
