@@ -495,9 +495,7 @@ func (d *describer) structSchema(typ reflect.Type) object {
 	}
 	properties, required := object{}, []string{}
 	schema := object{"type": "object", "description": d.comments[typ.Name()], "properties": properties}
-	// The node refuses unknown fields in every request. Released descriptions don't say so for the limits, and tools
-	// that compare descriptions take the addition for a breaking change.
-	if !d.answers && typ != reflect.TypeFor[wire.LimitsInput]() {
+	if !d.answers {
 		schema["additionalProperties"] = false
 	}
 	d.schemas[typ.Name()] = schema
