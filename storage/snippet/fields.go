@@ -114,11 +114,37 @@ type Lookup struct {
 	First, Last []byte
 	// Narrow, if not nil, finds the same documents by many smaller ranges.
 	Narrow *Lookup
+	// narrow makes Narrow.
+	narrow func() *Lookup
 }
 
 // Lookup says which documents may match the filter, except for those with the key ManyFields. It is nil
 // if the index doesn't help.
-func (f *Filter) Lookup() *Lookup { return f.node.lookup() }
+func (f *Filter) Lookup() *Lookup {
+	l := f.node.lookup()
+	if l != nil {
+		l.addNarrow(maxNarrow)
+	}
+	return l
+}
+
+// maxNarrow bounds the times of a filter that get a Lookup.Narrow, each of which takes 50 KB.
+const maxNarrow = 32
+
+// addNarrow sets Narrow in up to n lookups, and returns how many of n are left.
+func (l *Lookup) addNarrow(n int) int {
+	if l.narrow != nil && n > 0 {
+		l.Narrow = l.narrow()
+		n--
+	}
+	for _, one := range l.All {
+		n = one.addNarrow(n)
+	}
+	for _, one := range l.Any {
+		n = one.addNarrow(n)
+	}
+	return n
+}
 
 // lookup returns the documents with a key between two prefixes, and those with a list on the way to the
 // field: the index doesn't have what is in the list's objects.
@@ -274,7 +300,12 @@ func (v operand) lookup(p path) *Lookup {
 		key := v.appendKey(p.key())
 		return &Lookup{First: key, Last: key}
 	}
-	// A time may be written in each zone. The keys have its minutes.
+	narrow := func() *Lookup { return v.lookupSpellings(p) }
+	return &Lookup{First: v.appendLowest(p.key()), Last: v.appendHighest(p.key()), narrow: narrow}
+}
+
+// lookupSpellings returns the documents with a time as it is written in each zone. The keys have its minutes.
+func (v operand) lookupSpellings(p path) *Lookup {
 	narrow := &Lookup{}
 	for zone := earliestZone; zone <= latestZone; zone += zoneStep {
 		local := v.time.UTC().Add(zone).Format("2006-01-02T15:04")
@@ -284,7 +315,7 @@ func (v operand) lookup(p path) *Lookup {
 			narrow.Any = append(narrow.Any, &Lookup{First: key, Last: key})
 		}
 	}
-	return &Lookup{First: v.appendLowest(p.key()), Last: v.appendHighest(p.key()), Narrow: narrow}
+	return narrow
 }
 
 // appendLowest appends a prefix that isn't above the key of any value that is equal or greater.

@@ -181,7 +181,7 @@ func (p *filterParser) object(field string, raw []byte, depth int) (node, error)
 			err = fieldErrorf(at,
 				"is no operator here: there are $and, $or and $not, and those of a field, as in {\"year\": {\"$gte\": 2020}}")
 		default:
-			n, err = p.field(at, key, value, depth)
+			n, err = p.field(at, newPath(key), value, depth)
 		}
 		if err != nil {
 			return nil, err
@@ -224,11 +224,10 @@ func (p *filterParser) list(field, operator string, raw []byte, depth int) (node
 }
 
 // field parses the condition of one field: a value, or an object of operators.
-func (p *filterParser) field(field, key string, raw []byte, depth int) (node, error) {
+func (p *filterParser) field(field string, path path, raw []byte, depth int) (node, error) {
 	if depth >= MaxFilterDepth {
 		return nil, fieldErrorf(field, "is nested deeper than %d levels", MaxFilterDepth)
 	}
-	path := newPath(key)
 	if raw = bytes.TrimSpace(raw); raw[0] != '{' {
 		return p.compare(field, path, "$eq", raw)
 	}
@@ -244,7 +243,7 @@ func (p *filterParser) field(field, key string, raw []byte, depth int) (node, er
 		at, value := field+"."+operator, operators[operator]
 		var n node
 		if operator == "$not" {
-			if n, err = p.field(at, key, value, depth+1); err == nil {
+			if n, err = p.field(at, path, value, depth+1); err == nil {
 				n = not{n}
 			}
 		} else {

@@ -83,10 +83,13 @@ func appendCanonical(dst, raw []byte, depth int) ([]byte, error) {
 		return append(dst, '}'), nil
 	case '[':
 		dst = append(dst, '[')
-		for i, element := range slices.Collect(arrayElements(raw)) {
-			if i > 0 {
+		for rest := raw[1 : len(raw)-1]; len(rest) > 0; {
+			if rest[0] == ',' {
+				rest = rest[1:]
 				dst = append(dst, ',')
 			}
+			element := rest[:valueLength(rest)]
+			rest = rest[len(element):]
 			if dst, err = appendCanonical(dst, element, depth+1); err != nil {
 				return nil, err
 			}

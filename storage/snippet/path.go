@@ -16,7 +16,8 @@ type path struct {
 func newPath(key string) path {
 	p := path{whole: appendString(nil, key)}
 	if strings.Contains(key, ".") {
-		for _, part := range strings.Split(key, ".") {
+		// A path that is deeper than metadata can be finds nothing, however its rest is split.
+		for _, part := range strings.SplitN(key, ".", MaxMetadataDepth+2) {
 			p.parts = append(p.parts, appendString(nil, part))
 		}
 	}
