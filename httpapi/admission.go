@@ -2,8 +2,10 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 )
 
@@ -14,7 +16,7 @@ import (
 //	AdmitReserved    the last connections are reserved for operators, and owners who have few (transport.Server)
 //	enter            a place of the request's class (transport.Gate)
 //	admitWrite       at the leader: what will decide again when the write is proposed (Guard, package cluster)
-//	reserveMemory    memory for the body
+//	reserveMemory    memory for the body; what it becomes is charged later (openAccount)
 
 // newGates makes a gate for each class but health.
 func newGates(o settings, m *metrics) map[class]*transport.Gate {
@@ -76,6 +78,21 @@ func (x *exchange) admitWrite() error {
 	err := x.s.backend.AdmitWrite(x.origin(1), max(x.g.Request.ContentLength, 0), x.route.mayOnlyDelete())
 	x.s.metrics.CountRate(err)
 	return err
+}
+
+// freeBytes is what a request may take without reserving it, besides as much as its body. So ordinary requests never
+// wait for large ones. The gates and the memory for bodies bound the sum.
+const freeBytes = 32 << 10
+
+// openAccount returns a context with the request's account. Admin routes have none, because they never wait (H9), and
+// an import has one for each line.
+func (x *exchange) openAccount(ctx context.Context, owner fair.Owner) context.Context {
+	if x.route.Class == classAdmin || x.route.Kind == byStream {
+		return ctx
+	}
+	x.account = x.s.accounts.Open(owner)
+	x.account.Credit(freeBytes)
+	return budget.With(ctx, &x.account)
 }
 
 // reserveMemory reserves memory for n bytes of the body, and returns the function

@@ -11,7 +11,7 @@ import (
 // applyBatch applies up to snippet.MaxBatch operations, all or none.
 func applyBatch(c *call) (*reply, error) {
 	var in batchBody
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, writeLists...); err != nil {
 		return nil, err
 	}
 	result, err := c.write.Batch(c.ctx(), in.Operations)

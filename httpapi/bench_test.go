@@ -39,7 +39,7 @@ func BenchmarkDecodeEmbeddings(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		var in write.EmbeddingsBody
-		if err := jsonbody.Decode(body, &in); err != nil {
+		if err := jsonbody.Decode(b.Context(), body, &in); err != nil {
 			b.Fatal(err)
 		}
 		if _, err := new(write.Builder).PutEmbeddings("d", in.Model, in.Embeddings); err != nil {

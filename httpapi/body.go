@@ -6,8 +6,27 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/facts"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The limits of the lists in bodies, at which decoding stops.
+var (
+	writeLists = []jsonbody.Limit{
+		{Name: "operations", Max: snippet.MaxBatch},
+		{Name: "snippets", Max: snippet.MaxSnippets, Code: wire.CodeLimitExceeded},
+		{Name: "content", Max: snippet.MaxSnippets, Code: wire.CodeLimitExceeded},
+		{Name: "embeddings", Max: snippet.MaxSnippets},
+	}
+	searchLists = []jsonbody.Limit{
+		{Name: "owners", Max: snippet.MaxSearchOwners},
+		{Name: "ids", Max: snippet.MaxSearchIDs},
+	}
+	idList    = jsonbody.Limit{Name: "ids", Max: snippet.MaxPage}
+	factLists = []jsonbody.Limit{idList, {Name: "tags", Max: facts.MaxTags}, {Name: "replaces", Max: facts.MaxReplaces}}
 )
 
 // readBody reads the whole body into c.body, within the route's limit and the
@@ -40,6 +59,7 @@ func (x *exchange) readBody() error {
 			return err
 		}
 	}
+	x.account.Credit(got.Received)
 	x.body = got.Bytes
 	x.freeBody = got.Free
 	return nil

@@ -1,14 +1,10 @@
 package httpapi
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -48,10 +44,6 @@ func (x *exchange) readInput() (err error) {
 	if err = x.readBody(); err != nil {
 		return err
 	}
-	if x.route.Body.hasTooManyTokens(x.body) {
-		return apierr.New(wire.CodeInvalidJSON, "", "the body has more than %d JSON tokens: shorten its lists",
-			maxTokens)
-	}
 	if x.route.BodyForm == nil {
 		return nil
 	}
@@ -64,53 +56,15 @@ func (x *exchange) readInput() (err error) {
 	return err
 }
 
-// maxTokens bounds the JSON tokens in a long body. Lists are checked against their limits only after they are
-// decoded, and 16 MiB of empty objects would decode to hundreds of megabytes. A valid body has fewer tokens: most are
-// those of its filter, at most one for each byte.
-const maxTokens = 2 * snippet.MaxFilterBytes
-
-// hasTooManyTokens checks a body that is longer than usual. A file is exempt, because a child process with a limit on
-// its memory decodes it.
-func (b *body) hasTooManyTokens(text []byte) bool {
-	if b.File || b.Usual == 0 || int64(len(text)) <= b.Usual {
-		return false
-	}
-	d := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimPrefix(text, []byte("\uFEFF"))),
-		jsontext.AllowDuplicateNames(true))
-	var tokens int
-	var inSnippets bool
-	for tokens <= maxTokens {
-		token, err := d.ReadToken()
-		if err != nil { // the end, or an error that decoding reports
-			return false
-		}
-		if b.Vectors && d.StackDepth() == 1 && token.Kind() == '"' {
-			inSnippets = strings.EqualFold(token.String(), "snippets")
-		}
-		// A valid body may have any number of these tokens: see body.Vectors and body.Depth.
-		vectorValue := inSnippets && token.Kind() == '0'
-		belowDepth := b.Depth != 0 && d.StackDepth() > b.Depth
-		if !vectorValue && !belowDepth {
-			tokens++
-		}
-	}
-	return true
-}
-
 func translateSelection(c *call) ([]byte, error) {
 	var in wire.SelectionInput
-	// The body is decoded twice, because in can't tell "ids": null from a body without ids.
-	var fields struct {
-		IDs    json.RawMessage `json:"ids"`
-		Filter json.RawMessage `json:"filter"`
-	}
-	if err := c.decode(&in); err != nil {
+	// A list that the body lacks stays as it is, whereas null, [] and ids replace it.
+	const absent = "\xff" // no JSON string decodes to it
+	in.IDs = []string{absent}
+	if err := c.decode(&in, idList); err != nil {
 		return nil, err
 	}
-	if err := c.decode(&fields); err != nil {
-		return nil, err
-	}
-	if fields.IDs != nil {
+	if !slices.Equal(in.IDs, []string{absent}) {
 		// Neither an empty list nor null may select all documents.
 		if len(in.IDs) == 0 || len(in.IDs) > snippet.MaxPage {
 			return nil, apierr.Field("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(in.IDs))

@@ -112,14 +112,6 @@ func TestLongBodyOfUnknownLength(t *testing.T) {
 	}
 }
 
-func TestLongListsAreRefusedBeforeTheyAreDecoded(t *testing.T) {
-	n := startWithLanguages(t)
-	a := n.do(t, "POST", notesPath+"/search", `{"text":"x","owners":[{}`+strings.Repeat(",{}", maxTokens/2)+`]}`)
-	if a.status != 400 || !strings.Contains(a.problem(t).Detail, "JSON tokens") {
-		t.Errorf("status %d: %s", a.status, a.body)
-	}
-}
-
 func TestLongQueryIsExplained(t *testing.T) {
 	for name, change := range map[string]func(*settings){"HTTP/1": nil, "HTTP/2": http2(t)} {
 		n := startNode(t, change)
@@ -141,27 +133,18 @@ func TestLongQueryIsExplained(t *testing.T) {
 	}
 }
 
-// The bound on tokens keeps out neither a large document whose vectors are numbers, nor a file with long lists.
+// The limits on lists keep out neither a large document whose vectors are numbers, nor a file with long lists.
 func TestLargeWritesMayHaveManyNumbers(t *testing.T) {
 	n := startNode(t, nil)
 	n.onPropose = func(context.Context, *command.Command) error { return contract.ErrNoLeader } // it has got that far
-	const dimension = 4096
+	const dimension, many = 4096, 1 << 20
 	one := `{"content":"x","vector":[1` + strings.Repeat(",1", dimension-1) + `]}`
 	long := strings.Repeat(" ", maxCommandBody)
 	timeout := []string{wire.HeaderTimeout, "1m"}
 	n.want(t, 503, nil, "PUT", notesPath+"/docs/d",
-		`{"snippets":[`+one+strings.Repeat(","+one, maxTokens/dimension)+long+`]}`, timeout...)
-	for _, body := range []string{
-		`{"snippets":[{}` + strings.Repeat(",{}", maxTokens/2) + `]}`,
-		`{"snippets":[],"metadata":{"a":[1` + strings.Repeat(",1", maxTokens) + `]}}`,
-	} {
-		a := n.do(t, "PUT", notesPath+"/docs/d", body+long, timeout...)
-		if a.status != 400 || !strings.Contains(a.problem(t).Detail, "JSON tokens") {
-			t.Errorf("%.40s: status %d: %.200s", body, a.status, a.body)
-		}
-	}
+		`{"snippets":[`+one+strings.Repeat(","+one, many/dimension)+long+`]}`, timeout...)
 	// A file that has passed the checks of its body is refused for its missing name.
-	p := n.want(t, 400, nil, "POST", notesPath+"/files", strings.Repeat("{}\n", maxTokens)).problem(t)
+	p := n.want(t, 400, nil, "POST", notesPath+"/files", strings.Repeat("{}\n", many)).problem(t)
 	if p.Field != wire.ParamName {
 		t.Errorf("a file: %+v", p)
 	}

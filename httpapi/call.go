@@ -10,6 +10,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -39,6 +40,8 @@ type call struct {
 	condition  *command.Condition
 	key        string // Idempotency-Key
 	body       []byte
+	// account is charged for what the body becomes.
+	account budget.Account
 
 	// documentOwner is the owner whose documents a request by id or ids means, from the query or else the token. Zero
 	// means any owner, or with ids per owner the ownerless document.
@@ -58,11 +61,11 @@ type call struct {
 func (c *call) ctx() context.Context { return c.g.Request.Context() }
 
 // decode decodes the body. It does nothing if an optional body is absent.
-func (c *call) decode(into any) error {
+func (c *call) decode(into any, limits ...jsonbody.Limit) error {
 	if len(c.body) == 0 {
 		return nil
 	}
-	return jsonbody.Decode(c.body, into)
+	return jsonbody.Decode(c.ctx(), c.body, into, limits...)
 }
 
 // mediaType returns the body's media type, without parameters.

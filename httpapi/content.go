@@ -205,6 +205,7 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.account.Release() // an export may go on for hours, and its filter takes less once it is parsed
 	after, err := c.exportStart(q.Owner)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 // putDocument creates a document, or replaces all of it.
 func putDocument(c *call) (*reply, error) {
 	var in wire.DocumentInput
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, writeLists...); err != nil {
 		return nil, err
 	}
 	if in.ID != "" && in.ID != c.id {
@@ -30,7 +30,7 @@ func putDocument(c *call) (*reply, error) {
 // createDocument creates a document with the client's id, or with a new one.
 func createDocument(c *call) (*reply, error) {
 	var in wire.DocumentInput
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, writeLists...); err != nil {
 		return nil, err
 	}
 	if in.ID == "" {

@@ -33,7 +33,7 @@ func (c *call) embeddingsMutation() (*command.Mutation, error) {
 		}
 	}
 	var in write.EmbeddingsBody
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, writeLists...); err != nil {
 		return nil, err
 	}
 	return c.write.Build.PutEmbeddings(c.id, in.Model, in.Embeddings)

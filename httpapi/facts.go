@@ -16,7 +16,14 @@ import (
 // rememberFact stores a fact in place of those that it replaces, and responds with similar ones.
 func rememberFact(c *call) (_ *reply, err error) {
 	var in wire.RememberInput
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, factLists...); err != nil {
+		return nil, err
+	}
+	if _, err := c.write.Build.Metadata(in.Metadata); err != nil {
+		return nil, err
+	}
+	const mapFactor = 64 // package facts decodes it into maps, which take this many times the size of small objects
+	if err := c.account.Charge(c.ctx(), "metadata", mapFactor*int64(len(in.Metadata))); err != nil {
 		return nil, err
 	}
 	in.Owner, err = c.ownerOfFacts(in.Owner)
@@ -42,7 +49,7 @@ func rememberFact(c *call) (_ *reply, err error) {
 // recallFacts searches or lists what is current.
 func recallFacts(c *call) (_ *reply, err error) {
 	var in wire.RecallInput
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, factLists...); err != nil {
 		return nil, err
 	}
 	in.Owner, err = c.ownerOfFacts(in.Owner)
@@ -68,7 +75,7 @@ func recallFacts(c *call) (_ *reply, err error) {
 // forgetFacts deletes facts with their former versions.
 func forgetFacts(c *call) (_ *reply, err error) {
 	var in wire.ForgetInput
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, factLists...); err != nil {
 		return nil, err
 	}
 	in.Owner, err = c.ownerOfFacts(in.Owner)

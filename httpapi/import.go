@@ -19,6 +19,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
@@ -42,6 +43,8 @@ type importLine struct {
 	number int
 	size   int64 // of its text
 	in     wire.DocumentInput
+	// account has the line's memory, from its first byte until it has its result.
+	account *budget.Account
 	// wrong is the error from decoding the line.
 	wrong error
 	// placed is closed when before is set.
@@ -210,13 +213,14 @@ func (im *importRun) run() error {
 func (im *importRun) stopped() bool { return im.reading.Err() != nil }
 
 // start waits for room in the window, queues a line, and starts a goroutine that applies it. It returns false if the
-// import has ended instead.
-func (im *importRun) start(ctx, waits context.Context, number int, text []byte) bool {
+// import has ended instead, and the caller keeps the account then.
+func (im *importRun) start(ctx, waits context.Context, number int, text []byte, account *budget.Account) bool {
 	line := &importLine{
-		number: number,
-		size:   min(int64(len(text)), im.x.s.opts.ImportWindowBytes), // a longer line has the window to itself
-		placed: make(chan struct{}),
-		done:   make(chan struct{}),
+		account: account,
+		number:  number,
+		size:    min(int64(len(text)), im.x.s.opts.ImportWindowBytes), // a longer line has the window to itself
+		placed:  make(chan struct{}),
+		done:    make(chan struct{}),
 	}
 	if im.memory.Acquire(ctx, line.size) != nil {
 		return false
@@ -230,8 +234,9 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte) 
 	im.workers.Go(func() {
 		defer im.memory.Release(line.size)
 		defer close(line.done)
+		defer account.Release()
 		// Lines are decoded concurrently, but placed in their order, which keeps the order of lines with the same key.
-		line.wrong = im.safely(func() error { return jsonbody.Decode(text, &line.in) })
+		line.wrong = im.safely(func() error { return line.decode(waits, text) })
 		if ahead != nil {
 			<-ahead.placed
 		}
@@ -239,6 +244,15 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte) 
 		im.serve(ctx, waits, line)
 	})
 	return true
+}
+
+func (line *importLine) decode(waits context.Context, text []byte) error {
+	line.account.Credit(int64(len(text)) + lineBytes/2) // readLine has charged for an ordinary document
+	err := jsonbody.Decode(budget.With(waits, line.account), text, &line.in, writeLists...)
+	if err != nil && waits.Err() != nil {
+		return gaveUp(waits)
+	}
+	return err
 }
 
 // place links the line to the previous line with the same key, if that is still in flight.
@@ -423,21 +437,48 @@ func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.R
 // stopped, or else the error of the read. Blank lines are skipped, but have a number.
 func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error {
 	for number := 1; ; number++ {
-		text, err := wire.ReadLine(body, maxImportLine)
+		account := im.x.s.accounts.Open(fair.OwnerOf(ctx))
+		if im.newest != nil {
+			account.After = im.newest.placed // a line waits for the earlier ones to be decoded
+		}
+		text, err := readLine(im.reading, body, &account)
 		im.x.received += int64(len(text))
-		if im.stopped() {
+		whole := err == nil || errors.Is(err, io.EOF) // after another error, it may be half of a line
+		text = bytes.TrimSpace(text)
+		started := whole && len(text) > 0 && !im.stopped() && im.start(ctx, waits, number, text, &account)
+		if !started {
+			account.Release()
+		}
+		if !started && im.stopped() {
 			return nil
-		}
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err // the last line may be half of one
-		}
-		if trimmed := bytes.TrimSpace(text); len(trimmed) > 0 {
-			if !im.start(ctx, waits, number, trimmed) {
-				return nil
-			}
 		}
 		if err != nil {
 			return err
+		}
+	}
+}
+
+// A line is in memory lineCopies times: as text, decoded, and as a command. Its goroutine takes lineBytes.
+const lineCopies, lineBytes = 3, 4 << 10
+
+// readLine reads a line like wire.ReadLine, and charges for it as it arrives. So imports slow down when their lines
+// fill the node's memory.
+func readLine(ctx context.Context, body *bufio.Reader, account *budget.Account) ([]byte, error) {
+	var line []byte
+	for {
+		piece, readErr := body.ReadSlice('\n')
+		if len(line)+len(piece) > maxImportLine {
+			return nil, wire.ErrLineTooLong
+		}
+		if len(piece) == 0 {
+			return line, readErr
+		}
+		if err := account.Charge(ctx, "the next line", int64(lineCopies*len(piece)+lineBytes)); err != nil {
+			return nil, apierr.Translate(err)
+		}
+		line = append(line, piece...)
+		if !errors.Is(readErr, bufio.ErrBufferFull) {
+			return line, readErr
 		}
 	}
 }

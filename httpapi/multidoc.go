@@ -210,7 +210,7 @@ func countDocuments(c *call, v View) (*reply, error) {
 // appendSnippets adds snippets to the end of a document.
 func appendSnippets(c *call) (*reply, error) {
 	var in wire.SnippetsInput
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, writeLists...); err != nil {
 		return nil, err
 	}
 	return c.changeDocument(c.write.Build.AppendSnippets(c.id, &in))

@@ -100,7 +100,7 @@ func createEmbeddings(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	texts, err := in.texts()
+	texts, err := in.texts(c.ctx())
 	if err != nil {
 		return nil, err
 	}
@@ -155,11 +155,18 @@ func (c *call) embeddingError(err error, texts int) error {
 }
 
 // texts returns the input, which is a text or a list of texts.
-func (in *embeddingsInput) texts() ([]string, error) {
+func (in *embeddingsInput) texts(ctx context.Context) ([]string, error) {
 	var texts wire.Content
-	if in.Input != nil && json.Unmarshal(in.Input, &texts) != nil {
+	var err error
+	if in.Input != nil {
+		err = jsonbody.DecodeField(ctx, in.Input, &texts, jsonbody.Limit{Name: "input", Max: maxEmbeddingInputs})
+	}
+	if errors.Is(err, jsonbody.ErrType) {
 		return nil, apierr.Field("input", "must be a text or a list of texts. Token numbers belong to OpenAI's tokenizer; "+
 			"LangChain sends texts with check_embedding_ctx_length=False")
+	}
+	if err != nil {
+		return nil, err
 	}
 	if len(texts) == 0 || len(texts) > maxEmbeddingInputs {
 		return nil, apierr.Field("input", "must have 1 to %d texts, it has %d", maxEmbeddingInputs, len(texts))

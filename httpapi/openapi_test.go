@@ -555,7 +555,7 @@ func TestOpenAPITexts(t *testing.T) {
 				continue
 			}
 			into := reflect.New(reflect.TypeOf(value)).Interface()
-			if err := jsonbody.Decode([]byte(exampleText(content.Example)), into); err != nil {
+			if err := jsonbody.Decode(t.Context(), []byte(exampleText(content.Example)), into); err != nil {
 				t.Errorf("%s: example %s: %v", name, content.Example, err)
 			}
 		}

@@ -71,6 +71,10 @@ type Options struct {
 	WriteConcurrency int
 	// BodyMemory bounds the bytes of request bodies in memory. Default 256 MiB.
 	BodyMemory int64
+	// MemoryLimit is how many bytes the process may use. Decoded requests get shares of it. Default 4 GiB.
+	MemoryLimit int64
+	// HasMemory reports whether the process can grow by so many bytes now. Only very large requests ask. nil: it can.
+	HasMemory func(bytes int64) bool
 
 	// MaxFiles is how many files the process may open. Client connections take at most half of them, because the
 	// database and the connections between nodes need some too. 0: no limit.
@@ -136,6 +140,7 @@ func newSettings(o Options) settings {
 	}
 	o.WriteConcurrency = cmp.Or(o.WriteConcurrency, 1024)
 	o.BodyMemory = cmp.Or(o.BodyMemory, 256<<20)
+	o.MemoryLimit = cmp.Or(o.MemoryLimit, 4<<30)
 	connections := 4096
 	if o.MaxFiles > 0 {
 		connections = min(connections, max(o.MaxFiles/2, 2))
@@ -153,7 +158,7 @@ func newSettings(o Options) settings {
 		MaxTimeout:          time.Minute,
 		EmbedTimeout:        9 * time.Minute,
 		ImportWindow:        1024,
-		ImportWindowBytes:   8 << 20,
+		ImportWindowBytes:   min(8<<20, o.MemoryLimit/64),
 		ImportHold:          2 * time.Second,
 		ImportIdle:          2 * time.Minute,
 		ImportStall:         30 * time.Second,

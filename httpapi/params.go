@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -380,7 +381,13 @@ func (c *call) filter() (q snippet.ListQuery, err error) {
 	}
 	q.CreatedSince, q.CreatedBefore = c.query.createdSince, c.query.createdBefore
 	q.UpdatedSince, q.UpdatedBefore, q.NowMs = c.query.updatedSince, c.query.updatedBefore, c.nowMs()
-	if q.Filter, err = snippet.ParseFilter(wire.ParamFilter, []byte(c.params.Get(wire.ParamFilter))); err != nil {
+	filter := []byte(c.params.Get(wire.ParamFilter))
+	if c.route.BodyForm == nil { // otherwise it was charged with the body
+		if err := c.account.Charge(c.ctx(), wire.ParamFilter, jsonbody.FilterBytes(filter)); err != nil {
+			return q, err
+		}
+	}
+	if q.Filter, err = snippet.ParseFilter(wire.ParamFilter, filter); err != nil {
 		return q, apierr.New(wire.CodeInvalidParameter, wire.ParamFilter, "%v", err)
 	}
 	given := map[string]bool{}

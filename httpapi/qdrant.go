@@ -20,8 +20,8 @@ import (
 
 // These routes serve package qdrant. They are at the root, because some applications drop the path of a URL.
 
-// pointsJSON is a body with many points. Below the third level it has only vectors and payloads.
-var pointsJSON = body{Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: usualSearchBody, Depth: 3}
+// pointsJSON is a body with many points.
+var pointsJSON = body{Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: usualSearchBody}
 
 // qdrantRoutes are not in openapi.json: Qdrant describes them.
 func qdrantRoutes() []route {

@@ -111,20 +111,13 @@ type body struct {
 	Optional bool
 	// File is set for an uploaded file. It may have any media type, and has limits of its own (files.go).
 	File bool
-	// Vectors is set if the body's snippets may have millions of numbers, which then don't count towards maxTokens.
-	Vectors bool
-	// Depth, if not 0, is the deepest level of nesting whose tokens count towards maxTokens.
-	Depth int
 }
 
 var (
 	smallJSON    = body{Types: []string{wire.TypeJSON}, Max: maxAdminBody}
 	optionalJSON = body{Types: []string{wire.TypeJSON}, Max: maxAdminBody, Optional: true}
 	commandJSON  = body{Types: []string{wire.TypeJSON}, Max: maxCommandBody}
-	documentJSON = body{
-		Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: maxCommandBody, Vectors: true,
-	}
-	factJSON     = body{Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: maxCommandBody}
+	documentJSON = body{Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: maxCommandBody}
 	searchJSON   = body{Types: []string{wire.TypeJSON}, Max: maxSearchBody, Usual: usualSearchBody}
 	jsonOrVector = body{Types: []string{wire.TypeJSON, wire.TypeVector}, Max: maxCommandBody}
 	importLines  = body{Types: []string{wire.TypeNDJSON}, Max: maxImportLine}

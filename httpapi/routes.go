@@ -65,7 +65,7 @@ var routes = []route{
 		Serve: deleteDocuments, Body: searchJSON, BodyForm: deleteForm, Params: shortParams(deleteParams)},
 
 	{Method: "POST", Path: "/v1/collections/:collection/remember", Kind: byProposal, Class: classWrite, Role: roleWrite,
-		Serve: rememberFact, Body: factJSON, Params: waitParams},
+		Serve: rememberFact, Body: documentJSON, Params: waitParams},
 	{Method: "POST", Path: "/v1/collections/:collection/recall", Kind: onAnyNode, Class: classRead, Role: roleRead,
 		Serve: recallFacts, Body: searchJSON},
 	{Method: "POST", Path: "/v1/collections/:collection/forget", Kind: byProposal, Class: classWrite, Role: roleWrite,

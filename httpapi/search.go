@@ -14,7 +14,7 @@ import (
 // searchSnippets finds snippets by text, vector or both.
 func searchSnippets(c *call) (*reply, error) {
 	var in wire.SearchInput
-	if err := c.decode(&in); err != nil {
+	if err := c.decode(&in, searchLists...); err != nil {
 		return nil, err
 	}
 	q, err := query.NewSearch(&in)

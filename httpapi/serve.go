@@ -38,6 +38,7 @@ func (s *Server) handler(r *route) gin.HandlerFunc {
 
 func (x *exchange) handle() {
 	defer x.finish()
+	defer x.account.Release()
 	defer func() {
 		if x.freeBody != nil {
 			x.freeBody()
@@ -91,7 +92,7 @@ func (x *exchange) serve() (*reply, error) {
 		}
 		defer leave()
 	}
-	ctx := fair.WithOwner(x.ctx(), owner)
+	ctx := x.openAccount(fair.WithOwner(x.ctx(), owner), owner)
 	bounded := x.route.Kind != byStream && !x.route.Endless
 	if bounded {
 		var cancel context.CancelFunc
@@ -168,6 +169,7 @@ func (x *exchange) serveWrite(leave func()) (*reply, error) {
 	}
 	if err == nil && x.write.HasTexts() {
 		leave() // free the place for other writes during the wait
+		x.account.Release()
 		if !x.write.AwaitVectors(x.ctx()) {
 			rep.status = http.StatusAccepted
 			x.warnIfNoEmbedder(true)

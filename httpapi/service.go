@@ -6,6 +6,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -29,7 +30,9 @@ type service struct {
 	sites     *transport.Sites
 	gates     map[class]*transport.Gate
 	memory    *transport.Memory
-	tries     *transport.RateLimits // wrong tokens, by address
+	// accounts has the memory for what the bodies become.
+	accounts *budget.Pool
+	tries    *transport.RateLimits // wrong tokens, by address
 	// imported bounds the lines of all imports that are proposed at the same time.
 	imported *fair.Semaphore
 

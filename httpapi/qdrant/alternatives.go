@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Testing each of 10,000 alternatives on each point would take the product of both numbers. So a long disjunction is
@@ -51,6 +53,29 @@ type interval struct {
 }
 
 func requireTerm(f *field, value any) requirement { return requirement{terms: []term{{f, value}}} }
+
+// A condition with fewer requirements is only tested on more points. So these limits bound the memory of requirements
+// without changing a result.
+const (
+	// maxRequirements bounds those of one condition, which each enclosing conjunction copies.
+	maxRequirements = 64
+	// maxTerms bounds the terms of one requirement. A filter has room for few longer lists, and no index serves them.
+	maxTerms = snippet.MaxFilterConditions
+	// maxListedTerms bounds the terms of all long lists in a filter together.
+	maxListedTerms = maxConditions
+)
+
+// requireAny returns the requirement of one of n terms, or none if they are too many.
+func requireAny(n int, termAt func(i int) term) []requirement {
+	if n > maxTerms {
+		return nil
+	}
+	terms := make([]term, n)
+	for i := range terms {
+		terms[i] = termAt(i)
+	}
+	return []requirement{{terms: terms}}
+}
 
 // intersectIntervals replaces the requirements that are single intervals on the same axis by one. Frameworks send a
 // range as two conditions, each of which alone excludes few points.
@@ -136,7 +161,8 @@ func unionOf(rarest []*requirement) []requirement {
 // pushRequirements returns a superset of a disjunction that has only one test for each field, or nil unless all
 // alternatives require keywords.
 func pushRequirements(rarest []*requirement) *pushdown {
-	var parts []*pushdown
+	var listed []*field // the keys of keywords, in the order of the alternatives
+	keywords := map[*field][]any{}
 	seen := map[term]bool{}
 	for _, r := range rarest {
 		if r == nil || len(r.intervals) > 0 {
@@ -147,11 +173,22 @@ func pushRequirements(rarest []*requirement) *pushdown {
 			case nil, word, pointID:
 				return nil
 			}
-			if !seen[t] {
-				seen[t] = true
-				parts = append(parts, pushIn(t.field.target.field, string(appendKeyword(nil, t.value)), 1))
+			if seen[t] {
+				continue
 			}
+			if len(seen) == snippet.MaxFilterConditions {
+				return nil
+			}
+			seen[t] = true
+			if keywords[t.field] == nil {
+				listed = append(listed, t.field)
+			}
+			keywords[t.field] = append(keywords[t.field], t.value)
 		}
+	}
+	parts := make([]*pushdown, len(listed))
+	for i, f := range listed {
+		parts[i] = pushKeywords(f.target.field, keywords[f])
 	}
 	return ifComplete(pushOr(parts...))
 }
@@ -159,7 +196,7 @@ func pushRequirements(rarest []*requirement) *pushdown {
 // alternativeIndex evaluates a disjunction. Its lists have indexes into alternatives.
 type alternativeIndex struct {
 	fields       *fields
-	alternatives []condition
+	alternatives []func(*point) bool
 	byTerm       map[term][]int
 	byInterval   map[axis]intervalTree
 	hasWords     map[*field]bool
@@ -170,7 +207,7 @@ type alternativeIndex struct {
 	tested []int
 }
 
-func newAlternativeIndex(s *fields, alternatives []condition, rarest []*requirement) *alternativeIndex {
+func newAlternativeIndex(s *fields, alternatives []func(*point) bool, rarest []*requirement) *alternativeIndex {
 	x := &alternativeIndex{
 		fields:       s,
 		alternatives: alternatives,
@@ -210,7 +247,7 @@ func (x *alternativeIndex) holds(p *point) bool {
 			return false
 		}
 		x.tested[i] = x.round
-		return x.alternatives[i].holds(p)
+		return x.alternatives[i](p)
 	}
 	if slices.ContainsFunc(x.unfiled, test) || x.anyUnder(term{value: p.id}, test) {
 		return true

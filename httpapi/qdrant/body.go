@@ -3,7 +3,7 @@ package qdrant
 import (
 	"bytes"
 	"cmp"
-	"maps"
+	"context"
 	"slices"
 
 	"github.com/go-json-experiment/json"
@@ -16,7 +16,11 @@ import (
 
 // others are the members of an object that its struct has no field for. Qdrant ignores members that it doesn't know.
 // Here they are refused, because most of them are features that would change the result.
-type others map[string]jsontext.Value
+//
+// They stay one JSON object, because a map would take many times their size.
+type others struct {
+	Object jsontext.Value `json:",embed"`
+}
 
 // features names the features behind members that aren't served, where the member's name doesn't.
 var features = map[string]string{
@@ -40,17 +44,27 @@ var features = map[string]string{
 // refuse returns an error for the first member that has a value, except for those that only tune Qdrant. at is the path
 // of the object, with a final dot. Clients send null, or [] for a list, for what they don't use.
 func (o others) refuse(at string, tuning ...string) error {
-	if len(o) == 0 {
+	name, found := o.first(func(name string, value jsontext.Value) bool {
+		_, known := features[name]
+		unused := absent(value) || known && string(value) == "[]"
+		return !unused && !slices.Contains(tuning, name)
+	})
+	if !found {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(o)) {
-		feature, known := features[name]
-		unused := absent(o[name]) || known && string(o[name]) == "[]"
-		if !unused && !slices.Contains(tuning, name) {
-			return unserved(at+name, cmp.Or(feature, "a field of this name"))
+	return unserved(at+name, cmp.Or(features[name], "a field of this name"))
+}
+
+// first returns the lowest name of the members that pass a test.
+func (o others) first(test func(name string, value jsontext.Value) bool) (lowest string, found bool) {
+	members(o.Object, func(name string, value jsontext.Value) bool {
+		if test(name, value) && (!found || name < lowest) {
+			lowest = name
+			found = true
 		}
-	}
-	return nil
+		return true
+	})
+	return lowest, found
 }
 
 // unserved is the error for a feature of Qdrant that snipdb lacks.
@@ -65,15 +79,26 @@ func absent(v jsontext.Value) bool { return len(v) == 0 || v.Kind() == 'n' }
 // them.
 var urlParameters = []string{"wait", "ordering", "consistency", "timeout"}
 
+// listLimits are the limits at which decoding stops. Only the request's memory bounds lists of points, ids and values.
+var listLimits = []jsonbody.Limit{
+	{Name: "must", Max: maxConditions},
+	{Name: "should", Max: maxConditions},
+	{Name: "must_not", Max: maxConditions},
+	{Name: "searches", Max: maxSearches},
+	{Name: "keys", Max: maxPaths},
+}
+
 // decode decodes the body. rest is the field of into that gets the other members.
-func (r *Request) decode(into any, rest *others, tuning ...string) error {
-	if err := jsonbody.Decode(r.Body, into); err != nil {
+func (r *Request) decode(ctx context.Context, into any, rest *others, tuning ...string) error {
+	if err := jsonbody.Decode(ctx, r.Body, into, listLimits...); err != nil {
 		return err
 	}
-	for _, name := range urlParameters {
-		delete(*rest, name)
+	if len(rest.Object) == 0 {
+		return nil
 	}
-	return rest.refuse("", tuning...)
+	err := rest.refuse("", slices.Concat(tuning, urlParameters)...)
+	*rest = others{} // a search checks its members again, without these exceptions
+	return err
 }
 
 // list is a JSON array, or a single value that stands for an array of one.

@@ -132,12 +132,12 @@ func (r *Request) GetCollection(ctx context.Context) error {
 // CreateCollection creates a collection of points, without an embedder.
 func (r *Request) CreateCollection(ctx context.Context) error {
 	var in struct {
-		Vectors  jsontext.Value `json:"vectors"`
-		Sparse   others         `json:"sparse_vectors"`
-		Sharding string         `json:"sharding_method"`
-		Rest     others         `json:",embed"`
+		Vectors  jsontext.Value            `json:"vectors"`
+		Sparse   map[string]jsontext.Value `json:"sparse_vectors"`
+		Sharding string                    `json:"sharding_method"`
+		Rest     others                    `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest, collectionTuning...); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest, collectionTuning...); err != nil {
 		return err
 	}
 	delete(in.Sparse, droppedSparse)
@@ -190,19 +190,13 @@ func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
 	}
 	size, _ := keyword(member(vectors, "size")).(int64)
 	distance, _ := textOf(member(vectors, "distance"))
-	rest := others{}
-	members(vectors, func(key string, value jsontext.Value) bool {
-		switch {
-		case key == "size", key == "distance":
-		case key == "datatype" && string(value) != `"uint8"`:
-			// Vectors are stored as float32, which also serves a client that asks for float16. So the value is ignored,
-			// unchecked like those of vectorTuning. Only uint8 is refused: Qdrant would turn the numbers into integers.
-		default:
-			rest[key] = value
-		}
-		return true
-	})
-	if err := rest.refuse("vectors.", vectorTuning...); err != nil {
+	// Vectors are stored as float32, which also serves a client that asks for float16. So datatype is ignored, unchecked
+	// like vectorTuning. Only uint8 is refused: Qdrant would turn the numbers into integers.
+	accepted := append([]string{"size", "distance"}, vectorTuning...)
+	if string(member(vectors, "datatype")) != `"uint8"` {
+		accepted = append(accepted, "datatype")
+	}
+	if err := (others{vectors}).refuse("vectors.", accepted...); err != nil {
 		return nil, err
 	}
 	if err := snippet.ValidateVectorName("vectors", name); err != nil {
@@ -226,7 +220,7 @@ func (r *Request) UpdateCollection(ctx context.Context) error {
 	var in struct {
 		Rest others `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest, append([]string{"params", "vectors"}, collectionTuning...)...); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest, append([]string{"params", "vectors"}, collectionTuning...)...); err != nil {
 		return err
 	}
 	r.text("true")

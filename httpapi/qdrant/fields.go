@@ -12,8 +12,11 @@ type fields struct {
 	present []*field
 }
 
-// field is a node of the trie.
+// field is a node of the trie. The trie is compressed (a radix tree), so a path adds at most two nodes, however long
+// it is.
 type field struct {
+	// edge is the steps that lead here after the one under which the parent has this node.
+	edge path
 	next map[step]*field
 	// target is nil unless a condition names the path that ends here.
 	target *target
@@ -40,19 +43,34 @@ func (v *value) text() *text {
 	return v.split
 }
 
-// add returns the field at a path.
-func (s *fields) add(p path) *field {
-	f := &s.root
-	for _, to := range p {
+// add returns the field at a path, and how many maps it has made.
+func (s *fields) add(p path) (f *field, newMaps int) {
+	f = &s.root
+	for len(p) > 0 {
 		if f.next == nil {
 			f.next = map[step]*field{}
+			newMaps++
 		}
-		if f.next[to] == nil {
-			f.next[to] = &field{}
+		rest := p[1:]
+		child := f.next[p[0]]
+		if child == nil {
+			child = &field{edge: rest}
 		}
-		f = f.next[to]
+		common := 0
+		for common < min(len(rest), len(child.edge)) && rest[common] == child.edge[common] {
+			common++
+		}
+		if common < len(child.edge) { // the path ends or branches off within the edge
+			fork := &field{edge: child.edge[:common], next: map[step]*field{child.edge[common]: child}}
+			newMaps++
+			child.edge = child.edge[common+1:]
+			child = fork
+		}
+		f.next[p[0]] = child
+		f = child
+		p = rest[common:]
 	}
-	return f
+	return f, newMaps
 }
 
 // load gives the fields their values in a payload.
@@ -66,11 +84,19 @@ func (s *fields) load(payload jsontext.Value) {
 	s.visit(&s.root, payload)
 }
 
-// visit adds a value to a field, and its parts to the fields below. f is nil if no path leads to the value.
-func (s *fields) visit(f *field, v jsontext.Value) {
+// follow visits a field with the values that its edge leads to from v. f is nil if no path leads to v.
+func (s *fields) follow(f *field, v jsontext.Value) {
 	if f == nil {
 		return
 	}
+	f.edge.any(v, func(found jsontext.Value) bool {
+		s.visit(f, found)
+		return false // go on to the next value
+	})
+}
+
+// visit adds a value to a field, and its parts to the fields below.
+func (s *fields) visit(f *field, v jsontext.Value) {
 	if f.target != nil {
 		s.note(f, v)
 	}
@@ -78,12 +104,12 @@ func (s *fields) visit(f *field, v jsontext.Value) {
 		return
 	}
 	members(v, func(name string, member jsontext.Value) bool {
-		s.visit(f.next[step{name: name}], member)
+		s.follow(f.next[step{name: name}], member)
 		return true
 	})
 	for i, element := range elements(v) {
-		s.visit(f.next[step{array: true, index: eachElement}], element)
-		s.visit(f.next[step{array: true, index: i}], element)
+		s.follow(f.next[step{array: true, index: eachElement}], element)
+		s.follow(f.next[step{array: true, index: int32(i)}], element)
 	}
 }
 

@@ -2,11 +2,12 @@ package qdrant
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -42,15 +43,15 @@ type keyed struct {
 // idList is a list of ids that can't be null, which would leave a condition that matches everything.
 type idList []pointID
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (l *idList) UnmarshalJSON(raw []byte) error {
-	if absent(raw) {
+// UnmarshalJSONFrom implements json.UnmarshalerFrom.
+func (l *idList) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	if d.PeekKind() == 'n' {
 		return errors.New("null is no list of ids")
 	}
-	return json.Unmarshal(raw, (*[]pointID)(l))
+	return json.UnmarshalDecode(d, (*[]pointID)(l))
 }
 
-// condition is a compiled filter.
+// condition is a compiled filter. Only holds outlives the compilation, so closures must capture no whole condition.
 type condition struct {
 	// holds tests a point whose payload the compiler's fields have loaded.
 	holds func(*point) bool
@@ -70,12 +71,12 @@ type selection struct {
 	holds  func(*point) bool
 	filter *snippet.Filter
 	// withoutShapes returns a filter without the operator $is. It is nil if filter is one.
-	withoutShapes func() *snippet.Filter
+	withoutShapes func(context.Context) (*snippet.Filter, error)
 	// documents is condition.documents, sorted and without duplicates.
 	documents []string
 }
 
-// The limits of a filter. They bound the memory that it takes when it is compiled.
+// The limits of a filter. The request's account bounds its memory.
 const (
 	maxFilterDepth = 32
 	// maxConditions counts a list of values or ids as one condition.
@@ -85,28 +86,33 @@ const (
 )
 
 // selection compiles the filter, which may be nil, for a collection of points or another one.
-func (f *filter) selection(points bool) (selection, error) {
+func (f *filter) selection(ctx context.Context, points bool) (selection, error) {
 	if f == nil {
 		return selection{holds: func(*point) bool { return true }}, nil
 	}
 	c := &compiler{points: points}
-	root, err := c.compile("filter", f, 0)
+	root, err := c.compile(ctx, "filter", f, 0)
 	if err != nil {
 		return selection{}, err
 	}
 	slices.Sort(root.documents)
-	s := selection{filter: root.superset.parse(), documents: slices.Compact(root.documents)}
+	s := selection{documents: slices.Compact(root.documents)}
+	holds := root.holds
 	s.holds = func(p *point) bool {
 		c.fields.load(p.payload)
-		return root.holds(p)
+		return holds(p)
 	}
 	if c.usedShapes {
-		s.withoutShapes = func() *snippet.Filter {
-			again, _ := (&compiler{points: points, withoutShapes: true}).compile("filter", f, 0) // it has compiled once
-			return again.superset.parse()
+		s.withoutShapes = func(ctx context.Context) (*snippet.Filter, error) {
+			again, err := (&compiler{points: points, withoutShapes: true}).compile(ctx, "filter", f, 0)
+			if err != nil {
+				return nil, err
+			}
+			return again.superset.parse(ctx)
 		}
 	}
-	return s, nil
+	s.filter, err = root.superset.parse(ctx)
+	return s, err
 }
 
 // fallBack is called after a search or a listing with s.filter has failed. During an upgrade, the cause may be a shard
@@ -115,8 +121,12 @@ func (s *selection) fallBack(ctx context.Context) bool {
 	if s.withoutShapes == nil || ctx.Err() != nil {
 		return false
 	}
-	s.filter = s.withoutShapes()
+	plain, err := s.withoutShapes(ctx)
 	s.withoutShapes = nil
+	if err != nil { // the caller reports the first failure
+		return false
+	}
+	s.filter = plain
 	return true
 }
 
@@ -128,23 +138,28 @@ type compiler struct {
 	fields        fields
 	// conditions and queryBytes are how much of their limits the filter has used.
 	conditions, queryBytes int
+	// shapeBytes is the size of the pushdowns of is_empty and is_null so far.
+	shapeBytes int
+	// listedTerms counts the terms of the long requirements so far.
+	listedTerms int
 }
 
 // field returns the field with a key, which is at a place in the body.
-func (c *compiler) field(at, key string) (*field, error) {
+func (c *compiler) field(ctx context.Context, at, key string) (*field, error) {
 	p, err := parsePath(at, key)
 	if err != nil {
 		return nil, err
 	}
-	f := c.fields.add(p)
-	if f.target == nil {
-		f.target = newTarget(p, c.points)
+	f, newMaps := c.fields.add(p)
+	if f.target != nil {
+		return f, nil
 	}
-	return f, nil
+	f.target = newTarget(p, c.points)
+	return f, charge(ctx, at, fieldBytes+newMaps*mapBytes+cap(p)*stepBytes+len(key))
 }
 
 // compile compiles a filter, all of whose clauses must hold. at is its place in the body.
-func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
+func (c *compiler) compile(ctx context.Context, at string, f *filter, depth int) (condition, error) {
 	if depth > maxFilterDepth {
 		return condition{}, apierr.Field("filter", "may be nested at most %d levels deep", maxFilterDepth)
 	}
@@ -161,49 +176,84 @@ func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
 	if err != nil {
 		return condition{}, err
 	}
-	clauses, err := c.compileEach(at+".must", f.Must, depth)
+	clauses, err := c.compileEach(ctx, at+".must", f.Must, depth)
 	if err != nil {
 		return condition{}, err
 	}
-	mustNot, err := c.compileEach(at+".must_not", f.MustNot, depth)
+	mustNot, err := c.compileEach(ctx, at+".must_not", f.MustNot, depth)
 	if err != nil {
 		return condition{}, err
 	}
+	clauses = slices.Grow(clauses, len(mustNot))
 	for _, one := range mustNot {
 		clauses = append(clauses, not(one))
 	}
 	if len(f.Should) > 0 { // an empty list is no clause, whereas anyOf(nil) would match nothing
-		should, err := c.compileEach(at+".should", f.Should, depth)
+		should, err := c.compileEach(ctx, at+".should", f.Should, depth)
 		if err != nil {
 			return condition{}, err
 		}
 		clauses = append(clauses, c.anyOf(should))
 	}
+	nested := len(clauses) // these have been charged
 	if f.HasID != nil {
+		if err := charge(ctx, at+".has_id", len(f.HasID)*idBytes); err != nil {
+			return condition{}, err
+		}
 		clauses = append(clauses, hasID(f.HasID))
 	}
 	if f.IsEmpty != nil {
-		key, err := c.field(at+".is_empty.key", f.IsEmpty.Key)
+		key, err := c.field(ctx, at+".is_empty.key", f.IsEmpty.Key)
 		if err != nil {
 			return condition{}, err
 		}
 		clauses = append(clauses, c.isEmpty(key))
 	}
 	if f.IsNull != nil {
-		key, err := c.field(at+".is_null.key", f.IsNull.Key)
+		key, err := c.field(ctx, at+".is_null.key", f.IsNull.Key)
 		if err != nil {
 			return condition{}, err
 		}
 		clauses = append(clauses, c.isNull(key))
 	}
 	if f.Key != nil || f.Match != nil || f.Range != nil {
-		test, err := c.compileTest(at, f)
+		test, err := c.compileTest(ctx, at, f)
 		if err != nil {
 			return condition{}, err
 		}
 		clauses = append(clauses, test)
 	}
+	size := conditionBytes
+	for i := nested; i < len(clauses); i++ {
+		clauses[i].requires = slices.DeleteFunc(clauses[i].requires, c.exceedsTerms)
+		size += clauses[i].hintBytes()
+	}
+	if err := charge(ctx, at, size); err != nil {
+		return condition{}, err
+	}
 	return c.allOf(clauses), nil
+}
+
+// exceedsTerms counts a requirement, and reports whether it is beyond maxListedTerms.
+func (c *compiler) exceedsTerms(r requirement) bool {
+	if len(r.terms) <= maxUnion {
+		return false
+	}
+	c.listedTerms += len(r.terms)
+	return c.listedTerms > maxListedTerms
+}
+
+// hintBytes returns the size of a condition's pushdowns and requirements. Their limits keep it small enough to be
+// charged after they are made.
+func (c *condition) hintBytes() int {
+	size := c.superset.memory()
+	if c.subset != c.superset {
+		size += c.subset.memory()
+	}
+	for _, r := range c.requires {
+		size += (len(r.terms) + len(r.intervals)) * termBytes
+	}
+	return size
 }
 
 // refuseIfOnlyUnknown refuses a filter that has no clause or test, but an unknown member that is null. Such members
@@ -214,43 +264,42 @@ func (f *filter) refuseIfOnlyUnknown(at string) error {
 	if hasClause || hasTest {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(f.Rest)) {
-		if name != "min_should" { // clients send it with an empty filter
-			return apierr.Field(at+"."+name, "is no condition")
-		}
+	// Clients send min_should with an empty filter.
+	if name, found := f.Rest.first(func(name string, _ jsontext.Value) bool { return name != "min_should" }); found {
+		return apierr.Field(at+"."+name, "is no condition")
 	}
 	return nil
 }
 
 // compileEach compiles the list at a place in the body. depth is that of the filter which has the list.
-func (c *compiler) compileEach(at string, filters []*filter, depth int) ([]condition, error) {
+func (c *compiler) compileEach(ctx context.Context, at string, filters []*filter, depth int) ([]condition, error) {
 	c.conditions += len(filters)
 	if c.conditions > maxConditions {
 		return nil, apierr.Field("filter", "may have at most %d conditions; "+
 			"a list in match.any, match.except or has_id counts as one", maxConditions)
 	}
-	compiled := make([]condition, len(filters))
+	var compiled []condition // it grows as its items are charged
 	for i, f := range filters {
-		one, err := c.compile(fmt.Sprintf("%s[%d]", at, i), f, depth+1)
+		one, err := c.compile(ctx, fmt.Sprintf("%s[%d]", at, i), f, depth+1)
 		if err != nil {
 			return nil, err
 		}
-		compiled[i] = one
+		compiled = append(compiled, one)
 	}
 	return compiled, nil
 }
 
 // compileTest compiles the test of the values at f.Key.
-func (c *compiler) compileTest(at string, f *filter) (condition, error) {
+func (c *compiler) compileTest(ctx context.Context, at string, f *filter) (condition, error) {
 	if f.Key == nil || (f.Match == nil) == (f.Range == nil) {
 		return condition{}, apierr.Field(at, "needs a key together with either match or range")
 	}
-	key, err := c.field(at+".key", *f.Key)
+	key, err := c.field(ctx, at+".key", *f.Key)
 	if err != nil {
 		return condition{}, err
 	}
 	if f.Match != nil {
-		return c.compileMatch(at+".match", f.Match, key)
+		return c.compileMatch(ctx, at+".match", f.Match, key)
 	}
 	return f.Range.compile(at+".range", key)
 }
@@ -275,9 +324,10 @@ func (c *compiler) allOf(all []condition) condition {
 	if len(conditions) == 1 {
 		return conditions[0]
 	}
+	tests := testsOf(conditions)
 	out := condition{holds: func(p *point) bool {
-		for i := range conditions {
-			if !conditions[i].holds(p) {
+		for _, holds := range tests {
+			if !holds(p) {
 				return false
 			}
 		}
@@ -288,7 +338,8 @@ func (c *compiler) allOf(all []condition) condition {
 	out.superset, _ = pushAnd(supersets...)
 	out.subset = ifComplete(pushAnd(subsets...))
 	for _, one := range conditions {
-		out.requires = append(out.requires, one.requires...)
+		room := maxRequirements - len(out.requires)
+		out.requires = append(out.requires, one.requires[:min(room, len(one.requires))]...)
 		// Each list of ids has all points that match, so the shortest is the cheapest to read.
 		shortest := out.documents == nil || len(one.documents) < len(out.documents)
 		if one.documents != nil && shortest {
@@ -309,11 +360,12 @@ func (c *compiler) anyOf(conditions []condition) condition {
 	}
 	rarest := rarestRequirements(conditions)
 	out := condition{requires: unionOf(rarest)}
+	tests := testsOf(conditions)
 	if len(conditions) > fewAlternatives {
-		out.holds = newAlternativeIndex(&c.fields, conditions, rarest).holds
+		out.holds = newAlternativeIndex(&c.fields, tests, rarest).holds
 	} else {
 		out.holds = func(p *point) bool {
-			return slices.ContainsFunc(conditions, func(one condition) bool { return one.holds(p) })
+			return slices.ContainsFunc(tests, func(holds func(*point) bool) bool { return holds(p) })
 		}
 	}
 	supersets, subsets := pushdowns(conditions)
@@ -336,12 +388,21 @@ func not(c condition) condition {
 	if c.negates != nil {
 		return *c.negates
 	}
+	holds := c.holds
 	return condition{
-		holds:    func(p *point) bool { return !c.holds(p) },
+		holds:    func(p *point) bool { return !holds(p) },
 		superset: pushNot(c.subset),
 		subset:   pushNot(c.superset),
 		negates:  &c,
 	}
+}
+
+func testsOf(conditions []condition) []func(*point) bool {
+	tests := make([]func(*point) bool, len(conditions))
+	for i := range conditions {
+		tests[i] = conditions[i].holds
+	}
+	return tests
 }
 
 // pushdowns returns the supersets and the subsets of some conditions.
@@ -354,25 +415,26 @@ func pushdowns(conditions []condition) (supersets, subsets []*pushdown) {
 }
 
 func hasID(ids []pointID) condition {
-	set := make(map[pointID]bool, len(ids))
-	documents := make([]string, len(ids))
-	terms := make([]term, len(ids))
-	for i, id := range ids {
-		set[id] = true
-		documents[i] = id.document
-		terms[i] = term{value: id}
+	sorted := slices.Clone(ids)
+	slices.SortFunc(sorted, pointID.compare)
+	out := condition{
+		documents: make([]string, len(sorted)),
+		requires:  requireAny(len(sorted), func(i int) term { return term{value: sorted[i]} }),
 	}
-	return condition{
-		holds:     func(p *point) bool { return set[p.id] },
-		documents: documents,
-		requires:  []requirement{{terms: terms}},
+	for i, id := range sorted {
+		out.documents[i] = id.document
 	}
+	out.holds = func(p *point) bool {
+		_, found := slices.BinarySearchFunc(sorted, p.id, pointID.compare)
+		return found
+	}
+	return out
 }
 
 // isEmpty is the condition that there is nothing in the field but null and [].
 func (c *compiler) isEmpty(f *field) condition {
 	out := condition{holds: func(*point) bool { return !f.filled }}
-	out.superset, out.subset = c.pushEmpty(f.target)
+	out.superset, out.subset = c.pushShape(f.target, c.pushEmpty)
 	return out
 }
 
@@ -381,6 +443,6 @@ func (c *compiler) isNull(f *field) condition {
 		holds:    f.anyValue(func(v *value) bool { return absent(v.raw) }),
 		requires: []requirement{requireTerm(f, nil)},
 	}
-	out.superset, out.subset = c.pushNull(f.target)
+	out.superset, out.subset = c.pushShape(f.target, c.pushNull)
 	return out
 }

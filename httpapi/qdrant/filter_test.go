@@ -23,7 +23,7 @@ import (
 func decodeFilter(tb testing.TB, body string) *filter {
 	tb.Helper()
 	f := &filter{}
-	if err := jsonbody.Decode([]byte(body), f); err != nil {
+	if err := jsonbody.Decode(tb.Context(), []byte(body), f); err != nil {
 		tb.Fatalf("%.200s: %v", body, err)
 	}
 	return f
@@ -31,7 +31,7 @@ func decodeFilter(tb testing.TB, body string) *filter {
 
 func selectionOf(tb testing.TB, body string) selection {
 	tb.Helper()
-	s, err := decodeFilter(tb, body).selection(true)
+	s, err := decodeFilter(tb, body).selection(tb.Context(), true)
 	if err != nil {
 		tb.Fatalf("%.200s: %v", body, err)
 	}
@@ -217,7 +217,7 @@ func TestAPointIsTestedAgainstFewOfManyAlternatives(t *testing.T) {
 	for _, list := range longLists {
 		body := `{"should":[` + repeat(list.condition, n) + `]}`
 		c := &compiler{points: true}
-		alternatives, err := c.compileEach("should", decodeFilter(t, body).Should, 0)
+		alternatives, err := c.compileEach(t.Context(), "should", decodeFilter(t, body).Should, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

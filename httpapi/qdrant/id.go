@@ -1,6 +1,7 @@
 package qdrant
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -50,6 +51,10 @@ func parseID(text string) (id pointID, err error) {
 	}
 	err = id.UnmarshalJSON(raw)
 	return id, err
+}
+
+func (id pointID) compare(other pointID) int {
+	return cmp.Or(strings.Compare(id.document, other.document), cmp.Compare(id.index, other.index))
 }
 
 // number returns the id if it is a number.

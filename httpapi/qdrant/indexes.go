@@ -62,7 +62,7 @@ func (r *Request) CreateIndex(ctx context.Context) error {
 		Type   jsontext.Value `json:"field_type"` // another name of field_schema
 		Rest   others         `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return err
 	}
 	if absent(in.Schema) {
@@ -232,7 +232,7 @@ func (r *reader) payloadSchema(ctx context.Context, total int) (map[string]index
 // firstPayloads returns the payloads of up to n points.
 func (r *reader) firstPayloads(ctx context.Context, n int) (payloads []jsontext.Value, err error) {
 	var noFilter *filter
-	all, err := noFilter.selection(r.coll.Points)
+	all, err := noFilter.selection(ctx, r.coll.Points)
 	if err != nil {
 		return nil, err
 	}

@@ -2,8 +2,10 @@ package qdrant
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,7 +25,7 @@ type match struct {
 	Rest    others           `json:",embed"`
 }
 
-func (c *compiler) compileMatch(at string, m *match, f *field) (condition, error) {
+func (c *compiler) compileMatch(ctx context.Context, at string, m *match, f *field) (condition, error) {
 	if err := m.Rest.refuse(at + "."); err != nil {
 		return condition{}, err
 	}
@@ -35,15 +37,15 @@ func (c *compiler) compileMatch(at string, m *match, f *field) (condition, error
 	}
 	switch {
 	case !absent(m.Value):
-		return oneOf(at+".value", f, []jsontext.Value{m.Value})
+		return oneOf(ctx, at+".value", f, []jsontext.Value{m.Value})
 	case m.Any != nil:
-		return oneOf(at+".any", f, m.Any)
+		return oneOf(ctx, at+".any", f, m.Any)
 	case m.Except != nil:
-		return noneOf(at+".except", f, m.Except)
+		return noneOf(ctx, at+".except", f, m.Except)
 	case m.Text != nil:
-		return allWords(f, *m.Text), nil
+		return allWords(ctx, at+".text", f, *m.Text)
 	case m.TextAny != nil:
-		return anyWord(f, *m.TextAny), nil
+		return anyWord(ctx, at+".text_any", f, *m.TextAny)
 	}
 	return condition{}, apierr.Field(at, "needs one of value, any, except, text and text_any")
 }
@@ -67,46 +69,44 @@ func keyword(v jsontext.Value) any {
 
 // parseKeywords returns the keywords of a list in its order, without duplicates, and the test that a keyword is one of
 // them.
-func parseKeywords(at string, values []jsontext.Value) (keywords []any, listed func(any) bool, err error) {
-	set := make(map[any]bool, len(values))
+func parseKeywords(
+	ctx context.Context, at string, values []jsontext.Value,
+) (keywords []any, listed func(any) bool, err error) {
+	set := map[any]bool{}
 	for _, v := range values {
 		k := keyword(v)
 		if k == nil {
 			return nil, nil, apierr.Field(at, "has %.80s, which is no string, integer or boolean; use range", v)
 		}
-		if !set[k] {
-			set[k] = true
-			keywords = append(keywords, k)
+		if set[k] {
+			continue
 		}
+		const boxedBytes = 32 // the keyword as an interface value, in keywords
+		if err := charge(ctx, at, entryBytes+boxedBytes+len(v)); err != nil {
+			return nil, nil, err
+		}
+		set[k] = true
+		keywords = append(keywords, k)
 	}
-	if len(keywords) == 1 { // a filter may have 100,000 of these, which needn't keep a map each
-		only := keywords[0]
-		return keywords, func(k any) bool { return k == only }, nil
+	if len(keywords) <= fewAlternatives { // a filter may have 100,000 of these, which needn't keep a map each
+		few := keywords
+		return keywords, func(k any) bool { return slices.Contains(few, k) }, nil
 	}
 	return keywords, func(k any) bool { return set[k] }, nil
 }
 
 // oneOf is the condition that a value equals one of some keywords.
-func oneOf(at string, f *field, values []jsontext.Value) (condition, error) {
-	keywords, listed, err := parseKeywords(at, values)
+func oneOf(ctx context.Context, at string, f *field, values []jsontext.Value) (condition, error) {
+	keywords, listed, err := parseKeywords(ctx, at, values)
 	if err != nil {
 		return condition{}, err
 	}
-	terms := make([]term, len(keywords))
-	var list []byte
-	exact := f.target.topLevel() // whether snipdb's $in accepts nothing else
-	for i, k := range keywords {
-		terms[i] = term{f, k}
-		if i > 0 {
-			list = append(list, ',')
-		}
-		list = appendKeyword(list, k)
-		exact = exact && !hasOtherSpellings(k)
-	}
+	// This says whether snipdb's $in accepts nothing else.
+	exact := f.target.topLevel() && !slices.ContainsFunc(keywords, hasOtherSpellings)
 	out := condition{
 		holds:    f.anyValue(func(v *value) bool { return listed(v.keyword) }),
-		superset: pushIn(f.target.field, string(list), len(keywords)),
-		requires: []requirement{{terms: terms}},
+		superset: pushKeywords(f.target.field, keywords),
+		requires: requireAny(len(keywords), func(i int) term { return term{f, keywords[i]} }),
 	}
 	if exact {
 		out.subset = out.superset
@@ -125,8 +125,8 @@ func hasOtherSpellings(k any) bool {
 }
 
 // noneOf is the condition that a value other than null is none of some keywords.
-func noneOf(at string, f *field, values []jsontext.Value) (condition, error) {
-	_, listed, err := parseKeywords(at, values)
+func noneOf(ctx context.Context, at string, f *field, values []jsontext.Value) (condition, error) {
+	_, listed, err := parseKeywords(ctx, at, values)
 	return condition{
 		holds:    f.anyValue(func(v *value) bool { return !absent(v.raw) && !listed(v.keyword) }),
 		requires: []requirement{requireTerm(f, nil)},

@@ -1,6 +1,7 @@
 package qdrant
 
 import (
+	"context"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,7 +22,7 @@ type path []step
 type step struct {
 	name  string
 	array bool
-	index int // or eachElement
+	index int32 // or eachElement
 }
 
 // eachElement is the index of the step [].
@@ -37,6 +38,7 @@ var (
 
 // parsePath parses names that are joined by dots, each with any number of brackets after it.
 func parsePath(field, text string) (p path, err error) {
+	p = make(path, 0, min(1+strings.Count(text, ".")+strings.Count(text, "["), maxSteps))
 	rest := text
 	for len(p) < maxSteps {
 		name := nameSyntax.FindString(rest)
@@ -50,11 +52,11 @@ func parsePath(field, text string) (p path, err error) {
 			if brackets == "" {
 				break
 			}
-			index, err := strconv.Atoi(strings.Trim(brackets, "[]"))
+			index, err := strconv.ParseInt(strings.Trim(brackets, "[]"), 10, 32)
 			if err != nil { // the brackets are empty
 				index = eachElement
 			}
-			p = append(p, step{array: true, index: index})
+			p = append(p, step{array: true, index: int32(index)})
 			rest = rest[len(brackets):]
 		}
 		if rest == "" {
@@ -80,7 +82,7 @@ func (p path) any(v jsontext.Value, test func(jsontext.Value) bool) bool {
 		return p[1:].any(member(v, p[0].name), test)
 	}
 	for i, element := range elements(v) {
-		selected := p[0].index == eachElement || p[0].index == i
+		selected := p[0].index == eachElement || int(p[0].index) == i
 		if selected && p[1:].any(element, test) {
 			return true
 		}
@@ -104,7 +106,7 @@ type projection struct {
 	next  map[step]*projection
 }
 
-func newProjection(field string, paths []string) (*projection, error) {
+func newProjection(ctx context.Context, field string, paths []string) (*projection, error) {
 	if len(paths) > maxPaths {
 		return nil, apierr.Field(field, "may have at most %d paths, it has %d", maxPaths, len(paths))
 	}
@@ -112,6 +114,9 @@ func newProjection(field string, paths []string) (*projection, error) {
 	for _, text := range paths {
 		p, err := parsePath(field, text)
 		if err != nil {
+			return nil, err
+		}
+		if err := charge(ctx, field, len(p)*mapBytes); err != nil {
 			return nil, err
 		}
 		at := root

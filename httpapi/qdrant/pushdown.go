@@ -2,6 +2,7 @@ package qdrant
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -52,19 +53,31 @@ func (s size) with(operand size) size {
 }
 
 // parse returns the filter, which is nil if p is.
-func (p *pushdown) parse() *snippet.Filter {
+func (p *pushdown) parse(ctx context.Context) (*snippet.Filter, error) {
 	if p == nil {
-		return nil
+		return nil, nil
+	}
+	text := []byte(p.json)
+	if err := charge(ctx, "filter", int(jsonbody.FilterBytes(text))); err != nil {
+		return nil, err
 	}
 	// If snipdb refuses the filter after all, no filter is a superset too.
-	f, _ := snippet.ParseInternalFilter("filter", []byte(p.json))
-	return f
+	f, _ := snippet.ParseInternalFilter("filter", text)
+	return f, nil
+}
+
+// memory returns the bytes that p, which may be nil, takes together with a copy in an enclosing pushdown.
+func (p *pushdown) memory() int {
+	if p == nil {
+		return 0
+	}
+	return pushdownBytes + 2*len(p.json) + len(p.list)
 }
 
 // pushTest returns the test of a field by one operator, whose operand is JSON with so many conditions. The field is ""
 // if snipdb's filters can't name it.
 func pushTest(field, operator, operand string, conditions int) *pushdown {
-	if field == "" {
+	if field == "" || len(field)+len(operand) > snippet.MaxFilterBytes {
 		return nil
 	}
 	json := fmt.Sprintf(`{%s:{"%s":%s}}`, jsonbody.AppendText(nil, field), operator, operand)
@@ -83,6 +96,21 @@ func pushIn(field, list string, n int) *pushdown {
 		p.list = list
 	}
 	return p
+}
+
+// pushKeywords is pushIn for results of the function keyword.
+func pushKeywords(field string, keywords []any) *pushdown {
+	var list []byte
+	for i, k := range keywords {
+		if i > 0 {
+			list = append(list, ',')
+		}
+		list = appendKeyword(list, k)
+		if len(list) > snippet.MaxFilterBytes {
+			return nil
+		}
+	}
+	return pushIn(field, string(list), len(keywords))
 }
 
 // appendKeyword appends a result of the function keyword as JSON.
@@ -236,6 +264,20 @@ func (c *compiler) mismatches(t *target) *pushdown {
 		tests = append(tests, c.hasShape(strings.Join(names, "."), unexpected))
 	}
 	return ifComplete(pushOr(append(tests, c.hasShape(t.field, "dotted"))...))
+}
+
+// maxShapeBytes bounds the pushdowns of is_empty and is_null in one filter. They repeat each prefix of their path, and
+// more of them than this would never fit into a filter of snipdb.
+const maxShapeBytes = 4 * snippet.MaxFilterBytes
+
+// pushShape returns the result of push, which is pushEmpty or pushNull, or nothing beyond maxShapeBytes.
+func (c *compiler) pushShape(t *target, push func(*target) (_, _ *pushdown)) (superset, subset *pushdown) {
+	if c.shapeBytes+len(t.field)*len(t.path) > maxShapeBytes {
+		return nil, nil
+	}
+	superset, subset = push(t)
+	c.shapeBytes += superset.memory() + subset.memory()
+	return superset, subset
 }
 
 // pushEmpty returns the superset and the subset of is_empty.

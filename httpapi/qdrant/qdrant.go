@@ -7,6 +7,7 @@
 //   - read.go, search.go: the handlers that read points. rank.go finds the nearest ones, and render.go writes them.
 //   - upsert.go, update.go: the handlers that write points. edit.go makes the operations for one point, sweep.go
 //     goes through the selected ones, and apply.go proposes the commands.
+//   - memory.go: what the request is charged for the structures that are built from its body.
 //   - id.go, point.go: how ids and points map to documents and snippets.
 //   - filter.go, match.go, text.go: Qdrant's filters, which this package evaluates itself. path.go parses their keys,
 //     fields.go finds these in a payload, alternatives.go indexes long lists of conditions, and pushdown.go makes the
@@ -35,6 +36,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -135,8 +137,11 @@ func (r *Request) flush() error {
 // view calls read with a view. It starts over after an election, unless a part of the response has been sent.
 func (r *Request) view(ctx context.Context, read func(View) error) error {
 	start := len(r.out)
+	account := budget.Of(ctx)
+	used := account.Used()
 	attempts := write.Retry(ctx, r.retryPolicy(), func() (*command.Result, error) {
 		r.out = r.out[:start]
+		account.Rewind(used)
 		v, err := r.Open(ctx)
 		if err != nil {
 			return nil, err

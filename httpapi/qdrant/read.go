@@ -29,11 +29,14 @@ func (r *Request) Retrieve(ctx context.Context) error {
 		withParts
 		Rest others `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return err
 	}
 	if in.IDs == nil {
 		return apierr.Field("ids", "is missing")
+	}
+	if err := charge(ctx, "ids", len(in.IDs)*entryBytes); err != nil {
+		return err
 	}
 	seen := map[pointID]bool{}
 	ids := slices.DeleteFunc(in.IDs, func(id pointID) bool {
@@ -42,7 +45,7 @@ func (r *Request) Retrieve(ctx context.Context) error {
 		return repeated
 	})
 	return r.read(ctx, func(rd *reader) error {
-		with, err := in.parse(rd.coll, true)
+		with, err := in.parse(ctx, rd.coll, true)
 		if err != nil {
 			return err
 		}
@@ -94,7 +97,7 @@ func (r *Request) Scroll(ctx context.Context) error {
 		withParts
 		Rest others `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return err
 	}
 	limit, err := limitOf("limit", in.Limit)
@@ -102,11 +105,11 @@ func (r *Request) Scroll(ctx context.Context) error {
 		return err
 	}
 	return r.read(ctx, func(rd *reader) error {
-		with, err := in.parse(rd.coll, true)
+		with, err := in.parse(ctx, rd.coll, true)
 		if err != nil {
 			return err
 		}
-		s, err := in.Filter.selection(rd.coll.Points)
+		s, err := in.Filter.selection(ctx, rd.coll.Points)
 		if err != nil {
 			return err
 		}
@@ -140,7 +143,7 @@ func (r *Request) Count(ctx context.Context) error {
 		Filter *filter `json:"filter"`
 		Rest   others  `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest, "exact"); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest, "exact"); err != nil {
 		return err
 	}
 	return r.read(ctx, func(rd *reader) error {
@@ -152,7 +155,7 @@ func (r *Request) Count(ctx context.Context) error {
 
 // count counts the points that match a filter, which may be nil.
 func (r *Request) count(ctx context.Context, rd *reader, f *filter) (n int, err error) {
-	s, err := f.selection(rd.coll.Points)
+	s, err := f.selection(ctx, rd.coll.Points)
 	if err != nil {
 		return 0, err
 	}
@@ -198,7 +201,7 @@ func (r *Request) Facet(ctx context.Context) error {
 		Limit  *uint64 `json:"limit"`
 		Rest   others  `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest, "exact"); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest, "exact"); err != nil {
 		return err
 	}
 	limit, err := limitOf("limit", in.Limit)
@@ -210,7 +213,7 @@ func (r *Request) Facet(ctx context.Context) error {
 		return err
 	}
 	return r.read(ctx, func(rd *reader) error {
-		s, err := in.Filter.selection(rd.coll.Points)
+		s, err := in.Filter.selection(ctx, rd.coll.Points)
 		if err != nil {
 			return err
 		}

@@ -2,8 +2,8 @@ package qdrant
 
 import (
 	"context"
+	"errors"
 
-	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -28,7 +28,7 @@ type parts struct {
 }
 
 // parse returns the parts. payload is the default of with_payload.
-func (w *withParts) parse(coll *snippet.Collection, payload bool) (out parts, err error) {
+func (w *withParts) parse(ctx context.Context, coll *snippet.Collection, payload bool) (out parts, err error) {
 	vector := w.Vector
 	if absent(vector) {
 		vector = w.Vectors
@@ -39,8 +39,12 @@ func (w *withParts) parse(coll *snippet.Collection, payload bool) (out parts, er
 	case vector.Kind() == 't':
 		out.vector = true
 	default:
-		if json.Unmarshal(vector, &names) != nil {
+		err := jsonbody.DecodeField(ctx, vector, &names, jsonbody.Limit{Name: "with_vector", Max: maxPaths})
+		if errors.Is(err, jsonbody.ErrType) {
 			return out, apierr.Field("with_vector", "must be a boolean or a list of names")
+		}
+		if err != nil {
+			return out, err
 		}
 	}
 	for _, name := range names {
@@ -66,12 +70,16 @@ func (w *withParts) parse(coll *snippet.Collection, payload bool) (out parts, er
 	default:
 		paths = member(paths, "exclude")
 	}
-	if absent(paths) || json.Unmarshal(paths, &names) != nil {
+	err = jsonbody.DecodeField(ctx, paths, &names, jsonbody.Limit{Name: "with_payload", Max: maxPaths})
+	if absent(paths) || errors.Is(err, jsonbody.ErrType) {
 		return out, apierr.Field("with_payload",
 			`must be a boolean, a list of paths, or {"include"} or {"exclude"} with one`)
 	}
+	if err != nil {
+		return out, err
+	}
 	out.payload = true
-	out.paths, err = newProjection("with_payload", names)
+	out.paths, err = newProjection(ctx, "with_payload", names)
 	return out, err
 }
 

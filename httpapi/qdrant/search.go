@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -93,7 +94,7 @@ func (r *Request) Search(ctx context.Context) error { return r.searchOne(ctx, fa
 
 func (r *Request) searchOne(ctx context.Context, isQuery bool) error {
 	var in searchInput
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return err
 	}
 	return r.read(ctx, func(rd *reader) error { return r.writeSearch(ctx, rd, &in, isQuery) })
@@ -110,21 +111,25 @@ func (r *Request) searchBatch(ctx context.Context, isQuery bool) error {
 		Searches []searchInput `json:"searches"`
 		Rest     others        `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return err
 	}
 	if len(in.Searches) > maxSearches {
 		return apierr.Field("searches", "may have at most %d entries, it has %d", maxSearches, len(in.Searches))
 	}
 	return r.read(ctx, func(rd *reader) error {
+		account := budget.Of(ctx)
+		used := account.Used()
 		// All are checked before the response begins. They are parsed twice, so that only one is in memory.
 		for i := range in.Searches {
-			if _, err := in.Searches[i].parse(rd.coll, isQuery); err != nil {
+			account.Rewind(used)
+			if _, err := in.Searches[i].parse(ctx, rd.coll, isQuery); err != nil {
 				return err
 			}
 		}
 		r.text("[")
 		for i := range in.Searches {
+			account.Rewind(used)
 			if i > 0 {
 				r.text(",")
 			}
@@ -151,7 +156,7 @@ type search struct {
 }
 
 // parse checks the body of a query, or else that of a search.
-func (in *searchInput) parse(coll *snippet.Collection, isQuery bool) (*search, error) {
+func (in *searchInput) parse(ctx context.Context, coll *snippet.Collection, isQuery bool) (*search, error) {
 	field := "query"
 	q := &in.Query
 	name := in.Using
@@ -185,10 +190,10 @@ func (in *searchInput) parse(coll *snippet.Collection, isQuery bool) (*search, e
 	if s.limit, err = limitOf("limit", cmp.Or(in.Limit, in.Top)); err != nil {
 		return nil, err
 	}
-	if s.with, err = in.withParts.parse(coll, false); err != nil {
+	if s.with, err = in.withParts.parse(ctx, coll, false); err != nil {
 		return nil, err
 	}
-	s.selection, err = in.Filter.selection(coll.Points)
+	s.selection, err = in.Filter.selection(ctx, coll.Points)
 	return s, err
 }
 
@@ -215,7 +220,7 @@ func scoreOf(metric snippet.Metric, x float32) float32 {
 }
 
 func (r *Request) writeSearch(ctx context.Context, rd *reader, in *searchInput, isQuery bool) error {
-	s, err := in.parse(rd.coll, isQuery)
+	s, err := in.parse(ctx, rd.coll, isQuery)
 	if err != nil {
 		return err
 	}

@@ -73,8 +73,11 @@ func (r *Request) change(ctx context.Context, which selector, c change) (missing
 		return nil, err
 	}
 	s := &sweep{Request: r, change: c, byIDs: which.Points != nil, missing: map[string]bool{}}
-	s.selection, err = f.selection(true) // once, because it may be long
+	s.selection, err = f.selection(ctx, true) // once, because it may be long
 	if err != nil {
+		return nil, err
+	}
+	if err := charge(ctx, "points", len(which.Points)*entryBytes); err != nil {
 		return nil, err
 	}
 	for _, id := range which.Points {

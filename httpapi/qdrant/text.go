@@ -1,6 +1,8 @@
 package qdrant
 
 import (
+	"cmp"
+	"context"
 	"iter"
 	"slices"
 	"strings"
@@ -152,19 +154,42 @@ func (t *text) has(r run) bool {
 	return previousFound
 }
 
-// allWords is the condition that a text has all words of a query. A query without words matches nothing.
-func allWords(f *field, query string) condition {
-	var wanted []run
-	var out condition
-	longest := ""
+// distinctRuns collects the runs of a query, sorted by their tokens and without duplicates. at is its path in the body.
+func distinctRuns(ctx context.Context, at string, runs iter.Seq[run]) ([]run, error) {
+	var all []run
 	seen := map[run]bool{}
-	for r := range runsOf(query) {
+	for r := range runs {
 		if seen[r] {
 			continue
 		}
-		seen[r] = true
-		wanted = append(wanted, r)
-		out.requires = append(out.requires, requireTerm(f, word(r.token())))
+		if len(seen) < maxTerms { // this catches the frequent words, and Compact the others
+			seen[r] = true
+		}
+		if err := charge(ctx, at, runBytes); err != nil {
+			return nil, err
+		}
+		all = append(all, r)
+	}
+	slices.SortFunc(all, func(a, b run) int {
+		return cmp.Or(a.compareToken(b.token()), strings.Compare(a.text, b.text))
+	})
+	return slices.Compact(all), nil
+}
+
+func (r run) compareToken(token string) int { return strings.Compare(r.token(), token) }
+
+// allWords is the condition that a text has all words of a query. A query without words matches nothing.
+func allWords(ctx context.Context, at string, f *field, query string) (condition, error) {
+	wanted, err := distinctRuns(ctx, at, runsOf(query))
+	if err != nil {
+		return condition{}, err
+	}
+	var out condition
+	longest := ""
+	for i, r := range wanted {
+		if i < maxRequirements {
+			out.requires = append(out.requires, requireTerm(f, word(r.token())))
+		}
 		if len(r.token()) > len(longest) {
 			longest = r.token()
 		}
@@ -176,35 +201,46 @@ func allWords(f *field, query string) condition {
 		// A matching text contains every token, so any of them will do. The longest is likely to exclude the most.
 		out.superset = pushTest(f.target.field, "$ilike", string(jsonbody.AppendText(nil, "%"+longest+"%")), 1)
 	}
-	return out
+	return out, nil
+}
+
+// possibleWords yields the runs of a query, but of an ideographic run the pairs, any of which may be a word.
+func possibleWords(query string) iter.Seq[run] {
+	return func(yield func(run) bool) {
+		for r := range runsOf(query) {
+			if r.script != ideographic {
+				if !yield(r) {
+					return
+				}
+				continue
+			}
+			for pair := range r.pairs {
+				if !yield(run{pair, ideographic}) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // anyWord is the condition that a text has any word of a query.
-func anyWord(f *field, query string) condition {
-	byToken := map[string][]run{}
-	var required requirement
-	seen := map[run]bool{}
-	add := func(r run) {
-		if !seen[r] {
-			seen[r] = true
-			byToken[r.token()] = append(byToken[r.token()], r)
-			required.terms = append(required.terms, term{f, word(r.token())})
-		}
-	}
-	for r := range runsOf(query) {
-		if r.script != ideographic {
-			add(r)
-			continue
-		}
-		for pair := range r.pairs { // any of them may be a word
-			add(run{pair, ideographic})
-		}
+func anyWord(ctx context.Context, at string, f *field, query string) (condition, error) {
+	wanted, err := distinctRuns(ctx, at, possibleWords(query))
+	if err != nil {
+		return condition{}, err
 	}
 	holds := f.anyValue(func(v *value) bool {
 		t := v.text()
-		return slices.ContainsFunc(t.tokens, func(token string) bool {
-			return slices.ContainsFunc(byToken[token], t.has)
-		})
+		for _, token := range t.tokens {
+			first, _ := slices.BinarySearchFunc(wanted, token, run.compareToken)
+			for i := first; i < len(wanted) && wanted[i].token() == token; i++ {
+				if t.has(wanted[i]) {
+					return true
+				}
+			}
+		}
+		return false
 	})
-	return condition{holds: holds, requires: []requirement{required}}
+	requires := requireAny(len(wanted), func(i int) term { return term{f, word(wanted[i].token())} })
+	return condition{holds: holds, requires: requires}, nil
 }

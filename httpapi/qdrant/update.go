@@ -35,7 +35,7 @@ func (r *Request) Delete(ctx context.Context) error {
 		selector
 		Rest others `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return err
 	}
 	r.Write.CountAsOne = true // as a deletion by filter does on snipdb's own routes
@@ -96,13 +96,13 @@ func (r *Request) changePayloads(
 }
 
 // decodePayload decodes a request that has a payload for some points.
-func (r *Request) decodePayload() (selector, jsontext.Value, error) {
+func (r *Request) decodePayload(ctx context.Context) (selector, jsontext.Value, error) {
 	var in struct {
 		selector
 		Payload jsontext.Value `json:"payload"`
 		Rest    others         `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return in.selector, nil, err
 	}
 	if absent(in.Payload) {
@@ -114,7 +114,7 @@ func (r *Request) decodePayload() (selector, jsontext.Value, error) {
 
 // SetPayload sets top-level keys of payloads, and removes those whose new value is null.
 func (r *Request) SetPayload(ctx context.Context) error {
-	s, payload, err := r.decodePayload()
+	s, payload, err := r.decodePayload(ctx)
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (r *Request) SetPayload(ctx context.Context) error {
 
 // OverwritePayload replaces payloads.
 func (r *Request) OverwritePayload(ctx context.Context) error {
-	s, payload, err := r.decodePayload()
+	s, payload, err := r.decodePayload(ctx)
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (r *Request) ClearPayload(ctx context.Context) error {
 		selector
 		Rest others `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return err
 	}
 	return r.changePayloads(ctx, in.selector, nil, func(jsontext.Value) []byte { return nil })
@@ -165,10 +165,10 @@ func (r *Request) DeletePayload(ctx context.Context) error {
 		Keys []string `json:"keys"`
 		Rest others   `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
 		return err
 	}
-	paths, err := newProjection("keys", in.Keys)
+	paths, err := newProjection(ctx, "keys", in.Keys)
 	if err != nil {
 		return err
 	}
@@ -200,7 +200,10 @@ func (r *Request) UpdateVectors(ctx context.Context) error {
 		} `json:"points"`
 		Rest others `json:",embed"`
 	}
-	if err := r.decode(&in, &in.Rest); err != nil {
+	if err := r.decode(ctx, &in, &in.Rest); err != nil {
+		return err
+	}
+	if err := charge(ctx, "points", len(in.Points)*2*entryBytes); err != nil {
 		return err
 	}
 	vectors := map[pointID]wire.Floats{}
@@ -216,7 +219,7 @@ func (r *Request) UpdateVectors(ctx context.Context) error {
 				return err
 			}
 			ids[i] = p.ID
-			if len(p.Vector) > 0 { // otherwise it has only the sparse vector that is dropped
+			if p.Vector.values != nil { // otherwise it has only the sparse vector that is dropped
 				vectors[p.ID] = vector
 			}
 		}

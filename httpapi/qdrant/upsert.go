@@ -32,8 +32,14 @@ type pointInput struct {
 	Payload jsontext.Value `json:"payload"`
 }
 
-// vectorInput is a point's vectors by name, without the sparse vector that is dropped. A bare vector has the name "".
-type vectorInput map[string]wire.Floats
+// vectorInput is a point's vectors, without the sparse vector that is dropped.
+type vectorInput struct {
+	given bool
+	// name is "" for a bare vector.
+	name string
+	// values is nil if the point has no dense vector.
+	values wire.Floats
+}
 
 // UnmarshalJSONFrom implements json.UnmarshalerFrom.
 func (v *vectorInput) UnmarshalJSONFrom(d *jsontext.Decoder) error {
@@ -41,7 +47,7 @@ func (v *vectorInput) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	if err != nil || absent(raw) {
 		return err
 	}
-	*v = vectorInput{}
+	*v = vectorInput{given: true}
 	if raw.Kind() != '{' {
 		return v.add("", raw)
 	}
@@ -52,24 +58,22 @@ func (v *vectorInput) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	return err
 }
 
-func (v vectorInput) add(name string, raw jsontext.Value) error {
+func (v *vectorInput) add(name string, raw jsontext.Value) error {
 	switch {
 	case raw.Kind() == '{' && name == droppedSparse:
 		return nil
 	case raw.Kind() != '[':
 		return errors.New("a vector must be a list of numbers; snipdb doesn't serve sparse vectors and inference")
-	case len(v) > 0:
+	case v.values != nil:
 		return errors.New("snipdb doesn't serve several dense vectors for one point")
 	}
-	var values wire.Floats
-	err := parseDense(raw, &values)
-	v[name] = values
-	return err
+	v.name = name
+	return parseDense(raw, &v.values)
 }
 
 // or returns v, or other if v is absent.
 func (v vectorInput) or(other vectorInput) vectorInput {
-	if v == nil {
+	if !v.given {
 		return other
 	}
 	return v
@@ -78,24 +82,25 @@ func (v vectorInput) or(other vectorInput) vectorInput {
 // dense returns the vector to store, or nil. snipdb stores no vector of zeros, which programs send for points that
 // aren't meant to be found.
 func (v vectorInput) dense(field string, coll *snippet.Collection) (wire.Floats, error) {
-	if v == nil {
+	if !v.given {
 		return nil, apierr.Field(field, "is missing; send {} for a point without a vector")
 	}
-	for name, values := range v { // there is at most one: see add
-		if name != coll.VectorName {
-			return nil, noVector(field, name, coll)
+	if v.values == nil {
+		return nil, nil
+	}
+	if v.name != coll.VectorName {
+		return nil, noVector(field, v.name, coll)
+	}
+	if err := checkDimension(field, v.values, coll); err != nil {
+		return nil, err
+	}
+	for _, x := range v.values {
+		if x != 0 {
+			return v.values, nil
 		}
-		if err := checkDimension(field, values, coll); err != nil {
-			return nil, err
-		}
-		for _, x := range values {
-			if x != 0 {
-				return values, nil
-			}
-		}
-		if coll.Metric == snippet.Euclidean {
-			return nil, apierr.Field(field, "has only zeros, which snipdb can't store with the distance Euclid")
-		}
+	}
+	if coll.Metric == snippet.Euclidean {
+		return nil, apierr.Field(field, "has only zeros, which snipdb can't store with the distance Euclid")
 	}
 	return nil, nil
 }
@@ -107,13 +112,16 @@ type batchInput struct {
 	Payloads []jsontext.Value `json:"payloads"`
 }
 
-func (b *batchInput) points() ([]pointInput, error) {
+func (b *batchInput) points(ctx context.Context) ([]pointInput, error) {
 	if b.Payloads != nil && len(b.Payloads) != len(b.IDs) {
 		return nil, apierr.Field("batch.payloads", "has %d entries for %d ids", len(b.Payloads), len(b.IDs))
 	}
+	if err := charge(ctx, "batch.ids", len(b.IDs)*pointBytes); err != nil {
+		return nil, err
+	}
 	points := make([]pointInput, len(b.IDs))
 	for i, id := range b.IDs {
-		points[i] = pointInput{ID: id, Vector: vectorInput{}}
+		points[i] = pointInput{ID: id, Vector: vectorInput{given: true}}
 		if b.Payloads != nil {
 			points[i].Payload = b.Payloads[i]
 		}
@@ -161,7 +169,7 @@ func (r *Request) Upsert(ctx context.Context) error {
 		Mode   string       `json:"update_mode"`
 		Rest   others       `json:",embed"`
 	}
-	err := r.decode(&in, &in.Rest)
+	err := r.decode(ctx, &in, &in.Rest)
 	for i, p := range in.Points {
 		in.Points[i].Vector = p.Vector.or(p.Vectors)
 	}
@@ -172,7 +180,7 @@ func (r *Request) Upsert(ctx context.Context) error {
 	case (in.Points == nil) == (in.Batch == nil):
 		err = apierr.Field("points", "or batch is needed, one of the two")
 	case in.Batch != nil:
-		in.Points, err = in.Batch.points()
+		in.Points, err = in.Batch.points(ctx)
 	}
 	if err != nil {
 		return err
@@ -185,49 +193,53 @@ func (r *Request) Upsert(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	puts := make([]edit, len(in.Points))
 	for i := range in.Points {
-		p := &in.Points[i]
-		d, err := p.document(fmt.Sprintf("points[%d].", i), coll)
-		if err != nil {
+		if err := in.Points[i].normalize(fmt.Sprintf("points[%d].", i), coll); err != nil {
 			return err
 		}
-		puts[i] = putEdit(coll.Name, p.ID.document, r.Scope, d, true)
 	}
-	for len(puts) > 0 {
+	// Operations take several times the memory of small points, so only those of one command are made at a time.
+	for points := in.Points; len(points) > 0; {
 		var operations []write.OperationBody
 		bytes := 0
 		n := 0
-		// One point always fits, because its payload, its text and its vector have limits.
-		for ; n < min(len(puts), batchPoints) && bytes+puts[n].bytes <= batchBytes; n++ {
-			operations = append(operations, puts[n].operations...)
-			bytes += puts[n].bytes
+		for ; n < min(len(points), batchPoints); n++ {
+			put := putEdit(coll.Name, points[n].ID.document, r.Scope, points[n].document(), true)
+			// One point always fits, because its payload, its text and its vector have limits.
+			if bytes+put.bytes > batchBytes {
+				break
+			}
+			operations = append(operations, put.operations...)
+			bytes += put.bytes
 		}
 		if err := r.applyBatch(ctx, operations); err != nil {
 			return err
 		}
-		puts = puts[n:]
+		points = points[n:]
 	}
 	return r.completed(nil)
 }
 
-// document checks a point and returns its document. at is its place in the body, with a final dot.
-func (p *pointInput) document(at string, coll *snippet.Collection) (*wire.DocumentInput, error) {
+// normalize checks a point, and gives it the vector and the payload to store. at is its path in the body, with a final
+// dot.
+func (p *pointInput) normalize(at string, coll *snippet.Collection) (err error) {
 	if _, isNumber := p.ID.number(); !isNumber && !p.ID.isUUID() {
-		return nil, apierr.Field(at+"id", "must be an unsigned integer or a UUID")
+		return apierr.Field(at+"id", "must be an unsigned integer or a UUID")
 	}
-	vector, err := p.Vector.dense(at+"vector", coll)
+	p.Vector.values, err = p.Vector.dense(at+"vector", coll)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	metadata, err := checkPayload(at+"payload", p.Payload)
-	if err != nil {
-		return nil, err
-	}
+	p.Payload, err = checkPayload(at+"payload", p.Payload)
+	return err
+}
+
+// document returns the document of a normalized point.
+func (p *pointInput) document() *wire.DocumentInput {
 	return &wire.DocumentInput{
-		Metadata: metadata,
-		Snippets: []wire.SnippetInput{{Content: textIn(metadata), Vector: vector}},
-	}, nil
+		Metadata: []byte(p.Payload),
+		Snippets: []wire.SnippetInput{{Content: textIn(p.Payload), Vector: p.Vector.values}},
+	}
 }
 
 // checkPayload returns a payload as metadata.

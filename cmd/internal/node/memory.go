@@ -42,6 +42,18 @@ func memoryGate(limit uint64) func() (low bool, detail string) {
 	}
 }
 
+// hasMemory returns the check that the process can grow by some bytes without closing the memory gate.
+func hasMemory(limit uint64) func(bytes int64) bool {
+	if limit == 0 {
+		return nil
+	}
+	usable := uint64(memoryShare * float64(limit))
+	return func(bytes int64) bool {
+		most := usable - min(usable, uint64(bytes))
+		return usedWithoutGarbage(most) <= most
+	}
+}
+
 // collection limits how often usedWithoutGarbage collects.
 var collection struct {
 	sync.Mutex

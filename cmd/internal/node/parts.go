@@ -141,6 +141,8 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		Now:              s.now,
 		WriteConcurrency: s.config.MaxConcurrentWrites,
 		BodyMemory:       bodyMemory(s.config.memoryLimit()),
+		MemoryLimit:      int64(s.config.memoryLimit()),
+		HasMemory:        hasMemory(s.config.memoryLimit()),
 		Parser:           newParser(s.parserCommand, s.config.memoryLimit()),
 		Reranker:         s.reranker,
 		MaxFiles:         maxFiles(),

@@ -7,8 +7,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// maxTags bounds the tags that a recall asks for.
-const maxTags = 1_000
+// MaxTags bounds the tags that a recall asks for.
+const MaxTags = 1_000
 
 // The filters for documents with and without a link. Only the text tells whether that link still counts.
 var (
@@ -27,8 +27,8 @@ type conditions struct {
 func conditionsOf(in *wire.RecallInput) (c conditions, err error) {
 	c.created = wire.Period{From: in.CreatedSince, To: in.CreatedBefore}
 	c.updated = wire.Period{From: in.UpdatedSince, To: in.UpdatedBefore}
-	if len(in.Tags) > maxTags {
-		return c, invalid("tags", "may have %d items, it has %d", maxTags, len(in.Tags))
+	if len(in.Tags) > MaxTags {
+		return c, invalid("tags", "may have %d items, it has %d", MaxTags, len(in.Tags))
 	}
 	var parts []json.RawMessage
 	for _, tag := range in.Tags {

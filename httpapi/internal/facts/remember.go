@@ -13,8 +13,8 @@ import (
 const (
 	// maxDays bounds the lifetime of a memory, so that its expiry time is valid.
 	maxDays = 36_500
-	// maxReplaces bounds the memories that one call replaces, so that one atomic batch holds them.
-	maxReplaces = 500
+	// MaxReplaces bounds the memories that one call replaces, so that one atomic batch holds them.
+	MaxReplaces = 500
 )
 
 // The values of wire.RememberResult.Status.
@@ -50,8 +50,8 @@ func (r *rememberCall) validate() (err error) {
 		return refuse(wire.CodeInvalidField, "text", "the text is empty")
 	case in.Days < 0:
 		return invalid("days", "must be above 0")
-	case len(in.Tags) > maxTags:
-		return invalid("tags", "may have %d items, it has %d", maxTags, len(in.Tags))
+	case len(in.Tags) > MaxTags:
+		return invalid("tags", "may have %d items, it has %d", MaxTags, len(in.Tags))
 	case in.ID != "":
 		if err := snippet.ValidateID("id", in.ID); err != nil {
 			return err
@@ -60,7 +60,7 @@ func (r *rememberCall) validate() (err error) {
 	if _, err := snippet.CanonicalMetadata("metadata", in.Metadata); err != nil {
 		return err
 	}
-	in.Replaces, err = distinctIDs("replaces", in.Replaces, maxReplaces)
+	in.Replaces, err = distinctIDs("replaces", in.Replaces, MaxReplaces)
 	return err
 }
 

@@ -3,6 +3,7 @@ package jsonbody
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -27,7 +29,6 @@ var decodeOptions = json.JoinOptions(
 	json.MatchCaseInsensitiveNames(true),
 	jsonv1.MatchCaseSensitiveDelimiter(true), // or "vectorbase64" would be vector_base64
 	jsontext.AllowDuplicateNames(true),
-	json.WithUnmarshalers(json.UnmarshalFromFunc(decodeContent)),
 )
 
 // decodeContent decodes a text or a list of texts in one pass. Content.UnmarshalJSON needs three.
@@ -49,16 +50,42 @@ func decodeContent(d *jsontext.Decoder, content *wire.Content) error {
 // Decode decodes a body that must be one JSON object: no unknown field, no
 // wrong type, nothing after it. The error is an apierr.Error that names the
 // field at fault, if there is one.
-func Decode(body []byte, into any) error {
+//
+// It charges the account of ctx for what it decodes, and also returns the errors of budget.Account.Charge.
+func Decode(ctx context.Context, body []byte, into any, limits ...Limit) error {
 	body = bytes.TrimPrefix(body, []byte("\uFEFF")) // files from Windows begin with it
 	trimmed := bytes.TrimLeft(body, " \t\r\n")
 	if len(trimmed) == 0 || trimmed[0] != '{' {
 		return apierr.New(wire.CodeInvalidJSON, "", "expected one JSON object in UTF-8")
 	}
-	if err := json.Unmarshal(body, into, decodeOptions); err != nil {
+	refusal, err := unmarshal(ctx, "", body, into, limits)
+	if refusal == nil && err != nil {
 		return jsonError(err)
 	}
-	return nil
+	return refusal
+}
+
+// ErrType is the error of DecodeField for a value of the wrong type.
+var ErrType = errors.New("jsonbody: the field has another type")
+
+// DecodeField decodes a field that Decode has kept as JSON because it may have several types. The limit has its name.
+func DecodeField(ctx context.Context, raw []byte, into any, limit Limit) error {
+	refusal, err := unmarshal(ctx, limit.Name, raw, into, []Limit{limit})
+	if refusal == nil && err != nil {
+		return ErrType
+	}
+	return refusal
+}
+
+// unmarshal decodes with a meter. It returns the meter's error and the decoder's.
+func unmarshal(ctx context.Context, root string, text []byte, into any, limits []Limit) (refusal, err error) {
+	m := meters.Get().(*meter)
+	*m = meter{options: m.options, ctx: ctx, account: budget.Of(ctx), limits: limits, root: root}
+	err = json.Unmarshal(text, into, m.options)
+	refusal = m.refusal
+	*m = meter{options: m.options}
+	meters.Put(m)
+	return refusal, err
 }
 
 func jsonError(err error) error {

@@ -40,7 +40,7 @@ var surrogate = regexp.MustCompile(`(?i)\\ud[89a-f]`)
 func compareDecoders[T any](t *testing.T, body []byte) {
 	t.Helper()
 	var own, standard T
-	err, standardErr := Decode(body, &own), decodeStandard(body, &standard)
+	err, standardErr := Decode(t.Context(), body, &own), decodeStandard(body, &standard)
 	switch {
 	case err == nil && standardErr != nil:
 		t.Fatalf("%T: Decode accepts %q; encoding/json: %v", own, body, standardErr)
@@ -77,7 +77,7 @@ func TestWrongTimesAreExplained(t *testing.T) {
 	for _, body := range []string{
 		`{"expires_at":"2030-01-01"}`, `{"expires_at":1900000000}`, `{"created_at":"2030-01-01T00:00:00"}`,
 	} {
-		err := Decode([]byte(body), new(wire.DocumentInput))
+		err := Decode(t.Context(), []byte(body), new(wire.DocumentInput))
 		if err == nil || !strings.HasSuffix(err.Error(), "must be a time as in 2026-01-31T12:00:00Z") {
 			t.Errorf("%s: %v", body, err)
 		}

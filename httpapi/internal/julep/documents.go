@@ -12,6 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -59,7 +60,8 @@ func Create(ctx context.Context, o *write.Operation, body []byte) (*Created, err
 		// Instruction is for Julep's own model.
 		Instruction *string `json:"embed_instruction"`
 	}
-	if err := jsonbody.Decode(body, &in); err != nil {
+	limit := jsonbody.Limit{Name: "content", Max: snippet.MaxSnippets, Code: wire.CodeLimitExceeded}
+	if err := jsonbody.Decode(ctx, body, &in, limit); err != nil {
 		return nil, err
 	}
 	owner := &wire.Owner{Type: o.Scope.Type, ID: o.Scope.ID}
@@ -224,7 +226,7 @@ func Delete(ctx context.Context, o *write.Operation, id string, now func() time.
 func DeleteMany(
 	ctx context.Context, o *write.Operation, body, requestHash []byte, now func() time.Time,
 ) (map[string][]Deleted, error) {
-	filter, more, err := parseDeletion(body)
+	filter, more, err := parseDeletion(ctx, body)
 	if err != nil {
 		return nil, err
 	}
@@ -250,7 +252,7 @@ func DeleteMany(
 
 // parseDeletion returns the filter of a bulk deletion. Without a filter and
 // without delete_all there is nothing to delete, as at Julep.
-func parseDeletion(body []byte) (filter *snippet.Filter, some bool, err error) {
+func parseDeletion(ctx context.Context, body []byte) (filter *snippet.Filter, some bool, err error) {
 	if len(body) == 0 {
 		return nil, false, nil
 	}
@@ -258,7 +260,7 @@ func parseDeletion(body []byte) (filter *snippet.Filter, some bool, err error) {
 		Filter map[string]json.RawMessage `json:"metadata_filter"`
 		All    bool                       `json:"delete_all"`
 	}
-	if err := jsonbody.Decode(body, &in); err != nil {
+	if err := jsonbody.Decode(ctx, body, &in); err != nil {
 		return nil, false, err
 	}
 	if in.All && len(in.Filter) > 0 {
@@ -270,6 +272,9 @@ func parseDeletion(body []byte) (filter *snippet.Filter, some bool, err error) {
 	raw, err := json.Marshal(in.Filter)
 	if err != nil {
 		return nil, false, &contract.NotAppliedError{Cause: err}
+	}
+	if err := budget.Of(ctx).Charge(ctx, "metadata_filter", jsonbody.FilterBytes(raw)); err != nil {
+		return nil, false, err
 	}
 	filter, err = snippet.ParseFilter("metadata_filter", raw)
 	return filter, true, err

@@ -34,7 +34,7 @@ type hit struct {
 
 // Search searches an owner's documents. It also returns the result, for its position.
 func Search(ctx context.Context, s *query.Searcher, r query.Request, body []byte) (any, query.Result, error) {
-	q, err := parseSearch(body)
+	q, err := parseSearch(ctx, body)
 	if err != nil {
 		return nil, query.Result{}, err
 	}
@@ -54,7 +54,7 @@ func Search(ctx context.Context, s *query.Searcher, r query.Request, body []byte
 
 // parseSearch reads the body. A text without a vector searches the text only, even
 // if the collection has an embedder.
-func parseSearch(body []byte) (*snippet.Search, error) {
+func parseSearch(ctx context.Context, body []byte) (*snippet.Search, error) {
 	var in struct {
 		Text              string          `json:"text"`
 		Vector            wire.Floats     `json:"vector"`
@@ -69,7 +69,7 @@ func parseSearch(body []byte) (*snippet.Search, error) {
 		KMultiplier      int      `json:"k_multiplier"`
 		TrigramThreshold *float64 `json:"trigram_similarity_threshold"`
 	}
-	if err := jsonbody.Decode(body, &in); err != nil {
+	if err := jsonbody.Decode(ctx, body, &in); err != nil {
 		return nil, err
 	}
 	if !(in.MMRStrength >= 0 && in.MMRStrength <= 1) {
@@ -128,7 +128,7 @@ func Embed(ctx context.Context, s *query.Searcher, body []byte) (any, error) {
 		// EmbedInstruction has no effect: the models here take none.
 		EmbedInstruction string `json:"embed_instruction"`
 	}
-	if err := jsonbody.Decode(body, &in); err != nil {
+	if err := jsonbody.Decode(ctx, body, &in, jsonbody.Limit{Name: "text", Max: maxTexts}); err != nil {
 		return nil, err
 	}
 	if len(in.Text) == 0 || len(in.Text) > maxTexts {

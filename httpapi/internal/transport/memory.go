@@ -6,6 +6,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 )
 
 // MaxFileBytes bounds an uploaded file, and also the documents that it yields, which are in memory together.
@@ -32,6 +33,19 @@ func NewMemory(bytes int64, wait time.Duration, m *Metrics) *Memory {
 		wait:      wait,
 		metrics:   m,
 	}
+}
+
+// NewPool returns the part of the budget that is for what bodies become, on a node with a memory limit of so many
+// bytes. It is apart from the bodies' own, so that a long filter doesn't make the node refuse small requests unread.
+func (m *Memory) NewPool(limit int64, hasRoom func(bytes int64) bool, maxWait time.Duration) *budget.Pool {
+	return budget.NewPool(budget.Options{
+		Shared:    limit / 8,
+		Overdraft: limit / 8 * 5, // what Go's heap gets with the default settings
+		MaxWait:   maxWait,
+		HasRoom:   hasRoom,
+		Observe:   m.metrics.bodyBytes.Add,
+		Exhausted: m.Exhausted,
+	})
 }
 
 // FileLimit returns the largest file that this node accepts. It leaves as much memory for the file's documents.

@@ -8,6 +8,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -86,6 +87,9 @@ func hasVector(s *wire.SnippetInput) bool { return s.Vector != nil || s.VectorBa
 // maxSplitBytes bounds the texts that one command splits. A longer text has more snippets than a document may have.
 const maxSplitBytes = 16 << 20
 
+// partBytes is the memory of a snippet without its text, as input and in the command.
+const partBytes = 512
+
 // splitter splits the texts of one command.
 type splitter struct {
 	o *Operation
@@ -136,6 +140,9 @@ func (s *splitter) split(
 	if len(parts) == 0 { // also for a text of which the importer keeps nothing, such as white space
 		parts = importer.CutText(text, o)
 	}
+	if err := budget.Of(ctx).Charge(ctx, "split", int64(len(parts))*partBytes); err != nil {
+		return nil, err
+	}
 	for _, part := range parts {
 		out = append(out, wire.SnippetInput{Content: part})
 	}
@@ -151,6 +158,11 @@ func (b *Builder) splitTexts(in *wire.DocumentInput) (*wire.DocumentInput, error
 	add := func(field, text string) error {
 		if text == "" {
 			return b.wrong(field, "must not be empty")
+		}
+		if len(out.Snippets) > snippet.MaxSnippets {
+			return apierr.New(wire.CodeLimitExceeded, b.field("snippets"),
+				"a document has at most %d snippets, and the texts before %s make %d",
+				snippet.MaxSnippets, field, len(out.Snippets))
 		}
 		parts, err := b.split(in, text)
 		out.Snippets = append(out.Snippets, parts...)

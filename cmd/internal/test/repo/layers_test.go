@@ -118,17 +118,21 @@ var mayImport = map[string][]string{
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
 		"storage/snippet", "storage/feed", "httpapi/internal/apierr", "httpapi/internal/query", "httpapi/internal/write",
 		"httpapi/internal/transport", "httpapi/internal/jsonbody", "httpapi/internal/julep", "httpapi/qdrant",
-		"httpapi/internal/facts",
+		"httpapi/internal/facts", "httpapi/internal/budget",
 	},
-	"httpapi/internal/transport": {"cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "fsm/command"},
-	"httpapi/internal/jsonbody":  {"httpapi/internal/apierr", "httpapi/wire"},
+	"httpapi/internal/transport": {
+		"cluster/fair", "httpapi/internal/apierr", "httpapi/internal/budget", "httpapi/wire", "cluster/contract",
+		"fsm/command",
+	},
+	"httpapi/internal/budget":   {"cluster/fair", "httpapi/internal/apierr", "httpapi/wire"},
+	"httpapi/internal/jsonbody": {"httpapi/internal/apierr", "httpapi/internal/budget", "httpapi/wire", "storage/snippet"},
 	"httpapi/qdrant": {
 		"httpapi/internal/apierr", "httpapi/internal/jsonbody", "httpapi/internal/query", "httpapi/internal/write",
-		"httpapi/wire", "cluster/contract", "fsm/command", "storage/snippet",
+		"httpapi/internal/budget", "httpapi/wire", "cluster/contract", "fsm/command", "storage/snippet",
 	},
 	"httpapi/internal/julep": {
 		"httpapi/internal/apierr", "httpapi/internal/jsonbody", "httpapi/internal/query", "httpapi/internal/write",
-		"httpapi/wire", "cluster/contract", "storage/snippet",
+		"httpapi/internal/budget", "httpapi/wire", "cluster/contract", "storage/snippet",
 	},
 
 	// The operations, which every API of the server uses.
@@ -138,7 +142,7 @@ var mayImport = map[string][]string{
 	},
 	"httpapi/internal/write": {
 		"httpapi/internal/apierr", "httpapi/internal/query", "httpapi/importer", "httpapi/parser", "httpapi/wire",
-		"httpapi/loader", "cluster/contract", "fsm/command", "storage/snippet",
+		"httpapi/internal/budget", "httpapi/loader", "cluster/contract", "fsm/command", "storage/snippet",
 	},
 
 	// The rules of facts, which snipctl also runs if a node lacks them.
