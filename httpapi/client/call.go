@@ -48,6 +48,8 @@ type request struct {
 	pin string
 	// resumes is set for imports: a retry sends only the lines without a result.
 	resumes bool
+	// proxyLimit bounds the bodies of an import once a proxy has refused one; until then it is 0.
+	proxyLimit *atomic.Int64
 	// stopOnError ends an import at the first refused line.
 	stopOnError bool
 	// session observes the results.
@@ -453,6 +455,7 @@ func problemOf(r *request, ep *endpoint, resp *http.Response, body []byte) *Erro
 		Title:  http.StatusText(resp.StatusCode),
 		Detail: fmt.Sprintf("%.200q", body),
 	}
+	explainRefusal(e, len(r.body))
 	return e
 }
 

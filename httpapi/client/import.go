@@ -10,6 +10,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -63,7 +64,8 @@ type ImportSummary struct {
 // Import writes documents from NDJSON: one JSON object with an "id" per line. Empty
 // lines are skipped. If the connection breaks or the leader fails, the import resumes
 // after the last line with a result. Refused documents are counted in Failed and do
-// not end the import unless StopOnError is set.
+// not end the import unless StopOnError is set. If a proxy refuses a request as too
+// large, the import goes on with smaller ones.
 //
 // A line whose result was lost is sent again. That is harmless unless another client
 // has changed the document in the meantime: its change is then overwritten.
@@ -126,7 +128,7 @@ func importRequest(session *sessionState, coll string, o ImportOptions) *request
 	r := &request{
 		method: http.MethodPost, path: path("collections", coll, "import"), contentType: wire.TypeNDJSON,
 		kind: kindWrite, resumes: true, pin: o.Endpoint, stopOnError: o.StopOnError, session: session,
-		query: url.Values{},
+		query: url.Values{}, proxyLimit: new(atomic.Int64),
 	}
 	if o.StopOnError {
 		r.query.Set(wire.ParamStopOnError, "true")

@@ -54,7 +54,12 @@ func (c *core) sendLines(
 	maybe := false
 	for done := 0; ; {
 		rest := func(i int, res wire.ImportResult) error { return fn(done+i, res) }
-		n, epochResumes, err := c.sendEpoch(ctx, r, maxResumes, &maybe, l[done:], rest)
+		some, size := l[done:].within(r.proxyLimit.Load())
+		n, epochResumes, err := c.sendEpoch(ctx, r, maxResumes, &maybe, some, rest)
+		if errors.Is(err, errSendFewer) {
+			r.proxyLimit.Store(size / 2)
+			err = nil
+		}
 		done += n
 		resumes += epochResumes
 		if err != nil || done == len(l) {
@@ -84,6 +89,11 @@ func (c *core) sendEpoch(
 			return n, resumes, err
 		case fail == nil:
 			return n, resumes, nil
+		case fail.err.tooLargeForProxy() && len(l) > 1:
+			*maybe = true // a proxy that streams may have passed the first lines on
+			return 0, resumes, errSendFewer
+		case fail.err.tooLargeForProxy() && len(l) == 1:
+			return 1, resumes, refuseLine(r, ep, tooLargeResult(l[0], fail.err), fn)
 		}
 		again := t.again(epoch, ep, fail)
 		*maybe = t.maybe
@@ -95,6 +105,20 @@ func (c *core) sendEpoch(
 			return n, resumes, nil
 		}
 	}
+}
+
+// errSendFewer ends an epoch whose request was too large for a proxy.
+var errSendFewer = errors.New("client: too many lines for a proxy")
+
+// refuseLine reports the result of a request's only line, as if a node had refused it.
+func refuseLine(r *request, ep *endpoint, res wire.ImportResult, fn onResult) error {
+	if err := fn(0, res); err != nil {
+		return &callbackError{err}
+	}
+	if r.stopOnError {
+		return lineError(r, ep.url, &res)
+	}
+	return nil
 }
 
 // importAttempt sends the lines to one node and reads the results. n is the number

@@ -118,7 +118,7 @@ func (t *trial) judge(f *failure) verdict {
 }
 
 // mayBeApplied reports whether a failed attempt may have been applied. Once it was
-// sent, only a node can rule that out; an error from a proxy does not.
+// sent, only a node or explainRefusal can rule that out.
 func (t *trial) mayBeApplied(f *failure) bool {
 	p := &f.err.Problem
 	switch {

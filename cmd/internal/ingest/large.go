@@ -79,11 +79,7 @@ func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created ui
 // isTooLarge reports whether a request was refused for its size, so that its parts may still pass.
 func isTooLarge(err error) bool {
 	refused, ok := errors.AsType[*client.Error](err)
-	if !ok || refused.Status != http.StatusRequestEntityTooLarge {
-		return false
-	}
-	byProxy := refused.Problem.Code == "" // it states no outcome, which the client then calls unknown
-	return byProxy || !client.OutcomeUnknown(err)
+	return ok && refused.Status == http.StatusRequestEntityTooLarge && !client.OutcomeUnknown(err)
 }
 
 // Batch implements loader.Collection.

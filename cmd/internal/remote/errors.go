@@ -56,7 +56,7 @@ func Cause(err error) string {
 	case e.Problem.Code == wire.CodeUnauthorized && strings.HasSuffix(e.Problem.Detail, "Bearer TOKEN"):
 		// No token was sent. The node's advice names the HTTP header, which a user of snipctl doesn't set.
 		return e.Problem.Detail + ", or give snipctl --token-file"
-	case e.Problem.Code != "":
+	case e.Problem.Code != "", e.Status == http.StatusRequestEntityTooLarge: // the client explains a proxy's 413
 		return e.Problem.Detail
 	case e.Status == http.StatusBadRequest: // what Go's server answers to HTTP on a port with TLS
 		return "400 Bad Request; if the node has certificates, use --certs-dir"

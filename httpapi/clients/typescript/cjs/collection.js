@@ -23,7 +23,7 @@ const vectorPollInterval = 50;
 const maxPause = 100;
 const maxTimeoutFactor = 6;
 const partsWarning = "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and if " +
-    "a part fails, only the beginning is stored. Upgrade the cluster, or write less at once";
+    "a part fails, only the beginning is stored. Upgrade the cluster, raise a proxy's limit, or write less at once";
 function warnOfVectors(reembedded, otherModel) {
     if (reembedded) {
         console.warn(`snipdb: ${reembedded} vectors of an embedder were left out, for the collection's to make`);
@@ -166,13 +166,14 @@ class Collection {
         let waiting = [];
         const hadVectors = [];
         let size = 0;
+        const proxy = { maxChars: Infinity };
         await this.#settings.prepare();
         const embedder = wait && (await this.#settings.embedder(options));
         const flush = async () => {
             const sent = waiting.map(({ id }) => id);
             const scope = waiting.every((doc) => this.#owns(doc)) ? this : this.forOwner(undefined);
             while (waiting.length > 0) {
-                const results = await this.#import(waiting, options);
+                const results = await this.#importWithin(proxy, waiting, options);
                 for (const [i, result] of results.entries()) {
                     const { code, detail, status } = result;
                     if (code)
@@ -362,6 +363,27 @@ class Collection {
             await (0, transport_js_1.sleep)(vectorPollInterval, options.signal);
         }
         return false;
+    }
+    async #importWithin(proxy, docs, options) {
+        const some = [];
+        let size = 0;
+        for (const doc of docs) {
+            if (some.length > 0 && size + doc.line.length > proxy.maxChars)
+                break;
+            some.push(doc);
+            size += doc.line.length;
+        }
+        try {
+            return await this.#import(some, options);
+        }
+        catch (error) {
+            if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || error.code)
+                throw error;
+            if (some.length === 1)
+                return [{ status: 413, code: "body_too_large", detail: error.detail }];
+            proxy.maxChars = size / 2;
+            return [];
+        }
     }
     async #import(docs, options) {
         const lines = docs.map(({ line }) => line).join("\n");
@@ -677,7 +699,7 @@ class Collection {
 exports.Collection = Collection;
 const refusesOwner = (error) => error instanceof errors_js_1.SnipdbError && error.code === "invalid_parameter" && /^owner_(type|id)$/.test(error.field ?? "");
 const refusesDocument = (error) => error instanceof errors_js_1.SnipdbError &&
-    !["", "not_found", "unauthorized"].includes(error.code) &&
+    (error.status === 413 || !["", "not_found", "unauthorized"].includes(error.code)) &&
     (0, transport_js_1.retryOf)(error.code, error.status) === "never";
 const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, id });
 function inPath(name) {

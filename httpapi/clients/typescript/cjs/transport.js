@@ -98,7 +98,7 @@ class Transport {
             const code = problem?.code ?? "";
             const retry = reply.lost ? "node" : retryOf(code, reply.status);
             const sent = !reply.lost || !wasRefused(reply.lost);
-            const inDoubt = write && sent && problem?.outcome !== "not_applied";
+            const inDoubt = write && sent && !reply.refusal && problem?.outcome !== "not_applied";
             mayBeApplied ||= inDoubt;
             if (shared)
                 shared.mayBeApplied = mayBeApplied;
@@ -244,7 +244,7 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
     const stored = code === "quota_exceeded" || [404, 409, 412, 422].includes(status);
     const refused = code && !field && stored && !noProof.includes(code);
     const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
-    let detail = problem?.detail ?? `${node.url} answered with status ${status}, and not as snipdb does`;
+    let detail = problem?.detail ?? reply.refusal ?? `${node.url} answered with status ${status}, and not as snipdb does`;
     if (lost)
         detail = `${node.url} did not answer${reply.late ? " in time" : `: ${reason(lost)}`}`;
     if (tlsRefused(lost)) {
@@ -263,7 +263,16 @@ async function read(response) {
         return resultsOf(headers, await readLines(response));
     const text = await response.text();
     const body = text && /^application\/(problem\+)?json/.test(type) ? JSON.parse(text) : undefined;
-    return { status, headers, body, index };
+    const reply = { status, headers, body, index };
+    if (problemOf(reply))
+        return reply;
+    if (status === 413) {
+        reply.refusal = "a proxy refused the request as too large; raise its limit, which in nginx is client_max_body_size";
+    }
+    else if (status === 400 && text.includes("HTTP request to an HTTPS server")) {
+        reply.refusal = "the node uses TLS; write its address with https://";
+    }
+    return reply;
 }
 async function readLines(response) {
     const reader = (response.body).getReader();

@@ -39,7 +39,7 @@ const maxPause = 100; // milliseconds between two attempts to update a document
 const maxTimeoutFactor = 6;
 const partsWarning =
   "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and if " +
-  "a part fails, only the beginning is stored. Upgrade the cluster, or write less at once";
+  "a part fails, only the beginning is stored. Upgrade the cluster, raise a proxy's limit, or write less at once";
 
 /**
  * Warns of the vectors of a write that the collection could not simply take.
@@ -279,6 +279,7 @@ export class Collection {
     let waiting = [];
     const hadVectors = [];
     let size = 0;
+    const proxy = { maxChars: Infinity };
     await this.#settings.prepare();
     const embedder = wait && (await this.#settings.embedder(options));
     const flush = async () => {
@@ -286,7 +287,7 @@ export class Collection {
       // Without an owner, ids find the documents of all owners.
       const scope = waiting.every((doc) => this.#owns(doc)) ? this : this.forOwner(undefined);
       while (waiting.length > 0) {
-        const results = await this.#import(waiting, options);
+        const results = await this.#importWithin(proxy, waiting, options);
         for (const [i, result] of results.entries()) {
           const { code, detail, status } = result;
           if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
@@ -507,6 +508,33 @@ export class Collection {
       await sleep(vectorPollInterval, options.signal);
     }
     return false;
+  }
+
+  /**
+   * Imports as many documents as a proxy accepts in one request. If it refuses several as too large, there are no
+   * results, and the next request is half as large. If it refuses a single one, that is the document's result.
+   *
+   * @param {{ maxChars: number }} proxy
+   * @param {{ line: string }[]} docs
+   * @param {CallOptions} options
+   * @returns {Promise<any[]>}
+   */
+  async #importWithin(proxy, docs, options) {
+    const some = [];
+    let size = 0;
+    for (const doc of docs) {
+      if (some.length > 0 && size + doc.line.length > proxy.maxChars) break;
+      some.push(doc);
+      size += doc.line.length;
+    }
+    try {
+      return await this.#import(some, options);
+    } catch (error) {
+      if (!(error instanceof SnipdbError) || error.status !== 413 || error.code) throw error;
+      if (some.length === 1) return [{ status: 413, code: "body_too_large", detail: error.detail }];
+      proxy.maxChars = size / 2;
+      return [];
+    }
   }
 
   /**
@@ -991,7 +1019,7 @@ const refusesOwner = (error) =>
  */
 const refusesDocument = (error) =>
   error instanceof SnipdbError &&
-  !["", "not_found", "unauthorized"].includes(error.code) &&
+  (error.status === 413 || !["", "not_found", "unauthorized"].includes(error.code)) &&
   retryOf(error.code, error.status) === "never";
 
 /** @param {string} id */

@@ -63,6 +63,7 @@ import { revisionOf } from "./values.js";
  * @property {any} body
  * @property {number} index the state that it shows
  * @property {unknown} [lost] why there is no response
+ * @property {string} [refusal] why no node has got the whole request
  * @property {boolean} [late] it was given up after its time
  */
 
@@ -177,7 +178,7 @@ export class Transport {
       const code = problem?.code ?? "";
       const retry = reply.lost ? "node" : retryOf(code, reply.status);
       const sent = !reply.lost || !wasRefused(reply.lost);
-      const inDoubt = write && sent && problem?.outcome !== "not_applied";
+      const inDoubt = write && sent && !reply.refusal && problem?.outcome !== "not_applied";
       mayBeApplied ||= inDoubt;
       if (shared) shared.mayBeApplied = mayBeApplied;
       tried.add(node);
@@ -371,7 +372,7 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
   const refused = code && !field && stored && !noProof.includes(code);
   /** @type {Outcome | undefined} */
   const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
-  let detail = problem?.detail ?? `${node.url} answered with status ${status}, and not as snipdb does`;
+  let detail = problem?.detail ?? reply.refusal ?? `${node.url} answered with status ${status}, and not as snipdb does`;
   if (lost) detail = `${node.url} did not answer${reply.late ? " in time" : `: ${reason(lost)}`}`;
   if (tlsRefused(lost)) {
     detail = `no TLS connection to ${node.url}: ${reason(lost)}. Check the address and NODE_EXTRA_CA_CERTS`;
@@ -414,7 +415,15 @@ async function read(response) {
   if (type.startsWith("application/x-ndjson")) return resultsOf(headers, await readLines(response));
   const text = await response.text();
   const body = text && /^application\/(problem\+)?json/.test(type) ? JSON.parse(text) : undefined;
-  return { status, headers, body, index };
+  /** @type {Reply} */
+  const reply = { status, headers, body, index };
+  if (problemOf(reply)) return reply;
+  if (status === 413) {
+    reply.refusal = "a proxy refused the request as too large; raise its limit, which in nginx is client_max_body_size";
+  } else if (status === 400 && text.includes("HTTP request to an HTTPS server")) {
+    reply.refusal = "the node uses TLS; write its address with https://";
+  }
+  return reply;
 }
 
 /**

@@ -233,7 +233,8 @@ class _RetryState:
         free = self._free(reply, code, retry)
         self.tried.add(node)
         self._learn(node, reply, code, election=free and retry == "node")
-        if self.request.write and reply.sent and (reply.error or problem.get("outcome") != "not_applied"):
+        reached_node = reply.sent and not _refusal_before_node(node, reply)
+        if self.request.write and reached_node and (reply.error or problem.get("outcome") != "not_applied"):
             self.request.in_doubt = True
         error = self._error(node, reply, problem)
         # Report the most informative error: a node's response ranks above a connection error, and that above a timeout.
@@ -302,6 +303,8 @@ class _RetryState:
             detail = f"no TLS connection to {node.url}: {reply.error}. Check the address, certs_dir and SSL_CERT_FILE"
         elif reply.error:
             detail = f"{node.url} did not answer: {reply.error or type(reply.error).__name__}"
+        elif refusal := _refusal_before_node(node, reply):
+            detail = refusal
         else:
             detail = problem.get("detail") or f"{node.url} answered with status {reply.status}: {reply.body[:200]!r}"
         return error_of(
@@ -321,6 +324,17 @@ class _RetryState:
         # them, and neither does a reused key.
         refused = code == "quota_exceeded" or (reply.status in (404, 409, 412, 422) and code not in NO_PROOF)
         return "unknown" if self.request.in_doubt and not (refused and not field) else "not_applied"
+
+
+def _refusal_before_node(node: Node, reply: Reply) -> str:
+    """Explain a response which shows that no node has got the whole request, or return ""."""
+    if _problem(reply):
+        return ""
+    if reply.status == 413:
+        return "a proxy refused the request as too large; raise its limit, which in nginx is client_max_body_size"
+    if reply.status == 400 and b"HTTP request to an HTTPS server" in reply.body:
+        return f"{node.url} uses TLS; write its address with https://"
+    return ""
 
 
 def _problem(reply: Reply) -> dict[str, Any]:

@@ -92,7 +92,7 @@ PART_BYTES = 1 << 20
 # It names no document, so that Python shows it once.
 PARTS_WARNING = (
     "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and if a "
-    "part fails, only the beginning is stored. Upgrade the cluster, or write smaller documents"
+    "part fails, only the beginning is stored. Upgrade the cluster, raise a proxy's limit, or write smaller documents"
 )
 
 LOST_VECTORS_WARNING = (

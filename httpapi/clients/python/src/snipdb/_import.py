@@ -1,7 +1,9 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Callable
+from itertools import accumulate
 from typing import Any
 
 from ._calls import Reply, Request, Steps, to_json
@@ -26,6 +28,8 @@ class Import(Request):
         self.headers = {"Content-Type": "application/x-ndjson"}
         self.lines: list[tuple[str, bytes]] = []
         self.size = 0
+        self.proxy_limit = math.inf
+        """Bounds the bytes of a request once a proxy has refused one."""
         self.refused: list[Error] = []
         self.too_large: list[tuple[str, bytes]] = []
         """The lines that need a put of their own."""
@@ -44,8 +48,21 @@ class Import(Request):
 
     def send(self, call: Callable[[Request], Steps[Reply]]) -> Steps[None]:
         while self.lines:
-            self.body = b"".join(line + b"\n" for _, line in self.lines)
-            yield from call(self)
+            sizes = accumulate(len(line) + 1 for _, line in self.lines)
+            count = max(sum(size <= self.proxy_limit for size in sizes), 1)
+            self.body = b"".join(line + b"\n" for _, line in self.lines[:count])
+            try:
+                yield from call(self)
+            except Error as error:
+                if error.status != 413 or error.code:  # only a proxy's has no code
+                    raise
+                if count > 1:
+                    self.proxy_limit = len(self.body) // 2
+                    self.in_doubt = True  # a proxy that streams may have passed the first lines on
+                else:
+                    id, _ = self.lines.pop(0)
+                    self.refused.append(_refusal({"status": 413, "code": "body_too_large", "detail": error.detail}, id))
+        self.size = 0
 
     def received(self, reply: Reply) -> Reply:
         """Take the results, in the order of the lines. It is a success if there is at least one."""
