@@ -83,7 +83,8 @@ func (id *identity) load(nodeID string) error {
 	id.rec = rec
 	if id.rec.NodeID != nodeID {
 		return fmt.Errorf("cluster: the data directory %s belongs to node %q, not to %q: start with "+
-			"--node-id %s, or give this node a directory of its own",
+			"--node-id %s, or give this node a directory of its own. If you no longer need that node's data, "+
+			"as after a first trial, empty the whole directory of --data-dir",
 			id.dir, id.rec.NodeID, nodeID, id.rec.NodeID)
 	}
 	return nil

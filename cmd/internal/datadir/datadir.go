@@ -1,5 +1,6 @@
 // Package datadir has the layout and the lock of a node's data directory. The server and the offline commands share it.
-// restore.go prepares a directory for a restore, and cleans up after one that fails.
+// restore.go prepares a directory for a restore, and cleans up after one that fails. owner.go keeps the files
+// accessible for the node's user.
 package datadir
 
 import (
@@ -31,6 +32,9 @@ import (
 type Dir struct {
 	path string
 	lock *os.File
+	// user gets the files that an offline command has created as root, and the directory itself if it isNew.
+	user  owner
+	isNew bool
 }
 
 // At returns the data directory at a path without creating or locking it.
@@ -60,6 +64,11 @@ func (d *Dir) Models() string { return filepath.Join(d.path, "models.json") }
 // folders returns the folders that hold a node's data.
 func (d *Dir) folders() []string { return []string{d.Node(), d.Log(), d.State(), d.Snapshots()} }
 
+// files returns the files beside those folders that hold a node's data.
+func (d *Dir) files() []string { return []string{d.Catalog(), d.Catalog() + ".ids", d.Models()} }
+
+func (d *Dir) lockFile() string { return filepath.Join(d.path, "LOCK") }
+
 // Open locks the data directory. It creates what is missing, accessible only for this
 // user.
 func Open(path string) (*Dir, error) {
@@ -83,7 +92,7 @@ func create(path string) (*Dir, error) {
 
 // OpenExisting locks an existing data directory, for the offline commands.
 func OpenExisting(path string) (*Dir, error) {
-	d := &Dir{path: path}
+	d := &Dir{path: path, user: nodeUser(path)}
 	_, err := os.Stat(d.Node())
 	if errors.Is(err, os.ErrPermission) {
 		return nil, d.explain(err)
@@ -97,20 +106,10 @@ func OpenExisting(path string) (*Dir, error) {
 	return d, d.checkRestored()
 }
 
-// explain adds advice to an error about permissions. A new volume belongs to root, and so do the files of a restore
-// that root has run.
-func (d *Dir) explain(err error) error {
-	if !errors.Is(err, os.ErrPermission) {
-		return err
-	}
-	return fmt.Errorf("%w; run this as the user that runs the node. The directory must exist and belong to that user: "+
-		"sudo chown -R USER %s", err, d.path)
-}
-
 // takeLock locks the directory with flock. The kernel releases that lock when the process ends, so a crash leaves no
 // stale lock behind.
 func (d *Dir) takeLock() error {
-	file, err := os.OpenFile(filepath.Join(d.path, "LOCK"), os.O_CREATE|os.O_RDWR, 0o600)
+	file, err := os.OpenFile(d.lockFile(), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return d.explain(fmt.Errorf("lock the data directory: %w", err))
 	}
@@ -125,14 +124,14 @@ func (d *Dir) takeLock() error {
 	return nil
 }
 
-// Close releases the lock, if it is held.
+// Close releases the lock, if it is held. After an offline command of root, it gives the files to the node's user.
 func (d *Dir) Close() error {
 	if d.lock == nil {
 		return nil
 	}
 	lock := d.lock
 	d.lock = nil
-	return lock.Close()
+	return errors.Join(d.returnFiles(), lock.Close())
 }
 
 // Free returns the free bytes for unprivileged users, and the total bytes, of the file system that has the state.

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -25,10 +26,11 @@ func TestADirectoryOfAnotherUserSaysWhatToDo(t *testing.T) {
 	if os.Mkdir(filepath.Join(dir, "probe"), 0o700) == nil {
 		t.Skip("this process ignores permissions")
 	}
+	advice := fmt.Sprintf("chown -R %d:%d %s", os.Geteuid(), os.Getegid(), dir)
 	for name, open := range map[string]func(string) (*Dir, error){
 		"Open": Open, "OpenExisting": OpenExisting, "BeginRestore": BeginRestore,
 	} {
-		if _, err := open(dir); err == nil || !strings.Contains(err.Error(), "chown -R USER "+dir) {
+		if _, err := open(dir); err == nil || !strings.Contains(err.Error(), advice) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

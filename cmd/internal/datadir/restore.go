@@ -28,10 +28,15 @@ func (d *Dir) checkRestored() error {
 // FinishRestore. Other files don't matter, such as a volume's lost+found or a model's cache. The caller must call
 // FinishRestore or AbortRestore, and then Close.
 func BeginRestore(path string) (*Dir, error) {
+	user := nodeUser(path)
+	_, err := os.Stat(path)
+	isNew := errors.Is(err, fs.ErrNotExist)
 	d, err := create(path)
 	if err != nil {
 		return nil, err
 	}
+	d.user = user
+	d.isNew = isNew
 	if err := d.markRestoring(); err != nil {
 		return nil, errors.Join(d.explain(err), d.Close())
 	}
@@ -84,7 +89,7 @@ func (d *Dir) nodeData() (paths []string, err error) {
 			}
 		}
 	}
-	for _, file := range []string{d.Catalog(), d.Catalog() + ".ids", d.Models()} {
+	for _, file := range d.files() {
 		if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
 			paths = append(paths, file)
 		}

@@ -164,6 +164,7 @@ func (s *server) start(ctx context.Context) (err error) {
 	if s.dir, err = datadir.Open(s.config.DataDir); err != nil {
 		return err
 	}
+	defer func() { err = s.dir.Explain(err) }()
 	// On a full disk a start could wait forever, and its clients with it. Exit
 	// instead: they go to another node.
 	defer s.exitIfOutOfSpace()()

@@ -136,6 +136,10 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 		return err
 	}
 	fmt.Fprint(output, report.String())
+	if dir.StaysWithRoot() {
+		fmt.Fprintf(output, "The directory belongs to root. If another user runs the node: sudo chown -R USER %s\n",
+			f.dataDir)
+	}
 	return nil
 }
 
