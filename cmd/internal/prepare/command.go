@@ -14,6 +14,7 @@
 //   - inventory.go applies a request to the list of nodes, and decides which of them may bootstrap a shard.
 //   - settings.go makes the settings files, and kubernetes.go the Secrets.
 //   - folder.go plans a run and writes the files, and instructions.go says what to do with them.
+//   - warnings.go finds the changes of settings that may do harm.
 package prepare
 
 import (

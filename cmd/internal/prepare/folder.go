@@ -32,6 +32,9 @@ const (
 // adminName is the name of the client certificate that nodes accept as the administrator's.
 const adminName = "admin"
 
+// ifLost is the advice for a user who can't find the cluster's folder, or its CA.
+const ifLost = `If it is lost, follow "If prod is lost" in the manual's SECURITY.md`
+
 // ownFile returns the name of the file with the user's settings for one node.
 func ownFile(id string) string { return "settings-" + id + ".yaml" }
 
@@ -57,6 +60,9 @@ type plan struct {
 	changed map[string]bool
 	// expires is when the first of the certificates expires.
 	expires time.Time
+	// endsWithCA is true if a certificate is valid only until its CA expires.
+	endsWithCA bool
+	warnings   []warning
 }
 
 func run(r *request, output io.Writer) error {
@@ -159,7 +165,7 @@ func checkUnused(dir folder) error {
 func checkCA(dir folder) error {
 	for _, file := range []string{dir.caKey(), dir.path(caFolder, "ca.crt")} {
 		if _, err := os.Stat(file); err != nil {
-			return fmt.Errorf("%w; put that file of the cluster's CA back, and repeat the command", err)
+			return fmt.Errorf("%w; put that file of the cluster's CA back, and repeat the command. %s", err, ifLost)
 		}
 	}
 	return nil
@@ -188,6 +194,9 @@ func (p *plan) planNodeSettings() (err error) {
 			return err
 		}
 		if p.settings[file], err = nodeSettings(p.inventory, m, p.shared, own); err != nil {
+			return err
+		}
+		if err := p.compareSettings(m, file); err != nil {
 			return err
 		}
 	}
@@ -294,6 +303,10 @@ func (p *plan) writeFolder(
 			return err
 		}
 		p.changed[dir] = true
+	}
+	if files, err := open(); err == nil {
+		own, ca := files.Expires()
+		p.endsWithCA = p.endsWithCA || !own.Before(ca)
 	}
 	if p.expires.IsZero() || expires.Before(p.expires) {
 		p.expires = expires

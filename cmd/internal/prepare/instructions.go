@@ -25,6 +25,13 @@ func (p *plan) instructions() string {
 		p.dir, ids(p.inventory.Nodes), adminFolder, p.expires.Format(time.DateOnly))
 	fmt.Fprintf(s, "Keep a copy of it, away from the nodes: whoever has %s can become any node or client.\n",
 		p.dir.caKey())
+	for _, w := range p.warnings {
+		s.say("Warning for %s: %s", ids(w.nodes), w.text)
+	}
+	if p.endsWithCA {
+		s.say("Warning: the certificates end when their CA expires, so --renew can't extend them.\n" +
+			`Before that day, follow "Replace the CA" in the manual's SECURITY.md.`)
+	}
 	if count := len(p.inventory.inShard(p.targetShard())); len(p.nodes) > 0 && count%2 == 0 {
 		s.say("The shard %s has %d nodes, which survive no more failures than %d.", p.targetShard(), count, count-1)
 	}
@@ -37,7 +44,7 @@ func (p *plan) instructions() string {
 		p.sayUpdate(s)
 		p.sayStart(s)
 	}
-	p.sayWhoForms(s)
+	p.sayRestartOthers(s)
 	s.say("Use the cluster from this machine, or from any with a copy of %s:", p.dir.path(adminFolder))
 	s.command("export SNIPCTL_CONFIG=%s", quote(absolute(p.dir.path(adminFolder, adminFile))))
 	s.command("snipctl wait")
@@ -45,22 +52,25 @@ func (p *plan) instructions() string {
 		s.command("snipctl token create --role write")
 	}
 	p.sayRemove(s)
+	p.sayBeginAgain(s)
 	return s.String()
 }
 
-// sayWhoForms is for a user who moves or removes nodes of a shard that hasn't formed yet, which this command can't see.
-func (p *plan) sayWhoForms(s *steps) {
-	if len(p.remove) == 0 {
-		return
-	}
+// sayRestartOthers is for a user who moves a node of a shard that hasn't formed yet, which this command can't see.
+func (p *plan) sayRestartOthers(s *steps) {
 	if p.movesFirstNode() {
 		s.say("If the shard %s hasn't formed yet, also start or restart its other nodes, with their new folders.",
 			p.targetShard())
 	}
+}
+
+// sayBeginAgain is for a user who removes a node that such a shard needs to form. Only that run says so.
+func (p *plan) sayBeginAgain(s *steps) {
+	before := &inventory{Nodes: p.previous}
 	for _, shard := range p.inventory.shardNames() {
-		if len(p.inventory.firstNodes(shard)) == 0 {
-			s.say("The nodes of the shard %s can only join it, and can't form it. If it has never run, %s",
-				shard, p.inventory.howToBeginAgain(p.dir, shard))
+		if len(before.firstNodes(shard)) > 0 && len(p.inventory.firstNodes(shard)) == 0 {
+			s.say("These steps are for nodes that have run together. Before their first start, %s",
+				p.inventory.howToBeginAgain(p.dir, shard))
 		}
 	}
 }
@@ -136,7 +146,7 @@ func (p *plan) sayStart(s *steps) {
 		s.command("snipdb serve --config %s/%s    # on %s", m.ID, nodeFile, m.Host)
 	}
 	s.say("Or, where the package is installed, run it as a service. For %s:", p.nodes[0].ID)
-	s.command("sudo install -o snipdb -m 600 %s/* /etc/snipdb", p.nodes[0].ID)
+	s.command("sudo install -o snipdb -m 600 %s/*.* /etc/snipdb", p.nodes[0].ID)
 	s.command("sudo systemctl enable --now snipdb")
 }
 

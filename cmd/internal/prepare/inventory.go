@@ -129,8 +129,9 @@ func checkNewCluster(r *request) error {
 	changesCluster := r.add || r.renew || len(r.remove) > 0 || r.targetShard() != shards.Default
 	hasNodes := len(r.nodes) > 0 || r.kubernetes
 	if changesCluster || !hasNodes {
-		return fmt.Errorf("there is no cluster in %s: name the folder in which it was prepared, or prepare a new one "+
-			"with: snipdb prepare %s n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3", r.dir, quote(string(r.dir)))
+		return fmt.Errorf("there is no cluster in %s: name the folder in which it was prepared. %s. "+
+			"For a new cluster, run: snipdb prepare %s n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3",
+			r.dir, ifLost, quote(string(r.dir)))
 	}
 	return nil
 }

@@ -436,8 +436,8 @@ func TestInstructions(t *testing.T) {
 		{"local n1=localhost", "scp", []string{"snipdb serve --config local/n1/snipdb.yaml"}},
 		{three, "earlier copies", []string{"serve --config n2/snipdb.yaml    # on 10.0.0.2", "token create"}},
 		{"prod --add n3=10.0.0.9 --remove n3", "while the cluster runs", []string{"start or restart its other nodes"}},
-		{"prod --add n4=10.0.0.4 --remove n3", "--config n1/", []string{"scp -r prod/n1", "members remove n3"}},
-		{"prod --remove n3", "delete prod ", []string{"can only join", "in a new folder"}},
+		{"prod --add n4=10.0.0.4 --remove n3", "--config n1/", []string{"scp -r prod/n1", "remove n3", "new folder"}},
+		{"prod --remove n3", "new folder", []string{"members remove n3"}},
 		{"prod --add n2=10.0.0.9 --remove n2", "members remove", []string{"scp -r prod/n2 10.0.0.9:"}},
 		{"prod --shard b n5=10.0.0.5", "scp -r prod/n1", []string{"scp -r prod/n5", "while the cluster runs"}},
 		{"prod --renew", "snipdb serve", []string{"scp -r prod/n1", "scp -r prod/n5"}},
@@ -449,5 +449,34 @@ func TestInstructions(t *testing.T) {
 		if !lacks(step.never) || slices.ContainsFunc(step.want, lacks) {
 			t.Errorf("%s should print %q, and not %q:\n%s", step.line, step.want, step.never, output)
 		}
+	}
+}
+
+func TestHarmfulChangesOfSettingsGetAWarning(t *testing.T) {
+	const backup = "backup:\n  to: file:///mnt/backups\n"
+	for _, row := range []struct{ file, before, after, want string }{
+		{sharedFile, "", "data-dir: /fast", "for n1, n2, n3: data-dir changes from the default to /fast"},
+		{ownFile("n2"), "data-dir: /fast", "", "for n2: data-dir changes from /fast to the default"},
+		{sharedFile, backup, "", "for n1, n2, n3: the setting backup is gone"},
+		{sharedFile, "model: a/b", `model: ""`, "the setting model is gone"},
+		{sharedFile, "data-dir: /fast", "data-dir: /fast/", ""},
+		{sharedFile, "", backup + "model: a/b", ""},
+	} {
+		begin(t)
+		write(t, "prod/"+row.file, row.before)
+		first := prepare(t, three)
+		write(t, "prod/"+row.file, row.after)
+		second := prepare(t, "prod --add n4=10.0.0.4")
+		if !strings.Contains(second, row.want) || strings.Count(first+second, "\nWarning") != min(len(row.want), 1) {
+			t.Errorf("%+v:\n%s\n%s", row, first, second)
+		}
+	}
+}
+
+func TestRenewalSaysThatTheCAExpiresFirst(t *testing.T) {
+	begin(t)
+	must(t, certs.CreateCA("prod/ca", "prod/ca/ca.key", 24*time.Hour))
+	if output := prepare(t, three, "prod --renew"); !strings.Contains(output, "when their CA expires") {
+		t.Error(output)
 	}
 }
