@@ -14,6 +14,10 @@ rule_files:
 scrape_configs:
   - job_name: snipdb
     metrics_path: /metrics
+    # For a cluster from `snipdb prepare`, with its ca.crt and a token from `snipctl token create --role read`:
+    # scheme: https
+    # tls_config: {ca_file: /etc/prometheus/snipdb-ca.crt}
+    # authorization: {credentials_file: /etc/prometheus/snipdb-token}
     static_configs:
       - targets: ["127.0.0.1:8001", "127.0.0.1:8002", "127.0.0.1:8003"]
         labels:

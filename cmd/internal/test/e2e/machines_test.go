@@ -38,8 +38,8 @@ const (
 	lanPasswd = "root:x:0:0::/root:/bin/sh\nana:x:61000:61000::/:/bin/sh\nsnipdb:x:61001:61001::/:/bin/sh\n"
 	lanGroup  = "root:x:0:\nana:x:61000:\nsnipdb:x:61001:\n"
 	lanPath   = "PATH=/mnt/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	// lanScp stands in for `scp -r FOLDER HOST:`, because the machines have no SSH server.
-	lanScp = "#!/bin/sh\nexec cp \"$1\" \"$2\" \"/mnt/home/${3%:}\"\n"
+	// lanScp stands in for `scp -r SOURCE HOST:[FOLDER]`, because the machines have no SSH server.
+	lanScp = "#!/bin/sh\nexec cp \"$1\" \"$2\" \"/mnt/home/${3%:*}/${3##*:}\"\n"
 )
 
 func newLAN(t *testing.T) *lan {

@@ -149,6 +149,7 @@ func TestClusterPage(t *testing.T) {
 
 	const keysAndCertificates = "cat prod/*/node.key prod/*/client.key prod/ca/ca.key | cksum; cat prod/*/*.crt | cksum"
 	before := strings.Split(o.desk.must(keysAndCertificates), "\n")
+	o.values["in 1 2 3"] = "in 1 2 4 5 6 7" // the nodes that the cluster has by now
 	o.follow(section("Renew the certificates"))
 	if after := strings.Split(o.desk.must(keysAndCertificates), "\n"); after[0] != before[0] || after[1] == before[1] {
 		t.Errorf("the checksums of keys and certificates were %q, and are %q", before, after)
@@ -221,6 +222,7 @@ func TestAPreparedFolderFitsTheUnit(t *testing.T) {
 	l.desk.must(`snipdb prepare prod n1=db1 n2=fd00::2 'n3=[fd00::2]:8002'
 		scp -r prod/n1 10.0.0.1:; scp -r prod/n2 10.0.0.2:; scp -r prod/n3 10.0.0.2:`)
 
+	first.must("mkdir n1/data") // as if the node had run from its folder
 	data := "/var/lib/" + setting("StateDirectory")
 	install := strings.TrimPrefix(commandsUnder(t, clusterPage, "Run as a service")[0], "sudo ")
 	first.as("root").must(fmt.Sprintf("install -d /etc/snipdb; install -d -o %s -m %s %s\n%s\n%s",
