@@ -23,6 +23,6 @@ if [ -z "$upgraded" ]; then
 snipdb is installed, and not started yet. For a cluster, first install the files from "snipdb prepare"
 in /etc/snipdb. For a single node that searches by meaning, set "model" in /etc/snipdb/snipdb.yaml. Then:
   systemctl enable --now snipdb
-  snipctl status
+  snipctl wait
 TEXT
 fi
