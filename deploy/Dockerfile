@@ -1,13 +1,17 @@
 # Builds snipdb from source, for the CPU of this machine. In the top folder of a clone:
 #
-#   docker build -f deploy/Dockerfile --tag snipdb:VERSION .                    the image
+#   docker build -f deploy/Dockerfile --tag snipdb:VERSION .                    the smallest image
+#   docker build -f deploy/Dockerfile --build-arg BASE=poppler --tag NAME .     an image that also reads PDF files
 #   docker build -f deploy/Dockerfile --target programs --output bin .          snipdb and snipctl for any Linux
 #   docker build -f deploy/Dockerfile --target snipctl-macos --output bin .     snipctl for a Mac
 #
-# compose.yaml starts three nodes with the image. The file .dockerignore in the top folder says what the build sees.
+# compose.yaml starts three nodes with the second image. The top folder's .dockerignore says what the build sees.
 
 # Debian 12 has RocksDB 7.8.
 ARG GO_IMAGE=docker.io/library/golang:1.26-bookworm
+ARG DEBIAN_IMAGE=docker.io/library/debian:13-slim
+# What the image has besides snipdb: nothing, or the stage poppler.
+ARG BASE=scratch
 
 # What changes least comes first, so that a change of the source downloads nothing again.
 FROM ${GO_IMAGE} AS source
@@ -38,8 +42,16 @@ RUN --mount=type=cache,target=/root/.cache/go-build \
 FROM scratch AS snipctl-macos
 COPY --from=build-macos /src/bin/snipctl /
 
+# poppler-data has the encodings of Chinese, Japanese and Korean fonts.
+FROM ${DEBIAN_IMAGE} AS poppler
+RUN apt-get update && \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends poppler-utils poppler-data && \
+    rm -rf /var/lib/apt/lists/*
+# compose.yaml mounts a volume here, which gets the owner of the folder that it covers.
+RUN install -d -o 10001 -g 10001 /mnt/backups
+
 # The files are those of the image of `make package`. A test holds the settings equal to package/image.json.
-FROM scratch AS image
+FROM ${BASE} AS image
 COPY --from=build /src/bin/image/ /
 ARG VERSION=unknown
 LABEL org.opencontainers.image.version=$VERSION

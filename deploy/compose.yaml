@@ -12,6 +12,8 @@ name: snipdb
 x-node: &node
   image: localhost/snipdb
   pull_policy: never # n1 builds it
+  command: [serve, --config, /etc/snipdb.yaml]
+  configs: [{source: settings, target: /etc/snipdb.yaml}]
   # A node exits on purpose when going on could harm its data, and relies on being started again.
   restart: unless-stopped
   stop_grace_period: 60s # a stop hands over the leadership
@@ -33,13 +35,22 @@ x-settings: &settings
   HF_TOKEN: ${HF_TOKEN-}
   NO_PROXY: n1,n2,n3 # Docker passes its own proxy settings on to containers
 
+# All nodes share the backups: a volume, or the folder of this machine that BACKUP_DIR names.
+x-backups: &backups ${BACKUP_DIR:-backups}:/mnt/backups
+
+configs:
+  settings: # those that have no environment variable
+    content: |
+      backup:
+        to: file:///mnt/backups
+
 services:
   n1:
     <<: *node
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-      args: [GO_IMAGE, VERSION] # from the environment, if they are set
+      args: [BASE=poppler, GO_IMAGE, DEBIAN_IMAGE, VERSION] # the last three from the environment, if they are set
     environment:
       <<: *settings
       SNIPDB_NODE_ID: n1
@@ -48,7 +59,7 @@ services:
       SNIPDB_HTTP_ADVERTISE: http://127.0.0.1:8001
       SNIPCTL_ENDPOINTS: http://127.0.0.1:8001
     ports: ["127.0.0.1:8001:8001"]
-    volumes: ["n1:/var/lib/snipdb", "models:/var/cache/snipdb"]
+    volumes: ["n1:/var/lib/snipdb", "models:/var/cache/snipdb", *backups]
 
   n2:
     <<: *node
@@ -60,7 +71,7 @@ services:
       SNIPDB_HTTP_ADVERTISE: http://127.0.0.1:8002
       SNIPCTL_ENDPOINTS: http://127.0.0.1:8002
     ports: ["127.0.0.1:8002:8002"]
-    volumes: ["n2:/var/lib/snipdb", "models:/var/cache/snipdb"]
+    volumes: ["n2:/var/lib/snipdb", "models:/var/cache/snipdb", *backups]
 
   n3:
     <<: *node
@@ -72,10 +83,11 @@ services:
       SNIPDB_HTTP_ADVERTISE: http://127.0.0.1:8003
       SNIPCTL_ENDPOINTS: http://127.0.0.1:8003
     ports: ["127.0.0.1:8003:8003"]
-    volumes: ["n3:/var/lib/snipdb", "models:/var/cache/snipdb"]
+    volumes: ["n3:/var/lib/snipdb", "models:/var/cache/snipdb", *backups]
 
 volumes:
   n1:
   n2:
   n3:
   models:
+  backups:

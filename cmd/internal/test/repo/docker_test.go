@@ -39,7 +39,7 @@ func TestBothImagesHaveTheSameSettings(t *testing.T) {
 		"EXPOSE":     slices.Sorted(maps.Keys(config.ExposedPorts)),
 	}
 
-	_, lastStage, _ := strings.Cut(read(t, "deploy/Dockerfile"), "\nFROM scratch AS image\n")
+	_, lastStage, _ := strings.Cut(read(t, "deploy/Dockerfile"), "\nFROM ${BASE} AS image\n")
 	got := map[string][]string{}
 	for line := range strings.Lines(lastStage) {
 		words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \n[\",]", r) })

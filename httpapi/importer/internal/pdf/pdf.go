@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -27,12 +29,22 @@ const (
 	maxPDF = 1 << 30
 )
 
+// missingPoppler says how to get poppler on the system with the given root directory.
+func missingPoppler(root fs.FS) error {
+	// A Linux without a shell is a minimal container image, which has no package manager either.
+	if _, err := fs.Stat(root, "bin/sh"); err != nil && runtime.GOOS == "linux" {
+		return errors.New("PDF files need pdftotext, which this container image lacks; build the image with " +
+			`"--build-arg BASE=poppler", or run "snipctl import" on a machine that has poppler`)
+	}
+	return errors.New("PDF files need pdftotext; install it with " +
+		`"apt install poppler-utils", "dnf install poppler-utils" or "brew install poppler"`)
+}
+
 // Read extracts the text and title of a PDF file with poppler's pdftotext. Form feeds separate the pages.
 func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 	program, err := exec.LookPath("pdftotext")
 	if err != nil {
-		return markup.Document{}, errors.New("PDF files need pdftotext; install it with " +
-			`"apt install poppler-utils", "dnf install poppler-utils" or "brew install poppler"`)
+		return markup.Document{}, missingPoppler(os.DirFS("/"))
 	}
 	file, err := os.CreateTemp("", "snipctl-*.pdf")
 	if err != nil {
