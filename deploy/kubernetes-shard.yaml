@@ -15,6 +15,7 @@ data:
     http-addr: 0.0.0.0:8001
     raft-addr: 0.0.0.0:7001
     log-format: json
+    #backup: {to: "s3://my-bucket/snipdb?region=eu-central-1"}
     bootstrap-expect: 3
     join:
       - https://snipdb-0.snipdb-nodes:8001
@@ -70,12 +71,17 @@ spec:
         - name: snipdb
           image: registry.example.com/snipdb:VERSION
           args: [serve, --config, /etc/snipdb/snipdb.yaml]
+          envFrom: # such as the credentials of the store for backups
+            - secretRef: {name: snipdb-environment, optional: true}
           env:
             - name: SNIPDB_NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: SNIPDB_HTTP_ADVERTISE, value: "https://$(SNIPDB_NODE_ID).snipdb-nodes:8001"}
             - {name: SNIPDB_RAFT_ADVERTISE, value: "$(SNIPDB_NODE_ID).snipdb-nodes:7001"}
             - {name: SNIPDB_CERTS_DIR, value: "/etc/snipdb/certs/$(SNIPDB_NODE_ID)"}
+            # For snipctl under `kubectl exec`.
+            - {name: SNIPCTL_ENDPOINTS, value: "https://$(SNIPDB_NODE_ID).snipdb-nodes:8001"}
+            - {name: SNIPCTL_CERTS_DIR, value: "/etc/snipdb/certs/$(SNIPDB_NODE_ID)"}
           ports:
             - {name: http, containerPort: 8001}
             - {name: raft, containerPort: 7001}
@@ -105,7 +111,10 @@ spec:
             - {name: data, mountPath: /var/lib/snipdb}
             - {name: config, mountPath: /etc/snipdb/snipdb.yaml, subPath: snipdb.yaml}
             - {name: certs, mountPath: /etc/snipdb/certs, readOnly: true}
+            - {name: tmp, mountPath: /tmp} # for PDF files while they are parsed
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: config
           configMap: {name: snipdb-b}
         - name: certs
