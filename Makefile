@@ -84,11 +84,11 @@ run: build ## start three nodes with some data; DIR=dir keeps it
 
 # The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs one after the other and sums up.
 # Each step is also a target of its own. cluster/TESTING.md describes them.
-LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript
+LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript lint-shell
 TEST_STEPS := test-unit test-cluster test-smoke
 FULL_STEPS := test-long test-e2e test-shards test-clients test-models test-chaos test-crash test-mutants test-race test-upgrade
 
-lint: setup ## check Go, Python and TypeScript
+lint: setup ## check Go, Python, TypeScript and shell scripts
 	@.ci/steps $(LINT_STEPS)
 
 # Only this target uses Go's test cache, so it runs just the packages that an edit affects. It leaves out the test
@@ -238,6 +238,11 @@ lint-typescript:
 		echo "$$out" | head -n 3; echo "eslint and tsc: npm can't install them" $(SKIPPED); exit 0; fi; \
 	npm run --silent lint && echo "eslint, tsc: ok"
 
+# The test host's suites source their neighbors by their paths in that host, which shellcheck can't follow (SC1091).
+lint-shell:
+	@if ! command -v shellcheck >/dev/null; then echo "shellcheck: it isn't installed" $(SKIPPED); exit 0; fi; \
+	shellcheck --exclude SC1091 $$(git ls-files '*.sh') && echo "shellcheck: ok"
+
 proto: ## regenerate *.pb.go
 	@command -v protoc >/dev/null || { echo "protoc is missing: apt-get install protobuf-compiler"; exit 1; }
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; GOBIN=$$dir go install $(PROTOC_GEN); \
@@ -298,6 +303,14 @@ test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both a
 		-skip '$(MODEL_TESTS)|^TestRecall$$|MemoryMap$$' ./storage/internal/portable ./storage/internal/vector ./cluster/embedder/bert
 	SNIPDB_ARM64=$(CURDIR)/bin/arm64/snipdb go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m $(HARNESSES)/arm64
 
+SUITES ?= service docker kubernetes
+
+test-host: package ## run the packages under systemd, Docker and Kubernetes in an emulator; SUITES=docker; needs root
+	@failed=; for suite in $(SUITES); do \
+		GOFLAGS='$(GOFLAGS_ALL)' LAST_RELEASE=$(LAST_RELEASE) $(HARNESSES)/host/run.sh $$suite || failed="$$failed $$suite"; \
+	done; \
+	if [ -n "$$failed" ]; then echo "test-host: failed:$$failed"; exit 1; fi; echo "test-host: ok"
+
 # Package proctest reads the name of the last release from here.
 last-release:
 	@echo $(LAST_RELEASE)
@@ -355,5 +368,5 @@ clean: ## delete bin
 
 .PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
-.PHONY: build-snipctl build-arm64 image-files test-arm64 clean
+.PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-compare bench-feed bench-flood bench-shards

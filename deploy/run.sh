@@ -201,21 +201,21 @@ embedded() {
 
 # ask searches by words and meaning once the first packages are embedded.
 ask() {
-  local query='read a file line by line' i done=0 all=0 speed waiting
+  local query='read a file line by line' i count=0 all=0 speed waiting
   for ((i = 0; i < 60; i++)); do
-    if read -r done all speed waiting < <(embedded) && [ "$done" -ge 900 ]; then break; fi
+    if read -r count all speed waiting < <(embedded) && [ "$count" -ge 900 ]; then break; fi
     sleep 1
   done
-  say "Searching by meaning${reranker:+, with --rerank}: $query ($done of $all snippets are embedded so far)"
+  say "Searching by meaning${reranker:+, with --rerank}: $query ($count of $all snippets are embedded so far)"
   snipctl search "$collection" "$query" ${reranker:+--rerank} --group-by document --limit 5 2>/dev/null ||
     fail "the search failed"
 }
 
 # show_progress says how far the embedder is. It fails until no snippet waits for it.
 show_progress() {
-  local done all speed waiting
-  read -r done all speed waiting < <(embedded) || return 1
-  if [ "$all" -gt 0 ]; then printf '\r  %d of %d snippets embedded, %.0f per second ' "$done" "$all" "$speed"; fi
+  local count all speed waiting
+  read -r count all speed waiting < <(embedded) || return 1
+  if [ "$all" -gt 0 ]; then printf '\r  %d of %d snippets embedded, %.0f per second ' "$count" "$all" "$speed"; fi
   [ "$waiting" -le 0 ]
 }
 

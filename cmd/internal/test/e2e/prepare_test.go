@@ -365,7 +365,7 @@ func TestTheSecretsFitTheManifests(t *testing.T) {
 					k.apply(k.desk.hostPath("home", file))
 				}
 			}
-		case strings.HasPrefix(command, "kubectl port-forward "):
+		case strings.HasPrefix(command, "kubectl "): // `make test-host` runs the other commands of kubectl
 		case strings.HasPrefix(command, "snipctl "):
 			// On the machine of a pod, localhost is what port-forward would connect to.
 			k.at("10.0.0.1").eventually("cd ../"+k.desk.addr+"; "+command, "leader")

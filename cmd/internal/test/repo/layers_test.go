@@ -201,6 +201,7 @@ var mayImport = map[string][]string{
 	"httpapi/apitest":              {},
 	"cmd/internal/node/malloctest": {},
 	"cmd/internal/test/gotest":     {},
+	"cmd/internal/test/host/hub":   {},
 	"cmd/internal/test/proctest":   {"cluster/certs", "httpapi/wire"},
 	"cmd/internal/test/nodetest":   {"cmd/internal/node", "cmd/internal/test/proctest"},
 	"cmd/internal/test/workload":   {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
