@@ -157,8 +157,7 @@ func TestVectorsOfDecomposedTextAreReplacedOnce(t *testing.T) {
 	}
 	added := fmt.Sprintf(`{"content":%q}`, decomposed("データ"))
 	nodetest.Request(t, "PUT", base+notes+"/docs/new?wait=embedded", added)
-	// The text of the client's vector is embedded only to compare the two vectors.
-	model.wantTexts(t, "부산", "환불", "café\none", "café\ntwo", "データ")
+	model.wantTexts(t, "환불", "café\none", "café\ntwo", "データ")
 
 	// The vector of an old export doesn't replace the new one.
 	put("mixed", "", oldSnippet(decomposed("환불"), embedder))
