@@ -52,6 +52,9 @@ func (g *writeGenerator) key(collection string) string {
 
 // nameOwners makes the owners that a command names fit its keys, as the API does. Now and then it leaves a mutation as
 // a node would build it that takes the collection for one with global ids.
+//
+// A key may then name another document, so revisions are drawn again. That of another document might match only in the
+// reference, where all documents of a batch have the same revision.
 func (g *writeGenerator) nameOwners(c *command.Command) {
 	scope := ownerOf(c.GetScope())
 	for _, m := range append(c.GetBatch().GetMutations(), c.GetMutation()) {
@@ -70,9 +73,16 @@ func (g *writeGenerator) nameOwners(c *command.Command) {
 				m.Condition = cmp.Or(m.GetCondition(), &command.Condition{})
 				m.Condition.IfOwner = named
 			}
-			if *key = snippet.DocumentID(*key); m.DocumentID() == "" || !g.chance(20) {
+			*key = snippet.DocumentID(*key)
+			if m.GetCondition().GetIfRevision() != 0 {
+				m.Condition.IfRevision = g.revision(m.GetCollection(), snippet.DocumentKey(*key, owner))
+			}
+			if m.DocumentID() == "" || !g.chance(20) {
 				*key = snippet.DocumentKey(*key, owner)
 			}
+		}
+		for _, f := range slices.Concat(m.GetDeleteDocuments().GetDocuments(), m.GetPatchDocuments().GetDocuments()) {
+			f.Revision = g.revision(m.GetCollection(), f.GetId())
 		}
 	}
 }
