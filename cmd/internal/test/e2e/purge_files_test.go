@@ -26,6 +26,9 @@ var (
 	hexPattern    = regexp.MustCompile(`7A71(?:[67][0-9A-F])+?717A`)
 )
 
+// postingsKeyEnd follows the term in the key of a row with postings. A packed row has further terms in its value.
+var postingsKeyEnd = append([]byte{0}, bytes.Repeat([]byte{0xff}, 12)...)
+
 // markersIn returns each marker in the files below a directory, with the kinds of the files that have it.
 func markersIn(t *testing.T, dir string) map[string]map[string]bool {
 	t.Helper()
@@ -62,7 +65,7 @@ func markersIn(t *testing.T, dir string) map[string]map[string]bool {
 		if err := eachTableRow(data, func(key, value []byte) {
 			for _, marker := range markerPattern.FindAll(append(bytes.Clone(key), value...), -1) {
 				note(marker, kind+" decoded")
-				if bytes.Contains(key, append(bytes.Clone(marker), "\x00\xff\xff\xff\xff"...)) {
+				if bytes.Contains(key, postingsKeyEnd) {
 					note(marker, "text index")
 				}
 			}
