@@ -140,8 +140,8 @@ func (a *app) checkRaftPorts(ctx context.Context, views []view) error {
 	if err != nil {
 		return err
 	}
-	// Reports decide, because a status uses open connections, which a firewall may have spared, and has little patience
-	// with a busy node. But they would wait for a machine that is down, so then it takes a suspicion.
+	// Reports decide, because a status uses open connections, which a firewall may have spared, and soon times out
+	// on a busy node. But they would wait for a machine that is down, so then it takes a suspicion.
 	someDown := slices.ContainsFunc(status.Nodes, func(n wire.NodeStatus) bool { return !n.Reachable })
 	if someDown && closedPorts(views) == nil {
 		return nil

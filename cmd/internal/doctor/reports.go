@@ -175,14 +175,8 @@ func (t *tally) judge(name string, r rule) (checks []Check) {
 // ReportOfStatus returns what a node's status says about the others' Raft ports, through which it has asked them. It
 // stands in for a report, which takes an administrator and a node that knows the route.
 func ReportOfStatus(node string, s *wire.Status) wire.Report {
-	nodes := slices.Clone(s.Nodes)
-	for _, shard := range s.Shards {
-		if shard.Name != s.Shard && shard.State != wire.ShardDrained {
-			nodes = append(nodes, shard.Nodes...)
-		}
-	}
 	report := wire.Report{Node: node}
-	for _, n := range nodes {
+	for _, n := range probe.Nodes(s) {
 		if !n.Reachable {
 			report.Observations = append(report.Observations, wire.Observation{
 				Name: probe.RaftPort, Subject: n.RaftAddr, Peer: n.ID, Error: strings.Join(n.Errors, "; "),

@@ -77,13 +77,7 @@ func check(name, subject string, f func(context.Context) error) probe.Probe {
 
 // peerProbes connect to both addresses of every other node, in all shards.
 func (r *reporter) peerProbes(status *wire.Status) (probes []probe.Probe) {
-	nodes := status.Nodes
-	for _, shard := range status.Shards {
-		if shard.Name != status.Shard && shard.State != wire.ShardDrained {
-			nodes = append(nodes, shard.Nodes...)
-		}
-	}
-	for _, n := range nodes {
+	for _, n := range probe.Nodes(status) {
 		add := func(p probe.Probe) {
 			p.Peer = n.ID
 			if n.ID != r.s.config.NodeID && p.Subject != "" {

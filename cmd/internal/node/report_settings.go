@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/goccy/go-yaml"
 	"github.com/spf13/pflag"
@@ -86,9 +87,10 @@ func (c *Config) reload() (*Config, error) {
 
 // probes report on the settings, and on the files that they name.
 func (c *Config) probes() []probe.Probe {
+	reload := sync.OnceValues(c.reload) // it runs within a probe, because reading the files may hang
 	probes := []probe.Probe{
-		check(probe.NextStart, "", c.checkNextStart),
-		check(probe.SettingsFile, "", c.checkUnchanged),
+		check(probe.NextStart, "", func(context.Context) error { return c.checkNextStart(reload) }),
+		check(probe.SettingsFile, "", func(context.Context) error { return c.checkUnchanged(reload) }),
 	}
 	shared := c.sharedSettings()
 	for _, name := range slices.Sorted(maps.Keys(shared)) {
@@ -99,8 +101,8 @@ func (c *Config) probes() []probe.Probe {
 }
 
 // checkNextStart repeats the steps of a start that read the operator's files.
-func (c *Config) checkNextStart(context.Context) error {
-	next, err := c.reload()
+func (c *Config) checkNextStart(reload func() (*Config, error)) error {
+	next, err := reload()
 	if err != nil {
 		return err
 	}
@@ -133,9 +135,9 @@ func (c *Config) checkNextStart(context.Context) error {
 }
 
 // checkUnchanged returns an error if the node runs with other settings than its files have now.
-func (c *Config) checkUnchanged(context.Context) error {
+func (c *Config) checkUnchanged(reload func() (*Config, error)) error {
 	var changed []string
-	if next, err := c.reload(); err == nil { // checkNextStart reports the error
+	if next, err := reload(); err == nil { // checkNextStart reports the error
 		for _, name := range slices.Sorted(maps.Keys(c.loaded.values)) {
 			if next.loaded.values[name] != c.loaded.values[name] {
 				changed = append(changed, name)

@@ -5,6 +5,7 @@ package probe
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,6 +47,18 @@ type Probe struct {
 	Name, Subject, Peer string
 	// Run returns a value that all nodes should have in common, or "". Neither result may have a secret.
 	Run func(ctx context.Context) (value string, err error)
+}
+
+// Nodes returns the nodes that must reach each other: those of the status's own shard, and of all others that aren't
+// drained.
+func Nodes(s *wire.Status) []wire.NodeStatus {
+	nodes := slices.Clone(s.Nodes)
+	for _, shard := range s.Shards {
+		if shard.Name != s.Shard && shard.State != wire.ShardDrained {
+			nodes = append(nodes, shard.Nodes...)
+		}
+	}
+	return nodes
 }
 
 // Runner runs probes. Its zero value is ready for use, from any goroutine.

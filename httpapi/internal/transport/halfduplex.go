@@ -128,7 +128,6 @@ func (b *HeldBody) Wait() {
 	if b.timer != nil {
 		b.timer.Stop()
 	}
-	for more := true; more; {
-		_, more = <-b.ahead
+	for range b.ahead {
 	}
 }

@@ -45,7 +45,8 @@ func TestANodeStartsAfterOfflineCommandsOfRoot(t *testing.T) {
 	m := newLAN(t).desk
 	const serve = "exec snipdb serve --node-id n1 --data-dir data"
 	node := m.start(serve)
-	m.must("snipctl wait --timeout 80s; echo kept | snipctl doc put notes a; snipctl backup create --to file:///mnt/backups")
+	m.must("snipctl wait --timeout 80s; echo kept | snipctl doc put notes a")
+	m.must("snipctl backup create --to file:///mnt/backups")
 	for _, script := range []string{
 		"snipdb inspect --replay; snipdb inspect-log; snipdb recover",
 		"mv data old; snipdb restore --from file:///mnt/backups --data-dir data --node-id n1",

@@ -84,7 +84,9 @@ func startDefaultNginx(t *testing.T) string {
 func proxyShell(t *testing.T, env ...string) func(script string, want ...string) {
 	const functions = `
 notes() { seq -f '{"id":"n%g","content":"'"$(printf "a%$2sz" | tr ' ' -)"'"}' $1; }
-call() { curl -sS -m 100 ${SNIPCTL_TOKEN:+-H "Authorization: Bearer $SNIPCTL_TOKEN"} "${@:2}" "$URL/v1/collections/$1"; }
+call() {
+  curl -sS -m 100 ${SNIPCTL_TOKEN:+-H "Authorization: Bearer $SNIPCTL_TOKEN"} "${@:2}" "$URL/v1/collections/$1"
+}
 post() { call "$@" -H "Content-Type: application/x-ndjson" --data-binary @-; }
 `
 	env = append(env, "PATH="+programs(t)+":"+os.Getenv("PATH"))
