@@ -35,7 +35,7 @@ const (
 )
 
 // Options are the settings of a Server. In integers and durations, 0 means the
-// default. cmd/internal/node checks what an operator sets.
+// default. cmd/internal/server/node checks what an operator sets.
 type Options struct {
 	// Logger gets the few lines that the server logs; nil discards them.
 	Logger *slog.Logger

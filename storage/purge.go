@@ -17,8 +17,8 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// This file removes deleted rows from all files of a store. cmd/internal/purge/DESIGN.md lists the files that may still
-// contain them.
+// This file removes deleted rows from all files of a store. cmd/internal/server/purge/DESIGN.md lists the files that
+// may still contain them.
 
 const (
 	// manifestBytes is the size above which RocksDB begins a new MANIFEST. It is small, because RocksDB has no call for

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/bench"
 )
 
 // If the load generator couldn't keep up with an open loop, the latencies are marked as lower bounds.

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/remote"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )

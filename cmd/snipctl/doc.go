@@ -9,7 +9,7 @@
 //   - exit.go and retries.go: exit codes, and what the user sees while a request is retried;
 //   - survey.go and shards.go: asking all endpoints for their status, and merging the responses.
 //
-// The packages ingest, mcpserver, bench and doctor in cmd/internal do the work of import, mcp, bench and doctor.
+// The packages ingest, mcpserver, bench and doctor in cmd/internal/ctl do the work of import, mcp, bench and doctor.
 //
 // # A new field of a document
 //

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/doctor"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/display"
-	"github.com/snipdb/snipdb/cmd/internal/remote"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/fallback"
 	"github.com/snipdb/snipdb/httpapi/wire"

@@ -7,7 +7,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/snipdb/snipdb/cmd/internal/ingest"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/ingest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 )
 
 // table is text in columns. A column whose name starts with '>' is right-aligned.

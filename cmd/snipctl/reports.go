@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/cmd/internal/probe"
-	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )

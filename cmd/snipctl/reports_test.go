@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/cmd/internal/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/doctor"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/remote"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 )
 

@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 )
 
 // This file turns a snippet into plain lines. The console's hits.js and markdown.js follow the same rules.

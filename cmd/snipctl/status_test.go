@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/display"
-	"github.com/snipdb/snipdb/cmd/internal/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/doctor"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

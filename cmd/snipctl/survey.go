@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/remote"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/snipdb/snipdb/cmd/internal/node"
+	"github.com/snipdb/snipdb/cmd/internal/server/node"
 )
 
 var updateReadme = flag.Bool("update-readme", false, "write the generated tables of the documentation")

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/internal/node"
-	"github.com/snipdb/snipdb/cmd/internal/offline"
-	"github.com/snipdb/snipdb/cmd/internal/prepare"
+	"github.com/snipdb/snipdb/cmd/internal/server/node"
+	"github.com/snipdb/snipdb/cmd/internal/server/offline"
+	"github.com/snipdb/snipdb/cmd/internal/server/prepare"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/storage"

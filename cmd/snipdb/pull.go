@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/internal/node"
+	"github.com/snipdb/snipdb/cmd/internal/server/node"
 )
 
 func pullCommand() *cobra.Command {

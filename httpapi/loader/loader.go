@@ -7,7 +7,7 @@
 //
 // # What the two callers do differently
 //
-// snipctl (cmd/internal/ingest) streams a folder of any size, and resumes by writing documents again. An upload
+// snipctl (cmd/internal/ctl/ingest) streams a folder of any size, and resumes by writing documents again. An upload
 // (httpapi/internal/write) has one file in memory, and its retry must apply nothing twice. Therefore:
 //
 //   - Ordinary documents are lines of a bulk import for snipctl, and batches with idempotency keys for an upload.

@@ -205,7 +205,7 @@ const (
 	PurgeLogFile Name = "purge.log.file"
 )
 
-// Shutdown (packages cluster and cmd/internal/node).
+// Shutdown (packages cluster and cmd/internal/server/node).
 const (
 	// Writes are drained, and Raft is running.
 	CloseRaftBefore Name = "close.raft.before"

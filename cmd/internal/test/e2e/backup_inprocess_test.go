@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/datadir"
-	"github.com/snipdb/snipdb/cmd/internal/offline"
+	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/server/offline"
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/fsm/backup"

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/offline"
+	"github.com/snipdb/snipdb/cmd/internal/server/offline"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
-	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/snipdb/snipdb/cmd/internal/node"
+	"github.com/snipdb/snipdb/cmd/internal/server/node"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 

@@ -198,72 +198,73 @@ var mayImport = map[string][]string{
 	"httpapi/client": {"httpapi/wire", "cluster/certs"},
 
 	// Only for tests.
-	"httpapi/apitest":              {},
-	"cmd/internal/node/malloctest": {},
-	"cmd/internal/test/gotest":     {},
-	"cmd/internal/test/host/hub":   {},
-	"cmd/internal/test/proctest":   {"cluster/certs", "httpapi/wire"},
-	"cmd/internal/test/nodetest":   {"cmd/internal/node", "cmd/internal/test/proctest"},
-	"cmd/internal/test/workload":   {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
-	"cmd/internal/test/chaos":      {"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire", "storage/failpoint"},
+	"httpapi/apitest":                     {},
+	"cmd/internal/server/node/malloctest": {},
+	"cmd/internal/test/gotest":            {},
+	"cmd/internal/test/host/hub":          {},
+	"cmd/internal/test/proctest":          {"cluster/certs", "httpapi/wire"},
+	"cmd/internal/test/nodetest":          {"cmd/internal/server/node", "cmd/internal/test/proctest"},
+	"cmd/internal/test/workload":          {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
+	"cmd/internal/test/chaos": {
+		"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire",
+		"storage/failpoint",
+	},
 
-	"cmd/internal/cgroup":   {},
-	"cmd/internal/notices":  {},
-	"cmd/internal/settings": {},
-	"cmd/internal/bench":    {"httpapi/client", "httpapi/wire", "storage/snippet"},
-	"cmd/internal/probe":    {"httpapi/wire"},
-	"cmd/internal/doctor":   {"cmd/internal/probe", "cmd/internal/cgroup", "httpapi/wire", "storage/snippet"},
-	"cmd/internal/period":   {"httpapi/wire"},
-	"cmd/internal/remote":   {"httpapi/client", "httpapi/wire", "storage/snippet"},
-	"cmd/internal/mcpserver": {
-		"cmd/internal/period", "cmd/internal/remote", "httpapi/client", "httpapi/fallback", "httpapi/wire",
+	"cmd/internal/cgroup":     {},
+	"cmd/internal/notices":    {},
+	"cmd/internal/settings":   {},
+	"cmd/internal/ctl/bench":  {"httpapi/client", "httpapi/wire", "storage/snippet"},
+	"cmd/internal/probe":      {"httpapi/wire"},
+	"cmd/internal/ctl/doctor": {"cmd/internal/probe", "cmd/internal/cgroup", "httpapi/wire", "storage/snippet"},
+	"cmd/internal/ctl/period": {"httpapi/wire"},
+	"cmd/internal/ctl/remote": {"httpapi/client", "httpapi/wire", "storage/snippet"},
+	"cmd/internal/ctl/mcpserver": {
+		"cmd/internal/ctl/period", "cmd/internal/ctl/remote", "httpapi/client", "httpapi/fallback", "httpapi/wire",
 		"storage/snippet",
 	},
-	"cmd/internal/display": {"httpapi/wire"},
-	"cmd/internal/ingest": {
-		"cmd/internal/display", "cmd/internal/remote", "httpapi/importer", "httpapi/client", "httpapi/wire",
+	"cmd/internal/ctl/display": {"httpapi/wire"},
+	"cmd/internal/ctl/ingest": {
+		"cmd/internal/ctl/display", "cmd/internal/ctl/remote", "httpapi/importer", "httpapi/client", "httpapi/wire",
 		"httpapi/loader", "storage/snippet",
 	},
 	"httpapi/loader": {"httpapi/importer", "httpapi/wire", "storage/snippet"},
 	"cmd/snipctl": {
-		"cmd/internal/display", "cmd/internal/ingest", "httpapi/fallback",
-		"cmd/internal/mcpserver", "cmd/internal/period", "cmd/internal/remote",
-		"cluster/certs", "cmd/internal/probe",
-		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
-		"storage/snippet", "storage/atomicfile",
+		"cmd/internal/ctl/display", "cmd/internal/ctl/ingest", "httpapi/fallback", "cmd/internal/ctl/mcpserver",
+		"cmd/internal/ctl/period", "cmd/internal/ctl/remote", "cluster/certs", "cmd/internal/probe",
+		"cmd/internal/settings", "cmd/internal/ctl/bench", "cmd/internal/ctl/doctor", "httpapi/importer",
+		"httpapi/client", "httpapi/wire", "storage/snippet", "storage/atomicfile",
 	},
-	"cmd/internal/datadir": {"cluster/raftlog", "storage/atomicfile"},
-	"cmd/internal/jobs":    {"cluster/contract"},
-	"cmd/internal/backups": {
+	"cmd/internal/server/datadir": {"cluster/raftlog", "storage/atomicfile"},
+	"cmd/internal/server/jobs":    {"cluster/contract"},
+	"cmd/internal/server/backups": {
 		"cmd/internal/probe",
 		"storage", "fsm", "fsm/backup", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
-		"cmd/internal/jobs",
+		"cmd/internal/server/jobs",
 	},
-	"cmd/internal/purge": {
+	"cmd/internal/server/purge": {
 		"storage", "fsm", "fsm/command", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract",
-		"httpapi/wire", "cmd/internal/backups", "cmd/internal/jobs",
+		"httpapi/wire", "cmd/internal/server/backups", "cmd/internal/server/jobs",
 	},
-	"cmd/internal/offline": {
-		"storage", "storage/failpoint", "fsm", "fsm/backup", "fsm/snapshot", "fsm/command",
-		"cluster", "cluster/shards", "cluster/raftlog", "httpapi/wire",
-		"cmd/internal/backups", "cmd/internal/datadir", "cmd/internal/node", "cmd/internal/settings",
+	"cmd/internal/server/offline": {
+		"storage", "storage/failpoint", "fsm", "fsm/backup", "fsm/snapshot", "fsm/command", "cluster",
+		"cluster/shards", "cluster/raftlog", "httpapi/wire", "cmd/internal/server/backups",
+		"cmd/internal/server/datadir", "cmd/internal/server/node", "cmd/internal/settings",
 	},
-	"cmd/internal/node": {
-		"storage", "storage/failpoint", "storage/snippet", "storage/feed", "storage/atomicfile",
-		"fsm", "fsm/snapshot", "fsm/command",
-		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
-		"cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
-		"cluster/embedder/bert", "cluster/embedder/hub", "cluster/fair",
-		"cmd/internal/probe", "cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
-		"cmd/internal/purge",
+	"cmd/internal/server/node": {
+		"storage", "storage/failpoint", "storage/snippet", "storage/feed", "storage/atomicfile", "fsm",
+		"fsm/snapshot", "fsm/command", "cluster", "cluster/shards", "cluster/certs", "cluster/contract",
+		"cluster/embedder", "cluster/raftlog", "cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
+		"cluster/embedder/bert", "cluster/embedder/hub", "cluster/fair", "cmd/internal/probe",
+		"cmd/internal/server/backups", "cmd/internal/cgroup", "cmd/internal/server/datadir", "cmd/internal/settings",
+		"cmd/internal/server/purge",
 	},
-	"cmd/internal/prepare": {
-		"cluster/certs", "cluster/shards", "cmd/internal/backups", "cmd/internal/node", "cmd/internal/settings",
-		"fsm/backup", "storage/atomicfile", "storage/snippet",
+	"cmd/internal/server/prepare": {
+		"cluster/certs", "cluster/shards", "cmd/internal/server/backups", "cmd/internal/server/node",
+		"cmd/internal/settings", "fsm/backup", "storage/atomicfile", "storage/snippet",
 	},
 	"cmd/snipdb": {
-		"storage", "storage/failpoint", "cluster/certs", "cmd/internal/node", "cmd/internal/offline", "cmd/internal/settings",
-		"httpapi/parser", "cmd/internal/prepare",
+		"storage", "storage/failpoint", "cluster/certs", "cmd/internal/server/node", "cmd/internal/server/offline",
+		"cmd/internal/settings", "httpapi/parser", "cmd/internal/server/prepare",
 	},
 }
 
@@ -279,10 +280,13 @@ var never = map[string][]string{
 	"httpapi":        {"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", module + "storage", module + "cluster", module + "fsm"},
 	"httpapi/client": {"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "cluster", module + "fsm"},
 	"httpapi/wire":   {"github.com/gin-gonic/gin"},
-	"cmd/snipctl":    {"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "cluster", module + "fsm", module + "httpapi"},
-	"cluster":        {"github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "fsm", module + "httpapi"},
-	"fsm":            {"github.com/gin-gonic/gin", module + "cluster", module + "httpapi"},
-	"storage":        {"github.com/hashicorp/raft", "github.com/gin-gonic/gin", module + "cluster", module + "fsm", module + "httpapi"},
+	"cmd/snipctl": {
+		"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", "storage", "cluster",
+		"fsm", "httpapi",
+	},
+	"cluster": {"github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "fsm", module + "httpapi"},
+	"fsm":     {"github.com/gin-gonic/gin", module + "cluster", module + "httpapi"},
+	"storage": {"github.com/hashicorp/raft", "github.com/gin-gonic/gin", module + "cluster", module + "fsm", module + "httpapi"},
 }
 
 // withoutCgo are the packages that must build with CGO_ENABLED=0.
@@ -369,7 +373,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 }
 
 // Storage is the lowest floor, whatever mayImport allows. What it needs from above, it declares as an interface, which
-// cmd/internal/node hands in.
+// cmd/internal/server/node hands in.
 func TestStorageImportsFromNoOtherTopLevelFolder(t *testing.T) {
 	inStorage := func(path string) bool { return strings.HasPrefix(path+"/", module+"storage/") }
 	for path, p := range packages(t) {

@@ -43,7 +43,7 @@ func TestOptionalMethodsAreAssertedAtCompileTime(t *testing.T) {
 	}
 	for method, at := range lookedUp {
 		if !asserted[method] {
-			t.Errorf("%s looks up %s, but no type is asserted to have it; see cmd/internal/node/optional.go",
+			t.Errorf("%s looks up %s, but no type is asserted to have it; see cmd/internal/server/node/optional.go",
 				source.positions.Position(at), method)
 		}
 	}

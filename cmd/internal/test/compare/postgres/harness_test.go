@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/bench"
 )
 
 // These tests are for the parts of the benchmark whose mistakes its output wouldn't show. They need no Postgres.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/bench"
 )
 
 // oracle knows the stored snippets, and finds the nearest vectors by brute force.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/bench"
 )
 
 // report collects the results of all loads. Its pairs are for snipdb and for Postgres.

@@ -1,0 +1,249 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Job is one command line of import.
+type Job struct {
+	Client     *client.Client
+	Collection string
+	Name       string // of the file or folder; "-" for standard input, "" with Godoc
+	Godoc      string // the directory of Go packages
+	Internal   bool   // with Godoc: include internal packages
+	Options    importer.Options
+	// HasWindow is set if Options.Window is given. Otherwise it is that of the collection's model.
+	HasWindow bool
+	// Embedder and IDs are settings for the collection; "" leaves one as it is.
+	Embedder, IDs string
+	DryRun        bool
+	Force         bool // a sync holds nothing back
+	ContinueFrom  int  // the number of the first document
+
+	Stdin  func() io.Reader
+	Stderr io.Writer
+	// Progress shows a line until stop is called. It may be nil.
+	Progress func(line func(elapsed time.Duration) string) (stop func())
+	// LastRefusal returns when a node last responded with an error that Client retries. Progress needs it.
+	LastRefusal func() time.Time
+
+	quota *wire.Quota // to set after the documents: see importQuota
+	// collectionOptions sets hasEmbedder, and mayGetEmbedder if the collection is missing and there may be a default.
+	hasEmbedder, mayGetEmbedder bool
+	// createdForVectors is set if createForOwnVectors has created the collection.
+	createdForVectors bool
+}
+
+// Configure gives the collection the settings of the flags, and of an export.
+func (j *Job) Configure(ctx context.Context) error {
+	if j.DryRun {
+		return nil
+	}
+	var in wire.CollectionInput
+	if j.Embedder != "" {
+		in.Embedder = &j.Embedder
+	}
+	if j.IDs != "" {
+		in.IDs = &j.IDs
+	}
+	if err := j.importSettings(ctx, in); err != nil {
+		return err
+	}
+	if in == (wire.CollectionInput{}) {
+		return nil // the first write creates the collection
+	}
+	if err := j.createForOwnVectors(ctx, in); err != nil {
+		return err
+	}
+	_, _, err := j.Client.PutCollection(ctx, j.Collection, in)
+	return err
+}
+
+// Open opens the source that the arguments name.
+func (j *Job) Open(o importer.Options) (importer.Source, error) {
+	switch j.Name {
+	case "":
+		return importer.Godoc(j.Godoc, o, j.Internal)
+	case "-":
+		return importer.Stream(j.Stdin(), o)
+	}
+	return importer.Open(j.Name, o)
+}
+
+// Import writes all documents of the source. The report is nil if it hasn't begun.
+func (j *Job) Import(ctx context.Context) (*Report, error) {
+	o, err := j.collectionOptions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	source, err := j.Open(o)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := os.Stat(j.Name); err == nil && info.IsDir() { // the mark lets a later --sync know the documents
+		from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)
+		if err != nil {
+			return nil, err
+		}
+		source.Items = from.mark(source.Items)
+	}
+	r := j.newRun(source, o)
+	err = j.write(ctx, r)
+	if err == nil {
+		err = r.deleteContinuations(ctx, true)
+	}
+	return &r.report, err
+}
+
+// Sync makes the collection equal to the folder. The report is nil if it hasn't begun.
+func (j *Job) Sync(ctx context.Context) (*Report, error) {
+	files, err := listFiles(j.Name, j.Options)
+	if err != nil {
+		return nil, err
+	}
+	return j.sync(ctx, files, nil)
+}
+
+// sync is Sync for a folder that has these files. untouched is for folderSync.untouched, and may be nil.
+func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[string]bool) (*Report, error) {
+	begin := time.Now()
+	o, err := j.collectionOptions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)
+	if err != nil {
+		return nil, err
+	}
+	s := newFolderSync(j.collection(o), from, o, files)
+	s.untouched = untouched
+	s.force = j.Force
+	if err := s.prepare(ctx, j.DryRun); err != nil {
+		return nil, fmt.Errorf("nothing is imported: %w", err)
+	}
+	if j.hasEmbedder {
+		o.EmbeddedFiles = s.embeddedFiles()
+		s.options = o
+	}
+	o.Previous = s
+	source, err := j.Open(o)
+	if err != nil {
+		return nil, err
+	}
+	source.Items = s.changes(ctx, source.Items)
+	r := j.newRun(source, o)
+	if !j.DryRun && len(s.own) > 0 { // a first sync replaces nothing, so no refusal can cost a text
+		r.source.Items = s.withoutGroups(ctx, r.loader, source.Items)
+	}
+	r.onRefusal = s.refuse
+	err = j.write(ctx, r)
+	if err == nil {
+		err = s.deleteStale(ctx, r)
+	}
+	s.reportRefused(r)
+	if err == nil && j.DryRun {
+		fmt.Fprintln(j.Stderr, "nothing is changed; this is what --sync would do")
+	} else if err == nil {
+		err = r.deleteContinuations(ctx, false)
+	}
+	report := &r.report
+	maps.Copy(report.Notes, s.notes)
+	report.Synced = true
+	report.HeldBack = s.heldBack
+	report.ContinueFrom = 0 // the next sync finds by itself what is missing
+	report.Seconds = time.Since(begin).Seconds()
+	return report, err
+}
+
+func (j *Job) collection(o importer.Options) collection {
+	return collection{j.Client, j.Collection, o.IDsPerOwner}
+}
+
+func (j *Job) newRun(source importer.Source, o importer.Options) *importRun {
+	r := &importRun{collection: j.collection(o), stderr: j.Stderr, source: source, options: o, dryRun: j.DryRun}
+	r.loader = loader.New(r, o)
+	return r
+}
+
+func (j *Job) write(ctx context.Context, r *importRun) error {
+	if j.Progress != nil {
+		stop := j.Progress(func(elapsed time.Duration) string { return r.line(elapsed, j.LastRefusal()) })
+		defer stop()
+	}
+	r.source.Items = j.creatingCollection(ctx, r)
+	return errors.Join(r.run(ctx, j.ContinueFrom), j.importQuota(ctx))
+}
+
+// usualWindow is assumed if the token may not read the window of the collection's model, as with a token for one owner.
+// It is that of the smallest common models.
+const usualWindow = 256
+
+// collectionOptions returns the options with those that depend on the collection's settings: the window is that of its
+// model, or of the model that it is going to get.
+func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
+	o := j.Options
+	settings, ownersToken, err := j.collection(o).settings(ctx, j.DryRun)
+	// A token for one owner needn't name the owner.
+	o.IDsPerOwner = err == nil && !ownersToken && settings.IDs == wire.IDsPerOwner
+	if err == nil {
+		o.Dimension = settings.Dimension
+	}
+	j.hasEmbedder = err == nil && settings.Embedder != ""
+	mayHaveModel := j.hasEmbedder || remote.IsMissing(err) || remote.IsForbidden(err)
+	j.mayGetEmbedder = false
+	window := 0
+	switch {
+	case ownersToken && mayHaveModel:
+		window = usualWindow
+		err = nil
+	case remote.IsMissing(err):
+		var e wire.Embedder
+		e, err = defaultEmbedder(ctx, j.Client)
+		window = e.MaxTokens
+		o.DefaultDimension = e.Dimensions
+		j.mayGetEmbedder = e.Default
+	case err == nil && settings.Embedding != nil:
+		window = settings.Embedding.MaxTokens
+	}
+	if err != nil {
+		return o, fmt.Errorf("nothing is imported: %w", err)
+	}
+	if !j.HasWindow {
+		o.Window = window
+	}
+	return o, nil
+}
+
+// defaultEmbedder returns the embedder that a new collection gets, as far as the token may know it. An unknown
+// dimension is negative.
+func defaultEmbedder(ctx context.Context, cl *client.Client) (wire.Embedder, error) {
+	status, _, err := cl.Status(ctx)
+	switch {
+	case remote.IsMissing(err):
+		return wire.Embedder{}, nil
+	case remote.IsForbidden(err):
+		return wire.Embedder{Default: true, MaxTokens: usualWindow, Dimensions: -1}, nil
+	case err != nil:
+		return wire.Embedder{}, err
+	}
+	for _, node := range status.Nodes {
+		for _, e := range node.Embedders {
+			if e.Default {
+				return e, nil
+			}
+		}
+	}
+	return wire.Embedder{}, nil
+}

@@ -1,0 +1,197 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// vectorPage is how many snippets are read with their vectors at a time.
+const vectorPage = 200
+
+// sendLarge writes r.sent, which is a document that is too large for a line of an import, and its continuations. An
+// error ends the import.
+func (r *importRun) sendLarge(ctx context.Context) error {
+	parts := make([]*importer.Document, len(r.sent))
+	for i := range r.sent {
+		parts[i] = &r.sent[i].Document
+	}
+	result, err := r.loader.StoreText(ctx, parts)
+	if result.Mixture != "" {
+		r.note(result.Mixture + "; import it again")
+	}
+	if err != nil {
+		return err
+	}
+	for _, part := range parts {
+		if refusal := result.Refusal; result.Written[part] {
+			r.answer(wire.ImportResult{Status: http.StatusOK})
+		} else {
+			r.answer(wire.ImportResult{Status: refusal.Status, Code: string(refusal.Code), Detail: refusal.Detail})
+		}
+	}
+	return nil
+}
+
+// deleteContinuations deletes the former continuations of the texts that were written. They must go with the version
+// that they belong to, also without --sync. A sync judges the documents with an origin itself, so it passes withOrigin
+// false.
+func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) error {
+	mayDelete := func(_ string, doc *wire.Document) bool { return withOrigin || originOf(doc).Source == "" }
+	stale, err := r.loader.StaleParts(ctx, r.report.failedFiles, mayDelete)
+	if err != nil {
+		return fmt.Errorf("look for the continuations of earlier versions: %w", err)
+	}
+	deleted, err := r.Delete(ctx, stale)
+	if deleted > 0 {
+		r.report.Deleted += deleted
+		r.report.Notes["the document is deleted, because it continued a text that is shorter now"] += deleted
+	}
+	if err != nil {
+		return fmt.Errorf("delete the continuations of earlier versions: %w", err)
+	}
+	return nil
+}
+
+// Put implements loader.Collection. It writes a document in a request of its own, or in parts if that is too large.
+func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created uint64, _ *wire.Problem, _ error) {
+	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.Whole())
+	if isTooLarge(err) {
+		r.note("it is written in parts and not atomically, because it is too large for one write to this cluster " +
+			"or its proxy")
+		err = r.putAndAppend(ctx, *doc)
+	} else if err == nil {
+		r.countVectors(meta.Vectors)
+		if meta.Status == http.StatusCreated {
+			created = stored.Revision
+		}
+	}
+	refusal, err := asRefusal(ctx, err)
+	return created, refusal, err
+}
+
+// isTooLarge reports whether a request was refused for its size, so that its parts may still pass.
+func isTooLarge(err error) bool {
+	refused, ok := errors.AsType[*client.Error](err)
+	return ok && refused.Status == http.StatusRequestEntityTooLarge && !client.OutcomeUnknown(err)
+}
+
+// Batch implements loader.Collection.
+func (r *importRun) Batch(
+	ctx context.Context, puts []*importer.Document, deletes []loader.Stored,
+) (*wire.Problem, error) {
+	var operations []wire.Operation
+	for _, doc := range deletes {
+		operation := operationOn(doc.Key, wire.OpDeleteDoc)
+		operation.IfRevision = doc.Revision
+		operation.MissingOK = true
+		operations = append(operations, operation)
+	}
+	for _, doc := range puts {
+		operations = append(operations, wire.Operation{Op: wire.OpPutDoc, ID: doc.First.ID, Doc: new(doc.Whole())})
+	}
+	_, meta, err := r.cl.Batch(ctx, r.name, operations)
+	if err == nil {
+		r.countVectors(meta.Vectors)
+	}
+	return asRefusal(ctx, err)
+}
+
+// asRefusal returns the error of a write as a refusal if it concerns only that write. Any other error ends the import.
+func asRefusal(ctx context.Context, err error) (*wire.Problem, error) {
+	refused, ok := errors.AsType[*client.Error](err)
+	if !ok || remote.IsUnavailable(err) || ctx.Err() != nil {
+		return nil, err
+	}
+	return &wire.Problem{Status: refused.Status, Code: refused.Problem.Code, Detail: remote.Message(err)}, nil
+}
+
+// putAndAppend writes a document in several requests. A cluster below format level 7 needs that for more than 2 MiB,
+// and any cluster for more than a node's limit for one request, which a document can exceed by appends.
+func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) error {
+	doc, err := r.keepVectors(ctx, doc)
+	if err != nil {
+		return err
+	}
+	_, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.First)
+	if err != nil {
+		return err
+	}
+	r.countVectors(meta.Vectors)
+	owner := remote.KeyOwner(r.keyOf(&doc.First))
+	index := len(doc.First.Snippets)
+	for _, group := range doc.Rest {
+		operations := make([]wire.Operation, len(group))
+		for i := range group {
+			at := index + i
+			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
+		}
+		_, meta, err = r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner))
+		if err != nil {
+			return fmt.Errorf("only the first %d snippets are stored: %w", index, err)
+		}
+		r.countVectors(meta.Vectors)
+		index += len(group)
+	}
+	return nil
+}
+
+// keepVectors returns a document with the vectors that its texts have in the collection. The first request replaces
+// the stored document, and keeps only the vectors of its own snippets.
+func (r *importRun) keepVectors(ctx context.Context, doc importer.Document) (importer.Document, error) {
+	stored, err := r.readVectors(ctx, &doc.First)
+	if remote.IsUnavailable(err) {
+		return doc, fmt.Errorf("read the vectors of %s: %w", doc.First.ID, err)
+	}
+	// After any other error there is no such document, or the write will report what is wrong.
+	if len(stored) == 0 {
+		return doc, nil
+	}
+	whole := doc.Whole()
+	for i := len(doc.First.Snippets); i < len(whole.Snippets); i++ {
+		s := &whole.Snippets[i]
+		hasVector := s.Vector != nil || s.VectorBase64 != ""
+		if old := stored[s.Content]; !hasVector && old.VectorBase64 != "" {
+			s.VectorBase64 = old.VectorBase64
+			s.Model = old.Model
+			s.EmbeddedBy = old.EmbeddedBy
+		}
+	}
+	return importer.Item{Doc: whole}.Divide() // the vectors have made the groups too large
+}
+
+// readVectors returns the snippets of a document's stored version with their vectors, by text. After an error, it has
+// those that were read until then.
+func (r *importRun) readVectors(ctx context.Context, doc *wire.DocumentInput) (map[string]wire.Snippet, error) {
+	owner := remote.KeyOwner(r.keyOf(doc))
+	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.ID}, Owner: owner}}
+	found, _, err := r.cl.ListDocuments(ctx, r.name, byID, remote.Linearizable)
+	if err != nil || len(found.Items) == 0 {
+		return nil, err
+	}
+	if found.Items[0].Title != doc.Title { // a model reads the title too, so the vectors are outdated
+		return nil, nil
+	}
+	stored := map[string]wire.Snippet{}
+	for cursor := ""; ; {
+		page, _, err := r.cl.ListSnippets(ctx, r.name, doc.ID, vectorPage, cursor,
+			remote.Linearizable, client.OwnedBy(owner), client.WithEmbeddings(client.AsBase64))
+		if err != nil {
+			return stored, err
+		}
+		for _, s := range page.Items {
+			stored[s.Content] = s
+		}
+		if page.NextCursor == "" {
+			return stored, nil
+		}
+		cursor = page.NextCursor
+	}
+}

@@ -1,0 +1,364 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const (
+	// importResumes is how often an import is resumed without progress. Usually the client's time limit comes first.
+	importResumes = 100
+	maxFailures   = 1000 // listed in the report
+	shownFailures = 20   // printed during the import
+	// maxHeldBytes bounds the documents that are kept in memory to be written together: the parts of one long text, or
+	// the changes of a sync at a quota.
+	maxHeldBytes = 64 << 20
+	// silence is how long the cluster may not answer before the progress says so.
+	silence = 5 * time.Second
+)
+
+// Failure is a document that was not imported.
+type Failure struct {
+	Number int    `json:"number"`
+	ID     string `json:"id,omitempty"`
+	Status int    `json:"status,omitempty"`
+	Code   string `json:"code,omitempty"`
+	Detail string `json:"detail"`
+}
+
+// Report is the output of import.
+type Report struct {
+	Documents int       `json:"documents"`
+	Snippets  int       `json:"snippets"`
+	Bytes     int64     `json:"bytes"`
+	Skipped   int       `json:"skipped"`
+	Failed    int       `json:"failed"`
+	Failures  []Failure `json:"failures"` // the first 1000
+	// PassedOver counts the skipped files of a folder by reason, Converted the documents that were
+	// not UTF-8 by encoding.
+	PassedOver map[string]int `json:"passed_over,omitempty"`
+	Converted  map[string]int `json:"converted,omitempty"`
+	// LeftOut counts the parts of files that are in no document, Notes the documents that a remark is about.
+	LeftOut map[string]int `json:"left_out,omitempty"`
+	Notes   map[string]int `json:"notes,omitempty"`
+	// Unchanged and Deleted count documents with --sync.
+	Unchanged int `json:"unchanged"`
+	Deleted   int `json:"deleted"`
+	// HeldBack counts the documents that --sync deletes only with --force.
+	HeldBack int     `json:"held_back,omitempty"`
+	Seconds  float64 `json:"seconds"`
+	// ContinueFrom is the number of the first document that was neither imported nor refused; 0 if
+	// there is none.
+	ContinueFrom int `json:"continue_from,omitempty"`
+	wire.VectorReport
+
+	Synced bool `json:"-"`
+
+	failedFiles map[string]bool // those with a failure
+}
+
+// sentDocument is a document with the file that it is from.
+type sentDocument struct {
+	importer.Document
+	file string
+}
+
+// importRun is one import. The client resumes it after a lost connection or an election.
+type importRun struct {
+	collection
+	stderr  io.Writer
+	source  importer.Source
+	options importer.Options // of the source
+	dryRun  bool             // count the documents instead of sending them
+	begin   time.Time
+	// onRefusal, if set, is told of each document that was read but not stored. With true, it takes over the report.
+	onRefusal func(sentDocument, Failure) bool
+	// loader has the rules that snipctl shares with a node's uploads.
+	loader *loader.Loader
+
+	next int // the number of the next document to read
+	// ahead is the item that was read to see where a large document ends, or nil.
+	ahead  *importer.Item
+	broken error // why the source ended early
+
+	mu      sync.Mutex // guards what follows, which the progress shows meanwhile
+	report  Report
+	sent    []sentDocument // those without a result, in order
+	waiting time.Time      // since when the cluster has not answered; zero while the source is read
+}
+
+// run imports everything from the document with this number on.
+func (r *importRun) run(ctx context.Context, from int) error {
+	r.begin = time.Now()
+	r.next = from
+	r.report.Failures = []Failure{}
+	r.report.PassedOver = r.source.PassedOver
+	r.report.Converted = map[string]int{}
+	r.report.Notes = map[string]int{}
+	r.report.failedFiles = map[string]bool{}
+	r.report.LeftOut = r.source.LeftOut
+	defer maps.Copy(r.report.Notes, r.source.Notes) // they grow while the source is read
+	err := r.send(ctx, from)
+	if err == nil {
+		err = r.broken
+	}
+	if ctx.Err() != nil {
+		err = fmt.Errorf("interrupted: %w", context.Cause(ctx))
+	}
+	r.report.Seconds = time.Since(r.begin).Seconds()
+	if len(r.sent) > 0 {
+		r.report.ContinueFrom = r.sent[0].Number
+	} else if err != nil && r.next > 1 {
+		r.report.ContinueFrom = r.next
+	}
+	return err
+}
+
+// send writes the documents in their order. At a large one, it ends the bulk import and waits for its results. Then it
+// writes the large one, and begins another bulk import.
+func (r *importRun) send(ctx context.Context, from int) error {
+	next, stop := iter.Pull(r.source.Items)
+	defer stop()
+	lines := func(yield func(wire.DocumentInput) bool) { r.documents(next, from, yield) }
+	for {
+		_, err := r.cl.ImportDocuments(ctx, r.name, lines, client.ImportOptions{
+			MaxResumes: importResumes,
+			OnResult: func(result wire.ImportResult) error {
+				r.answer(result)
+				return nil
+			},
+		})
+		if err != nil || len(r.sent) == 0 { // what is left without a result is a large document
+			return err
+		}
+		if err := r.sendLarge(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// documents yields what the client sends, up to the next large document. That and its continuations stay in r.sent.
+func (r *importRun) documents(next func() (importer.Item, bool), from int, yield func(wire.DocumentInput) bool) {
+	// While this function reads the source, a delay isn't the cluster's. In yield and after the return, it is.
+	defer func() { r.wait(time.Now()) }()
+	r.wait(time.Time{})
+	var large *importer.Document
+	var heldBytes int64
+	for {
+		item, ok := r.nextItem(next)
+		if !ok {
+			return
+		}
+		if large != nil {
+			belongsToLarge := large.IsContinuedIn(item.Doc.ID) && heldBytes <= maxHeldBytes
+			if !belongsToLarge {
+				r.ahead = &item
+				return
+			}
+		}
+		if errors.Is(item.Err, importer.ErrInput) {
+			r.broken = item.Err
+			r.next = item.Number
+			return
+		}
+		r.next = max(from, item.Number+1)
+		doc, ok := r.prepare(item, from)
+		if !ok {
+			continue
+		}
+		r.setSent(append(r.sent, sentDocument{doc, item.File}))
+		r.wait(time.Now())
+		if large == nil && len(doc.Rest) > 0 {
+			large = &doc
+		}
+		if large != nil {
+			heldBytes += doc.Bytes
+		} else if !yield(doc.First) {
+			return
+		}
+		r.wait(time.Time{})
+	}
+}
+
+// nextItem returns r.ahead if there is one, and otherwise the next item of the source.
+func (r *importRun) nextItem(next func() (importer.Item, bool)) (importer.Item, bool) {
+	if r.ahead == nil {
+		return next()
+	}
+	item := *r.ahead
+	r.ahead = nil
+	return item, true
+}
+
+// prepare returns the document of an item, if it is to be sent. Otherwise it counts the item in the report.
+func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, send bool) {
+	r.loader.NoteText(&item)
+	if item.Number < from || errors.Is(item.Err, importer.ErrSkip) {
+		r.count(func(report *Report) { report.Skipped++ })
+		return importer.Document{}, false
+	}
+	if errors.Is(item.Err, importer.ErrUnchanged) {
+		r.count(func(report *Report) { report.Unchanged++ })
+		return importer.Document{}, false
+	}
+	item.Doc.Owner = cmp.Or(item.Doc.Owner, r.options.Owner)
+	doc, err := item.Divide()
+	switch {
+	case item.Err != nil:
+		r.fail(item.File, Failure{Number: item.Number, ID: item.Doc.ID, Detail: item.Err.Error()})
+	case err != nil: // it exceeds a limit. A sync must hear of its text, to keep the documents that it replaces
+		failure := Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()}
+		undivided := importer.Document{First: item.Doc, Bytes: int64(item.Size())}
+		r.refuse(sentDocument{undivided, item.File}, failure)
+	case r.dryRun:
+		fmt.Fprintln(r.stderr, "would import "+describeKey(r.keyOf(&doc.First)))
+		r.countImported(doc)
+	default:
+		if item.From != "" {
+			r.count(func(report *Report) { report.Converted[item.From]++ })
+		}
+		return doc, true
+	}
+	return importer.Document{}, false
+}
+
+// answer handles the result of the oldest document without one.
+func (r *importRun) answer(result wire.ImportResult) {
+	r.wait(time.Now())
+	r.countVectors(result.VectorReport)
+	doc := r.sent[0]
+	r.setSent(r.sent[1:])
+	if result.Status < http.StatusMultipleChoices {
+		r.countImported(doc.Document)
+		return
+	}
+	if result.Code == string(wire.CodeOwnerConflict) && doc.First.Owner != nil {
+		result.Detail = sharedID
+	}
+	r.refuse(doc, Failure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail})
+}
+
+func (r *importRun) refuse(doc sentDocument, f Failure) {
+	if r.onRefusal == nil || !r.onRefusal(doc, f) {
+		r.fail(doc.file, f)
+	}
+}
+
+// keyOf returns the key of a document in the collection. Requests by id name the owner that is in it.
+func (r *importRun) keyOf(doc *wire.DocumentInput) string { return r.options.Key(doc.ID, doc.Owner) }
+
+func (r *importRun) countVectors(more wire.VectorReport) {
+	r.count(func(report *Report) { report.Add(more) })
+}
+
+func (r *importRun) note(text string) {
+	r.count(func(report *Report) { report.Notes[text]++ })
+}
+
+func (r *importRun) countImported(doc importer.Document) {
+	if owner := r.options.Owner; owner != nil && !remote.SameOwner(doc.First.Owner, owner) {
+		r.note("the document is stored under another owner than " + display.Owner(owner) +
+			", because it names its own; --owner applies only to documents that name none")
+	}
+	r.count(func(report *Report) {
+		report.Documents++
+		report.Snippets += doc.Snippets
+		report.Bytes += doc.Bytes
+	})
+}
+
+func (r *importRun) fail(file string, f Failure) {
+	r.count(func(report *Report) {
+		report.failedFiles[file] = true
+		report.Failed++
+		if len(report.Failures) < maxFailures {
+			report.Failures = append(report.Failures, f)
+		}
+	})
+	switch failed := r.report.Failed; {
+	case failed <= shownFailures:
+		fmt.Fprintf(r.stderr, "failed: %d %s: %s\n", f.Number, display.Clean(f.ID), display.Clean(f.Detail))
+	case failed == shownFailures+1:
+		fmt.Fprintf(r.stderr, "failed: more; the JSON output lists up to %d\n", maxFailures)
+	}
+}
+
+func (r *importRun) count(add func(*Report)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	add(&r.report)
+}
+
+// wait sets r.waiting.
+func (r *importRun) wait(since time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waiting = since
+}
+
+func (r *importRun) setSent(sent []sentDocument) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sent = sent
+}
+
+// shareDone returns how much of the input is done, 0 to 1; 0 if that is not known. r.mu must be held.
+func (r *importRun) shareDone() float64 {
+	done := r.report.Documents + r.report.Failed + r.report.Skipped + r.report.Unchanged
+	if done == 0 {
+		return 0
+	}
+	// The source knows only how much was read, which is ahead by the documents that have no result yet.
+	read := done + len(r.sent)
+	return r.source.Share(read) * float64(done) / float64(read)
+}
+
+// line is the progress. refusedAt is when a node last refused a request that is then retried.
+func (r *importRun) line(elapsed time.Duration, refusedAt time.Time) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	report := &r.report
+	rate := float64(report.Snippets) / elapsed.Seconds()
+	line := fmt.Sprintf("%d documents, %d snippets, %s, %.0f snippets/s",
+		report.Documents, report.Snippets, display.Size(uint64(report.Bytes)), rate)
+	if share := r.shareDone(); share > 0 {
+		left := time.Duration(float64(elapsed) * (1 - share) / share)
+		line += fmt.Sprintf(", %.0f %%, %s left", 100*share, left.Round(time.Second))
+	}
+	if report.Failed > 0 {
+		line += fmt.Sprintf(", %d failed", report.Failed)
+	}
+	waited := time.Since(r.waiting)
+	switch {
+	case r.waiting.IsZero() || waited < silence:
+	case refusedAt.After(r.waiting):
+		line += fmt.Sprintf(", refused by the cluster for %s", waited.Round(time.Second))
+	default:
+		line += fmt.Sprintf(", no answer from the cluster for %s", waited.Round(time.Second))
+	}
+	return line
+}
+
+// describeKey returns a document key as text for the terminal.
+func describeKey(key string) string {
+	if owner := remote.KeyOwner(key); owner != nil {
+		return display.Clean(snippet.DocumentID(key) + " of " + display.Owner(owner))
+	}
+	return display.Clean(key)
+}

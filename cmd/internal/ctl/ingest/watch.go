@@ -1,0 +1,122 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
+	"github.com/snipdb/snipdb/httpapi/importer"
+)
+
+// --watch compares the sizes and modification times of the files. Unlike notifications of the operating system, that
+// works on network drives and in containers, and for any number of folders.
+const (
+	watchEvery = time.Second
+	// watchShare makes the pause so many times as long as the last listing, so that a large folder costs little CPU.
+	watchShare = 10
+	// watchSettle is how many listings may differ before a folder that keeps changing is synchronised anyway.
+	watchSettle = 5
+	// watchRetry is the pause after a run that broke off.
+	watchRetry = 10 * time.Second
+)
+
+// ErrNotAFile is the error of a sync with a pipe or a device.
+var ErrNotAFile = errors.New("--sync needs a folder or a file")
+
+// listFiles returns the files of a folder, or the one file of that name.
+func listFiles(name string, o importer.Options) ([]importer.File, error) {
+	info, err := os.Stat(name)
+	switch {
+	case err != nil:
+		return nil, err
+	case info.IsDir():
+		return importer.List(name, o)
+	case !info.Mode().IsRegular():
+		return nil, ErrNotAFile
+	}
+	return []importer.File{{Path: filepath.Base(name), Size: info.Size(), Modified: info.ModTime()}}, nil
+}
+
+func sameFile(a, b importer.File) bool {
+	return a.Path == b.Path && a.Size == b.Size && a.Modified.Equal(b.Modified)
+}
+
+// Watch synchronises the folder whenever it has changed, until the user interrupts it. Only the first run's failure
+// to reach or use the collection ends it. show prints the result of a run, and returns its error.
+func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error {
+	var synced map[string]importer.File // the files as the last run has imported them
+	heldBack := 0
+	for first := true; ; first = false {
+		files, err := listFiles(j.Name, j.Options)
+		var report *Report
+		if err == nil {
+			untouched := map[string]bool{}
+			for _, file := range files {
+				untouched[file.Path] = sameFile(file, synced[file.Path])
+			}
+			report, err = j.sync(ctx, files, untouched)
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		if first && err != nil && !errors.Is(err, importer.ErrInput) { // probably a mistake in the command
+			return show(report, err)
+		}
+		// The next run reads the files again that have failed, or all files if this run broke off.
+		synced = map[string]importer.File{}
+		for _, file := range files {
+			if err == nil && !report.failedFiles[file.Path] {
+				synced[file.Path] = file
+			}
+		}
+		hasNews := err != nil || report.Documents+report.Deleted+report.Failed > 0 || report.HeldBack != heldBack
+		if first || hasNews {
+			if failed := show(report, err); failed != nil {
+				fmt.Fprintln(j.Stderr, display.Clean(failed.Error()))
+			}
+		}
+		if err == nil {
+			heldBack = report.HeldBack
+			j.Force = false // the user has agreed to what is held back now, not to a drive that goes missing later
+		}
+		if first {
+			fmt.Fprintf(j.Stderr, "watching %s; Ctrl-C ends it\n", display.Clean(j.Name))
+		}
+		if !j.awaitChange(ctx, files, err != nil) {
+			return nil
+		}
+	}
+}
+
+// awaitChange waits until the folder differs from files and has stopped changing, or with retry at most for
+// watchRetry. It returns false if the user has interrupted it.
+func (j *Job) awaitChange(ctx context.Context, files []importer.File, retry bool) bool {
+	start := time.Now()
+	pause := watchEvery
+	changes := 0
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(pause):
+		}
+		begin := time.Now()
+		now, _ := listFiles(j.Name, j.Options) // the next run reports the error
+		pause = max(watchEvery, watchShare*time.Since(begin))
+		same := slices.EqualFunc(now, files, sameFile)
+		if !same {
+			files = now
+			changes++
+		}
+		hasSettled := same && changes > 0
+		isRetryDue := retry && time.Since(start) > watchRetry
+		if hasSettled || changes > watchSettle || isRetryDue {
+			return true
+		}
+	}
+}

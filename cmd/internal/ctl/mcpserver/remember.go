@@ -1,0 +1,162 @@
+package mcpserver
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/fallback"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+type rememberInput struct {
+	Text     string                     `json:"text" jsonschema:"what to remember, understandable without this conversation: names instead of pronouns, dates instead of 'yesterday'. One fact or topic; for another one, call the tool again"`
+	Replaces []string                   `json:"replaces,omitempty" jsonschema:"the ids of memories that this text makes outdated. They are kept as history, and pass on the tags, metadata and lifetime that you don't give. A chat or a file of several passages can't be replaced"`
+	Title    string                     `json:"title,omitempty" jsonschema:"a short title, for longer texts"`
+	Tags     []string                   `json:"tags,omitempty" jsonschema:"a few words to filter by, such as a project's name"`
+	Metadata map[string]json.RawMessage `json:"metadata,omitempty" jsonschema:"other fields to filter by, such as {\"person\": \"Ada\"}"`
+	ID       string                     `json:"id,omitempty" jsonschema:"rarely needed: an id of your choice. A memory that has it is overwritten, and loses its text, tags, metadata and lifetime. To correct a memory, use replaces instead"`
+	Owner    string                     `json:"owner,omitempty" jsonschema:"with replaces or id: the owner of those memories, if their search results have one"`
+	Days     float64                    `json:"days,omitempty" jsonschema:"forget it after so many days, with the memories that it replaces; by default, it is kept, or lives as long as the memories in replaces"`
+}
+
+type rememberOutput struct {
+	ID        string          `json:"id"`
+	Owner     string          `json:"owner,omitempty"` // absent with --owner
+	Status    string          `json:"status"`
+	Expires   string          `json:"expires,omitempty"`
+	Replaced  []string        `json:"replaced,omitempty"`
+	Inherited json.RawMessage `json:"inherited,omitempty"` // from the replaced memories
+	Lost      *lostParts      `json:"lost,omitempty"`
+	Similar   []foundMemory   `json:"similar,omitempty"`
+	notes
+}
+
+// lostParts is what an overwritten memory had, and the new one lacks.
+type lostParts struct {
+	Title    string          `json:"title,omitempty"`
+	Metadata json.RawMessage `json:"metadata,omitempty"`
+	Expires  string          `json:"expires,omitempty"`
+	// Passages is their number, if there were several. The model may have seen only one.
+	Passages int `json:"passages,omitempty"`
+}
+
+func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*rememberOutput, error) {
+	metadata, err := json.Marshal(in.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	request := wire.RememberInput{
+		Text: in.Text, Replaces: idList(in.Replaces), Title: in.Title, Tags: splitCommas(in.Tags), Metadata: metadata,
+		Days: in.Days, ID: in.ID, IfAbsent: len(c.unknown) > 0,
+	}
+	if len(c.unknown) > 0 && in.Days > 0 && len(request.Replaces) > 0 {
+		return nil, c.refuseUnknown("delete the replaced memories when the new one expires")
+	}
+	var remarks notes
+	if in.Owner != "" && in.ID == "" && len(request.Replaces) == 0 {
+		remarks.note("owner was ignored, because it only says whose memory to replace")
+		in.Owner = ""
+	}
+	request.Owner, err = m.ownerOr(in.Owner)
+	if err != nil {
+		return nil, err
+	}
+	otherIDs, err := m.createCollection(ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
+	if otherIDs && in.ID != "" { // generated ids are unique either way
+		remarks.note(fmt.Sprintf("the collection was not created with --ids %s, and its ids can't be changed; "+
+			"to have them, the user must choose another --collection", m.ids))
+	}
+
+	result, warning, err := fallback.Remember(ctx, c.client, m.collection, c.token, request)
+	if client.IsAlreadyExists(err) && !client.OutcomeUnknown(err) {
+		return nil, c.refuseUnknown(fmt.Sprintf("overwrite the whole text of %q", in.ID))
+	}
+	if err != nil {
+		return nil, explainWriteError(err)
+	}
+	out := m.remembered(result)
+	out.note(forUser(warning))
+	out.note(remarks.Note)
+	if len(out.Similar) > 0 {
+		out.note("if this text makes one of the similar memories untrue, call remember again with the same arguments " +
+			"and that id in replaces; if they are still true, do nothing")
+	}
+	return out, nil
+}
+
+// remembered returns a result as the model sees it.
+func (m *memories) remembered(r *wire.RememberResult) *rememberOutput {
+	out := &rememberOutput{
+		ID: r.ID, Owner: m.shownOwner(r.Owner), Status: r.Status, Expires: shownExpiry(r.ExpiresAt),
+		Replaced: r.Replaced, Inherited: r.Inherited,
+	}
+	if lost := r.Lost; lost != nil {
+		out.Lost = &lostParts{
+			Title: lost.Title, Metadata: lost.Metadata, Expires: shownExpiry(lost.ExpiresAt),
+			Passages: lost.SnippetCount,
+		}
+	}
+	for _, fact := range r.Similar {
+		out.Similar = append(out.Similar, m.shown(&fact))
+	}
+	out.note(strings.Join(r.Notes, "; "))
+	return out
+}
+
+// explainWriteError adds to an error what a model can do.
+func explainWriteError(err error) error {
+	if client.OutcomeUnknown(err) {
+		return fmt.Errorf("%w; it is safe to repeat this call", err)
+	}
+	switch client.CodeOf(err) {
+	case wire.CodeDocumentTooLarge, wire.CodeBodyTooLarge: // the node's advice names routes that a model can't use
+		return errors.New("this is too much for one write; send a shorter text or fewer ids at a time")
+	case wire.CodeQuotaExceeded:
+		return fmt.Errorf("%w; former versions count too: search with history to find some to forget", err)
+	}
+	return err
+}
+
+// splitCommas accepts "a, b" for two tags. The same happens in a search, so a tag with a comma is still found.
+func splitCommas(given []string) (tags []string) {
+	if len(given) != 1 {
+		return given
+	}
+	for tag := range strings.SplitSeq(given[0], ",") {
+		tag = strings.TrimSpace(tag)
+		if tag != "" {
+			tags = append(tags, tag)
+		}
+	}
+	return tags
+}
+
+// createCollection creates the collection if it is missing and --ids is set; without the flag, the write creates it. It
+// runs before each write, because the collection may have been deleted. An existing collection with other ids stays in
+// use, so that adding the flag to a configuration doesn't take an agent's memories away.
+func (m *memories) createCollection(ctx context.Context, cl *client.Client) (otherIDs bool, err error) {
+	if m.ids == "" {
+		return false, nil
+	}
+	c, _, err := cl.GetCollection(ctx, m.collection, remote.Linearizable)
+	if remote.IsMissing(err) || remote.IsForbidden(err) {
+		// A token for one owner can't read settings. Its PUT creates the collection, or only compares them.
+		c, _, err = cl.PutCollection(ctx, m.collection, wire.CollectionInput{IDs: &m.ids})
+	}
+	switch {
+	case err == nil:
+		return cmp.Or(c.IDs, wire.IDsGlobal) != m.ids, nil
+	case remote.IsForbidden(err), client.CodeOf(err) == wire.CodeCollectionConflict:
+		return true, nil // if the token may not write at all, the write says so
+	}
+	return false, fmt.Errorf("create the collection with --ids %s: %w", m.ids, err)
+}

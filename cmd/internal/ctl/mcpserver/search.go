@@ -1,0 +1,213 @@
+package mcpserver
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/period"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/fallback"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const (
+	// foundMemories is how many memories a search returns unless the model wants another number.
+	foundMemories = 10
+	// weakRanks is how many of the best hits are returned by default even if they are weak. A threshold would hide
+	// right answers: "Which foods must I avoid?" and "allergic to peanuts" are as far apart as many unrelated texts.
+	weakRanks = 5
+)
+
+type searchInput struct {
+	Query        string                     `json:"query,omitempty" jsonschema:"a question, or words that the memory would contain"`
+	Tags         []string                   `json:"tags,omitempty" jsonschema:"only memories that have all these tags"`
+	Filter       map[string]json.RawMessage `json:"filter,omitempty" jsonschema:"only memories with this metadata, such as {\"person\": \"Ada\", \"year\": {\"$gte\": 2020}}"`
+	Since        string                     `json:"since,omitempty" jsonschema:"only memories that were saved or changed since this day or time, such as 2026-01-31, 2026-01-31T18:00:00Z or 7d (ago)"`
+	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved or changed up to this day (inclusive) or time"`
+	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others; use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
+	Recency      string                     `json:"recency,omitempty" jsonschema:"prefer new memories, with this half-life, such as 30d; use it to ask for the current state of something"`
+	History      bool                       `json:"history,omitempty" jsonschema:"also find former versions, which have replaced_by; use it to ask what was true earlier"`
+	MinRelevance *float64                   `json:"min_relevance,omitempty" jsonschema:"from 0 to 1: leave out less relevant memories. Rarely needed: the right memory may have a low relevance"`
+	Limit        int                        `json:"limit,omitempty" jsonschema:"at most so many results; by default 10, and fewer if they are weak"`
+	Next         string                     `json:"next,omitempty" jsonschema:"continues a list without a query: the value of next in the previous response"`
+}
+
+type searchOutput struct {
+	Memories    []foundMemory     `json:"memories"`
+	Corrections []wire.Correction `json:"corrections,omitempty"`
+	Next        string            `json:"next,omitempty"`
+	notes
+}
+
+type foundMemory struct {
+	ID        string                     `json:"id"`
+	Owner     string                     `json:"owner,omitempty"` // absent with --owner
+	Title     string                     `json:"title,omitempty"`
+	Text      string                     `json:"text"`
+	Partial   bool                       `json:"partial,omitempty"`
+	Relevance *float64                   `json:"relevance,omitempty"` // absent without a query
+	Weak      bool                       `json:"weak,omitempty"`
+	Metadata  map[string]json.RawMessage `json:"metadata,omitempty"`
+	Saved     string                     `json:"saved"` // or last changed
+	Expires   string                     `json:"expires,omitempty"`
+	// MatchedFormer explains a result whose text has nothing of the query, as after a wrong replacement.
+	MatchedFormer bool `json:"matched_former_version,omitempty"`
+	// Only a former version has these two. Its Saved is usually the time at which it was replaced.
+	Created    string `json:"created,omitempty"`
+	ReplacedBy string `json:"replaced_by,omitempty"`
+}
+
+func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searchOutput, error) {
+	now, cursor, err := parseNext(in.Next)
+	if err != nil {
+		return nil, err
+	}
+	request, err := in.request(now)
+	if err != nil {
+		return nil, err
+	}
+	request.Owner = m.owner
+	request.Cursor = cursor
+	found, warning, err := fallback.Recall(ctx, c.client, m.collection, *request, remote.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	out := &searchOutput{Memories: []foundMemory{}, Corrections: found.Corrections}
+	if found.Understood != nil {
+		out.note("the search understood " + found.Understood.String())
+	}
+	out.note(found.Warning)
+	out.note(forUser(warning))
+	if found.Unembedded > 0 {
+		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
+	}
+	// A model that has set a bound of its own gets all hits within it.
+	fewWeak := in.MinRelevance == nil && in.Limit <= 0
+	for rank, fact := range found.Facts {
+		memory := m.shown(&fact)
+		if !memory.Weak || !fewWeak || rank < weakRanks {
+			out.Memories = append(out.Memories, memory)
+		}
+	}
+	anyStrong := slices.ContainsFunc(out.Memories, func(f foundMemory) bool { return !f.Weak })
+	if len(out.Memories) > 0 && !anyStrong {
+		out.note("all matches are weak: use one only if its text answers the question")
+	}
+	switch {
+	case found.NextCursor != "":
+		out.Next = fmt.Sprintf("%d:%s", now.UnixMilli(), found.NextCursor)
+		out.note("there are more memories; call again with the same arguments and next, or with a higher limit")
+	case len(out.Memories) < len(found.Facts):
+		out.note("further weak matches were left out; pass a limit to see them")
+	case found.More:
+		out.note("there are more matches; pass a higher limit, or list all memories without a query")
+	}
+	return out, nil
+}
+
+// parseNext returns the time at which a list began, and its cursor. A cursor is valid only for the same conditions, so
+// "7d" must mean the same time on every page.
+func parseNext(next string) (began time.Time, cursor string, err error) {
+	if next == "" {
+		return time.Now().Truncate(time.Millisecond), "", nil
+	}
+	digits, cursor, _ := strings.Cut(next, ":")
+	ms, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || cursor == "" {
+		return began, "", errors.New("next must be that of the previous response; leave it out to start over")
+	}
+	return time.UnixMilli(ms), cursor, nil
+}
+
+// request validates the arguments and returns them as a request.
+func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
+	limit := foundMemories
+	if in.Limit > 0 {
+		limit = in.Limit
+	}
+	r := &wire.RecallInput{
+		Text: in.Query, Tags: splitCommas(in.Tags), History: in.History, Limit: new(min(limit, snippet.MaxHits)),
+	}
+	if in.MinRelevance != nil {
+		r.MinRelevance = *in.MinRelevance
+	}
+	for _, argument := range []struct {
+		name, text string
+		set        func(period.Period)
+	}{
+		{"since", in.Since, func(p period.Period) { r.UpdatedSince = &wire.Time{Time: p.Start} }},
+		{"until", in.Until, func(p period.Period) { r.UpdatedBefore = &wire.Time{Time: p.End} }},
+		{"around", in.Around, func(p period.Period) { r.Around = p.Around() }},
+	} {
+		if argument.text == "" {
+			continue
+		}
+		p, err := period.Parse(argument.text, now)
+		if err != nil {
+			return nil, fmt.Errorf("%s %w", argument.name, err)
+		}
+		argument.set(p)
+	}
+	if in.Recency != "" {
+		halfLife, ok := period.ParseAge(in.Recency)
+		if !ok {
+			return nil, fmt.Errorf("recency is %.80q; write a half-life such as 30d or 12h", in.Recency)
+		}
+		r.Recency = halfLife.String()
+	}
+	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
+		r.Text = ""
+		if r.Around != nil { // a list has no ranking that could prefer that period, so it is used as a filter
+			r.UpdatedSince = cmp.Or(r.UpdatedSince, r.Around.From)
+			r.UpdatedBefore = cmp.Or(r.UpdatedBefore, r.Around.To)
+		}
+	}
+	var err error
+	if len(in.Filter) > 0 {
+		r.Filter, err = json.Marshal(in.Filter)
+	}
+	return r, err
+}
+
+// shown returns a fact as a search result.
+func (m *memories) shown(f *wire.Fact) foundMemory {
+	var metadata map[string]json.RawMessage
+	_ = json.Unmarshal(f.Metadata, &metadata) // the node has checked that it is an object
+	// An import records the line of every snippet of a file, which would cost an agent tokens with each hit.
+	var origin map[string]json.RawMessage
+	if json.Unmarshal(metadata["_import"], &origin) == nil && origin["lines"] != nil {
+		delete(origin, "lines")
+		metadata["_import"], _ = json.Marshal(origin) // it was valid JSON
+	}
+	memory := foundMemory{
+		ID: f.ID, Title: f.Title, Text: f.Text, Partial: f.SnippetCount > 1, Metadata: metadata,
+		Owner: m.shownOwner(f.Owner), Saved: f.UpdatedAt.Format(time.RFC3339),
+		Expires: shownExpiry(f.ExpiresAt), ReplacedBy: f.ReplacedBy, MatchedFormer: f.MatchedID != "",
+	}
+	if f.ReplacedBy != "" {
+		memory.Created = f.CreatedAt.Format(time.RFC3339)
+	}
+	if f.Relevance != nil {
+		// Weak follows from the rounded value, so that it agrees with the number that the model sees.
+		memory.Relevance = new(math.Round(*f.Relevance*100) / 100)
+		memory.Weak = *memory.Relevance < wire.WeakRelevance
+	}
+	return memory
+}
+
+// shownExpiry returns an expiry as results have it; "" for never.
+func shownExpiry(expiry *wire.Time) string {
+	if expiry == nil {
+		return ""
+	}
+	return expiry.UTC().Format(time.RFC3339)
+}

@@ -1,0 +1,116 @@
+// Package mcpserver gives agents a memory, through the Model Context Protocol. It presents a collection as the tools
+// search, read, remember and forget, and reaches the nodes with the HTTP client. snipctl mcp runs it. The rules
+// of facts and their versions are the server's, in httpapi/internal/facts.
+//
+//   - server.go has the transports: standard input and output, and HTTP.
+//   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
+//   - arguments.go converts what a model sends to a tool's input.
+//   - owners.go finds the memory that an id and an owner name.
+//
+// # A new field of a document
+//
+// A model sees only those fields that foundMemory and readOutput have, and sets those of rememberInput.
+package mcpserver
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// shutdownTimeout is how long running requests may continue when the HTTP server stops.
+const shutdownTimeout = 5 * time.Second
+
+// Options says what a server offers.
+type Options struct {
+	Collection string
+	IDs        string      // of the collection if it has to be created; "" for the default
+	Owner      *wire.Owner // nil: everybody's memories
+	ReadOnly   bool        // offer only the tools that read
+	Version    string      // of the program, which clients are told
+	Token      string      // the client's, for ServeStdio; the ids of new memories are derived with it
+}
+
+// ServeStdio serves one client over a pair of streams, until its input or the context ends.
+func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader, out io.Writer) error {
+	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
+	m.callerOf = func(*mcp.CallToolRequest) caller { return caller{client: cl, token: o.Token} }
+	streams := &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}}
+	err := m.server(o).Run(ctx, streams)
+	if ctx.Err() != nil || errors.Is(err, io.EOF) {
+		return nil // the client has stopped it
+	}
+	return err
+}
+
+// unclosed keeps the SDK from closing the caller's writer.
+type unclosed struct{ io.Writer }
+
+func (unclosed) Close() error { return nil }
+
+// ServeHTTP serves many clients at /mcp, until the context ends. Each sends its own token, so cl must have no
+// credentials.
+func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.Listener) error {
+	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
+	m.callerOf = func(r *mcp.CallToolRequest) caller {
+		token := bearerToken(r.GetExtra().Header)
+		return caller{client: cl.WithToken(token), token: token}
+	}
+	server := m.server(o)
+	tools := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
+		Stateless: true, JSONResponse: true, PropagateRequestCancellation: true,
+	})
+	mux := http.NewServeMux()
+	mux.Handle("/mcp", m.guard(cl, tools))
+	h := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+	stopped := make(chan struct{})
+	cancelShutdown := context.AfterFunc(ctx, func() {
+		defer close(stopped)
+		stopping, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+		defer cancel()
+		_ = h.Shutdown(stopping)
+	})
+	defer cancelShutdown()
+	if err := h.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	<-stopped // Serve returns as soon as Shutdown begins, while requests may still be running
+	return nil
+}
+
+func bearerToken(h http.Header) string {
+	scheme, token, _ := strings.Cut(h.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return ""
+	}
+	return strings.TrimSpace(token)
+}
+
+// guard refuses requests from web pages, which could reach this server through a local user's browser, and requests
+// whose token the nodes don't accept. The SDK's handler checks the Host header on loopback, against DNS rebinding.
+func (m *memories) guard(cl *client.Client, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Origin") != "" {
+			http.Error(w, "web pages may not use this server", http.StatusForbidden)
+			return
+		}
+		// Any read validates the token. Other errors are ignored here; the tool call reports them.
+		_, _, err := cl.WithToken(bearerToken(r.Header)).GetDocument(r.Context(), m.collection, "-")
+		if client.CodeOf(err) == wire.CodeUnauthorized {
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			http.Error(w, remote.Message(err), http.StatusUnauthorized)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}

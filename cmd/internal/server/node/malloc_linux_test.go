@@ -1,0 +1,17 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/server/node/malloctest"
+)
+
+func TestFreeMemoryBetweenBlocksInUseIsReturned(t *testing.T) {
+	const bytes = 64 << 20
+	defer malloctest.Fragment(bytes)()
+	before := usedMemory()
+	trimMalloc()
+	if after := usedMemory(); after > before-bytes/2 {
+		t.Errorf("the process has used %d bytes, and still uses %d", before, after)
+	}
+}

@@ -1,0 +1,158 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/snipdb/snipdb/cmd/internal/probe"
+	"github.com/snipdb/snipdb/cmd/internal/server/backups"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// reporter says what this node sees, for snipctl doctor. It runs probes only on request.
+type reporter struct {
+	s        *server
+	identify func(ctx context.Context, base string) (wire.Identity, error)
+	runner   probe.Runner
+}
+
+// Report runs all probes, or only those of one name. store replaces the backup store of the settings.
+func (r *reporter) Report(ctx context.Context, only, store string) (*wire.Report, error) {
+	status, err := r.s.shards.Status(ctx, r.s.group.Status)
+	if err != nil {
+		return nil, err
+	}
+	store = cmp.Or(store, r.s.backups.Scheduled())
+	probes := slices.Concat(
+		r.peerProbes(status),
+		storeProbes(store),
+		r.folderProbes(),
+		r.modelProbes(),
+		r.s.authorityProbes(),
+		r.s.config.probes(),
+	)
+	probes = slices.DeleteFunc(probes, func(p probe.Probe) bool { return only != "" && p.Name != only })
+	report := &wire.Report{Node: r.s.config.NodeID}
+	var wait sync.WaitGroup
+	if only == "" && store != "" {
+		wait.Go(func() { report.BackupTaken, report.BackupUntil = r.newestBackup(ctx, store) })
+	}
+	report.Observations = r.runner.Run(ctx, probes)
+	wait.Wait()
+	return report, nil
+}
+
+// newestBackup returns the times of this shard's newest backup, or nil. A failure is no observation, because a healthy
+// store may take longer to list a day's log than a probe has.
+func (r *reporter) newestBackup(ctx context.Context, store string) (taken, until *wire.Time) {
+	cluster := r.s.fsm.ClusterID()
+	var from, to time.Time // may be read only if the probe has ended
+	read := check(probe.BackupStore, "", func(ctx context.Context) (err error) {
+		from, to, err = backups.Newest(ctx, store, cluster)
+		return err
+	})
+	if result := r.runner.Run(ctx, []probe.Probe{read}); result[0].Error != "" || from.IsZero() {
+		return nil, nil
+	}
+	return &wire.Time{Time: from}, &wire.Time{Time: to}
+}
+
+// check returns a probe without a value.
+func check(name, subject string, f func(context.Context) error) probe.Probe {
+	run := func(ctx context.Context) (string, error) { return "", f(ctx) }
+	return probe.Probe{Name: name, Subject: subject, Run: run}
+}
+
+// peerProbes connect to both addresses of every other node, in all shards.
+func (r *reporter) peerProbes(status *wire.Status) (probes []probe.Probe) {
+	for _, n := range probe.Nodes(status) {
+		add := func(p probe.Probe) {
+			p.Peer = n.ID
+			if n.ID != r.s.config.NodeID && p.Subject != "" {
+				probes = append(probes, p)
+			}
+		}
+		add(check(probe.RaftPort, n.RaftAddr, func(ctx context.Context) error {
+			return r.s.ping(ctx, n.RaftAddr, n.ID)
+		}))
+		add(check(probe.APIAddress, n.HTTPAddr, func(ctx context.Context) error {
+			id, err := r.identify(ctx, n.HTTPAddr)
+			if err == nil && id.NodeID != n.ID {
+				return fmt.Errorf("the node at this address is %s", id.NodeID)
+			}
+			return err
+		}))
+	}
+	return probes
+}
+
+func storeProbes(store string) []probe.Probe {
+	if store == "" {
+		return nil
+	}
+	run := func(ctx context.Context) (string, error) { return backups.Summarize(ctx, store) }
+	return []probe.Probe{{Name: probe.BackupStore, Run: run}}
+}
+
+// folderProbes check that the node can create files. Its open files keep working for a while after their folder was
+// moved or made read-only, and it writes backups only when it is its turn.
+func (r *reporter) folderProbes() []probe.Probe {
+	dir := r.s.dir
+	probes := []probe.Probe{check(probe.Folder, "data directory", func(context.Context) error {
+		return checkWritable(dir.Path(), dir.Node(), dir.Log(), dir.State(), dir.Snapshots())
+	})}
+	if store, err := url.Parse(r.s.backups.Scheduled()); err == nil && store.Scheme == "file" {
+		probes = append(probes, check(probe.Folder, "backups", func(context.Context) error {
+			return checkWritable(nearestExisting(filepath.Join(store.Path, "data"))) // a backup creates the rest
+		}))
+	}
+	return probes
+}
+
+func checkWritable(folders ...string) error {
+	for _, folder := range folders {
+		if err := unix.Access(folder, unix.W_OK|unix.X_OK); err != nil {
+			return fmt.Errorf("can't write to %s: %w", folder, err)
+		}
+	}
+	return nil
+}
+
+// nearestExisting returns an absolute path, or else its closest ancestor that exists.
+func nearestExisting(path string) string {
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nearestExisting(filepath.Dir(path))
+	}
+	return path
+}
+
+// modelProbes send one short text to each model server. A follower's wrong key would otherwise show when it leads.
+func (r *reporter) modelProbes() (probes []probe.Probe) {
+	config := r.s.config
+	for _, name := range slices.Sorted(maps.Keys(config.Embedders)) {
+		if !config.Embedders[name].isLocal() {
+			probes = append(probes, check(probe.ModelServer, "embedder "+name, func(ctx context.Context) error {
+				return r.s.embedders.Probe(ctx, name)
+			}))
+		}
+	}
+	if config.Reranker.isRemote() {
+		probes = append(probes, check(probe.ModelServer, "reranker", func(ctx context.Context) error {
+			_, err := r.s.reranker.Score(ctx, "test", []string{"test"})
+			return err
+		}))
+	}
+	return probes
+}

@@ -1,0 +1,299 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/snipdb/snipdb/cluster"
+	"github.com/snipdb/snipdb/cluster/raftlog"
+	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/cmd/internal/server/backups"
+	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/server/node"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
+	"github.com/snipdb/snipdb/fsm"
+	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/storage"
+)
+
+type restoreFlags struct {
+	from, dataDir, nodeID string
+	target                backup.Target
+	alone                 bool // restore only this shard of a cluster that has several
+	// config is the node's settings file, and shard the shard in it. Both are empty without --config.
+	config, shard string
+}
+
+// RestoreCommand returns the command `snipdb restore`.
+func RestoreCommand() *cobra.Command {
+	var f restoreFlags
+	cmd := &cobra.Command{
+		Use:   "restore {--config FILE | --from URL --data-dir DIR --node-id ID}",
+		Short: "Make the first node of a new cluster from a backup",
+		Long: `Restores a backup into an empty data directory, applies the log that was archived after it,
+and verifies the result. It is a new cluster of one node, without the members of the old one.
+
+  snipdb restore --config n1/snipdb.yaml
+  snipdb restore --from file:///mnt/backups --data-dir /var/lib/snipdb --node-id n1
+  snipdb restore … --to-time 2026-12-18T10:15:00Z       # as it was then
+
+Then start the node, and start the others with empty data directories and --join: they copy
+the data. Members of the old cluster that meet the new one stop serving. If the old cluster is
+still in use, the restored node stops instead.`,
+		Args: cobra.NoArgs,
+		// Cobra checks the required flags after this.
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.readConfig(cmd.Flags()) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return restoreNode(cmd.Context(), f, cmd.OutOrStdout(), cmd.ErrOrStderr())
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.config, "config", "",
+		"the node's settings, as for serve: they set --from, --data-dir and --node-id")
+	flags.StringVar(&f.from, "from", "", "URL of the backup store, such as file:///mnt/backups or s3://bucket/folder")
+	flags.StringVar(&f.target.Cluster, "cluster", "", "id of the cluster, if the store has backups of several")
+	flags.StringVar(&f.target.ID, "backup", "",
+		"restore this backup, without the log after it unless --to-time or --to-index says how far; "+
+			"with several shards, up to the backup's restore point")
+	flags.TimeVar(&f.target.Time, "to-time", time.Time{}, []string{time.RFC3339Nano},
+		"leave out what was written after this time, such as 2026-12-18T10:15:00Z")
+	flags.Uint64Var(&f.target.Index, "to-index", 0, "leave out the log entries after this one")
+	flags.StringVar(&f.dataDir, "data-dir", "data", "directory without a node's data; it is created if it is missing")
+	flags.StringVar(&f.nodeID, "node-id", "", "id of the node")
+	flags.BoolVar(&f.alone, "alone", false,
+		"restore only this shard of a cluster, while its other shards keep running")
+	for _, name := range []string{"from", "node-id"} {
+		_ = cmd.MarkFlagRequired(name)
+	}
+	cmd.MarkFlagsMutuallyExclusive("to-time", "to-index")
+	return cmd
+}
+
+// readConfig sets the flags that aren't on the command line to the values with which `snipdb serve --config` would run.
+func (f *restoreFlags) readConfig(flags *pflag.FlagSet) error {
+	if f.config == "" {
+		return nil
+	}
+	config, err := node.ReadFile(f.config, os.Environ())
+	if err != nil {
+		return err
+	}
+	f.shard = config.Shard
+	values := map[string]string{"data-dir": config.DataDir, "node-id": config.NodeID}
+	if config.Backup != nil {
+		values["from"] = config.Backup.To
+	} else if !flags.Changed("from") {
+		return fmt.Errorf("%s has no backup section: name the store with --from", f.config)
+	}
+	for name, value := range values {
+		if !flags.Changed(name) {
+			err = errors.Join(err, flags.Set(name, value))
+		}
+	}
+	return err
+}
+
+func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer) (err error) {
+	if err := settings.CheckNodeID(f.nodeID); err != nil {
+		return err
+	}
+	store, err := backup.Open(ctx, f.from, 0, time.Now)
+	if err != nil {
+		return err
+	}
+	found, err := store.Find(ctx, f.target)
+	if err != nil {
+		return err
+	}
+	if err := f.checkShard(found); err != nil {
+		return err
+	}
+	found, err = f.alignWithShards(ctx, store, found)
+	if err != nil {
+		return err
+	}
+	dir, err := datadir.BeginRestore(f.dataDir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	fmt.Fprintf(output, "restoring backup %s of cluster %s, %d bytes\n", found.ID, found.ClusterID, found.Bytes())
+	var report strings.Builder // says "done", so it is printed only if the last step succeeds too
+	if err := f.writeNode(ctx, store, found, &report, quiet(warnings)); err != nil {
+		return errors.Join(err, dir.AbortRestore())
+	}
+	if err := dir.FinishRestore(); err != nil {
+		return err
+	}
+	fmt.Fprint(output, report.String())
+	if dir.StaysWithRoot() {
+		fmt.Fprintf(output, "The directory belongs to root. If another user runs the node: sudo chown -R USER %s\n",
+			f.dataDir)
+	}
+	return nil
+}
+
+// writeNode fills the data directory, which the caller has locked, with the first node of a new cluster. It writes
+// the operator's next steps to report.
+func (f *restoreFlags) writeNode(
+	ctx context.Context, store *backup.Store, found *backup.Backup, report io.Writer, logger *slog.Logger,
+) (err error) {
+	dir := datadir.At(f.dataDir)
+	hashes, err := fetchLog(ctx, dir, store, found, f.target)
+	if err != nil {
+		return err
+	}
+	node, err := openParts(dir, storage.DefaultOptions(), logger)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, node.close()) }()
+	if err := node.restore(ctx, store, &found.Manifest); err != nil {
+		if errors.Is(err, backup.ErrDamaged) {
+			return fmt.Errorf("%w\n%s", err, found.Instead(f.target))
+		}
+		return err
+	}
+	last, err := node.replayArchive(hashes)
+	if err != nil {
+		return err
+	}
+	options := cluster.RecoverOptions{NodeID: f.nodeID, DataDir: dir.Node(), Logger: logger}
+	others, err := f.prepareShard(ctx, store, node.fsm, &options)
+	if err != nil {
+		return err
+	}
+	state, _ := node.fsm.StateHash()
+	parts := node.parts()
+	node.log = nil // Recover closes it
+	if err := cluster.Recover(options, parts); err != nil {
+		return err
+	}
+	fmt.Fprintf(report, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: "+
+		"start it, and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
+	// The name is that of the restored state, not of the manifest, because shards may have joined after the backup.
+	shard, _ := node.fsm.Shard()
+	f.printShardSteps(report, shard, others)
+	if len(node.fsm.Tokens()) > 0 {
+		fmt.Fprintln(report, "Tokens that were revoked after this state work again: "+
+			"look at `snipctl token list`, and revoke them again")
+	}
+	if found.Shard == "" || found.Shard == shards.Default { // the others are pruned along with the default shard
+		f.printPruneStep(report, found.ClusterID)
+	}
+	if backups.Redact(f.from) != f.from {
+		fmt.Fprintln(report, "The store's URL is shown with xxxxx for credentials: use your own URL instead")
+	}
+	return nil
+}
+
+// printPruneStep says how to delete the backups of the cluster that was restored.
+func (f *restoreFlags) printPruneStep(output io.Writer, clusterID string) {
+	fmt.Fprintf(output, "The new cluster doesn't prune the backups of %s. If that cluster is gone for good, "+
+		"delete them when you no longer need them: snipctl backup prune --to '%s' --cluster %s --keep 0\n",
+		clusterID, backups.Redact(f.from), clusterID)
+}
+
+// fetchLog writes the archived log that follows a backup into the node's log, up to the target. It returns the
+// state hashes that the archive has recorded, by index.
+func fetchLog(
+	ctx context.Context, dir *datadir.Dir, store *backup.Store, found *backup.Backup, to backup.Target,
+) (hashes map[uint64]string, err error) {
+	log, err := raftlog.OpenFiles(dir.Log(), raftlog.FilesOptions{})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	hashes = map[uint64]string{}
+	last := found.Index
+	inTime := last // the last entry that was proposed at or before the target time
+	for _, part := range found.Log {
+		segment, err := store.ReadSegment(ctx, part)
+		if errors.Is(err, backup.ErrDamaged) {
+			return nil, fmt.Errorf("%w\nThe log before it is good: restore it with --to-index %d", err, last)
+		}
+		if err != nil {
+			return nil, err
+		}
+		hashes[segment.HashIndex] = segment.StateHash
+		var records [][]byte
+		first := max(last+1, segment.First)
+		for i, record := range segment.Records {
+			index := segment.First + uint64(i)
+			if index > last && (to.Index == 0 || index <= to.Index) {
+				records = append(records, record)
+				last = index
+			}
+		}
+		if err := log.StoreRecords(first, records); err != nil {
+			return nil, err
+		}
+		for index := first; index <= last && !to.Time.IsZero(); index++ {
+			entry := new(raft.Log)
+			if err := log.GetLog(index, entry); err != nil {
+				return nil, err
+			}
+			proposed, err := fsm.ProposedAt(entry)
+			if err != nil {
+				return nil, err
+			}
+			if found.Dated(proposed, time.Duration(segment.Ahead[entry.Term])*time.Millisecond, to.Time) {
+				inTime = index
+			}
+		}
+	}
+	if !to.Time.IsZero() {
+		if err := log.DeleteRange(inTime+1, last); err != nil {
+			return nil, err
+		}
+	}
+	return hashes, log.Sync()
+}
+
+// replayArchive applies the archived log, and compares the state with the hashes that were recorded on the way.
+// It returns the last index.
+func (n *stopped) replayArchive(hashes map[uint64]string) (last uint64, err error) {
+	if last, err = n.fsm.Replay(n.log); err != nil {
+		return last, err
+	}
+	_, points := n.fsm.StateHash()
+	for _, p := range points {
+		if want, known := hashes[p.Index]; known && want != p.Sum.String() {
+			return last, fmt.Errorf("%w: after entry %d the state has the hash %s, the original had %s",
+				backup.ErrDamaged, p.Index, p.Sum, want)
+		}
+	}
+	return last, nil
+}
+
+// restore makes a backup the node's only snapshot, installs it, and compares the state with
+// the original.
+func (n *stopped) restore(ctx context.Context, store *backup.Store, m *backup.Manifest) error {
+	scratch := n.snapshots.Scratch()
+	if err := store.Fetch(ctx, m, scratch, func(int64) {}); err != nil {
+		return err
+	}
+	source, err := n.snapshots.Import(scratch, m.ClusterID, m.Index, m.Term)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(n.fsm.Restore(source), source.Close()); err != nil {
+		return err
+	}
+	view, err := n.store.View()
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	return backups.CompareState(ctx, view, m)
+}
