@@ -39,8 +39,12 @@ PROTOC_GEN  := google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12
 
 .DEFAULT_GOAL := help
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# A line that begins with ##@ is the heading of the targets below it.
+help:
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
+		/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+##@ Build and run
 
 setup: ## install missing Debian packages; build does this too
 	@deploy/setup.sh
@@ -59,6 +63,14 @@ build-snipctl: ## build only bin/snipctl, which needs no RocksDB; GOOS=darwin
 build-arm64: ## cross-compile bin/arm64/snipdb and bin/arm64/snipctl
 	$(ARM64) go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/arm64/snipdb ./cmd/snipdb
 	GOARCH=arm64 CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/arm64/snipctl ./cmd/snipctl
+
+run: build ## start three nodes with some data; DIR=dir keeps it
+	@deploy/run.sh $${DIR:+"$$DIR"}
+
+clean: ## delete bin
+	rm -rf bin
+
+##@ Package and release
 
 PACK = BUILD_FLAGS='$(GOFLAGS_ALL)' PYTHON='$(PYTHON)' deploy/package/build.sh $@ '$(VERSION)' $(CROSS)
 
@@ -79,8 +91,24 @@ source: setup ## pack the sources that must be offered along with the packages; 
 version:
 	@echo '$(VERSION)'
 
-run: build ## start three nodes with some data; DIR=dir keeps it
-	@deploy/run.sh $${DIR:+"$$DIR"}
+# Package proctest reads the name of the last release from here.
+last-release:
+	@echo $(LAST_RELEASE)
+
+# The golden files say what released versions read and write. No later release may change them.
+GOLDEN = 'cluster/*/testdata/search/*' fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
+
+release: ## test and tag a release: VERSION=v0.1.0
+	@[[ "$(VERSION)" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "usage: make release VERSION=v0.1.0"; exit 1; }
+	@[ -z "$$(git status --porcelain)" ] || { echo "commit your changes first"; exit 1; }
+	@! grep -i 'no version is tagged yet' README.md deploy/manual/UPGRADE.md || \
+		{ echo "correct these lines first"; exit 1; }
+	git diff --exit-code --find-renames=100% --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN)
+	.ci/run
+	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
+	@echo "now: git push origin $(VERSION)"
+
+##@ Check a change
 
 # The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs one after the other and sums up.
 # Each step is also a target of its own. cluster/TESTING.md describes them.
@@ -94,8 +122,9 @@ lint: setup ## check Go, Python, TypeScript and shell scripts
 # Only this target uses Go's test cache, so it runs just the packages that an edit affects. It leaves out the test
 # harnesses, which build and run programs that the cache doesn't see. With -short, rapid runs a fifth of RAPID_CHECKS.
 quick: setup ## run the short unit tests of the packages that have changed
-	RAPID_CHECKS=50 go test $(GOFLAGS_ALL) -short -p $$(($$(nproc) + 1)) -timeout 5m -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)' \
-		$$(go list ./... | grep -vE '$(NOT_UNIT)|/internal/test/')
+	@RAPID_CHECKS=50 go test $(GOFLAGS_ALL) -short -p $$(($$(nproc) + 1)) -timeout 5m \
+		-skip '$(call steps,skip test-clients test-models)' \
+		$(filter-out $(HARNESSES)/%,$(filter ./%,$(call steps,run test-unit)))
 
 test: setup ## run the fast tests, including a cluster of three real nodes
 	@.ci/steps $(TEST_STEPS)
@@ -114,82 +143,49 @@ $(TEST_STEPS) $(FULL_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
 # GOTEST is `go test` without the test cache, and with a report of the skipped tests.
 GOTEST := go run ./cmd/internal/test/gotest -timeout 15m
 
-# Apart from the race run, every test runs in exactly one step: what one step selects by package or by name, the others
-# exclude. A new package belongs to test-unit, and a new test in $(E2E) to test-e2e, unless a pattern here matches it.
-HARNESSES     := ./cmd/internal/test
-E2E           := $(HARNESSES)/e2e
-COZO          := $(HARNESSES)/compare/postgres/cozo
-OWN_STEPS     := /test/(e2e|chaos|crashmatrix|mutants|arm64)$$
-NOT_UNIT      := /cluster$$|/cluster/shards$$|$(OWN_STEPS)
-SMOKE_TESTS   := ^TestWriteAndReadAtEveryNode$$|^TestLeaderKilledUnderLoadLosesNothing$$
-SHARD_TESTS   := Shard
-CLIENT_TESTS  := ^TestConsole|^TestGenerated|^TestPython|^TestTypeScript|^TestS3$$
-MODEL_TESTS   := ^TestPublished
-UPGRADE_TESTS := ^TestUpgrade
+HARNESSES := ./cmd/internal/test
+E2E       := $(HARNESSES)/e2e
+COZO      := $(HARNESSES)/compare/postgres/cozo
 
-# The line //test:long above a test's function moves it from test-unit or test-cluster to test-long. The pattern would
-# fill a screen, so the commands with it aren't echoed.
-LONG_TESTS = $(shell grep -rhx -A 1 --include='*_test.go' '//test:long' . | sed -n 's/^func \(Test\w*\).*/^\1$$/p' | paste -sd '|')
+# A directive such as //test:shards gives a test its step: see $(HARNESSES)/steps. TESTS selects those of the current
+# target. Its pattern would fill a screen, so the commands with it aren't echoed.
+steps = $(or $(shell go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(TEST_STEPS) $(FULL_STEPS) test-arm64' $1), \
+	$(error can't select the tests of $@))
+TESTS = $(call steps,run $@)
 
 # test-unit and test-long run more at once than two cores would by default, because many of their tests wait for a disk
 # or a timer. The steps after them start Raft clusters, whose election timers would fire if other tests took the CPU away.
 # So they run one package at a time, and only tests that mostly wait run in parallel.
 test-unit:
-	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)|$(LONG_TESTS)' \
-		$$(go list ./... | grep -vE '$(NOT_UNIT)')
+	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
 
 test-long:
-	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 -run '$(LONG_TESTS)' -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)' \
-		$$(go list $(call packages-with,$(LONG_TESTS)) | grep -vE '$(OWN_STEPS)')
+	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
 
 test-cluster:
-	@$(GOTEST) -p 1 -parallel 6 -skip '$(LONG_TESTS)' ./cluster ./cluster/shards
-
-test-smoke:
-	$(GOTEST) -run '$(SMOKE_TESTS)' $(E2E)
+	@$(GOTEST) -p 1 -parallel 6 $(TESTS)
 
 test-e2e:
-	$(GOTEST) -parallel 4 -skip '$(SMOKE_TESTS)|$(SHARD_TESTS)|$(CLIENT_TESTS)|$(UPGRADE_TESTS)' $(E2E)
+	@$(GOTEST) -p 1 -parallel 4 $(TESTS)
 
 test-shards:
-	$(GOTEST) -parallel 3 -run '$(SHARD_TESTS)' -skip '$(CLIENT_TESTS)' $(E2E)
+	@$(GOTEST) -p 1 -parallel 3 $(TESTS)
 
 test-clients:
-	$(GOTEST) -p 1 -parallel 2 -run '$(CLIENT_TESTS)' $(call packages-with,$(CLIENT_TESTS))
-
-test-models:
-	$(GOTEST) -run '$(MODEL_TESTS)' ./cluster/embedder/bert
-
-test-chaos:
-	$(GOTEST) $(HARNESSES)/chaos
-
-test-crash:
-	$(GOTEST) $(HARNESSES)/crashmatrix
-
-test-mutants:
-	$(GOTEST) $(HARNESSES)/mutants
-
-# The short race run has the concurrency tests of storage and the importer, and the packages that are mostly about
-# concurrency. The race detector needs its own build of every dependency, so the server is left to `make race`.
-test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
-test-race:
-	$(GOTEST) -race -run '^TestConcurrent' $(filter ./storage/% ./httpapi/importer/%,$(call packages-with,^TestConcurrent))
-	$(GOTEST) -race -p 1 ./cluster/admission ./cluster/internal/...
+	@$(GOTEST) -p 1 -parallel 2 $(TESTS)
 
 test-upgrade:
-	$(GOTEST) -parallel 2 -run '$(UPGRADE_TESTS)' -skip '$(SHARD_TESTS)' $(E2E)
+	@$(GOTEST) -p 1 -parallel 2 $(TESTS)
 
-# $(call packages-with,PATTERN) lists the packages that have a test whose name matches. Each alternative of the pattern
-# begins with ^. Naming only these packages saves linking the test binaries of all others.
-packages-with = $(sort $(dir $(shell grep -rlE --include='*_test.go' '$(subst $$,\b,$(subst ^,^func ,$1))' .)))
+test-smoke test-models test-chaos test-crash test-mutants:
+	@$(GOTEST) -p 1 $(TESTS)
 
-# With PROCTEST_RACE, package proctest builds the server with the race detector, and a node that reports a race fails
-# its test. The detector doesn't see into RocksDB, which is C++.
-race: setup ## run the Go tests with the race detector, also against servers built with it
-	go test -race -count 1 -short -timeout 30m ./...
-	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 60m -skip '$(CLIENT_TESTS)' $(HARNESSES)/proctest $(E2E)
-	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
-		go test -race -count 1 -timeout 30m -v -run '^TestChaos$$' $(HARNESSES)/chaos
+# After its own tests, the short race run repeats the packages that are mostly about concurrency. The race detector
+# needs its own build of every dependency, so the server is left to `make race`.
+test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
+test-race:
+	@$(GOTEST) -race $(TESTS)
+	$(GOTEST) -race -p 1 ./cluster/admission ./cluster/internal/...
 
 # A linter that can't run reports "name: reason" like this. .ci/steps lists it at the end.
 SKIPPED = >>"$${GATE_SKIPPED:-/dev/stderr}"
@@ -243,6 +239,8 @@ lint-shell:
 	@if ! command -v shellcheck >/dev/null; then echo "shellcheck: it isn't installed" $(SKIPPED); exit 0; fi; \
 	shellcheck --exclude SC1091 $$(git ls-files '*.sh') && echo "shellcheck: ok"
 
+##@ Generate files
+
 proto: ## regenerate *.pb.go
 	@command -v protoc >/dev/null || { echo "protoc is missing: apt-get install protobuf-compiler"; exit 1; }
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; GOBIN=$$dir go install $(PROTOC_GEN); \
@@ -254,6 +252,17 @@ proto: ## regenerate *.pb.go
 golden: setup ## write the golden files of format level LEVEL anew, which no release has yet
 	rm -f {storage,fsm,fsm/command}/testdata/*-v$(LEVEL)[-.]*
 	go test $(GOFLAGS_ALL) -count 1 -run GoldenFile ./storage ./fsm ./fsm/command -args -update
+
+##@ Longer tests
+
+# With PROCTEST_RACE, package proctest builds the server with the race detector, and a node that reports a race fails
+# its test. The detector doesn't see into RocksDB, which is C++.
+race: setup ## run the Go tests with the race detector, also against servers built with it
+	go test -race -count 1 -short -timeout 30m ./...
+	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 60m -skip '$(call steps,skip test-clients)' \
+		$(HARNESSES)/proctest $(E2E)
+	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
+		go test -race -count 1 -timeout 30m -v -run '^TestChaos$$' $(HARNESSES)/chaos
 
 # At the end of its time go test now and then fails with "context deadline
 # exceeded" and no input: that is no finding.
@@ -300,8 +309,9 @@ upgrade: setup ## upgrade a cluster to these sources under load, from the last r
 test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both architectures, under qemu-user
 	@command -v qemu-aarch64 >/dev/null || { echo "qemu-aarch64 is missing: apt-get install qemu-user"; exit 1; }
 	$(ARM64) go test $(GOFLAGS_ALL) -count 1 -timeout 60m -ldflags '$(STATIC)' -exec qemu-aarch64 \
-		-skip '$(MODEL_TESTS)|^TestRecall$$|MemoryMap$$' ./storage/internal/portable ./storage/internal/vector ./cluster/embedder/bert
-	SNIPDB_ARM64=$(CURDIR)/bin/arm64/snipdb go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m $(HARNESSES)/arm64
+		-skip '$(call steps,skip test-models)|^TestRecall$$|MemoryMap$$' \
+		./storage/internal/portable ./storage/internal/vector ./cluster/embedder/bert
+	SNIPDB_ARM64=$(CURDIR)/bin/arm64/snipdb go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m $(TESTS)
 
 SUITES ?= service docker kubernetes
 
@@ -311,25 +321,10 @@ test-host: package ## run the packages under systemd, Docker and Kubernetes in a
 	done; \
 	if [ -n "$$failed" ]; then echo "test-host: failed:$$failed"; exit 1; fi; echo "test-host: ok"
 
-# Package proctest reads the name of the last release from here.
-last-release:
-	@echo $(LAST_RELEASE)
-
-# The golden files say what released versions read and write. No later release may change them.
-GOLDEN = 'cluster/*/testdata/search/*' fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
-
-release: ## test and tag a release: VERSION=v0.1.0
-	@[[ "$(VERSION)" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "usage: make release VERSION=v0.1.0"; exit 1; }
-	@[ -z "$$(git status --porcelain)" ] || { echo "commit your changes first"; exit 1; }
-	@! grep -i 'no version is tagged yet' README.md deploy/manual/UPGRADE.md || \
-		{ echo "correct these lines first"; exit 1; }
-	git diff --exit-code --find-renames=100% --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN)
-	.ci/run
-	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
-	@echo "now: git push origin $(VERSION)"
-
 embed-workflows: setup ## embed from 1,000 clients, with a failing model and a killed leader
 	SNIPDB_EMBED_WORKFLOWS=1 go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestEmbedWorkflows$$' $(E2E)
+
+##@ Benchmarks
 
 bench: setup ## run each Go benchmark once
 	go test $(GOFLAGS_ALL) -count 1 -run '^$$' -bench . -benchtime 1x -timeout 30m ./...
@@ -362,9 +357,6 @@ bench-flood: setup ## one owner's latencies while another floods the node, with 
 bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2000
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
-
-clean: ## delete bin
-	rm -rf bin
 
 .PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows

@@ -7,4 +7,6 @@ import (
 )
 
 // TestMain fails the package if a test leaves a goroutine behind.
+//
+//test:cluster
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

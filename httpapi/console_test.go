@@ -72,6 +72,7 @@ func consoleProgram(t *testing.T) *apitest.Program {
 	return p
 }
 
+//test:clients
 func TestConsoleTypes(t *testing.T) {
 	t.Parallel()
 	p := consoleProgram(t)
@@ -81,6 +82,7 @@ func TestConsoleTypes(t *testing.T) {
 	p.Run(t, "node_modules/.bin/tsc", "--project", ".")
 }
 
+//test:clients
 func TestConsoleInABrowser(t *testing.T) {
 	t.Parallel()
 	browser := ""

@@ -18,6 +18,7 @@ func generatedClient(t *testing.T, name, unchecked string) *apitest.Program {
 	return p
 }
 
+//test:clients
 func TestGeneratedGoClient(t *testing.T) {
 	t.Parallel()
 	p := generatedClient(t, "go", "the Go client made of openapi.json")
@@ -30,6 +31,7 @@ func TestGeneratedGoClient(t *testing.T) {
 	p.Run(t, "go", "run", ".", n.url)
 }
 
+//test:clients
 func TestGeneratedTypeScriptClient(t *testing.T) {
 	t.Parallel()
 	p := generatedClient(t, "typescript", "the lint of openapi.json, and the TypeScript client made of it")

@@ -72,6 +72,7 @@ func startS3(t *testing.T, key, secret string) string {
 	}
 }
 
+//test:clients
 func TestS3(t *testing.T) {
 	const key, secret = "backup", "a-secret-that-nobody-may-see"
 	addr := startS3(t, key, secret)

@@ -65,6 +65,7 @@ func published(tb testing.TB, name string) *hub.Source {
 	return source
 }
 
+//test:models
 func TestPublishedEncoders(t *testing.T) {
 	r, texts := readReference(t)
 	for name, want := range r.Encoders {
@@ -105,6 +106,7 @@ func TestPublishedEncoders(t *testing.T) {
 	}
 }
 
+//test:models
 func TestPublishedCrossEncoders(t *testing.T) {
 	r, texts := readReference(t)
 	for name, want := range r.CrossEncoders {

@@ -132,6 +132,8 @@ func TestMemoryIsCounted(t *testing.T) {
 }
 
 // Queries read snapshots while commits change the index. Each commit leaves ten documents with the current value.
+//
+//test:race
 func TestConcurrentCommitsAndQueries(t *testing.T) {
 	db := newDatabase(t, math.MaxInt64)
 	fill(db, 1, 500)

@@ -22,6 +22,8 @@ func newCache(t *testing.T, limitBytes int64) *Cache {
 
 // Readers with old and new views share the cache while a writer commits. It has so few buckets that keys collide.
 // Commit i changes key i%keys, whose value is the index of the commit that wrote it.
+//
+//test:race
 func TestConcurrentViewsGetTheirOwnVersions(t *testing.T) {
 	const keys, commits = 100, 20_000
 	c := newCache(t, 16*bytesPerBucket)

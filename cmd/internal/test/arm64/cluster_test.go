@@ -17,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
+//test:arm64
 func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
 const (

@@ -22,6 +22,7 @@ var environment = struct{ seed, duration, faults, soak, shards string }{
 	shards:   os.Getenv("SNIPDB_CHAOS_SHARDS"),
 }
 
+//test:chaos
 func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
 const shortRun, soakRun = 25 * time.Second, 30 * time.Minute

@@ -28,6 +28,7 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
+//test:crash
 func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
 // row is one line of the matrix.

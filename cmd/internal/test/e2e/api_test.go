@@ -72,6 +72,8 @@ func exportAndImport(t *testing.T, leader, follower *proctest.Node) {
 
 // Julep's own SDK works with the URL of a follower as its base URL. The test needs npm, so
 // `make test-clients` runs it together with the generated clients.
+//
+//test:clients
 func TestGeneratedJulepSDK(t *testing.T) {
 	p := apitest.NewProgram(t, "../../../../httpapi/testdata/clients/julep", "Julep's SDK against real nodes")
 	p.InstallNode(t)

@@ -43,6 +43,8 @@ func putOwned(nodes []*proctest.Node, from, to int) {
 
 // A request to any node backs up all shards, and requests to several nodes join one backup. Each backup restores by its
 // id, and verify says when one no longer does.
+//
+//test:shards
 func TestOneRequestBacksUpAllShards(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -84,6 +86,8 @@ func TestOneRequestBacksUpAllShards(t *testing.T) {
 }
 
 // The schedule prunes the log after the daily backups. They must still restore with all shards.
+//
+//test:shards
 func TestDailyBackupsOfShardsRestore(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -120,6 +124,8 @@ func TestDailyBackupsOfShardsRestore(t *testing.T) {
 
 // A shard is restored to a state from before documents of the other shard were written, and so lacks their id index
 // entries. As soon as it serves, every listed document is found by its id.
+//
+//test:shards
 func TestRestoringOneShardHidesNoDocuments(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -152,6 +158,8 @@ func TestRestoringOneShardHidesNoDocuments(t *testing.T) {
 }
 
 // Only the default shard has a schedule, so nobody archives the log of the other.
+//
+//test:shards
 func TestDoctorFindsAShardWithoutBackups(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -127,6 +127,8 @@ func restoreShards(t *testing.T, store string, args ...string) []*proctest.Node 
 }
 
 // Both shards are backed up by one command, and restored into new nodes.
+//
+//test:shards
 func TestBackupOfTwoShards(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -195,6 +197,8 @@ func waitRestorable(t *testing.T, store string, target time.Time) {
 }
 
 // A backup from before the second shard joined doesn't mention shards. A restore must still find all of them.
+//
+//test:shards
 func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -237,6 +241,8 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 
 // Clients write pairs of documents in cross-shard transactions. A point-in-time restore must show each transaction
 // completely or not at all.
+//
+//test:shards
 func TestRestoreShardsToAPointInTime(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -325,6 +331,8 @@ func restart(t *testing.T, n *proctest.Node, nodes []*proctest.Node) {
 
 // Each shard is recovered, and then restored from a backup, while the other shard keeps running. Both procedures give
 // the shard a new cluster id, which the other shard must accept.
+//
+//test:shards
 func TestRecoverAndRestoreOneShard(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -370,6 +378,8 @@ func TestRecoverAndRestoreOneShard(t *testing.T) {
 }
 
 // Shards that weren't restored to the same point in time refuse to work together, and each error says what to do.
+//
+//test:shards
 func TestWrongOrdersOfRestoringShards(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

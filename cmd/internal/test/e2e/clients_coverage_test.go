@@ -55,6 +55,7 @@ var transportParams = []string{
 	wire.ParamConsistency, wire.ParamMaxStaleness, wire.ParamMinIndex, wire.ParamClusterID,
 }
 
+//test:clients
 func TestPythonCoversTheAPI(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the calls of the Python client")
@@ -63,6 +64,7 @@ func TestPythonCoversTheAPI(t *testing.T) {
 	})
 }
 
+//test:clients
 func TestTypeScriptCoversTheAPI(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("node"); err != nil {

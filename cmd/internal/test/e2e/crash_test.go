@@ -56,6 +56,7 @@ func timeouts(c *proctest.Cluster) (count int) {
 	return count
 }
 
+//test:smoke
 func TestLeaderKilledUnderLoadLosesNothing(t *testing.T) {
 	skipIfShort(t)
 	c := proctest.Start(t, proctest.Options{})

@@ -21,6 +21,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
+//test:e2e
 func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
 // skipIfShort skips a test that starts processes under -short. Otherwise it builds the two programs.
@@ -117,6 +118,8 @@ func endLoad(t *testing.T, c *proctest.Cluster, load *workload.Workload) {
 }
 
 // Documents are written through all nodes, and read from all nodes with every consistency level.
+//
+//test:smoke
 func TestWriteAndReadAtEveryNode(t *testing.T) {
 	skipIfShort(t)
 	c := proctest.Start(t, proctest.Options{Args: steady})

@@ -34,6 +34,8 @@ var (
 
 // A newcomer takes the README's tour on the nodes of `make run`, and goes on with the manual. The model is the real
 // one, because the tour promises hits by meaning. The test's name puts it among those that need Python.
+//
+//test:clients
 func TestPythonAndShellExamplesOfTheReadme(t *testing.T) {
 	const model = "sentence-transformers/all-MiniLM-L6-v2"
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the README's examples")

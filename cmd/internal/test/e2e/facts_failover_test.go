@@ -14,6 +14,8 @@ import (
 
 // Each owner has two agents, which keep replacing the same fact while the leader of a shard is killed. Ids are global,
 // so writes also involve the id index of the other shard.
+//
+//test:shards
 func TestAgentsReplaceOneFactWhileAShardLosesItsLeader(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -12,6 +12,8 @@ import (
 
 // The server's own program parses uploads. With two shards and an owner's token, an upload or a split write that is
 // retried at the other shard is not applied again.
+//
+//test:shards
 func TestUploadsWithShardsAndOwners(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -63,6 +63,7 @@ func wantCountByV(t *testing.T, n *proctest.Node, count string) {
 	}
 }
 
+//test:shards
 func TestCountsGroupEqualValuesOnOneShardAndTwo(t *testing.T) {
 	onOneShardAndTwo(t, func(t *testing.T, nodes []*proctest.Node) {
 		want := putEqualValues(nodes[0])
@@ -74,6 +75,7 @@ func TestCountsGroupEqualValuesOnOneShardAndTwo(t *testing.T) {
 	})
 }
 
+//test:shards
 func TestFiltersAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Released(t)
@@ -91,6 +93,8 @@ func TestFiltersAcrossShardsOfTwoReleases(t *testing.T) {
 }
 
 // Whatever selects documents returns what a scan of a model returns. FILTER_SEED chooses other data and filters.
+//
+//test:shards
 func TestFiltersEqualAScanOnOneShardAndTwo(t *testing.T) {
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("FILTER_SEED"), "1"), 10, 64)
 	if err != nil {

@@ -22,6 +22,8 @@ import (
 
 // A cluster gets a second shard while clients write, read and search, and later loses it again. An operator starts
 // three new nodes, and drains them in the end.
+//
+//test:shards
 func TestAClusterGetsASecondShardAndLosesItAgain(t *testing.T) {
 	skipIfShort(t)
 	c := proctest.Start(t, proctest.Options{})
@@ -236,6 +238,8 @@ func (g *growClients) check(t *testing.T, nodes []*proctest.Node) {
 
 // A cluster that is low on disk space refuses new data. What frees space is exempt from admission control: deletes, and
 // moving slots to a new shard.
+//
+//test:shards
 func TestDeletesAndShardMovesAreAdmittedOnALowDisk(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

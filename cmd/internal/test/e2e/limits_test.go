@@ -59,6 +59,7 @@ func listAll(n *proctest.Node, collection string, query url.Values, body any) (a
 	}
 }
 
+//test:shards
 func TestDocumentedLimitsCanBeReachedOnOneShardAndTwo(t *testing.T) {
 	onOneShardAndTwo(t, func(t *testing.T, nodes []*proctest.Node) {
 		const collection, stored = "/v1/collections/limits", snippet.MaxPage
@@ -135,6 +136,8 @@ func TestDocumentedLimitsCanBeReachedOnOneShardAndTwo(t *testing.T) {
 }
 
 // A full page of documents with the largest metadata is more than one message between two nodes can carry.
+//
+//test:shards
 func TestLargestPageOfAnotherShard(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

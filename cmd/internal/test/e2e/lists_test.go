@@ -178,6 +178,8 @@ func TestManyValuesAndManyDocuments(t *testing.T) {
 }
 
 // A shard of the last release without created_before and order_by would ignore them, and lose all its documents.
+//
+//test:shards
 func TestAnOldShardIgnoresNoCondition(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Release(t, "e9a9273")

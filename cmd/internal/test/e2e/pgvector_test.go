@@ -109,6 +109,8 @@ func TestMovingFromPgvector(t *testing.T) {
 }
 
 // snipctl of e9a9273 has had the texts of such a table embedded, and their search must go on working.
+//
+//test:upgrade
 func TestUpgradeOfASyncedPgvectorTable(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.ReleasedProgram(t, "snipctl", "e9a9273")

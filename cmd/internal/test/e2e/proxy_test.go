@@ -116,6 +116,7 @@ func TestBehindNginxWithItsDefaults(t *testing.T) {
 	expect("notes 300 3000 | post a/nothing", "route_not_found")
 }
 
+//test:clients
 func TestPythonBehindNginx(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the Python client behind nginx")
@@ -130,6 +131,7 @@ except snipdb.Error as error:
 	wantText(t, mustRun(t, cmd), "client_max_body_size", "stored 800")
 }
 
+//test:clients
 func TestTypeScriptBehindNginx(t *testing.T) {
 	t.Parallel()
 	const program = `import { Snipdb } from "./src/index.js";

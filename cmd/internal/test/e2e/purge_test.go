@@ -287,6 +287,8 @@ func TestAPurgeLeavesNoDeletedData(t *testing.T) {
 
 // With two shards, ids and owners are also in the id index and in stored redirects. A node dies in the middle
 // of the purge, and the purge ends all the same when the node is back.
+//
+//test:shards
 func TestAPurgeLeavesNoDeletedDataInAnyShard(t *testing.T) {
 	p := startPurgeTest(t, 1)
 	crashing := p.AddShard("b", 1)[0]

@@ -44,21 +44,27 @@ func mustRun(t *testing.T, cmd *exec.Cmd) string {
 	return string(output)
 }
 
+//test:clients
 func TestPythonClient(t *testing.T) { testPython(t, pythonClient, "the Python client") }
 
+//test:clients
 func TestPythonLangChain(t *testing.T) {
 	testPython(t, "../../../../httpapi/clients/python-langchain", "LangChain with snipdb")
 }
 
+//test:clients
 func TestPythonLangGraph(t *testing.T) {
 	testPython(t, "../../../../httpapi/clients/python-langgraph", "LangGraph with snipdb", "--default-embedder", "local")
 }
 
+//test:clients
 func TestPythonLlamaIndex(t *testing.T) {
 	testPython(t, "../../../../httpapi/clients/python-llamaindex", "LlamaIndex with snipdb")
 }
 
 // The clients of Qdrant and OpenAI, against three nodes.
+//
+//test:clients
 func TestPythonQdrant(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "Qdrant's API")
@@ -73,6 +79,8 @@ func TestPythonQdrant(t *testing.T) {
 }
 
 // The points of each request are in two shards.
+//
+//test:clients
 func TestPythonQdrantAcrossGroups(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "Qdrant's API with shards")
@@ -84,6 +92,8 @@ func TestPythonQdrantAcrossGroups(t *testing.T) {
 }
 
 // Qdrant's client knows one follower and doesn't retry. It sees no error while the leader is killed.
+//
+//test:clients
 func TestPythonQdrantSurvivesTheLeader(t *testing.T) {
 	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "Qdrant's API while a leader fails")
 	c := proctest.Start(t, proctest.Options{})
@@ -115,6 +125,7 @@ func programs(t *testing.T) string {
 	return dir
 }
 
+//test:clients
 func TestPythonClientWithCertificates(t *testing.T) {
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "certificates with the Python client")
 	c := proctest.Start(t, proctest.Options{Nodes: 1, TLS: true})
@@ -139,6 +150,8 @@ assert snipdb.Client(url, token).collection("notes").count() == 1`
 
 // Users install client and server with one command, and begin with the examples of the client's README. pip gets them
 // by `make wheel`, so this tests that wheel too.
+//
+//test:clients
 func TestPythonInstalledWithTheServer(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the wheel with client and server")
@@ -173,6 +186,8 @@ assert "github.com/hashicorp/raft@" in wheel.read_text("licenses/NOTICES")`
 
 // The client can be installed alone, from a repository or as a wheel. It then finds the server in the wheel
 // snipdb-server.
+//
+//test:clients
 func TestPythonClientInstalled(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the package of the Python client")
@@ -205,6 +220,8 @@ func TestPythonClientInstalled(t *testing.T) {
 }
 
 // Where the server can't be built, pip says what is missing, and what to install instead.
+//
+//test:clients
 func TestPythonInstallWithoutGo(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "pip's errors")
@@ -260,6 +277,8 @@ func runInstalled(t *testing.T, python, program string, from ...string) (dir, ou
 
 // Twelve writers add notes and count them in one document, while the leader is killed. Each note is there once, and
 // counted once.
+//
+//test:clients
 func TestPythonWritersSurviveTheLeader(t *testing.T) {
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "Python writers while a leader fails")
 	c := proctest.Start(t, proctest.Options{})

@@ -33,6 +33,8 @@ func startRelease(t *testing.T, server string) *proctest.Cluster {
 
 // A cluster gets a second shard while a program writes, reads and searches with the Go client of the first release. It
 // must get the same responses as from a cluster of one node.
+//
+//test:shards
 func TestAnOldProgramNoticesNoShards(t *testing.T) {
 	skipIfShort(t)
 	program := buildOldClient(t)

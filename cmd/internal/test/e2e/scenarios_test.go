@@ -18,6 +18,8 @@ import (
 // There are five ways to store a folder: snipctl import, an upload of each file, put_folder in Python, putFolder in
 // TypeScript, and a drop on the console. Each scenario runs through all of them, and they must store the same
 // documents. scenarios_run_test.go runs the table, and scenarios_ways_test.go has the five ways.
+//
+//test:clients
 func TestConsoleClientsAndSnipctlStoreAlike(t *testing.T) {
 	skipIfShort(t)
 	runner := newScenarioRunner(t)

@@ -73,6 +73,8 @@ func startMovingShards(t *testing.T) (first, second *movingNode) {
 }
 
 // A shard dies without a backup. Clients can read what is left, and the operator gives the shard up.
+//
+//test:shards
 func TestADeadShardIsGivenUp(t *testing.T) {
 	t.Parallel()
 	first, second := startMovingShards(t)
@@ -136,6 +138,8 @@ func TestADeadShardIsGivenUp(t *testing.T) {
 }
 
 // The default shard comes back at new addresses, which the other shard's --join doesn't name.
+//
+//test:shards
 func TestARevocationReachesAShardAfterDefaultHasMoved(t *testing.T) {
 	t.Parallel()
 	first, second := startMovingShards(t)

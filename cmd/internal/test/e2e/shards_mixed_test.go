@@ -16,6 +16,8 @@ import (
 
 // During a rolling upgrade, one shard runs the released server and the other runs these sources. A search returns what
 // it returns from a single node, whichever of the two coordinates it, and still does after the upgrade has finished.
+//
+//test:shards
 func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Released(t)
@@ -108,6 +110,8 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 
 // A shard of the second release lacks the routes to be searched or backed up together with one of these sources. Such
 // requests fail, rather than leave a shard out, until its node is upgraded.
+//
+//test:shards
 func TestAShardThatIsSeveralReleasesBehindFailsClearly(t *testing.T) {
 	skipIfShort(t)
 	server := proctest.Release(t, secondRelease)

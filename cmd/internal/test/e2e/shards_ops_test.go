@@ -48,6 +48,8 @@ func statusAt(t *testing.T, node string) (s wire.Status) {
 }
 
 // A node's status describes its own shard in the fields that a cluster without shards has, and also lists all shards.
+//
+//test:shards
 func TestStatusOfShards(t *testing.T) {
 	t.Parallel()
 	both := startTwoShards(t)
@@ -84,6 +86,8 @@ func TestStatusOfShards(t *testing.T) {
 }
 
 // A node that was started for the wrong shard exits, and says what to do.
+//
+//test:shards
 func TestWrongShard(t *testing.T) {
 	t.Parallel()
 	fails := func(want string, args ...string) {
@@ -125,6 +129,8 @@ func TestWrongShard(t *testing.T) {
 }
 
 // A rate limit applies to the sum of the writes to all shards.
+//
+//test:shards
 func TestRateLimitOverShards(t *testing.T) {
 	t.Parallel()
 	both := startTwoShards(t)
@@ -172,6 +178,8 @@ func TestRateLimitOverShards(t *testing.T) {
 }
 
 // All data of a drained shard moves to the other one.
+//
+//test:shards
 func TestDrainAShard(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -221,6 +229,8 @@ func TestDrainAShard(t *testing.T) {
 }
 
 // The responses and metrics of a cluster with a single shard don't mention shards.
+//
+//test:shards
 func TestNoShards(t *testing.T) {
 	t.Parallel()
 	node := startShard(t, io.Discard, "n1")

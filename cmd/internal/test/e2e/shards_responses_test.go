@@ -30,6 +30,8 @@ type shardRequest struct {
 }
 
 // The same requests get the same responses from two shards, at any node, as from a cluster without shards.
+//
+//test:shards
 func TestTwoShardsRespondLikeOne(t *testing.T) {
 	t.Parallel()
 	one := startShard(t, io.Discard, "n1")
@@ -238,6 +240,8 @@ func without(v any, names ...string) any {
 }
 
 // The leaders of both shards stop while clients write at the other nodes. No acknowledged write is lost.
+//
+//test:shards
 func TestALeaderOfAShardStops(t *testing.T) {
 	skipIfShort(t)
 	var urls []string

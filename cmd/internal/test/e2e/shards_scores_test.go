@@ -13,6 +13,8 @@ import (
 )
 
 // While documents move to a new shard, searches of one owner and of the whole collection return the same hits with the same scores.
+//
+//test:shards
 func TestScoresStayWhileDocumentsChangeShards(t *testing.T) {
 	t.Parallel()
 	log := &lockedBuffer{}

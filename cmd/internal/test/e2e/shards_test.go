@@ -14,6 +14,8 @@ import (
 )
 
 // A search of several shards sees a cross-shard transaction completely or not at all, even between its two phases.
+//
+//test:shards
 func TestSearchesSeeCrossShardTransactionsAtomically(t *testing.T) {
 	t.Parallel()
 	nodes := startTwoShards(t)
@@ -147,6 +149,8 @@ func titleOfAll(t *testing.T, n *proctest.Node) string {
 
 // A node is killed at each step of a two-phase commit over three shards. The transaction is applied in all shards or in
 // none, and exactly once when the client retries it.
+//
+//test:shards
 func TestKillsInCrossShardTransactions(t *testing.T) {
 	skipIfShort(t)
 	proctest.Binary(t, "snipdb", "failpoints")

@@ -37,6 +37,8 @@ func restartAfterFailpoint(t *testing.T, c *proctest.Cluster, n *proctest.Node, 
 
 // A node is killed at each step of staging a document for another shard than the router's. All nodes then have the old
 // version or the new one, and a retry applies the write once.
+//
+//test:shards
 func TestKillsWhileStagingInAnotherShard(t *testing.T) {
 	skipIfShort(t)
 	proctest.Binary(t, "snipdb", "failpoints")

@@ -10,6 +10,8 @@ import (
 )
 
 // A folder that snipctl of 5a00bf7 has synchronised loses nothing, and nothing is stored twice.
+//
+//test:upgrade
 func TestUpgradeOfASyncedFolder(t *testing.T) {
 	skipIfShort(t)
 	needInodes(t)

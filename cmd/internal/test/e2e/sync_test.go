@@ -266,6 +266,7 @@ func TestSyncOfAFolder(t *testing.T) {
 	})
 }
 
+//test:shards
 func TestSyncWithShardsAndAnOwnersToken(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

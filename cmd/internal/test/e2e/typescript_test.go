@@ -19,6 +19,7 @@ import (
 
 const typescriptClient = "../../../../httpapi/clients/typescript"
 
+//test:clients
 func TestTypeScriptClient(t *testing.T) {
 	t.Parallel()
 	client := apitest.InPlace(t, typescriptClient, "the TypeScript client")

@@ -179,6 +179,8 @@ func wantOwnerFeaturesWork(t *testing.T, nodes ...*proctest.Node) {
 
 // A node opens the data directory of an earlier release, whose process was killed. That of the second release has
 // neither a feed nor a usage yet. `make upgrade` also runs this with the first release, which takes minutes to compile.
+//
+//test:upgrade
 func TestUpgradeOfAKilledNode(t *testing.T) {
 	skipIfShort(t)
 	servers := map[string]string{

@@ -144,6 +144,7 @@ func versionOf(t *testing.T, binary string) (release string, level uint32) {
 	return v.Version, v.FormatLevel
 }
 
+//test:upgrade
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	skipIfShort(t)
 	old, next := proctest.Released(t), proctest.Binary(t, "snipdb")
@@ -152,6 +153,8 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 }
 
 // The invented release changes the format level, which a real one may not.
+//
+//test:upgrade
 func TestUpgradeToAnInventedRelease(t *testing.T) {
 	skipIfShort(t)
 	old, next := proctest.Binary(t, "snipdb"), buildNext(t)

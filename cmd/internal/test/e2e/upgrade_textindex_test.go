@@ -13,6 +13,8 @@ import (
 )
 
 // The text index isn't replicated state, but it travels in snapshots, and a node that goes back finds it on its disk.
+//
+//test:upgrade
 func TestUpgradeKeepsTheTextIndexReadableForTheLastRelease(t *testing.T) {
 	skipIfShort(t)
 	old, next := proctest.Released(t), proctest.Binary(t, "snipdb")

@@ -10,7 +10,7 @@ import (
 
 var (
 	testFunc    = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
-	makeTarget  = regexp.MustCompile(`(?m)^([a-z0-9-]+):`)
+	makeTarget  = regexp.MustCompile(`(?m)^([a-z0-9 -]+):`)
 	flagDefined = regexp.MustCompile(`VarP?\((?:\w+\(.*?\)|[^,]+), "([a-z-]+)"`)
 
 	// What a page mentions.
@@ -28,7 +28,9 @@ func TestPagesNameWhatExists(t *testing.T) {
 		}
 	}
 	for _, m := range makeTarget.FindAllStringSubmatch(read(t, "Makefile"), -1) {
-		targets[m[1]] = true
+		for target := range strings.FieldsSeq(m[1]) {
+			targets[target] = true
+		}
 	}
 	for _, file := range filesThat(t, func(name string) bool { return path.Ext(name) == ".go" }) {
 		for _, m := range flagDefined.FindAllStringSubmatch(read(t, file), -1) {

@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -79,32 +78,16 @@ func TestMakefileNamesExistingTests(t *testing.T) {
 	}
 }
 
-// A test with the directive must leave `make test`, and must not get lost on its way to `make test-full`.
-func TestLongTestsMoveToTheirStep(t *testing.T) {
-	arguments := map[string]string{}
-	for _, step := range []string{"test-unit", "test-cluster", "test-long"} {
-		out, err := exec.Command("make", "--no-print-directory", step, "GOTEST=echo").Output()
-		if err != nil {
-			t.Fatalf("make %s: %v", step, err)
-		}
-		arguments[step] = string(out)
+// The command steps gives each test one step. So every test runs once if each step runs the tests that it is given.
+func TestEveryStepRunsItsTests(t *testing.T) {
+	lists := regexp.MustCompile(`TEST_STEPS := (.*)\nFULL_STEPS := (.*)`).FindStringSubmatch(read(t, "Makefile"))
+	if lists == nil {
+		t.Fatal("found no steps in the Makefile")
 	}
-	directive := regexp.MustCompile(`(?m)^//test:long\n(?:func (Test\w+))?`)
-	for _, file := range filesThat(t, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
-		for _, match := range directive.FindAllStringSubmatch(read(t, file), -1) {
-			name := match[1]
-			if name == "" {
-				t.Errorf("%s: //test:long must stand directly above a test's function", file)
-				continue
-			}
-			for step, given := range arguments {
-				if !strings.Contains(given, "^"+name+"$") {
-					t.Errorf("%s: the pattern of %s lacks %s", file, step, name)
-				}
-			}
-			if !slices.Contains(strings.Fields(arguments["test-long"]), module+filepath.Dir(file)) {
-				t.Errorf("%s: test-long doesn't run the package of %s", file, name)
-			}
+	for step := range strings.FieldsSeq(lists[1] + " " + lists[2] + " test-arm64") {
+		out, err := exec.Command("make", "--dry-run", step, "steps=<$1>").CombinedOutput()
+		if err != nil || strings.Count(string(out), "<run ") != 1 || !strings.Contains(string(out), "<run "+step+">") {
+			t.Errorf("%s must pass $(TESTS) to go test once: %v\n%s", step, err, out)
 		}
 	}
 }

@@ -201,6 +201,7 @@ var mayImport = map[string][]string{
 	"httpapi/apitest":                     {},
 	"cmd/internal/server/node/malloctest": {},
 	"cmd/internal/test/gotest":            {},
+	"cmd/internal/test/steps":             {},
 	"cmd/internal/test/host/hub":          {},
 	"cmd/internal/test/proctest":          {"cluster/certs", "httpapi/wire"},
 	"cmd/internal/test/nodetest":          {"cmd/internal/server/node", "cmd/internal/test/proctest"},

@@ -1,0 +1,89 @@
+// Command steps tells the Makefile which tests belong to a step, such as test-shards.
+//
+// Each test has one step. The directive //test:shards above its function names it. A directive above TestMain applies
+// to the package's tests that have none of their own. All other tests belong to test-unit.
+//
+//	steps KNOWN run STEP...    prints the arguments with which `go test` runs the tests of these steps
+//	steps KNOWN skip STEP...   prints the pattern for -skip that leaves them out
+//
+// KNOWN lists the steps that exist, separated by spaces. Any other step is an error, so that no test gets lost.
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+func main() {
+	out, err := run(os.Args[1:])
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "steps:", err)
+		os.Exit(1)
+	}
+	fmt.Println(out)
+}
+
+func run(args []string) (string, error) {
+	if len(args) < 3 || args[1] != "run" && args[1] != "skip" {
+		return "", errors.New("usage: steps KNOWN run|skip STEP")
+	}
+	tests, err := findTests(strings.Fields(args[0]))
+	if err != nil {
+		return "", err
+	}
+	s, err := selectTests(tests, args[2:])
+	switch {
+	case err != nil:
+		return "", err
+	case args[1] == "skip":
+		return pattern(s.names), nil
+	}
+	// Both flags select the same tests. The shorter one keeps the command below the kernel's limit.
+	flag := "-run '" + pattern(s.names) + "'"
+	if len(s.others) < len(s.names) {
+		flag = "-skip '" + pattern(s.others) + "'"
+	}
+	return flag + " " + strings.Join(s.packages, " "), nil
+}
+
+// selection is the tests of some steps.
+type selection struct {
+	names    []string
+	packages []string // only those with such a test, which saves linking the others
+	others   []string // the names of the other tests in these packages
+}
+
+func selectTests(tests []test, steps []string) (selection, error) {
+	var s selection
+	for _, step := range steps {
+		if !slices.ContainsFunc(tests, func(t test) bool { return t.step == step }) {
+			return s, fmt.Errorf("no test belongs to %s", step)
+		}
+	}
+	selected := map[string]test{}
+	for _, t := range tests {
+		if slices.Contains(steps, t.step) {
+			selected[t.name] = t
+			s.names = append(s.names, t.name)
+			s.packages = append(s.packages, t.pkg)
+		}
+	}
+	s.packages = slices.Compact(s.packages)
+	for _, t := range tests {
+		if slices.Contains(steps, t.step) || !slices.Contains(s.packages, t.pkg) {
+			continue
+		}
+		// `go test` applies one pattern to all packages, so it would run both tests or neither.
+		if namesake, ok := selected[t.name]; ok {
+			return s, fmt.Errorf("%s belongs to %s in %s, and to %s in %s; rename one of them",
+				t.name, namesake.step, namesake.pkg, t.step, t.pkg)
+		}
+		s.others = append(s.others, t.name)
+	}
+	return s, nil
+}
+
+func pattern(names []string) string { return "^(" + strings.Join(names, "|") + ")$" }
