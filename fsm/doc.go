@@ -37,9 +37,10 @@
 // Only with several shards:
 //
 //	shard.go, catalog.go          this shard's slots and reservations; the catalog
-//	place.go, place_retry.go      whether a command has reached the right shard; the id index
+//	routing.go, routing_retry.go  whether a command has reached the right shard; the id index
 //	txn.go, reassign.go           two-phase commit; giving an id to a document in another shard
-//	moves.go, move.go             a slot's migration: the scan that builds its steps; applying them
+//	migrate_scan.go               the scan that builds the steps of a slot migration
+//	migrate_apply.go              applying these steps
 //	pointintime.go                what a restore of all shards to one time needs
 //
 // # A new field of a document
@@ -47,7 +48,7 @@
 //   - document.go: validateDocument checks it, putDocument and patchDocument set it, and
 //     documentResult returns it. Below the new level, they must do exactly what they did before.
 //   - A migration copies a document field by field, and silently loses one that is left out:
-//     pass.document in moves.go sends it, and moveDocument in move.go stores it.
+//     pass.document in migrate_scan.go sends it, and moveDocument in migrate_apply.go stores it.
 //   - If it holds users' content, purgeResult (purge.go) must clear it from stored results, and
 //     whatStays (purge_scan.go) must compare it.
 //
@@ -57,14 +58,14 @@
 // that follow from the documents need no step: moveDocument builds an owner's usage and the change
 // feed again. For other rows, the phase of the id index entries is the example to follow.
 //
-//   - moves.go: add a constant for the phase. A phase that scans collections goes before keyPass,
+//   - migrate_scan.go: add a constant for the phase. A phase that scans collections goes before keyPass,
 //     and gets a branch in pass.scanCollection. View.Moves must return its steps. An owner's row
 //     is in the slot of command.OwnerKey.
-//   - move.go: moveAway deletes the row, and must refuse if it has changed since the scan. moveHere
+//   - migrate_apply.go: moveAway deletes the row, and must refuse if it has changed since the scan. moveHere
 //     stores it, unless a recovered shard sends an older one. A new command needs a case in
 //     execution.command (execute.go), and a new mutation one in execution.mutate (mutate.go).
 //   - The scan runs once, so a row that is created behind it is lost. Every write of such a row
-//     must call wrongShard (shard.go) if the row isn't here, as checkOwnerIsHere (place.go) does.
+//     must call wrongShard (shard.go) if the row isn't here, as checkOwnerIsHere (routing.go) does.
 //     execution.mutate checks the slot only for mutations of one document.
 //   - txn.go: newPart must lock the row until Finish, and its writes must call checkUnlocked.
 //     documentsOf returns the ids that get a lock.

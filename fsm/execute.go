@@ -62,7 +62,7 @@ type shardingState struct {
 	byOwner           [][]string // in a participant: the ids that each DeleteOwner found
 	collectionDeleted bool       // the command has deleted the collection
 
-	// For routing (place.go).
+	// For routing (routing.go).
 	keyed    bool                      // the command has an idempotency key
 	removed  map[target]snippet.Owner  // the documents that the command has deleted
 	needed   *command.ResultCollection // the collection that all shards need first, or nil

@@ -56,7 +56,7 @@
 //	feedrows.go    the change feed
 //	usage.go       what each owner stores
 //	idindex.go     the id index of a cluster of several shards
-//	moving.go      the scans of a slot migration
+//	migrate.go     the scans of a slot migration
 //	unembedded.go  the texts that still need a vector
 //	statehash.go   the state checksum
 //	*verify*.go    checking all rows against each other
@@ -86,7 +86,7 @@
 //
 // # A new step in a slot's migration
 //
-// A new kind of row needs a key in keys.go, a line in the table of DESIGN.md, and a scan in moving.go that can go on
+// A new kind of row needs a key in keys.go, a line in the table of DESIGN.md, and a scan in migrate.go that can go on
 // from a cursor, like View.EachIDEntry. Make it a kind of listing: Batch.DeleteCollection and the state checksum then
 // cover it.
 package storage

@@ -36,8 +36,8 @@
 //     targets into the catalog (rebalance).
 //  2. catalogSyncer.assignOwnSlots tells each shard which slots leave and arrive (slotAssignment, and SetSlots in
 //     fsm/shard.go).
-//  3. migrator.migrate, in each source, scans the leaving slots. View.Moves (fsm/moves.go) reads the steps, in one pass
-//     for each kind of data, and migrator.transfer runs each step.
+//  3. migrator.migrate, in each source, scans the leaving slots. View.Moves (fsm/migrate_scan.go) reads the steps, in
+//     one pass for each kind of data, and migrator.transfer runs each step.
 //  4. The source reports the end of its scan with a poll, and completeMigration gives the slots to their targets.
 //
 // Work that is done once before or after the scan belongs in migrator.migrate. It must be safe to repeat, because a new

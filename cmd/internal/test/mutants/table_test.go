@@ -177,7 +177,7 @@ var mutants = []mutant{
 		name:   "startup.unchecked",
 		breaks: "state, snapshot and log are not compared at the start",
 		edits: []edit{
-			before("cluster/startup.go", "s, snap, err := readDiskState(p, logs, term)", "if reached() {\nreturn nil\n}"),
+			before("cluster/diskstate.go", "s, snap, err := readDiskState(p, logs, term)", "if reached() {\nreturn nil\n}"),
 		},
 		checks: []check{
 			crash("publish.rename.after-install-then-another-leads", wrongDisk...),

@@ -223,7 +223,7 @@ func (c *change) checkTargetSlot(m *command.Mutation) error {
 		return nil
 	case d != nil && !c.needsStoredRedirect(m, d, entry):
 		// The id's slot is leaving, but the document is here in its owner's slot. The new shard may have no entry for
-		// it yet, and would answer "not found". See place_retry.go for the exception.
+		// it yet, and would answer "not found". See routing_retry.go for the exception.
 		return nil
 	}
 	return wrongShard

@@ -17,8 +17,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file is the mover's scan in the old shard of a slot move. It reads a view and builds commands, which move.go
-// applies. It runs on the leader alone and changes nothing, so it need not be deterministic.
+// This file is the mover's scan in the old shard of a slot move. It reads a view and builds commands, which
+// migrate_apply.go applies. It runs on the leader alone and changes nothing, so it need not be deterministic.
 
 const (
 	// maxMovedPerCall limits the documents, id index entries or idempotency keys that one call of View.Moves moves, and

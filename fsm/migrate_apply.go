@@ -12,7 +12,7 @@ import (
 )
 
 // This file applies the commands of a slot move: MoveAway in the old shard, and MoveHere, StageSnippets and MoveKeys in
-// the new one. moves.go has the scan that builds them. cluster/shards/PROTOCOLS.md specifies the protocol.
+// the new one. migrate_scan.go has the scan that builds them. cluster/shards/PROTOCOLS.md specifies the protocol.
 
 // stagedPrefix begins the keys of command.StageSnippets rows. It is followed by the collection, a zero byte, the
 // document's id, a zero byte, the copy's id (8 bytes) and the chunk's number (4 bytes).
