@@ -90,7 +90,7 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 		}
 	}
 	// The router's own PutCollection, which has a Place, is no client's change, and so leaves the revision alone.
-	if c.where == nil {
+	if c.hint == nil {
 		c.coll.Revision = c.revision
 		c.coll.UpdatedMs = max(c.coll.UpdatedMs, c.proposedMs)
 	}
@@ -100,7 +100,7 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 // changesNothing reports whether a PutCollection that the router sends to all shards would change nothing in this one.
 // Such a command skips the lock on the collection, which it might never get under constant writes.
 func (c *change) changesNothing(in *command.PutCollection) bool {
-	fromRouter := c.where != nil
+	fromRouter := c.hint != nil
 	rebuilds := in.GetReindex() || in.GetReembed()
 	if !fromRouter || c.coll == nil || rebuilds {
 		return false
@@ -353,7 +353,7 @@ func (c *change) readNamed(id string) (*snippet.Document, error) {
 	}
 	// The router names a document in every shard to which it may move. It can't have done so for a move that it
 	// doesn't know yet.
-	routerIsStale := c.where.GetMove() < c.sys.shard.move()
+	routerIsStale := c.hint.GetMove() < c.sys.shard.move()
 	if d == nil && routerIsStale && !c.sharding.finishing {
 		return nil, refuse(command.Outcome_WRONG_SHARD,
 			"document %s may have moved to another shard", snippet.QuoteDocument(id))

@@ -242,30 +242,30 @@ func (c *change) replaceSnippets(d *snippet.Document, in *command.PutDocument) (
 // they are taken in order of their indexes.
 type texts struct {
 	metas []*storage.SnippetMeta // by index; nil if taken
-	// places has the indexes of each text. It is built when the first text has moved, which
+	// byHash has the indexes of each text. It is built when the first text has moved, which
 	// most rewritten documents don't need.
-	places map[[32]byte][]int
+	byHash map[[32]byte][]int
 }
 
 // take returns the next snippet with that text and its old index, or nil. Call it for the new
 // indexes in order.
 func (t *texts) take(index int, hash [32]byte) (from int, m *storage.SnippetMeta) {
-	if t.places == nil {
+	if t.byHash == nil {
 		if index < len(t.metas) && t.metas[index].ContentHash == hash {
 			m, t.metas[index] = t.metas[index], nil
 			return index, m
 		}
-		t.places = make(map[[32]byte][]int, len(t.metas))
+		t.byHash = make(map[[32]byte][]int, len(t.metas))
 		for i := index; i < len(t.metas); i++ {
 			h := t.metas[i].ContentHash
-			t.places[h] = append(t.places[h], i)
+			t.byHash[h] = append(t.byHash[h], i)
 		}
 	}
-	queue := t.places[hash]
+	queue := t.byHash[hash]
 	if len(queue) == 0 {
 		return 0, nil
 	}
-	from, t.places[hash] = queue[0], queue[1:]
+	from, t.byHash[hash] = queue[0], queue[1:]
 	m, t.metas[from] = t.metas[from], nil
 	return from, m
 }

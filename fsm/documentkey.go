@@ -59,7 +59,7 @@ func (c *change) configureIDs(op *command.PutCollection, created bool) error {
 	if op.IdsPerOwner == nil || op.GetIdsPerOwner() == c.coll.IDsPerOwner {
 		return nil
 	}
-	copiedToEmpty := c.where != nil && c.coll.Documents == 0
+	copiedToEmpty := c.hint != nil && c.coll.Documents == 0
 	if created || copiedToEmpty {
 		c.coll.IDsPerOwner = op.GetIdsPerOwner()
 		return nil

@@ -109,13 +109,13 @@ func firstMutation(c *command.Command) *command.Mutation {
 // that r points at, or says that r's id index entry has been fenced.
 func followedRedirect(r *command.Result, c *command.Command) bool {
 	first := firstMutation(c)
-	place := first.GetPlace()
-	if place == nil {
+	hint := first.GetPlace()
+	if hint == nil {
 		return false
 	}
 	entry := r.GetIdEntries()[0]
 	docSlot := command.Slot(first.GetCollection(), command.OwnerKey(ownerOf(entry.GetOwner())))
-	return place.GetFencedVersion() >= entry.GetVersion() || byte(place.GetSlot()) == docSlot
+	return hint.GetFencedVersion() >= entry.GetVersion() || byte(hint.GetSlot()) == docSlot
 }
 
 // replay returns the stored result for a command's idempotency key, or nil if the command must run.

@@ -123,11 +123,11 @@ func shardCommands() (all []*command.Command) {
 		putColl(&command.PutCollection{CreatedMs: 7}),
 	} {
 		m.Collection = "c"
-		for _, place := range []*command.Place{
+		for _, hint := range []*command.Place{
 			nil, {Slot: 77, IdEntryVersion: 7, FencedVersion: 7, Move: 2, Revision: 1 << 40},
 		} {
 			m = proto.CloneOf(m)
-			m.Place = place
+			m.Place = hint
 			commit := &command.Commit{
 				Id:         "k",
 				Operations: []*command.TxnOperation{{Mutation: m}, {Result: &command.Result{Outcome: updated}}},

@@ -163,7 +163,7 @@ func TestAStaleIDEntryDoesNotHideADocumentAfterAMove(t *testing.T) {
 		SetIdEntries: &command.IDEntries{Collection: "c", IdEntries: []*command.IDEntry{stale}},
 	}}))
 	ownerSlot := command.DocumentSlot("c", "d", snippet.Owner{Type: "agent", ID: "current"})
-	old.one(prepare("j", placed(ownedDoc("d", "current"), &command.Place{Slot: uint32(ownerSlot)})))
+	old.one(prepare("j", withHint(ownedDoc("d", "current"), &command.Place{Slot: uint32(ownerSlot)})))
 
 	s.move, s.next[command.Slot("c", "d")] = s.version+1, 1
 	s.publishSlots()
@@ -217,7 +217,7 @@ func TestExpiredDocumentsDoNotMove(t *testing.T) {
 		t.Fatal(show(r))
 	}
 	refused := old.one(mutation(putDoc("d", text("new"))))
-	next.must(placed(putDoc("d", text("new")), &command.Place{
+	next.must(withHint(putDoc("d", text("new")), &command.Place{
 		Slot: uint32(command.Slot("c", "d")), Move: refused.GetMove(), Revision: refused.GetCurrentRevision(),
 	}))
 	if !s.moveData(0) {

@@ -14,7 +14,7 @@ type change struct {
 	*execution
 	name      string
 	condition *command.Condition
-	where     *command.Place      // nil unless there are several shards
+	hint      *command.Place      // nil unless there are several shards
 	coll      *snippet.Collection // nil if there is no collection of that name
 	stored    *snippet.Document   // the document before the change; nil if it is new
 	// snippetBytes is by how much the document's snippets have grown, as a quota counts them.
@@ -33,7 +33,7 @@ func (x *execution) change(m *command.Mutation) (*change, error) {
 		return nil, err
 	}
 	coll, err := x.b.Collection(name)
-	return &change{execution: x, name: name, condition: m.GetCondition(), where: m.GetPlace(), coll: coll}, err
+	return &change{execution: x, name: name, condition: m.GetCondition(), hint: m.GetPlace(), coll: coll}, err
 }
 
 // mutate runs the function of the mutation.

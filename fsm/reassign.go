@@ -43,7 +43,7 @@ func (c *change) checkIDEntrySlot(id string, current *storage.IDEntry) error {
 	if targetSlot == command.Slot(c.name, id) && c.hasLeavingEntry(id, current) {
 		return nil
 	}
-	return c.wrongShard(targetSlot, c.where.GetMove())
+	return c.wrongShard(targetSlot, c.hint.GetMove())
 }
 
 // releaseID checks that the target slot has no document with the id. In the old owner's slot, it also fences the old id
@@ -107,7 +107,7 @@ func (c *change) releaseID(in *command.ReleaseID) (*command.Result, error) {
 // therefore be wrong, and the earlier steps can't be relied on to refuse first: a refused part holds no locks, so the
 // document may be gone when they run.
 func (c *change) checkReleased(d *snippet.Document, touchedBefore []target) error {
-	if d == nil || !c.where.GetIdReleased() {
+	if d == nil || !c.hint.GetIdReleased() {
 		return nil
 	}
 	if c.sharding.finishing || c.sys.level < command.ReleaseCheckLevel {
@@ -160,7 +160,7 @@ func (c *change) checkNotReassigned(id string) error {
 		return err
 	}
 	// There is no fence, or the router knows of it and has read the id index since.
-	if current.Version <= c.where.GetFencedVersion() {
+	if current.Version <= c.hint.GetFencedVersion() {
 		return nil
 	}
 	// This shard has the entry itself, and it still points at the target slot.

@@ -13,8 +13,8 @@ func ownerSlotOf(id string) byte {
 	return command.DocumentSlot("c", "", snippet.Owner{Type: "agent", ID: id})
 }
 
-// placed returns a mutation of collection c with a place.
-func placed(m *command.Mutation, where *command.Place) *command.Mutation {
+// withHint returns a mutation of collection c with a routing hint.
+func withHint(m *command.Mutation, where *command.Place) *command.Mutation {
 	m.Collection, m.Place = "c", where
 	return m
 }
@@ -32,12 +32,12 @@ func (s *shards) reassign(id, from, to string) {
 	assign := &command.IDEntry{Id: id, Owner: owner, Above: release.GetIdEntryVersion()}
 	releases := &command.Mutation_ReleaseId{ReleaseId: release}
 	mutations := []*command.Mutation{
-		placed(deleteOwner(to), nil),
-		placed(deleteOwner(from), nil),
-		placed(&command.Mutation{Op: releases}, &command.Place{Slot: uint32(old)}),
-		placed(&command.Mutation{Op: releases}, nil),
-		placed(ownedDoc(id, to), &command.Place{Slot: uint32(next), IdReleased: true}),
-		placed(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: assign}}, nil),
+		withHint(deleteOwner(to), nil),
+		withHint(deleteOwner(from), nil),
+		withHint(&command.Mutation{Op: releases}, &command.Place{Slot: uint32(old)}),
+		withHint(&command.Mutation{Op: releases}, nil),
+		withHint(ownedDoc(id, to), &command.Place{Slot: uint32(next), IdReleased: true}),
+		withHint(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: assign}}, nil),
 	}
 	var in []int
 	for _, slot := range []byte{next, old, old, idSlot, next, idSlot} {
@@ -68,7 +68,7 @@ func TestLateCommandsAfterAnIDReassignment(t *testing.T) {
 	set := idEntryCommand("d", false)
 	set.GetSetIdEntries().GetIdEntries()[0].Owner.Id = from
 	version := s.machines[ofID].one(set).GetItems()[0].GetIdEntries()[0].GetVersion()
-	old.must(placed(ownedDoc("d", from), &command.Place{Slot: oldSlot, IdEntryVersion: version}))
+	old.must(withHint(ownedDoc("d", from), &command.Place{Slot: oldSlot, IdEntryVersion: version}))
 	s.reassign("d", from, to)
 
 	for _, test := range []struct {
@@ -76,11 +76,11 @@ func TestLateCommandsAfterAnIDReassignment(t *testing.T) {
 		m    *command.Mutation
 		want command.Outcome
 	}{
-		{"a creation", placed(ownedDoc("d", from), &command.Place{Slot: oldSlot, IdEntryVersion: version}), idEntryNeeded},
-		{"a change", placed(patchDoc("d", "T", ""), &command.Place{Slot: oldSlot}), wrongShard},
+		{"a creation", withHint(ownedDoc("d", from), &command.Place{Slot: oldSlot, IdEntryVersion: version}), idEntryNeeded},
+		{"a change", withHint(patchDoc("d", "T", ""), &command.Place{Slot: oldSlot}), wrongShard},
 		{
 			"a change after the router has read the id index again",
-			placed(patchDoc("d", "T", ""), &command.Place{Slot: oldSlot, FencedVersion: version}),
+			withHint(patchDoc("d", "T", ""), &command.Place{Slot: oldSlot, FencedVersion: version}),
 			command.Outcome_DOCUMENT_NOT_FOUND,
 		},
 	} {
@@ -138,8 +138,8 @@ func TestAReservationLetsItsOwnBatchPass(t *testing.T) {
 func TestAReleaseIsFinishedAfterAMoveHasBegun(t *testing.T) {
 	m := newShard(t)
 	idEntry := &command.IDEntry{Id: "d", Owner: &command.Owner{Type: "agent", Id: "o"}}
-	assign := placed(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: idEntry}}, nil)
-	release := placed(&command.Mutation{Op: &command.Mutation_ReleaseId{ReleaseId: &command.ReleaseID{Id: "d"}}}, nil)
+	assign := withHint(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: idEntry}}, nil)
+	release := withHint(&command.Mutation{Op: &command.Mutation_ReleaseId{ReleaseId: &command.ReleaseID{Id: "d"}}}, nil)
 	m.must(assign)
 	if r := m.one(prepare("j", release, putDoc("d"))); r.GetOutcome() != doneOutcome {
 		t.Fatal(show(r))

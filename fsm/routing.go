@@ -49,7 +49,7 @@ func (c *change) checkOwnerIsHere(owner snippet.Owner) error {
 	ownerSlot := c.documentSlot(owner, "")
 	var move uint64
 	if c.atReassignmentLevel() {
-		move = c.where.GetMove()
+		move = c.hint.GetMove()
 	}
 	// While the owner's slot moves, the router may send the deletion to the old and the new shard in one transaction.
 	// It marks both parts with the move's number, and each shard deletes the documents that it has.
@@ -62,8 +62,8 @@ func (c *change) checkOwnerIsHere(owner snippet.Owner) error {
 
 // targetSlot returns the slot in which the router is looking for a document.
 func (c *change) targetSlot(id string) byte {
-	if c.where != nil {
-		return byte(c.where.GetSlot())
+	if c.hint != nil {
+		return byte(c.hint.GetSlot())
 	}
 	return command.Slot(c.name, id)
 }
@@ -80,13 +80,13 @@ func (c *change) checkMissingDocument(id string) error {
 		return nil
 	}
 	// The transaction has released the id, so the id index no longer applies, and checkTargetSlot has checked the slot.
-	if c.where.GetIdReleased() {
+	if c.hint.GetIdReleased() {
 		return nil
 	}
 
 	idSlot := command.Slot(c.name, id)
 	targetSlot := c.targetSlot(id)
-	wrongShard := c.wrongShard(targetSlot, c.where.GetMove())
+	wrongShard := c.wrongShard(targetSlot, c.hint.GetMove())
 	if targetSlot != idSlot {
 		// The router is looking in an owner's slot, because the request or an id index entry has named that owner.
 		if wrongShard != nil || c.sharding.finishing {
@@ -180,14 +180,14 @@ func (c *change) checkTargetSlot(m *command.Mutation) error {
 	targetSlot := c.targetSlot(id)
 	// A released id gets a new document, and nothing new is created in a leaving slot. So none of the exceptions for
 	// leaving slots below applies to it.
-	if c.where.GetIdReleased() {
-		return c.wrongShard(targetSlot, c.where.GetMove())
+	if c.hint.GetIdReleased() {
+		return c.wrongShard(targetSlot, c.hint.GetMove())
 	}
 	// An earlier operation of the batch has deleted the document here, and the later ones must see that.
 	if c.wasHere(id, nil) {
 		return nil
 	}
-	wrongShard := c.wrongShard(targetSlot, c.where.GetMove())
+	wrongShard := c.wrongShard(targetSlot, c.hint.GetMove())
 	if wrongShard == nil {
 		return nil
 	}
@@ -284,8 +284,8 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 		return err
 	}
 	// In an id reassignment, the other steps of the transaction check and write the id index (reassign.go).
-	if c.where.GetIdReleased() {
-		return cmp.Or(c.noteEntryMoved(id, owner), c.raiseRevisionAbove(c.where.GetRevision()))
+	if c.hint.GetIdReleased() {
+		return cmp.Or(c.noteEntryMoved(id, owner), c.raiseRevisionAbove(c.hint.GetRevision()))
 	}
 	// The command has deleted this document and puts it again for the same owner. That is a replacement, which a
 	// leaving slot allows, and the id index stays as it is.
@@ -301,14 +301,14 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 		}
 	}
 	targetSlot := c.targetSlot(id)
-	if wrongShard := c.wrongShard(targetSlot, c.where.GetMove()); wrongShard != nil {
+	if wrongShard := c.wrongShard(targetSlot, c.hint.GetMove()); wrongShard != nil {
 		// The document can't be created here. But WRONG_SHARD from a leaving slot tells the new shard that nothing of
 		// the id is left here, which is untrue while the id index entry has not moved.
 		entryIsLeaving := targetSlot == command.Slot(c.name, id) && c.hasLeavingEntry(id, current)
 		if !entryIsLeaving {
 			return wrongShard
 		}
-		if current.Version > c.where.GetFencedVersion() {
+		if current.Version > c.hint.GetFencedVersion() {
 			return redirect(id, current) // the entry may lead to a document
 		}
 		// The router has found the entry stale. It must be cleared here before the new shard may create the document.
@@ -326,7 +326,7 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 	}
 	// In an arriving slot, the old shard may have had a document with this id, and revisions must keep rising
 	// (invariant X6).
-	if err := c.raiseRevisionAbove(c.where.GetRevision()); err != nil {
+	if err := c.raiseRevisionAbove(c.hint.GetRevision()); err != nil {
 		return err
 	}
 	return c.checkIDIsFree(id, owner, current)
@@ -349,7 +349,7 @@ func (c *change) checkIDIsFree(id string, owner snippet.Owner, current *storage.
 	if s.owns(idSlot) || idSlot == c.documentSlot(owner, id) {
 		if !current.Owner.IsZero() {
 			entrySlot := c.documentSlot(current.Owner, id)
-			fenced := current.Version <= c.where.GetFencedVersion()
+			fenced := current.Version <= c.hint.GetFencedVersion()
 			pointsHere := entrySlot == c.targetSlot(id) || s.owns(entrySlot)
 			stale := fenced || pointsHere // the caller has found no document here
 			if !stale && !c.sharding.finishing {
@@ -364,7 +364,7 @@ func (c *change) checkIDIsFree(id string, owner snippet.Owner, current *storage.
 
 	// Another shard has the id's slot. The command must carry the version of an entry that points at this owner, as a
 	// fencing token. The latest move has fenced all older versions, and the id may have a fence of its own.
-	version := c.where.GetIdEntryVersion()
+	version := c.hint.GetIdEntryVersion()
 	aboveMoveFence := version > s.moveFence()
 	aboveIDFence := version > current.Version
 	isEntryItself := version == current.Version && current.Owner == owner // it is here while the id's slot moves
@@ -456,7 +456,7 @@ func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutatio
 			return err
 		}
 		id := m.DocumentID()
-		usesIDIndex := id != "" && c.coll != nil && !c.where.GetIdReleased()
+		usesIDIndex := id != "" && c.coll != nil && !c.hint.GetIdReleased()
 		listed := slices.ContainsFunc(r.idEntries, func(entry *command.IDEntry) bool { return entry.GetId() == id })
 		if !usesIDIndex || listed {
 			continue
@@ -556,7 +556,7 @@ func (x *execution) setIDEntry(
 ) (*command.Result, error) {
 	id := want.GetId()
 	owner := ownerOf(want.GetOwner())
-	wrongShard := x.wrongShard(command.Slot(c.name, id), c.where.GetMove())
+	wrongShard := x.wrongShard(command.Slot(c.name, id), c.hint.GetMove())
 	if wrongShard != nil && !c.hasLeavingEntry(id, current) {
 		return nil, wrongShard
 	}
@@ -587,7 +587,7 @@ func (c *change) putIDEntry(id string, owner snippet.Owner, current *storage.IDE
 func (x *execution) fenceIDEntry(
 	c *change, want *command.IDEntry, current *storage.IDEntry,
 ) (*command.Result, error) {
-	if err := x.wrongShard(c.documentSlot(ownerOf(want.GetOwner()), want.GetId()), c.where.GetMove()); err != nil {
+	if err := x.wrongShard(c.documentSlot(ownerOf(want.GetOwner()), want.GetId()), c.hint.GetMove()); err != nil {
 		return nil, err
 	}
 	c.fence(want.GetId(), current, want.GetVersion())

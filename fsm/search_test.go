@@ -539,7 +539,7 @@ func (w *searchWorld) query() *searchFor {
 	q := &searchFor{Search: snippet.Search{Limit: 1 + w.r.IntN(20), Offset: w.r.IntN(2) * w.r.IntN(30),
 		Mode: []snippet.Mode{snippet.ByText, snippet.ByVector, snippet.Hybrid}[w.r.IntN(3)]}}
 	word := func() string { return worldWords[min(w.r.IntN(len(worldWords)), w.r.IntN(len(worldWords)))] }
-	seen := map[string]int{} // places in q.clauses
+	seen := map[string]int{} // indexes in q.clauses
 	for range 1 + w.r.IntN(4) {
 		c := clause{words: []string{word()}}
 		switch w.r.IntN(8) {

@@ -144,7 +144,7 @@ func (c *change) numbered(docs embeddedDocuments, number uint64) (
 		}
 		docs[id] = d
 	}
-	index, m, err = c.place(d, number, guess)
+	index, m, err = c.findSnippet(d, number, guess)
 	return d, index, m, err
 }
 
@@ -163,8 +163,8 @@ func (c *change) storeEmbedded(docs embeddedDocuments) error {
 type embeddedDocument struct {
 	snippet.Document
 	stored snippet.Document
-	// places has the indexes of all its snippets. It is built when one of them has moved.
-	places map[uint64]int
+	// byNumber has the indexes of all its snippets. It is built when one of them has moved.
+	byNumber map[uint64]int
 }
 
 func (c *change) embeddedDocument(id string) (*embeddedDocument, error) {
@@ -182,25 +182,25 @@ func (c *change) embeddedDocument(id string) (*embeddedDocument, error) {
 	return &embeddedDocument{Document: *d, stored: *d}, nil
 }
 
-// place finds a snippet by its number. It is at index guess unless it has moved.
-func (c *change) place(d *embeddedDocument, number uint64, guess int) (int, *storage.SnippetMeta, error) {
+// findSnippet finds a snippet by its number. It is at index guess unless it has moved.
+func (c *change) findSnippet(d *embeddedDocument, number uint64, guess int) (int, *storage.SnippetMeta, error) {
 	if guess < d.SnippetCount {
 		m, err := c.snippetMeta(&d.Document, guess)
 		if err != nil || m.Number == number {
 			return guess, m, err
 		}
 	}
-	if d.places == nil {
-		d.places = make(map[uint64]int, d.SnippetCount)
+	if d.byNumber == nil {
+		d.byNumber = make(map[uint64]int, d.SnippetCount)
 		for i := range d.SnippetCount {
 			m, err := c.snippetMeta(&d.Document, i)
 			if err != nil {
 				return 0, nil, err
 			}
-			d.places[m.Number] = i
+			d.byNumber[m.Number] = i
 		}
 	}
-	index, ok := d.places[number]
+	index, ok := d.byNumber[number]
 	if !ok {
 		return 0, nil, fmt.Errorf("fsm: F10 violated: text %d of collection %q belongs to no snippet of document %s",
 			number, c.name, d.Key())

@@ -14,15 +14,15 @@ import (
 //
 //	queuedFor        whose share of each queue the request uses
 //	AdmitReserved    the last connections are reserved for operators, and owners who have few (transport.Server)
-//	enter            a place of the request's class (transport.Gate)
+//	enter            a permit of the request's class (transport.Gate)
 //	admitWrite       at the leader: what will decide again when the write is proposed (Guard, package cluster)
 //	reserveMemory    memory for the body; what it becomes is charged later (openAccount)
 
 // newGates makes a gate for each class but health.
 func newGates(o settings, m *metrics) map[class]*transport.Gate {
 	gates := map[class]*transport.Gate{}
-	add := func(c class, places, room int) {
-		gates[c] = transport.NewGate(string(c), places, room, o.QueueWait, m.Metrics)
+	add := func(c class, permits, room int) {
+		gates[c] = transport.NewGate(string(c), permits, room, o.QueueWait, m.Metrics)
 	}
 	add(classRead, o.ReadConcurrency, o.ReadConcurrency)
 	add(classBulk, o.BulkConcurrency, o.BulkConcurrency)
@@ -59,7 +59,7 @@ func (x *exchange) queuedFor() fair.Owner {
 	return cmp.Or(fair.DocumentOwner(owner.Type, owner.ID), fair.Token(x.who.name))
 }
 
-// enter waits for a place of the request's class, and returns the function that
+// enter waits for a permit of the request's class, and returns the function that
 // gives it back.
 func (x *exchange) enter() (leave func(), err error) {
 	gate, bounded := x.s.gates[x.route.Class]

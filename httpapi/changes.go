@@ -16,7 +16,7 @@ import (
 )
 
 // followChanges responds with a page of the change feed. If the consumer has caught up, it waits up to max_wait for a
-// change (long polling). A waiting request holds neither a view nor a place of its class.
+// change (long polling). A waiting request holds neither a view nor a permit of its class.
 func followChanges(x *exchange) (*reply, error) {
 	if err := x.readInput(); err != nil { // refuses a body
 		return nil, err

@@ -169,7 +169,7 @@ func TestAWaitingConsumerGetsOnlyWhatItsTokenAllows(t *testing.T) {
 
 	waiting := n.follow(t, token)
 	if served, _ := n.server.gates[classFeed].Load(); served != 0 {
-		t.Errorf("a waiting consumer holds %d places", served)
+		t.Errorf("a waiting consumer holds %d permits", served)
 	}
 	n.want(t, 204, nil, "DELETE", notesDocs+"theirs", "", root...)
 	n.want(t, 200, nil, "PATCH", notesDocs+"mine", `{"title":"new"}`, root...)

@@ -211,7 +211,7 @@ func (s *factStore) Search(ctx context.Context, in wire.SearchInput) (*wire.Sear
 	if err != nil {
 		return nil, err
 	}
-	if s.c.route.writes() { // the write has left its place, and searches like any reader
+	if s.c.route.writes() { // the write has released its permit, and searches like any reader
 		leave, err := s.c.s.gates[classRead].Enter(ctx)
 		if err != nil {
 			return nil, err

@@ -240,7 +240,7 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 		if ahead != nil {
 			<-ahead.placed
 		}
-		im.place(line)
+		im.linkToPrevious(line)
 		im.serve(ctx, waits, line)
 	})
 	return true
@@ -255,8 +255,8 @@ func (line *importLine) decode(waits context.Context, text []byte) error {
 	return err
 }
 
-// place links the line to the previous line with the same key, if that is still in flight.
-func (im *importRun) place(line *importLine) {
+// linkToPrevious links the line to the previous line with the same key, if that is still in flight.
+func (im *importRun) linkToPrevious(line *importLine) {
 	defer close(line.placed)
 	if line.wrong != nil {
 		return
@@ -410,7 +410,7 @@ func (im *importRun) submit(ctx, waits context.Context, p *write.Proposal) (*com
 	attempts := write.Retry(waits, whileBusy, func() (*command.Result, error) {
 		var result *command.Result
 		err := transport.WaitTurn(waits, im.turn, func() (err error) {
-			// Acquire takes a free place even if waits has ended.
+			// Acquire takes a free permit even if waits has ended.
 			if waits.Err() != nil || s.imported.Acquire(waits, fair.OwnerOf(ctx), 1) != nil {
 				return transport.ErrGaveUp
 			}
@@ -425,7 +425,7 @@ func (im *importRun) submit(ctx, waits context.Context, p *write.Proposal) (*com
 	return attempts.Result, attempts.Err
 }
 
-// propose is one attempt. It gives back the line's place in service.imported.
+// propose is one attempt. It gives back the line's permit in service.imported.
 func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.Result, error) {
 	defer im.x.s.imported.Release(fair.OwnerOf(ctx), 1)
 	ctx, cancel := context.WithTimeout(ctx, im.x.timeout)

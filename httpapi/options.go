@@ -102,7 +102,7 @@ type settings struct {
 	AdminConcurrency int
 	// MaxConsumers bounds the requests that wait for a change. Each has a connection, unless it uses HTTP/2.
 	MaxConsumers int
-	// QueueWait is how long a request waits for a free place of its class.
+	// QueueWait is how long a request waits for a free permit of its class.
 	QueueWait time.Duration
 
 	// DefaultTimeout is the deadline of a request that names none, MaxTimeout the longest one.

@@ -54,7 +54,7 @@ func (x *exchange) handle() {
 	}
 }
 
-// checks are what a request must pass before it takes a place, cheapest first.
+// checks are what a request must pass before it takes a permit, cheapest first.
 var checks = []func(*exchange) error{
 	(*exchange).checkConnection,
 	(*exchange).checkHeaderSize,
@@ -148,7 +148,7 @@ func (x *exchange) checkState() error {
 	return x.s.backend.Diverged()
 }
 
-// serveWrite serves a request that changes something. It runs on the node that got it. leave frees its place.
+// serveWrite serves a request that changes something. It runs on the node that got it. leave frees its permit.
 func (x *exchange) serveWrite(leave func()) (*reply, error) {
 	if rep, err := x.redirect(); rep != nil || err != nil {
 		return rep, err
@@ -168,7 +168,7 @@ func (x *exchange) serveWrite(leave func()) (*reply, error) {
 		rep.complete()
 	}
 	if err == nil && x.write.HasTexts() {
-		leave() // free the place for other writes during the wait
+		leave() // free the permit for other writes during the wait
 		x.account.Release()
 		if !x.write.AwaitVectors(x.ctx()) {
 			rep.status = http.StatusAccepted

@@ -23,7 +23,7 @@ type route struct {
 	Serve func(c *call) (*reply, error)
 	// Stream is Serve for byStream: it reads the body itself.
 	Stream func(x *exchange) (*reply, error)
-	// Poll is Serve for a read that may wait. It takes a place of its class itself, and only while it reads.
+	// Poll is Serve for a read that may wait. It takes a permit of its class itself, and only while it reads.
 	Poll func(x *exchange) (*reply, error)
 	// Read is the same for reads of one state, which has the consistency that the client asked for.
 	Read func(c *call, v View) (*reply, error)
@@ -167,7 +167,7 @@ type reply struct {
 	etag        uint64 // a revision; 0: none
 	location    string
 	written     bool // the route has written the response itself
-	// complete, if set, finishes the body of a write that has succeeded, after the request has left its place.
+	// complete, if set, finishes the body of a write that has succeeded, after the request has released its permit.
 	complete func()
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // warnIfNoEmbedder is for a request that expected vectors of texts, and got none. If the collection has no embedder, it
-// says so in a header. A write's body has no place for that, and programs take a search's warning for a fault.
+// says so in a header. A write's body has no field for that, and programs take a search's warning for a fault.
 // A collection with its clients' vectors lacks nothing, so it gets the warning only if the request has asked to wait.
 func (c *call) warnIfNoEmbedder(waited bool) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Local})

@@ -60,9 +60,9 @@ type buffers struct {
 
 // undo is the inverse of one write.
 type undo struct {
-	cf     int
-	place  int32 // rangeDeletion: the newest one of the family
-	before row
+	cf       int
+	rowIndex int32 // rangeDeletion: the newest one of the family
+	before   row
 }
 
 const rangeDeletion = -1
@@ -171,10 +171,10 @@ func (b *Batch) Rollback(savepoint int) {
 	for i := len(b.undo) - 1; i >= s.undos; i-- {
 		u := &b.undo[i]
 		o := &b.overlays[u.cf]
-		if u.place == rangeDeletion {
+		if u.rowIndex == rangeDeletion {
 			o.ranges = o.ranges[:len(o.ranges)-1]
 		} else {
-			o.rows[u.place] = u.before
+			o.rows[u.rowIndex] = u.before
 		}
 	}
 	clear(b.undo[s.undos:])
@@ -244,7 +244,7 @@ func (b *Batch) get(cf int, key []byte) ([]byte, error) {
 		b.valueBuf = v
 	}
 	if own.know == unknown && b.counts(cf, key) {
-		r := &b.overlays[cf].rows[b.overlays[cf].place(key)]
+		r := &b.overlays[cf].rows[b.overlays[cf].rowIndex(key)]
 		r.know = readSum
 		if v != nil {
 			r.sum = rowSum(&b.accounts.hasher, cf, key, v)
@@ -312,10 +312,10 @@ func (b *Batch) deleteCounted(cf int, key []byte) {
 func (b *Batch) set(cf int, key []byte, r row, old snippet.Sum) {
 	b.change(cf, key, r.sum, old)
 	o := &b.overlays[cf]
-	place := o.place(key)
-	at := &o.rows[place]
+	rowIndex := o.rowIndex(key)
+	at := &o.rows[rowIndex]
 	if len(b.saves) > 0 {
-		b.undo = append(b.undo, undo{cf: cf, place: place, before: *at})
+		b.undo = append(b.undo, undo{cf: cf, rowIndex: rowIndex, before: *at})
 	}
 	b.seq++
 	r.key, r.seq = at.key, b.seq
@@ -332,7 +332,7 @@ func (b *Batch) deleteRange(cf int, lo, hi []byte) {
 	o := &b.overlays[cf]
 	o.ranges = append(o.ranges, tombstone{lo: lo, hi: hi, seq: b.seq})
 	if len(b.saves) > 0 {
-		b.undo = append(b.undo, undo{cf: cf, place: rangeDeletion})
+		b.undo = append(b.undo, undo{cf: cf, rowIndex: rangeDeletion})
 	}
 }
 
@@ -347,8 +347,8 @@ func (b *Batch) writeRows(at uint64) {
 		for _, t := range o.ranges {
 			b.rep.deleteRange(id, t.lo, t.hi)
 		}
-		for _, place := range o.between(nil, nil) {
-			r := &o.rows[place]
+		for _, rowIndex := range o.between(nil, nil) {
+			r := &o.rows[rowIndex]
 			key := append(b.key(), r.key...)
 			if r.know < written || o.covers(key, r.seq) {
 				continue

@@ -71,10 +71,10 @@ func (b *Batch) PutIdempotency(keyHash [32]byte, expiresMs int64, index uint64, 
 	b.rowBuf = v
 	digest := b.accounts.idemDigest(keyHash[:], v)
 	b.put(cfIdempotency, appendIdempotencyKey(b.key(), keyHash), v)
-	place := appendQueueKey(nil, expiresMs, index, seq)
-	putNew(b, cfIdempotency, place, binary.BigEndian.AppendUint64(keyHash[:], digest))
-	if b.idem.count == 1 || bytes.Compare(place, b.idem.from) < 0 {
-		b.idem.oldest, b.idem.from = expiresMs, place
+	queueKey := appendQueueKey(nil, expiresMs, index, seq)
+	putNew(b, cfIdempotency, queueKey, binary.BigEndian.AppendUint64(keyHash[:], digest))
+	if b.idem.count == 1 || bytes.Compare(queueKey, b.idem.from) < 0 {
+		b.idem.oldest, b.idem.from = expiresMs, queueKey
 	}
 	return b.usable()
 }
@@ -122,11 +122,11 @@ func (b *Batch) ExpireIdempotency(nowMs int64, maxRows int64, atMost int) (int, 
 	if atMost <= 0 || b.idem.count == 0 || (over <= 0 && b.idem.oldest > nowMs) {
 		return 0, nil
 	}
-	type place struct {
+	type queueEntry struct {
 		queue, row []byte
 		value      string
 	}
-	var expired []place
+	var expired []queueEntry
 	after := idemState{known: true, count: b.idem.count}
 	err := b.scanQueue(b.idem.from, func(expiresMs int64, key, value []byte) bool {
 		if len(expired) == atMost || (expiresMs > nowMs && int64(len(expired)) >= over) {
@@ -134,7 +134,7 @@ func (b *Batch) ExpireIdempotency(nowMs int64, maxRows int64, atMost int) (int, 
 			return false
 		}
 		expired = append(expired,
-			place{queue: bytes.Clone(key), row: append([]byte{idemRow}, value[:32]...), value: string(value)})
+			queueEntry{queue: bytes.Clone(key), row: append([]byte{idemRow}, value[:32]...), value: string(value)})
 		return true
 	})
 	if err != nil {

@@ -20,7 +20,7 @@ type indexedLen struct {
 	documents                                                            docindex.Mark
 }
 
-// vectorChange is a vector that was set, with its place in the batch, or removed if len is 0.
+// vectorChange is a vector that was set, with its offset in the batch, or removed if len is 0.
 type vectorChange struct {
 	coll     uint32
 	owner    snippet.Owner

@@ -324,7 +324,7 @@ func (s *scan) more() bool {
 		s.err = cError(cErr)
 		s.fill = min(2*s.fill, scanMaxFill)
 		if int(tombstones)-s.tombstones >= manyTombstones {
-			s.suspects.skipped(s.cf, s.place())
+			s.suspects.skipped(s.cf, s.reached())
 		}
 		s.tombstones = int(tombstones)
 		if rows > 0 {
@@ -345,8 +345,8 @@ func (s *scan) more() bool {
 	return false
 }
 
-// place returns the key up to which the scan has read.
-func (s *scan) place() []byte {
+// reached returns the key up to which the scan has read.
+func (s *scan) reached() []byte {
 	switch {
 	case len(s.last) > 0:
 		return s.last
@@ -358,9 +358,9 @@ func (s *scan) place() []byte {
 
 // noteFailure tells the database which keys the scan has failed to read.
 func (s *scan) noteFailure() {
-	lo, hi := s.place(), s.hi
+	lo, hi := s.reached(), s.hi
 	if s.flags&scanReverse != 0 {
-		lo, hi = s.lo, s.place()
+		lo, hi = s.lo, s.reached()
 	}
 	s.n.noteFailedScan(s.cf, bytes.Clone(lo), bytes.Clone(hi), s.flags)
 }

@@ -27,7 +27,7 @@ const (
 	Large Profile = "large"
 )
 
-// profileIndex is a profile's place in optionSpec.def.
+// profileIndex is a profile's index in optionSpec.def.
 var profileIndex = map[Profile]int{Small: 0, Default: 1, Large: 2}
 
 // profileMemory is a profile's memory budget in bytes.

@@ -81,10 +81,10 @@ func (r *rep) bytes() []byte {
 // overlay is what a batch knows of one column family: its own writes, so that it reads them, and
 // the sums of rows that it has read, so that it needn't read them again to replace them.
 type overlay struct {
-	// rows are in the order in which the batch first used their keys, and places finds them.
-	rows   []row
-	places map[string]int32
-	// sorted are the places of the first rows, by key.
+	// rows are in the order in which the batch first used their keys, and byKey finds them.
+	rows  []row
+	byKey map[string]int32
+	// sorted are the indexes of the first rows, by key.
 	sorted []int32
 	ranges []tombstone
 	// keys is an arena for the keys of rows, which saves an allocation for each. It outlives a reset.
@@ -99,7 +99,7 @@ type row struct {
 	key  string
 	know knowledge
 	sum  snippet.Sum // its part of the state hash
-	// off and len are the place of a written value in buffers.values.
+	// off and len are the extent of a written value in buffers.values.
 	off, len int
 	seq      int // the write's number, to compare with range deletions
 }
@@ -120,17 +120,17 @@ type tombstone struct {
 	seq    int
 }
 
-// place returns a key's place in rows.
-func (o *overlay) place(key []byte) int32 {
-	if i, ok := o.places[string(key)]; ok { // doesn't copy key
+// rowIndex returns a key's index in rows.
+func (o *overlay) rowIndex(key []byte) int32 {
+	if i, ok := o.byKey[string(key)]; ok { // doesn't copy key
 		return i
 	}
-	if o.places == nil {
-		o.places = make(map[string]int32)
+	if o.byKey == nil {
+		o.byKey = make(map[string]int32)
 	}
 	i := int32(len(o.rows))
 	k := o.copyKey(key)
-	o.places[k] = i
+	o.byKey[k] = i
 	o.rows = append(o.rows, row{key: k})
 	return i
 }
@@ -149,7 +149,7 @@ func (o *overlay) copyKey(key []byte) string {
 // lookup returns what the batch knows of a row.
 func (o *overlay) lookup(key []byte) row {
 	var r row
-	if i, ok := o.places[string(key)]; ok {
+	if i, ok := o.byKey[string(key)]; ok {
 		r = o.rows[i]
 	}
 	if o.covers(key, r.seq) {
@@ -171,7 +171,7 @@ func (o *overlay) covers(key []byte, seq int) bool {
 // fewNew is the number of new keys up to which they are inserted one by one.
 const fewNew = 64
 
-// between returns the places of the keys in [lo, hi), in order; an empty hi is no bound.
+// between returns the indexes of the keys in [lo, hi), in order; an empty hi is no bound.
 func (o *overlay) between(lo, hi []byte) []int32 {
 	few := len(o.rows)-len(o.sorted) <= fewNew
 	for i := len(o.sorted); i < len(o.rows); i++ {
@@ -207,10 +207,10 @@ func (o *overlay) reset() {
 	// Clearing a map takes time in proportion to its largest size, which small batches would pay for a large one.
 	if len(o.rows) <= fewNew {
 		for i := range o.rows {
-			delete(o.places, o.rows[i].key)
+			delete(o.byKey, o.rows[i].key)
 		}
 	} else {
-		clear(o.places)
+		clear(o.byKey)
 	}
 	clear(o.rows)
 	clear(o.ranges)

@@ -101,14 +101,14 @@ func (s *suspects) skipped(cf int, key []byte) {
 	}
 }
 
-// put adds a suspect. If there is no room, it replaces the one at a place, if there is such a place. The caller holds
-// mu.
-func (s *suspects) put(cf, place int, key []byte) {
+// put adds a suspect. If there is no room, it replaces the suspect at index victim, if that is in range. The caller
+// holds mu.
+func (s *suspects) put(cf, victim int, key []byte) {
 	switch {
 	case len(s.keys[cf]) < maxSuspects:
 		s.keys[cf] = append(s.keys[cf], string(key))
-	case place < maxSuspects:
-		s.keys[cf][place] = string(key)
+	case victim < maxSuspects:
+		s.keys[cf][victim] = string(key)
 	}
 	s.signal()
 }

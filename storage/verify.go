@@ -232,8 +232,8 @@ func (r *verifier) snippets() error {
 	var texts, vectors int64
 	err := r.each(cfSnippetMeta, func(key, value []byte) error {
 		sum := r.count(cfSnippetMeta, key, value)
-		owner, place, ok := snippet.CutOwner(key[min(len(key), 4):])
-		if !ok || len(place) != 12 {
+		owner, suffix, ok := snippet.CutOwner(key[min(len(key), 4):])
+		if !ok || len(suffix) != 12 {
 			r.problem("a snippet's key %x is no such key", key)
 			return nil
 		}

@@ -32,9 +32,9 @@ type backlog struct {
 // lane serves its owners round-robin, batch by batch, and each owner's collections in the same way.
 type lane struct {
 	turns fair.Queue[*pending]
-	// byPlace indexes the entries of turns by collection and owner. An entry that fill has emptied leaves byPlace at
+	// byCursor indexes the entries of turns by collection and owner. An entry that fill has emptied leaves byCursor at
 	// once, but stays in turns until its turn comes.
-	byPlace map[*place]map[fair.Owner]*pending
+	byCursor map[*scanCursor]map[fair.Owner]*pending
 	// newTexts counts the texts in each owner's pending.newer.
 	newTexts map[fair.Owner]uint64
 	spans    int
@@ -42,8 +42,8 @@ type lane struct {
 
 // pending is what one owner has waiting in one collection and lane. It is served in the order of its fields.
 type pending struct {
-	owner fair.Owner
-	place *place
+	owner  fair.Owner
+	cursor *scanCursor
 	// failed is the retry queue.
 	failed []group
 	// newer has the new texts in the order of writing, and older those from before the term, roughly the newest first.
@@ -66,23 +66,23 @@ func (q *backlog) bytes() int {
 }
 
 // addNew adds new texts. An owner may have up to maxExpress of them in the express lane.
-func (q *backlog) addNew(p *place, texts []snippet.NumberedText, maxExpress int) {
+func (q *backlog) addNew(cur *scanCursor, texts []snippet.NumberedText, maxExpress int) {
 	owners := make([]fair.Owner, len(texts))
 	// toAdd counts each owner's texts that are in no lane yet. They must all fit into the express lane, or else the
 	// first texts of every upload would take it.
 	toAdd := map[fair.Owner]uint64{}
 	for i := range texts {
-		owners[i] = ownerOf(p.coll, &texts[i])
+		owners[i] = ownerOf(cur.coll, &texts[i])
 		toAdd[owners[i]]++
 	}
 	for i, owner := range owners {
 		l := &q.bulk
 		fitsExpress := q.express.newTexts[owner]+toAdd[owner] <= uint64(maxExpress)
-		if fitsExpress && !q.waitsInBulk(p, owner) {
+		if fitsExpress && !q.waitsInBulk(cur, owner) {
 			l = &q.express
 		}
 		toAdd[owner]--
-		w := l.pending(p, owner)
+		w := l.pending(cur, owner)
 		w.newer = l.extend(w.newer, texts[i].Number)
 		l.newTexts[owner]++
 	}
@@ -90,37 +90,37 @@ func (q *backlog) addNew(p *place, texts []snippet.NumberedText, maxExpress int)
 
 // waitsInBulk reports whether an owner has work in the bulk lane that further new texts must not overtake: other new
 // texts, or retries in the same collection.
-func (q *backlog) waitsInBulk(p *place, owner fair.Owner) bool {
-	return q.bulk.newTexts[owner] > 0 || q.bulk.byPlace[p][owner].retries() > 0
+func (q *backlog) waitsInBulk(cur *scanCursor, owner fair.Owner) bool {
+	return q.bulk.newTexts[owner] > 0 || q.bulk.byCursor[cur][owner].retries() > 0
 }
 
 // addOld adds texts of a collection for which nobody waits, such as those from before the term.
-func (q *backlog) addOld(p *place, c *snippet.Collection, texts []snippet.NumberedText) {
+func (q *backlog) addOld(cur *scanCursor, c *snippet.Collection, texts []snippet.NumberedText) {
 	for i := range texts {
-		w := q.bulk.pending(p, ownerOf(c, &texts[i]))
+		w := q.bulk.pending(cur, ownerOf(c, &texts[i]))
 		w.older = q.bulk.extend(w.older, texts[i].Number)
 	}
 }
 
 // addRetry adds a group whose call has failed.
 func (q *backlog) addRetry(g group) {
-	w := q.bulk.pending(g.place, g.owner)
+	w := q.bulk.pending(g.cursor, g.owner)
 	w.failed = append(w.failed, g)
 }
 
 // pending returns what an owner has waiting in a collection. If there is no such entry, it adds one to the lane.
-func (l *lane) pending(p *place, owner fair.Owner) *pending {
-	if l.byPlace == nil {
-		l.byPlace = map[*place]map[fair.Owner]*pending{}
+func (l *lane) pending(cur *scanCursor, owner fair.Owner) *pending {
+	if l.byCursor == nil {
+		l.byCursor = map[*scanCursor]map[fair.Owner]*pending{}
 		l.newTexts = map[fair.Owner]uint64{}
 	}
-	if l.byPlace[p] == nil {
-		l.byPlace[p] = map[fair.Owner]*pending{}
+	if l.byCursor[cur] == nil {
+		l.byCursor[cur] = map[fair.Owner]*pending{}
 	}
-	w := l.byPlace[p][owner]
+	w := l.byCursor[cur][owner]
 	if w == nil {
-		w = &pending{owner: owner, place: p}
-		l.byPlace[p][owner] = w
+		w = &pending{owner: owner, cursor: cur}
+		l.byCursor[cur][owner] = w
 		l.turns.Push(owner, w)
 	}
 	return w
@@ -168,10 +168,10 @@ func (l *lane) forgetIfEmpty(w *pending) bool {
 		return false
 	}
 	// If fill has emptied w before its turn, the owner may have another pending by now, which must stay.
-	if owners := l.byPlace[w.place]; owners[w.owner] == w {
+	if owners := l.byCursor[w.cursor]; owners[w.owner] == w {
 		delete(owners, w.owner)
 		if len(owners) == 0 {
-			delete(l.byPlace, w.place)
+			delete(l.byCursor, w.cursor)
 		}
 	}
 	return true
@@ -225,17 +225,17 @@ func (k *taker) take(ctx context.Context, l *lane) (*batch, error) {
 
 // batchOf returns a retry of w that is due, or else up to model.Batch of its texts. It returns nil if there are none.
 func (k *taker) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, err error) {
-	if w.place.deleted {
+	if w.cursor.deleted {
 		// Empty w, so that take forgets it. Removing the spans with next keeps the lane's counters right.
 		w.failed = nil
 		for len(w.newer)+len(w.older) > 0 {
 			l.next(w, maxScan)
 		}
 	}
-	if w.place.coll == nil {
+	if w.cursor.coll == nil {
 		return nil, nil // the collection is gone, or can't be embedded at present
 	}
-	b = &batch{model: cmp.Or(w.place.model, k.model), coll: w.place.coll}
+	b = &batch{model: cmp.Or(w.cursor.model, k.model), coll: w.cursor.coll}
 
 	// Retries come first. A group is dropped if all its texts were deleted or got a vector meanwhile.
 	for k.nextRetry(w, &b.group) {
@@ -248,7 +248,7 @@ func (k *taker) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, err
 		}
 	}
 
-	b.group = group{place: w.place, owner: w.owner}
+	b.group = group{cursor: w.cursor, owner: w.owner}
 	if err := k.read(ctx, l, w, b); err != nil {
 		return nil, err
 	}
@@ -284,7 +284,7 @@ func (k *taker) read(ctx context.Context, l *lane, w *pending, b *batch) error {
 		if s.from == s.to {
 			break
 		}
-		texts, err := w.place.read(ctx, k.state, s)
+		texts, err := w.cursor.read(ctx, k.state, s)
 		if err != nil {
 			return err
 		}
@@ -294,10 +294,10 @@ func (k *taker) read(ctx context.Context, l *lane, w *pending, b *batch) error {
 	return nil
 }
 
-// fill gives the free places in a batch to any other owners in its collection and lane. Otherwise many owners with one
+// fill gives the spare room in a batch to any other owners in its collection and lane. Otherwise many owners with one
 // text each would cost as many calls.
 func (k *taker) fill(ctx context.Context, l *lane, b *batch) error {
-	for _, w := range l.byPlace[b.group.place] {
+	for _, w := range l.byCursor[b.group.cursor] {
 		if len(b.texts) == k.Batch {
 			break
 		}

@@ -174,10 +174,10 @@ func TestTheBacklogIsBounded(t *testing.T) {
 	m := newModel("e", Options{Dimensions: 8}.WithDefaults(), newMetrics(nil))
 	work := newTerm(&Embedders{met: m.met, models: map[string]*model{"e": m}, progress: map[uint32]*progress{}})
 	const texts = 1 << 40
-	places := work.withWork(collectionOf(texts))
+	cursors := work.withWork(collectionOf(texts))
 	for more := true; more; {
 		var err error
-		if more, err = work.scan(t.Context(), unembedded{owners: []string{"a", "b"}}, places); err != nil {
+		if more, err = work.scan(t.Context(), unembedded{owners: []string{"a", "b"}}, cursors); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -185,8 +185,8 @@ func TestTheBacklogIsBounded(t *testing.T) {
 	if q.bytes() < maxBacklogBytes/2 || q.bytes() > maxBacklogBytes/2+scanStep*spanBytes {
 		t.Errorf("the backlog has %d bytes", q.bytes())
 	}
-	places = work.withWork(collectionOf(texts + 1))
-	if _, err := work.scan(t.Context(), unembedded{owners: []string{"c"}}, places); err != nil {
+	cursors = work.withWork(collectionOf(texts + 1))
+	if _, err := work.scan(t.Context(), unembedded{owners: []string{"c"}}, cursors); err != nil {
 		t.Fatal(err)
 	}
 	if q.express.turns.Len() != 1 {

@@ -69,53 +69,53 @@ func (t *term) scanOutdated(ctx context.Context, state State, all []snippet.Coll
 	left := uint64(maxOutdatedScan)
 	for i := range all {
 		c := &all[i]
-		p := t.places[c.ID]
-		if p == nil || p.dropping {
+		cur := t.cursors[c.ID]
+		if cur == nil || cur.dropping {
 			continue
 		}
 		if c.Embedded == 0 {
-			p.checked = c.NextSnippet // the vectors that these texts get will be of the composed form
+			cur.checked = c.NextSnippet // the vectors that these texts get will be of the composed form
 		}
-		t.recordChecked(p, c)
-		q := t.backlogs[p.embedder]
+		t.recordChecked(cur, c)
+		q := t.backlogs[cur.embedder]
 		isFull := q.bytes() >= maxBacklogBytes/2 // then a batch that finishes causes another poll
-		if p.checked == c.NextSnippet || isFull {
+		if cur.checked == c.NextSnippet || isFull {
 			continue
 		}
 		if left == 0 {
 			return true, nil
 		}
-		s := span{p.checked, min(p.checked+left, c.NextSnippet)}
+		s := span{cur.checked, min(cur.checked+left, c.NextSnippet)}
 		texts, err := readOutdated(ctx, state, c.ID, s)
 		if err != nil {
 			return false, err
 		}
 		left -= s.to - s.from
-		p.checked = s.to
-		if len(texts) > 0 && p.outdated == nil {
-			p.outdated = &place{embedder: p.embedder, replaces: true}
-			p.firstOutdated = texts[0].Number
+		cur.checked = s.to
+		if len(texts) > 0 && cur.outdated == nil {
+			cur.outdated = &scanCursor{embedder: cur.embedder, replaces: true}
+			cur.firstOutdated = texts[0].Number
 			t.log.Info("snippets that aren't in composed form (Unicode NFC) are embedded again", "collection", c.Name)
 		}
-		q.addOld(p.outdated, c, texts)
-		more = more || len(texts) > 0 || p.checked < c.NextSnippet
+		q.addOld(cur.outdated, c, texts)
+		more = more || len(texts) > 0 || cur.checked < c.NextSnippet
 	}
 	return more, nil
 }
 
 // recordChecked stores how far a collection is free of outdated vectors, so that later leaders don't read that part
 // again. It stops at the first one that this term has found: the next leader sees whether all were replaced.
-func (t *term) recordChecked(p *place, c *snippet.Collection) {
-	below := p.checked
-	if p.outdated != nil {
-		below = p.firstOutdated
+func (t *term) recordChecked(cur *scanCursor, c *snippet.Collection) {
+	below := cur.checked
+	if cur.outdated != nil {
+		below = cur.firstOutdated
 	}
 	// The last write is still in flight, or an import has lowered the number for the next leader.
-	mustWait := c.CheckedBelow < p.recorded
+	mustWait := c.CheckedBelow < cur.recorded
 	if mustWait || below < c.CheckedBelow+checkedStep {
 		return
 	}
-	p.recorded = below
+	cur.recorded = below
 	set := &command.SetVectors{CollectionId: c.ID, CheckedBelow: below}
 	mutation := &command.Mutation{Collection: c.Name, Op: &command.Mutation_SetVectors{SetVectors: set}}
 	t.batches.Go(func() {

@@ -30,9 +30,9 @@ type otherShards struct {
 // mayEmbed reports whether a model's vectors fit those of a collection, and notes in its progress why they don't. The
 // other shards are asked in the background, so that one that is down delays no other collection. Embedders.mu must be
 // held.
-func (t *term) mayEmbed(m *model, c *snippet.Collection, p *place) bool {
+func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 	err := m.matches(c)
-	others := &p.others
+	others := &cur.others
 	cluster, ok := t.node.(Cluster)
 	// If this shard has vectors and their model's name, matches has compared the model with that, which is enough.
 	hasOwnRecord := c.Embedded > 0 && c.Model != ""
@@ -46,7 +46,7 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, p *place) bool {
 		others.asking = true
 		t.batches.Go(func() {
 			pause := newPause(retryPause, maxOtherShardsPause)
-			for !t.askOtherShards(cluster, m, c, p) {
+			for !t.askOtherShards(cluster, m, c, cur) {
 				if !contract.Pause(t.ctx, pause.NextBackOff()) {
 					return // the term has ended
 				}
@@ -58,20 +58,20 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, p *place) bool {
 }
 
 // askOtherShards compares the model with those of the other shards once. done is false if they must be asked again.
-func (t *term) askOtherShards(cluster Cluster, m *model, c *snippet.Collection, p *place) (done bool) {
+func (t *term) askOtherShards(cluster Cluster, m *model, c *snippet.Collection, cur *scanCursor) (done bool) {
 	ctx, cancel := context.WithTimeout(t.ctx, otherShardsTimeout)
 	defer cancel()
 	err := cluster.CheckOtherShards(ctx, c.Name, m.checkModel)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p.others.err = err
+	cur.others.err = err
 	if err == nil {
-		p.others.fitUntil = time.Now().Add(otherShardsValidity)
+		cur.others.fitUntil = time.Now().Add(otherShardsValidity)
 	}
 	// Another shard may drop its conflicting vectors without any write to this shard, and only such a write would
 	// cause a poll. So keep asking while texts wait.
-	textsWait := p.others.wanted && !p.deleted
-	p.others.asking = err != nil && textsWait
+	textsWait := cur.others.wanted && !cur.deleted
+	cur.others.asking = err != nil && textsWait
 	t.pollAgain()
-	return !p.others.asking
+	return !cur.others.asking
 }

@@ -43,17 +43,17 @@ func TestOnlyAShardWithoutVectorsWaitsForTheOthers(t *testing.T) {
 		} {
 			node.now.Store(&test.others)
 			// Poll every second, for longer than a pause with its jitter.
-			var places []*place
+			var cursors []*scanCursor
 			for range 2 * maxOtherShardsPause / time.Second {
 				time.Sleep(time.Second)
 				work.withWork(all)
 				synctest.Wait()
-				places = work.withWork(all)
+				cursors = work.withWork(all)
 			}
 			refusal := work.progress[2].refusal
-			if len(places) == 0 || (len(places) == 2) != (test.refusal == "") ||
+			if len(cursors) == 0 || (len(cursors) == 2) != (test.refusal == "") ||
 				(refusal == nil) != (test.refusal == "") || !strings.Contains(fmt.Sprint(refusal), test.refusal) {
-				t.Errorf("%+v: %d collections are embedded, %v", test.others, len(places), refusal)
+				t.Errorf("%+v: %d collections are embedded, %v", test.others, len(cursors), refusal)
 			}
 		}
 	})

@@ -29,8 +29,8 @@ const (
 // the state right before each call, so a text that was deleted meanwhile is never sent.
 type group struct {
 	numbers []uint64
-	place   *place
-	// owner is the one whose turn the call takes. Texts of others may fill its free places.
+	cursor  *scanCursor
+	// owner is the one whose turn the call takes. Texts of others may fill the rest of the batch.
 	owner fair.Owner
 	// The other fields are for retries.
 
@@ -63,7 +63,7 @@ func (g *group) read(ctx context.Context, state State) (texts []snippet.Numbered
 			to++
 			i++
 		}
-		found, err := g.place.read(ctx, state, span{from, to})
+		found, err := g.cursor.read(ctx, state, span{from, to})
 		if err != nil {
 			return nil, err
 		}
@@ -165,7 +165,7 @@ func (t *term) giveUp(b *batch, err error) {
 	})
 	if first {
 		outcome := "gets no vector, because the model fails for its text"
-		if b.group.place.replaces {
+		if b.group.cursor.replaces {
 			outcome = "keeps the vector of its decomposed text"
 		}
 		t.log.Warn("a snippet "+outcome+"; more of them are only counted",
@@ -179,7 +179,7 @@ func (b *batch) only(number uint64) *batch {
 	i := slices.IndexFunc(b.texts, func(text snippet.NumberedText) bool { return text.Number == number })
 	one.texts = b.texts[i : i+1]
 	one.group.numbers = []uint64{number}
-	one.group.owner = ownerOf(b.coll, &b.texts[i]) // the text may have filled a free place in another owner's batch
+	one.group.owner = ownerOf(b.coll, &b.texts[i]) // the text may have filled up another owner's batch
 	return &one
 }
 
@@ -190,7 +190,7 @@ func (b *batch) split(slow bool) (groups []group) {
 	for i := range b.texts {
 		owner := ownerOf(b.coll, &b.texts[i])
 		if i == 0 || groups[len(groups)-1].owner != owner { // an owner's texts are adjacent
-			groups = append(groups, group{place: b.group.place, owner: owner, slow: slow})
+			groups = append(groups, group{cursor: b.group.cursor, owner: owner, slow: slow})
 		}
 		g := &groups[len(groups)-1]
 		g.numbers = append(g.numbers, b.texts[i].Number)

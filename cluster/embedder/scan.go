@@ -18,10 +18,10 @@ const (
 	recent = 1000
 )
 
-// place is how far a collection has been scanned for texts without a vector: new texts from next up, and the older
+// scanCursor is how far a collection has been scanned for texts without a vector: new texts from next up, and the older
 // ones from old down. The scan runs ahead of the model, because an owner's texts can only get their turn once they
 // have been found.
-type place struct {
+type scanCursor struct {
 	next, old uint64
 	// first is the collection's NextSnippet at the first poll, and unfound an upper bound for the texts that are left to
 	// find below it. At 0 the scan of old texts ends, so a short backlog doesn't cost a scan of the whole collection.
@@ -45,23 +45,23 @@ type place struct {
 	checked, recorded uint64
 	// outdated stands for the collection in the backlog of the texts that have such vectors, so that these get batches
 	// of their own. It is nil until one is found. It has replaces set, and nothing of the scan.
-	outdated *place
+	outdated *scanCursor
 	// firstOutdated is the number of the first such text, if outdated isn't nil.
 	firstOutdated uint64
 	replaces      bool
 }
 
-// read returns the texts in a span that a place's batches are for.
-func (p *place) read(ctx context.Context, state State, s span) ([]snippet.NumberedText, error) {
-	if p.replaces {
-		return readOutdated(ctx, state, p.coll.ID, s)
+// read returns the texts in a span that a cursor's batches are for.
+func (cur *scanCursor) read(ctx context.Context, state State, s span) ([]snippet.NumberedText, error) {
+	if cur.replaces {
+		return readOutdated(ctx, state, cur.coll.ID, s)
 	}
-	return state.Unembedded(ctx, p.coll.ID, s.from, s.to)
+	return state.Unembedded(ctx, cur.coll.ID, s.from, s.to)
 }
 
-func newPlace(c *snippet.Collection) *place {
+func newScanCursor(c *snippet.Collection) *scanCursor {
 	start := c.NextSnippet - min(recent, c.NextSnippet)
-	return &place{
+	return &scanCursor{
 		next: start, old: start, first: c.NextSnippet, unfound: c.Unembedded(),
 		embedder: c.Embedder, dropping: c.StaleBelow > 0,
 		checked: c.CheckedBelow, recorded: c.CheckedBelow,
@@ -69,59 +69,59 @@ func newPlace(c *snippet.Collection) *place {
 }
 
 // scan adds texts without a vector to the backlogs. more says that another scan could go on at once.
-func (t *term) scan(ctx context.Context, state State, places []*place) (more bool, err error) {
-	places = slices.DeleteFunc(places, func(p *place) bool { return !t.scansNew(p) && !t.scansOld(p) })
-	for _, p := range places {
-		share := uint64(max(maxScan/len(places), minScan))
-		q := t.backlogs[p.embedder]
-		maxExpress := min(t.models[p.embedder].Batch, expressTexts)
-		for end := min(p.next+share, p.coll.NextSnippet); p.next < end && t.scansNew(p); {
-			s := span{p.next, min(p.next+scanStep, end)}
-			texts, err := t.find(ctx, state, p, s)
+func (t *term) scan(ctx context.Context, state State, cursors []*scanCursor) (more bool, err error) {
+	cursors = slices.DeleteFunc(cursors, func(cur *scanCursor) bool { return !t.scansNew(cur) && !t.scansOld(cur) })
+	for _, cur := range cursors {
+		share := uint64(max(maxScan/len(cursors), minScan))
+		q := t.backlogs[cur.embedder]
+		maxExpress := min(t.models[cur.embedder].Batch, expressTexts)
+		for end := min(cur.next+share, cur.coll.NextSnippet); cur.next < end && t.scansNew(cur); {
+			s := span{cur.next, min(cur.next+scanStep, end)}
+			texts, err := t.find(ctx, state, cur, s)
 			if err != nil {
 				return false, err
 			}
-			q.addNew(p, texts, maxExpress)
-			p.next = s.to
+			q.addNew(cur, texts, maxExpress)
+			cur.next = s.to
 		}
-		for end := p.old - min(share, p.old); p.old > end && t.scansOld(p); {
-			s := span{p.old - min(scanStep, p.old-end), p.old}
-			texts, err := t.find(ctx, state, p, s)
+		for end := cur.old - min(share, cur.old); cur.old > end && t.scansOld(cur); {
+			s := span{cur.old - min(scanStep, cur.old-end), cur.old}
+			texts, err := t.find(ctx, state, cur, s)
 			if err != nil {
 				return false, err
 			}
-			q.addOld(p, p.coll, texts)
-			p.old = s.from
+			q.addOld(cur, cur.coll, texts)
+			cur.old = s.from
 		}
-		more = more || t.scansNew(p) || t.scansOld(p)
+		more = more || t.scansNew(cur) || t.scansOld(cur)
 	}
 	return more, nil
 }
 
 // scansNew reports whether a collection has new texts left to scan, and the backlog has room for them.
-func (t *term) scansNew(p *place) bool {
-	return p.next < p.coll.NextSnippet && t.backlogs[p.embedder].bytes() < maxBacklogBytes
+func (t *term) scansNew(cur *scanCursor) bool {
+	return cur.next < cur.coll.NextSnippet && t.backlogs[cur.embedder].bytes() < maxBacklogBytes
 }
 
 // scansOld is scansNew for the texts from before the term.
-func (t *term) scansOld(p *place) bool {
-	return p.old > 0 && p.unfound > 0 && t.backlogs[p.embedder].bytes() < maxBacklogBytes/2
+func (t *term) scansOld(cur *scanCursor) bool {
+	return cur.old > 0 && cur.unfound > 0 && t.backlogs[cur.embedder].bytes() < maxBacklogBytes/2
 }
 
 // find returns the texts in a span that are to be embedded.
-func (t *term) find(ctx context.Context, state State, p *place, s span) ([]snippet.NumberedText, error) {
-	found, err := p.read(ctx, state, s)
+func (t *term) find(ctx context.Context, state State, cur *scanCursor, s span) ([]snippet.NumberedText, error) {
+	found, err := cur.read(ctx, state, s)
 	for i := range found {
-		if found[i].Number < p.first && p.unfound > 0 {
-			p.unfound--
+		if found[i].Number < cur.first && cur.unfound > 0 {
+			cur.unfound--
 		}
 	}
 	texts := slices.DeleteFunc(found, func(text snippet.NumberedText) bool {
 		return strings.TrimSpace(text.Content) == "" // servers reject empty texts
 	})
 	if blank := len(found) - len(texts); blank > 0 {
-		t.met.text(p.embedder, "refused", blank)
-		t.note(p.coll.ID, func(p *progress) { p.Refused += uint64(blank) })
+		t.met.text(cur.embedder, "refused", blank)
+		t.note(cur.coll.ID, func(cur *progress) { cur.Refused += uint64(blank) })
 	}
 	return texts, err
 }

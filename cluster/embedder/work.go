@@ -34,10 +34,10 @@ const (
 // them. So a leader takes over without knowing what its predecessor did.
 type term struct {
 	*Embedders
-	ctx    context.Context // ends with the term
-	end    context.CancelCauseFunc
-	began  time.Time
-	places map[uint32]*place
+	ctx     context.Context // ends with the term
+	end     context.CancelCauseFunc
+	began   time.Time
+	cursors map[uint32]*scanCursor
 	// backlogs are by the name of the embedder.
 	backlogs map[string]*backlog
 	// chosen says for each collection with work to do whether it gets its embedder's present or former settings. It has
@@ -59,7 +59,7 @@ type term struct {
 
 func newTerm(e *Embedders) *term {
 	t := &term{
-		Embedders: e, places: map[uint32]*place{}, backlogs: map[string]*backlog{}, finished: make(chan struct{}, 1),
+		Embedders: e, cursors: map[uint32]*scanCursor{}, backlogs: map[string]*backlog{}, finished: make(chan struct{}, 1),
 		began: time.Now(),
 	}
 	for name := range e.models {
@@ -187,11 +187,11 @@ func (t *term) poll(applied uint64) (more bool) {
 	}
 	t.seen, t.wake, t.collections = applied, time.Time{}, len(all)
 	t.chooseSettings(ctx, all)
-	places := t.withWork(all)
+	cursors := t.withWork(all)
 	if t.ctx.Err() != nil {
 		return false
 	}
-	if more, err = t.scan(ctx, state, places); err != nil {
+	if more, err = t.scan(ctx, state, cursors); err != nil {
 		t.end(err)
 		return false
 	}
@@ -281,28 +281,28 @@ func (t *term) chooseSettings(ctx context.Context, all []snippet.Collection) {
 
 // mayHaveWork reports whether texts of a collection lack a vector, or some were found with an outdated one.
 func (t *term) mayHaveWork(c *snippet.Collection) bool {
-	p := t.places[c.ID]
-	return c.Snippets != c.Embedded || c.StaleBelow > 0 || p != nil && p.outdated != nil
+	cur := t.cursors[c.ID]
+	return c.Snippets != c.Embedded || c.StaleBelow > 0 || cur != nil && cur.outdated != nil
 }
 
-// withWork updates the places, and returns those of the collections that have snippets without a vector. It also moves
+// withWork updates the cursors, and returns those of the collections that have snippets without a vector. It also moves
 // the groups that have failed to the backlogs.
-func (t *term) withWork(all []snippet.Collection) (list []*place) {
+func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 	pending := map[string]uint64{}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, g := range t.retries {
-		t.backlogs[g.place.embedder].addRetry(g)
+		t.backlogs[g.cursor.embedder].addRetry(g)
 	}
 	t.retries = nil
 	t.polls++
 	for i := range all {
 		c := &all[i]
-		p := t.places[c.ID]
+		cur := t.cursors[c.ID]
 		stale := c.StaleBelow > 0
 		chosen, hasChoice := t.chosen[c.ID]
-		if p != nil && (p.embedder != c.Embedder || stale && !p.dropping ||
-			chosen != nil && p.model != nil && chosen != p.model) {
+		if cur != nil && (cur.embedder != c.Embedder || stale && !cur.dropping ||
+			chosen != nil && cur.model != nil && chosen != cur.model) {
 			t.end(errSettings) // the batches in flight would store vectors of the old model
 			return nil
 		}
@@ -311,53 +311,53 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 			continue
 		}
 		pending[c.Embedder] += c.Unembedded()
-		if p != nil && p.outdated != nil {
-			p.outdated.model = chosen
-			p.outdated.coll = nil
+		if cur != nil && cur.outdated != nil {
+			cur.outdated.model = chosen
+			cur.outdated.coll = nil
 			isChosen := chosen != nil || !hasChoice
 			if isChosen && cmp.Or(chosen, m).matches(c) == nil {
-				p.outdated.coll = c
+				cur.outdated.coll = c
 			}
 		}
 		if hasChoice {
 			if m = chosen; m == nil {
-				if p != nil {
-					p.lastPoll, p.coll = t.polls, nil
+				if cur != nil {
+					cur.lastPoll, cur.coll = t.polls, nil
 				}
 				continue
 			}
 		}
-		if p == nil || p.dropping && !stale {
-			p = newPlace(c)
-			t.places[c.ID] = p
+		if cur == nil || cur.dropping && !stale {
+			cur = newScanCursor(c)
+			t.cursors[c.ID] = cur
 			t.progress[c.ID] = &progress{}
 			if stale {
 				t.batches.Go(func() { t.drop(m, c) })
 			}
 		}
-		p.lastPoll, p.coll, p.model = t.polls, nil, cmp.Or(chosen, p.model)
+		cur.lastPoll, cur.coll, cur.model = t.polls, nil, cmp.Or(chosen, cur.model)
 		if stale {
 			continue
 		}
 		if c.Snippets == c.Embedded {
-			p.next, p.old = c.NextSnippet, 0
-			p.coll = c // so that the taker reads, and thereby drops, its stale numbers in the backlog
-			p.others.wanted, t.progress[c.ID].refusal = false, nil
-		} else if t.mayEmbed(m, c, p) {
-			p.coll = c
-			list = append(list, p)
+			cur.next, cur.old = c.NextSnippet, 0
+			cur.coll = c // so that the taker reads, and thereby drops, its stale numbers in the backlog
+			cur.others.wanted, t.progress[c.ID].refusal = false, nil
+		} else if t.mayEmbed(m, c, cur) {
+			cur.coll = c
+			list = append(list, cur)
 		}
 	}
-	maps.DeleteFunc(t.places, func(id uint32, p *place) bool {
-		if p.lastPoll != t.polls {
-			p.deleted, p.coll = true, nil
+	maps.DeleteFunc(t.cursors, func(id uint32, cur *scanCursor) bool {
+		if cur.lastPoll != t.polls {
+			cur.deleted, cur.coll = true, nil
 			delete(t.progress, id)
-			if p.outdated != nil {
-				p.outdated.deleted = true
-				p.outdated.coll = nil
+			if cur.outdated != nil {
+				cur.outdated.deleted = true
+				cur.outdated.coll = nil
 			}
 		}
-		return p.deleted
+		return cur.deleted
 	})
 	for name := range t.models {
 		t.met.wait(name, pending[name])

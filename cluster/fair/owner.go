@@ -1,6 +1,6 @@
 // Package fair shares what requests queue for among their owners.
 //
-// A request's context says for which Owner it waits. A Semaphore shares places or bytes by max-min fairness, and a
+// A request's context says for which Owner it waits. A Semaphore shares permits or bytes by max-min fairness, and a
 // Queue serves its owners round-robin. Both are work-conserving: an owner who is alone may use all.
 package fair
 

@@ -62,13 +62,13 @@ type Files struct {
 	// files are in the order of their frames. removed is how many there were before them.
 	files   []*os.File
 	removed uint32
-	// places has the entries from index first on.
-	first  uint64
-	places []place
+	// locations has the entries from index first on.
+	first     uint64
+	locations []location
 }
 
-// place is where the record of an entry is. Files are counted from the first one that was opened.
-type place struct{ file, offset, length uint32 }
+// location is where the record of an entry is. Files are counted from the first one that was opened.
+type location struct{ file, offset, length uint32 }
 
 // FilesOptions configure OpenFiles. The zero value is usable.
 type FilesOptions struct {
@@ -256,16 +256,16 @@ func (f *Files) apply(body []byte) error {
 func (f *Files) add(index uint64, lengths []uint32) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next := f.first + uint64(len(f.places))
-	if len(f.places) > 0 && index < next {
+	next := f.first + uint64(len(f.locations))
+	if len(f.locations) > 0 && index < next {
 		return fmt.Errorf("entry %d is written again", index)
 	}
 	if index != next {
-		f.first, f.places = index, nil
+		f.first, f.locations = index, nil
 	}
 	offset := uint32(f.end) + frameHeaderBytes + 1 + 8
 	for _, length := range lengths {
-		f.places = append(f.places, place{f.removed + uint32(len(f.files)) - 1, offset + 4, length})
+		f.locations = append(f.locations, location{f.removed + uint32(len(f.files)) - 1, offset + 4, length})
 		offset += 4 + length
 	}
 	return nil
@@ -276,15 +276,15 @@ func (f *Files) add(index uint64, lengths []uint32) error {
 func (f *Files) remove(first, last uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	end := f.first + uint64(len(f.places))
+	end := f.first + uint64(len(f.locations))
 	switch {
 	case last < f.first || first >= end:
 	case first > f.first:
-		f.places = f.places[:first-f.first]
+		f.locations = f.locations[:first-f.first]
 	case last >= end-1:
-		f.places = nil
+		f.locations = nil
 	default:
-		f.places = slices.Clone(f.places[last+1-f.first:]) // frees the memory
+		f.locations = slices.Clone(f.locations[last+1-f.first:]) // frees the memory
 		f.first = last + 1
 	}
 }
@@ -304,10 +304,10 @@ func (f *Files) LastIndex() (uint64, error) {
 func (f *Files) bounds() (first, last uint64) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	if len(f.places) == 0 {
+	if len(f.locations) == 0 {
 		return 0, 0
 	}
-	return f.first, f.first + uint64(len(f.places)) - 1
+	return f.first, f.first + uint64(len(f.locations)) - 1
 }
 
 // GetLog reads an entry; raft.ErrLogNotFound if there is none.
@@ -323,19 +323,19 @@ func (f *Files) GetLog(index uint64, l *raft.Log) error {
 func (f *Files) EntryBytes(index uint64) uint64 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	if index < f.first || index-f.first >= uint64(len(f.places)) {
+	if index < f.first || index-f.first >= uint64(len(f.locations)) {
 		return 0
 	}
-	return uint64(f.places[index-f.first].length) - recordOverhead
+	return uint64(f.locations[index-f.first].length) - recordOverhead
 }
 
 func (f *Files) record(index uint64) ([]byte, error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	if index < f.first || index-f.first >= uint64(len(f.places)) {
+	if index < f.first || index-f.first >= uint64(len(f.locations)) {
 		return nil, raft.ErrLogNotFound
 	}
-	p := f.places[index-f.first]
+	p := f.locations[index-f.first]
 	record := make([]byte, p.length)
 	_, err := f.files[p.file-f.removed].ReadAt(record, int64(p.offset))
 	return record, err
@@ -527,8 +527,8 @@ func (f *Files) takeUnused(keep int) *os.File {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	unused := len(f.files) - 1
-	if len(f.places) > 0 {
-		unused = int(f.places[0].file - f.removed)
+	if len(f.locations) > 0 {
+		unused = int(f.locations[0].file - f.removed)
 	}
 	if unused <= keep {
 		return nil

@@ -14,7 +14,7 @@ import (
 )
 
 // entryOverhead is added to the data of each entry, for its record and its
-// place in memory. Without it, a log of many tiny entries would look free.
+// location in memory. Without it, a log of many tiny entries would look free.
 const entryOverhead = 64
 
 // Log is a fail-stop raft.LogStore that knows how many bytes are behind each

@@ -87,9 +87,9 @@ func (r *route) shard(c *command.Catalog) string {
 // target returns the shard that owns the route's slot after the running migration.
 func (r *route) target(c *command.Catalog) string { return targetOf(c, r.slot) }
 
-// needsPlace reports whether the shard must be told more than it assumes of a mutation without a Place, which is a
-// first look in the slot of the id.
-func (r *route) needsPlace() bool {
+// needsRoutingHint reports whether the shard must be told more than it assumes of a mutation without a Place, which is
+// a first look in the slot of the id.
+func (r *route) needsRoutingHint() bool {
 	hasProof := r.fencedVersion != 0 || r.redirect != nil || r.idReleased
 	return r.slot != r.idSlot || hasProof
 }
@@ -108,7 +108,7 @@ func (p *plan) routed(c *command.Catalog, i int) (*command.Mutation, string) {
 		Collection: o.mutation.GetCollection(), Condition: o.mutation.GetCondition(), Op: o.mutation.GetOp(),
 		ExistingCollection: o.mutation.GetExistingCollection(),
 	}
-	if at.needsPlace() {
+	if at.needsRoutingHint() {
 		m.Place = &command.Place{
 			Slot:           uint32(at.slot),
 			IdEntryVersion: at.entryVersion,

@@ -17,8 +17,8 @@ import (
 // returns CHUNKS_NEEDED. The router then stages the snippets in that shard, and repeats the put with a reference to
 // them. So a put that is redirected, replayed or fails its condition never sends its snippets.
 
-// placeBytes is the most that routing adds to a command, as command.Place.
-const placeBytes = 64
+// routingBytes is the most that routing adds to a command, as command.Place.
+const routingBytes = 64
 
 // staging has the snippets of one large put, and knows where they are staged.
 type staging struct {
@@ -34,7 +34,7 @@ type staging struct {
 // without its snippets. Any other command is returned as it is, with a nil staging.
 func newStaging(c *command.Command) (*staging, *command.Command, error) {
 	put := c.GetMutation().GetPutDocument()
-	if !mayExceedEntry(put) || proto.Size(c)+placeBytes+command.CommandOverhead <= command.MaxEntryBytes {
+	if !mayExceedEntry(put) || proto.Size(c)+routingBytes+command.CommandOverhead <= command.MaxEntryBytes {
 		return nil, c, nil
 	}
 	st := &staging{}

@@ -232,7 +232,7 @@ func (tx *transactions) prepare(
 				commit.Operations[i].Result = r.GetItems()[k]
 			}
 		case failed < len(parts[n]):
-			// The participant has refused its part. Commit carries the refusal, at the place of the mutation that
+			// The participant has refused its part. Commit carries the refusal, at the index of the mutation that
 			// failed.
 			commit.Operations[parts[n][failed]].Result = r
 		}

@@ -97,13 +97,13 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 // location returns the first line of a hit, in pieces that must not be broken. It begins with FILE:LINE, which
 // terminals and editors can open.
 func (p hitPage) location(hit *wire.Hit, source hitSource, page string) []string {
-	place := []string{fileStyle + display.Clean(hit.ID) + noStyle}
+	location := []string{fileStyle + display.Clean(hit.ID) + noStyle}
 	var facts []string
 	switch line := source.line(hit.Index); {
 	case line > 0:
-		place[0] += ":" + lineStyle + strconv.Itoa(line) + noStyle
+		location[0] += ":" + lineStyle + strconv.Itoa(line) + noStyle
 	case page != "":
-		place = append(place, ", ", lineStyle+"page "+page+noStyle)
+		location = append(location, ", ", lineStyle+"page "+page+noStyle)
 	case hit.Index > 0:
 		facts = append(facts, fmt.Sprintf("index %d ", hit.Index), "· ")
 	}
@@ -118,7 +118,7 @@ func (p hitPage) location(hit *wire.Hit, source hitSource, page string) []string
 		facts = append(facts, " ", "· weak match")
 	}
 	facts[0] = faintStyle + facts[0]
-	return slices.Concat(place, []string{gap}, facts, []string{noStyle})
+	return slices.Concat(location, []string{gap}, facts, []string{noStyle})
 }
 
 // passage returns the rows of a text around its best matches. Source code has its line numbers.
@@ -131,7 +131,8 @@ func (p hitPage) passage(lines []textLine, words *wordMarker) []string {
 	}
 	var rows []string
 	for _, line := range lines {
-		// A line may wrap into several rows. Only the first has the line number, and the others leave its place blank.
+		// A line may wrap into several rows. Only the first has the line number, and the others leave that column
+		// blank.
 		blank := margin
 		if digits > 0 {
 			blank += strings.Repeat(" ", digits) + gap

@@ -178,7 +178,7 @@ func (o *Options) isBetterHeader(row topRow, other []string, below [][]string) b
 	if others > 0 {
 		return false
 	}
-	if o.namesTextByPlace(len(other)) { // the table has no header, unless it is one that leaves this column unnamed
+	if o.namesTextByNumber(len(other)) { // the table has no header, unless it is one that leaves this column unnamed
 		return own > others && o.hasTextColumn(columnNamesOf(row.cells))
 	}
 	if isNameAboveSentences(other, below) {
@@ -188,8 +188,8 @@ func (o *Options) isBetterHeader(row topRow, other []string, below [][]string) b
 	return own >= 0 && own > others
 }
 
-// namesTextByPlace reports whether the user has named the text as in "column_3", in a table with so many columns.
-func (o *Options) namesTextByPlace(columns int) bool {
+// namesTextByNumber reports whether the user has named the text as in "column_3", in a table with so many columns.
+func (o *Options) namesTextByNumber(columns int) bool {
 	return len(o.Text) > 0 && o.hasTextColumn(columnNamesOf(make([]string, columns)))
 }
 

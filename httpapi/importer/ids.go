@@ -28,7 +28,7 @@ func (in *input) id(own string, rec *record) (string, error) {
 	return in.numberedID(rec), nil
 }
 
-// numberedID returns the id that the current record has by its place in the file.
+// numberedID returns the id that the current record has by its number in the file.
 func (in *input) numberedID(rec *record) string {
 	id := strconv.Itoa(in.count)
 	if rec.enclosing {
@@ -53,7 +53,7 @@ func PartID(id string, number int) string {
 var madeSuffix = regexp.MustCompile(`^(:\d+(:parent)?)?(#\d+)?$`)
 
 // FileInID returns the name with which an id begins if it is made of a file's path, and otherwise "". That is Prefix
-// and the path, which may lack the extensions of compressions. numbered is set if a place in the file follows, as in
+// and the path, which may lack the extensions of compressions. numbered is set if a record's number follows, as in
 // faq.csv:7.
 func (o *Options) FileInID(id, file string) (name string, numbered bool) {
 	for _, unpacked := range unpackedNames(file) {

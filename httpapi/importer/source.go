@@ -29,7 +29,7 @@ import (
 
 // Item is one document of a source.
 type Item struct {
-	// Number counts from 1: the line of a file with a document per line, or the place in the input.
+	// Number counts from 1: the line of a file with a document per line, or the record's number in the input.
 	Number int
 	// Doc is the document, if Err is nil.
 	Doc wire.DocumentInput

@@ -19,7 +19,7 @@ import (
 
 // overhead returns an upper bound of what an operation or its result needs besides payload, text and vector.
 func overhead(collection, id string, owner snippet.Owner) int {
-	const framing = 192 // also revisions, times, and the place among the shards
+	const framing = 192 // also revisions, times, and the routing hint
 	// The owner may be in the document's key, and in the document or the condition.
 	return framing + len(collection) + len(id) + 2*(len(owner.Type)+len(owner.ID))
 }

@@ -144,7 +144,7 @@ type compiler struct {
 	listedTerms int
 }
 
-// field returns the field with a key, which is at a place in the body.
+// field returns the field with a key, which is at a JSON path in the body.
 func (c *compiler) field(ctx context.Context, at, key string) (*field, error) {
 	p, err := parsePath(at, key)
 	if err != nil {
@@ -158,7 +158,7 @@ func (c *compiler) field(ctx context.Context, at, key string) (*field, error) {
 	return f, charge(ctx, at, fieldBytes+newMaps*mapBytes+cap(p)*stepBytes+len(key))
 }
 
-// compile compiles a filter, all of whose clauses must hold. at is its place in the body.
+// compile compiles a filter, all of whose clauses must hold. at is its JSON path in the body.
 func (c *compiler) compile(ctx context.Context, at string, f *filter, depth int) (condition, error) {
 	if depth > maxFilterDepth {
 		return condition{}, apierr.Field("filter", "may be nested at most %d levels deep", maxFilterDepth)
@@ -271,7 +271,7 @@ func (f *filter) refuseIfOnlyUnknown(at string) error {
 	return nil
 }
 
-// compileEach compiles the list at a place in the body. depth is that of the filter which has the list.
+// compileEach compiles the list at a JSON path in the body. depth is that of the filter which has the list.
 func (c *compiler) compileEach(ctx context.Context, at string, filters []*filter, depth int) ([]condition, error) {
 	c.conditions += len(filters)
 	if c.conditions > maxConditions {

@@ -23,8 +23,8 @@ func (k *keyed) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 // isShorthand reports whether the condition, which may be nil, is only true or false.
 func (k *keyed) isShorthand() bool { return k != nil && k.flag != nil }
 
-// withoutShorthand returns the filter with its own shorthand, if it has one, in the long form. at is its place in the
-// body.
+// withoutShorthand returns the filter with its own shorthand, if it has one, in the long form. at is its JSON path in
+// the body.
 func (f *filter) withoutShorthand(at string) (*filter, error) {
 	if !f.IsEmpty.isShorthand() && !f.IsNull.isShorthand() {
 		return f, nil

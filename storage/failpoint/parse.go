@@ -59,12 +59,12 @@ func parseRule(text string) (rule, error) {
 	if !found {
 		return r, errors.New("no action; write name=kill@N")
 	}
-	what, place, counted := strings.Cut(strings.TrimSpace(what), "@")
+	what, nth, counted := strings.Cut(strings.TrimSpace(what), "@")
 	if counted {
-		number, from := strings.CutSuffix(place, "+")
+		number, from := strings.CutSuffix(nth, "+")
 		at, err := strconv.Atoi(number)
 		if err != nil || at < 1 {
-			return r, fmt.Errorf("the hit must be a number of at least 1, it is %q", place)
+			return r, fmt.Errorf("the hit must be a number of at least 1, it is %q", nth)
 		}
 		r.at, r.from = at, from
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // A relative path in a settings file is relative to the working directory. A value that begins with one of these
-// placeholders depends on the file's place instead, so that a folder with settings works wherever it is copied.
+// placeholders depends on the file's path instead, so that a folder with settings works wherever it is copied.
 const (
 	// ConfigDir stands for the folder of the settings file.
 	ConfigDir = "${CONFIG_DIR}"

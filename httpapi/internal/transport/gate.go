@@ -16,7 +16,7 @@ import (
 // Gate bounds the requests of one class. Up to limit are served at once, up to
 // room wait in a queue, and the rest is refused immediately. Owners share both fairly.
 //
-// A slow client holds its place for minutes, so being first in the queue is not enough. An owner with few places
+// A slow client holds its permit for minutes, so being first in the queue is not enough. An owner with few permits
 // therefore gets one of a reserve beyond the limit, which an owner who is alone can't use.
 //
 // A request that has waited longer than wait is refused, but at most one for each
@@ -24,10 +24,10 @@ import (
 // and under overload that time is taken from the writes that are served. After
 // holdFactor times wait it is refused in any case.
 type Gate struct {
-	class  string
-	places int // the highest limit
-	wait   time.Duration
-	// target is how long a place should be held on average; 0: no target.
+	class   string
+	permits int // the highest limit
+	wait    time.Duration
+	// target is how long a permit should be held on average; 0: no target.
 	target time.Duration
 	// The metrics of the class.
 	inFlight, waiting prometheus.Gauge
@@ -37,10 +37,10 @@ type Gate struct {
 	served, queued atomic.Int64
 
 	mu sync.Mutex // guards all below; taken before the lock of semaphore
-	// limit is how many requests may be served now. It is lower than places while
+	// limit is how many requests may be served now. It is lower than permits while
 	// these are held longer than target (adaptLocked).
 	limit int
-	// avgHeld is the moving average of the time for which a request holds its place.
+	// avgHeld is the moving average of the time for which a request holds its permit.
 	avgHeld time.Duration
 	// avgInFlight is the moving average of concurrent requests, as each request has found them at its start.
 	avgInFlight float64
@@ -49,24 +49,24 @@ type Gate struct {
 // holdFactor times wait is the longest that a request stays in the queue.
 const holdFactor = 4
 
-// leastPlaces is the lower bound of the adaptive limit. With fewer concurrent writes, log entries get
+// minPermits is the lower bound of the adaptive limit. With fewer concurrent writes, log entries get
 // smaller and each write gets slower, which would lower the limit further.
-const leastPlaces = 256
+const minPermits = 256
 
-// The reserve is an eighth of the places, within these bounds. maxReserve is below leastPlaces.
+// The reserve is an eighth of the permits, within these bounds. maxReserve is below minPermits.
 const (
 	minReserve = 8
 	maxReserve = 128
 )
 
 // NewGate returns the gate of a class.
-func NewGate(class string, places, room int, wait time.Duration, m *Metrics) *Gate {
-	reserve := min(max(places/8, minReserve), maxReserve, places)
+func NewGate(class string, permits, room int, wait time.Duration, m *Metrics) *Gate {
+	reserve := min(max(permits/8, minReserve), maxReserve, permits)
 	return &Gate{
 		class:     class,
-		places:    places,
-		limit:     places,
-		semaphore: fair.NewSemaphore(fair.Limits{Capacity: int64(places), Reserve: int64(reserve), Waiters: room}),
+		permits:   permits,
+		limit:     permits,
+		semaphore: fair.NewSemaphore(fair.Limits{Capacity: int64(permits), Reserve: int64(reserve), Waiters: room}),
 		wait:      wait,
 		inFlight:  m.inFlight.WithLabelValues(class),
 		waiting:   m.waiting.WithLabelValues(class),
@@ -75,7 +75,7 @@ func NewGate(class string, places, room int, wait time.Duration, m *Metrics) *Ga
 	}
 }
 
-// Adapt makes the gate lower its limit while places are held longer than a request may wait. It must be called before
+// Adapt makes the gate lower its limit while permits are held longer than a request may wait. It must be called before
 // the first Enter.
 func (g *Gate) Adapt() { g.target = holdFactor * g.wait }
 
@@ -114,7 +114,7 @@ func (g *Gate) Enter(ctx context.Context) (leave func(), err error) {
 	}, nil
 }
 
-// await waits in the queue for a place.
+// await waits in the queue for a permit.
 func (g *Gate) await(ctx context.Context, owner fair.Owner) error {
 	wait, cancel := context.WithTimeout(ctx, holdFactor*g.wait)
 	defer cancel()
@@ -150,12 +150,12 @@ func (g *Gate) learnLocked(held time.Duration, inFlight int) {
 // A thousand small writes take a quarter of a second. A thousand documents with vectors take seconds and a
 // lot of memory, and with fewer at a time the throughput is the same.
 func (g *Gate) adaptLocked() {
-	g.limit = g.places
+	g.limit = g.permits
 	if g.target == 0 || g.avgHeld <= g.target/2 { // using the target itself makes the limit oscillate
 		return
 	}
 	fit := g.avgInFlight * float64(g.target) / float64(g.avgHeld)
-	g.limit = min(g.places, max(int(fit), leastPlaces))
+	g.limit = min(g.permits, max(int(fit), minPermits))
 }
 
 // refuse returns the refusal. Requests end at a rate of limit/avgHeld, which gives the time until the

@@ -13,9 +13,9 @@ import (
 )
 
 // testGate returns a gate of class write.
-func testGate(tb testing.TB, places, room int, wait time.Duration) *Gate {
+func testGate(tb testing.TB, permits, room int, wait time.Duration) *Gate {
 	tb.Helper()
-	return NewGate("write", places, room, wait, NewMetrics(promauto.With(nil)))
+	return NewGate("write", permits, room, wait, NewMetrics(promauto.With(nil)))
 }
 
 // enterMany lets n requests queue in order, and returns a channel with the result of each.
@@ -130,7 +130,7 @@ func TestGateLimitAdapts(t *testing.T) {
 		{1000, 50 * time.Millisecond, 1000},
 		{1000, 200 * time.Millisecond, 500},
 		{500, 125 * time.Millisecond, 400},
-		{400, 10 * time.Second, leastPlaces},
+		{400, 10 * time.Second, minPermits},
 		{900, 90 * time.Millisecond, 1000},
 		{5, 40 * time.Millisecond, 1000},
 	} {

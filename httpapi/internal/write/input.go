@@ -200,38 +200,38 @@ func (b *Builder) content(field, text string) error {
 
 // vector takes a vector in either form. It returns false if there is none.
 func (b *Builder) vector(
-	path string, numbers wire.Floats, base64 string, place *[]byte, metric *string,
+	path string, numbers wire.Floats, base64 string, dst *[]byte, metric *string,
 ) (has bool, err error) {
 	switch {
 	case numbers != nil && base64 != "":
 		return false, b.wrong(path+"vector_base64", "is another form of vector; send one of the two")
 	case numbers != nil:
-		return true, b.addVector(path+"vector", snippet.VectorOf(numbers), false, place, metric)
+		return true, b.addVector(path+"vector", snippet.VectorOf(numbers), false, dst, metric)
 	case base64 != "":
 		field := path + "vector_base64"
 		raw, err := wire.DecodeBase64(base64)
 		if err != nil {
 			return false, b.wrongVector(field, err)
 		}
-		return true, b.RawVector(field, raw, place, metric)
+		return true, b.RawVector(field, raw, dst, metric)
 	}
 	return false, nil
 }
 
 // RawVector validates a vector that was sent as bytes. It remembers where in the command the vector and its
 // mutation's metric go.
-func (b *Builder) RawVector(field string, v snippet.Vector, place *[]byte, metric *string) error {
-	return b.addVector(field, v, true, place, metric)
+func (b *Builder) RawVector(field string, v snippet.Vector, dst *[]byte, metric *string) error {
+	return b.addVector(field, v, true, dst, metric)
 }
 
-func (b *Builder) addVector(field string, v snippet.Vector, packed bool, place *[]byte, metric *string) error {
+func (b *Builder) addVector(field string, v snippet.Vector, packed bool, dst *[]byte, metric *string) error {
 	if err := v.Validate(); err != nil {
 		return b.wrongVector(field, err)
 	}
 	b.vectors.slots = append(b.vectors.slots, vectorSlot{
 		raw:       v,
 		packed:    packed,
-		place:     place,
+		dst:       dst,
 		metric:    metric,
 		field:     b.prefix + field,
 		operation: b.operation,

@@ -19,11 +19,11 @@ type vectors struct {
 	changes []collectionChange
 }
 
-// vectorSlot is the place of one vector in the command.
+// vectorSlot is a vector of the request, with the field of the command that receives it.
 type vectorSlot struct {
 	raw    snippet.Vector
 	packed bool // sent as bytes or base64, not as numbers
-	place  *[]byte
+	dst    *[]byte
 	metric *string // of the mutation
 	// field and operation name the vector in an error.
 	field     string
@@ -91,9 +91,9 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 			}
 		}
 		*slot.metric = string(metrics[slot.changes])
-		*slot.place = slot.raw
+		*slot.dst = slot.raw
 		if metrics[slot.changes] == snippet.Cosine {
-			*slot.place = slot.raw.Normalize()
+			*slot.dst = slot.raw.Normalize()
 		}
 	}
 	return nil

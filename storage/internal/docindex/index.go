@@ -63,10 +63,10 @@ type columns struct {
 // term is a distinct value of a field.
 type term struct {
 	sortKey float64
-	// place has the offset of the value in columns.values above lengthBits, and its length below.
-	place uint64
-	field uint32
-	scale snippet.Scale
+	// extent has the offset of the value in columns.values above lengthBits, and its length below.
+	extent uint64
+	field  uint32
+	scale  snippet.Scale
 }
 
 // field is a field of the metadata.
@@ -248,7 +248,7 @@ func (x *index) addTerm(row, field uint32, value []byte) (t uint32, isNew bool) 
 	if !found {
 		t = uint32(len(x.terms))
 		x.dictionary[hash] = t
-		x.terms = append(x.terms, term{place: uint64(len(x.values))<<lengthBits | uint64(len(value)), field: field})
+		x.terms = append(x.terms, term{extent: uint64(len(x.values))<<lengthBits | uint64(len(value)), field: field})
 		x.values = append(x.values, value...)
 		x.postings = append(x.postings, posting{first: [1]uint32{row}})
 		x.entries = append(x.entries, t)
@@ -292,8 +292,8 @@ func (x *index) rowsOf(t uint32) []uint32 {
 }
 
 func (c *columns) value(t uint32) []byte {
-	place := c.terms[t].place
-	return c.values[place>>lengthBits:][:place&(1<<lengthBits-1)]
+	extent := c.terms[t].extent
+	return c.values[extent>>lengthBits:][:extent&(1<<lengthBits-1)]
 }
 
 // termsOf returns the terms of a row.

@@ -4,7 +4,7 @@ import "slices"
 
 // span is a run of consecutive snippet numbers: the first number above countBits, and their count below. The zero span
 // is empty. The snippets of most documents are one span. For the others, columns.snippets has a span with the count
-// listed, whose first number is a place in columns.spanLists.
+// listed, whose first number is an index into columns.spanLists.
 //
 // 48 bits last for 89 years at 100,000 new snippets a second.
 type span uint64

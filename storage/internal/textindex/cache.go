@@ -132,7 +132,7 @@ func (p *partCache) putSpan(term string, span text.OwnerSpan) {
 	e.spans = e.inline[:0]
 	p.cache.mu.Lock()
 	defer p.cache.mu.Unlock()
-	at := 0 // the place of the new span among the others
+	at := 0 // the index of the new span among the others
 	if old := p.terms[term]; old != nil {
 		for _, other := range old.spans {
 			equal := other.First == span.First && other.Last == span.Last

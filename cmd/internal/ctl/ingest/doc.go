@@ -48,7 +48,7 @@
 //     beside this one, has added metadata, and shares no unchanged file with it.
 //
 // A complete copy writes its inode into the unchanged documents if it has another path, or if an earlier run shows that
-// it is in use (recordPlaces). An incomplete copy never does, so no run makes the next take it for the original.
+// it is in use (recordPaths). An incomplete copy never does, so no run makes the next take it for the original.
 //
 // The inode doesn't show what is mounted below the folder, or whether a file was written in full. So in any folder, the
 // documents of empty subfolders and files are held back if there are more than 20 in all. So are more than 20 of

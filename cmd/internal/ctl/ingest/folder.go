@@ -41,12 +41,12 @@ func (s *folderSync) load(ctx context.Context) error {
 	}
 	groups := map[folderGroup][]*storedDocument{}
 	for _, doc := range all {
-		group := folderGroup{place: doc.place, displaced: doc.Held == heldForOtherFolder}
+		group := folderGroup{lastPath: doc.lastPath, displaced: doc.Held == heldForOtherFolder}
 		groups[group] = append(groups[group], doc)
 	}
 	s.own = map[string]*storedDocument{}
 	for group, docs := range groups {
-		for _, doc := range s.cameFromHere(group.place, docs) {
+		for _, doc := range s.cameFromHere(group.lastPath, docs) {
 			s.own[doc.key] = doc
 		}
 	}
@@ -56,7 +56,7 @@ func (s *folderSync) load(ctx context.Context) error {
 
 // folderGroup identifies the documents that were in one folder together.
 type folderGroup struct {
-	place     string
+	lastPath  string
 	displaced bool // another folder has taken their place, and has documents of its own
 }
 
@@ -71,7 +71,7 @@ func (s *folderSync) listImported(ctx context.Context) (all []*storedDocument, e
 			return
 		}
 		stored := &storedDocument{
-			origin: from, key: s.key(doc), owner: doc.Owner, place: from.Folder, updated: doc.UpdatedAt.Time,
+			origin: from, key: s.key(doc), owner: doc.Owner, lastPath: from.Folder, updated: doc.UpdatedAt.Time,
 			complete: from.Snippets == doc.SnippetCount, added: from.addedFields(doc.Metadata),
 		}
 		all = append(all, stored)
@@ -86,7 +86,7 @@ func (s *folderSync) listImported(ctx context.Context) (all []*storedDocument, e
 	}
 	for _, doc := range all {
 		if doc.Inode == nil { // earlier releases recorded a move only in the documents that they wrote afterwards
-			doc.place = newest[doc.Source].Folder
+			doc.lastPath = newest[doc.Source].Folder
 		}
 	}
 	return all, nil
@@ -215,9 +215,9 @@ func (s *folderSync) hashes(file importer.File) []string {
 	return hashes
 }
 
-// recordPlaces stores in the documents' origins where their files are now, and which of them are held back. It comes
+// recordPaths stores in the documents' origins where their files are now, and which of them are held back. It comes
 // before all other writes, because those change what the next run concludes.
-func (s *folderSync) recordPlaces(ctx context.Context) error {
+func (s *folderSync) recordPaths(ctx context.Context) error {
 	// A copy that is used only once, like the checkout of a CI job, must not rewrite all documents just for its inode.
 	// An earlier run from here has written a document, or has held back one whose file has arrived since.
 	inUse := s.count(s.wasSeenHere)+s.count(wasHeld) > 0
@@ -258,7 +258,7 @@ func (s *folderSync) canVouchFor(doc *storedDocument) bool {
 	return !s.incomplete && s.origin.inode() != "" && !s.isGone(doc)
 }
 
-// patchOrigin returns the operation that records the place of a document.
+// patchOrigin returns the operation that records the folder's path in a document's origin.
 func (s *folderSync) patchOrigin(doc *storedDocument, inode string) wire.Operation {
 	changes := map[string]any{"folder": s.origin.Folder, "inode": inode, "held": nil}
 	if doc.Fields != "" { // originOf may have inferred them, which it can't once the document is patched

@@ -36,18 +36,18 @@ func (s *folderSync) holdBack(ctx context.Context) error {
 	s.keepSkippedFolders()
 
 	// A moved folder may have taken the path of another imported one. The documents of the two are judged apart.
-	byFormerPlace := map[string][]*storedDocument{}
+	byFormerPath := map[string][]*storedDocument{}
 	for _, doc := range s.own {
-		place := ""
+		formerPath := ""
 		if doc.moved {
-			place = doc.place
+			formerPath = doc.lastPath
 		}
-		byFormerPlace[place] = append(byFormerPlace[place], doc)
+		byFormerPath[formerPath] = append(byFormerPath[formerPath], doc)
 	}
 	// Copies come first. Tools such as rsync create the subfolders before the files, and the files that those lack
 	// must count with all other missing ones.
-	for _, place := range slices.Sorted(maps.Keys(byFormerPlace)) {
-		if err := s.holdBackInCopy(ctx, byFormerPlace[place]); err != nil {
+	for _, formerPath := range slices.Sorted(maps.Keys(byFormerPath)) {
+		if err := s.holdBackInCopy(ctx, byFormerPath[formerPath]); err != nil {
 			return err
 		}
 	}

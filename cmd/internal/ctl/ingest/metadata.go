@@ -68,7 +68,7 @@ func keepFields(doc *wire.DocumentInput, added map[string]json.RawMessage) {
 	}
 }
 
-// isNumbered reports whether an item's id is its place in its file, which changes when a row is inserted above it.
+// isNumbered reports whether an item's id is its number in its file, which changes when a row is inserted above it.
 func (s *folderSync) isNumbered(item *importer.Item) bool {
 	_, numbered := s.options.FileInID(item.Doc.ID, item.File)
 	return numbered

@@ -65,9 +65,9 @@ type storedDocument struct {
 	added    map[string]json.RawMessage // the metadata that is not from the file
 	text     storedText
 
-	place   string // where its folder was last seen
-	moved   bool   // the folder has moved from there
-	holdFor string // what origin.Held is to be
+	lastPath string // where its folder was last seen
+	moved    bool   // the folder has moved from there
+	holdFor  string // what origin.Held is to be
 
 	wanted    bool            // the folder still has it
 	followed  bool            // it is the former version of a document: see matchVersions
@@ -110,7 +110,7 @@ func (s *folderSync) prepare(ctx context.Context, dryRun bool) error {
 	if dryRun {
 		return nil
 	}
-	return s.recordPlaces(ctx)
+	return s.recordPaths(ctx)
 }
 
 // sorted returns s.own in the order of the keys.

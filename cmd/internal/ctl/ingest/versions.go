@@ -139,10 +139,10 @@ func (s *folderSync) matchTexts(versions []*version, docs []*storedDocument) {
 // matchLeads matches rows whose further cells have changed, or weren't stored by an earlier release. Only one row of
 // the same file, or of the files that are gone, may begin with that text.
 func (s *folderSync) matchLeads(versions []*version, docs []*storedDocument) {
-	type place struct{ file, lead string } // file is "" for all files that are gone
-	byLead := map[place][]*storedDocument{}
+	type leadKey struct{ file, lead string } // file is "" for all files that are gone
+	byLead := map[leadKey][]*storedDocument{}
 	for _, doc := range docs {
-		key := place{doc.File, doc.text.lead}
+		key := leadKey{doc.File, doc.text.lead}
 		if s.isGone(doc) {
 			key.file = ""
 		}
@@ -153,7 +153,7 @@ func (s *folderSync) matchLeads(versions []*version, docs []*storedDocument) {
 	for _, v := range versions {
 		for _, lead := range v.leads {
 			for _, file := range []string{v.file, ""} {
-				if found := byLead[place{file, lead}]; len(found) == 1 && lead != "" {
+				if found := byLead[leadKey{file, lead}]; len(found) == 1 && lead != "" {
 					v.follows(found[0])
 				}
 			}

@@ -91,7 +91,7 @@ func TestCheckDurability(t *testing.T) {
 		{Kind: KindImport, Key: "i", Token: "i", Outcome: OK, Index: 12},
 		{Kind: KindCollPut, Key: collLife + "0-1", Token: "3", Outcome: OK, Index: 13, Created: true},
 	}
-	places := []string{"registers/r0-1", "pairs/p1-a", "pairs/p1-b", "imports/i", collLife + "0-1"}
+	seenKeys := []string{"registers/r0-1", "pairs/p1-a", "pairs/p1-b", "imports/i", collLife + "0-1"}
 	state := func() *NodeState {
 		s := newNodeState("n1")
 		s.Index = 20
@@ -112,19 +112,19 @@ func TestCheckDurability(t *testing.T) {
 	if n := problems(state()); n != 0 {
 		t.Errorf("a correct state has %d problems", n)
 	}
-	for _, place := range places {
+	for _, seenKey := range seenKeys {
 		s := state()
-		if s.seen[place] == nil {
-			t.Fatalf("%s is not in the state", place)
+		if s.seen[seenKey] == nil {
+			t.Fatalf("%s is not in the state", seenKey)
 		}
-		delete(s.seen, place)
+		delete(s.seen, seenKey)
 		if problems(s) == 0 {
-			t.Errorf("not reported: %s is missing", place)
+			t.Errorf("not reported: %s is missing", seenKey)
 		}
 		s = state()
-		s.seen[place].Title = "x"
+		s.seen[seenKey].Title = "x"
 		if problems(s) == 0 {
-			t.Errorf("not reported: %s has other content", place)
+			t.Errorf("not reported: %s has other content", seenKey)
 		}
 	}
 	s := state()

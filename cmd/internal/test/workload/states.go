@@ -217,8 +217,8 @@ func CompareStates(states []*NodeState) (found Violations) {
 	return found
 }
 
-// placeOf is where NodeState.seen has a register or a collection.
-func placeOf(key string) string {
+// seenKeyOf is where NodeState.seen has a register or a collection.
+func seenKeyOf(key string) string {
 	if strings.HasPrefix(key, collLife) {
 		return key
 	}
@@ -228,26 +228,26 @@ func placeOf(key string) string {
 // reads returns a read of everything that a client ever wrote, except created
 // documents and queues. A document that nobody wrote is a violation.
 func (s *NodeState) reads(ops []*Op) (reads []*Op, found Violations) {
-	places := map[string]string{} // to the key under which the writes are recorded
+	seenKeys := map[string]string{} // to the key under which the writes are recorded
 	for _, o := range ops {
 		switch o.Kind {
 		case KindImport:
-			places[collImports+"/"+o.Key] = o.Key
+			seenKeys[collImports+"/"+o.Key] = o.Key
 		case KindPairWrite:
-			places[pairsOf(o.Key)+"/"+o.Key+"-a"] = o.Key
-			places[pairsOf(o.Key)+"/"+o.Key+"-b"] = o.Key
+			seenKeys[pairsOf(o.Key)+"/"+o.Key+"-a"] = o.Key
+			seenKeys[pairsOf(o.Key)+"/"+o.Key+"-b"] = o.Key
 		default:
 			if isRegisterKind(o.Kind) {
-				places[placeOf(o.Key)] = o.Key
+				seenKeys[seenKeyOf(o.Key)] = o.Key
 			}
 		}
 	}
-	for place, key := range places {
-		reads = append(reads, s.endRead(KindRead, key, s.Index, s.seen[place]))
+	for seenKey, key := range seenKeys {
+		reads = append(reads, s.endRead(KindRead, key, s.Index, s.seen[seenKey]))
 	}
-	for place := range s.seen {
-		if places[place] == "" {
-			found.Add("durability", place, "nobody wrote it, but %s has it", s.Node)
+	for seenKey := range s.seen {
+		if seenKeys[seenKey] == "" {
+			found.Add("durability", seenKey, "nobody wrote it, but %s has it", s.Node)
 		}
 	}
 	return reads, found

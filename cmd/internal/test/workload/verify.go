@@ -146,7 +146,7 @@ func (w *Workload) checkHistory(v *Verdict, ops []*Op, final *NodeState) {
 				Call:    now,
 				Return:  now,
 				Outcome: OK,
-				Seen:    final.seen[placeOf(key)],
+				Seen:    final.seen[seenKeyOf(key)],
 			})
 		}
 	}

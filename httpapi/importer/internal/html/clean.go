@@ -473,7 +473,7 @@ func isBox(e *styledElement) bool {
 }
 
 // isNoteMark reports whether a link is the mark of a note, wherever it stands. Its style may be in another file, so a
-// number that links to a place and directly follows a word is one, too.
+// number that links to an anchor and directly follows a word is one, too.
 func (c *cleaner) isNoteMark(node *html.Node) bool {
 	if hasRole(node, "noteref") {
 		return true

@@ -389,7 +389,7 @@ func showDecimal(tokens []formatToken, n float64, grouped bool) string {
 	return text
 }
 
-// showScientific writes 1.23E+04. With several places before the point, as in ##0.0E+0, the exponent is a multiple of
+// showScientific writes 1.23E+04. With several digits before the point, as in ##0.0E+0, the exponent is a multiple of
 // their number.
 func showScientific(mantissa []formatToken, e string, exponent []formatToken, n float64) string {
 	before, after := atPoint(mantissa)

@@ -98,8 +98,8 @@ func (s *Sheet) readEnd(links map[string]link) {
 				s.mergedAcross[first] = last.column
 			}
 			url := links[e.relationship()].url
-			if place := e.attr("location"); url != "" && place != "" {
-				url += "#" + place
+			if anchor := e.attr("location"); url != "" && anchor != "" {
+				url += "#" + anchor
 				held += int64(len(url))
 			}
 			at := first
@@ -206,7 +206,7 @@ func (s *Sheet) row(e *element) Row {
 		}
 	}
 	if len(row.Cells) > 0 {
-		s.placeBoxes(&row)
+		s.insertCheckBoxes(&row)
 		s.repeatMerged(&row)
 	}
 	s.budget.Used += int64(len(row.Cells)) * 4 // empty cells take no room in the file, but do in the row
@@ -240,8 +240,8 @@ func (s *Sheet) repeatMerged(row *Row) {
 	}
 }
 
-// placeBoxes writes the check boxes that lie on a row before the texts of their cells.
-func (s *Sheet) placeBoxes(row *Row) {
+// insertCheckBoxes writes the check boxes that lie on a row before the texts of their cells.
+func (s *Sheet) insertCheckBoxes(row *Row) {
 	texts := map[int][]string{}
 	for _, box := range s.boxes[row.Number] {
 		texts[box.column] = append(texts[box.column], box.text)

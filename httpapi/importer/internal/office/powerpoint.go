@@ -157,7 +157,7 @@ func (s *slide) paragraphs(e *element, look shapeLook) (blocks []officeBlock) {
 	return blocks
 }
 
-// table returns a table. The file has a cell for each place of the grid, also for those that another cell covers.
+// table returns a table. The file has a cell for each position in the grid, also for those that another cell covers.
 func (s *slide) table(e *element) []officeBlock {
 	var rows [][]string
 	for _, tr := range e.all("tr") {

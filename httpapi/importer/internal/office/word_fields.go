@@ -92,7 +92,7 @@ func (s *story) beginResult() {
 	}
 	f.inResult = true
 	kind, words := f.arguments()
-	// A link that begins with a switch, such as \l, leads to a place in the same file and has no address.
+	// A link that begins with a switch, such as \l, leads to a bookmark in the same file and has no address.
 	hasAddress := kind == "HYPERLINK" && len(words) > 0 && !strings.HasPrefix(words[0], `\`)
 	if hasAddress {
 		url := strings.ReplaceAll(words[0], `\\`, `\`) // instructions escape backslashes

@@ -228,7 +228,7 @@ func (p *packer) addBlock(b block, next *block, intro string) {
 				p.flush()
 			}
 		}
-		p.place(b, intro)
+		p.appendBlock(b, intro)
 		return
 	}
 	if b.parts != nil {
@@ -236,13 +236,13 @@ func (p *packer) addBlock(b block, next *block, intro string) {
 		return
 	}
 	for _, part := range b.cut(size{min(room.bytes, p.target.bytes), room.tokens}) {
-		p.place(part, intro)
+		p.appendBlock(part, intro)
 		p.open = false
 	}
 }
 
-// place appends a block that fits into a snippet. If it begins a snippet, intro is repeated before it.
-func (p *packer) place(b block, intro string) {
+// appendBlock appends a block that fits into a snippet. If it begins a snippet, intro is repeated before it.
+func (p *packer) appendBlock(b block, intro string) {
 	needed := sizeOf(b.text)
 	limit := p.target
 	if p.open || b.kind == headingBlock {
