@@ -351,7 +351,7 @@ func (c *change) readNamed(id string) (*snippet.Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The router names a document in every shard to which it may move. It can't have done so for a move that it
+	// The router names a document in every shard to which it may move. It can't have done so for a migration that it
 	// doesn't know yet.
 	routerIsStale := c.hint.GetMove() < c.sys.shard.move()
 	if d == nil && routerIsStale && !c.sharding.finishing {

@@ -133,7 +133,7 @@ func (e *entry) replay(row []byte, c *command.Command) (*command.Result, error) 
 	if isRedirect(r) && followedRedirect(r, c) {
 		return nil, nil
 	}
-	// "Moved on" holds only for the id's slot, and only during the move in which it was stored.
+	// "Moved on" holds only for the id's slot, and only during the migration in which it was stored.
 	if isMovedOn(r) {
 		stillHolds := e.idSlotIsLeaving(c) && r.GetMove() == e.sys.shard.move()
 		if !stillHolds {

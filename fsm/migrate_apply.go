@@ -11,8 +11,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file applies the commands of a slot move: MoveAway in the old shard, and MoveHere, StageSnippets and MoveKeys in
-// the new one. migrate_scan.go has the scan that builds them. cluster/shards/PROTOCOLS.md specifies the protocol.
+// This file applies the commands of a slot migration: MoveAway in the old shard, and MoveHere, StageSnippets and
+// MoveKeys in the new one. migrate_scan.go has the scan that builds them. cluster/shards/PROTOCOLS.md specifies the
+// protocol.
 
 // stagedPrefix begins the keys of command.StageSnippets rows. It is followed by the collection, a zero byte, the
 // document's id, a zero byte, the copy's id (8 bytes) and the chunk's number (4 bytes).
@@ -32,8 +33,8 @@ func (x *execution) requireShard() error {
 	return nil
 }
 
-// moveAway removes documents and id index entries from the old shard of a slot move. It is refused if any of them has
-// changed since the mover read it.
+// moveAway removes documents and id index entries from the old shard of a slot migration. It is refused if any of them
+// has changed since the migrator read it.
 func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 	if err := cmp.Or(c.requireShard(), c.requireCollection()); err != nil {
 		return nil, err
@@ -68,7 +69,7 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 			}
 			continue
 		}
-		// A move leaves no tombstone, because the consumers of the change feed must not see a deletion.
+		// A migration leaves no tombstone, because the consumers of the change feed must not see a deletion.
 		if err := c.removeRows(d); err != nil {
 			return nil, err
 		}
@@ -81,7 +82,7 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 	return r, c.b.PutCollection(c.coll)
 }
 
-// isStillMovable reports whether a document, which may be nil, can move as the mover has planned.
+// isStillMovable reports whether a document, which may be nil, can move as the migrator has planned.
 func (c *change) isStillMovable(d *snippet.Document, m *command.MovedID) bool {
 	if d == nil || d.Revision != m.GetRevision() {
 		return false
@@ -96,15 +97,15 @@ func (c *change) isStillMovable(d *snippet.Document, m *command.MovedID) bool {
 	}
 	// An expired document doesn't move, because its id may be in use again in the new shard. The leader will delete it
 	// soon.
-	return !d.ExpiredAt(c.proposedMs) && c.sys.shard.matchesMove(c.name, d, m)
+	return !d.ExpiredAt(c.proposedMs) && c.sys.shard.matchesMigration(c.name, d, m)
 }
 
 func changedSinceRead(id string) error {
 	return refuse(command.Outcome_WRITE_CONFLICT, "%s has changed since it was to be moved", snippet.QuoteDocument(id))
 }
 
-// matchesMove reports whether the mover's plan for a document agrees with this shard's current slots.
-func (s *shard) matchesMove(collection string, d *snippet.Document, m *command.MovedID) bool {
+// matchesMigration reports whether the migrator's plan for a document agrees with this shard's current slots.
+func (s *shard) matchesMigration(collection string, d *snippet.Document, m *command.MovedID) bool {
 	idSlot := command.Slot(collection, d.ID)
 	docSlot := command.DocumentSlot(collection, d.ID, d.Owner)
 	if m.GetDocumentStays() {
@@ -114,7 +115,7 @@ func (s *shard) matchesMove(collection string, d *snippet.Document, m *command.M
 	return s.leaving(docSlot) && m.GetLeaveIdEntry() == needsIDEntry
 }
 
-// moveHere stores documents and id index entries in the new shard of a slot move. Result.Updated counts those that
+// moveHere stores documents and id index entries in the new shard of a slot migration. Result.Updated counts those that
 // weren't here already.
 func (c *change) moveHere(in *command.MoveHere) (*command.Result, error) {
 	if err := c.requireShard(); err != nil {
@@ -280,7 +281,7 @@ func (x *execution) stageSnippets(in *command.StageSnippets) (*command.Result, e
 	if err := cmp.Or(x.requireShard(), invalid(x.validateKey(in.GetId()))); err != nil {
 		return nil, err
 	}
-	if empty(x.sys.shard.row.GetArriving()) { // only the end of a move removes staged chunks
+	if empty(x.sys.shard.row.GetArriving()) { // only the end of a migration removes staged chunks
 		return nil, refuse(command.Outcome_WRONG_SHARD, "no slots are moving to shard %q", x.sys.shard.row.GetShard())
 	}
 	key := stagedKey(in.GetCollection(), in.GetId())

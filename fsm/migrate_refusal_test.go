@@ -9,8 +9,8 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// A refusal with a move number lets the new shard create the documents that it names. So it must name none that the old
-// shard has after the refusal, or may get from a prepared part.
+// A refusal with a migration number lets the new shard create the documents that it names. So it must name none that
+// the old shard has after the refusal, or may get from a prepared part.
 func TestARefusalNamesOnlyDocumentsThatAreNotHere(t *testing.T) {
 	s, old, _ := twoShards(t)
 	old.must(putDoc("deleted"), ownedDoc("owned", "o"))
@@ -142,15 +142,16 @@ func TestAKeyedWriteToAnArrivedDocumentIsSentOn(t *testing.T) {
 	}
 }
 
-// Another shard may learn of a move first, and ask for an id index entry with a version of that move. If the id then
-// goes to a document in the id's own shard, that version must not pass for a sign that the new shard has an entry.
+// Another shard may learn of a migration first, and ask for an id index entry with a version of that migration. If the
+// id then goes to a document in the id's own shard, that version must not pass for a sign that the new shard has an
+// entry.
 func TestAKeyedWriteIsNotSentOnBeforeTheIDEntryHasMoved(t *testing.T) {
 	for _, prepared := range []bool{false, true} {
 		s, old, _ := twoShards(t)
 		old.one(setLevel(storage.NewestLevel))
 		move := s.version + 1
 		early := idEntryCommand("d", false)
-		early.GetSetIdEntries().GetIdEntries()[0].Above = move * versionsPerMove
+		early.GetSetIdEntries().GetIdEntries()[0].Above = move * versionsPerMigration
 		version := old.one(early).GetItems()[0].GetIdEntries()[0].GetVersion()
 		creation := ownedDoc("d", "p")
 		creation.Place = &command.Place{Slot: uint32(command.Slot("c", "d")), FencedVersion: version}
@@ -184,7 +185,7 @@ func TestFinishIsNotRedirectedByItsOwnIDEntry(t *testing.T) {
 	old.one(setLevel(entryMovedLevel - 1))
 	early := idEntryCommand("d", false)
 	entry := early.GetSetIdEntries().GetIdEntries()[0]
-	entry.Owner, entry.Above = nil, (s.version+1)*versionsPerMove
+	entry.Owner, entry.Above = nil, (s.version+1)*versionsPerMigration
 	old.one(early)
 	again := deleteDoc("d")
 	again.GetDeleteDocument().MissingOk = true
@@ -197,7 +198,7 @@ func TestFinishIsNotRedirectedByItsOwnIDEntry(t *testing.T) {
 	}
 }
 
-// A part that was prepared in the log entry that begins a move may still create documents in the leaving slots.
+// A part that was prepared in the log entry that begins a migration may still create documents in the leaving slots.
 func TestAScanWaitsForAPartOfTheEntryThatBeganTheMove(t *testing.T) {
 	s, old, _ := twoShards(t)
 	s.version++

@@ -17,7 +17,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file is the mover's scan in the old shard of a slot move. It reads a view and builds commands, which
+// This file is the migrator's scan in the old shard of a slot migration. It reads a view and builds commands, which
 // migrate_apply.go applies. It runs on the leader alone and changes nothing, so it need not be deterministic.
 
 const (
@@ -27,8 +27,8 @@ const (
 	maxScannedPerCall = 20_000
 )
 
-// ErrPartsLeft means that transactions that were prepared before the move began are not finished yet. They may still
-// create documents in the leaving slots, which a scan could miss.
+// ErrPartsLeft means that transactions that were prepared before the migration began are not finished yet. They may
+// still create documents in the leaving slots, which a scan could miss.
 var ErrPartsLeft = errors.New("fsm: cross-shard transactions from before the move are not finished")
 
 // MoveStep moves some documents and id index entries of one collection to another shard.
@@ -335,7 +335,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 				step.Stage = p.stage(c, d, moved)
 			}
 		}
-		// A document needs no id index entry while it is in the same shard as its id's slot. If the move separates
+		// A document needs no id index entry while it is in the same shard as its id's slot. If the migration separates
 		// them, the slot's new shard must get one.
 		leavesWithIDSlot := documentLeaves && p.to(docSlot) == p.to(idSlot)
 		if p.shard.leaving(idSlot) && !leavesWithIDSlot {

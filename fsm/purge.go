@@ -56,8 +56,8 @@ func (x *execution) purge(in *command.Purge) (*command.Result, error) {
 	return r, err
 }
 
-// purgeIDEntries deletes id index entries and fences. X1 holds without them: the move number fences their versions in
-// every shard, and the id's next entry gets a version above that fence.
+// purgeIDEntries deletes id index entries and fences. X1 holds without them: the migration number fences their versions
+// in every shard, and the id's next entry gets a version above that fence.
 func (x *execution) purgeIDEntries(in *command.Purge) (deleted uint32, err error) {
 	if len(in.GetIdEntries()) == 0 {
 		return 0, nil
@@ -160,8 +160,8 @@ func (f *FSM) PurgeFiles(ctx context.Context, step func(string)) error {
 	return f.store.Purge(ctx, storage.PurgeHooks{Step: step, ReleaseViews: func() { f.newest.Swap(nil).Close() }})
 }
 
-// SettledMove returns the number of the latest slot move that this shard knows. settled is false while the shard has
-// leaving or arriving slots, or is closed.
+// SettledMove returns the number of the latest slot migration that this shard knows. settled is false while the shard
+// has leaving or arriving slots, or is closed.
 func (f *FSM) SettledMove() (move uint64, settled bool) {
 	s := f.now.Load().sys.shard
 	if s == nil {

@@ -212,9 +212,9 @@ func (v *View) collectionOfRedirect(r *command.Result) (name string, err error) 
 }
 
 // IDEntriesToPurge continues a scan of a collection's id index. It returns the fences, and the entries without a
-// document, whose versions are below the given move. The caller must know that all shards have applied that move
-// number, and have finished the transactions from before it: only then can no such entry create a document any more.
-// after is the cursor: nil to begin, then the value of next, which is nil at the end.
+// document, whose versions are below the given migration. The caller must know that all shards have applied that
+// migration number, and have finished the transactions from before it: only then can no such entry create a document
+// any more. after is the cursor: nil to begin, then the value of next, which is nil at the end.
 func (v *View) IDEntriesToPurge(
 	ctx context.Context, collection string, after []byte, move uint64, f Finder,
 ) (_ *command.Purge, next []byte, err error) {
@@ -236,10 +236,10 @@ func (v *View) IDEntriesToPurge(
 		lastID = id
 		entry := &command.IDEntry{Id: id, Version: stored.Version}
 		switch {
-		case stored.Version > move*versionsPerMove:
-			// The move has not fenced this version, so a creation that carries it may be in flight.
+		case stored.Version > move*versionsPerMigration:
+			// The migration has not fenced this version, so a creation that carries it may be in flight.
 		case stored.Owner.IsZero():
-			// A fence, which the move has made redundant.
+			// A fence, which the migration has made redundant.
 			out.IdEntries = append(out.IdEntries, entry)
 		default:
 			entries = append(entries, entry)

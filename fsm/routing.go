@@ -52,7 +52,7 @@ func (c *change) checkOwnerIsHere(owner snippet.Owner) error {
 		move = c.hint.GetMove()
 	}
 	// While the owner's slot moves, the router may send the deletion to the old and the new shard in one transaction.
-	// It marks both parts with the move's number, and each shard deletes the documents that it has.
+	// It marks both parts with the migration's number, and each shard deletes the documents that it has.
 	inBothShards := move != 0 && move == c.sys.shard.move() && c.sys.shard.leaving(ownerSlot)
 	if err := c.wrongShard(ownerSlot, move); err != nil && !inBothShards {
 		return err
@@ -153,8 +153,8 @@ func (c *change) wasHere(id string, owner *snippet.Owner) bool {
 // That operation's refusal may be stored under the idempotency key, so lower levels must keep it as it was.
 const rollbackCheckLevel = 7
 
-// withoutMoveIfRemoved takes the move number out of a refusal if the running command has deleted the document, or has
-// removed it as expired. The number would tell the slot's new shard that the document isn't here, but the rollback
+// withoutMoveIfRemoved takes the migration number out of a refusal if the running command has deleted the document, or
+// has removed it as expired. The number would tell the slot's new shard that the document isn't here, but the rollback
 // brings it back.
 func (c *change) withoutMoveIfRemoved(id string, err error) error {
 	if c.operation == 0 && c.sys.level < rollbackCheckLevel {
@@ -375,8 +375,8 @@ func (c *change) checkIDIsFree(id string, owner snippet.Owner, current *storage.
 	if aboveMoveFence {
 		return c.noteEntryMoved(id, owner)
 	}
-	// This is the Finish of a part that was prepared before the move. The mover's scan waits for such parts, so it will
-	// find the document.
+	// This is the Finish of a part that was prepared before the migration. The migrator's scan waits for such parts, so
+	// it will find the document.
 	c.keepEarlyEntry(id, owner, current)
 	return nil
 }

@@ -7,8 +7,9 @@ import (
 )
 
 // An id's slot may leave a shard while the document stays there, in its owner's slot. A request that names only the id
-// reaches this shard first during the move, and the slot's new shard afterwards. If this shard served it directly after
-// copying its idempotency keys, the new shard would have nothing under the key, and a retry could be applied again.
+// reaches this shard first during the migration, and the slot's new shard afterwards. If this shard served it directly
+// after copying its idempotency keys, the new shard would have nothing under the key, and a retry could be applied
+// again.
 //
 // So once the new shard has the id index entry, such a request is sent on to it. That shard stores its redirect under
 // the key. A fence from the current move records that the entry is there.
@@ -17,7 +18,8 @@ import (
 const entryMovedLevel = 7
 
 // staysWithoutIDSlot reports whether a document stays in this shard while the slot of its id leaves. That includes a
-// document in an arriving slot: a move ends separately for each old shard, so this one may own that slot at any time.
+// document in an arriving slot: a migration ends separately for each old shard, so this one may own that slot at any
+// time.
 func (c *change) staysWithoutIDSlot(id string, owner snippet.Owner) bool {
 	s := c.sys.shard
 	if c.sys.level < entryMovedLevel || !s.leaving(command.Slot(c.name, id)) {
@@ -28,7 +30,7 @@ func (c *change) staysWithoutIDSlot(id string, owner snippet.Owner) bool {
 }
 
 // noteEntryMoved records that the new shard of an id's slot has the id index entry of a document that stays here. An
-// entry that is still here is left alone: the mover's scan comes to the document after it has moved the entry.
+// entry that is still here is left alone: the migrator's scan comes to the document after it has moved the entry.
 func (c *change) noteEntryMoved(id string, owner snippet.Owner) error {
 	if c.coll == nil || !c.staysWithoutIDSlot(id, owner) {
 		return nil
@@ -43,9 +45,9 @@ func (c *change) noteEntryMoved(id string, owner snippet.Owner) error {
 	return nil
 }
 
-// keepEarlyEntry is called for a creation that needs no id index entry. Another shard may have learned of a move first,
-// and asked for an entry with a version of that move. Without an owner, that entry would look like the fence of
-// noteEntryMoved. So it gets the new document's owner, and moves like any other entry.
+// keepEarlyEntry is called for a creation that needs no id index entry. Another shard may have learned of a migration
+// first, and asked for an entry with a version of that migration. Without an owner, that entry would look like the
+// fence of noteEntryMoved. So it gets the new document's owner, and moves like any other entry.
 func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage.IDEntry) {
 	s := c.sys.shard
 	idSlot := command.Slot(c.name, id)
@@ -53,9 +55,9 @@ func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage
 	if c.sys.level < entryMovedLevel || c.documentSlot(owner, id) == idSlot {
 		return
 	}
-	// The version is of a move that this shard doesn't know yet.
-	ofNextMove := s.owns(idSlot) && current.Version > s.moveFence()+versionsPerMove
-	// The same was true at Prepare, and the shard has learned of the move before Finish.
+	// The version is of a migration that this shard doesn't know yet.
+	ofNextMove := s.owns(idSlot) && current.Version > s.moveFence()+versionsPerMigration
+	// The same was true at Prepare, and the shard has learned of the migration before Finish.
 	ofRunningMove := s.leaving(idSlot) && current.Version > s.moveFence()
 	if ofNextMove || ofRunningMove {
 		c.putIDEntry(id, owner, current, 0)

@@ -37,8 +37,8 @@ const (
 	// large so that the base rarely has to rise again, but not larger, because clients may parse revisions as
 	// floating-point numbers, which are exact only up to 2^53.
 	baseStep = 1 << 32
-	// versionsPerMove is how many versions an id index entry can go through between two slot moves.
-	versionsPerMove = 1 << 32
+	// versionsPerMigration is how many versions an id index entry can go through between two slot migrations.
+	versionsPerMigration = 1 << 32
 	// reservedMs is how long a reservation lasts if the change of settings is not retried.
 	reservedMs = 2000
 )
@@ -174,7 +174,7 @@ func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
 			s.keepLostSlots(row)
 		}
 	}
-	// A move begins. The mover's scan must wait for the parts that were prepared up to here: see View.Moves.
+	// A migration begins. The migrator's scan must wait for the parts that were prepared up to here: see View.Moves.
 	if in.GetMove() != x.sys.shard.move() {
 		row.Since = x.revision
 	}
@@ -215,7 +215,7 @@ func validateSlots(in *command.SetSlots) error {
 }
 
 // A recovered shard has lost the end of its log. Documents that had moved to another shard may therefore be back. Until
-// the mover has removed them, the shard is closed: it serves no reads or writes.
+// the migrator has removed them, the shard is closed: it serves no reads or writes.
 
 func (s *shard) closed() bool { return s != nil && s.row.GetClosed() }
 
@@ -235,7 +235,7 @@ func (x *execution) close(minVersion uint64) error {
 }
 
 // keepLostSlots adds to row, as leaving, the slots that the recovered state still has and that the catalog has given to
-// another shard. The mover then removes their documents.
+// another shard. The migrator then removes their documents.
 func (s *shard) keepLostSlots(row *command.SetSlots) {
 	if len(row.GetLeaving()) == 0 {
 		row.Leaving = make([]byte, slotsBytes)
@@ -250,7 +250,7 @@ func (s *shard) keepLostSlots(row *command.SetSlots) {
 	}
 }
 
-// move returns the number of the latest slot move, even if it has ended, or 0 if there was none.
+// move returns the number of the latest slot migration, even if it has ended, or 0 if there was none.
 func (s *shard) move() uint64 {
 	if s == nil {
 		return 0
@@ -259,8 +259,8 @@ func (s *shard) move() uint64 {
 }
 
 // moveFence returns the version up to which all id index entries are fenced in this shard. Fences don't move with their
-// slots, so each move fences all entries from before it.
-func (s *shard) moveFence() uint64 { return s.move() * versionsPerMove }
+// slots, so each migration fences all entries from before it.
+func (s *shard) moveFence() uint64 { return s.move() * versionsPerMigration }
 
 // raiseRevisionAbove makes the running command's revision higher than a revision from another shard, by raising this
 // shard's revision base if necessary.
@@ -278,14 +278,14 @@ func (x *execution) raiseRevisionAbove(revision uint64) error {
 
 // wrongShard returns WRONG_SHARD unless this shard is authoritative for missing data in a slot. It is if it owns the
 // slot. For an arriving slot, it is only after the old shard has confirmed that it doesn't have the data: move is the
-// move number from that shard's refusal. For a leaving slot, the refusal carries the move number and this shard's
+// move number from that shard's refusal. For a leaving slot, the refusal carries the migration number and this shard's
 // current revision.
 func (x *execution) wrongShard(slot byte, move uint64) error {
 	s := x.sys.shard
 	if s == nil || x.sharding.finishing || s.owns(slot) {
 		return nil
 	}
-	// The number of an earlier move proves nothing about this one.
+	// The number of an earlier migration proves nothing about this one.
 	oldShardHasRefused := move != 0 && move == s.row.GetMove()
 	if contains(s.row.GetArriving(), slot) && oldShardHasRefused {
 		return nil
@@ -304,7 +304,7 @@ func (x *execution) wrongShard(slot byte, move uint64) error {
 // SlotState says what a shard has of a slot.
 type SlotState struct {
 	Here bool // the shard has the slot, which may be leaving
-	// Leaving and Arriving are the number of the move in which the slot leaves or arrives, or 0.
+	// Leaving and Arriving are the number of the migration in which the slot leaves or arrives, or 0.
 	Leaving, Arriving uint64
 }
 

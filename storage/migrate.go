@@ -8,7 +8,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A slot move finds its data with the full scans in this file. An index by slot would add a cost to every write.
+// A slot migration finds its data with the full scans in this file. An index by slot would add a cost to every write.
 
 // EachDocument calls fn for the documents of a collection whose ids sort after the given one, until fn returns false.
 // fn must not use the view.

@@ -53,8 +53,8 @@
 //   - Migration has no failpoints of its own. Its transactions pass the Txn and Part points of
 //     storage/failpoint/points.go, which cmd/internal/test/e2e/shards_test.go arms. A new point needs a constant
 //     and a row in the table of points.go.
-//   - Describe the step under "Slot moves" in PROTOCOLS.md. TestShardsAnswerAsOne compares shards with a single state
-//     machine while slots move, and migrate_faults_test.go makes the network fail during a migration.
+//   - Describe the step under "Slot migration" in PROTOCOLS.md. TestShardsAnswerAsOne compares shards with a single
+//     state machine while slots move, and migrate_faults_test.go makes the network fail during a migration.
 //
 // # A new field of a document
 //

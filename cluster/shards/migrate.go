@@ -49,6 +49,7 @@ type migrator struct {
 	client  *shardClient
 	syncer  *catalogSyncer
 	txns    *transactions
+	reads   *clusterReader
 	ids     *idIndex
 	writes  *router
 
@@ -331,7 +332,7 @@ func (mg *migrator) copyCollections(ctx context.Context, g Group) error {
 	after := ""
 	for {
 		var list []snippet.Collection
-		err := mg.writes.reads.withView(ctx, "", func(v *view) (err error) {
+		err := mg.reads.withView(ctx, "", func(v *view) (err error) {
 			list, err = v.Collections(after, copyPageSize)
 			return err
 		})

@@ -17,18 +17,18 @@ import (
 type stalledMove struct {
 	t       *testing.T
 	nodes   []*node
-	catalog *command.Catalog // during the move
+	catalog *command.Catalog // during the migration
 	resumed atomic.Bool
 	names   int // how many names have been tried
-	// held, if it is set, moves nothing although the move has been resumed.
+	// held, if it is set, moves nothing although the migration has been resumed.
 	held atomic.Pointer[node]
-	// catalogFrozen keeps the move from completing, even if all data has moved.
+	// catalogFrozen keeps the migration from completing, even if all data has moved.
 	catalogFrozen atomic.Bool
 	// afterRedirect, if it is set, runs once after a shard has refused a batch with REDIRECTED.
 	afterRedirect atomic.Pointer[func()]
 }
 
-// slotPath is the indexes of the shards that have a slot before and after a move.
+// slotPath is the indexes of the shards that have a slot before and after a migration.
 type slotPath struct{ source, target byte }
 
 var slotPaths = []slotPath{{0, 0}, {0, 1}, {1, 0}, {1, 1}}
@@ -69,7 +69,7 @@ func (m *stalledMove) propose(n *node, _ contract.Write, c *command.Command) (*c
 	return r, err
 }
 
-// begin starts the move, and waits until both shards know of it.
+// begin starts the migration, and waits until both shards know of it.
 func (m *stalledMove) begin() {
 	_, err := m.propose(m.nodes[0], contract.Write{},
 		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: m.catalog}}})
@@ -84,15 +84,15 @@ func (m *stalledMove) begin() {
 	})
 }
 
-// resume lets the move complete.
+// resume lets the migration complete.
 func (m *stalledMove) resume() {
 	m.resumed.Store(true)
 	m.catalogFrozen.Store(false)
 	awaitBalanced(m.t, m.nodes)
 }
 
-// moveData lets one shard and then the other move its documents and copy its idempotency keys, but keeps the move from
-// completing.
+// moveData lets one shard and then the other move its documents and copy its idempotency keys, but keeps the migration
+// from completing.
 func (m *stalledMove) moveData(first int) {
 	m.catalogFrozen.Store(true)
 	m.held.Store(m.nodes[1-first])
@@ -108,7 +108,7 @@ func (m *stalledMove) moveData(first int) {
 	}
 }
 
-// completeSecond ends the move for the second shard alone, and waits until both shards know of that.
+// completeSecond ends the migration for the second shard alone, and waits until both shards know of that.
 func (m *stalledMove) completeSecond() {
 	next := completeMigration(m.nodes[0].state.Catalog(), m.nodes[1].name, m.catalog.GetMove())
 	r := m.nodes[0].applyNow(
@@ -266,7 +266,8 @@ func TestABatchWhoseFirstDocumentMovesIsAppliedOnce(t *testing.T) {
 }
 
 // An id's slot leaves a shard, and its document stays or arrives. A write that names only the id comes after the shard
-// has copied its idempotency keys. After the move, a retry starts in the slot's new shard, and must find the result.
+// has copied its idempotency keys. After the migration, a retry starts in the slot's new shard, and must find the
+// result.
 func TestAWriteAfterTheKeysHaveMovedIsAppliedOnce(t *testing.T) {
 	t.Parallel()
 	for first, order := range []string{"the entry leaves first", "the document arrives first"} {
@@ -280,7 +281,7 @@ func TestAWriteAfterTheKeysHaveMovedIsAppliedOnce(t *testing.T) {
 }
 
 // writeAfterTheKeysHaveMoved is one case of that test. first is the shard that moves its data first. If completed is
-// true, the move ends for the second shard before the write.
+// true, the migration ends for the second shard before the write.
 func writeAfterTheKeysHaveMoved(t *testing.T, first int, completed bool) {
 	m := newStalledMove(t)
 	n, ids := m.nodes[0], map[string]string{}

@@ -234,11 +234,11 @@ func (rt *router) handleWrongShard(
 		if err := rt.syncer.refreshAfterPause(ctx); err != nil {
 			return false, err
 		}
-		//
-		// Only the source of a migrating slot refuses with a move number. A target that doesn't know of the migration
-		// yet refuses without one, and so may the shard of another operation. A batch keeps ownerMigrating then, to
-		// save an attempt that the source would refuse again. That is safe, because planMany checks in the catalog
-		// whether the slot still migrates. It doesn't check that for a single deletion, which therefore starts over.
+		// Only the source of a migrating slot refuses with a migration number. A target that doesn't know of the
+		// migration yet refuses without one, and so may the shard of another operation. A batch keeps ownerMigrating
+		// then, to save an attempt that the source would refuse again. That is safe, because planMany checks in the
+		// catalog whether the slot still migrates. It doesn't check that for a single deletion, which therefore starts
+		// over.
 		keepsMigrating := p.ownerMigrating && p.cmd.GetBatch() != nil
 		*p = plan{cmd: p.cmd, ownerMigrating: r.GetMove() != 0 || keepsMigrating}
 		return true, rt.buildOperations(ctx, p)

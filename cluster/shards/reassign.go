@@ -230,7 +230,7 @@ func (p *plan) learnReassignment(r *command.Result) bool {
 		return true
 	case afterDeletion && r.GetMove() == 0:
 		// reassignAll has not helped, so the plan doesn't know that the deletion covers the old document. A refusal
-		// with a move number only sends the put on to a migration's target.
+		// with a migration number only sends the put on to a migration's target.
 		p.guessDeleted(o.clientOp)
 		return true
 	}

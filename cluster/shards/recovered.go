@@ -152,8 +152,8 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 		if !samePlacement(current, offered) {
 			return nil
 		}
-		// FenceIDIndex has raised the move number, and no slot is in another shard. The other shards refuse a lower
-		// number, so a new fence takes the place of the lost one.
+		// FenceIDIndex has raised the migration number, and no slot is in another shard. The other shards refuse a
+		// lower number, so a new fence takes the place of the lost one.
 		next := proto.CloneOf(current)
 		next.Version = version
 		next.Move = version

@@ -149,9 +149,10 @@ func assemble(o Options) *Shards {
 		localNode: ln, catalog: catalog, client: client, syncer: syncer, txns: txns, reads: reads, ids: ids,
 	}
 	migration := &migrator{
-		localNode: ln, catalog: catalog, client: client, syncer: syncer, txns: txns, ids: ids, writes: writes,
+		localNode: ln, catalog: catalog, client: client, syncer: syncer, txns: txns, reads: reads, ids: ids,
+		writes: writes,
 	}
-	// The two places where a part calls one above it.
+	// The two exceptions, in which a part calls one that is built after it.
 	syncer.migration = migration
 	ids.writes = writes
 

@@ -4568,7 +4568,7 @@ type SetSlots struct {
 	Slots    []byte                 `protobuf:"bytes,2,opt,name=slots,proto3" json:"slots,omitempty"`       // the slots that it has, including those that are leaving
 	Leaving  []byte                 `protobuf:"bytes,3,opt,name=leaving,proto3" json:"leaving,omitempty"`   // the subset of slots that is moving to other shards; empty: none
 	Arriving []byte                 `protobuf:"bytes,4,opt,name=arriving,proto3" json:"arriving,omitempty"` // the slots that are moving here, which are not in slots; empty: none
-	Move     uint64                 `protobuf:"varint,5,opt,name=move,proto3" json:"move,omitempty"`        // the move number: the same in all shards, and higher whenever more slots begin to move
+	Move     uint64                 `protobuf:"varint,5,opt,name=move,proto3" json:"move,omitempty"`        // the migration number: the same in all shards, and higher whenever more slots begin to move
 	Version  uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`  // the catalog's version; a command with a lower version than the stored one is ignored
 	Open     bool                   `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`        // reopens a recovered shard, once it has no documents that belong to another shard
 	// The remaining fields are set only in the stored row.
@@ -5525,8 +5525,8 @@ func (x *Reservation) GetUntilMs() int64 {
 	return 0
 }
 
-// MoveAway removes documents and id index entries from the old shard of a slot move. If any of them has changed since
-// the mover read it, the outcome is WRITE_CONFLICT.
+// MoveAway removes documents and id index entries from the old shard of a slot migration. If any of them has changed since
+// the migrator read it, the outcome is WRITE_CONFLICT.
 type MoveAway struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []*MovedID             `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
@@ -5571,7 +5571,7 @@ func (x *MoveAway) GetIds() []*MovedID {
 	return nil
 }
 
-// MovedID names a document or an id index entry that moves, with the state in which the mover read it.
+// MovedID names a document or an id index entry that moves, with the state in which the migrator read it.
 type MovedID struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5656,7 +5656,7 @@ func (x *MovedID) GetLeaveIdEntry() bool {
 	return false
 }
 
-// MoveHere stores documents and id index entries in the new shard of a slot move.
+// MoveHere stores documents and id index entries in the new shard of a slot migration.
 type MoveHere struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Documents     []*MovedDocument       `protobuf:"bytes,1,rep,name=documents,proto3" json:"documents,omitempty"`
