@@ -33,11 +33,11 @@ type quorum struct {
 	missing int                        // answers still needed
 	open    map[raft.ServerID]struct{} // voters that have not answered
 	result  chan error                 // gets the outcome of the round
-	askers  map[raft.ServerID]*asker
+	probes  map[raft.ServerID]*voterProbe
 }
 
-// asker is the goroutine that talks to one voter.
-type asker struct {
+// voterProbe is the goroutine that talks to one voter.
+type voterProbe struct {
 	busy   bool
 	wanted uint64 // the newest round for the voter
 }
@@ -72,25 +72,25 @@ func (q *quorum) ask(others []raft.Server, term uint64) (result <-chan error) {
 	}
 	for _, s := range others {
 		q.open[s.ID] = struct{}{}
-		a := q.askers[s.ID]
-		if a == nil {
-			a = &asker{}
-			q.askers[s.ID] = a
+		probe := q.probes[s.ID]
+		if probe == nil {
+			probe = &voterProbe{}
+			q.probes[s.ID] = probe
 		}
-		a.wanted = q.round
-		if !a.busy { // a busy asker reads wanted after its call
-			a.busy = true
-			q.tasks.run(func(ctx context.Context) { q.talk(ctx, s, a) })
+		probe.wanted = q.round
+		if !probe.busy { // probe busy voterProbe reads wanted after its call
+			probe.busy = true
+			q.tasks.run(func(ctx context.Context) { q.talk(ctx, s, probe) })
 		}
 	}
 	return q.result
 }
 
 // talk calls one voter until it has responded to the newest round.
-func (q *quorum) talk(ctx context.Context, s raft.Server, a *asker) {
+func (q *quorum) talk(ctx context.Context, s raft.Server, probe *voterProbe) {
 	for {
 		q.mu.Lock()
-		round, term := a.wanted, q.term
+		round, term := probe.wanted, q.term
 		q.mu.Unlock()
 		call, cancel := context.WithTimeout(ctx, q.timeout)
 		var resp verifyResponse
@@ -101,8 +101,8 @@ func (q *quorum) talk(ctx context.Context, s raft.Server, a *asker) {
 		}
 		q.mu.Lock()
 		q.count(round, s.ID, resp.InTerm && err == nil)
-		if a.wanted == round || ctx.Err() != nil {
-			a.busy = false
+		if probe.wanted == round || ctx.Err() != nil {
+			probe.busy = false
 			q.mu.Unlock()
 			return
 		}

@@ -74,7 +74,7 @@ func (g *Group) newReads() *reads {
 			fencing: g.fencing,
 			tasks:   g.tasks,
 			timeout: g.o.HeartbeatTimeout,
-			askers:  map[raft.ServerID]*asker{},
+			probes:  map[raft.ServerID]*voterProbe{},
 		},
 		port: &leaderPort{tuning: g.o.tuning, roster: g.roster, log: g.log},
 		wake: make(chan struct{}, 1),

@@ -15,8 +15,8 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// taken is a checkpoint that is not yet in the snapshot store.
-type taken struct {
+// fsmSnapshot is a checkpoint that is not yet in the snapshot store.
+type fsmSnapshot struct {
 	f         *FSM
 	dir       string
 	clusterID string
@@ -25,7 +25,7 @@ type taken struct {
 	once sync.Once
 }
 
-var _ raft.FSMSnapshot = (*taken)(nil)
+var _ raft.FSMSnapshot = (*fsmSnapshot)(nil)
 
 // Snapshot implements raft.FSM. It takes the checkpoint while no entry is applied, so it has
 // exactly the published position. This flushes the live database, which is then durable up to
@@ -57,15 +57,15 @@ func (f *FSM) Backup() (dir, clusterID string, at storage.Point, err error) {
 		return "", "", at, fmt.Errorf("fsm: backup: %w", ErrStopped)
 	}
 	now := f.now.Load()
-	t, err := f.checkpoint()
+	snap, err := f.checkpoint()
 	if err != nil {
 		return "", "", at, err
 	}
-	return t.dir, t.clusterID, storage.Point{Position: t.at, Sum: now.hash.sum}, nil
+	return snap.dir, snap.clusterID, storage.Point{Position: snap.at, Sum: now.hash.sum}, nil
 }
 
 // checkpoint makes a checkpoint of the published state. f.mu is held.
-func (f *FSM) checkpoint() (*taken, error) {
+func (f *FSM) checkpoint() (*fsmSnapshot, error) {
 	now := f.now.Load()
 	start := time.Now()
 	dir := f.snaps.Scratch()
@@ -84,26 +84,26 @@ func (f *FSM) checkpoint() (*taken, error) {
 	}
 	failpoint.Hit(failpoint.CheckpointAfter)
 	f.metrics.checkpoint.Observe(time.Since(start).Seconds())
-	return &taken{f: f, dir: dir, clusterID: now.sys.clusterID, at: now.at}, nil
+	return &fsmSnapshot{f: f, dir: dir, clusterID: now.sys.clusterID, at: now.at}, nil
 }
 
 // Persist implements raft.FSMSnapshot. It renames the checkpoint into the node's snapshot store.
 // Raft closes or cancels the sink.
-func (t *taken) Persist(sink raft.SnapshotSink) error {
+func (snap *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	start := time.Now()
-	if err := sink.(*snapshot.Sink).Adopt(t.dir, t.clusterID); err != nil {
-		t.f.metrics.snapshotFailures.Inc()
-		return fmt.Errorf("fsm: persist snapshot at index %d: %w", t.at.Index, err)
+	if err := sink.(*snapshot.Sink).Adopt(snap.dir, snap.clusterID); err != nil {
+		snap.f.metrics.snapshotFailures.Inc()
+		return fmt.Errorf("fsm: persist snapshot at index %d: %w", snap.at.Index, err)
 	}
-	t.f.metrics.persist.Observe(time.Since(start).Seconds())
+	snap.f.metrics.persist.Observe(time.Since(start).Seconds())
 	return nil
 }
 
 // Release implements raft.FSMSnapshot. It removes a checkpoint that wasn't persisted.
-func (t *taken) Release() {
-	t.once.Do(func() {
-		if err := os.RemoveAll(t.dir); err != nil {
-			t.f.log.Warn("can't remove a checkpoint; the next start will", "dir", t.dir, "error", err)
+func (snap *fsmSnapshot) Release() {
+	snap.once.Do(func() {
+		if err := os.RemoveAll(snap.dir); err != nil {
+			snap.f.log.Warn("can't remove a checkpoint; the next start will", "dir", snap.dir, "error", err)
 		}
 	})
 }

@@ -18,7 +18,7 @@ func getStatus(c *call) (*reply, error) {
 	return &reply{status: http.StatusOK, body: status}, err
 }
 
-// reporter is an Admin that can probe the node's surroundings.
+// reporter is an Admin that can probe the node's environment.
 type reporter interface {
 	Report(ctx context.Context, only, store string) (*wire.Report, error)
 }

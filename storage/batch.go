@@ -38,7 +38,7 @@ type buffers struct {
 	seq      int
 	// undo is what a rollback restores, newest last. It is empty without a savepoint.
 	undo     []undo
-	saves    []save
+	saves    []savepointState
 	idem     idemState
 	accounts accounts
 	// indexed is what a commit adds to the search indexes.
@@ -67,8 +67,8 @@ type undo struct {
 
 const rangeDeletion = -1
 
-// save is the state at a savepoint.
-type save struct {
+// savepointState is the state at a savepoint.
+type savepointState struct {
 	values int // the length of values
 	undos  int
 	idem   idemState
@@ -145,7 +145,7 @@ func (b *Batch) Savepoint() int {
 	if b.failed != nil {
 		return 0
 	}
-	b.saves = append(b.saves, save{
+	b.saves = append(b.saves, savepointState{
 		values:  len(b.values),
 		undos:   len(b.undo),
 		idem:    b.idem,
@@ -230,7 +230,7 @@ func (b *Batch) get(cf int, key []byte) ([]byte, error) {
 		return nil, err
 	}
 	own := b.overlays[cf].lookup(key)
-	switch own.know {
+	switch own.state {
 	case deleted:
 		return nil, nil
 	case written:
@@ -243,9 +243,9 @@ func (b *Batch) get(cf int, key []byte) ([]byte, error) {
 	if cap(v) > cap(b.valueBuf) && cap(v) <= maxKeptValue {
 		b.valueBuf = v
 	}
-	if own.know == unknown && b.counts(cf, key) {
+	if own.state == unknown && b.counts(cf, key) {
 		r := &b.overlays[cf].rows[b.overlays[cf].rowIndex(key)]
-		r.know = readSum
+		r.state = readSum
 		if v != nil {
 			r.sum = rowSum(&b.accounts.hasher, cf, key, v)
 		}
@@ -275,7 +275,7 @@ func putNew[V []byte | string](b *Batch, cf int, key []byte, value V) {
 
 // write writes a row. old is the old row's part of the state hash.
 func write[V []byte | string](b *Batch, cf int, key []byte, value V, old snippet.Sum) {
-	r := row{know: written, off: len(b.values), len: len(value)}
+	r := row{state: written, off: len(b.values), len: len(value)}
 	if b.counts(cf, key) {
 		r.sum = rowSum(&b.accounts.hasher, cf, key, value)
 	}
@@ -286,7 +286,7 @@ func write[V []byte | string](b *Batch, cf int, key []byte, value V, old snippet
 // delete deletes a row.
 func (b *Batch) delete(cf int, key []byte) {
 	if b.failed == nil {
-		b.set(cf, key, row{know: deleted}, b.oldSum(cf, key))
+		b.set(cf, key, row{state: deleted}, b.oldSum(cf, key))
 	}
 }
 
@@ -297,14 +297,14 @@ func (b *Batch) deleteKnown(cf int, key []byte, value string) {
 		if b.counts(cf, key) {
 			old = rowSum(&b.accounts.hasher, cf, key, value)
 		}
-		b.set(cf, key, row{know: deleted}, old)
+		b.set(cf, key, row{state: deleted}, old)
 	}
 }
 
 // deleteCounted deletes a row that is already removed from the state hash.
 func (b *Batch) deleteCounted(cf int, key []byte) {
 	if b.failed == nil {
-		b.set(cf, key, row{know: deleted}, snippet.Sum{})
+		b.set(cf, key, row{state: deleted}, snippet.Sum{})
 	}
 }
 
@@ -350,13 +350,13 @@ func (b *Batch) writeRows(at uint64) {
 		for _, rowIndex := range o.between(nil, nil) {
 			r := &o.rows[rowIndex]
 			key := append(b.key(), r.key...)
-			if r.know < written || o.covers(key, r.seq) {
+			if r.state < written || o.covers(key, r.seq) {
 				continue
 			}
 			if cf == cfDocs || cf == cfText || cf == cfVectors {
 				b.db.hitRows.Invalidate(cf, key, at)
 			}
-			if r.know == written {
+			if r.state == written {
 				b.rep.put(id, key, b.value(r))
 			} else {
 				b.rep.delete(id, key)
@@ -403,17 +403,17 @@ func (b *Batch) scanMerged(cf int, lo, hi []byte, fn func(key, value []byte) (bo
 			key := []byte(o.rows[own[0]].key)
 			own = own[1:]
 			r := o.lookup(key)
-			if r.know < written {
+			if r.state < written {
 				continue // the database may have a row for the key
 			}
 			if dbOK && string(key) == string(dbKey) {
 				dbKey, dbValue, dbOK = sc.next()
 			}
-			if r.know == written {
+			if r.state == written {
 				more, err = fn(key, b.value(&r))
 			}
 		case dbOK:
-			if o.lookup(dbKey).know != deleted { // by a range deletion
+			if o.lookup(dbKey).state != deleted { // by a range deletion
 				more, err = fn(dbKey, dbValue)
 			}
 			dbKey, dbValue, dbOK = sc.next()

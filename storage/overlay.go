@@ -96,20 +96,20 @@ const keyArenaBytes = 4 << 10
 
 // row is the newest state of a row.
 type row struct {
-	key  string
-	know knowledge
-	sum  snippet.Sum // its part of the state hash
+	key   string
+	state rowState
+	sum   snippet.Sum // its part of the state hash
 	// off and len are the extent of a written value in buffers.values.
 	off, len int
 	seq      int // the write's number, to compare with range deletions
 }
 
-// knowledge is what a batch knows of a row.
-type knowledge uint8
+// rowState is what a batch knows of a row.
+type rowState uint8
 
 const (
-	unknown knowledge = iota
-	readSum           // the sum of the database's row; it is zero if there is none
+	unknown rowState = iota
+	readSum          // the sum of the database's row; it is zero if there is none
 	written
 	deleted
 )
@@ -153,7 +153,7 @@ func (o *overlay) lookup(key []byte) row {
 		r = o.rows[i]
 	}
 	if o.covers(key, r.seq) {
-		return row{know: deleted}
+		return row{state: deleted}
 	}
 	return r
 }

@@ -21,7 +21,7 @@ func (b *Batch) settle(at Position) *settledState {
 	state := &settledState{position: at}
 	// b.collection may be from an earlier batch, or have been rolled back or deleted since.
 	r := b.overlays[cfMeta].lookup(appendCollectionKey(b.key(), b.collection.Name))
-	if r.know == written && bytes.Equal(b.value(&r), b.collectionRow) {
+	if r.state == written && bytes.Equal(b.value(&r), b.collectionRow) {
 		state.collection.Store(new(b.collection))
 	}
 	return state

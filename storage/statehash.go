@@ -120,7 +120,7 @@ func (b *Batch) oldSum(cf int, key []byte) snippet.Sum {
 	if !b.counts(cf, key) {
 		return snippet.Sum{}
 	}
-	if r := b.overlays[cf].lookup(key); r.know != unknown {
+	if r := b.overlays[cf].lookup(key); r.state != unknown {
 		return r.sum // zero if it is deleted
 	}
 	v, err := b.db.n.get(cf, nil, key, b.valueBuf)

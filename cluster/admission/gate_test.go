@@ -16,8 +16,8 @@ func must(tb testing.TB, err error) {
 	}
 }
 
-// surroundings has what a gate reads.
-type surroundings struct {
+// gateInputs has what a gate reads.
+type gateInputs struct {
 	pressure    float64
 	low         bool
 	free, total uint64
@@ -28,8 +28,8 @@ type surroundings struct {
 
 func defaults() Options { return Options{MaxCommands: 4096, Logger: slog.New(slog.DiscardHandler)} }
 
-func newTestGate(o Options) (*Gate, *surroundings) {
-	s := &surroundings{free: 1 << 40, total: 2 << 40, dice: 0.999}
+func newTestGate(o Options) (*Gate, *gateInputs) {
+	s := &gateInputs{free: 1 << 40, total: 2 << 40, dice: 0.999}
 	o.MemoryLow = func() (bool, string) { return s.low, "the budget is used up" }
 	o.DiskFree = func() (uint64, uint64, error) { return s.free, s.total, nil }
 	g := NewGate(o, GroupOptions{
@@ -113,25 +113,25 @@ func TestWritesInFlightAreLimited(t *testing.T) {
 func TestWhyWritesAreRefused(t *testing.T) {
 	for _, row := range []struct {
 		name    string
-		change  func(*surroundings)
+		change  func(*gateInputs)
 		deletes bool
 		want    contract.OverloadReason
 	}{
-		{"nothing is wrong", func(*surroundings) {}, false, ""},
-		{"the state machine is behind", func(s *surroundings) { s.gap = 5001 }, false, contract.ApplyLag},
-		{"memory", func(s *surroundings) { s.low = true }, false, contract.MemoryLow},
-		{"memory, a deletion", func(s *surroundings) { s.low = true }, true, ""},
-		{"disk", func(s *surroundings) { s.free = 1 << 30 }, false, contract.DiskLow},
-		{"disk, a deletion", func(s *surroundings) { s.free = 1 << 30 }, true, ""},
-		{"no space left, a deletion", func(s *surroundings) { s.free = 1 << 20 }, true, contract.DiskLow},
+		{"nothing is wrong", func(*gateInputs) {}, false, ""},
+		{"the state machine is behind", func(s *gateInputs) { s.gap = 5001 }, false, contract.ApplyLag},
+		{"memory", func(s *gateInputs) { s.low = true }, false, contract.MemoryLow},
+		{"memory, a deletion", func(s *gateInputs) { s.low = true }, true, ""},
+		{"disk", func(s *gateInputs) { s.free = 1 << 30 }, false, contract.DiskLow},
+		{"disk, a deletion", func(s *gateInputs) { s.free = 1 << 30 }, true, ""},
+		{"no space left, a deletion", func(s *gateInputs) { s.free = 1 << 20 }, true, contract.DiskLow},
 		{"the free space is needed for the memtables",
-			func(s *surroundings) { s.free, s.pending = 4<<30, 3<<30 }, false, contract.DiskLow},
-		{"a part of the free space is needed for the memtables", func(s *surroundings) { s.free, s.pending = 4<<30, 1<<30 }, false, ""},
-		{"pressure 0.5 refuses nothing", func(s *surroundings) { s.pressure = 0.5; s.dice = 0 }, false, ""},
+			func(s *gateInputs) { s.free, s.pending = 4<<30, 3<<30 }, false, contract.DiskLow},
+		{"a part of the free space is needed for the memtables", func(s *gateInputs) { s.free, s.pending = 4<<30, 1<<30 }, false, ""},
+		{"pressure 0.5 refuses nothing", func(s *gateInputs) { s.pressure = 0.5; s.dice = 0 }, false, ""},
 		{"pressure 0.75 refuses half of the writes",
-			func(s *surroundings) { s.pressure = 0.75; s.dice = 0.49 }, false, contract.StorageStalled},
-		{"pressure 0.75 admits half of the writes", func(s *surroundings) { s.pressure = 0.75; s.dice = 0.51 }, false, ""},
-		{"pressure 1 refuses all", func(s *surroundings) { s.pressure = 1 }, false, contract.StorageStalled},
+			func(s *gateInputs) { s.pressure = 0.75; s.dice = 0.49 }, false, contract.StorageStalled},
+		{"pressure 0.75 admits half of the writes", func(s *gateInputs) { s.pressure = 0.75; s.dice = 0.51 }, false, ""},
+		{"pressure 1 refuses all", func(s *gateInputs) { s.pressure = 1 }, false, contract.StorageStalled},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			g, s := newTestGate(defaults())

@@ -184,8 +184,8 @@ func (w *pending) retries() int {
 	return len(w.failed)
 }
 
-// taker takes batches from the backlog of one model during one poll.
-type taker struct {
+// batcher takes batches from the backlog of one model during one poll.
+type batcher struct {
 	*model
 	state State
 	now   time.Time
@@ -198,7 +198,7 @@ type taker struct {
 
 // take returns a batch of the owner whose turn it is, or nil if there is nothing to send now, or if missed has reached
 // maxScan.
-func (k *taker) take(ctx context.Context, l *lane) (*batch, error) {
+func (k *batcher) take(ctx context.Context, l *lane) (*batch, error) {
 	// Entries that have had their turn rejoin the lane only on return. Otherwise the loop would never end if they have
 	// nothing to send yet, such as a retry that isn't due.
 	var passed []*pending
@@ -224,7 +224,7 @@ func (k *taker) take(ctx context.Context, l *lane) (*batch, error) {
 }
 
 // batchOf returns a retry of w that is due, or else up to model.Batch of its texts. It returns nil if there are none.
-func (k *taker) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, err error) {
+func (k *batcher) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, err error) {
 	if w.cursor.deleted {
 		// Empty w, so that take forgets it. Removing the spans with next keeps the lane's counters right.
 		w.failed = nil
@@ -263,7 +263,7 @@ func (k *taker) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, err
 
 // nextRetry moves the first group that is due from w to g, and reports whether there was one. A group that has timed
 // out has to wait while another such group is running.
-func (k *taker) nextRetry(w *pending, g *group) bool {
+func (k *batcher) nextRetry(w *pending, g *group) bool {
 	for i, failed := range w.failed {
 		switch {
 		case failed.due.After(k.now):
@@ -278,7 +278,7 @@ func (k *taker) nextRetry(w *pending, g *group) bool {
 }
 
 // read adds texts of w to a batch until that is full. It adds none while w's retry queue is full.
-func (k *taker) read(ctx context.Context, l *lane, w *pending, b *batch) error {
+func (k *batcher) read(ctx context.Context, l *lane, w *pending, b *batch) error {
 	for len(b.texts) < k.Batch && len(w.failed) < maxRetryGroups && k.missed < maxScan {
 		s := l.next(w, k.Batch-len(b.texts))
 		if s.from == s.to {
@@ -296,7 +296,7 @@ func (k *taker) read(ctx context.Context, l *lane, w *pending, b *batch) error {
 
 // fill gives the spare room in a batch to any other owners in its collection and lane. Otherwise many owners with one
 // text each would cost as many calls.
-func (k *taker) fill(ctx context.Context, l *lane, b *batch) error {
+func (k *batcher) fill(ctx context.Context, l *lane, b *batch) error {
 	for _, w := range l.byCursor[b.group.cursor] {
 		if len(b.texts) == k.Batch {
 			break

@@ -196,7 +196,7 @@ func (t *term) poll(applied uint64) (more bool) {
 		return false
 	}
 	for name, q := range t.backlogs {
-		k := &taker{model: t.models[name], state: state, now: time.Now()}
+		k := &batcher{model: t.models[name], state: state, now: time.Now()}
 		if err := t.startBatches(ctx, k, q); err != nil {
 			t.end(err)
 			return false
@@ -226,7 +226,7 @@ func (t *term) pollAgain() {
 }
 
 // startBatches starts as many batches of a model as may be in memory.
-func (t *term) startBatches(ctx context.Context, k *taker, q *backlog) error {
+func (t *term) startBatches(ctx context.Context, k *batcher, q *backlog) error {
 	// The lanes alternate in going first, which matters while a rate limit allows only one batch.
 	for _, express := range []bool{!q.wasExpress, q.wasExpress} {
 		l, busy := &q.bulk, &k.busyBulk
@@ -341,7 +341,7 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 		}
 		if c.Snippets == c.Embedded {
 			cur.next, cur.old = c.NextSnippet, 0
-			cur.coll = c // so that the taker reads, and thereby drops, its stale numbers in the backlog
+			cur.coll = c // so that the batcher reads, and thereby drops, its stale numbers in the backlog
 			cur.others.wanted, t.progress[c.ID].refusal = false, nil
 		} else if t.mayEmbed(m, c, cur) {
 			cur.coll = c

@@ -40,7 +40,7 @@ func TestAnOwnersTextsAreTakenInTheOrderOfWriting(t *testing.T) {
 	}
 	var order []uint64
 	for range 16 {
-		b, err := (&taker{model: m, state: state}).take(t.Context(), &work.backlogs["e"].bulk)
+		b, err := (&batcher{model: m, state: state}).take(t.Context(), &work.backlogs["e"].bulk)
 		if err != nil || b == nil || len(b.texts) != m.Batch {
 			t.Fatalf("took %v: %v", b, err)
 		}

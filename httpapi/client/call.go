@@ -241,7 +241,7 @@ func newKey() (string, error) {
 	return id.String(), nil
 }
 
-// do sends a request and retries it as its trial allows.
+// do sends a request and retries it as its retryState allows.
 func (c *core) do(ctx context.Context, r *request) (*answer, Meta, error) {
 	if c.isClosed() {
 		return nil, Meta{}, ErrClosed

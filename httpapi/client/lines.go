@@ -182,7 +182,7 @@ func (c *core) importAttempt(
 	}
 	// Read to the end, so that the connection can be reused.
 	_, _ = io.Copy(io.Discard, io.LimitReader(in, maxResultLine))
-	(&trial{c: c, r: r}).succeeded(ep, resp.Header)
+	(&retryState{c: c, r: r}).succeeded(ep, resp.Header)
 	return n, nil, nil
 }
 

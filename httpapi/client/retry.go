@@ -23,8 +23,8 @@ const (
 	electionBackoff = 500 * time.Millisecond
 )
 
-// trial is the state of one call across its attempts.
-type trial struct {
+// retryState is the state of one call across its attempts.
+type retryState struct {
 	c *core
 	r *request
 	// attempts counts the requests sent. spent counts the failures that were not free
@@ -49,21 +49,21 @@ type trial struct {
 	answered *failure
 }
 
-func newTrial(c *core, r *request) *trial {
+func newTrial(c *core, r *request) *retryState {
 	c.budget.call()
-	return &trial{c: c, r: r, maxSpent: c.opts.MaxAttempts, tried: map[*endpoint]bool{}}
+	return &retryState{c: c, r: r, maxSpent: c.opts.MaxAttempts, tried: map[*endpoint]bool{}}
 }
 
 // backoff returns a random delay between zero and a bound that starts at BaseBackoff and doubles up
 // to limit.
-func (t *trial) backoff(limit time.Duration) time.Duration {
+func (t *retryState) backoff(limit time.Duration) time.Duration {
 	base := t.c.opts.BaseBackoff
 	bound := min(base<<min(t.delays, 10), max(limit, base))
 	t.delays++
 	return rand.N(bound + 1)
 }
 
-func (t *trial) pick() (*endpoint, error) {
+func (t *retryState) pick() (*endpoint, error) {
 	if t.r.pin != "" {
 		return t.c.pool.pinned(t.r.pin)
 	}
@@ -71,7 +71,7 @@ func (t *trial) pick() (*endpoint, error) {
 }
 
 // succeeded updates the pool from the header of a successful response.
-func (t *trial) succeeded(ep *endpoint, h http.Header) {
+func (t *retryState) succeeded(ep *endpoint, h http.Header) {
 	p, node := t.c.pool, h.Get(wire.HeaderNode)
 	follower := h.Get(wire.HeaderForwardedBy)
 	p.up(ep, cmp.Or(follower, node))
@@ -95,7 +95,7 @@ type verdict struct {
 }
 
 // judge decides whether and how a failed attempt is retried.
-func (t *trial) judge(f *failure) verdict {
+func (t *retryState) judge(f *failure) verdict {
 	r, e := t.r, f.err
 	if e.Status == 0 {
 		return t.judgeLost(f)
@@ -119,7 +119,7 @@ func (t *trial) judge(f *failure) verdict {
 
 // mayBeApplied reports whether a failed attempt may have been applied. Once it was
 // sent, only a node or explainRefusal can rule that out.
-func (t *trial) mayBeApplied(f *failure) bool {
+func (t *retryState) mayBeApplied(f *failure) bool {
 	p := &f.err.Problem
 	switch {
 	case !t.r.mutates() || !f.sent:
@@ -131,7 +131,7 @@ func (t *trial) mayBeApplied(f *failure) bool {
 }
 
 // judgeLost is judge for an attempt without a response.
-func (t *trial) judgeLost(f *failure) verdict {
+func (t *retryState) judgeLost(f *failure) verdict {
 	maybe := t.mayBeApplied(f)
 	if errors.Is(f.err.Cause, ErrAnswerTooLarge) {
 		return verdict{maybe: maybe} // the next response would be as large
@@ -144,7 +144,7 @@ func (t *trial) judgeLost(f *failure) verdict {
 	return v
 }
 
-func (t *trial) firstLoss() bool {
+func (t *retryState) firstLoss() bool {
 	first := !t.lost
 	t.lost = true
 	return first
@@ -152,7 +152,7 @@ func (t *trial) firstLoss() bool {
 
 // again records a failed attempt. It returns true, after any delay, if the request
 // should be sent again.
-func (t *trial) again(ctx context.Context, ep *endpoint, f *failure) bool {
+func (t *retryState) again(ctx context.Context, ep *endpoint, f *failure) bool {
 	v := t.judge(f)
 	t.maybe = t.maybe || v.maybe || f.partial
 	f.err.Attempts = t.attempts
@@ -204,7 +204,7 @@ func (t *trial) again(ctx context.Context, ep *endpoint, f *failure) bool {
 
 // noneTrusted reports whether the TLS handshake has now failed with every node, for a
 // reason that waiting doesn't cure: its certificate, or that it doesn't speak TLS.
-func (t *trial) noneTrusted(ep *endpoint, f *failure) bool {
+func (t *retryState) noneTrusted(ep *endpoint, f *failure) bool {
 	_, certificate := errors.AsType[*tls.CertificateVerificationError](f.err.Cause)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](f.err.Cause)
 	if !certificate && !notTLS && !errors.Is(f.err.Cause, http.ErrSchemeMismatch) {
@@ -218,7 +218,7 @@ func (t *trial) noneTrusted(ep *endpoint, f *failure) bool {
 }
 
 // learn updates the pool from a failed attempt.
-func (t *trial) learn(ctx context.Context, ep *endpoint, f *failure, v verdict) {
+func (t *retryState) learn(ctx context.Context, ep *endpoint, f *failure, v verdict) {
 	p := t.c.pool
 	t.tried[ep] = true
 	switch {
@@ -239,7 +239,7 @@ func (t *trial) learn(ctx context.Context, ep *endpoint, f *failure, v verdict) 
 
 // spend takes a token from the budget, waiting for one if necessary. It returns false
 // if the call has to give up.
-func (t *trial) spend(ctx context.Context, f *failure) bool {
+func (t *retryState) spend(ctx context.Context, f *failure) bool {
 	if t.spent++; t.spent >= t.maxSpent {
 		t.gaveUp = GaveUpAttempts
 		return false
@@ -259,7 +259,7 @@ func (t *trial) spend(ctx context.Context, f *failure) bool {
 }
 
 // delay returns how long to wait before the next attempt.
-func (t *trial) delay(ep *endpoint, f *failure, v verdict) time.Duration {
+func (t *retryState) delay(ep *endpoint, f *failure, v verdict) time.Duration {
 	if t.r.pin == "" {
 		if t.hops < maxHops {
 			if to := t.c.pool.hint(f.err.Problem.Leader); to != nil && to != ep {
@@ -288,7 +288,7 @@ func (t *trial) delay(ep *endpoint, f *failure, v verdict) time.Duration {
 }
 
 // final returns the error of the call after its last failure.
-func (t *trial) final(ctx context.Context, f *failure) *Error {
+func (t *retryState) final(ctx context.Context, f *failure) *Error {
 	if t.gaveUp == GaveUpDeadline && f.err.Status == 0 && t.answered != nil && ctx.Err() != nil {
 		// The last attempt just ran out of time; an earlier response says more.
 		t.answered.err.Attempts = t.attempts

@@ -130,8 +130,8 @@ func (s *Search) logState(stage string, err error) {
 	}
 }
 
-// surroundings are what the join addresses answered.
-type surroundings struct {
+// pollResult is what the join addresses answered.
+type pollResult struct {
 	members  []wire.Identity // nodes that belong to a cluster
 	clusters []string        // their clusters
 	voters   []Server        // new nodes that may bootstrap a cluster, this one included
@@ -210,7 +210,7 @@ func (s *Search) joinCluster(
 }
 
 // poll asks all join addresses at once who they are.
-func (s *Search) poll(ctx context.Context) (surroundings, error) {
+func (s *Search) poll(ctx context.Context) (pollResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
 	type answer struct {
@@ -232,7 +232,7 @@ func (s *Search) poll(ctx context.Context) (surroundings, error) {
 		known := func(o wire.Identity) bool { return o.NodeID == a.id.NodeID }
 		switch {
 		case errors.As(a.err, &refused):
-			return surroundings{}, a.err
+			return pollResult{}, a.err
 		case a.err != nil:
 			silent = append(silent, a.err.Error())
 		case a.id.NodeID != s.o.Self.ID && !slices.ContainsFunc(nodes, known):
@@ -246,7 +246,7 @@ func (s *Search) poll(ctx context.Context) (surroundings, error) {
 	}
 	if s.o.Expect == 1 && len(nodes) == 0 && found.silent != nil {
 		// This node would form a cluster alone, so it must know who is at each address.
-		return surroundings{}, found.silent
+		return pollResult{}, found.silent
 	}
 	return found, nil
 }
@@ -259,8 +259,8 @@ func Replaces(node, old wire.Identity) bool {
 }
 
 // classify sorts the nodes into members of clusters and possible initial voters.
-func (s *Search) classify(nodes []wire.Identity) surroundings {
-	found := surroundings{voters: []Server{s.o.Self}}
+func (s *Search) classify(nodes []wire.Identity) pollResult {
+	found := pollResult{voters: []Server{s.o.Self}}
 	for _, n := range nodes {
 		replaces := func(o wire.Identity) bool { return Replaces(o, n) }
 		switch at := slices.IndexFunc(nodes, replaces); {

@@ -41,7 +41,7 @@ var (
 )
 
 // librariesOf returns the C and C++ libraries. It fails if a package links one that it doesn't know.
-func librariesOf(packages []listed) ([]component, error) {
+func librariesOf(packages []listedPackage) ([]component, error) {
 	known := []string{"rocksdb"}
 	components := []component{
 		{"RocksDB", []string{"Apache-2.0", "BSD-2-Clause", "BSD-3-Clause"}, []text{{"notices", rocksDBNotices}}},

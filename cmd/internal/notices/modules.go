@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// listed is the output of `go list` for a package.
-type listed struct {
+// listedPackage is the output of `go list` for a package.
+type listedPackage struct {
 	ImportPath, Dir string
 	CgoLDFLAGS      []string
 	Module          *module // nil in the standard library
@@ -44,8 +44,8 @@ var accepted = map[string]*regexp.Regexp{
 var thirdClause = regexp.MustCompile(`endorse or promote`)
 
 // listPackages returns the packages that are linked into the two programs.
-func listPackages(arch string) ([]listed, error) {
-	var packages []listed
+func listPackages(arch string) ([]listedPackage, error) {
+	var packages []listedPackage
 	for _, program := range []struct{ dir, cgo string }{{"./cmd/snipdb", "1"}, {"./cmd/snipctl", "0"}} {
 		cmd := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,CgoLDFLAGS,Module", program.dir)
 		cmd.Env = append(os.Environ(), "GOARCH="+arch, "CGO_ENABLED="+program.cgo)
@@ -55,7 +55,7 @@ func listPackages(arch string) ([]listed, error) {
 			return nil, fmt.Errorf("%s: %w", cmd, err)
 		}
 		for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
-			var p listed
+			var p listedPackage
 			if err := decoder.Decode(&p); err != nil {
 				return nil, fmt.Errorf("%s: %w", cmd, err)
 			}
@@ -67,7 +67,7 @@ func listPackages(arch string) ([]listed, error) {
 
 // modulesOf returns Go's standard library and the modules of the packages. A module's texts are those in the folders
 // from each of its packages up to its root, because code that it has copied from elsewhere keeps its own license there.
-func modulesOf(packages []listed) ([]component, error) {
+func modulesOf(packages []listedPackage) ([]component, error) {
 	var modules []component
 	roots := map[string]string{}     // by module
 	folders := map[string][]string{} // by module, relative to its root

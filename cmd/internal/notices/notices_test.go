@@ -78,7 +78,7 @@ func TestLicensesOfAModule(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			modules, err := modulesOf([]listed{
+			modules, err := modulesOf([]listedPackage{
 				{ImportPath: "example.com/m/a/b", Dir: root + "/a/b",
 					Module: &module{Path: "example.com/m", Version: "v1"}},
 			})
@@ -93,7 +93,7 @@ func TestLicensesOfAModule(t *testing.T) {
 //test:long
 func TestUnknownLibraryIsRefused(t *testing.T) {
 	for _, flag := range []string{"-lreadline", "-l:libreadline.a"} {
-		_, err := librariesOf([]listed{{ImportPath: "example.com/m", CgoLDFLAGS: []string{"-l:libz.a", "-lm", flag}}})
+		_, err := librariesOf([]listedPackage{{ImportPath: "example.com/m", CgoLDFLAGS: []string{"-l:libz.a", "-lm", flag}}})
 		if err == nil || !strings.Contains(err.Error(), "example.com/m links "+flag) {
 			t.Errorf("%s: %v", flag, err)
 		}

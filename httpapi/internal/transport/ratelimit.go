@@ -45,8 +45,8 @@ type RateLimits struct {
 
 type limitKey struct{ scope, name string }
 
-// allowance is the token bucket of one collection or API token.
-type allowance struct {
+// tokenBucket is the token bucket of one collection or API token.
+type tokenBucket struct {
 	*rate.Limiter
 	of limitKey
 }
@@ -148,15 +148,15 @@ func (r *RateLimits) update(rules []*command.RateLimit) {
 // limitersFor returns the limiters that a write of that collection and token must pass.
 func (r *RateLimits) limitersFor(
 	rules []*command.RateLimit, collection, token string, now time.Time,
-) []allowance {
+) []tokenBucket {
 	r.update(rules)
-	var out []allowance
+	var out []tokenBucket
 	for _, key := range []limitKey{{ScopeCollection, collection}, {ScopeToken, token}} {
 		if key.name == "" {
 			continue
 		}
 		if limiter := r.limiter(key, now); limiter != nil {
-			out = append(out, allowance{limiter, key})
+			out = append(out, tokenBucket{limiter, key})
 		}
 	}
 	return out

@@ -159,15 +159,15 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 			}
 			continue
 		}
-		// An owner's claim is never believed, because it would make any data free of quota.
-		believed := o.Scope.IsZero() && !v.edited()
+		// An owner's claim is never trusted, because it would make any data free of quota.
+		trusted := o.Scope.IsZero() && !v.edited()
 		switch {
 		case !hasEmbedder:
 			// Nobody could make the vector again, so it is kept either way: as the embedder's, or else as a client's.
-			if believed {
+			if trusted {
 				v.snippet.ByEmbedder = new(true)
 			}
-		case believed && !mayKeepFormer[v.changes] && o.w.mayJoin(coll, v):
+		case trusted && !mayKeepFormer[v.changes] && o.w.mayJoin(coll, v):
 			v.snippet.ByEmbedder = new(true)
 		default:
 			// The snippet is stored without a vector, and the collection's embedder makes one.
@@ -189,7 +189,7 @@ func (o *Operation) findTitles(ctx context.Context, p *Proposal) (err error) {
 			slots[v.snippet] = v
 		}
 	}
-	if len(slots) == 0 || !o.Scope.IsZero() { // an owner's claim isn't believed anyway
+	if len(slots) == 0 || !o.Scope.IsZero() { // an owner's claim isn't trusted anyway
 		return nil
 	}
 	titles := map[snippet.Key]string{} // as they are after the mutations so far

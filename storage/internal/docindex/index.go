@@ -21,10 +21,11 @@ type index struct {
 	// evaluate a condition, so that no query delays a commit for long.
 	mu sync.RWMutex
 	columns
-	// dead has a bit for each row that was replaced or deleted, and deaths lists these rows in the order of commits.
-	dead   bitmap
-	deaths []death
-	fields map[string]*field
+	// dead has a bit for each row that was replaced or deleted, and tombstones lists these rows in the order of
+	// commits.
+	dead       bitmap
+	tombstones []tombstone
+	fields     map[string]*field
 	// dictionary maps a hash of field and value to the term. After a collision, a term has the next free hash.
 	dictionary map[uint32]uint32
 	// postings has the rows of each term, and lists those of the terms with more than one row.
@@ -93,8 +94,8 @@ type posting struct {
 	list  uint32 // in index.lists, plus one; 0: first is the only row
 }
 
-// death records the commit that replaced or deleted a row.
-type death struct {
+// tombstone records the commit that replaced or deleted a row.
+type tombstone struct {
 	at  uint64
 	row uint32
 }
@@ -127,7 +128,7 @@ func capBytes[T any](s []T) int64 { return int64(cap(s)) * int64(unsafe.Sizeof(*
 // bytes returns the memory of the index. Only the goroutine that changes the index may call it.
 func (x *index) bytes() int64 {
 	return bytesPerIndex + x.indirectBytes + int64(cap(x.born))*bytesPerRow + capBytes(x.entries) +
-		capBytes(x.spanLists) + capBytes(x.terms) + capBytes(x.values) + capBytes(x.dead) + capBytes(x.deaths) +
+		capBytes(x.spanLists) + capBytes(x.terms) + capBytes(x.values) + capBytes(x.dead) + capBytes(x.tombstones) +
 		capBytes(x.postings) + capBytes(x.lists) + int64(len(x.dictionary))*bytesPerDictionary + x.frequentBytes
 }
 
@@ -181,8 +182,8 @@ func (x *index) liveRow(id string) (row uint32, ok bool) {
 // kill marks a row as dead from the commit with index at on, and counts its memory as garbage.
 func (x *index) kill(row uint32, at uint64) {
 	x.dead.add(row)
-	x.deaths = append(x.deaths, death{at, row})
-	x.garbage += bytesPerRow + int64(unsafe.Sizeof(death{})) + int64(len(x.termsOf(row)))*bytesPerEntry
+	x.tombstones = append(x.tombstones, tombstone{at, row})
+	x.garbage += bytesPerRow + int64(unsafe.Sizeof(tombstone{})) + int64(len(x.termsOf(row)))*bytesPerEntry
 	for _, t := range x.termsOf(row) {
 		if x.postings[t].list == 0 { // no other row has the term, so the term is garbage too
 			x.garbage += int64(unsafe.Sizeof(term{})+unsafe.Sizeof(posting{})) + bytesPerDictionary +

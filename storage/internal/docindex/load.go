@@ -45,14 +45,14 @@ type load struct {
 	of   *collection
 	// started is set when it is the load's turn. Earlier commits are in its view.
 	started      bool
-	backlog      []postponed
+	backlog      []postponedCommit
 	backlogBytes int
 	bytes        int64 // of the new index, as counted in Indexes.used
 	err          error // why the load must give up
 }
 
-// postponed are the updates of one commit.
-type postponed struct {
+// postponedCommit are the updates of one commit.
+type postponedCommit struct {
 	updates []update
 	at      uint64
 }
@@ -62,7 +62,7 @@ func (l *load) postpone(updates []update, at uint64) {
 	if !l.started || l.err != nil {
 		return
 	}
-	l.backlog = append(l.backlog, postponed{updates, at})
+	l.backlog = append(l.backlog, postponedCommit{updates, at})
 	for i := range updates {
 		u := &updates[i]
 		l.backlogBytes += bytesPerUpdate + len(u.document.Title) + len(u.document.Metadata) +
@@ -204,7 +204,7 @@ func (w *Indexes) catchUp(l *load, x *index) error {
 }
 
 // replay applies those commits of a backlog that the index was not loaded with.
-func (x *index) replay(backlog []postponed) {
+func (x *index) replay(backlog []postponedCommit) {
 	for _, p := range backlog {
 		if p.at > x.since {
 			x.apply(p.updates, p.at)

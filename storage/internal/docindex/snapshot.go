@@ -31,12 +31,12 @@ func (x *index) snapshot(at uint64) *Snapshot {
 func (s *Snapshot) newSet() bitmap { return newBitmap(uint64(s.rows)) }
 
 // laterDeaths returns the rows that commits after the snapshot have replaced or deleted. The caller holds s.x.mu.
-func (s *Snapshot) laterDeaths() []death {
-	deaths := s.x.deaths
-	if len(deaths) == 0 || deaths[len(deaths)-1].at <= s.at {
+func (s *Snapshot) laterDeaths() []tombstone {
+	tombstones := s.x.tombstones
+	if len(tombstones) == 0 || tombstones[len(tombstones)-1].at <= s.at {
 		return nil
 	}
-	return deaths[sort.Search(len(deaths), func(i int) bool { return deaths[i].at > s.at }):]
+	return tombstones[sort.Search(len(tombstones), func(i int) bool { return tombstones[i].at > s.at }):]
 }
 
 // visible returns the rows of all documents of the snapshot.

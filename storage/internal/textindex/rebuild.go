@@ -84,10 +84,10 @@ func (w *Indexes) Indexing(c *snippet.Collection) *snippet.Indexing {
 	return now
 }
 
-// rebuilding is one call of rebuild.
-type rebuilding struct {
+// rebuildRun is one call of rebuild.
+type rebuildRun struct {
 	*Indexes
-	ctx        context.Context // a rebuilding lives for one call
+	ctx        context.Context // a rebuildRun lives for one call
 	x, old     *Index          // old may be nil
 	view       View
 	collection *snippet.Collection
@@ -98,7 +98,7 @@ type rebuilding struct {
 // returns nil if the collection was deleted.
 func (w *Indexes) newRebuild(
 	ctx context.Context, id uint32, c *collectionIndexes, analyzer string,
-) (*rebuilding, error) {
+) (*rebuildRun, error) {
 	_, release := w.db.Hold()
 	defer release()
 	v, err := w.db.View()
@@ -128,11 +128,11 @@ func (w *Indexes) newRebuild(
 	w.mu.Lock()
 	c.building, c.damaged = x, false
 	w.mu.Unlock()
-	return &rebuilding{Indexes: w, ctx: ctx, x: x, old: c.current, view: v, collection: &list[i],
+	return &rebuildRun{Indexes: w, ctx: ctx, x: x, old: c.current, view: v, collection: &list[i],
 		owners: map[snippet.Owner]*Counts{}}, nil
 }
 
-func (r *rebuilding) run() error {
+func (r *rebuildRun) run() error {
 	var delta *text.Delta
 	write := func() error {
 		if delta == nil {
@@ -171,7 +171,7 @@ func (r *rebuilding) run() error {
 }
 
 // texts calls fn with the tokens of each text of the view, and adds the text to its owner's counts.
-func (r *rebuilding) texts(fn func(number uint64, owner uint32, tokens text.Tokens) error) error {
+func (r *rebuildRun) texts(fn func(number uint64, owner uint32, tokens text.Tokens) error) error {
 	count := func(t *Text, owner uint32, tokens text.Tokens) error {
 		r.owners[t.Owner].add(Counts{Snippets: 1, tokens: int64(tokens.Count)})
 		r.x.done.Store(t.Number + 1)
@@ -181,7 +181,7 @@ func (r *rebuilding) texts(fn func(number uint64, owner uint32, tokens text.Toke
 }
 
 // number returns an owner's number in the new index. Commits also assign numbers.
-func (r *rebuilding) number(o snippet.Owner) (uint32, error) {
+func (r *rebuildRun) number(o snippet.Owner) (uint32, error) {
 	if counts := r.owners[o]; counts != nil {
 		return counts.number, nil
 	}
@@ -211,7 +211,7 @@ func (r *rebuilding) number(o snippet.Owner) (uint32, error) {
 }
 
 // segment writes a delta of old texts as a segment.
-func (r *rebuilding) segment(delta *text.Delta) error {
+func (r *rebuildRun) segment(delta *text.Delta) error {
 	out := r.newSegment(r.x, delta.First, delta.First+uint64(delta.Snippets()))
 	err := delta.Each(func(term string, groups []text.Group) error {
 		if err := r.ctx.Err(); err != nil {
@@ -230,7 +230,7 @@ func (r *rebuilding) segment(delta *text.Delta) error {
 }
 
 // countVectors counts each owner's vectors in the view.
-func (r *rebuilding) countVectors() error {
+func (r *rebuildRun) countVectors() error {
 	var err error
 	for o := range r.view.VectorOwners(r.ctx, r.x.coll, &err) {
 		counts := r.owners[o]
@@ -244,7 +244,7 @@ func (r *rebuilding) countVectors() error {
 
 // finish adds the view's counts to those of later commits, and marks the index as complete. The same write removes the
 // record of the old index, so after a crash there is exactly one index, with all commits.
-func (r *rebuilding) finish() error {
+func (r *rebuildRun) finish() error {
 	for owners := range slices.Chunk(slices.Collect(maps.Keys(r.owners)), ownersAtOnce) {
 		if err := r.addCounts(owners); err != nil {
 			return err
@@ -269,7 +269,7 @@ func (r *rebuilding) finish() error {
 	return nil
 }
 
-func (r *rebuilding) addCounts(owners []snippet.Owner) error {
+func (r *rebuildRun) addCounts(owners []snippet.Owner) error {
 	_, release := r.db.Hold()
 	defer release()
 	rows := r.db.NewRows()

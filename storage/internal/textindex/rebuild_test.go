@@ -61,7 +61,7 @@ func TestCountsAreNotCachedFromTheTimeOfARebuild(t *testing.T) {
 	if !usesCache() {
 		t.Error("the cache isn't used before the rebuild")
 	}
-	rebuild := &rebuilding{Indexes: f.Indexes, x: f.index()}
+	rebuild := &rebuildRun{Indexes: f.Indexes, x: f.index()}
 	f.must(rebuild.finish())
 	if usesCache() {
 		t.Error("the cache is used at the position of the rebuild")

@@ -92,16 +92,16 @@ func (s SearchVectors) Run(ctx context.Context, env *Env) (*SearchResult, error)
 	return r.finish()
 }
 
-// fate is what the changes do to a document.
-type fate int
+// changeKind is what the changes do to a document.
+type changeKind int
 
 const (
-	kept fate = iota
+	kept changeKind = iota
 	deleted
 	updated
 )
 
-func (r *vectorRun) fate(doc int64) fate {
+func (r *vectorRun) changeKind(doc int64) changeKind {
 	switch lot := rand.New(rand.NewPCG(r.Seed, uint64(doc))).Float64(); {
 	case lot < r.plan.Changes:
 		return deleted
@@ -124,7 +124,7 @@ func (r *vectorRun) owner(doc int64) *vectorOwner {
 
 // size is how many snippets a document has now.
 func (r *vectorRun) size(doc int64) int {
-	if r.changed && r.fate(doc) == deleted {
+	if r.changed && r.changeKind(doc) == deleted {
 		return 0
 	}
 	o := r.owner(doc)
@@ -134,7 +134,7 @@ func (r *vectorRun) size(doc int64) int {
 // vector is that of a snippet as it is now.
 func (r *vectorRun) vector(into []float32, doc int64, index int) {
 	version := uint64(0)
-	if r.changed && r.fate(doc) == updated {
+	if r.changed && r.changeKind(doc) == updated {
 		version = 1
 	}
 	r.space.vector(into, version<<60|uint64(doc)<<20|uint64(index))
@@ -147,7 +147,7 @@ func (r *vectorRun) put(ctx context.Context, what string) error {
 	var next atomic.Int64
 	return r.importAll(ctx, what, func() *wire.DocumentInput {
 		doc := next.Add(1) - 1
-		for r.changed && doc < r.docs && r.fate(doc) != updated {
+		for r.changed && doc < r.docs && r.changeKind(doc) != updated {
 			doc = next.Add(1) - 1
 		}
 		if doc >= r.docs {
@@ -176,7 +176,7 @@ func (r *vectorRun) delete(ctx context.Context) error {
 				if doc >= r.docs {
 					break
 				}
-				if r.fate(doc) == deleted {
+				if r.changeKind(doc) == deleted {
 					ops = append(ops, wire.Operation{Op: wire.OpDeleteDoc, ID: r.id(doc)})
 					snippets += r.size(doc)
 				}

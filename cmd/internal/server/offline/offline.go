@@ -16,8 +16,8 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// stopped is a stopped node, opened by an offline command.
-type stopped struct {
+// stoppedNode is a stopped node, opened by an offline command.
+type stoppedNode struct {
 	dir       *datadir.Dir
 	shared    *storage.Shared
 	store     *storage.Store
@@ -27,7 +27,7 @@ type stopped struct {
 }
 
 // openStopped opens a stopped node in the same order as serve.
-func openStopped(path string, options storage.Options, logger *slog.Logger) (_ *stopped, err error) {
+func openStopped(path string, options storage.Options, logger *slog.Logger) (_ *stoppedNode, err error) {
 	dir, err := datadir.OpenExisting(path)
 	if err != nil {
 		return nil, err
@@ -36,8 +36,8 @@ func openStopped(path string, options storage.Options, logger *slog.Logger) (_ *
 }
 
 // openParts opens the parts of a data directory, and takes ownership of the directory.
-func openParts(dir *datadir.Dir, options storage.Options, logger *slog.Logger) (_ *stopped, err error) {
-	n := &stopped{dir: dir}
+func openParts(dir *datadir.Dir, options storage.Options, logger *slog.Logger) (_ *stoppedNode, err error) {
+	n := &stoppedNode{dir: dir}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())
@@ -59,12 +59,12 @@ func openParts(dir *datadir.Dir, options storage.Options, logger *slog.Logger) (
 	return n, err
 }
 
-func (n *stopped) parts() cluster.Parts {
+func (n *stoppedNode) parts() cluster.Parts {
 	return cluster.Parts{StateMachine: n.fsm, Snapshots: n.snapshots, Log: n.log}
 }
 
 // close closes what was opened.
-func (n *stopped) close() error {
+func (n *stoppedNode) close() error {
 	var errs []error
 	if n.log != nil {
 		errs = append(errs, n.log.Close())

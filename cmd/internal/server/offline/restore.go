@@ -262,7 +262,7 @@ func fetchLog(
 
 // replayArchive applies the archived log, and compares the state with the hashes that were recorded on the way.
 // It returns the last index.
-func (n *stopped) replayArchive(hashes map[uint64]string) (last uint64, err error) {
+func (n *stoppedNode) replayArchive(hashes map[uint64]string) (last uint64, err error) {
 	if last, err = n.fsm.Replay(n.log); err != nil {
 		return last, err
 	}
@@ -278,7 +278,7 @@ func (n *stopped) replayArchive(hashes map[uint64]string) (last uint64, err erro
 
 // restore makes a backup the node's only snapshot, installs it, and compares the state with
 // the original.
-func (n *stopped) restore(ctx context.Context, store *backup.Store, m *backup.Manifest) error {
+func (n *stoppedNode) restore(ctx context.Context, store *backup.Store, m *backup.Manifest) error {
 	scratch := n.snapshots.Scratch()
 	if err := store.Fetch(ctx, m, scratch, func(int64) {}); err != nil {
 		return err

@@ -53,8 +53,8 @@ type cleaner struct {
 	made int
 }
 
-// surroundings says what an element is inside of.
-type surroundings struct {
+// ancestry says what an element is inside of.
+type ancestry struct {
 	article             bool // the page's own text, where a footer is no menu
 	heading, code, ruby bool
 	dataTable           bool // a table with a header
@@ -70,7 +70,7 @@ type surroundings struct {
 
 // children cleans the children of a node. It reports whether they have a table or heading, which no cell of a table in
 // Markdown can have.
-func (c *cleaner) children(parent *html.Node, around surroundings) (structured bool) {
+func (c *cleaner) children(parent *html.Node, around ancestry) (structured bool) {
 	var next *html.Node
 	for node := parent.FirstChild; node != nil; node = next {
 		next = node.NextSibling // cleaning may remove the node
@@ -86,7 +86,7 @@ func (c *cleaner) children(parent *html.Node, around surroundings) (structured b
 	return structured
 }
 
-func (c *cleaner) text(node *html.Node, around surroundings) {
+func (c *cleaner) text(node *html.Node, around ancestry) {
 	if around.ruby && strings.Contains(node.Data, "\n") { // the indentation of the source would divide a word
 		node.Data = strings.TrimSpace(node.Data)
 	}
@@ -97,7 +97,7 @@ func (c *cleaner) text(node *html.Node, around surroundings) {
 }
 
 // add appends a text node to the line, after what has been waiting for a text.
-func (c *cleaner) add(p piece, around surroundings) {
+func (c *cleaner) add(p piece, around ancestry) {
 	if !isBlank(p.node.Data) {
 		if lead := c.mark + c.label; lead != "" {
 			at := cmp.Or(around.outermost, p.node)
@@ -117,7 +117,7 @@ func (c *cleaner) add(p piece, around surroundings) {
 }
 
 // replace puts a text in the place of an element.
-func (c *cleaner) replace(node *html.Node, text string, p piece, around surroundings) {
+func (c *cleaner) replace(node *html.Node, text string, p piece, around ancestry) {
 	p.node = textNode(text)
 	node.Parent.InsertBefore(p.node, node)
 	node.Parent.RemoveChild(node)
@@ -125,7 +125,7 @@ func (c *cleaner) replace(node *html.Node, text string, p piece, around surround
 }
 
 // child cleans, replaces or removes an element, and reports whether it is or has a table or heading.
-func (c *cleaner) child(node *html.Node, around surroundings) (structured bool) {
+func (c *cleaner) child(node *html.Node, around ancestry) (structured bool) {
 	const mostAttributes = 64 // they are searched again and again
 	node.Attr = node.Attr[:min(len(node.Attr), mostAttributes)]
 	e := c.element(node, around.styled)
@@ -239,7 +239,7 @@ func isDrawnEquation(node *html.Node) bool {
 
 // drops reports whether an element is removed, and returns the text that takes its place, such as the description of a
 // picture. It also records the page's title and metadata.
-func (c *cleaner) drops(node *html.Node, around surroundings) (text string, dropped bool) {
+func (c *cleaner) drops(node *html.Node, around ancestry) (text string, dropped bool) {
 	if c.isMenuOrFooter(node, around.article) {
 		c.LeaveOut(menus, 1)
 		return "", true
@@ -303,7 +303,7 @@ func (c *cleaner) drops(node *html.Node, around surroundings) (text string, drop
 var metaNames = []string{"author", "description", "keywords", "date"}
 
 // block cleans an element that begins and ends a line.
-func (c *cleaner) block(node *html.Node, e *styledElement, around surroundings) (structured bool) {
+func (c *cleaner) block(node *html.Node, e *styledElement, around ancestry) (structured bool) {
 	c.line.end()
 	c.counters.apply(e.style, "", e.parent)
 	// In a table, only each row is marked.
@@ -378,7 +378,7 @@ func (c *cleaner) block(node *html.Node, e *styledElement, around surroundings) 
 }
 
 // item gives an item of a list its number. One that Markdown has no marker for follows a dash.
-func (c *cleaner) item(node *html.Node, e *styledElement, around surroundings) {
+func (c *cleaner) item(node *html.Node, e *styledElement, around ancestry) {
 	if !takesSpace(node, e) {
 		return // a browser doesn't count it
 	}
@@ -394,7 +394,7 @@ func (c *cleaner) item(node *html.Node, e *styledElement, around surroundings) {
 }
 
 // inline cleans an element that is part of a line.
-func (c *cleaner) inline(node *html.Node, e *styledElement, around surroundings) (structured bool) {
+func (c *cleaner) inline(node *html.Node, e *styledElement, around ancestry) (structured bool) {
 	c.counters.apply(e.style, "", e.parent)
 	if wrapsMath(node) { // the elements after it ask for this when the equation has become text
 		node.Attr = append(node.Attr, html.Attribute{Key: hasEquation})
@@ -487,7 +487,7 @@ func (c *cleaner) isNoteMark(node *html.Node) bool {
 }
 
 // shift replaces an element that is raised or lowered, or is the mark of a note, by its text.
-func (c *cleaner) shift(node *html.Node, e *styledElement, position markup.Baseline, isNote bool, around surroundings) {
+func (c *cleaner) shift(node *html.Node, e *styledElement, position markup.Baseline, isNote bool, around ancestry) {
 	linked := around.noteLink || isNoteLink(node)
 	for inner := range node.Descendants() {
 		linked = linked || isNoteLink(inner)
@@ -522,7 +522,7 @@ func (c *cleaner) shift(node *html.Node, e *styledElement, position markup.Basel
 
 // textApart cleans the content of an element as a line of its own, and returns its text. The current line, and what
 // waits for its next text, stay as they are.
-func (c *cleaner) textApart(node *html.Node, e *styledElement, inside surroundings) string {
+func (c *cleaner) textApart(node *html.Node, e *styledElement, inside ancestry) string {
 	outer := *c
 	c.line = nil
 	c.mark = ""
@@ -541,7 +541,7 @@ func isOnlyChild(node *html.Node) bool {
 }
 
 // content cleans what is inside an element, and adds the text that its style generates.
-func (c *cleaner) content(node *html.Node, e *styledElement, around surroundings) (structured bool) {
+func (c *cleaner) content(node *html.Node, e *styledElement, around ancestry) (structured bool) {
 	around.styled = e
 	struckByTag := e.tag == "del" || e.tag == "s" || e.tag == "strike"
 	if struckByTag || strings.Contains(e.style["text-decoration"], "line-through") {
@@ -571,7 +571,7 @@ func (c *cleaner) content(node *html.Node, e *styledElement, around surroundings
 }
 
 // generated returns the text of a pseudo-element, unless that is a decoration or the number of a line of code.
-func (c *cleaner) generated(node *html.Node, e *styledElement, pseudoElement string, around surroundings) string {
+func (c *cleaner) generated(node *html.Node, e *styledElement, pseudoElement string, around ancestry) string {
 	if e.style == nil {
 		return ""
 	}

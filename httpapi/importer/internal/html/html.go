@@ -83,7 +83,7 @@ func ConvertLinked(page string, r report.Remarks, files LinkedFiles) (markup.Doc
 	c := cleaner{Remarks: r, files: files, metadata: map[string]string{}}
 	c.landmarks = findLandmarks(root)
 	c.cascade = cascade{sheets: styleSheets(root, files)}
-	c.children(root, surroundings{})
+	c.children(root, ancestry{})
 	if c.made > limit.MaxMade {
 		return markup.Document{}, limit.ErrTooMuchText
 	}

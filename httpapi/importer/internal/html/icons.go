@@ -17,7 +17,7 @@ var (
 
 // iconText returns what an empty element that CSS draws stands for: its label, or in a table a tick or a cross. It
 // counts the other icons of tables, where they may be values. Elsewhere they are mostly decoration.
-func (c *cleaner) iconText(node *html.Node, around surroundings) string {
+func (c *cleaner) iconText(node *html.Node, around ancestry) string {
 	if around.code || !isEmpty(node) {
 		return ""
 	}
