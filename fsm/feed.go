@@ -213,7 +213,7 @@ func (v *View) markMoving(b *feed.Batch, collection string) {
 		case c.Document == nil && lookups < maxLookups:
 			c.MaybeElsewhere = true
 			lookups++
-		case c.Document == nil: // one lookup too many: the next batch begins with it
+		case c.Document == nil: // maxLookups is reached, so the next batch begins with this change
 			b.Truncate(i)
 			return
 		case v.Locked(collection, c.ID) != nil:

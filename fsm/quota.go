@@ -208,7 +208,7 @@ func (x *execution) checkQuota(g *growth) (operation int, err error) {
 			return r.operation, quotaExceeded(g, &command.QuotaViolation{
 				Resource: r.name, Limit: r.limit, Used: r.after - requested, Requested: requested,
 			})
-		default: // it depends on whether the prepared parts commit, which they may have done already (invariant X4)
+		default: // the usage depends on prepared parts, which may have committed already (invariant X4)
 			return r.operation, &refusal{
 				outcome: command.Outcome_WRITE_CONFLICT,
 				detail: fmt.Sprintf(

@@ -76,7 +76,11 @@ func TestLateCommandsAfterAnIDReassignment(t *testing.T) {
 		m    *command.Mutation
 		want command.Outcome
 	}{
-		{"a creation", withHint(ownedDoc("d", from), &command.Place{Slot: oldSlot, IdEntryVersion: version}), idEntryNeeded},
+		{
+			"a creation",
+			withHint(ownedDoc("d", from), &command.Place{Slot: oldSlot, IdEntryVersion: version}),
+			idEntryNeeded,
+		},
 		{"a change", withHint(patchDoc("d", "T", ""), &command.Place{Slot: oldSlot}), wrongShard},
 		{
 			"a change after the router has read the id index again",

@@ -278,8 +278,8 @@ func (x *execution) raiseRevisionAbove(revision uint64) error {
 
 // wrongShard returns WRONG_SHARD unless this shard is authoritative for missing data in a slot. It is if it owns the
 // slot. For an arriving slot, it is only after the old shard has confirmed that it doesn't have the data: move is the
-// move number from that shard's refusal. For a leaving slot, the refusal carries the migration number and this shard's
-// current revision.
+// migration number from that shard's refusal. For a leaving slot, the refusal carries the migration number and this
+// shard's current revision.
 func (x *execution) wrongShard(slot byte, move uint64) error {
 	s := x.sys.shard
 	if s == nil || x.sharding.finishing || s.owns(slot) {

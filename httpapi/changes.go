@@ -154,7 +154,7 @@ func (x *exchange) awaitChange(ctx context.Context, in *feed.Request) error {
 	defer x.s.consumers.Release(owner, 1)
 	begun := x.s.opts.Now()
 	x.s.backend.AwaitChange(ctx, in)
-	x.start = x.start.Add(x.s.opts.Now().Sub(begun)) // in the metrics, the wait is no latency
+	x.start = x.start.Add(x.s.opts.Now().Sub(begun)) // keep the wait out of the latency metrics
 	return nil
 }
 

@@ -51,7 +51,7 @@ func (im *importRun) holdResponse() *transport.HeldBody {
 		overflowed: func() { im.body.ShortenIdle(o.ImportStall) },
 	}
 	readAhead := o.ImportWindowBytes
-	if x.sent.ContentLength > readAhead { // it would take memory, and not reach the end
+	if x.sent.ContentLength > readAhead { // reading ahead would use memory without reaching the body's end
 		readAhead = 0
 	}
 	return transport.NewHeldBody(im.body, transport.HoldFor(x.sent, x.query.errorsOnly), o.ImportHold, readAhead, release)

@@ -34,7 +34,7 @@ func (e *Embedders) recordsComposed() bool {
 
 // searchableState is implemented by a State that may have outdated vectors.
 type searchableState interface {
-	// FindSnippets is that of *storage.View.
+	// FindSnippets is implemented by *storage.View.
 	FindSnippets(ctx context.Context, coll uint32, from, to uint64,
 		match func(title string, text []byte) bool, found func(*snippet.Document, *snippet.Snippet)) error
 }

@@ -155,7 +155,7 @@ func (r *RemoteReranker) call(ctx context.Context, query string, texts []string,
 // post sends a request, and reports the outcome to the circuit breaker.
 func (r *RemoteReranker) post(ctx context.Context, in any, limit int) ([]byte, error) {
 	if err := r.gate.closed(); err != nil {
-		return nil, err // it has tripped while the call waited
+		return nil, err // the circuit breaker tripped while the call waited
 	}
 	content, err := r.endpoint.post(ctx, rerankTimeout, in, limit)
 	switch {

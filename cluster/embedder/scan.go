@@ -44,7 +44,7 @@ type scanCursor struct {
 	// CheckedBelow that this term has read at its start or proposed.
 	checked, recorded uint64
 	// outdated stands for the collection in the backlog of the texts that have such vectors, so that these get batches
-	// of their own. It is nil until one is found. It has replaces set, and nothing of the scan.
+	// of their own. It is nil until one is found. Its replaces field is true, and its scan fields are unused.
 	outdated *scanCursor
 	// firstOutdated is the number of the first such text, if outdated isn't nil.
 	firstOutdated uint64

@@ -59,8 +59,9 @@ type term struct {
 
 func newTerm(e *Embedders) *term {
 	t := &term{
-		Embedders: e, cursors: map[uint32]*scanCursor{}, backlogs: map[string]*backlog{}, finished: make(chan struct{}, 1),
-		began: time.Now(),
+		Embedders: e, cursors: map[uint32]*scanCursor{}, backlogs: map[string]*backlog{},
+		finished: make(chan struct{}, 1),
+		began:    time.Now(),
 	}
 	for name := range e.models {
 		t.backlogs[name] = &backlog{}

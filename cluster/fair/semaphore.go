@@ -60,7 +60,7 @@ type Semaphore struct {
 	used   int64
 	held   map[Owner]int64 // no value is 0
 
-	queues  map[Owner]*ownerQueue // none is empty
+	queues  map[Owner]*ownerQueue // has no empty queues
 	next    queueHeap             // of the same queues
 	waiters list.List             // of all *waiter, the oldest first
 	turns   uint64                // the last ownerQueue.turn
@@ -139,7 +139,7 @@ func (s *Semaphore) Release(o Owner, n int64) {
 	s.grantLocked()
 }
 
-// SetCapacity changes Limits.Capacity. Units that are held stay so.
+// SetCapacity changes Limits.Capacity. It doesn't revoke units that are held.
 func (s *Semaphore) SetCapacity(capacity int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -233,7 +233,7 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 	type entry struct {
 		listKey
 		doc   *snippet.Document
-		shard string // that has the document now
+		shard string // the document's current shard
 	}
 	byField := q.Order.FieldOrder()
 	var all []entry

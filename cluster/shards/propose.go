@@ -196,7 +196,7 @@ func (rt *router) handleResult(
 		return contract.Pause(ctx, rand.N(retryPause)), rt.client.checkLockAge(r)
 	case command.Outcome_COLLECTION_NEEDED:
 		refused, err := rt.putCollection(ctx, w, p, r.GetCollection())
-		if refused != nil { // that is the client's result
+		if refused != nil { // the client gets this refusal
 			r.FailedOperation = uint32(p.operations[r.GetFailedOperation()].clientOp)
 			r.Outcome = refused.GetOutcome()
 			r.Detail = refused.GetDetail()

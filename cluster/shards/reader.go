@@ -124,7 +124,7 @@ func (cr *clusterReader) checkServing(own View) error {
 	state := findShard(cr.catalog.current(), cr.o.Name).GetState()
 	switch {
 	case cr.o.Name == Default || state == command.ShardState_DRAINING:
-		return nil // both have all collections, however few slots they have
+		return nil // these shards have all collections, even without slots
 	case state == command.ShardState_DRAINED:
 		return fmt.Errorf("%w: its shard %s was drained, so the node can be stopped", contract.ErrNotReady, cr.o.Name)
 	case cr.initialized.Load():

@@ -149,7 +149,7 @@ type shardSearch struct {
 	local Searcher
 	shard string
 	query searchrpc.Query
-	// position is that of the pinned state; nil until the first step has succeeded.
+	// position is the read position of the pinned state; nil until the first step has succeeded.
 	position *readPosition
 	// model has made the vectors of that state; empty if it is unknown.
 	model string

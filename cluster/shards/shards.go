@@ -237,7 +237,7 @@ func (s *Shards) awaitSecondShard(ctx context.Context) bool {
 		if !contract.Pause(ctx, s.o.pollInterval) {
 			return false
 		}
-		if s.o.Name == Default { // there, it takes an entry to get a catalog
+		if s.o.Name == Default { // the default shard gets a catalog only through a log entry
 			s.waitForEntry(ctx, applied)
 		}
 	}

@@ -37,7 +37,7 @@ func (a *app) exportSettings(c *wire.Collection, file string) error {
 			"  snipctl collection create NAME%s\n", flags)
 	}
 	if _, err := os.Stat(name); file != "" && err == nil {
-		return os.Remove(name) // an earlier export has left it, and an import would apply it to this one
+		return os.Remove(name) // an import would apply an earlier export's settings to this export
 	}
 	return nil
 }

@@ -59,8 +59,8 @@ func BeginCommand(entry []byte, size int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(entry, entryCommandsField, protowire.BytesType), uint64(size))
 }
 
-// AppendDated is AppendCommand, and also sets the command's proposed_ms. It appends the field, which overrides an
-// earlier value, because in protobuf the last value of a field wins.
+// AppendDated is AppendCommand with a timestamp: it sets the command's proposed_ms. It appends the field, which
+// overrides an earlier value, because in protobuf the last value of a field wins.
 func AppendDated(entry, encoded []byte, proposedMs int64) []byte {
 	var field [maxDateBytes]byte
 	date := protowire.AppendVarint(protowire.AppendTag(field[:0], 1, protowire.VarintType), uint64(proposedMs))

@@ -5525,8 +5525,8 @@ func (x *Reservation) GetUntilMs() int64 {
 	return 0
 }
 
-// MoveAway removes documents and id index entries from the old shard of a slot migration. If any of them has changed since
-// the migrator read it, the outcome is WRITE_CONFLICT.
+// MoveAway removes documents and id index entries from the old shard of a slot migration. If any of them has changed
+// since the migrator read it, the outcome is WRITE_CONFLICT.
 type MoveAway struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []*MovedID             `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`

@@ -16,7 +16,7 @@ const followWait = 20 * time.Second
 
 // ChangesQuery selects a page of a collection's change feed.
 type ChangesQuery struct {
-	// Cursor is that of the previous page. Without one, the feed begins with all documents.
+	// Cursor is the cursor of the previous page. Without one, the feed begins with all documents.
 	Cursor string
 	// Owner selects the changes of one owner; nil means all. It must be the same for all pages.
 	Owner *wire.Owner
@@ -45,7 +45,7 @@ func (c *Client) ListChanges(
 
 // FeedOptions are the settings of Changes. The zero value reads all documents, and ends.
 type FeedOptions struct {
-	// Cursor is that of the last event that an earlier run has processed.
+	// Cursor is the cursor of the last event that an earlier run has processed.
 	Cursor string
 	// Owner selects the changes of one owner; nil means all. It must be the same as when the cursor was made.
 	Owner *wire.Owner

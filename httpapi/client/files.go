@@ -13,7 +13,7 @@ type File struct {
 	// Name tells the format, and is the id of a document that has none. It may be a path.
 	Name string
 	Data []byte
-	// Owner is that of the documents that name none.
+	// Owner is the default for documents that name no owner.
 	Owner *wire.Owner
 	// IDPrefix is put in front of every id.
 	IDPrefix string

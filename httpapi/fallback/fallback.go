@@ -16,7 +16,7 @@ import (
 // linearizable makes a read see every earlier write, also those of other processes.
 var linearizable = client.WithConsistency(client.Linearizable())
 
-// Remember is Client.Remember with WaitEmbedded. token is the client's. warning is that of the node's response.
+// Remember is Client.Remember with WaitEmbedded. token is the client's. warning comes from the node's response.
 func Remember(
 	ctx context.Context, cl *client.Client, collection, token string, in wire.RememberInput,
 ) (out *wire.RememberResult, warning string, err error) {
@@ -34,7 +34,7 @@ func Remember(
 	return out, warning, nil
 }
 
-// Recall is Client.Recall. warning is that of the node's response.
+// Recall is Client.Recall. warning comes from the node's response.
 func Recall(
 	ctx context.Context, cl *client.Client, collection string, in wire.RecallInput, opts ...client.ReadOption,
 ) (out *wire.RecallResult, warning string, err error) {

@@ -20,7 +20,7 @@ type store struct {
 	collection string
 	token      string
 	reads      []client.ReadOption
-	// warning is that of the last search or write.
+	// warning comes from the last search or write.
 	warning string
 }
 
@@ -164,7 +164,7 @@ func refusesOwner(err error) bool {
 func forOlderNode(ops []wire.Operation) []wire.Operation {
 	ops = slices.Clone(ops)
 	for i := range ops {
-		ops[i].Owner = nil // its ids are global, and the revision shows that the document is the one that was read
+		ops[i].Owner = nil // an older node's ids are global, and the revision identifies the document
 		if ops[i].Doc == nil {
 			continue
 		}

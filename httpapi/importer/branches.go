@@ -35,7 +35,8 @@ func leafOf(chat fields) string {
 	if name := chat.find(leafNames, isScalar); name != "" {
 		return chat[name].text
 	}
-	// LibreChat names none. It opens a chat at the newest version of each message, which it exports last.
+	// LibreChat doesn't name the current branch. It opens a chat at the newest version of each message, which it
+	// exports last.
 	if chat["messages"].json.Kind() != '[' || !bytes.Contains(chat["messages"].json, []byte(`"isCreatedByUser"`)) {
 		return ""
 	}

@@ -1,4 +1,9 @@
-// Package importer turns files into documents.
+// Package importer turns files into documents. It stores nothing, and is the first of four packages that handle files:
+//
+//   - importer reads the file formats.
+//   - httpapi/parser runs importer in a child process, for files that are uploaded to a node.
+//   - httpapi/loader stores documents that need several writes, for uploads and for snipctl.
+//   - cmd/internal/ctl/ingest is snipctl import, which calls importer and loader, and syncs folders.
 //
 // Open, Stream and ReadFile decompress the input and detect its file format. The reader for that format yields records,
 // each either a set of named fields or a text. The id, the title and the text are then picked from the fields, and the

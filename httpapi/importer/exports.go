@@ -88,7 +88,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return out
 	case '"':
 		if depth > 0 {
-			return nil // a string in a list, such as a tag, is no document
+			return nil // a string in a list, such as a tag, is not a document
 		}
 		rec.fields = fields{"text": jsonValue(raw)}
 		return []record{rec}
@@ -121,7 +121,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 	}
 	rec.lifted = f.unwrap()
 	wrapped := len(rec.lifted) > 0
-	if !wrapped { // before lift, because the author in a document's metadata is no speaker
+	if !wrapped { // before lift, because the author in a document's metadata is not a speaker
 		rec.speaker, rec.speakerField = f.speaker()
 		rec.speaker = cmp.Or(rec.speaker, around.speaker)
 		rec.plain = f["metadata"].json.Kind() != '{' && f["meta"].json.Kind() != '{'

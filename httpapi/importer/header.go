@@ -21,14 +21,14 @@ func (o *Options) findHeader(l *layout, found [][]string) {
 	l.above = o.headerWithText(shape, found)
 	if l.above < 0 {
 		l.above = o.guessHeader(shape, found)
-		l.unclear = o.hasTextColumn(found[l.above]) // it has the name of a text, but isHeader has rejected it
+		l.unclear = o.hasTextColumn(found[l.above]) // the row names a text column, but isHeader rejected it
 	}
 	header := found[l.above]
 	l.top = found[:l.above+1]
 	l.sample = found[l.above+1:]
 	l.names = columnNamesOf(header)
 
-	isLastRow := l.above > 0 && len(l.sample) == 0 // that is hardly a header
+	isLastRow := l.above > 0 && len(l.sample) == 0 // a row with no data below it is rarely a header
 	lacksEvidence := usualNames(header) > 0 && !o.isCertainHeader(header, l.sample)
 	l.unclear = l.unclear || isLastRow || lacksEvidence
 	l.likeData = o.namesColumns() && headerVotes(header, l.sample) < 0

@@ -96,7 +96,7 @@ func headerVote(cell string, values []string) int {
 	case slices.Contains(values, cell):
 		return -1
 	case shape >= 0 && most(func(v string) bool { return valueShape(v) == shape }):
-		return -2 // it outweighs a column of sentences, where "Notes" may be a very short one
+		return -2 // outweighs the vote of a column of sentences, where "Notes" may be data
 	case shape >= 0, missingValue.MatchString(cell):
 		return 0
 	case slices.Contains(columnWords, normalizeName(cell)), slices.Contains(lowerColumnWords, cell):

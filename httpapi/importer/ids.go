@@ -117,7 +117,7 @@ func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number
 		in.Note(`the id is "PATH:NUMBER", because another part of the file has the same id`)
 		id = FitID(in.numberedID(rec))
 	case rec.doc != nil && first.keepsOut(owner):
-		return id, nil // it replaces nothing: the node refuses it, and the first document stays
+		return id, nil // the node refuses the duplicate, and the first document stays
 	case rec.doc != nil: // as in the HTTP API, the last line wins
 		in.LeaveOut("documents that a later one with the same id replaces", 1)
 	default:

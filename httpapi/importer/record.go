@@ -278,7 +278,7 @@ func isProse(text string, words int) bool {
 			}
 		}
 		halves += unspaced
-		if letters >= 2 { // a single letter is no word
+		if letters >= 2 { // a single letter is not a word
 			halves += 2
 		}
 		if halves >= 2*words {

@@ -148,7 +148,7 @@ func (s *worksheet) chooseRows(sample []office.Row) sheetRows {
 	// Without known names, the header is the first row that is more than half as full as the fullest.
 	fullest := widest(found)
 	t.above = slices.IndexFunc(found, func(row []string) bool { return 2*tabular.Filled(row) > fullest })
-	if !l.unclear { // one very full row doesn't make paragraphs of all above it
+	if !l.unclear { // a single wide row must not turn the rows above it into paragraphs
 		t.above = min(t.above, l.above)
 	}
 	t.above += comments
@@ -353,7 +353,7 @@ func (w *workbook) flush() {
 	}
 	rec := w.in.convertedRecord("excel", w.file.Document(w.text.String()))
 	w.parts++
-	if w.parts > 1 { // it is numbered
+	if w.parts > 1 { // later parts get numbered ids
 		rec.id = ""
 		rec.isFile = false
 	}

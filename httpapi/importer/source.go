@@ -99,7 +99,7 @@ type Options struct {
 	// Target is the size of snippets in bytes, and Window the number of tokens that the collection's model reads. See
 	// SplitOptions.
 	Target, Window int
-	// Encoding is that of files that are not Unicode, see Decode.
+	// Encoding is the character encoding of files that are not Unicode, see Decode.
 	Encoding string
 	// Kind is the kind of all files; "" recognises each by its name and content. See Kinds.
 	Kind string
@@ -218,7 +218,7 @@ func (e *stickyEOFReader) Read(b []byte) (n int, err error) {
 type files struct {
 	Options
 	single     bool   // the input is one file, and no archive
-	folder     []File // nil if the input is no folder
+	folder     []File // nil if the input is not a folder
 	passedOver map[string]int
 	remarks    report.Remarks
 	total      int64        // bytes; 0 if that is not known
@@ -366,7 +366,7 @@ type input struct {
 	count int
 	// serial tells the files of one import apart.
 	serial int
-	// hash is that of Item, if the file is one document.
+	// hash is the item's hash, if the file is one document.
 	hash     string
 	seekable *io.SectionReader // nil if the file can only be read in order
 	file     *io.SectionReader // the copy in memory that randomAccess makes if seekable is nil

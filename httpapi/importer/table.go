@@ -125,7 +125,7 @@ func (l *layout) fit() float64 {
 	same := 1 // the header counts in both
 	all := 1
 	for _, row := range l.sample {
-		if len(row) == 1 && row[0] == "" { // a line of spaces is no row
+		if len(row) == 1 && row[0] == "" { // a line of spaces is not a row
 			continue
 		}
 		all++
@@ -353,7 +353,7 @@ func readTable(in *input, yield func(record) bool) error {
 		}
 	} else if text := in.aboveHeader(l); text != "" {
 		rec := in.textRecord("table", path.Base(in.path), text, nil)
-		rec.enclosing = true // it takes no number from the rows
+		rec.enclosing = true // the rows' numbering doesn't count this record
 		if !yield(rec) {
 			return nil
 		}

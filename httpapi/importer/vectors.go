@@ -276,7 +276,7 @@ func (in *input) listVector(rec *record) (vector wire.Floats) {
 	case rec.namedVector:
 		in.LeaveOut(otherVectors, len(found))
 		vector = nil
-	case rec.vector != nil: // it was a string, so the lists are metadata
+	case rec.vector != nil: // the vector came from a string, so the lists are metadata
 		return nil
 	case len(found) > 1:
 		in.Note("a record has several vectors, which stay metadata; name one with --vector to leave the others out")

@@ -1,5 +1,6 @@
 // Package loader has the rules by which the documents of a file are stored where one write is not enough. snipctl
-// import and a node's uploads both follow them, each through its own Collection.
+// import and a node's uploads both follow them, each through its own Collection. It reads no files: package importer
+// does.
 //
 //   - text.go stores a text that is continued in further documents, and finds the continuations of earlier versions.
 //   - quota.go computes what documents add to a quota, and predicts whether a sequence of writes fits.

@@ -48,7 +48,7 @@ func (l *Loader) checkPuts(ctx context.Context, docs []*importer.Document, order
 // size is a document as a quota counts it.
 type size struct {
 	owner *wire.Owner
-	// bytes are those of the id, the title, the metadata and the texts.
+	// bytes is the total size of the id, the title, the metadata and the texts.
 	bytes int64
 	// vectors is the number of snippets with a vector.
 	vectors int
@@ -133,7 +133,7 @@ func (g *growth) add(amount int64) {
 	}
 }
 
-// exceeds reports whether a limit would refuse one of the writes. The limit 0 is none.
+// exceeds reports whether a limit would refuse one of the writes. A limit of 0 means unlimited.
 func (g *growth) exceeds(limit, used uint64) bool {
 	return limit > 0 && g.step > 0 && uint64(max(int64(used)+g.peak, 0)) > limit
 }

@@ -18,7 +18,7 @@ import (
 // without an item. Both run the same program, so the format (gob) needs no version.
 
 type job struct {
-	// Name and Options are those of a file.
+	// Name and Options describe the file to parse.
 	Name    string
 	Options importer.Options
 	// MaxResult bounds the bytes of the file's documents.

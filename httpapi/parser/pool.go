@@ -1,4 +1,5 @@
-// Package parser runs the importer for a node, in child processes with limits on memory and time.
+// Package parser runs the importer for a node, in child processes with limits on memory and time. It knows no file
+// format itself: those are in package importer.
 //
 // The importer and its libraries parse what clients upload. In the node's own process, a decompression bomb, a stack
 // overflow or an endless loop in one of them would take the node down, because Go can't stop a goroutine or limit its

@@ -325,7 +325,7 @@ func (t intervalTree) anyOverlap(lowest, highest float64, test func(int) bool) b
 		return false
 	case t[:root].anyOverlap(lowest, highest, test):
 		return true
-	case t[root].low > highest: // so are those in the right subtree
+	case t[root].low > highest: // the intervals in the right subtree begin too high as well
 		return false
 	case t[root].high >= lowest && test(t[root].alternative):
 		return true

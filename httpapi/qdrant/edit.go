@@ -140,7 +140,7 @@ func (r *reader) wholeDocument(ctx context.Context, p *point, withVectors bool) 
 // appendMergePatch appends the merge patch that turns one canonical value into another, which is an object. expressible
 // is false if the patch would have to set a member to null, because null means removal there.
 func appendMergePatch(b []byte, from, to jsontext.Value) (patch []byte, expressible bool) {
-	left := map[string]jsontext.Value{} // the members of from that to doesn't have
+	left := map[string]jsontext.Value{} // the old members that the new value lacks
 	members(from, func(name string, old jsontext.Value) bool {
 		left[name] = old
 		return true

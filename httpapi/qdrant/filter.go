@@ -70,7 +70,7 @@ type condition struct {
 type selection struct {
 	holds  func(*point) bool
 	filter *snippet.Filter
-	// withoutShapes returns a filter without the operator $is. It is nil if filter is one.
+	// withoutShapes returns a filter without the operator $is. It is nil if filter doesn't use $is.
 	withoutShapes func(context.Context) (*snippet.Filter, error)
 	// documents is condition.documents, sorted and without duplicates.
 	documents []string
@@ -134,7 +134,7 @@ func (s *selection) fallBack(ctx context.Context) bool {
 type compiler struct {
 	points        bool // the collection is one of points, so a payload is a document's metadata
 	withoutShapes bool // pushdowns must not use the operator $is
-	usedShapes    bool // one of them does
+	usedShapes    bool // a pushdown uses $is
 	fields        fields
 	// conditions and queryBytes are how much of their limits the filter has used.
 	conditions, queryBytes int

@@ -193,7 +193,7 @@ func ifComplete(p *pushdown, complete bool) *pushdown {
 
 // target is a path of the payload as snipdb's filters see it.
 type target struct {
-	// field is the field under which they find at least the values at the path, or "" if there is none.
+	// field is the field under which a filter finds at least the values at the path, or "" if there is none.
 	field string
 	// path is the path within the document's metadata.
 	path path

@@ -317,7 +317,7 @@ func (e *Encoder) pool(s states) []float32 {
 	}
 	divisor := 1.0
 	switch {
-	case e.normalize: // it cancels any other divisor
+	case e.normalize: // normalizing makes the pooling's divisor irrelevant
 		divisor = max(math.Sqrt(dot(vector, vector)), 1e-12)
 	case e.pooling == "mean":
 		divisor = float64(s.tokens)

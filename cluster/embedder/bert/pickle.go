@@ -16,7 +16,7 @@ import (
 type (
 	pickledTuple []any
 	pickledDict  map[string]any
-	// pickledName is that of a function or a class, such as torch.FloatStorage.
+	// pickledName is the name of a function or a class, such as torch.FloatStorage.
 	pickledName string
 	pickledCall struct {
 		function  pickledName

@@ -60,7 +60,7 @@ type Query struct {
 type Response struct {
 	// ID names the search in the next step; 0: the node has closed the search.
 	ID uint64
-	// Position is that of the pinned state. Only the response to the first step has it.
+	// Position is the read position of the pinned state. Only the response to the first step has it.
 	Position *Position
 	// Found and Result are the result of StepSearch. Found is false if the collection doesn't exist. StepFetch sets
 	// only Result.Hits.

@@ -244,7 +244,7 @@ func Refusal(r *command.Result, batch bool) error {
 		e.Detail = "an earlier operation of the same batch changed it, so the condition does not hold; " +
 			"nothing was applied"
 	}
-	if r.GetOutcome() != command.Outcome_KEY_REUSED { // that is about the whole batch
+	if r.GetOutcome() != command.Outcome_KEY_REUSED { // a reused key concerns the whole batch
 		operation := int(r.GetFailedOperation())
 		e.Operation = &operation
 	}

@@ -222,7 +222,7 @@ func (r *rememberCall) copyToHistory(ctx context.Context, v *version) (wire.Oper
 		expiry = v.expires
 	}
 	metadata, _ := markUntil(v.id, old, expiry).merge(userFields(old).without(originFields...))
-	metadata[hashField] = old.hash // so it is forgotten with its successor
+	metadata[hashField] = old.hash // so that the copy is forgotten with its successor
 	id := uuid.NewString()
 	r.notes.add("its previous text is kept as the former version %q", id)
 	return wire.Operation{Op: wire.OpPutDoc, ID: id, Doc: &wire.DocumentInput{
@@ -251,7 +251,7 @@ func checkReplaceable(old *document, remarks *notes) error {
 func (r *rememberCall) expireHistory(
 	ctx context.Context, v *version, linked []document,
 ) ([]wire.Operation, error) {
-	onlySaidAgain := v.saidAgain && !v.stored.former && len(r.in.Replaces) == 0 // that shortens no lifetime
+	onlySaidAgain := v.saidAgain && !v.stored.former && len(r.in.Replaces) == 0 // no lifetime gets shorter
 	if v.expires == nil || onlySaidAgain {
 		return nil, nil
 	}

@@ -112,7 +112,7 @@ func (r *recallCall) plan(ctx context.Context) ([]wire.SearchInput, error) {
 	if in.History {
 		return []wire.SearchInput{asked}, nil
 	}
-	// No number of former versions can crowd the current facts out of this one.
+	// The narrow search excludes former versions, so that they can't crowd out the current facts.
 	narrow := asked
 	narrow.Filter = allOf(asked.Filter, withoutLink)
 	if r.conditions.keepAll() {

@@ -45,7 +45,7 @@ type RateLimits struct {
 
 type limitKey struct{ scope, name string }
 
-// tokenBucket is the token bucket of one collection or API token.
+// tokenBucket is the rate limiter of one collection or API token.
 type tokenBucket struct {
 	*rate.Limiter
 	of limitKey

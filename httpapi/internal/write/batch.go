@@ -54,8 +54,8 @@ func inOperation(number int, err error) error {
 
 // operationKind defines which fields an operation has besides op.
 type operationKind struct {
-	needs []string // must be there
-	takes []string // may be there
+	needs []string // required fields
+	takes []string // optional fields
 	// whole operations concern the collection and have no id.
 	whole bool
 	// unconditional operations have no if_absent and if_revision.

@@ -27,7 +27,7 @@ type lockKey struct {
 type lock struct {
 	// units has one unit for each shared holder, and an exclusive holder takes all. It serves waiters in their order.
 	units *semaphore.Weighted
-	users int // that hold the lock or wait for it
+	users int // how many callers hold the lock or wait for it
 }
 
 const lockUnits = math.MaxInt32

@@ -21,7 +21,7 @@ type RetryPolicy func(attempt int, result *command.Result, err error) (pause tim
 
 // Attempts is what Retry has found out.
 type Attempts struct {
-	// Result and Err are those of the last attempt.
+	// Result and Err come from the last attempt.
 	Result *command.Result
 	Err    error
 	// Interrupted is set if the context ended during a pause.

@@ -48,7 +48,7 @@ type File struct {
 	VectorField, OwnerField, Dates, Decimals string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have: see upload_stale.go.
 	Sync bool
-	// InFolder is as in importer.Options. A file that is skipped is no error.
+	// InFolder is as in importer.Options. A file that is skipped is not an error.
 	InFolder bool
 	// AllIDs lifts the limit on the ids in the result. The memory for the file's documents bounds them.
 	AllIDs bool

@@ -39,7 +39,7 @@ type vectorSlot struct {
 type collectionChange struct {
 	deleted bool
 	metric  *string // nil: unchanged
-	// inferred is the change, if its dimension is that of its embedder and not one that the client has sent.
+	// inferred is set if the operation's dimension comes from the embedder, and not from the client.
 	inferred *command.PutCollection
 }
 

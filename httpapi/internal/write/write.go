@@ -134,7 +134,7 @@ type Request struct {
 	Client contract.Write
 	// Idempotency is what the state machine needs to apply the request once; nil without a key.
 	Idempotency *command.Idempotency
-	// Condition is that of the mutation that Propose sends; may be nil.
+	// Condition is the precondition of the mutation that Propose sends; may be nil.
 	Condition *command.Condition
 	// ExistingCollection forbids the write to create its collection.
 	ExistingCollection bool
@@ -155,7 +155,7 @@ type Receipt struct {
 	Replayed bool
 	// Vectors is the Proposal.Vectors of a command that was applied.
 	Vectors wire.VectorReport
-	// Warning is that of CompareVectors.
+	// Warning is set by CompareVectors.
 	Warning string
 }
 

@@ -19,7 +19,7 @@ const rowCost = 32
 // checkEvery is the number of rows or terms after which an evaluation checks its context.
 const checkEvery = 1024
 
-// Select returns the documents that a selector chooses. The error is that of ctx.
+// Select returns the documents that a selector chooses. It fails only if ctx ends.
 func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Matches, error) {
 	var conjuncts []*predicate
 	if selector.Filter != nil {

@@ -180,7 +180,7 @@ func (s *Snapshot) addFrequent(set bitmap, t uint32) bool {
 // snippets. They are those of the newest state, whose columns it returns too. matches is the number of matching rows.
 // The guess is empty if it would cost more than visiting each of these.
 func (x *index) guess(p *predicate, matches int) (bitmaps, columns) {
-	const wordsPerRow = 16 // that can be combined in the time of finding the snippets of one row
+	const wordsPerRow = 16 // combining this many bitmap words costs as much as finding one row's snippets
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	if n := p.bitmapCount(); n > maxCombined || n*len(x.dead) > matches*wordsPerRow {

@@ -51,7 +51,7 @@ type load struct {
 	err          error // why the load must give up
 }
 
-// postponedCommit are the updates of one commit.
+// postponedCommit has the updates of one commit.
 type postponedCommit struct {
 	updates []update
 	at      uint64

@@ -56,7 +56,7 @@ func (w *Indexes) run(ctx context.Context) {
 			// machine will notice and stop the process.
 			w.log.Error("the text index can't be written; it will be retried", "err", err)
 			retry = time.After(retryAfter)
-			w.recheck = nil // it would repeat the failure several times a second while deletions go on
+			w.recheck = nil // a recheck would repeat the failure several times a second while deletions go on
 		}
 	}
 }

@@ -130,7 +130,7 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 	if owned, ok := s.ownerIndexes(at); ok {
 		index.Parts = []text.Part{text.NewOwnersPart(owned, s.coll.NextSnippet, at)}
 		index.Tombstones = noTombstones
-		if len(owned) == 1 { // its own vocabulary has all its words, so that of the collection needn't be loaded
+		if len(owned) == 1 { // the owner's vocabulary is enough, so the collection's needn't be loaded
 			vocabulary = owned[0].Vocabulary()
 		}
 		return index

@@ -126,7 +126,7 @@ func (v *verifier) counts() error {
 	if highest > total.number { // it is lower if the last owner has no snippets left
 		return damaged("an owner has the number %d, the total says %d", highest, total.number)
 	}
-	total.number = 0 // it isn't a sum
+	total.number = 0 // the highest owner number isn't a sum, so leave it out of the comparison
 	if total != sum {
 		return damaged("the owners have %+v, the total is %+v", sum, total)
 	}

@@ -110,7 +110,7 @@ type prober struct {
 	// filter has the words of the filter's bitset from the snippet number filterBase on, or is nil.
 	filter     []uint64
 	filterBase uint64
-	// base is <query,mean>, which the estimates lack. norm is that of the centred query, and square its square.
+	// base is <query,mean>, which the estimates lack. norm is the length of the centred query, and square its square.
 	base         float64
 	norm, square float32
 	// order has the ids of the lists that aren't empty, the most promising first. The first refined of them are
@@ -182,7 +182,7 @@ func (p *prober) begin(s *Search, k int, effort Effort) bool {
 	}
 	p.rotate()
 	p.square = squaredNorm(p.x[:p.dim])
-	p.norm = float32(math.Sqrt(float64(p.square))) + 1e-20 // it is a divisor
+	p.norm = float32(math.Sqrt(float64(p.square))) + 1e-20 // avoids a division by zero
 	return true
 }
 

@@ -372,7 +372,7 @@ func (sc *scanner) addFrom(c *Chunk, row Row) {
 	}
 }
 
-// copySpilled copies a spilled row to its offset in the batch. It returns nil if the row isn't visible or can't be
+// copySpilled copies a spilled row to its position in the batch. It returns nil if the row isn't visible or can't be
 // read.
 func (sc *scanner) copySpilled(c *Chunk, row Row) *int8 {
 	if sc.damaged || !sc.scope.sees(row) {

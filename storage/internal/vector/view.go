@@ -197,7 +197,7 @@ func (v *View) spans(from Row) iter.Seq[Span] {
 	}
 }
 
-// rows yields the visible rows, beginning with one.
+// rows yields the visible rows, starting at from.
 func (v *View) rows(from Row) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for span := range v.spans(from) {

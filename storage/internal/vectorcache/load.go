@@ -120,7 +120,7 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	c.account(set)
 	set.Spill(c.used - c.opts.LimitBytes)
 	c.account(set)
-	if c.used > c.opts.LimitBytes { // it is larger than expected, and the others were there first
+	if c.used > c.opts.LimitBytes { // the set is larger than estimated; don't evict other sets for it
 		c.remove(set)
 		return
 	}

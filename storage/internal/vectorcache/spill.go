@@ -199,7 +199,7 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 		return nil, err
 	}
 	claimed := s.groupByOwner()
-	if len(missing) >= claimed { // they would be read one by one, which is slower than a scan of all
+	if len(missing) >= claimed { // point reads of the missing vectors would be slower than a full scan
 		return nil, errFileUseless
 	}
 	all = s.ownedSet

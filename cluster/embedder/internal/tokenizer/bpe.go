@@ -74,7 +74,7 @@ func newBPE(d *modelDefinition, ids int) (*bpe, error) {
 	b := &bpe{merges: make(map[[2]int32]merge, len(d.Merges))}
 	for value, letter := range byteLetters() {
 		id, ok := vocabulary[string(letter)]
-		// tokenize makes each text valid UTF-8, so a vocabulary may lack the bytes that never occur in that.
+		// tokenize makes each text valid UTF-8, so a vocabulary may lack the bytes that never occur in UTF-8.
 		inUTF8 := value != 0xc0 && value != 0xc1 && value < 0xf5
 		if inUTF8 && !ok {
 			return nil, fmt.Errorf("the vocabulary has no token for the byte %#02x", value)

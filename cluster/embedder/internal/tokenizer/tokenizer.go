@@ -170,7 +170,7 @@ func (t *Tokenizer) EncodePair(first, second string, limit int) Encoding {
 	// The second text needs only enough tokens to fill the room, and to show which text is longer.
 	enough := max(room, len(a))
 	if t.TruncatePairsLeft {
-		enough = math.MaxInt // its end is kept
+		enough = math.MaxInt // truncation keeps the end of the text, so tokenize all of it
 	}
 	b := t.tokenize(second, enough)
 	shorter, longer := &a, &b

@@ -153,7 +153,7 @@ func (c collection) settings(ctx context.Context, dryRun bool) (settings *wire.C
 	if !remote.IsForbidden(err) {
 		return settings, false, err
 	}
-	if dryRun { // it must not create the collection
+	if dryRun { // a dry run must not create the collection
 		if _, _, err := c.cl.ListDocuments(ctx, c.name, client.ListQuery{Limit: 1}, remote.Linearizable); err != nil {
 			return nil, true, err
 		}

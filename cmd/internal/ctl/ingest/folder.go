@@ -137,7 +137,7 @@ func (s *folderSync) cameFromHere(folder string, docs []*storedDocument) []*stor
 	for _, doc := range moved {
 		doc.moved = true
 	}
-	// If their folder can't be seen, the user may take this one for it, and wonder why they stay.
+	// If the documents' folder is unreachable, the user may mistake this folder for it, and wonder why they stay.
 	if len(moved) < len(docs) && thereErr != nil {
 		s.notes[fmt.Sprintf("the document stays, because it came from another folder, %q", folder)] += len(docs)
 	}
@@ -261,7 +261,7 @@ func (s *folderSync) canVouchFor(doc *storedDocument) bool {
 // patchOrigin returns the operation that records the folder's path in a document's origin.
 func (s *folderSync) patchOrigin(doc *storedDocument, inode string) wire.Operation {
 	changes := map[string]any{"folder": s.origin.Folder, "inode": inode, "held": nil}
-	if doc.Fields != "" { // originOf may have inferred them, which it can't once the document is patched
+	if doc.Fields != "" { // originOf may have inferred the fields, which is impossible once the document is patched
 		changes["fields"] = doc.Fields
 	}
 	if doc.holdFor != "" {

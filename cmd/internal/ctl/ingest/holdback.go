@@ -148,7 +148,7 @@ func (s *folderSync) holdBackInCopy(ctx context.Context, docs []*storedDocument)
 		doc.holdFor = cmp.Or(doc.Held, mark)
 		s.setAside(doc)
 		if s.isEmptied(doc) {
-			delete(s.files, doc.File) // or it would be stored beside its document, with its name as the text
+			delete(s.files, doc.File) // or the file would be stored beside its document, with its name as the text
 		}
 	}
 	if len(held) > 0 {

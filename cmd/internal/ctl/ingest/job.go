@@ -24,7 +24,7 @@ type Job struct {
 	Godoc      string // the directory of Go packages
 	Internal   bool   // with Godoc: include internal packages
 	Options    importer.Options
-	// HasWindow is set if Options.Window is given. Otherwise it is that of the collection's model.
+	// HasWindow is set if Options.Window is given. Otherwise the window comes from the collection's model.
 	HasWindow bool
 	// Embedder and IDs are settings for the collection; "" leaves one as it is.
 	Embedder, IDs string

@@ -37,7 +37,7 @@ type origin struct {
 	Vector bool `json:"vector,omitempty"`
 	// File is the path below Folder.
 	File string `json:"file"`
-	// Hash is that of the file if the file is one document, and otherwise that of the document.
+	// Hash is the file's hash if the file is one document, and otherwise the document's hash.
 	Hash string `json:"hash"`
 	// Snippets is how many the document should have. It has fewer if it was written in parts, and the import broke off.
 	Snippets int `json:"snippets"`

@@ -70,7 +70,7 @@ type Report struct {
 
 	Synced bool `json:"-"`
 
-	failedFiles map[string]bool // those with a failure
+	failedFiles map[string]bool // files with at least one failure
 }
 
 // sentDocument is a document with the file that it is from.
@@ -99,7 +99,7 @@ type importRun struct {
 
 	mu      sync.Mutex // guards what follows, which the progress shows meanwhile
 	report  Report
-	sent    []sentDocument // those without a result, in order
+	sent    []sentDocument // documents that await their result, in order
 	waiting time.Time      // since when the cluster has not answered; zero while the source is read
 }
 
@@ -113,7 +113,7 @@ func (r *importRun) run(ctx context.Context, from int) error {
 	r.report.Notes = map[string]int{}
 	r.report.failedFiles = map[string]bool{}
 	r.report.LeftOut = r.source.LeftOut
-	defer maps.Copy(r.report.Notes, r.source.Notes) // they grow while the source is read
+	defer maps.Copy(r.report.Notes, r.source.Notes) // deferred, because reading the source adds notes
 	err := r.send(ctx, from)
 	if err == nil {
 		err = r.broken
@@ -222,7 +222,7 @@ func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, 
 	switch {
 	case item.Err != nil:
 		r.fail(item.File, Failure{Number: item.Number, ID: item.Doc.ID, Detail: item.Err.Error()})
-	case err != nil: // it exceeds a limit. A sync must hear of its text, to keep the documents that it replaces
+	case err != nil: // the item exceeds a limit. A sync needs its text, to keep the documents that it replaces
 		failure := Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()}
 		undivided := importer.Document{First: item.Doc, Bytes: int64(item.Size())}
 		r.refuse(sentDocument{undivided, item.File}, failure)
@@ -238,7 +238,7 @@ func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, 
 	return importer.Document{}, false
 }
 
-// answer handles the result of the oldest document without one.
+// answer handles the result of the oldest pending document.
 func (r *importRun) answer(result wire.ImportResult) {
 	r.wait(time.Now())
 	r.countVectors(result.VectorReport)

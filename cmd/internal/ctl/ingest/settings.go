@@ -38,7 +38,7 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	}
 	_, _, err := j.Client.GetCollection(ctx, j.Collection, remote.Linearizable)
 	if err == nil || remote.IsForbidden(err) {
-		return nil // it keeps its settings, or the token may not choose them
+		return nil // an existing collection keeps its settings, or the token may not choose them
 	}
 	if !remote.IsMissing(err) {
 		return err

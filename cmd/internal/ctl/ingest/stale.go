@@ -125,7 +125,7 @@ func (s *folderSync) stale(r *importRun) (docs []*storedDocument) {
 			docs = append(docs, doc)
 		}
 	}
-	// The listing may have had files, but none has given an item.
+	// The listing may have had files, but no file produced a document.
 	if !s.force && len(s.read) == 0 && len(docs) > maxVanished {
 		s.keep(len(docs), fmt.Sprintf(emptyReason, s.origin.Folder, len(docs)))
 		return nil
@@ -168,12 +168,12 @@ func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) b
 	}
 	_, err := os.Lstat(filepath.Join(s.origin.Folder, doc.File))
 	if errors.Is(err, fs.ErrNotExist) {
-		return true // it has vanished since the listing, and the next run decides whether a drive has
+		return true // the file vanished after the listing; the next run checks for an unmounted drive
 	}
 	if passedOver[extensionOf(doc.File)] > 0 {
 		return true // this run doesn't read its format, such as YAML without --config-files
 	}
-	// A file that is one text gives no item if it is blank, or if it is generated code. A table may have no rows.
+	// A file that is one text produces no item if it is blank, or if it is generated code. A table may have no rows.
 	isOneText := s.options.Hash(s.files[doc.File]) != ""
 	return isOneText && strings.TrimSpace(s.head(doc.File)) != ""
 }
@@ -190,7 +190,7 @@ func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocume
 			refused[r.key] = file
 		}
 	}
-	var unknown []*storedDocument            // those without a successor
+	var unknown []*storedDocument            // documents without a successor
 	byName := map[string][]*storedDocument{} // by namesOf their files, and by their hashes
 	for _, doc := range stale {
 		doc.waitsFor = map[string]bool{}

@@ -66,7 +66,7 @@ type storedDocument struct {
 	text     storedText
 
 	lastPath string // where its folder was last seen
-	moved    bool   // the folder has moved from there
+	moved    bool   // the folder has moved away from lastPath
 	holdFor  string // what origin.Held is to be
 
 	wanted    bool            // the folder still has it
@@ -198,14 +198,14 @@ func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item])
 		}
 		for item := range items {
 			if _, listed := s.files[item.File]; !listed && !errors.Is(item.Err, importer.ErrInput) {
-				continue // it has appeared since the listing, perhaps with a drive whose documents are held back
+				continue // the file appeared after the listing, perhaps with a drive whose documents are held back
 			}
 			s.read[item.File] = true
 			waiting = append(waiting, item)
 			if errors.Is(item.Err, importer.ErrUnchanged) {
 				for i, doc := range s.byFile[item.File] {
 					doc.wanted = true
-					if i > 0 { // an unchanged file gives one item, but the report counts documents
+					if i > 0 { // an unchanged file produces one item, but the report counts documents
 						waiting = append(waiting, item)
 					}
 				}
@@ -298,7 +298,7 @@ func (s *folderSync) isTaken(
 	item *importer.Item, holder *wire.Document,
 ) (taken bool, added map[string]json.RawMessage) {
 	key, suffixedKey := s.keys(item)
-	hasSuffix := s.own[suffixedKey] != nil && s.own[key] == nil // it keeps that id, even if the plain one is free again
+	hasSuffix := s.own[suffixedKey] != nil && s.own[key] == nil // a suffix stays, even if the plain id is free again
 	if hasSuffix || s.held[key] != nil {
 		return true, nil
 	}
@@ -306,7 +306,7 @@ func (s *folderSync) isTaken(
 		return false, nil
 	}
 	from := originOf(holder)
-	if from.Source != "" { // it is another folder's, unless this run has written it
+	if from.Source != "" { // the holder belongs to another folder, unless this run has written it
 		return from.Source != s.origin.Source || from.Folder != s.origin.Folder, nil
 	}
 	if s.isEarlierImport(holder, item) {

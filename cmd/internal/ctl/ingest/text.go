@@ -164,7 +164,7 @@ func (x *contentIndex) take(hash string) *storedDocument {
 	for len(x.byHash[hash]) > 0 {
 		doc := x.byHash[hash][0]
 		x.byHash[hash] = x.byHash[hash][1:]
-		if !x.taken[doc] { // it may have been taken by another of its hashes
+		if !x.taken[doc] { // a document is indexed under several hashes
 			x.taken[doc] = true
 			return doc
 		}
@@ -175,7 +175,7 @@ func (x *contentIndex) take(hash string) *storedDocument {
 // renames finds the documents that items had under another file name.
 type renames struct {
 	sync  *folderSync
-	gone  []*storedDocument // those whose files are gone or empty
+	gone  []*storedDocument // documents whose files are gone or empty
 	index *contentIndex
 }
 

@@ -21,7 +21,7 @@ type version struct {
 	file           string
 	numbered       bool
 	textHash       string
-	leads          []string        // of a numbered row: leadHash of its text, and of that without a speaker
+	leads          []string        // of a numbered row: leadHash of its text, with and without the speaker
 	stored, former *storedDocument // the documents with its id, and with its text
 }
 

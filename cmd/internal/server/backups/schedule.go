@@ -147,7 +147,7 @@ func (s *scheduler) round() error {
 		return err
 	}
 	if len(backups) > 0 && backups[0].ID != s.newest {
-		s.archived = nil // read it again, so that it doesn't grow for ever
+		s.archived = nil // reload the list, so that it doesn't grow for ever
 		s.newest = backups[0].ID
 		s.backupFailed.Store(false)
 	}

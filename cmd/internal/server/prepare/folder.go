@@ -243,7 +243,7 @@ func (p *plan) writeSources() error {
 // createCA makes the CA's folder under another name and renames it, so that it has both files or doesn't exist.
 func createCA(dir folder) error {
 	temporary := dir.path(caFolder + ".tmp")
-	// What an interrupted run has left there has signed nothing.
+	// A CA that an interrupted run left behind has signed no certificate, so it is safe to delete.
 	if err := os.RemoveAll(temporary); err != nil {
 		return err
 	}

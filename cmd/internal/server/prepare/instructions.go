@@ -86,7 +86,7 @@ func (p *plan) sayRemove(s *steps) {
 	var emptied []string
 	for _, id := range p.remove {
 		if find(p.inventory.Nodes, id) != nil {
-			continue // it has only moved
+			continue // the node has moved, and stays in the cluster
 		}
 		removed := find(p.previous, id) // nil if the request is repeated
 		isLastOfShard := removed != nil && len(p.inventory.inShard(removed.Shard)) == 0

@@ -62,7 +62,7 @@ type Runner struct {
 
 	mu     sync.Mutex // guards what follows, and makes finding and starting a job one step
 	closed bool
-	newest wire.Purge // that this node has coordinated
+	newest wire.Purge // the latest purge that this node has coordinated
 }
 
 // Start returns a Runner that serves the requests of other nodes. Close stops it.

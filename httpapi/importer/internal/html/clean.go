@@ -55,7 +55,7 @@ type cleaner struct {
 
 // ancestry says what an element is inside of.
 type ancestry struct {
-	article             bool // the page's own text, where a footer is no menu
+	article             bool // the page's own text, where a footer is not a menu
 	heading, code, ruby bool
 	dataTable           bool // a table with a header
 	hidden, struck      bool
@@ -126,7 +126,7 @@ func (c *cleaner) replace(node *html.Node, text string, p piece, around ancestry
 
 // child cleans, replaces or removes an element, and reports whether it is or has a table or heading.
 func (c *cleaner) child(node *html.Node, around ancestry) (structured bool) {
-	const mostAttributes = 64 // they are searched again and again
+	const mostAttributes = 64 // each lookup of an attribute is a linear search
 	node.Attr = node.Attr[:min(len(node.Attr), mostAttributes)]
 	e := c.element(node, around.styled)
 	block := slices.Contains(blockElements, e.tag)
@@ -259,7 +259,7 @@ func (c *cleaner) drops(node *html.Node, around ancestry) (text string, dropped 
 			c.metadata[name] = attribute(node, "content")
 		}
 	case "footer":
-		dropped = !around.article // that of an article has its notes or its author
+		dropped = !around.article // an article's footer has its notes or its author
 	case "a": // the permalink of a heading
 		only := node.FirstChild
 		isSign := only != nil && only == node.LastChild && strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
@@ -553,7 +553,7 @@ func (c *cleaner) content(node *html.Node, e *styledElement, around ancestry) (s
 	}
 	before := c.generated(node, e, "before ", around)
 	if before != "" && slices.Contains(blockElements, e.tag) {
-		c.label += strings.TrimSpace(before) + " " // it waits for the first text, which may be in an inner block
+		c.label += strings.TrimSpace(before) + " " // prefixes the first text, which may be in an inner block
 	} else if before != "" {
 		node.InsertBefore(textNode(before+" "), node.FirstChild)
 	}

@@ -211,7 +211,7 @@ type styledElement struct {
 // cascade finds the styles of the elements of a page.
 type cascade struct {
 	sheets []StyleSheet
-	steps  int // that are left; without any, no more selectors match
+	steps  int // the remaining work budget; at 0, no more selectors match
 	// exhausted is set once the steps have run out.
 	exhausted bool
 }

@@ -139,7 +139,7 @@ var formatting = strings.Fields("a b big code em font i nobr s small strike stro
 // isn't enough: the parser copies the open formatting elements into each block (HTML, "Reconstruct the active
 // formatting elements"), so a small page can make a quadratic number of them.
 func tooManyElements(page string) bool {
-	const usual = 4 // so many formatting elements are open in well-formed pages
+	const usual = 4 // the number of open formatting elements to expect in a well-formed page
 	open := openFormatting{cell: -1}
 	tokens := html.NewTokenizer(strings.NewReader(page))
 	for elements := 0; elements <= limit.MaxElements; {
@@ -173,7 +173,7 @@ func tooManyElements(page string) bool {
 // openFormatting follows the parser's list of active formatting elements.
 type openFormatting struct {
 	elements []formattingElement
-	tables   int // that are open
+	tables   int // the number of open tables
 	// cell is the index in elements at which the current cell begins, or -1. What a cell leaves open ends with it.
 	cell int
 }

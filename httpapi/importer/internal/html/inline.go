@@ -65,7 +65,7 @@ func (l htmlLine) writeNotation(i int) {
 	text := p.node.Data
 	before, after := l.textAt(i-1), l.textAt(i+1)
 	if i+1 < len(l) && l[i+1].baseline != markup.OnBaseline {
-		after = "" // it begins with a sign of its own
+		after = "" // the next piece begins with its own superscript or subscript sign
 	}
 	markupChanges := i > 0 && l[i-1].markup != p.markup && l[i-1].baseline == markup.OnBaseline
 	switch {

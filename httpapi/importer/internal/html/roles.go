@@ -56,7 +56,7 @@ func (l landmarks) isMenuOrFooter(node *html.Node, inArticle bool) bool {
 		return true
 	case "menu", "menubar": // without commands, it may be a restaurant's
 		return l.haveLink[node]
-	case "search": // with a title, it also has the results
+	case "search": // a search region with a title also contains the results
 		return !l.haveTitle[node]
 	case "banner": // blogs put the title and the author of a post there
 		return !inArticle && !l.haveTitle[node]

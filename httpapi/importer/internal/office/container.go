@@ -237,7 +237,7 @@ func (c *Container) optional(part, name string) (found *element) {
 			found = e
 			return false
 		})
-		// The budget is that of the whole file, so exceeding it is fatal even in an optional part.
+		// The budget covers the whole file, so exceeding it is fatal even in an optional part.
 		if err != nil && !errors.Is(err, limit.ErrUnpacked) {
 			c.remarks.LeaveOut("parts that are damaged or too large", 1)
 			return nil

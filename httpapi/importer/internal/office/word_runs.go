@@ -23,7 +23,7 @@ type wordParagraph struct {
 	hasBaselineText bool // a run has been at the normal position
 }
 
-// children reads the runs in an element. url is that of the hyperlink around it.
+// children reads the runs in an element. url is the target of the enclosing hyperlink.
 func (s *story) children(e *element, url string) {
 	for _, child := range e.children {
 		if s.err == nil {

@@ -40,7 +40,7 @@ type pdfLine struct {
 	// text is what the layout is inferred from. marked is what is stored: it also has the marks of struck-out text.
 	text, marked string
 	flow, block  int
-	table        *pdfTable // that it is in, or nil
+	table        *pdfTable // the table that contains the line, or nil
 }
 
 // strikeMark stands before and after struck-out text.

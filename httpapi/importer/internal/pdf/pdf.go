@@ -142,7 +142,7 @@ func runPoppler(ctx context.Context, cmd *exec.Cmd, read func(io.Reader) error) 
 		return fmt.Errorf("pdftotext can't be started: %w", err)
 	}
 	if err := read(out); err != nil {
-		_ = cmd.Process.Kill() // it may have ended
+		_ = cmd.Process.Kill() // the process may have exited already
 		_ = cmd.Wait()
 		return err
 	}

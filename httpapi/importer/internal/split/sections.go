@@ -34,7 +34,7 @@ func MarkdownSections(text string) []Section {
 		levels  []int   // of current.path
 		empty   []block // headings without text that wait for a section to join
 	)
-	// end finishes the current section. nextLevel is that of the heading after it, or 0 at the end of the text.
+	// end finishes the current section. nextLevel is the level of the heading after it, or 0 at the end of the text.
 	end := func(nextLevel int) {
 		switch {
 		case len(current.blocks) > 0:

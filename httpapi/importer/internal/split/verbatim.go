@@ -30,6 +30,6 @@ func blockEnd(text string) int {
 
 // Bisect cuts a text of at least two characters in two near its middle, at a line, a sentence or a word if possible.
 func Bisect(text string) (first, rest string) {
-	at := CutPoint(text, len(text)*2/3) // it searches back to half of that, which is the middle third of the text
+	at := CutPoint(text, len(text)*2/3) // CutPoint searches back to half its limit, so the cut is in the middle third
 	return text[:at], text[at:]
 }
