@@ -166,13 +166,16 @@ func listDocuments(c *call, v View) (*reply, error) {
 			return nil, err
 		}
 		if c.query.withSnippets && w.size() >= contentPageBytes && i+1 < len(page.Documents) {
-			// The listing that ends here has the cursor to go on with. It may take several pages, because a page can
+			// To get a cursor after this document, list again up to it. That may take several pages, because a page can
 			// end early.
-			for q.Limit = i + 1; q.Limit > 0; q.Limit -= len(page.Documents) {
-				if page, err = query.Documents(c.ctx(), v, coll, q); err != nil {
+			for left := i + 1; left > 0; left -= len(page.Documents) {
+				q.Limit = left
+				page, err = query.Documents(c.ctx(), v, coll, q)
+				if err != nil {
 					return nil, err
 				}
-				if q.Cursor = page.NextCursor; q.Cursor == "" {
+				q.Cursor = page.NextCursor
+				if q.Cursor == "" {
 					break
 				}
 			}

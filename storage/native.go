@@ -296,7 +296,8 @@ func (s *scan) next() (key, value []byte, ok bool) {
 func (s *scan) at(key []byte) (value []byte, ok bool) {
 	for {
 		if !s.aheadOK {
-			if s.aheadKey, s.aheadValue, s.aheadOK = s.next(); !s.aheadOK {
+			s.aheadKey, s.aheadValue, s.aheadOK = s.next()
+			if !s.aheadOK {
 				return nil, false
 			}
 		}

@@ -225,7 +225,8 @@ func (v *View) Collections(after string, limit int) ([]snippet.Collection, error
 		if err != nil {
 			return nil, err
 		}
-		if list = append(list, *c); len(list) == limit {
+		list = append(list, *c)
+		if len(list) == limit {
 			break
 		}
 	}

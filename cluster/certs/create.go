@@ -201,7 +201,8 @@ func loadCA(dir, keyFile string) (*x509.Certificate, any, error) {
 	}
 	for len(content) > 0 {
 		var block *pem.Block
-		if block, content = pem.Decode(content); block == nil {
+		block, content = pem.Decode(content)
+		if block == nil {
 			break
 		}
 		// This fails if the key does not belong to the certificate.

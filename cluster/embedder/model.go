@@ -72,7 +72,8 @@ func newModel(name string, o Options, met *metrics) *model {
 		batches: newGate(o.Concurrency), queries: newGate(0), bulkSlots: fair.NewSemaphore(slots),
 		client: newClient(o.Concurrency + 2), queryQueue: newQueryQueue(o),
 	}
-	if m.expressSlots = m.bulkSlots; o.local != nil {
+	m.expressSlots = m.bulkSlots
+	if o.local != nil {
 		m.expressSlots = fair.NewSemaphore(slots)
 	}
 	m.linkFormer()

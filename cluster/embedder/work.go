@@ -321,7 +321,8 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 			}
 		}
 		if hasChoice {
-			if m = chosen; m == nil {
+			m = chosen
+			if m == nil {
 				if cur != nil {
 					cur.lastPoll, cur.coll = t.polls, nil
 				}

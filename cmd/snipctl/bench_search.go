@@ -121,7 +121,8 @@ func (a *app) inputLines(name string) ([]string, error) {
 	}
 	var lines []string
 	for line := range strings.Lines(string(raw)) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}

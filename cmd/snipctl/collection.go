@@ -305,7 +305,8 @@ func allCollections(ctx context.Context, cl *client.Client, opts ...client.ReadO
 			return all, err
 		}
 		all.Items = append(all.Items, page.Items...)
-		if cursor = page.NextCursor; cursor == "" {
+		cursor = page.NextCursor
+		if cursor == "" {
 			return all, nil
 		}
 	}

@@ -131,7 +131,8 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.BoolVarP(&fl.quiet, "quiet", "q", false, "don't show progress")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		fl.hasWindow = f.Changed("window")
-		if fl.hasWait = f.Changed("wait"); !fl.hasWait {
+		fl.hasWait = f.Changed("wait")
+		if !fl.hasWait {
 			fl.wait = terminal(a.stdout) && terminal(a.stderr)
 		}
 		return a.importDocuments(ctx, cl, &fl, args[0], args[1:])

@@ -150,7 +150,8 @@ func (a *app) embeddingAt(ctx context.Context, endpoint string) []embeddingStatu
 					waiting = append(waiting, embeddingStatus{c.Name, c.Embedder, *c.Embedding})
 				}
 			}
-			if cursor = page.NextCursor; cursor == "" {
+			cursor = page.NextCursor
+			if cursor == "" {
 				return nil
 			}
 		}

@@ -240,7 +240,8 @@ func (t *retryState) learn(ctx context.Context, ep *endpoint, f *failure, v verd
 // spend takes a token from the budget, waiting for one if necessary. It returns false
 // if the call has to give up.
 func (t *retryState) spend(ctx context.Context, f *failure) bool {
-	if t.spent++; t.spent >= t.maxSpent {
+	t.spent++
+	if t.spent >= t.maxSpent {
 		t.gaveUp = GaveUpAttempts
 		return false
 	}

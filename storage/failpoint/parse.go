@@ -37,7 +37,8 @@ func parse(text string) ([]rule, error) {
 	)
 	split := func(r rune) bool { return r == ',' || r == '\n' }
 	for _, part := range strings.FieldsFunc(text, split) {
-		if part = strings.TrimSpace(part); part == "" {
+		part = strings.TrimSpace(part)
+		if part == "" {
 			continue
 		}
 		r, err := parseRule(part)

@@ -193,7 +193,8 @@ func (p *filterParser) object(field string, raw []byte, depth int) (node, error)
 
 // members parses a JSON object.
 func members(field string, raw []byte) (map[string]json.RawMessage, error) {
-	if raw = bytes.TrimSpace(raw); len(raw) == 0 || raw[0] != '{' {
+	raw = bytes.TrimSpace(raw)
+	if len(raw) == 0 || raw[0] != '{' {
 		return nil, fieldErrorf(field, "must be an object")
 	}
 	var m map[string]json.RawMessage
@@ -228,7 +229,8 @@ func (p *filterParser) field(field string, path path, raw []byte, depth int) (no
 	if depth >= MaxFilterDepth {
 		return nil, fieldErrorf(field, "is nested deeper than %d levels", MaxFilterDepth)
 	}
-	if raw = bytes.TrimSpace(raw); raw[0] != '{' {
+	raw = bytes.TrimSpace(raw)
+	if raw[0] != '{' {
 		return p.compare(field, path, "$eq", raw)
 	}
 	operators, err := members(field, raw)
@@ -261,7 +263,8 @@ const operatorList = "$eq, $ne, $gt, $gte, $lt, $lte, $between, $in, $nin, $exis
 
 // compare parses one operator with its value.
 func (p *filterParser) compare(field string, path path, operator string, raw []byte) (node, error) {
-	if p.conditions++; p.conditions > MaxFilterConditions {
+	p.conditions++
+	if p.conditions > MaxFilterConditions {
 		return nil, fieldErrorf(field, "is one condition more than the %d that a filter may have", MaxFilterConditions)
 	}
 	if operator == "$is" && p.internal {
@@ -280,7 +283,8 @@ func (p *filterParser) compare(field string, path path, operator string, raw []b
 			return nil, fieldErrorf(field, "must be a list of values")
 		}
 		// Each value is a condition, and the first one has been counted.
-		if p.conditions += max(len(items)-1, 0); p.conditions > MaxFilterConditions {
+		p.conditions += max(len(items)-1, 0)
+		if p.conditions > MaxFilterConditions {
 			return nil, fieldErrorf(field, "has too many values: a filter has at most %d conditions",
 				MaxFilterConditions)
 		}

@@ -139,7 +139,8 @@ func mergePatch(target, patch []byte) (json.RawMessage, error) {
 		return patch, nil
 	}
 	merged := map[string]json.RawMessage{}
-	if target = bytes.TrimSpace(target); len(target) > 0 && target[0] == '{' {
+	target = bytes.TrimSpace(target)
+	if len(target) > 0 && target[0] == '{' {
 		if err := json.Unmarshal(target, &merged); err != nil {
 			return nil, err
 		}

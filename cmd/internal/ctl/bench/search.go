@@ -241,7 +241,8 @@ func (s SearchTexts) queries() (queries [][]string) {
 			continue
 		}
 		r.Shuffle(len(words), func(i, k int) { words[i], words[k] = words[k], words[i] })
-		if queries = append(queries, words[:queryWords]); len(queries) == maxQueries {
+		queries = append(queries, words[:queryWords])
+		if len(queries) == maxQueries {
 			break
 		}
 	}

@@ -146,7 +146,8 @@ func (c *nodeCheck) listing(ctx context.Context) error {
 		for _, doc := range page.Items {
 			seen[doc.ID]++
 		}
-		if query.Cursor = page.NextCursor; query.Cursor == "" {
+		query.Cursor = page.NextCursor
+		if query.Cursor == "" {
 			break
 		}
 	}

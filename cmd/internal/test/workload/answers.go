@@ -28,7 +28,8 @@ func CheckAnswers(ops []*Op) (found Violations) {
 			continue
 		}
 		name := o.Kind + " " + o.Code
-		if times[name]++; times[name] <= most {
+		times[name]++
+		if times[name] <= most {
 			found.Add("answers", o.Key, "%s #%d was right, and was answered %d %s: %s",
 				o.Kind, o.ID, o.Status, o.Code, o.Error)
 		}

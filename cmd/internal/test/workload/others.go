@@ -22,7 +22,8 @@ const maxOthers = 256
 func (w *Workload) remember(o other) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.remembered++; len(w.others) < maxOthers {
+	w.remembered++
+	if len(w.others) < maxOthers {
 		w.others = append(w.others, o)
 	} else {
 		w.others[w.remembered%maxOthers] = o

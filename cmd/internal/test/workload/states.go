@@ -54,7 +54,8 @@ func readNode(ctx context.Context, c *client.Client, n *proctest.Node, index uin
 		}
 		s.Index = meta.Index
 		collections = append(collections, page.Items...)
-		if cursor = page.NextCursor; cursor == "" {
+		cursor = page.NextCursor
+		if cursor == "" {
 			break
 		}
 	}
@@ -124,7 +125,8 @@ func (s *NodeState) list(
 			documents++
 			snippets += uint64(d.SnippetCount)
 		}
-		if cursor = page.NextCursor; cursor == "" {
+		cursor = page.NextCursor
+		if cursor == "" {
 			break
 		}
 	}

@@ -62,7 +62,8 @@ func (w *worker) call() {
 	}
 	at := w.rng.IntN(total)
 	for _, c := range w.load.o.Mix {
-		if at -= c.share; at < 0 {
+		at -= c.share
+		if at < 0 {
 			c.do(w)
 			return
 		}
