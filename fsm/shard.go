@@ -111,8 +111,11 @@ func loadShard(v *storage.View) (*shard, error) {
 		return nil, err
 	}
 	s := &shard{row: &command.SetSlots{}, txns: &command.TxnState{}}
-	if err := proto.Unmarshal(row, s.row); err != nil || len(s.row.GetSlots()) != slotsBytes {
+	if err := proto.Unmarshal(row, s.row); err != nil {
 		return nil, fmt.Errorf("fsm: decode row %q: %w: %v", slotsKey, storage.ErrCorrupt, err)
+	}
+	if n := len(s.row.GetSlots()); n != slotsBytes {
+		return nil, fmt.Errorf("fsm: decode row %q: %w: the set of slots has %d bytes", slotsKey, storage.ErrCorrupt, n)
 	}
 	rows, err := loadRows[command.PreparedPart](v, preparedPartPrefix)
 	if err != nil {

@@ -84,12 +84,16 @@ func (e *NotAppliedError) NotApplied() {}
 // will be committed. It may still be applied, so a retry is safe only with the same idempotency
 // key.
 type OutcomeUnknownError struct {
+	// Cause is nil if a retry got a result that says nothing about the earlier attempt.
 	Cause error
 	// Detail tells the client more. It may be empty.
 	Detail string
 }
 
 func (e *OutcomeUnknownError) Error() string {
+	if e.Cause == nil {
+		return "the outcome of the write is unknown"
+	}
 	return fmt.Sprintf("the outcome of the write is unknown: %v", e.Cause)
 }
 

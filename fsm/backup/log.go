@@ -148,7 +148,10 @@ func (s *Store) ReadSegment(ctx context.Context, p Part) (*Segment, error) {
 	if err == nil {
 		err = json.Unmarshal(raw, segment)
 	}
-	if err != nil || segment.First != p.First || segment.Last() != p.Last {
+	if err == nil && (segment.First != p.First || segment.Last() != p.Last) {
+		err = fmt.Errorf("it has the entries %d to %d", segment.First, segment.Last())
+	}
+	if err != nil {
 		return nil, fmt.Errorf("backup: %s: %w: %w", p.key, ErrDamaged, err)
 	}
 	return segment, nil
