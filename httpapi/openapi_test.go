@@ -488,6 +488,30 @@ func (d *describer) schemaOf(typ reflect.Type) object {
 	panic(fmt.Sprintf("openapi.json: no schema for %v", typ))
 }
 
+// fieldLimits are added to the descriptions of fields. As maxLength or maxItems, they would change the types and the
+// errors of generated clients. Besides, maxLength counts characters, whereas a node counts bytes.
+var fieldLimits = map[string]string{
+	"Owner.Type":             atMost(snippet.MaxOwnerBytes, "bytes"),
+	"Owner.ID":               atMost(snippet.MaxOwnerBytes, "bytes"),
+	"DocumentInput.ID":       atMost(snippet.MaxIDBytes, "bytes"),
+	"DocumentInput.Title":    atMost(snippet.MaxTitleBytes, "bytes"),
+	"DocumentPatch.Title":    atMost(snippet.MaxTitleBytes, "bytes"),
+	"DocumentInput.Metadata": atMost(snippet.MaxMetadataBytes, "bytes as canonical JSON"),
+	"DocumentInput.Snippets": atMost(snippet.MaxSnippets, "snippets"),
+	"SnippetInput.Content":   atMost(snippet.MaxContentBytes, "bytes"),
+	"SnippetPatch.Content":   atMost(snippet.MaxContentBytes, "bytes"),
+	"SnippetInput.Vector":    atMost(snippet.MaxDimension, "dimensions"),
+	"SnippetPatch.Vector":    atMost(snippet.MaxDimension, "dimensions"),
+	"SnippetInput.Model":     atMost(snippet.MaxModelBytes, "bytes"),
+	"SnippetPatch.Model":     atMost(snippet.MaxModelBytes, "bytes"),
+	"BatchInput.Operations":  atMost(snippet.MaxBatch, "operations"),
+	"SearchInput.Text":       atMost(snippet.MaxSearchText, "bytes"),
+	"SearchInput.Owners":     atMost(snippet.MaxSearchOwners, "owners"),
+	"SearchInput.Filter":     atMost(snippet.MaxFilterBytes, "bytes"),
+}
+
+func atMost(limit int, unit string) string { return fmt.Sprintf("At most %d %s.", limit, unit) }
+
 func (d *describer) structSchema(typ reflect.Type) object {
 	ref := schemaRef(typ.Name())
 	if d.schemas[typ.Name()] != nil {
@@ -515,7 +539,8 @@ func (d *describer) structSchema(typ reflect.Type) object {
 		if strings.HasSuffix(name, "_base64") {
 			property["format"] = "byte"
 		}
-		if text := d.comments[declaredIn+"."+f.Name]; text != "" {
+		field := declaredIn + "." + f.Name
+		if text := strings.TrimSpace(d.comments[field] + " " + fieldLimits[field]); text != "" {
 			property["description"] = text
 		}
 		properties[name] = property
