@@ -241,6 +241,9 @@ lint-shell:
 
 ##@ Generate files
 
+manual: setup ## regenerate the manual's pages on commands, alerts and RocksDB's options
+	go test $(GOFLAGS_ALL) -count 1 $(HARNESSES)/manual -update
+
 proto: ## regenerate *.pb.go
 	@command -v protoc >/dev/null || { echo "protoc is missing: apt-get install protobuf-compiler"; exit 1; }
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; GOBIN=$$dir go install $(PROTOC_GEN); \
@@ -359,6 +362,6 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
 
 .PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
-.PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
+.PHONY: manual proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-compare bench-feed bench-flood bench-shards

@@ -34,7 +34,7 @@ const (
 	tib = 1 << 40
 )
 
-// optionSpec describes one option. deploy/manual/ROCKSDB.md says what each is for.
+// optionSpec describes one option. deploy/manual/reference/ROCKSDB.md says what each is for.
 type optionSpec struct {
 	name     string
 	scope    int
@@ -104,7 +104,7 @@ func (s *optionSpec) perFamily() bool { return s.scope == scopeFamily || s.scope
 // OptionDefault is an option with its value in each profile.
 type OptionDefault struct{ Name, Small, Default, Large string }
 
-// OptionDefaults lists all options, in the order of deploy/manual/ROCKSDB.md.
+// OptionDefaults lists all options, in the order of deploy/manual/reference/ROCKSDB.md.
 func OptionDefaults() []OptionDefault {
 	var list []OptionDefault
 	for _, s := range optionSpecs {

@@ -1,9 +1,13 @@
-# Alerts for snipdb. deploy/manual/ALERTS.md says what to do about each. Tests in cmd/internal/test/e2e check
-# that all metrics exist. increase() extrapolates, so that one event may count as 1.01: hence round().
+# Alerts for snipdb. The comment below an alert's name says what to do about it. `make manual` generates
+# deploy/manual/ALERTS.md from this file, and the links in the comments are relative to that page.
+#
+# Tests in cmd/internal/test/e2e check that all metrics exist. increase() extrapolates, so that one event may count as
+# 1.01: hence round().
 groups:
   - name: snipdb-cluster
     rules:
       - alert: SnipdbNodeDown
+        # See [A node is lost](RUNBOOK.md#a-node-is-lost).
         expr: >-
           up{job="snipdb"} == 0
         for: 30s
@@ -14,6 +18,17 @@ groups:
           description: "It has not responded to Prometheus for 30 seconds."
           runbook_url: deploy/manual/ALERTS.md#snipdbnodedown
       - alert: SnipdbNodeNotReady
+        # `GET /readyz` gives the reason:
+        #
+        # - installing a snapshot, or no vote yet: wait.
+        # - the leader's Raft port can't be reached: open it in the firewall. `snipctl doctor` says from which nodes it
+        #   is closed.
+        # - no cluster found: compare `--join` and `--bootstrap-expect` with the other nodes.
+        # - removed from the cluster, or its shard was drained or removed: stop it.
+        # - something else about its shard: [Shards](SHARDS.md#add-a-shard) explains the messages of new and restored
+        #   nodes.
+        # - its cluster was replaced: [another cluster has the same data](RUNBOOK.md#two-clusters-have-the-same-data),
+        #   and this node is fenced.
         expr: snipdb_cluster_ready == 0
         for: 2m
         labels:
@@ -23,6 +38,8 @@ groups:
           description: "The process runs but serves no requests: it has no leader, looks for its cluster, or installs a snapshot."
           runbook_url: deploy/manual/ALERTS.md#snipdbnodenotready
       - alert: SnipdbNoLeader
+        # Normal for a few seconds after a leader died. Otherwise more than half of the voters must be up and reach each
+        # other's Raft ports: start those that are down, then look for refused connections and slow disks in the logs.
         expr: max by (cluster, group) (snipdb_cluster_leader_known) == 0
         for: 15s
         labels:
@@ -32,6 +49,8 @@ groups:
           description: "Writes and linearizable reads fail."
           runbook_url: deploy/manual/ALERTS.md#snipdbnoleader
       - alert: SnipdbNodeSeesNoLeader
+        # Check the network between this node's Raft port and the others', in both directions. Clients can use the other
+        # nodes.
         expr: >-
           snipdb_cluster_leader_known == 0
           and on (cluster, group) max by (cluster, group) (snipdb_cluster_leader_known) == 1
@@ -43,6 +62,7 @@ groups:
           description: "Other nodes can. Writes and linearizable reads through this node fail."
           runbook_url: deploy/manual/ALERTS.md#snipdbnodeseesnoleader
       - alert: SnipdbTwoLeaders
+        # Keep the logs of all nodes and report a bug. A leader without a majority can't acknowledge writes.
         expr: >-
           sum by (cluster_id, group)
           (snipdb_cluster_is_leader * on (job, instance, group) group_left (cluster_id) snipdb_cluster_info) > 1
@@ -54,6 +74,10 @@ groups:
           description: "They have done so for longer than a leader's lease lasts."
           runbook_url: deploy/manual/ALERTS.md#snipdbtwoleaders
       - alert: SnipdbSecondCluster
+        # `snipctl status` names the node. It was started with an empty data directory and without `--join`, so it
+        # bootstrapped a cluster of its own; or a backup was restored there. Stop it, move its data directory away, and
+        # start it with the `--join` of the others. If clients have written to it,
+        # [copy that](RUNBOOK.md#somebody-deleted-or-changed-the-wrong-data) from the old directory.
         expr: snipdb_cluster_stray_members > 0
         for: 30s
         labels:
@@ -63,6 +87,9 @@ groups:
           description: "It may accept writes that this cluster never gets. Most likely it was started with an empty directory and without --join."
           runbook_url: deploy/manual/ALERTS.md#snipdbsecondcluster
       - alert: SnipdbLeaderFlapping
+        # Look at log sync latency and CPU on the nodes that lose leadership. Typical causes are slow disks,
+        # overcommitted CPUs, paused virtual machines and packet loss. Longer `--heartbeat-timeout` and
+        # `--election-timeout`, the same on all nodes, help at the price of slower failover.
         expr: sum by (cluster, group) (round(increase(snipdb_cluster_leaderships_total[15m]))) > 3
         labels:
           severity: warning
@@ -71,6 +98,7 @@ groups:
           description: "Each change stops writes for a few seconds."
           runbook_url: deploy/manual/ALERTS.md#snipdbleaderflapping
       - alert: SnipdbTooManyElections
+        # As for [SnipdbNodeSeesNoLeader](#snipdbnodeseesnoleader). If the node was removed from the cluster, stop it.
         expr: round(increase(snipdb_cluster_raft_became_candidate_total[15m])) > 5
         labels:
           severity: warning
@@ -79,6 +107,7 @@ groups:
           description: "It keeps losing contact with the leader, or can't win an election."
           runbook_url: deploy/manual/ALERTS.md#snipdbtoomanyelections
       - alert: SnipdbLeaderLosesQuorum
+        # Check the network between the nodes and the disks of the followers.
         expr: round(increase(snipdb_cluster_raft_lease_timeouts_total[15m])) > 1
         labels:
           severity: warning
@@ -87,6 +116,8 @@ groups:
           description: "It lost contact with the majority."
           runbook_url: deploy/manual/ALERTS.md#snipdbleaderlosesquorum
       - alert: SnipdbFollowerLagging
+        # If `snipctl status` shows that it restores a snapshot, wait. Otherwise check its disk and CPU; a node that
+        # never catches up is too small.
         expr: >-
           max by (cluster, group) (snipdb_cluster_commit_index) - on (cluster, group) group_right () snipdb_cluster_applied_index > 5000
         for: 2m
@@ -97,6 +128,8 @@ groups:
           description: "Its local reads return old data."
           runbook_url: deploy/manual/ALERTS.md#snipdbfollowerlagging
       - alert: SnipdbStaleNode
+        # The node is lagging or can't reach the leader: see [SnipdbFollowerLagging](#snipdbfollowerlagging) and
+        # [SnipdbNodeSeesNoLeader](#snipdbnodeseesnoleader). `bounded` reads fail here meanwhile.
         expr: snipdb_cluster_staleness_seconds > 5 or snipdb_cluster_staleness_seconds == -1
         for: 1m
         labels:
@@ -106,6 +139,8 @@ groups:
           description: "Reads with consistency=bounded wait or fail. A value of -1 means that the node has never been up to date."
           runbook_url: deploy/manual/ALERTS.md#snipdbstalenode
       - alert: SnipdbPeerRefused
+        # The log names the address. Usually a data directory was copied, an address was reused for another machine, or
+        # `--join` names a node of another cluster.
         expr: >-
           increase(snipdb_cluster_peer_connections_refused_total{reason=~"cluster|node|version|certificate"}[10m]) > 0
         labels:
@@ -115,6 +150,8 @@ groups:
           description: "Something connects to the Raft port that belongs to another cluster, expects another node, has an incompatible version, or has no valid certificate."
           runbook_url: deploy/manual/ALERTS.md#snipdbpeerrefused
       - alert: SnipdbMembersDiffer
+        # Compare `snipctl members list` on each node. Stop nodes that were removed, and reconnect those that are cut
+        # off.
         expr: max by (cluster, group) (snipdb_cluster_members) != min by (cluster, group) (snipdb_cluster_members)
         for: 10m
         labels:
@@ -124,6 +161,7 @@ groups:
           description: "One has missed a membership change for 10 minutes: it was removed but still runs, or it is cut off."
           runbook_url: deploy/manual/ALERTS.md#snipdbmembersdiffer
       - alert: SnipdbStateDiverged
+        # See [A node has diverged](RUNBOOK.md#a-node-has-diverged).
         expr: snipdb_cluster_state_diverged == 1
         labels:
           severity: critical
@@ -132,6 +170,9 @@ groups:
           description: "It has stopped serving reads and writes until its data is replaced."
           runbook_url: deploy/manual/ALERTS.md#snipdbstatediverged
       - alert: SnipdbStateDisputed
+        # Start the voters that are down: with a majority, the wrong node stops by itself. Otherwise run
+        # `snipctl check consistency --deep` and empty the node whose own data fails. If all pass, copy every data
+        # directory before you do anything else.
         expr: snipdb_cluster_state_disputed == 1
         for: 30s
         labels:
@@ -141,6 +182,8 @@ groups:
           description: "{{ $labels.instance }} differs from another node. Clients get different responses from different nodes."
           runbook_url: deploy/manual/ALERTS.md#snipdbstatedisputed
       - alert: SnipdbStateUnchecked
+        # `snipctl check consistency` shows which nodes can't be reached and why. Until then a divergence would go
+        # unnoticed.
         expr: >-
           increase(snipdb_cluster_state_comparisons_total[15m]) == 0 and snipdb_cluster_members > 1
         for: 5m
@@ -151,6 +194,9 @@ groups:
           description: "A divergence would go unnoticed."
           runbook_url: deploy/manual/ALERTS.md#snipdbstateunchecked
       - alert: SnipdbStateVerificationFailed
+        # Run `snipctl check consistency --deep` on all nodes. If only this one fails, its disk or memory is bad: move
+        # its data directory away and start it empty. If all fail, it is a bug in snipdb, and the data may be fine:
+        # report it.
         expr: snipdb_cluster_state_verify_problems > 0
         labels:
           severity: critical
@@ -161,6 +207,9 @@ groups:
   - name: snipdb-shards
     rules:
       - alert: SnipdbCatalogStale
+        # The node serves with an old copy of the tokens and of the list of shards. If `snipctl shards` shows no leader
+        # for `default`, start its nodes. Otherwise see
+        # [A shard can't reach default](SHARDS.md#a-shard-cant-reach-default).
         expr: >-
           snipdb_shards_catalog_age_seconds > 10
         for: 30s
@@ -171,6 +220,10 @@ groups:
           description: "It still accepts tokens that were revoked since then, and its requests for documents in default fail."
           runbook_url: deploy/manual/ALERTS.md#snipdbcatalogstale
       - alert: SnipdbMoveStuck
+        # `snipctl shards` shows what is moving. If a shard has no leader, start its nodes; if they are
+        # [gone for good](SHARDS.md#give-up-a-dead-shard), restore or remove it. If the destination shard refuses
+        # writes, `snipctl doctor` says why; most often its disk is full. Otherwise the log of the source shard's leader
+        # has the reason.
         expr: >-
           max by (cluster, group) (snipdb_shards_leaving_slots) > 0
           unless sum by (cluster, group) (increase(snipdb_shards_moved_documents_total[15m])) > 0
@@ -182,6 +235,9 @@ groups:
           description: "Its slots have not finished moving to other shards. Clients notice nothing, but the shard gets no smaller."
           runbook_url: deploy/manual/ALERTS.md#snipdbmovestuck
       - alert: SnipdbJointWriteStuck
+        # A cross-shard transaction is prepared in this shard, but the shard with its commit record is unavailable, so
+        # its documents stay locked. Start the nodes of the shard that has no leader in `snipctl shards`. The
+        # transaction is then resolved automatically. [Removing that shard](SHARDS.md#give-up-a-dead-shard) aborts it.
         expr: >-
           snipdb_shards_joint_wait_seconds > 60
         for: 1m
@@ -192,6 +248,8 @@ groups:
           description: "Its documents are locked until it is resolved."
           runbook_url: deploy/manual/ALERTS.md#snipdbjointwritestuck
       - alert: SnipdbShardsUnequal
+        # `snipctl shards` shows the sizes. If a shard is drained, stop its nodes. If one owner has most of the data,
+        # that data can't be split across shards: give the nodes of that shard larger disks.
         expr: >-
           max by (cluster) (max by (cluster, group) (snipdb_storage_live_sst_bytes + snipdb_storage_blob_bytes) > 10e9)
           / min by (cluster) (max by (cluster, group) (snipdb_storage_live_sst_bytes + snipdb_storage_blob_bytes)) > 2
@@ -205,6 +263,8 @@ groups:
   - name: snipdb-writes
     rules:
       - alert: SnipdbUnknownOutcomes
+        # Look for leader changes, and for commits that take longer than the clients' deadlines. Clients must retry such
+        # writes with the same `Idempotency-Key`; the Go client does.
         expr: >-
           increase(snipdb_cluster_proposals_total{outcome="unknown"}[5m]) > 0
         for: 10m
@@ -215,6 +275,8 @@ groups:
           description: "They may or may not have been applied. A few are normal when the leader changes, but not for 10 minutes."
           runbook_url: deploy/manual/ALERTS.md#snipdbunknownoutcomes
       - alert: SnipdbWritesFailing
+        # See the panel "Proposals by outcome" and the leader's log. Usual causes are a missing leader, restarts, and
+        # deadlines that are too short.
         expr: >-
           sum by (cluster, instance, group) (rate(snipdb_cluster_proposals_total{outcome!="applied"}[5m]))
           / sum by (cluster, instance, group) (rate(snipdb_cluster_proposals_total[5m])) > 0.05
@@ -226,6 +288,8 @@ groups:
           description: "They were accepted, but not applied or with an unknown outcome."
           runbook_url: deploy/manual/ALERTS.md#snipdbwritesfailing
       - alert: SnipdbServerErrors
+        # 503 with `Retry-After` is overload protection: the panels "Rejected requests by limit" and "Rejected writes by
+        # reason" show which limit was hit. A 500 is a bug; find its `request_id` in the log.
         expr: >-
           sum by (cluster, instance) (rate(snipdb_httpapi_request_duration_seconds_count{status="5xx"}[5m]))
           / sum by (cluster, instance) (rate(snipdb_httpapi_request_duration_seconds_count[5m])) > 0.05
@@ -237,6 +301,8 @@ groups:
           description: "Usually 503, which clients retry. Other alerts say why."
           runbook_url: deploy/manual/ALERTS.md#snipdbservererrors
       - alert: SnipdbLogSyncSlow
+        # Every write waits for this. Run `snipctl doctor --data-dir DIR` on the node and look for other processes on
+        # the disk, a failing or full SSD, or a throttled cloud volume. Give the data directory a disk of its own.
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(snipdb_cluster_log_write_seconds_bucket[5m]))) > 0.25
         for: 5m
@@ -247,6 +313,8 @@ groups:
           description: "Every write waits for this. The node exits if one sync takes longer than 10 seconds."
           runbook_url: deploy/manual/ALERTS.md#snipdblogsyncslow
       - alert: SnipdbCommitSlow
+        # Find the slow part in the panels "Log sync latency", "Heartbeats and replication (p99)" and "Apply latency".
+        # If none is slow, there is too much load: see [SnipdbQueueFull](#snipdbqueuefull).
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(snipdb_cluster_commit_seconds_bucket[5m]))) > 1
         for: 5m
@@ -257,6 +325,8 @@ groups:
           description: "The log, the network to the followers or RocksDB is slow."
           runbook_url: deploy/manual/ALERTS.md#snipdbcommitslow
       - alert: SnipdbApplySlow
+        # See [SnipdbCompactionBehind](#snipdbcompactionbehind). If RocksDB is not stalling, something else keeps the
+        # disk or CPU busy.
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(snipdb_fsm_apply_batch_seconds_bucket[5m]))) > 0.5
         for: 5m
@@ -267,6 +337,8 @@ groups:
           description: "RocksDB stalls, or the disk or CPU is busy."
           runbook_url: deploy/manual/ALERTS.md#snipdbapplyslow
       - alert: SnipdbPanics
+        # Report a bug with the stack trace from the log ("a handler panicked"). The request failed; the node keeps
+        # running.
         expr: increase(snipdb_httpapi_panics_total[15m]) > 0
         labels:
           severity: warning
@@ -277,6 +349,8 @@ groups:
   - name: snipdb-admission
     rules:
       - alert: SnipdbQueueFull
+        # Clients retry, so ignore a short burst. If it lasts, send all embeddings of a document in one call, use
+        # batches or imports, or get faster disks. Higher limits only make the queue longer.
         expr: >-
           rate(snipdb_cluster_refusals_total{reason="queue_full"}[2m]) > 1
         for: 2m
@@ -287,6 +361,7 @@ groups:
           description: "More writes arrive than the cluster can handle."
           runbook_url: deploy/manual/ALERTS.md#snipdbqueuefull
       - alert: SnipdbApplyLag
+        # See [SnipdbApplySlow](#snipdbapplyslow).
         expr: >-
           rate(snipdb_cluster_refusals_total{reason="apply_lag"}[2m]) > 0
           or snipdb_cluster_gate_refusing_ratio{reason="apply_lag"} > 0
@@ -298,6 +373,7 @@ groups:
           description: "Writes are committed faster than they can be applied."
           runbook_url: deploy/manual/ALERTS.md#snipdbapplylag
       - alert: SnipdbStorageStalled
+        # See [SnipdbCompactionBehind](#snipdbcompactionbehind).
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="storage_stalled"} > 0.1
         for: 2m
@@ -308,6 +384,7 @@ groups:
           description: "Compaction or flushing can't keep up."
           runbook_url: deploy/manual/ALERTS.md#snipdbstoragestalled
       - alert: SnipdbDiskLow
+        # See [A disk is full](RUNBOOK.md#a-disk-is-full). On a leader, this alert means that no other node has space.
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="disk_low"} > 0
         for: 30s
@@ -318,6 +395,7 @@ groups:
           description: "Less than --disk-low-bytes is free. If no node has more, writes fail; reads and deletes still work."
           runbook_url: deploy/manual/ALERTS.md#snipdbdisklow
       - alert: SnipdbDiskFull
+        # See [A disk is full](RUNBOOK.md#a-disk-is-full).
         expr: >-
           snipdb_cluster_disk_full == 1 or snipdb_storage_space_waiting > 0
         for: 15s
@@ -328,6 +406,8 @@ groups:
           description: "It serves the data it has and falls behind."
           runbook_url: deploy/manual/ALERTS.md#snipdbdiskfull
       - alert: SnipdbMemoryLow
+        # The panels "Memory", "Block cache", "Memtables", "Go heap" and "Request bodies in memory" show what uses it.
+        # Lower `--memory` or `--vector-memory`, or give the process [more](SETTINGS.md#memory).
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="memory_low"} > 0
         for: 1m
@@ -338,6 +418,8 @@ groups:
           description: "The process uses 95 % of --memory-limit."
           runbook_url: deploy/manual/ALERTS.md#snipdbmemorylow
       - alert: SnipdbConcurrencyLimit
+        # Find out why requests of this class are slow: large responses for `read`, commit latency for `write`, too many
+        # parallel imports for `bulk`.
         expr: >-
           sum by (cluster, instance, gate) (rate(snipdb_httpapi_refused_total{gate=~"read|write|bulk|admin",reason="concurrency"}[2m])) > 1
         for: 2m
@@ -348,6 +430,7 @@ groups:
           description: "Requests of other classes are not affected."
           runbook_url: deploy/manual/ALERTS.md#snipdbconcurrencylimit
       - alert: SnipdbConnectionLimit
+        # Look for clients that don't reuse connections, or a proxy that keeps idle ones.
         expr: >-
           rate(snipdb_httpapi_refused_total{gate="connections"}[2m]) > 0
         for: 2m
@@ -358,6 +441,8 @@ groups:
           description: "New connections can only use health and admin routes."
           runbook_url: deploy/manual/ALERTS.md#snipdbconnectionlimit
       - alert: SnipdbBodyMemory
+        # Send large data as an import, which streams. Send fewer long filters at a time, or raise `--memory-limit`, of
+        # which [requests get fixed shares](reference/LIMITS.md#the-memory-of-requests).
         expr: >-
           rate(snipdb_httpapi_refused_total{gate="body_memory"}[2m]) > 0
         for: 2m
@@ -368,6 +453,7 @@ groups:
           description: "Concurrent large requests need more memory than request bodies may take."
           runbook_url: deploy/manual/ALERTS.md#snipdbbodymemory
       - alert: SnipdbRateLimited
+        # Nothing, if the limit is intended. `snipctl limits get` shows it, `snipctl limits set` changes it.
         expr: >-
           rate(snipdb_httpapi_refused_total{gate="rate"}[5m]) > 1
         for: 10m
@@ -378,6 +464,8 @@ groups:
           description: "A client exceeds the limit of its token or collection."
           runbook_url: deploy/manual/ALERTS.md#snipdbratelimited
       - alert: SnipdbDeadlinesPass
+        # Requests wait too long for their turn: see [SnipdbConcurrencyLimit](#snipdbconcurrencylimit) and
+        # [SnipdbCommitSlow](#snipdbcommitslow).
         expr: >-
           sum by (cluster, instance) (rate(snipdb_httpapi_refused_total{reason="deadline"}[5m])) > 1
         for: 5m
@@ -390,6 +478,7 @@ groups:
   - name: snipdb-storage
     rules:
       - alert: SnipdbStorageSlowdown
+        # Ignore it if it passes within minutes. Otherwise see [SnipdbCompactionBehind](#snipdbcompactionbehind).
         expr: >-
           snipdb_storage_stall{condition="slowdown"} == 1
         for: 1m
@@ -400,6 +489,8 @@ groups:
           description: "Compaction, flushing or the disk is far behind."
           runbook_url: deploy/manual/ALERTS.md#snipdbstorageslowdown
       - alert: SnipdbStorageStopped
+        # If the node leads, run `snipctl transfer-leader`. Then check the disk, which is usually full or hanging, and
+        # the panels "Level-0 files", "Compaction debt" and "Immutable memtables".
         expr: >-
           snipdb_storage_stall{condition="stop"} == 1
         for: 10s
@@ -410,6 +501,10 @@ groups:
           description: "Nothing is applied until compaction or flushing has caught up."
           runbook_url: deploy/manual/ALERTS.md#snipdbstoragestopped
       - alert: SnipdbCompactionBehind
+        # The panels "Stalls by cause" and "Background work limits" show what is missing. With CPU to spare, raise
+        # `max_background_jobs`; with disk bandwidth to spare, raise `rate_limiter_bytes_per_sec`; with many level-0
+        # files, raise `write_buffer_size`; or use the next larger `--profile`. All are explained in
+        # [RocksDB options](reference/ROCKSDB.md). If disk and CPU are busy, the machine is too small.
         expr: snipdb_storage_pressure_ratio > 0.5
         for: 10m
         labels:
@@ -419,6 +514,8 @@ groups:
           description: "It has been behind for 10 minutes. From 50 % on, writes are rejected."
           runbook_url: deploy/manual/ALERTS.md#snipdbcompactionbehind
       - alert: SnipdbStorageErrors
+        # Read the node's log and the file `LOG` under `state/` in its data directory. For I/O errors or corruption, see
+        # [A disk is damaged](RUNBOOK.md#a-disk-is-damaged).
         expr: snipdb_storage_background_errors > 0
         labels:
           severity: critical
@@ -427,6 +524,8 @@ groups:
           description: "A flush or compaction failed, or a read keeps failing, probably because of the disk."
           runbook_url: deploy/manual/ALERTS.md#snipdbstorageerrors
       - alert: SnipdbStorageClosed
+        # If the process doesn't exit within 15 seconds, kill it with SIGKILL and restart it. No acknowledged write is
+        # lost. Keep the log.
         expr: snipdb_storage_up == 0
         for: 1m
         labels:
@@ -436,6 +535,8 @@ groups:
           description: "The process is still running: it is shutting down, or hangs."
           runbook_url: deploy/manual/ALERTS.md#snipdbstorageclosed
       - alert: SnipdbDiskFilling
+        # "Data by column family", "Blob files" and "Raft log size" show what grows. Installing a snapshot needs room
+        # for a second copy of the data.
         expr: >-
           snipdb_storage_disk_free_bytes / snipdb_storage_disk_total_bytes < 0.15
           or predict_linear(snipdb_storage_disk_free_bytes[1h], 4 * 3600) < 0 and snipdb_storage_disk_free_bytes
@@ -447,6 +548,8 @@ groups:
           description: "Less than 15 % is free, or it will be full within four hours at the current rate."
           runbook_url: deploy/manual/ALERTS.md#snipdbdiskfilling
       - alert: SnipdbOldView
+        # Look for a client that reads a large response very slowly. If there is none, restart the node and report a
+        # bug.
         expr: time() - (snipdb_storage_oldest_view_timestamp_seconds > 0) > 600
         for: 1m
         labels:
@@ -456,6 +559,8 @@ groups:
           description: "RocksDB can't delete old data meanwhile."
           runbook_url: deploy/manual/ALERTS.md#snipdboldview
       - alert: SnipdbBlobGarbage
+        # Ignore it if the disk has room. Otherwise lower `blob_garbage_collection_force_threshold` or raise
+        # `blob_garbage_collection_age_cutoff`.
         expr: snipdb_storage_blob_garbage_bytes / (snipdb_storage_blob_bytes > 1e9) > 0.6
         for: 1h
         labels:
@@ -467,6 +572,7 @@ groups:
   - name: snipdb-snapshots
     rules:
       - alert: SnipdbSnapshotFailing
+        # The log says why; usually the disk is full. `snipctl --endpoints URL snapshot` tries again at once.
         expr: >-
           increase(snipdb_fsm_snapshot_failures_total[30m]) > 0
           or increase(snipdb_cluster_snapshots_total{result="error"}[30m]) > 0
@@ -477,6 +583,8 @@ groups:
           description: "The Raft log grows until one succeeds."
           runbook_url: deploy/manual/ALERTS.md#snipdbsnapshotfailing
       - alert: SnipdbSnapshotOverdue
+        # See [SnipdbSnapshotFailing](#snipdbsnapshotfailing). If snapshots succeed, they take too long: see the panel
+        # "Snapshot steps (p99)".
         expr: snipdb_cluster_snapshot_log_bytes > 3 * snipdb_cluster_snapshot_log_limit_bytes
         for: 10m
         labels:
@@ -486,6 +594,8 @@ groups:
           description: "That is more than three times the log that triggers a snapshot."
           runbook_url: deploy/manual/ALERTS.md#snipdbsnapshotoverdue
       - alert: SnipdbRestoreFailing
+        # The node keeps its old state, and the leader tries again. The log says why: no space for a second copy of the
+        # data, a damaged transfer, or a disk error. If it keeps failing, start the node with an empty data directory.
         expr: increase(snipdb_fsm_restore_failures_total[30m]) > 0
         labels:
           severity: critical
@@ -496,6 +606,7 @@ groups:
   - name: snipdb-reads
     rules:
       - alert: SnipdbReadRoundsFailing
+        # See [SnipdbNodeSeesNoLeader](#snipdbnodeseesnoleader). `local` and most `session` reads still work.
         expr: >-
           sum by (cluster, instance, group) (rate(snipdb_cluster_read_rounds_total{result!="ok"}[5m]))
           / sum by (cluster, instance, group) (rate(snipdb_cluster_read_rounds_total[5m])) > 0.1
@@ -507,6 +618,8 @@ groups:
           description: "Linearizable and bounded reads fail: the node can't reach the leader, or the leader can't reach a majority."
           runbook_url: deploy/manual/ALERTS.md#snipdbreadroundsfailing
       - alert: SnipdbReadsFailing
+        # The panel "Failed reads" shows the reason. For `bounded` reads, check that `max_staleness` isn't shorter than
+        # 250 ms.
         expr: >-
           sum by (cluster, instance, level) (rate(snipdb_cluster_reads_total{result!="ok"}[5m]))
           / sum by (cluster, instance, level) (rate(snipdb_cluster_reads_total[5m])) > 0.05
@@ -520,6 +633,14 @@ groups:
   - name: snipdb-search
     rules:
       - alert: SnipdbVectorsBeyondMemory
+        # Searches are correct but slower. Give the process more memory or raise `--vector-memory`; `snipctl doctor`
+        # says how much is needed, and for which collections. A cached vector needs one byte per dimension plus 64
+        # bytes. Once searches are approximate, the index needs up to half a byte per dimension plus 75 bytes more. Each
+        # owner needs 250 bytes, and a tenth of the limit stays free for new vectors.
+        #
+        # Approximate searches stay fast with as little as 0.4 bytes per dimension plus 130 bytes for each vector, since
+        # they read few vectors. Below that they are exact, and the log says so. A collection that was searched in the
+        # last minute is not evicted; other collections' vectors are read from a file until there is room.
         expr: >-
           sum by (cluster, instance) (rate(snipdb_storage_vector_misfits_total[5m]) + rate(snipdb_storage_vector_loads_total[5m]))
           / sum by (cluster, instance) (rate(snipdb_httpapi_search_duration_seconds_count{mode!="text"}[5m])) > 0.1
@@ -531,6 +652,8 @@ groups:
           description: "The vectors don't fit into memory. Results are correct, but slow."
           runbook_url: deploy/manual/ALERTS.md#snipdbvectorsbeyondmemory
       - alert: SnipdbReindexingLong
+        # `snipctl collection get NAME` on this node shows the progress. A million short texts take minutes. If it makes
+        # no progress, the log says why; a restart begins from zero.
         expr: >-
           snipdb_storage_reindexing_collections > 0
         for: 1h
@@ -541,6 +664,10 @@ groups:
           description: "Searches use the old index, if there is one."
           runbook_url: deploy/manual/ALERTS.md#snipdbreindexinglong
       - alert: SnipdbEmbedderFailing
+        # `snipctl collection get NAME` shows the last error. "can't be reached" or "did not answer": check the model
+        # server and the network. 401 or 403: correct the key and restart the node. 429: the provider's rate limit is
+        # too low; snipdb pauses for up to a minute then. 400: compare `model` and `dimensions` with what the server
+        # offers. Nothing is lost; embedding resumes by itself.
         expr: >-
           sum by (cluster, instance, embedder, kind) (rate(snipdb_embedder_call_seconds_count{result!="ok"}[10m]))
           / sum by (cluster, instance, embedder, kind) (rate(snipdb_embedder_call_seconds_count[10m])) > 0.5
@@ -552,6 +679,9 @@ groups:
           description: "New snippets get no vectors (batch), or searches fall back to keywords (query)."
           runbook_url: deploy/manual/ALERTS.md#snipdbembedderfailing
       - alert: SnipdbEmbedderBehind
+        # After a large import, wait; `snipctl collection get NAME --watch` shows the progress. Otherwise the model is
+        # too slow for the writes: raise `concurrency` or `batch` of the embedder on all nodes, or give the model more
+        # hardware.
         expr: >-
           snipdb_embedder_pending_snippets > 1000 and delta(snipdb_embedder_pending_snippets[30m]) >= 0
         for: 30m
@@ -563,6 +693,14 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbembedderbehind
       # Each node has one series of snipdb_embedder_pending_snippets for each of its embedders.
       - alert: SnipdbEmbedderMissing
+        # `snipctl doctor` says what the node lacks. Restart it with the same `--model` and `embedders` as the others;
+        # the snippets that wait are then embedded. If it leads and can't be restarted yet, run
+        # `snipctl transfer-leader`. Collections that were created through it may have no embedder: give them one with
+        # `snipctl collection update NAME --embedder EMBEDDER`.
+        #
+        # If you have removed an embedder or changed its model on all nodes,
+        # [embed its collections again](SETTINGS.md#embedders-and-collections), or turn their embedder off with
+        # `--embedder ''`.
         expr: >-
           (count by (cluster, instance) (snipdb_embedder_pending_snippets)
           or 0 * count by (cluster, instance) (snipdb_build_info))
@@ -576,6 +714,8 @@ groups:
           description: "It searches that embedder's collections by keyword only, and their new snippets get no vectors while it leads."
           runbook_url: deploy/manual/ALERTS.md#snipdbembeddermissing
       - alert: SnipdbDefaultEmbedderDiffers
+        # `snipctl doctor` names the node. Restart it with the same `--default-embedder` as the others, and check the
+        # embedder of the collections that were created meanwhile.
         expr: max by (cluster, embedder) (snipdb_embedder_default) != min by (cluster, embedder) (snipdb_embedder_default)
         for: 10m
         labels:
@@ -587,6 +727,9 @@ groups:
   - name: snipdb-backups
     rules:
       - alert: SnipdbBackupFailing
+        # The node's log says why (`backup task failed`, or `archiving the log failed`). If a check found damage, delete
+        # the file that it names from the store and make a new backup. With several shards, the error names the shard
+        # that has failed.
         expr: >-
           increase(snipdb_backup_failures_total[1h]) > 0
           or min_over_time(snipdb_backup_schedule_failing[15m]) == 1
@@ -597,6 +740,8 @@ groups:
           description: "The older backups are intact, unless it was a check that failed."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackupfailing
       - alert: SnipdbBackupOld
+        # The newest backup is more than 26 hours old. Check `backup` in the nodes' configuration, or the job that runs
+        # `snipctl backup create`; see [BACKUP.md](BACKUP.md).
         expr: >-
           time() - max by (cluster, group) (max_over_time(snipdb_backup_newest_timestamp_seconds[7d]) != 0) > 93600
         labels:
@@ -606,6 +751,9 @@ groups:
           description: "A lost cluster would lose all writes since then."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackupold
       - alert: SnipdbBackupLogOld
+        # `snipctl status -o json` names the node that makes backups (`backup_node`); its log says why it can't archive.
+        # A slow or unreachable store leaves a gap in the archive; `snipctl backup create` makes all later points in
+        # time restorable again.
         expr: >-
           time() - max by (cluster, group) (max_over_time(snipdb_backup_log_timestamp_seconds[7d]) != 0) > 900
         labels:
@@ -615,6 +763,9 @@ groups:
           description: "The archive of the log is behind or has a gap. A lost cluster would lose all writes since then."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackuplogold
       - alert: SnipdbNoBackup
+        # Set up backups as in [BACKUP.md](BACKUP.md#set-up). If there is a `backup` section already, the log of the
+        # node that makes them (`backup_node` in `snipctl status -o json`) says why there is none. Silence this alert
+        # for a cluster whose data you can recreate.
         expr: >-
           max by (cluster, group) (max_over_time(snipdb_backup_newest_timestamp_seconds[7d])) == 0
         for: 3h
@@ -625,6 +776,8 @@ groups:
           description: "No node knows of one from the last week. A lost cluster would lose everything."
           runbook_url: deploy/manual/ALERTS.md#snipdbnobackup
       - alert: SnipdbBackupNotConfigured
+        # Give this node the same `backup` section as the others, and the store's credentials, then restart it. Any node
+        # may have to make the backups: a learner if there is one, otherwise a follower.
         expr: >-
           snipdb_backup_scheduled == 0
           and on (cluster) max by (cluster) (snipdb_backup_scheduled) == 1
@@ -636,6 +789,11 @@ groups:
           description: "Other nodes have one. When it is this node's turn to make the backups, there are none."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackupnotconfigured
       - alert: SnipdbBackupIncomplete
+        # `snipctl backup list` shows these backups with "none" under RESTORE POINT, and the shard that is missing.
+        # Check that `snipctl doctor` finds backups being made in that shard, that all nodes reach the same store, and
+        # that nothing else deletes from it. Then run `snipctl backup create`. Pruning removes an incomplete backup when
+        # its hour, day or week has a complete one or is no longer kept. Until then, each shard can still be
+        # [restored alone](SHARDS.md#restore-one-shard) from it.
         expr: >-
           max by (cluster) (
             snipdb_backup_incomplete
@@ -649,6 +807,9 @@ groups:
           description: "The store lacks a backup or the archived log of another shard for their time."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackupincomplete
       - alert: SnipdbBackupsIdle
+        # `snipctl backup list` shows the backups of all clusters in the store. A cluster that was
+        # [restored](BACKUP.md#restore) has a new id, so the backups of its predecessor stay, too. When you no longer
+        # need them: `snipctl backup prune --to URL --cluster ID --keep 0`.
         expr: >-
           max by (cluster) (snipdb_backup_idle_clusters) > 0
         labels:
@@ -660,6 +821,14 @@ groups:
   - name: snipdb-process
     rules:
       - alert: SnipdbClockWrong
+        # Run a time service (chrony, systemd-timesyncd) on this node. If the alert fires for all nodes, Prometheus' own
+        # clock may be the wrong one: `snipctl doctor` compares the nodes with each other. Timestamps that this node
+        # assigned as the leader (`created_at`, `updated_at`) stay as they are; a
+        # [point-in-time restore](BACKUP.md#restore) corrects for the offset.
+        #
+        # The alert fires at an offset of 5 seconds, because two such nodes may be 10 seconds apart. Beyond that, a
+        # restore of [several shards](SHARDS.md#back-up-restore-recover) may keep only part of a cross-shard
+        # transaction.
         expr: >-
           abs(snipdb_process_clock_seconds - timestamp(snipdb_process_clock_seconds)) > 5
         for: 5m
@@ -670,6 +839,7 @@ groups:
           description: "The clock sets document timestamps and decides when documents and tokens expire. With clocks 10 seconds apart, a restore may keep only part of a cross-shard transaction."
           runbook_url: deploy/manual/ALERTS.md#snipdbclockwrong
       - alert: SnipdbMemoryHigh
+        # See [SnipdbMemoryLow](#snipdbmemorylow).
         expr: >-
           snipdb_process_held_memory_bytes{job="snipdb"} / (snipdb_process_memory_limit_bytes > 0) > 0.85
         for: 5m
@@ -680,6 +850,8 @@ groups:
           description: "At 95 % it rejects writes."
           runbook_url: deploy/manual/ALERTS.md#snipdbmemoryhigh
       - alert: SnipdbFileDescriptors
+        # Raise the limit: `LimitNOFILE=` in systemd, or `ulimit -n`. Clients get at most half of it; more connections
+        # wait.
         expr: >-
           process_open_fds{job="snipdb"} / process_max_fds{job="snipdb"} > 0.8
         for: 5m
@@ -690,6 +862,8 @@ groups:
           description: "The process exits when it runs out."
           runbook_url: deploy/manual/ALERTS.md#snipdbfiledescriptors
       - alert: SnipdbRestarting
+        # Read the end of the log before each start. If the node rejects its data directory, `snipdb inspect` says why.
+        # If the kernel's log says "Killed", it ran out of memory.
         expr: >-
           changes(process_start_time_seconds{job="snipdb"}[30m]) > 2
         labels:
@@ -699,6 +873,7 @@ groups:
           description: "The end of its log says why."
           runbook_url: deploy/manual/ALERTS.md#snipdbrestarting
       - alert: SnipdbCertificateExpiresSoon
+        # [Renew the certificate](CLUSTER.md#renew-the-certificates). The node uses the new files without a restart.
         expr: >-
           (snipdb_certificate_expiry_timestamp_seconds - time()) / 86400 < 30
         labels:
@@ -708,6 +883,8 @@ groups:
           description: "After that, other nodes and clients refuse to talk to it."
           runbook_url: deploy/manual/ALERTS.md#snipdbcertificateexpiressoon
       - alert: SnipdbCertificateExpires
+        # As for [SnipdbCertificateExpiresSoon](#snipdbcertificateexpiressoon), but now. If it has expired already, the
+        # same commands help.
         expr: >-
           (snipdb_certificate_expiry_timestamp_seconds - time()) / 86400 < 7
         labels:

@@ -5,29 +5,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
-	"github.com/snipdb/snipdb/storage"
 )
-
-// ROCKSDB.md has all RocksDB options with their defaults.
-func TestReadmeOptions(t *testing.T) {
-	text, err := os.ReadFile("../../../../deploy/manual/ROCKSDB.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var documented []storage.OptionDefault
-	optionRow := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (.*?) \\| (.*?) \\| (.*?) \\|")
-	for _, row := range optionRow.FindAllStringSubmatch(string(text), -1) {
-		documented = append(documented, storage.OptionDefault{Name: row[1], Small: row[2], Default: row[3], Large: row[4]})
-	}
-	if want := storage.OptionDefaults(); !slices.Equal(documented, want) {
-		t.Errorf("ROCKSDB.md has\n%v\nthe options are\n%v", documented, want)
-	}
-}
 
 // commandLine is a command of ours in a page's text, or at the start of a line of a shell block.
 var commandLine = regexp.MustCompile("(?m)(?:^ *|`)(?:bin/)?(snipdb|snipctl) ([a-z][^`#\n]*)")
