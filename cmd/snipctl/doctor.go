@@ -139,7 +139,8 @@ func accessAdvice(err error, otherwise string) string {
 		return "Give a valid admin token with --token-file. A root token works only at nodes that have it in their " +
 			"--root-token-file."
 	case strings.Contains(remote.Cause(err), "tls: "):
-		return "The node runs, but one side refuses the other's certificate. Correct that before you restart anything."
+		return "The node runs, but one side refuses the other's certificate. Both must come from the same folder " +
+			"of `snipdb prepare`, or the same CA. Correct that before you restart anything."
 	}
 	return otherwise
 }

@@ -458,6 +458,33 @@ func (s *Store) read(ctx context.Context, f File, use func(io.Reader) error) err
 	return use(s.reader(ctx, r, &f))
 }
 
+// CheckNewest returns ErrDamaged if a file of a cluster's newest backup is missing or has the wrong size. Unlike
+// Verify, it reads only the manifest.
+func (s *Store) CheckNewest(ctx context.Context, cluster string) error {
+	all, err := s.Names(ctx, cluster)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	m, err := s.readManifest(ctx, all[0].key)
+	if err != nil {
+		return err
+	}
+	objects, err := s.bucket.list(ctx, dataPrefix)
+	if err != nil {
+		return fmt.Errorf("backup: list: %w", err)
+	}
+	sizes := map[string]int64{}
+	for _, o := range objects {
+		sizes[o.key] = o.size
+	}
+	for _, f := range m.Files {
+		if size, there := sizes[f.Key]; !there || size != f.Size {
+			return fmt.Errorf("%w: %s of %s is missing or has the wrong size", ErrDamaged, f.Name, m.ID)
+		}
+	}
+	return nil
+}
+
 // Verify reads all files and the archived log of all backups. progress is told how many bytes are read.
 func (s *Store) Verify(ctx context.Context, progress func(done int64)) error {
 	all, err := s.List(ctx)

@@ -17,6 +17,8 @@ const (
 	RaftPort     = "raft port"
 	APIAddress   = "api address"
 	BackupStore  = "backup store"
+	BackupFiles  = "backup files"
+	DataFiles    = "data files"
 	Folder       = "folder"
 	Authority    = "ca"
 	Setting      = "setting"

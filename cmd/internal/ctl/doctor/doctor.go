@@ -429,6 +429,11 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 			checks = append(checks, Certificate(node, file, time.Unix(int64(seconds), 0)))
 		}
 	}
+	// A rate limit that refuses writes does what it was set to do, so this is no warning.
+	if refused := values[`snipdb_httpapi_refused_total{gate="rate",reason="rate_limited"}`]; refused > 0 {
+		found := fmt.Sprintf("writes refused since the node started: %.0f; see `snipctl limits get`", refused)
+		checks = append(checks, newCheck("rate limits", node, OK, found, ""))
+	}
 	return append(checks, vectorMemory(node, values)...)
 }
 

@@ -334,3 +334,10 @@ func TestMemoryIsWhatCountsTowardsTheLimit(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestWritesOverARateLimitAreCounted(t *testing.T) {
+	values := map[string]float64{`snipdb_httpapi_refused_total{gate="rate",reason="rate_limited"}`: 17}
+	if got := find(t, Metrics("n1", values, 0), "rate limits", "n1"); !strings.Contains(got.Found, ": 17;") {
+		t.Errorf("%+v", got)
+	}
+}

@@ -39,6 +39,18 @@ var rules = map[string]rule{
 		advice: "A restore may find an old state, or none. Give all nodes access to one bucket, or mount one shared " +
 			"folder on all of them. Then run `snipctl backup create`.",
 	},
+	probe.BackupFiles: {
+		verdict: Fail,
+		fine:    "none is known to be missing from the newest backup",
+		advice:  "It can't be restored. Run `snipctl backup create`, and stop whatever deletes files from the store.",
+	},
+	probe.DataFiles: {
+		verdict: Fail,
+		fine:    "the files that the nodes have open exist",
+		advice: "The node loses these files when it stops. First run `snipctl backup create`, and stop whatever " +
+			"deleted them. Then, one node at a time: stop it, empty its data directory, start it, and run " +
+			"`snipctl wait`. A node without peers must be restored from that backup.",
+	},
 	probe.Folder: {
 		verdict: Fail,
 		fine:    "the nodes can write to their folders",
@@ -66,7 +78,7 @@ var rules = map[string]rule{
 	probe.NextStart: {
 		verdict: Fail,
 		fine:    "settings and certificates can be loaded",
-		advice:  "The node runs with what it loaded earlier, but won't start again. Correct its files before a restart.",
+		advice:  "The node runs with what it loaded earlier, but won't work after a restart. Correct its files first.",
 	},
 	probe.ModelServer: {
 		verdict: Fail,

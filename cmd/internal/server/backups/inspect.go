@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,4 +48,17 @@ func Newest(ctx context.Context, url, cluster string) (taken, until time.Time, e
 	newest.Log, _ = backup.After(log, newest.Index)
 	until, _ = newest.Until()
 	return newest.Taken, until, nil
+}
+
+// FindDamage returns an error only if a cluster's newest backup in a store lacks files. Summarize reports a store that
+// can't be read.
+func FindDamage(ctx context.Context, url, cluster string) error {
+	store, err := backup.Open(ctx, url, 0, time.Now)
+	if err == nil && cluster != "" {
+		err = store.CheckNewest(ctx, cluster)
+	}
+	if errors.Is(err, backup.ErrDamaged) {
+		return err
+	}
+	return nil
 }

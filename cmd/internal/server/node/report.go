@@ -37,7 +37,7 @@ func (r *reporter) Report(ctx context.Context, only, store string) (*wire.Report
 	store = cmp.Or(store, r.s.backups.Scheduled())
 	probes := slices.Concat(
 		r.peerProbes(status),
-		storeProbes(store),
+		r.storeProbes(store),
 		r.folderProbes(),
 		r.modelProbes(),
 		r.s.authorityProbes(),
@@ -98,21 +98,29 @@ func (r *reporter) peerProbes(status *wire.Status) (probes []probe.Probe) {
 	return probes
 }
 
-func storeProbes(store string) []probe.Probe {
+func (r *reporter) storeProbes(store string) []probe.Probe {
 	if store == "" {
 		return nil
 	}
 	run := func(ctx context.Context) (string, error) { return backups.Summarize(ctx, store) }
-	return []probe.Probe{{Name: probe.BackupStore, Run: run}}
+	cluster := r.s.fsm.ClusterID()
+	files := check(probe.BackupFiles, "", func(ctx context.Context) error {
+		// A healthy store may take longer to list than a probe has, which must not become a finding.
+		ctx, cancel := context.WithTimeout(ctx, probe.Timeout*2/3)
+		defer cancel()
+		return backups.FindDamage(ctx, store, cluster)
+	})
+	return []probe.Probe{{Name: probe.BackupStore, Run: run}, files}
 }
 
-// folderProbes check that the node can create files. Its open files keep working for a while after their folder was
-// moved or made read-only, and it writes backups only when it is its turn.
+// folderProbes check that the node has its files, and can create more. Open files keep working after they were deleted
+// or their folder was moved or made read-only, and a node writes backups only when it is its turn.
 func (r *reporter) folderProbes() []probe.Probe {
 	dir := r.s.dir
 	probes := []probe.Probe{check(probe.Folder, "data directory", func(context.Context) error {
 		return checkWritable(dir.Path(), dir.Node(), dir.Log(), dir.State(), dir.Snapshots())
 	})}
+	probes = append(probes, check(probe.DataFiles, "", func(context.Context) error { return dir.CheckOpenFiles() }))
 	if store, err := url.Parse(r.s.backups.Scheduled()); err == nil && store.Scheme == "file" {
 		probes = append(probes, check(probe.Folder, "backups", func(context.Context) error {
 			return checkWritable(nearestExisting(filepath.Join(store.Path, "data"))) // a backup creates the rest

@@ -110,6 +110,17 @@ func (c *Config) checkNextStart(reload func() (*Config, error)) error {
 		return fmt.Errorf("its settings and certificates must be those of node %s, but node-id is now %s",
 			c.NodeID, next.NodeID)
 	}
+	if next.Shard != c.Shard && next.DataDir == c.DataDir {
+		return fmt.Errorf("it has the data of shard %s, but shard is now %s", c.Shard, next.Shard)
+	}
+	if err := next.storageOptions().Validate(); err != nil {
+		return err
+	}
+	// The limit that is in effect is judged by the node's metrics.
+	if limit := next.memoryLimit(); limit < baseMemory && limit < c.memoryLimit() {
+		return fmt.Errorf("it would refuse writes with a memory limit of %d bytes; give it at least %dMiB",
+			limit, next.neededMemory(0)/mebibyte)
+	}
 	if next.CertsDir != "" {
 		_, err := certs.OpenNode(next.CertsDir, next.NodeID, next.advertisedHosts(), slog.New(slog.DiscardHandler))
 		if err != nil {

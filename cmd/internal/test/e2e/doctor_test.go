@@ -134,3 +134,63 @@ func TestDoctorComparesWhatTheNodesSee(t *testing.T) {
 	wantFindings(t, c, `fail raft port n3 `+n3.RaftAddr)
 	wantExit(5, n3.RaftAddr+" can't be reached", "wait", "--timeout", "2s")
 }
+
+// These mistakes do no harm until the next restart or restore.
+func TestDoctorNamesWhatARestartOrRestoreWouldMiss(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	dir := t.TempDir()
+	configure := func(id, setting string) string {
+		file := filepath.Join(dir, id+".yaml")
+		text := fmt.Sprintf("backup: {to: 'file://%s/store'}\n%s\n", dir, setting)
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	remove := func(pattern string) {
+		files, _ := filepath.Glob(pattern)
+		for _, file := range files {
+			if err := os.RemoveAll(file); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	c := proctest.Start(t, proctest.Options{TLS: true, NodeArgs: func(n *proctest.Node) []string {
+		return []string{"--config", configure(n.ID, "")}
+	}})
+	run := func(args ...string) {
+		proctest.Eventually(t, strings.Join(args, " "), func() error {
+			if code, out := snipctl(t, c.Nodes, append(args, "--certs-dir", c.CertsDir())...); code != 0 {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+	run("backup", "verify")
+
+	configure("n1", "rocksdb-option: [max_open_file=100]")
+	configure("n2", "memory-limit: 4096")
+	configure("n3", "shard: eu")
+	remove(filepath.Join(dir, "store/data/*"))
+	remove(filepath.Join(c.Nodes[0].Dir, "log/*.log"))
+	wantFindings(t, c,
+		`fail next start n1 .*max_open_file`,
+		`fail next start n2 .*4096 bytes`,
+		`fail next start n3 .*shard is now eu`,
+		`fail backup files .*missing`,
+		`fail data files n1 .*\.log`,
+	)
+
+	// Following the advice ends the findings.
+	for _, n := range c.Nodes {
+		configure(n.ID, "")
+	}
+	run("collection", "create", "notes")
+	run("backup", "create")
+	c.Nodes[0].Stop()
+	remove(filepath.Join(c.Nodes[0].Dir, "*"))
+	c.Nodes[0].Start()
+	run("wait")
+	wantFindings(t, c)
+}
