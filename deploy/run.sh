@@ -297,7 +297,7 @@ examples() {
 
 Look at it in a browser: http://$leader/
 
-Try this in another terminal, or take the tour in README.md:
+Try this in another terminal, or follow deploy/manual/QUICKSTART.md:
 
   export SNIPCTL_ENDPOINTS=$(endpoints)
   $bin/snipctl status

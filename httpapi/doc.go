@@ -20,7 +20,7 @@
 //     In clients/python/src/snipdb, see _data.py, and in _collection.py the sets of field names, put, _input, and the
 //     copies in _change and _line. In clients/typescript/src, see index.d.ts and the copy in #change (collection.js);
 //     build.sh then generates cjs. The console has console/api.js and document.js.
-//  4. Describe it in deploy/manual: CONCEPTS.md, API.md, and the table of format levels in UPGRADE.md.
+//  4. Describe it in deploy/manual: CONCEPTS.md, DOCUMENTS.md, and the table of format levels in UPGRADE.md.
 //
 // Package internal/julep has Julep's fixed set of fields, and needs no change.
 //

@@ -19,7 +19,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// atomicPoints is how many points QDRANT.md promises to change atomically.
+// atomicPoints is how many points the manual promises to change atomically.
 const atomicPoints = 500
 
 // joined joins n copies of a text, in which $i is the number of the copy.

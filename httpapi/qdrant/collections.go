@@ -18,7 +18,7 @@ const droppedSparse = "bm25"
 // distances are Qdrant's names of the metrics.
 var distances = map[snippet.Metric]string{snippet.Cosine: "Cosine", snippet.Dot: "Dot", snippet.Euclidean: "Euclid"}
 
-// collectionTuning and vectorTuning are accepted and ignored, and QDRANT.md names each. They say how Qdrant stores and
+// collectionTuning and vectorTuning are accepted and ignored, and the manual names each. They say how Qdrant stores and
 // indexes a collection, which changes no exact result. The limits of strict mode would refuse requests that released
 // versions serve.
 var (

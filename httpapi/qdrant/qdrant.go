@@ -17,7 +17,7 @@
 //
 // One of snipdb's own needs no change here, but match.go may use it to push a condition down to the indexes
 // (condition.superset). A new condition of Qdrant's is a field of filter, match or bounds, with a clause in
-// compiler.compile, compileMatch or bounds.compile. Take its name out of features, and add it to QDRANT.md and to
+// compiler.compile, compileMatch or bounds.compile. Take its name out of features, and add it to the manual and to
 // tests/test_differential.py.
 //
 // # A new field of a document

@@ -1,7 +1,7 @@
 """Random operations give the same results on snipdb and on the in-memory mode of Qdrant's client.
 
 Each operation goes to a random node, so a read also has to see the writes through other nodes. To repeat a failure or
-to search longer, set QDRANT_SEED and QDRANT_STEPS. The operations leave out the differences that QDRANT.md lists.
+to search longer, set QDRANT_SEED and QDRANT_STEPS. The operations leave out the differences that the manual lists.
 """
 
 import os

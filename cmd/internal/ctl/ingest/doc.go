@@ -1,5 +1,5 @@
 // Package ingest writes what package importer reads into a collection, for snipctl import. With --sync and --watch, it
-// keeps the collection equal to a folder. deploy/manual/SYNC.md says what users must know; the rules are here.
+// keeps the collection equal to a folder. deploy/manual/FILES.md says what users must know; the rules are here.
 //
 // # Files
 //

@@ -21,14 +21,11 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-func TestExportImportAndDocumentedExamples(t *testing.T) {
+func TestExportAndImport(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c := proctest.Start(t, newModelServer(t).cluster("local", "--default-embedder", "local")) // as make run
-	leader := c.Leader()
-	follower := c.Followers()[0]
-	t.Run("export and import", func(t *testing.T) { exportAndImport(t, leader, follower) })
-	t.Run("examples of the manual", func(t *testing.T) { runManualExamples(t, c) })
+	exportAndImport(t, c.Leader(), c.Followers()[0])
 }
 
 // exportAndImport copies a collection. An update has moved the documents' snippets, so that

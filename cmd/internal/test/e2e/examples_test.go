@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -25,73 +25,96 @@ import (
 const repositoryRoot = "../../../.."
 
 var (
-	exampleBlock = regexp.MustCompile("(?s)```(sh|python)\n(.*?)```")
+	exampleBlock = regexp.MustCompile("(?s)```(sh|python|js)\n(.*?)```")
 	// promisedHit is the comment with which an example says what it prints.
-	promisedHit = regexp.MustCompile(`# finds "(.*)"`)
+	promisedHit = regexp.MustCompile(`(?:#|//) finds "(.*)"`)
 	// setupBlock begins a block that builds, installs or starts what the tests bring themselves.
 	setupBlock = regexp.MustCompile(`^(make |python3 -m venv |snipdb serve |snipdb prepare )`)
 )
 
-// A newcomer takes the README's tour on the nodes of `make run`, and goes on with the manual. The model is the real
-// one, because the tour promises hits by meaning. The test's name puts it among those that need Python.
+// userGuides are the pages whose examples work on the nodes of `make run`. The quick start comes last, because it kills
+// a node.
+var userGuides = []string{
+	"README.md",
+	"deploy/manual/CONCEPTS.md",
+	"deploy/manual/DOCUMENTS.md",
+	"deploy/manual/SEARCH.md",
+	"deploy/manual/MEMORY.md",
+	"deploy/manual/MCP.md",
+	"deploy/manual/FILES.md",
+	movingPage,
+	"deploy/manual/CLIENTS.md",
+	"deploy/manual/QDRANT.md",
+	"deploy/manual/QUICKSTART.md",
+}
+
+// Each page starts with an empty folder and no collections, so that it can't rely on another page. The models are the
+// real ones, because the pages promise hits by meaning.
 //
 //test:clients
-func TestPythonAndShellExamplesOfTheReadme(t *testing.T) {
-	const model = "sentence-transformers/all-MiniLM-L6-v2"
-	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the README's examples")
-	pull := exec.CommandContext(t.Context(), proctest.Binary(t, "snipdb"), "pull", model)
-	if output, err := pull.CombinedOutput(); err != nil {
-		t.Skipf("%s can't be downloaded: %v\n%s", model, err, output)
-	}
-	c := proctest.Start(t, proctest.Options{Args: []string{"--model", model}})
-	term := newTerminal(t, proctest.URLs(c.Nodes))
-	var killed *proctest.Node
-	for _, block := range exampleBlocks(t, "README.md") {
-		language, code := block[1], block[2]
-		switch rest, kills := strings.CutPrefix(code, "kill -9 PID\n"); {
-		case language == "python":
-			term.runPython(python, code)
-		case strings.HasPrefix(code, "claude mcp add "):
-			_, command, _ := strings.Cut(code, " -- ")
-			agent := newAgent(t, &mcp.CommandTransport{Command: term.command("exec " + command)})
-			agent.remember("The office closes at six.")
-			agent.must("search", map[string]any{"query": "When can I go home?"}, "The office closes at six.")
-		case kills:
-			killed = c.Leader()
-			killed.Kill()
-			term.run(rest)
-		default:
-			term.run(code)
+func TestExamplesOfTheUserGuides(t *testing.T) {
+	const model, reranker = "sentence-transformers/all-MiniLM-L6-v2", "cross-encoder/ms-marco-MiniLM-L6-v2"
+	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "the manual's examples")
+	for _, name := range []string{model, reranker} {
+		pull := exec.CommandContext(t.Context(), proctest.Binary(t, "snipdb"), "pull", name)
+		if output, err := pull.CombinedOutput(); err != nil {
+			t.Skipf("%s can't be downloaded: %v\n%s", name, err, output)
 		}
 	}
-	if killed == nil || term.promises < 4 {
-		t.Fatalf("the tour must kill the leader, and promise four hits; it promised %d", term.promises)
-	}
-	killed.Start()
-	c.WaitReady()
-	runManualExamples(t, c)
-	for _, block := range exampleBlocks(t, "deploy/manual/MEMORY.md") {
-		if block[1] == "python" {
-			term.runPython(python, block[2])
-		}
+	c := proctest.Start(t, proctest.Options{Args: []string{"--model", model, "--reranker", reranker}})
+	for _, page := range userGuides {
+		t.Run(filepath.Base(page), func(t *testing.T) {
+			// The first two addresses, which the examples use, are those of followers.
+			leader := c.Leader()
+			term := newTerminal(t, checkingProxies(t, append(c.Others(leader), leader)))
+			term.run(`snipctl collection list | awk 'NR > 1 { print $1 }' | xargs -rn 1 snipctl collection delete --yes`)
+			if page == movingPage {
+				followMovingPage(term, python)
+				return
+			}
+			for _, block := range exampleBlocks(t, page) {
+				term.runExample(c, python, block[1], block[2])
+			}
+			if term.promises == 0 {
+				t.Error(`no example has a comment # finds "…", so no output was checked`)
+			}
+		})
 	}
 }
 
-// runManualExamples runs the pages of the manual that work on the nodes of `make run`, in the order of its index. The
-// first two addresses, which the examples use, are those of followers.
-func runManualExamples(t *testing.T, c *proctest.Cluster) {
-	leader := c.Leader()
-	term := newTerminal(t, checkingProxies(t, append(c.Others(leader), leader)))
-	pages := []string{"CONCEPTS", "MEMORY", "API", "EMBEDDINGS", "SEARCH", "LISTS", "UPLOADS", "FEED", "QUOTAS"}
-	for _, page := range pages {
-		var script strings.Builder
-		for _, block := range exampleBlocks(t, "deploy/manual/"+page+".md") {
-			if block[1] == "sh" { // those in Python need the real model
-				script.WriteString(block[2])
-			}
-		}
-		term.run(script.String())
+// runExample runs one block of a guide.
+func (term *terminal) runExample(c *proctest.Cluster, python, language, code string) {
+	term.t.Helper()
+	switch rest, kills := strings.CutPrefix(code, "kill -9 PID\n"); {
+	case language == "python":
+		term.runPython(python, code)
+	case language == "js":
+		term.runJavaScript(code)
+	case strings.HasPrefix(code, "claude mcp add "):
+		term.playAgent(code)
+	case kills:
+		c.Leader().Kill()
+		// Without the proxies, which would turn a refused connection into a 502.
+		newTerminal(term.t, proctest.URLs(c.Nodes)).run(rest)
+	default:
+		term.run(code)
 	}
+}
+
+// playAgent connects to the MCP server that a command `claude mcp add` names, and uses its tools.
+func (term *terminal) playAgent(add string) {
+	var transport mcp.Transport
+	if _, command, stdio := strings.Cut(add, " -- "); stdio {
+		transport = &mcp.CommandTransport{Command: term.command("exec " + command)}
+	} else {
+		server := term.command("exec snipctl mcp --ids per_owner --listen 127.0.0.1:0")
+		server.Cancel = nil // serveHTTP stops it, and checks how it ends
+		server.WaitDelay = time.Minute
+		transport = &mcp.StreamableClientTransport{Endpoint: serveHTTP(term.t, server)}
+	}
+	agent := newAgent(term.t, transport)
+	agent.must("remember", map[string]any{"text": "The office closes at six."})
+	agent.must("search", map[string]any{"query": "When can I go home?"}, "The office closes at six.")
 }
 
 // exampleBlocks returns the matches of exampleBlock in a page, without those of setupBlock.
@@ -148,7 +171,7 @@ func newTerminal(t *testing.T, urls []string) *terminal {
 // command returns a shell that ends at the first command or HTTP request that fails.
 func (term *terminal) command(script string) *exec.Cmd {
 	const strict = `set -eo pipefail; curl() { command curl --silent --show-error --fail-with-body "$@"; }` + "\n"
-	ctx, cancel := context.WithTimeout(term.t.Context(), 10*time.Minute) // the longest example embeds the manual
+	ctx, cancel := context.WithTimeout(term.t.Context(), 10*time.Minute)
 	term.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "bash", "-c", strict+term.addresses.Replace(script))
 	cmd.Dir, cmd.Env, cmd.WaitDelay = term.dir, term.env, time.Second
@@ -176,6 +199,16 @@ func (term *terminal) runPython(python, code string) {
 	term.run(fmt.Sprintf("%q - <<'END'\n%sEND\n", python, code))
 }
 
+// runJavaScript is run for a module that imports the TypeScript client.
+func (term *terminal) runJavaScript(code string) {
+	term.t.Helper()
+	if _, err := exec.LookPath("node"); err != nil {
+		term.t.Skip("Node.js is not installed")
+	}
+	term.run(`mkdir -p node_modules && ln -sfn "$(realpath deploy/../httpapi/clients/typescript)" node_modules/snipdb`)
+	term.run("node --input-type=module <<'END'\n" + code + "END\n")
+}
+
 // readByPost matches the paths of the reads that have a body.
 var readByPost = regexp.MustCompile(`^/v1/collections/[^/]+/(search|recall|list|count|export)$`)
 
@@ -183,15 +216,18 @@ var readByPost = regexp.MustCompile(`^/v1/collections/[^/]+/(search|recall|list|
 // it must go to the node that acknowledged that write, or ask for more than a session read. The response wouldn't
 // tell, because a follower lags behind only at times, and a search then only finds less.
 func checkingProxies(t *testing.T, nodes []*proctest.Node) (urls []string) {
-	var lastWriter atomic.Pointer[proctest.Node]
+	var lastWriters sync.Map // the node of each collection's last write
 	check := func(n *proctest.Node, r *http.Request) {
 		query := r.URL.Query()
+		rest, ours := strings.CutPrefix(r.URL.Path, "/v1/collections/")
+		collection, route, _ := strings.Cut(rest, "/")
+		lastWriter, written := lastWriters.Load(collection)
 		switch {
-		case !strings.HasPrefix(r.URL.Path, "/v1/collections/"):
+		case !ours, route == "docs/-": // the MCP server reads this id only to check a token
 		case r.Method != http.MethodGet && !readByPost.MatchString(r.URL.Path):
-			lastWriter.Store(n)
+			lastWriters.Store(collection, n)
 		case query.Get("consistency") == "linearizable", query.Has("min_index"), query.Has("cursor"):
-		case lastWriter.Load() != nil && lastWriter.Load() != n:
+		case written && lastWriter != n:
 			t.Errorf("%s %s may miss the last write, which went to another node", r.Method, r.URL.RequestURI())
 		}
 	}

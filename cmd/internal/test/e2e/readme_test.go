@@ -14,6 +14,9 @@ import (
 // commandLine is a command of ours in a page's text, or at the start of a line of a shell block.
 var commandLine = regexp.MustCompile("(?m)(?:^ *|`)(?:bin/)?(snipdb|snipctl) ([a-z][^`#\n]*)")
 
+// shellWord is one argument of a command. It keeps its quotes.
+var shellWord = regexp.MustCompile(`'[^']*'|\S+`)
+
 // The commands in the documentation exist, with all their flags.
 func TestReadmeCommandsExist(t *testing.T) {
 	t.Parallel()
@@ -21,6 +24,11 @@ func TestReadmeCommandsExist(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatal(pages, err)
 	}
+	reference, err := filepath.Glob("../../../../deploy/manual/reference/*.md")
+	if err != nil || len(reference) == 0 {
+		t.Fatal(reference, err)
+	}
+	pages = append(pages, reference...)
 	inText := regexp.MustCompile("`[^`\n]+`")
 	seen := map[string]bool{}
 	for _, page := range append(pages, "../../../../README.md") {
@@ -34,7 +42,7 @@ func TestReadmeCommandsExist(t *testing.T) {
 				continue
 			}
 			seen[m[0]] = true
-			args := strings.Fields(m[2])
+			args := shellWord.FindAllString(m[2], -1)
 			// With --help, a command only checks its flags. The help of a group of commands means that
 			// the group doesn't have this one.
 			out, err := exec.CommandContext(t.Context(), proctest.Binary(t, m[1]), append(args, "--help")...).CombinedOutput()

@@ -43,7 +43,7 @@ type folderRun struct {
 	except  exceptions
 }
 
-// exception is a difference between the ways that UPLOADS.md documents. These ways may also report a refusal.
+// exception is a difference between the ways that the manual documents. These ways may also report a refusal.
 type exception struct {
 	ways waySet
 	why  string

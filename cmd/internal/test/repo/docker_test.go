@@ -120,7 +120,7 @@ func TestComposeNodesAdvertiseTheirPortsOnLoopback(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(read(t, "deploy/compose.yaml")), &compose); err != nil {
 		t.Fatal(err)
 	}
-	ports := map[string]string{"n1": "8001", "n2": "8002", "n3": "8003"} // as in the README's tour
+	ports := map[string]string{"n1": "8001", "n2": "8002", "n3": "8003"} // as in the quick start
 	if len(compose.Services) != len(ports) {
 		t.Fatalf("there are %d services", len(compose.Services))
 	}

@@ -117,7 +117,7 @@ func TestPagesAreLinked(t *testing.T) {
 func TestTheIndexListsEveryPageOfTheManual(t *testing.T) {
 	listed := linksOf(t, manualIndex)
 	for _, page := range filesThat(t, isPage) {
-		if path.Dir(page) == path.Dir(manualIndex) && page != manualIndex &&
+		if strings.HasPrefix(page, path.Dir(manualIndex)+"/") && page != manualIndex &&
 			!slices.Contains(listed, link{file: page}) {
 			t.Errorf("%s doesn't list %s", manualIndex, page)
 		}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The image of `make package` under Docker. Then Compose: the README's tour, a PDF file, backups and a restore.
+# The image of `make package` under Docker. Then Compose: the quick start, a PDF file, backups and a restore.
 . /host/lib.sh
 
 export PATH=/root/bin:$PATH COMPOSE_FILE=deploy/compose.yaml
@@ -8,10 +8,10 @@ readonly parcels='Parcels arrive within two days.'
 
 show_logs() { docker ps -aq | xargs -r -n 1 docker logs --tail 30; }
 
-# tour TEXT INTERPRETER... runs the README's example with that text. Its comment says what it must find.
+# tour TEXT INTERPRETER... runs the quick start's example with that text. Its comment says what it must find.
 tour() {
   local code want
-  code=$(example README.md "$1")
+  code=$(example deploy/manual/QUICKSTART.md "$1")
   want=$(grep -oP '# finds "\K[^"]+' <<<"$code")
   prints "$want" "${@:2}" "$code"
 }
@@ -64,8 +64,8 @@ dockerfile_exports_the_programs() {
 
 tour_writes_and_searches() { tour 'curl -X PUT' bash -ec; }
 
-# The emulator would take hours to embed the whole manual.
-tour_searches_a_folder() {
+# The emulator is too slow to embed the whole page.
+tour_searches_a_file() {
   mkdir -p deploy/manual
   echo 'A full volume stops all writes.' >deploy/manual/RUNBOOK.md
   tour 'snipctl import' bash -ec
@@ -118,7 +118,7 @@ check folder_of_another_user_is_refused_with_advice
 check compose_builds_and_starts
 check dockerfile_exports_the_programs
 check tour_writes_and_searches
-check tour_searches_a_folder
+check tour_searches_a_file
 check tour_gives_an_agent_a_memory
 check tour_kills_the_leader
 check reads_a_pdf

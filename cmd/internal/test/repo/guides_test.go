@@ -1,0 +1,49 @@
+package repo_test
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// maxIntroductionWords leaves room for a title and a few sentences before a guide's first example.
+const maxIntroductionWords = 100
+
+var runnableExample = regexp.MustCompile("(?m)^```(sh|python)$")
+
+// guides returns the pages of the manual that teach a task: all but the index, the reference and two lookup pages.
+func guides(t *testing.T) []string {
+	t.Helper()
+	others := []string{"README.md", "ALERTS.md", "BENCHMARKS.md"}
+	pages := filesThat(t, func(name string) bool {
+		return isPage(name) && path.Dir(name) == path.Dir(manualIndex) && !slices.Contains(others, path.Base(name))
+	})
+	if len(pages) == 0 {
+		t.Fatal("found no guides")
+	}
+	return pages
+}
+
+func TestGuidesBeginWithAnExample(t *testing.T) {
+	for _, page := range guides(t) {
+		parts := runnableExample.Split(read(t, page), 2)
+		if len(parts) < 2 || len(strings.Fields(parts[0])) > maxIntroductionWords {
+			t.Errorf("%s has no example in sh or python within its first %d words", page, maxIntroductionWords)
+		}
+	}
+}
+
+// A test that runs a guide has the guide's path in a string literal. A mention in a comment doesn't count.
+func TestEveryGuideHasATest(t *testing.T) {
+	var sources strings.Builder
+	for _, file := range filesThat(t, func(name string) bool { return path.Dir(name) == "cmd/internal/test/e2e" }) {
+		sources.WriteString(read(t, file))
+	}
+	for _, page := range guides(t) {
+		if !strings.Contains(sources.String(), page+`"`) {
+			t.Errorf("no test in e2e runs the examples of %s; add it to userGuides, or give it a test", page)
+		}
+	}
+}
