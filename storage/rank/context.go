@@ -35,7 +35,7 @@ type Place struct {
 func (r *Ranking) addContext(hits []Scored) error {
 	sources := above(hits, contextSources)
 	targets := above(hits, contextTargets)
-	if r.Understanding.speaker != "" {
+	if r.Understanding.hasSpeaker {
 		targets = above(hits, speakerTargets)
 	}
 	places, err := r.Places(hits[:targets], sources)
@@ -68,7 +68,7 @@ func (r *Ranking) addContext(hits []Scored) error {
 			}
 		}
 		hits[i].Score += float64(contextWeight * sum)
-		if before > 0 && r.Understanding.speaker != "" {
+		if before > 0 && r.Understanding.hasSpeaker {
 			traits, err := r.Traits(hits[i])
 			if err != nil {
 				return err

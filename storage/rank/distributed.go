@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/snipdb/snipdb/storage/internal/dates"
+	"github.com/snipdb/snipdb/storage/internal/unixms"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
 )
@@ -209,7 +209,7 @@ func (c *coordinator) count() error {
 	for _, n := range counts {
 		c.totals.Snippets += n.Snippets
 		c.totals.Embedded += n.Embedded
-		c.totals.NewestMs = dates.Later(c.totals.NewestMs, n.NewestMs)
+		c.totals.NewestMs = unixms.Later(c.totals.NewestMs, n.NewestMs)
 		switch {
 		case n.Text == nil: // the search has no text, or the shard doesn't have the collection
 		case c.totals.Text == nil:

@@ -1,5 +1,6 @@
 // Package rank orders the hits of a search. It gets scores from a [Source], which is one database or several shards
-// ([ScatterGather]), and every node computes the same order from them.
+// ([ScatterGather]), and every node computes the same order from them. It reads no words itself: package language
+// finds the speakers and dates of a query, and the [Traits] of a snippet.
 //
 // # The formula
 //
@@ -30,7 +31,8 @@
 //
 // Facts (facts.go), with two vectors and one speaker. The best snippet that is no turn and names the speaker passes the
 // hits before it, if its cosine with the first vector is more than 0.4 of theirs, counted from the baseline. It
-// passes a more relevant hit only if that is weak by this vector and no good match. A question with "did" skips this.
+// passes a more relevant hit only if that is weak by this vector and no good match. A question about an event
+// skips this.
 //
 // Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts
 // as created then, unless that is all it shares with the query and the best hit is a good match. closeness is how near
@@ -66,7 +68,7 @@
 //	understand.go   the speakers and dates of a query, and the Traits of a snippet
 //	speakers.go     demoting the turns of others; the second fusion, for facts
 //	facts.go        the fact about the speaker that comes before the speaker's turns
-//	statements.go   the turns of others that are spared; subject.go recognizes them
+//	statements.go   the turns of others that are spared
 //	relevance.go    relevance, and the limit on it
 //	distributed.go  the coordinator of several shards, which is a Source; typos.go corrects its query
 package rank

@@ -1,11 +1,5 @@
 package rank
 
-import (
-	"strings"
-
-	"github.com/snipdb/snipdb/storage/internal/speaker"
-)
-
 // A speaker's turns have the words of many questions by chance: "I live for the weekends" matches "Where does Ben
 // live?" far better by text than "Ben has a flat in Leeds" does. But a fact was stored to answer such questions. So the
 // best fact about the named speaker comes first, if its meaning is near enough to what the question asks.
@@ -17,22 +11,10 @@ const (
 	factLead = 1.01
 )
 
-// asksAboutEvent reports whether a question is in the English past tense. A fact says how things are, and a turn tells
-// what happened. Vectors hardly show that: "What did Ana buy?" is as near to "Ana owns a red Fiat" as to
-// "Ana: I bought a guitar".
-func asksAboutEvent(question string) bool {
-	for _, word := range speaker.Words(question) {
-		if strings.EqualFold(word, "did") {
-			return true
-		}
-	}
-	return false
-}
-
 // preferFact moves the best fact about the preferred speaker to the head of sorted hits, if it outranks all before it.
 // statements are those of findStatements.
 func (r *Ranking) preferFact(hits []Scored, statements map[uint64]bool) error {
-	if r.Understanding.speaker == "" || !r.Understanding.twoVectors || asksAboutEvent(r.Search.Text) {
+	if !r.Understanding.hasSpeaker || !r.Understanding.twoVectors || r.Understanding.question.AboutEvent {
 		return nil
 	}
 	best := hits[:above(hits, StatementDepth)]

@@ -159,7 +159,7 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 		if err == nil && r.Search.PrefersTime() {
 			c.hits, err = r.preferTime(&c, depth)
 		}
-		if err == nil && r.Understanding.speaker != "" {
+		if err == nil && r.Understanding.hasSpeaker {
 			err = r.preferSpeaker(c.hits, c.statements, want)
 		}
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/storage/internal/speaker"
+	"github.com/snipdb/snipdb/storage/internal/language"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -105,7 +105,7 @@ func (s fakeSource) Within(created snippet.Period, want int) ([]Scored, bool, er
 
 func (s fakeSource) docFreq(term string) (n int, err error) {
 	for _, f := range s {
-		if slices.Contains(speaker.Terms(f.content), term) {
+		if slices.Contains(language.TurnTerms(f.content), term) {
 			n++
 		}
 	}

@@ -25,7 +25,7 @@ const (
 // findStatements returns the statements among the best turns, and whether each is far ahead of the preferred speaker's
 // turns. hits are sorted by their own scores, without context or time.
 func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
-	if r.Understanding.speaker == "" {
+	if !r.Understanding.hasSpeaker {
 		return nil, nil
 	}
 	factor := float64(farAhead)

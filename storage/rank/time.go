@@ -100,7 +100,7 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 	least := slices.Min(boosts)
 	closeness := r.closeness(hits)
 	floor := 0.0
-	if len(r.Understanding.dates) > 0 {
+	if r.Understanding.hasDates {
 		floor = dateFloor
 	}
 	if r.Search.Mode == snippet.Hybrid {
@@ -148,7 +148,7 @@ func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(r.Understanding.dates) > 0 {
+		if r.Understanding.hasDates {
 			traits, err := r.Traits(hit)
 			if err != nil {
 				return nil, err
@@ -167,7 +167,7 @@ func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
 // isAnswered reports whether the best hit of a query with a date is a good match by more than that date. A hit that has
 // only the date in common with the query is then about something else. Otherwise it may be the answer in other words.
 func (r *Ranking) isAnswered(hits []Scored) (bool, error) {
-	if len(r.Understanding.dates) == 0 || len(hits) == 0 {
+	if !r.Understanding.hasDates || len(hits) == 0 {
 		return false, nil
 	}
 	for _, hit := range hits[:Tied(hits)] { // all that are tied for best, because their order depends on the shards
@@ -213,7 +213,7 @@ func (r *Ranking) addPreferred(c *round, depth int) ([]Scored, error) {
 		}
 		// A date in the query makes the hits from its period relevant with lower scores. So there may be more relevant
 		// ones, although the round's own lists have ended below the limit.
-		if c.last && len(r.Understanding.dates) > 0 {
+		if c.last && r.Understanding.hasDates {
 			if c.last, err = r.exhaustedInPeriod(inPeriod, all, depth); err != nil {
 				return nil, err
 			}

@@ -3,7 +3,6 @@ package search
 import (
 	"cmp"
 
-	"github.com/snipdb/snipdb/storage/internal/speaker"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/text"
 )
@@ -64,10 +63,8 @@ func (x *searcher) capForSimilarName(content string) float64 {
 
 // mayShareOnlyName reports whether a name may be all that a snippet has of the query, and what makes it relevant.
 func (x *searcher) mayShareOnlyName(content string) bool {
-	if x.q.VectorWithoutNames {
-		if _, isTurn := speaker.Cut(content); isTurn { // the vector for turns doesn't have the name
-			return false
-		}
+	if x.q.VectorWithoutNames && text.IsTurn(content) { // the vector for turns doesn't have the name
+		return false
 	}
 	return text.MayShareOnlyName(cmp.Or(x.parsed, x.q.Text), content)
 }

@@ -1,7 +1,7 @@
 package search
 
 import (
-	"github.com/snipdb/snipdb/storage/internal/dates"
+	"github.com/snipdb/snipdb/storage/internal/unixms"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -21,8 +21,8 @@ func (x *searcher) within(created snippet.Period, fn func(w *searcher) error) er
 		narrowed.written = created
 	} else {
 		// Intersect the period with the query's own.
-		q.CreatedSince = dates.Later(q.CreatedSince, created.Since)
-		q.CreatedBefore = dates.Earlier(q.CreatedBefore, created.Before)
+		q.CreatedSince = unixms.Later(q.CreatedSince, created.Since)
+		q.CreatedBefore = unixms.Earlier(q.CreatedBefore, created.Before)
 	}
 	// The filter is narrower, so what x knows about its own doesn't apply.
 	narrowed.selected = nil
@@ -60,7 +60,7 @@ func (x *searcher) newest() (newestMs *int64, err error) {
 			return nil, err
 		}
 		if ok {
-			newestMs = dates.Later(newestMs, &ms)
+			newestMs = unixms.Later(newestMs, &ms)
 		}
 	}
 	return newestMs, nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/snipdb/snipdb/storage/internal/language"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/rank"
@@ -117,8 +118,8 @@ type searcher struct {
 	// traits of hits by snippet number.
 	understanding rank.Understanding
 	traits        map[uint64]rank.Traits
-	// speaks caches, by label, what settleLabel has looked up.
-	speaks map[string]bool
+	// labels caches what settleLabel has looked up.
+	labels language.Labels
 
 	// The documents read so far, by id and by the numbers of snippets.
 	docs         map[string]*foundDocument

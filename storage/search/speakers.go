@@ -3,8 +3,7 @@ package search
 import (
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/lang"
-	"github.com/snipdb/snipdb/storage/internal/speaker"
+	"github.com/snipdb/snipdb/storage/internal/language"
 	"github.com/snipdb/snipdb/storage/rank"
 )
 
@@ -19,7 +18,7 @@ const (
 	maxSkipped      = 32
 )
 
-// passages implements speaker.Passages, beginning with the newest snippet that the filter keeps.
+// passages implements language.Passages, beginning with the newest snippet that the filter keeps.
 func (x *searcher) passages(term string, more func(snippets []string) bool) error {
 	if err := x.resolve(true); err != nil {
 		return err
@@ -48,7 +47,7 @@ func (x *searcher) passages(term string, more func(snippets []string) bool) erro
 		if err != nil {
 			return err
 		}
-		if !speaker.MayAlternate(content) {
+		if !language.MayAlternate(content) {
 			skipped++
 			continue
 		}
@@ -93,28 +92,16 @@ func (x *searcher) passageOf(number uint64) ([]uint64, error) {
 	return x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, from, min(from+passageSnippets, d.SnippetCount))
 }
 
-// settleLabel changes the trait Labelled to ByOther if the other snippets with that label show a speaker. In English, a
-// turn's pronouns show that. In other languages, a turn that is a document of its own would pass for a note.
+// settleLabel changes the trait Labelled to ByOther if the other snippets with that label show a speaker.
 func (x *searcher) settleLabel(traits rank.Traits, content string) (rank.Traits, error) {
 	if traits&rank.Labelled == 0 || len(x.understanding.Speakers) == 0 {
 		return traits, nil
 	}
-	turn, _ := speaker.Cut(content)
-	if turn.IsQA() || lang.IsEnglish(x.q.Text) || lang.IsEnglish(turn.Said) {
-		return traits, nil
-	}
-	speaks, known := x.speaks[turn.Label]
-	if !known {
-		// The filter is left out: a label is a person's whichever of their turns are searched.
-		unfiltered := func(term string) (int, error) { return x.index.DocFreq(x.ctx, term, nil) }
-		var err error
-		if speaks, err = speaker.Speaks(turn.Label, x.counts.Snippets, unfiltered); err != nil {
-			return 0, err
-		}
-		if x.speaks == nil {
-			x.speaks = map[string]bool{}
-		}
-		x.speaks[turn.Label] = speaks
+	// The filter is left out: a label is a person's whichever of their turns are searched.
+	unfiltered := func(term string) (int, error) { return x.index.DocFreq(x.ctx, term, nil) }
+	speaks, err := x.labels.IsSpeaker(x.q.Text, content, x.counts.Snippets, unfiltered)
+	if err != nil {
+		return 0, err
 	}
 	if speaks {
 		traits = traits&^rank.Labelled | rank.ByOther

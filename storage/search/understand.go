@@ -3,8 +3,8 @@ package search
 import (
 	"context"
 
-	"github.com/snipdb/snipdb/storage/internal/dates"
-	"github.com/snipdb/snipdb/storage/internal/speaker"
+	"github.com/snipdb/snipdb/storage/internal/language"
+	"github.com/snipdb/snipdb/storage/internal/unixms"
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -20,7 +20,7 @@ func (x *searcher) clues() (rank.Clues, error) {
 	if err != nil {
 		return clues, err
 	}
-	return clues, speaker.CountExchanges(x.q.Text, clues.Turns, x.passages)
+	return clues, language.CountExchanges(x.q.Text, clues.Turns, x.passages)
 }
 
 // understand sets what the text names, given the clues and the number of snippets of all searched databases.
@@ -42,7 +42,7 @@ func (x *searcher) keptWith(term string) (int, error) {
 	}
 	// Resolving the filter may take a scan of all documents. Nearly every search asks for the term that marks all
 	// turns, so that one is counted without the filter.
-	if term == speaker.AnyTurn {
+	if term == language.AnyTurn {
 		return n, nil
 	}
 	if err := x.resolve(true); err != nil {
@@ -76,8 +76,8 @@ func (x *searcher) created(p snippet.Period) (firstMs, lastMs *int64, err error)
 			return nil, nil, err
 		}
 		if ok {
-			firstMs = dates.Earlier(firstMs, &first)
-			lastMs = dates.Later(lastMs, &last)
+			firstMs = unixms.Earlier(firstMs, &first)
+			lastMs = unixms.Later(lastMs, &last)
 		}
 	}
 	return firstMs, lastMs, nil

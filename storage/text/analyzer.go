@@ -28,6 +28,8 @@ import (
 	"github.com/blevesearch/snowballstem/turkish"
 	"golang.org/x/text/cases"
 	"golang.org/x/text/language"
+
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 // Version is the version of all analyzers. An index of another version is rebuilt. It must grow
@@ -289,14 +291,14 @@ func (p *tokenizer) next(i int) int {
 	}
 	if i < len(s) && n < maxTokenBytes && (s[i] >= utf8.RuneSelf || ascii[s[i]] != 0) {
 		r, size := utf8.DecodeRuneInString(s[i:])
-		switch class := classOf(r); {
-		case class == letter || class == joiner:
+		switch class := lexicon.ClassOf(r); {
+		case class == lexicon.Letter || class == lexicon.Joiner:
 			return p.beyondASCII(from, i)
 		case n > 0: // the word ends before a character of another script
-		case class == none:
+		case class == lexicon.Separator:
 			return i + size
-		case class == emoji:
-			end := clusterEnd(s, i)
+		case class == lexicon.Emoji:
+			end := lexicon.ClusterEnd(s, i)
 			p.characters(i, end, Variant)
 			return end
 		default:
@@ -331,7 +333,7 @@ func (p *tokenizer) beyondASCII(from, i int) int {
 			break
 		}
 		r, size := utf8.DecodeRuneInString(s[i:])
-		if class := classOf(r); class != letter && class != joiner {
+		if class := lexicon.ClassOf(r); class != lexicon.Letter && class != lexicon.Joiner {
 			break
 		}
 		i += size
@@ -354,7 +356,7 @@ func (p *tokenizer) beyondASCII(from, i int) int {
 func (p *tokenizer) emitFolded(folded string, kind Kind, from, to int) {
 	start := -1
 	for i, r := range folded {
-		if classOf(r) == none {
+		if lexicon.ClassOf(r) == lexicon.Separator {
 			if start >= 0 {
 				p.emitFoldedWord(folded[start:i], kind, from, to)
 			}
@@ -392,7 +394,7 @@ func (a *Analyzer) stemmed(word []byte) []byte {
 	if !ok {
 		stem = []byte(a.stemFully(string(word)))
 		if a.name == turkishName {
-			stem = withoutDotless(stem)
+			stem = lexicon.WithoutDotless(stem)
 		}
 		if len(a.stems) >= maxCachedWords {
 			clear(a.stems)
@@ -438,17 +440,17 @@ var endings = map[string][]struct{ from, to string }{
 //
 // For Chinese and Japanese, each character is a plain token, and the bigrams are variants that reward the right order.
 // With the analyzer cjk, and in all other such scripts, the bigrams are the plain tokens.
-func (p *tokenizer) run(i int, class class) int {
+func (p *tokenizer) run(i int, class lexicon.Class) int {
 	p.endCompound()
 	before := -1 // the start of the previous character
 	pairs := 0
 	for i < len(p.s) {
-		if r, _ := utf8.DecodeRuneInString(p.s[i:]); classOf(r) != class {
+		if r, _ := utf8.DecodeRuneInString(p.s[i:]); lexicon.ClassOf(r) != class {
 			break
 		}
-		end := clusterEnd(p.s, i)
+		end := lexicon.ClusterEnd(p.s, i)
 		switch {
-		case class == ideograph && p.name != CJK:
+		case class == lexicon.Ideograph && p.name != CJK:
 			p.characters(i, end, Plain)
 			if before >= 0 {
 				p.characters(before, end, Variant)
@@ -464,7 +466,7 @@ func (p *tokenizer) run(i int, class class) int {
 		before = i
 		i = end
 	}
-	if pairs == 0 && (class != ideograph || p.name == CJK) {
+	if pairs == 0 && (class != lexicon.Ideograph || p.name == CJK) {
 		p.characters(before, i, Plain)
 	}
 	return i

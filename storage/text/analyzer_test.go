@@ -8,6 +8,8 @@ import (
 	"testing"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 func tokens(t testing.TB, analyzer, s string) []string {
@@ -60,9 +62,9 @@ func TestCharacterTablesBelongToTheVersion(t *testing.T) {
 	table := crc64.MakeTable(crc64.ECMA)
 	var sum uint64
 	for r := rune(0); r <= unicode.MaxRune; r++ {
-		line := []byte{byte(classOf(r))}
-		if line[0] != byte(none) {
-			line = append(line, fold(string(r), nil)...)
+		line := []byte{byte(lexicon.ClassOf(r))}
+		if line[0] != byte(lexicon.Separator) {
+			line = append(line, lexicon.Fold(string(r), nil)...)
 		}
 		sum = crc64.Update(sum, table, line)
 	}

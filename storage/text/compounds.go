@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 // A compound is several words or numbers written without spaces: readFile, read_file, utf-8, 3.10, 10GB. The tokenizer
@@ -75,7 +77,7 @@ func (p *tokenizer) addCompound() {
 	before := rune(0) // the last character that isn't a digit
 	between := 0      // the number of characters since the last digit
 	whole := strings.Map(func(r rune) rune {
-		if classOf(r) == none {
+		if lexicon.ClassOf(r) == lexicon.Separator {
 			return -1
 		}
 		return r
@@ -85,7 +87,7 @@ func (p *tokenizer) addCompound() {
 			if start < 0 {
 				// A sequence of numbers continues across a single separator, or across the T between a date and
 				// a time.
-				continues := between == 1 && (classOf(before) == none || before == 'T')
+				continues := between == 1 && (lexicon.ClassOf(before) == lexicon.Separator || before == 'T')
 				if len(numbers) > 0 && !continues {
 					p.numbers(numbers, separators)
 					numbers = nil
@@ -172,7 +174,7 @@ func (p *tokenizer) parts(from, to int) {
 	at := 0                   // the offset of last
 	meaningful := false       // whether the parts are meaningful on their own
 	for i, r := range s {
-		if classOf(r) == joiner {
+		if lexicon.ClassOf(r) == lexicon.Joiner {
 			continue
 		}
 		cut := -1

@@ -2,24 +2,20 @@
 // of posting lists, query parsing, BM25 ranking and highlighting.
 //
 // It doesn't use the database. Package textindex stores the index, and the caller of Index.Search decides which
-// snippets a search may see.
+// snippets a search may see. Package lexicon has the character classes, stems and lists of words.
 //
 // A token is one occurrence of a word in a text, normalized and stemmed. A term is what equal tokens have in common:
 // the key of a posting list. A snippet is what the literature calls a document, so a term's document frequency is the
 // number of snippets that contain it.
 //
 //	analyzer.go    tokenizing and stemming, by language
-//	unicode.go     character classes, normalization, case folding and accent folding
+//	fold.go        an analyzer's case folding and accent folding, with their caches
 //	compounds.go   extra tokens for identifiers, versions and dates
 //	tokens.go      the tokens of a snippet, with terms for the speaker of a turn, encoded for indexing
 //	query.go       parsing queries: word, +required, -excluded, "a phrase", prefix*
 //	forms.go       expanding the words of a query to their other forms
-//	stems.go       the English stems by which these are found, with their cache
 //	typos.go       correcting the words of a query that no snippet has
-//	lookalikes.go  telling a name from the names that look like it
-//	mixups.go      noticing that a hit has a similar name in place of the query's
-//	onlyname.go    noticing that a hit shares nothing but a name with the query
-//	language.go    guessing the language of a query and a hit, for those two
+//	names.go       applying package language's rules about names
 //	vocabulary.go  the words of an index, by stem and by spelling
 //	termtable.go   the hash table that gives each term an id
 //	stopwords.go   words that get less weight in a query

@@ -1,10 +1,12 @@
 package text
 
 import (
-	_ "embed"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/snipdb/snipdb/storage/internal/language"
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 // An analyzer without a language indexes words as they are written. A query finds their other forms by query-time
@@ -29,7 +31,7 @@ func (ix *Index) AddForms(q *Query) error {
 		if c.Inflection == "" {
 			continue
 		}
-		shortName := c.Name && wordLength(c.Terms[0]) < longNameLetters
+		shortName := c.Name && language.IsShortName(c.Terms[0])
 		if !shortName {
 			c.OtherForms = v.otherForms(c.Terms[0], c.Inflection)
 		}
@@ -46,11 +48,11 @@ func (v *Vocabulary) otherForms(word, inflection string) string {
 	if id, found := v.words.find(word); found {
 		stem = v.stems[id]
 	} else {
-		stem = stemHash(word)
+		stem = lexicon.StemHash(word)
 	}
 	union := make([]byte, 0, 256)
 	// Leave out an inflection that no snippet has. The vocabulary can't tell that for a term that isn't a word.
-	if _, found := v.words.find(inflection); found || wordLength(inflection) == 0 {
+	if _, found := v.words.find(inflection); found || lexicon.WordLength(inflection) == 0 {
 		union = append(append(union, unionSeparator...), inflection...)
 	}
 	// byStem has only the lower half of each hash, so the whole hash is compared.
@@ -61,22 +63,6 @@ func (v *Vocabulary) otherForms(word, inflection string) string {
 	}
 	return strings.TrimPrefix(string(union), unionSeparator)
 }
-
-//go:embed irregular.txt
-var irregularFile string
-
-// irregularForms maps the English word forms that no stemmer recognizes to their base forms. The map is read-only.
-var irregularForms = sync.OnceValue(func() map[string]string {
-	bases := map[string]string{}
-	for line := range strings.Lines(irregularFile) {
-		if words := strings.Fields(line); len(words) > 0 && words[0] != "#" {
-			for _, form := range words[1:] {
-				bases[form] = words[0]
-			}
-		}
-	}
-	return bases
-})
 
 // irregularStems returns the union of the stems that the analyzer english gives to the forms of a word, without the
 // word's own stem.
@@ -90,7 +76,7 @@ func irregularStems(word, stem string) string {
 	return strings.Join(others, unionSeparator)
 }
 
-// stemFamilies has, for each line of irregular.txt, the sorted stems of its words.
+// stemFamilies has, for each irregular English word, the sorted stems of its forms.
 type stemFamilies struct {
 	// byStem is keyed by the stem of the base form, which its regular forms share. byForm is keyed by the irregular
 	// form itself, not by its stem: "founded" has the stem "found", but isn't a form of "find".
@@ -101,14 +87,14 @@ type stemFamilies struct {
 var irregularFamilies = sync.OnceValue(func() stemFamilies {
 	a, _ := New(englishName)
 	families := stemFamilies{map[string][]string{}, map[string][]string{}}
-	for form, base := range irregularForms() {
+	for form, base := range lexicon.IrregularForms() {
 		own := a.stemFully(base)
 		family := append(families.byStem[own], own, a.stemFully(form))
 		family = slices.DeleteFunc(family, func(stem string) bool { return stopWords()[englishName][stem] })
 		slices.Sort(family)
 		families.byStem[own] = slices.Compact(family)
 	}
-	for form, base := range irregularForms() {
+	for form, base := range lexicon.IrregularForms() {
 		families.byForm[form] = families.byStem[a.stemFully(base)]
 	}
 	return families

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 // indexOf returns an index of texts, whose numbers are their positions in the list.
@@ -78,10 +80,12 @@ func TestBothAnalyzersFindIrregularForms(t *testing.T) {
 		"experience experiences experienced", "buy buys buying bought", "pay pays paid", "child children",
 		"go goes going went gone",
 	}
-	for line := range strings.Lines(irregularFile) {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-			families = append(families, line)
-		}
+	formsOf := map[string]string{}
+	for form, base := range lexicon.IrregularForms() {
+		formsOf[base] += " " + form
+	}
+	for base, forms := range formsOf {
+		families = append(families, base+forms)
 	}
 	for _, analyzer := range []string{Standard, "english"} {
 		for _, family := range families {

@@ -1,20 +1,31 @@
-package text_test
+package text
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-func TestRequestsMayNameEveryAnalyzer(t *testing.T) {
-	var names []string
-	for _, a := range snippet.Analyzers {
-		names = append(names, string(a))
+func TestAnAnalyzerForAnotherLanguageFindsNoNames(t *testing.T) {
+	for analyzer, want := range map[string]bool{Standard: true, None: true, "english": true, "german": false} {
+		if got := NamesIn(analyzer, "Is Mario allergic?").MixedUpIn("Maria is allergic."); got != want {
+			t.Errorf("%s: mixed up: %v, want %v", analyzer, got, want)
+		}
 	}
-	slices.Sort(names)
-	if !slices.Equal(names, text.Analyzers()) {
-		t.Errorf("requests may name the analyzers %v, but there are %v", names, text.Analyzers())
+}
+
+// Package lexicon reads the list without an analyzer.
+func TestTheLexiconHasTheStopWordsOfTheStandardAnalyzer(t *testing.T) {
+	words := slices.Collect(maps.Keys(stopWords()[Standard]))
+	for _, list := range lexicon.StopWordLists() {
+		words = append(words, strings.FieldsFunc(list, lexicon.SeparatesWords)...)
+	}
+	for _, word := range words {
+		if got := lexicon.IsEnglishStopWord(word); got != stopWords()[Standard][word] {
+			t.Errorf("%q is a stop word in the lexicon: %v", word, got)
+		}
 	}
 }

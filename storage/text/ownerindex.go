@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"sync"
+
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 // OwnerIndex is the in-memory inverted index of all snippets of one small owner, with their vocabulary. It is
@@ -49,7 +51,7 @@ func (x *OwnerIndex) Vocabulary() *Vocabulary { return x.vocabulary }
 func (x *OwnerIndex) head(term string) *uint32 {
 	table := &x.others
 	heads := x.otherHeads
-	if wordLength(term) > 0 {
+	if lexicon.WordLength(term) > 0 {
 		table = &x.vocabulary.words
 		heads = x.wordHeads
 	}
@@ -62,7 +64,7 @@ func (x *OwnerIndex) head(term string) *uint32 {
 // addTerm adds a new term, and returns the head of its empty posting list. The caller holds mu.
 func (x *OwnerIndex) addTerm(term string) *uint32 {
 	heads := &x.otherHeads
-	if wordLength(term) > 0 {
+	if lexicon.WordLength(term) > 0 {
 		heads = &x.wordHeads
 		x.vocabulary.Add(term)
 	} else {

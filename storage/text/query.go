@@ -41,7 +41,7 @@ type Clause struct {
 	StopWord bool
 	// Corrected means that the term replaces a typo (Query.MarkCorrections).
 	Corrected bool
-	// Name means that the term is probably a name (lookalikes.go).
+	// Name means that the term is probably a name (names.go).
 	Name bool
 	// InDate means that the term is a word of a date (Query.MarkDate).
 	InDate bool

@@ -1,27 +1,16 @@
 package text
 
 import (
-	_ "embed"
-	"strings"
 	"sync"
-	"unicode"
+
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 // stopWordWeight is the factor for the weight of a stop word in a query.
 const stopWordWeight = 0.5
 
 // HasContentWord reports whether a text has a word that is no English stop word.
-func HasContentWord(s string) bool {
-	for word := range strings.FieldsFuncSeq(s, func(r rune) bool { return !unicode.In(r, unicode.L, unicode.N) }) {
-		if !stopWords()[Standard][strings.ToLower(word)] {
-			return true
-		}
-	}
-	return false
-}
-
-//go:embed stopwords.txt
-var stopWordsFile string
+func HasContentWord(s string) bool { return lexicon.HasContentWord(s) }
 
 // stopWords returns the stop words of each analyzer, such as "and", "what" and "does". They are indexed and searched,
 // but with less weight. IDF alone doesn't identify them in a small collection, or in abstracts or code, where question
@@ -40,8 +29,7 @@ var stopWords = sync.OnceValue(func() map[string]map[string]bool {
 			}
 		})
 	}
-	for _, section := range strings.Split(stopWordsFile, "\n[")[1:] {
-		name, list, _ := strings.Cut(section, "]\n")
+	for name, list := range lexicon.StopWordLists() {
 		add(name, list)
 		if name == "english" {
 			// Most collections without a language have English texts, and the others hardly any of these words.

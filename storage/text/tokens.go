@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/snipdb/snipdb/storage/internal/speaker"
+	"github.com/snipdb/snipdb/storage/internal/language"
 )
 
 // Tokens are the tokens of a snippet, encoded for Delta.Add. They are immutable.
@@ -47,7 +47,7 @@ func (a *Analyzer) AppendTokens(b []byte, title, s string) ([]byte, Tokens) {
 	}
 	from := len(b)
 	if a.name != None {
-		for _, term := range speaker.Terms(s) {
+		for _, term := range language.TurnTerms(s) {
 			b = append(binary.AppendUvarint(b, uint64(len(term))<<1), term...)
 		}
 	}
@@ -152,7 +152,4 @@ func cutToken(b []byte) (token []byte, plain bool, rest []byte) {
 }
 
 // IsTurn reports whether a snippet is a turn of a conversation, as "Ana: Yes, last week" is.
-func IsTurn(s string) bool {
-	_, ok := speaker.Cut(s)
-	return ok
-}
+func IsTurn(s string) bool { return language.IsTurn(s) }

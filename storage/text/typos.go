@@ -8,15 +8,18 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/storage/internal/language"
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 // Typos are corrected by rewriting the query: a word that the searched snippets don't have in any form is replaced by
 // the most frequent of their words that is one edit away. An edit inserts, deletes or replaces a letter, or transposes
-// two adjacent letters (a Damerau-Levenshtein distance of 1). For names the rules are stricter: see lookalikes.go.
+// two adjacent letters (a Damerau-Levenshtein distance of 1). For names the rules are stricter: see names.go.
 
 const (
 	// minTypoLetters is the length of the shortest correction. Nearly every shorter word is one edit away from an
-	// unrelated word. The typo may be one letter shorter.
+	// unrelated word. The typo may be one letter shorter (lexicon.IsOrdinaryWord).
 	minTypoLetters = 5
 	// maxTypoWords is how many words at the beginning of a query are checked. It bounds the work for a pasted text,
 	// whose ranking a single typo hardly changes.
@@ -38,7 +41,7 @@ type UnknownWord struct {
 func (u *UnknownWord) Correction() (best string) {
 	for word, n := range u.Candidates {
 		better := cmp.Or(cmp.Compare(u.Candidates[best], n), strings.Compare(word, best)) < 0
-		if better && !isAnotherName(u.Word, word, slices.Contains(u.Names, word)) {
+		if better && !language.IsAnotherName(u.Word, word, slices.Contains(u.Names, word)) {
 			best = word
 		}
 	}
@@ -169,7 +172,7 @@ func correctableWords(query string) iter.Seq2[int, string] {
 			}
 			word := strings.TrimRight(rest, ".,;:!?…)]'’")
 			word = strings.TrimSuffix(strings.TrimSuffix(word, "'s"), "’s")
-			if isOrdinaryWord(word) && !yield(at, word) {
+			if lexicon.IsOrdinaryWord(word) && !yield(at, word) {
 				return
 			}
 			at += len(rest)
@@ -197,19 +200,10 @@ func quotedSize(s string) int {
 	return len(s)
 }
 
-// isOrdinaryWord reports whether s has enough letters and nothing else, and no capital letter but the first.
-func isOrdinaryWord(s string) bool {
-	_, first := utf8.DecodeRuneInString(s)
-	if len(s) < minTypoLetters-1 || strings.ContainsFunc(s[first:], unicode.IsUpper) {
-		return false
-	}
-	return wordLength(s) >= minTypoLetters-1
-}
-
 // knows reports whether a word of the query needs no correction: it is a stop word, or a snippet that the filter keeps
 // has it in some form.
 func (s *search) knows(word string) (bool, error) {
-	if s.Analyzer.stem == nil && isASCII(word) { // the usual case needs no parser
+	if s.Analyzer.stem == nil && lexicon.IsASCII(word) { // the usual case needs no parser
 		word = strings.ToLower(word)
 		if stopWords()[s.Analyzer.name][word] {
 			return true, nil
@@ -322,14 +316,14 @@ func (s *search) findCandidates(u *UnknownWord) error {
 		return err
 	}
 	word := s.Analyzer.fold(u.Word)
-	if wordLength(word) == 0 { // folding has split it, or left nothing
+	if lexicon.WordLength(word) == 0 { // folding has split it, or left nothing
 		return nil
 	}
 	if s.Analyzer.stem != nil {
 		return s.findStemmedCandidates(u, v, word)
 	}
 	for _, candidate := range v.neighbours(word) {
-		if wordLength(candidate) < minTypoLetters {
+		if lexicon.WordLength(candidate) < minTypoLetters {
 			continue
 		}
 		if err := s.addCandidate(u, candidate, candidate); err != nil {
@@ -397,7 +391,7 @@ func (s *search) findStemmedCandidates(u *UnknownWord, v *Vocabulary, word strin
 			return err
 		}
 		for spelling := range spellings {
-			if wordLength(spelling) >= minTypoLetters && oneEditApart(word, []byte(spelling)) &&
+			if lexicon.WordLength(spelling) >= minTypoLetters && lexicon.OneEditApart(word, []byte(spelling)) &&
 				string(s.Analyzer.stemmed([]byte(spelling))) == stem {
 				return s.addCandidate(u, spelling, stem)
 			}

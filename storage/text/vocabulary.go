@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
 // Vocabulary is a set of the words of an index. It finds the other forms of a word (forms.go), and the words that are
@@ -19,7 +19,7 @@ import (
 type Vocabulary struct {
 	mu    sync.RWMutex
 	words termTable
-	// stems has the stemHash of each word. It is empty if the analyzer has stemmed the words already.
+	// stems has the lexicon.StemHash of each word. It is empty if the analyzer has stemmed the words already.
 	stems   []uint64
 	stemmed bool
 	byStem  hashChains
@@ -32,31 +32,9 @@ func NewVocabulary(analyzer string) *Vocabulary {
 	return &Vocabulary{stemmed: stemmers[analyzer] != nil}
 }
 
-// maxWordLetters is the length of the longest word in a vocabulary. Longer terms are encoded values.
-const maxWordLetters = 40
-
-// wordLength returns the number of letters of a term that belongs in a vocabulary, and otherwise 0. Such a term has no
-// digits or symbols, and is in a script with spaces between words.
-func wordLength(term string) (letters int) {
-	for _, r := range term {
-		if r < 'a' || r > 'z' {
-			class := classOf(r)
-			inWord := class == letter || class == joiner
-			if !inWord || unicode.IsNumber(r) { // the class letter includes digits
-				return 0
-			}
-		}
-		letters++
-	}
-	if letters < 2 || letters > maxWordLetters {
-		return 0
-	}
-	return letters
-}
-
 // Add adds a term, unless it is no word or is there already.
 func (v *Vocabulary) Add(term string) {
-	if wordLength(term) == 0 {
+	if lexicon.WordLength(term) == 0 {
 		return
 	}
 	v.mu.Lock()
@@ -74,7 +52,7 @@ func (v *Vocabulary) Add(term string) {
 		}
 	}
 	if !v.stemmed {
-		stem := stemHash(term)
+		stem := lexicon.StemHash(term)
 		v.stems = append(v.stems, stem)
 		v.byStem.add(uint32(stem))
 	}
@@ -112,10 +90,10 @@ func (v *Vocabulary) has(word string) bool {
 func (v *Vocabulary) neighbours(word string) []string {
 	letters := []rune(word)
 	n := len(letters)
-	if n > maxWordLetters {
+	if n > lexicon.MaxWordLetters {
 		return nil
 	}
-	var suffixes [maxWordLetters + 2]uint64 // suffixes[i] is the hash of letters[i:]
+	var suffixes [lexicon.MaxWordLetters + 2]uint64 // suffixes[i] is the hash of letters[i:]
 	for i := n - 1; i >= 0; i-- {
 		suffixes[i] = (uint64(letters[i]) + suffixes[i+1]) * hashBase
 	}
@@ -157,7 +135,7 @@ func (v *Vocabulary) neighbours(word string) []string {
 	var list []string
 	for _, hash := range hashes {
 		for id := range v.words.byHash.with(hash) {
-			if other := v.words.term(id); oneEditApart(word, other) {
+			if other := v.words.term(id); lexicon.OneEditApart(word, other) {
 				list = append(list, string(other))
 			}
 		}
@@ -179,35 +157,4 @@ func wordHash(word string) uint32 {
 		factor *= hashBase
 	}
 	return uint32(sum >> 32)
-}
-
-// oneEditApart reports whether exactly one edit turns a into b.
-func oneEditApart(a string, b []byte) bool {
-	same := commonPrefix(a, b)
-	a, b = a[same:], b[same:]
-	x, sizeX := utf8.DecodeRuneInString(a)
-	y, sizeY := utf8.DecodeRune(b)
-	switch {
-	case sizeX+sizeY == 0: // the words are equal
-		return false
-	case a[sizeX:] == string(b[sizeY:]), a[sizeX:] == string(b), a == string(b[sizeY:]):
-		return true // x is replaced by y, x is deleted, or y is inserted
-	case len(a) != len(b) || len(a) < sizeX+sizeY || a[sizeX+sizeY:] != string(b[sizeX+sizeY:]):
-		return false // only a transposition is left, which keeps the length and all that follows the two letters
-	}
-	secondX, _ := utf8.DecodeRuneInString(a[sizeX:])
-	secondY, _ := utf8.DecodeRune(b[sizeY:])
-	return secondX == y && secondY == x
-}
-
-// commonPrefix returns the length in bytes of the letters with which both a and b begin.
-func commonPrefix(a string, b []byte) (n int) {
-	for n < len(a) && n < len(b) && a[n] == b[n] {
-		n++
-	}
-	// Two different letters may begin with the same bytes.
-	for n > 0 && n < len(a) && !utf8.RuneStart(a[n]) {
-		n--
-	}
-	return n
 }

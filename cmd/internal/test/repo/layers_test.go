@@ -18,6 +18,13 @@ import (
 
 const module = "github.com/snipdb/snipdb/"
 
+// The interface to the rules about language, the folder of these rules, and what they share with the text index.
+const (
+	language   = "storage/internal/language"
+	heuristics = language + "/internal/"
+	lexicon    = "storage/internal/lexicon"
+)
+
 // mayImport lists, for each package of this module, the others that it may import. Imports point downwards
 // only:
 //
@@ -44,19 +51,24 @@ var mayImport = map[string][]string{
 	// Search.
 	"storage/internal/bitset": {},
 	"storage/text": {
-		"storage/internal/bitset", "storage/internal/portable", "storage/internal/speaker", "storage/internal/lang",
+		"storage/internal/bitset", "storage/internal/portable", language, lexicon,
 	},
 	"storage/internal/vector": {"storage/snippet", "storage/internal/bitset", "storage/internal/scoresort"},
 	"storage/rank": {
-		"storage/snippet", "storage/text", "storage/internal/portable", "storage/internal/speaker", "storage/internal/dates",
-		"storage/internal/lang", "storage/internal/scoresort",
+		"storage/snippet", "storage/text", "storage/internal/portable", "storage/internal/scoresort",
+		"storage/internal/unixms", language,
 	},
 
-	"storage/internal/speaker":        {"storage/internal/dates", "storage/internal/lang"},
-	"storage/internal/dates":          {"storage/internal/lang"},
-	"storage/internal/dates/generate": {},
-	"storage/internal/lang":           {},
+	// The rules about language. storage/internal/language/DESIGN.md explains these packages.
+	language:                      {heuristics + "dates", heuristics + "speaker", heuristics + "names", heuristics + "langid", lexicon},
+	heuristics + "speaker":        {heuristics + "dates", heuristics + "langid", lexicon},
+	heuristics + "dates":          {heuristics + "langid", lexicon},
+	heuristics + "dates/generate": {},
+	heuristics + "names":          {heuristics + "langid", lexicon},
+	heuristics + "langid":         {lexicon},
+	lexicon:                       {},
 
+	"storage/internal/unixms":    {},
 	"storage/internal/portable":  {},
 	"storage/internal/scoresort": {},
 	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable"},
@@ -67,9 +79,9 @@ var mayImport = map[string][]string{
 	"storage/internal/rowcache":    {},
 	"storage/internal/faulttest":   {},
 	"storage/search": {
-		"storage/internal/searchqueue", "storage/internal/dates", "storage/internal/lang",
+		"storage/internal/searchqueue", "storage/internal/unixms", language,
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
-		"storage/internal/vectorcache", "storage/internal/bitset", "storage/internal/speaker",
+		"storage/internal/vectorcache", "storage/internal/bitset",
 	},
 
 	"storage": {
@@ -384,6 +396,29 @@ func TestStorageImportsFromNoOtherTopLevelFolder(t *testing.T) {
 		for _, imported := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
 			if strings.HasPrefix(imported, module) && !inStorage(imported) {
 				t.Errorf("%s and its tests may not import %s, which is outside storage", path, imported)
+			}
+		}
+	}
+}
+
+// Whatever mayImport allows, the rules about language know nothing of the search engine, and only package language can
+// import them. The compiler enforces the latter as long as they are in its internal folder.
+func TestTheRulesAboutLanguageAreFencedOff(t *testing.T) {
+	inside := func(name string) bool { return strings.HasPrefix(name+"/", language+"/") }
+	own := ours(t)
+	if own[language] == nil {
+		t.Fatalf("%s is missing", language)
+	}
+	for name, p := range own {
+		if !inside(name) {
+			continue
+		}
+		if name != language && !strings.HasPrefix(name, heuristics) {
+			t.Errorf("the search engine could import %s: move it to %s", name, heuristics)
+		}
+		for _, dep := range p.Deps {
+			if rest, isOurs := strings.CutPrefix(dep, module); isOurs && !inside(rest) && rest != lexicon {
+				t.Errorf("%s may not depend on %s: pass in what the rule needs", name, rest)
 			}
 		}
 	}

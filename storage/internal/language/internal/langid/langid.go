@@ -1,0 +1,135 @@
+// Package langid identifies the language of short texts by their stop words. What a capital letter or an ending says
+// about a word depends on the language, and most collections name none.
+package langid
+
+import (
+	"regexp"
+	"strings"
+	"sync"
+	"unicode"
+
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
+)
+
+// IsEnglish reports whether a text has a common word that only English has. Nearly every English question and most
+// sentences do. "is", "was", "has" and "in" are missing because they are as common in other languages. The index terms
+// of turns depend on it, so a change needs a new text.Version.
+func IsEnglish(text string) bool {
+	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return !unicode.IsLetter(r) }) {
+		isAcronym := word[len(word)-1] <= 'Z' // "IT", "WHO"
+		if len(word) > len("where") || isAcronym {
+			continue
+		}
+		switch strings.ToLower(word) {
+		case "the", "and", "with", "from", "that", "this", "it", "you", "your", "does", "did", "were", "would",
+			"what", "which", "who", "whose", "where", "when", "why", "how":
+			return true
+		}
+	}
+	return false
+}
+
+// Set is a set of the languages that have stop words here.
+type Set uint32
+
+const (
+	langEnglish Set = 1 << iota
+	langGerman
+	langSlavic
+	firstOtherLanguage
+)
+
+// slavicStopWords are the most common words of Polish, Czech, Slovak and Croatian, which have no analyzer. Several are
+// English words too, so without this list such a text could pass for English.
+const slavicStopWords = `a ale ani bez bude by byl byla bylo był była było będzie co czy da dla do ga gde gdje
+	gdy gdzie go i ich ili im jak jaka jaki jakie jako je jego jeho jej její jest jestem jsem jsou już kada kako
+	kde kdo kdy kiedy kim koja koji kto která který która które który li ma mam mi mu my má na nad ne nie
+	nije no o od on ona oni po pod pro przez przy sa sam se si się su są ta tak te ten tko to u v ve w we z za
+	ze že że`
+
+// languagesOfWord maps each stop word, as it is written in lower case, to its languages. The map is read-only.
+var languagesOfWord = sync.OnceValue(func() map[string]Set {
+	all := map[string]Set{}
+	add := func(language Set, list string) {
+		for word := range strings.FieldsFuncSeq(list, lexicon.SeparatesWords) {
+			all[word] |= language
+		}
+	}
+	add(langSlavic, slavicStopWords)
+	named := map[string]Set{"english": langEnglish, "german": langGerman}
+	next := firstOtherLanguage
+	for name, list := range lexicon.StopWordLists() {
+		language, ok := named[name]
+		if !ok {
+			language = next
+			next <<= 1
+		}
+		add(language, list)
+	}
+	return all
+})
+
+// maxGuessedWords is how many words at the beginning of a text are enough to tell its language.
+const maxGuessedWords = 32
+
+// isBeyondLatin1 reports whether a letter is one that English doesn't have even in loanwords such as "café".
+func isBeyondLatin1(r rune) bool { return r > unicode.MaxLatin1 }
+
+// Guess returns the languages of which a query and a text have the most stop words. It is empty if they have
+// none.
+func Guess(query, text string) (best Set) {
+	var votes [32]int // by the bit of each language
+	for _, s := range []string{query, text} {
+		seen := 0
+		for word := range strings.FieldsFuncSeq(s, lexicon.SeparatesWords) {
+			seen++
+			if seen > maxGuessedWords {
+				break
+			}
+			if lexicon.IsCapitalized(word) {
+				// Many names are stop words somewhere: Ben, Mia, Lena. But a query's first word that the text lacks is
+				// more likely a question word.
+				opensQuestion := seen == 1 && !strings.Contains(text, word)
+				if !opensQuestion {
+					continue
+				}
+				word = strings.ToLower(word)
+			} else if strings.ContainsFunc(word, isBeyondLatin1) {
+				votes[0]-- // against English
+			}
+			of := languagesOfWord()[word]
+			for i := 0; of>>i != 0; i++ {
+				votes[i] += int(of >> i & 1)
+			}
+		}
+	}
+	most := 1
+	for i, n := range votes {
+		switch {
+		case n > most:
+			most = n
+			best = 1 << i
+		case n == most:
+			best |= 1 << i
+		}
+	}
+	return best
+}
+
+// HasStopWord reports whether a word in lower case is a stop word of one of the languages.
+func (l Set) HasStopWord(word string) bool { return languagesOfWord()[word]&l != 0 }
+
+// MayBeEnglish reports whether English is among the languages.
+func (l Set) MayBeEnglish() bool { return l&langEnglish != 0 }
+
+// capitalizesNouns reports whether the language is German. A tie with English, as for a text with "in", is English.
+func (l Set) capitalizesNouns() bool { return l&(langGerman|langEnglish) == langGerman }
+
+// germanDeterminer matches the articles, also those that are merged with a preposition, and the other determiners.
+var germanDeterminer = regexp.MustCompile(`(?i)^(d(er|ie|as|e[mns])|am|ans|beim|im|ins|vom|zu[mr]|` +
+	`([kmds]?ein|ihr|unser|eur|dies|welch|jed|all|viel)(e[mnrs]?)?)$`)
+
+// IsCommonNounAfter reports whether a capitalized word is known to be no name, given the word before it.
+func (l Set) IsCommonNounAfter(before string) bool {
+	return l.capitalizesNouns() && germanDeterminer.MatchString(before)
+}

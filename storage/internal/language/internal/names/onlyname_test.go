@@ -1,0 +1,60 @@
+package names
+
+import "testing"
+
+func TestATextThatSharesOnlyAName(t *testing.T) {
+	for _, test := range []struct {
+		query, text string
+		want        bool
+	}{
+		{"When is Lucia's birthday?", "Lucia has two cats.", true},
+		{"lucia birthday", "Lucia has two cats.", true},
+		{"What is Priya Raman's salary?", "Priya Raman is fond of salad.", true},
+		{"Wann hat Lena Geburtstag?", "Lena hat zwei Katzen.", true},
+		{"Gdzie pracuje Anna?", "Anna ma dwa koty.", true},
+		{"Где работает Анна?", "У Анны две кошки.", true},
+		{"When is van Dyke's birthday?", "Dick van Dyke has two cats.", true},
+		{"What is Eva van der Berg's salary?", "Eva van der Berg has two cats.", true},
+		{"When is Jose's birthday?", "José has two cats.", true},
+		{"When is José's birthday?", "Jose has two cats.", true},
+		{"When did Ana and Ben marry?", "Ben and Ana have two cats.", true},
+
+		{"Who is Tom Becker?", "Tom Becker drives a red van.", false},
+		{"Wer ist Lena?", "Lena hat zwei Katzen.", false},
+		{"Lucia", "Lucia has two cats.", false},
+		{"What does Tom Becker drive?", "Tom Becker drives a red van.", false},
+		{"Where does Tom park the van?", "Tom drives the red van.", false},
+		{"How did Ana spend her days in Lisbon?", "Ana surfed in Lisbon.", false},
+		{"What did Tom buy?", "Tom bought a van.", false},
+		{"Does Ana have an allergy?", "Ana is allergic to nuts.", false},
+		{"When did Ana visit Lisbon?", "Ana went to Lisbon in May.", false},
+		{"refund policy", "Refunds are given within 30 days.", false},
+		{"Invoice due date", "Invoices must be paid in two weeks.", false},
+		{"Wo wohnt Lena?", "Lena und Jonas wohnen in Bonn.", false},
+		{"Wann beginnt der Termin?", "Der Termin ist am Montag.", false},
+		{"When is Lucia's birthday?", "The party is in May.", false},
+		{"Tesla 是哪一年去世的？", "Tesla 于 1943 年去世。", false},
+		{"", "Lucia has two cats.", false},
+	} {
+		if got := SharesOnlyName(test.query, test.text); got != test.want {
+			t.Errorf("%q and %q: got %v", test.query, test.text, got)
+		}
+	}
+}
+
+func TestATitleMayHaveTheOnlySharedName(t *testing.T) {
+	for _, test := range []struct {
+		query, text string
+		want        bool
+	}{
+		{"When is Lucia's birthday?", "Has two cats.", true},
+		{"When is Lucia's birthday?", "Her birthday is in May.", false},
+		{"Backup schedule", "It runs every night.", false},
+		{"the backup schedule", "It runs every night.", false},
+		{"", "Has two cats.", false},
+	} {
+		if got := MayShareOnlyName(test.query, test.text); got != test.want {
+			t.Errorf("%q and %q: got %v", test.query, test.text, got)
+		}
+	}
+}

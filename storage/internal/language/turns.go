@@ -1,0 +1,34 @@
+package language
+
+import "github.com/snipdb/snipdb/storage/internal/language/internal/speaker"
+
+// AnyTurn is the index term that all turns have.
+const AnyTurn = speaker.AnyTurn
+
+// IsTurn reports whether a snippet is a turn of a conversation, as "Ana: Yes, last week" is.
+func IsTurn(content string) bool {
+	_, ok := speaker.Cut(content)
+	return ok
+}
+
+// TurnTerms returns the extra index terms of a snippet, or nil if it is no turn. A change needs a new text.Version.
+func TurnTerms(content string) []string { return speaker.Terms(content) }
+
+// DocFreq returns how many snippets have an index term.
+type DocFreq func(term string) (int, error)
+
+// CountTurns returns the statistics that Parse needs for a query. Without turns, it calls docFreq only once.
+func CountTurns(query string, docFreq DocFreq) (map[string]int, error) {
+	return speaker.Count(query, docFreq)
+}
+
+// Passages calls more with consecutive snippets around some of those that have a term, until it returns false.
+type Passages = speaker.Passages
+
+// CountExchanges adds to the counts of CountTurns how often the labels that a query names alternate with others.
+func CountExchanges(query string, counts map[string]int, passages Passages) error {
+	return speaker.CountExchanges(query, counts, passages)
+}
+
+// MayAlternate reports whether the passage around a snippet is worth reading for CountExchanges.
+func MayAlternate(content string) bool { return speaker.MayAlternate(content) }

@@ -1,0 +1,100 @@
+package text
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/storage/internal/language"
+	"github.com/snipdb/snipdb/storage/internal/lexicon"
+)
+
+// This file connects queries and the correction of typos to the rules about names, which are in package language.
+
+// Names are the words of a query that may be names.
+type Names language.Names
+
+// NamesIn returns the capitalized words of a query. There are none if the collection's analyzer is for a language other
+// than English, because that may capitalize all nouns, or inflect its names.
+func NamesIn(analyzer, query string) Names {
+	if analyzer != englishName && stemmers[analyzer] != nil {
+		return nil
+	}
+	return Names(language.NamesIn(query))
+}
+
+// MixedUpIn reports whether a text lacks one of the names, and has another name that is one edit away from it.
+func (names Names) MixedUpIn(s string) bool { return language.Names(names).MixedUpIn(s) }
+
+// MayBeMixedUpIn is like MixedUpIn, but also true if the text's word may be either another name or another form.
+func (names Names) MayBeMixedUpIn(s string) bool { return language.Names(names).MayBeMixedUpIn(s) }
+
+// SharesOnlyName reports whether a text has a name of a query, and none of the words that say what the query asks about
+// that name.
+func SharesOnlyName(query, s string) bool { return language.SharesOnlyName(query, s) }
+
+// MayShareOnlyName is like SharesOnlyName, but also true if a title could supply the name.
+func MayShareOnlyName(query, s string) bool { return language.MayShareOnlyName(query, s) }
+
+// markNames marks the clauses of the query's names. It is for analyzers that expand a word to its other forms.
+func (p *parser) markNames(query string) {
+	if p.analyzer.stem != nil {
+		return
+	}
+	language.EachSureName(query, func(word string) {
+		if at, ok := p.seen[clauseKey{terms: p.analyzer.fold(word)}]; ok {
+			p.query.Clauses[at].Name = true
+		}
+	})
+}
+
+// maxNameTexts is how many snippets are read to see whether a word occurs in lower case.
+const maxNameTexts = 16
+
+// isName reports whether some snippets and their titles have a term only with a capital letter.
+func (s *search) isName(term string, numbers []uint64) (bool, error) {
+	for _, number := range numbers {
+		for _, read := range []func(uint64) (string, error){s.Text, s.Title} {
+			if read == nil {
+				continue
+			}
+			content, err := read(number)
+			if err != nil {
+				return false, err
+			}
+			if s.Analyzer.hasInLowerCase(content, term) {
+				return false, nil
+			}
+		}
+	}
+	return true, nil
+}
+
+// hasInLowerCase reports whether a text has a term as a word without a capital letter. A part of an address, a path or
+// an identifier doesn't count, because names are in lower case there too.
+func (a *Analyzer) hasInLowerCase(s, term string) (found bool) {
+	a.Each(s, func(w Token) {
+		if found { // Each can't be stopped
+			return
+		}
+		isTerm := w.Kind != Variant && string(w.Text) == term
+		if !isTerm || lexicon.IsCapitalized(s[w.From:]) {
+			return
+		}
+		before := s[max(w.From-1, 0):w.From]
+		after := s[w.To:min(w.To+2, len(s))] // two bytes tell the dot in maria.org from the end of a sentence
+		inAddress := len(after) == 2 && after[0] == '.' && ascii[after[1]] != 0
+		connected := strings.ContainsAny(before+after[:min(len(after), 1)], "@/_") || before == "."
+		found = !inAddress && !connected
+	})
+	return found
+}
+
+// capitalize returns a folded word with a capital letter, if that is folded to the same letter again.
+func capitalize(word string) string {
+	first, size := utf8.DecodeRuneInString(word)
+	if upper := unicode.ToUpper(first); unicode.ToLower(upper) == first {
+		return string(upper) + word[size:]
+	}
+	return word
+}
