@@ -22,7 +22,7 @@ const (
 // "Backup and restore" have both words, so BM25 and the vectors prefer the shortest, and a list of commands loses.
 const sectionBoost = 2
 
-// Place is where a snippet is.
+// Place locates a snippet by its document and its index in that document.
 type Place struct {
 	Document string
 	Index    int
@@ -82,7 +82,7 @@ func (r *Ranking) addContext(hits []Scored) error {
 		}
 	}
 	scaleToOne(hits)
-	sortHits(hits[:targets]) // the others were behind these already
+	sortHits(hits[:targets]) // the remaining hits already had lower scores
 	return nil
 }
 

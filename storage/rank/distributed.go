@@ -109,13 +109,13 @@ func ScatterGather(
 // coordinator is the Source that merges the candidates of all shards. It gives each hit a global number: the hit's
 // number in its shard, times the number of shards, plus the shard's position in the list.
 type coordinator struct {
-	ctx      context.Context // that of ScatterGather, which the coordinator doesn't outlive
+	ctx      context.Context // ScatterGather's context, which the coordinator doesn't outlive
 	q        *snippet.Search
 	shards   []Shard
 	validate func() (retry bool, err error) // nil once the shards' states are validated
 	totals   Counts
 	created  snippet.Period        // limits the lists, if it is bounded
-	lists    []*Candidates         // the newest of each shard
+	lists    []*Candidates         // each shard's latest lists
 	depth    int                   // the lists contain this many of the globally best hits
 	hits     map[uint64]*Candidate // of these and all earlier lists, by global number
 	missed   bool                  // a list within a period wasn't exact

@@ -74,7 +74,7 @@ func (r *Ranking) outranks(fact Scored, rivals []Scored) (bool, error) {
 	}
 	ownCosine, _ := r.cosineWithoutNames(fact)
 	for _, rival := range rivals {
-		// A snippet that has no vector yet can't be compared, and keeps its place.
+		// A snippet that has no vector yet can't be compared, and keeps its rank.
 		cosine, embedded := r.cosineWithoutNames(rival)
 		if !embedded || r.aboveBaseline(ownCosine) <= factShare*r.aboveBaseline(cosine) {
 			return false, nil

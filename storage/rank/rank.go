@@ -91,7 +91,7 @@ func (t *Top) tie(hit Scored) {
 	}
 }
 
-// sink moves a hit down to its place in the heap.
+// sink moves a hit down to its position in the heap.
 func (t *Top) sink(at int) {
 	hit := t.hits[at]
 	for {

@@ -44,7 +44,7 @@ func sCurve(cosine, baseline, half float64) float64 {
 
 // The highest relevance of a hit that a name makes seem more relevant than it may be.
 const (
-	// MixUpRelevance makes a hit weak that has a similar name in place of one of the query's.
+	// MixUpRelevance makes a hit weak that has a similar name instead of one of the query's.
 	MixUpRelevance = 0.45
 	// CorrectedNameRelevance is for a hit that may be related, but is no good match. The query's name was corrected to
 	// the hit's, or may be another form of it; or a name is all that the two share.

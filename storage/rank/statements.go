@@ -46,7 +46,7 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 		}
 		counts := traits.IsTurn()
 		if traits&BySpeaker != 0 {
-			// Each turn of the speaker matches the query by its label. A weak one must not take a statement's place.
+			// Each turn of the speaker matches the query by its label. A weak one must not crowd out a statement.
 			relevance, err := r.Relevance(hit)
 			if err != nil {
 				return nil, err

@@ -12,7 +12,7 @@ import (
 // foundDocument is a document and what a search knows about it.
 type foundDocument struct {
 	*snippet.Document
-	// indexes maps the numbers of its snippets to their indexes. It is nil until place needs it.
+	// indexes maps the numbers of its snippets to their indexes. It is nil until currentIndex needs it.
 	indexes map[uint64]int
 }
 
@@ -80,7 +80,7 @@ func (x *searcher) hit(hit rank.Scored) (*snippet.Hit, error) {
 	return shown, x.readHit(shown, hit)
 }
 
-// readHit is hit, into memory of the caller.
+// readHit is like hit, but fills in the caller's struct.
 func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	t, err := x.text(hit.Number)
 	if err != nil {
@@ -91,7 +91,7 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	if err != nil {
 		return err
 	}
-	index, err := x.place(d, hit.Number, t.Index)
+	index, err := x.currentIndex(d, hit.Number, t.Index)
 	if err != nil {
 		return err
 	}
@@ -125,9 +125,9 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	return nil
 }
 
-// place returns the index of a snippet in its document. written is the index that is stored with its text, which is out
-// of date if an edit of the document has moved the snippet since.
-func (x *searcher) place(d *foundDocument, number uint64, written int) (int, error) {
+// currentIndex returns the index of a snippet in its document. written is the index that is stored with its text, which
+// is out of date if an edit of the document has moved the snippet since.
+func (x *searcher) currentIndex(d *foundDocument, number uint64, written int) (int, error) {
 	if !d.Moved {
 		return written, nil
 	}

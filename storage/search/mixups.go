@@ -46,7 +46,7 @@ func (x *searcher) names() text.Names {
 	return *x.queryNames
 }
 
-// capForSimilarName returns the highest relevance of a text that may have a similar name in place of one of the
+// capForSimilarName returns the highest relevance of a text that may have a similar name instead of one of the
 // query's, such as Kirsten for Kristen.
 func (x *searcher) capForSimilarName(content string) float64 {
 	if !x.names().MayBeMixedUpIn(content) {

@@ -60,7 +60,7 @@ func (r ranked) Vector(hit rank.Scored) (snippet.Vector, error) {
 // has neighbours. So it reads nothing if the collection has no such document, and only the first few hits if none of
 // these is in one.
 func (r ranked) Places(hits []rank.Scored, few int) ([]rank.Place, error) {
-	if r.x.words.OneSnippetEach(r.x.view.Index()) {
+	if r.x.textIndex.OneSnippetEach(r.x.view.Index()) {
 		return nil, nil
 	}
 	docs := map[string]*foundDocument{} // of the first few hits, with several snippets
@@ -87,7 +87,7 @@ func (r ranked) Places(hits []rank.Scored, few int) ([]rank.Place, error) {
 			if places[i].BeginsNamedSection, err = r.x.beginsNamedSection(hit.Number, t); err != nil {
 				return nil, err
 			}
-			if places[i].Index, err = r.x.place(d, hit.Number, t.Index); err != nil {
+			if places[i].Index, err = r.x.currentIndex(d, hit.Number, t.Index); err != nil {
 				return nil, err
 			}
 		}

@@ -96,12 +96,12 @@ type searcher struct {
 	coll    *snippet.Collection // nil: there is no such collection
 	q       *snippet.Search
 
-	// words is the collection's text index. Every search has it, because it also counts snippets and vectors.
-	words *textindex.Search
+	// textIndex is the collection's text index. Every search has it, because it also counts snippets and vectors.
+	textIndex *textindex.Search
 	// counts are those of the searched owners together.
 	counts textindex.Counts
-	// known are the searched owners that have ever had a document. It is nil if the whole collection is searched.
-	known []snippet.Owner
+	// knownOwners are the searched owners that have ever had a document, or nil if the whole collection is searched.
+	knownOwners []snippet.Owner
 
 	// index and textQuery are nil in a search by vector.
 	index      *text.Index
@@ -118,7 +118,7 @@ type searcher struct {
 	// traits of hits by snippet number.
 	understanding rank.Understanding
 	traits        map[uint64]rank.Traits
-	// labels caches what settleLabel has looked up.
+	// labels caches what resolveLabel has looked up.
 	labels language.Labels
 
 	// The documents read so far, by id and by the numbers of snippets.
@@ -165,9 +165,9 @@ func (x *searcher) prepare() error {
 	if err != nil {
 		return err
 	}
-	x.words = words
+	x.textIndex = words
 	x.counts = words.Counts
-	x.known = words.Known
+	x.knownOwners = words.Known
 	if x.q.Mode != snippet.ByVector {
 		if err := x.prepareText(words); err != nil {
 			return err
@@ -179,7 +179,7 @@ func (x *searcher) prepare() error {
 	return nil
 }
 
-// result returns what the search finds, with a warning if that is nothing.
+// result returns the hits of the search, or a warning if there are none.
 func (x *searcher) result() (*snippet.SearchResult, error) {
 	if x.coll == nil {
 		return nil, nil
@@ -221,7 +221,7 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 		return nil, err
 	}
 	defer x.permit.release()
-	result := &snippet.SearchResult{Exact: x.exactly()}
+	result := &snippet.SearchResult{Exact: x.isExact()}
 	if len(x.q.Vector) > 0 {
 		result.Unembedded = uint64(x.counts.Snippets - x.counts.Embedded)
 	}
@@ -235,7 +235,7 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	result.Exact = x.exactly() // only the ranking shows whether it took a shortcut
+	result.Exact = x.isExact() // only the ranking shows whether it was approximate
 	page := hits[min(x.q.Offset, len(hits)):min(end, len(hits))]
 	result.Hits = make([]snippet.Hit, len(page))
 	for i, hit := range page {
@@ -243,15 +243,15 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 			return nil, err
 		}
 	}
-	if v, ok := x.view.(prefetcher); ok && len(x.known) == 1 {
+	if v, ok := x.view.(prefetcher); ok && len(x.knownOwners) == 1 {
 		// This runs under the owner's permit, so other owners don't pay for it. The result doesn't depend on it.
-		_ = v.Prefetch(x.ctx, x.coll.ID, x.known[0], x.counts.Snippets)
+		_ = v.Prefetch(x.ctx, x.coll.ID, x.knownOwners[0], x.counts.Snippets)
 	}
 	return result, nil
 }
 
-// exactly reports whether no hit was missed.
-func (x *searcher) exactly() bool {
+// isExact reports whether no hit was missed.
+func (x *searcher) isExact() bool {
 	phrasesUnverified := x.index != nil && x.index.Partial
 	return !x.approximated && !x.outdated && !phrasesUnverified
 }

@@ -22,7 +22,7 @@ func (x *searcher) beginsNamedSection(number uint64, t Text) (bool, error) {
 	if d.Title == string(path) || d.SnippetCount == 1 {
 		return false, nil
 	}
-	index, err := x.place(d, number, t.Index)
+	index, err := x.currentIndex(d, number, t.Index)
 	if err != nil {
 		return false, err
 	}

@@ -132,7 +132,7 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 		Snippets: x.counts.Snippets,
 		Embedded: x.counts.Embedded,
 		Outdated: x.outdated,
-		Exact:    x.exactly(),
+		Exact:    x.isExact(),
 	}
 	x.merged = true
 	if x.index != nil && x.textQuery == nil { // usually Count has parsed it
@@ -176,10 +176,10 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 	if lists.Whole, err = x.candidates(whole); err != nil {
 		return err
 	}
-	if err = x.placeAll(lists.Near, lists.Match, lists.Whole); err != nil {
+	if err = x.correctIndexes(lists.Near, lists.Match, lists.Whole); err != nil {
 		return err
 	}
-	lists.Exact = x.exactly()
+	lists.Exact = x.isExact()
 	if len(nearest)+len(matching) == 0 {
 		lists.Warning, err = x.warning()
 	}
@@ -263,7 +263,7 @@ func (x *searcher) readSortKey(candidate *rank.Candidate) error {
 		return err
 	}
 	candidate.ID = string(t.DocumentID)
-	candidate.Index = t.Index // placeAll corrects it where that matters
+	candidate.Index = t.Index // correctIndexes corrects it where that matters
 	if score, ok := x.textScores.of(candidate.Number); ok {
 		candidate.Text = &score
 	}
@@ -277,10 +277,10 @@ func (x *searcher) readSortKey(candidate *rank.Candidate) error {
 	return err
 }
 
-// placeAll corrects the indexes of candidates, whose snippets may have moved since their texts were written. That costs
-// a read of the document, and an index is only compared with others of the same document, to break a tie or to find
-// neighbours. So a document's only candidate is left as it is.
-func (x *searcher) placeAll(sides ...[]rank.Candidate) error {
+// correctIndexes corrects the indexes of candidates, whose snippets may have moved since their texts were written. That
+// costs a read of the document, and an index is only compared with others of the same document, to break a tie or to
+// find neighbours. So a document's only candidate is left as it is.
+func (x *searcher) correctIndexes(sides ...[]rank.Candidate) error {
 	firstNumber := map[string]uint64{} // by document id
 	hasSeveral := map[string]bool{}
 	for _, side := range sides {
@@ -307,7 +307,7 @@ func (x *searcher) placeAll(sides ...[]rank.Candidate) error {
 			if err != nil {
 				return err
 			}
-			if candidate.Index, err = x.place(d, candidate.Number, candidate.Index); err != nil {
+			if candidate.Index, err = x.currentIndex(d, candidate.Number, candidate.Index); err != nil {
 				return err
 			}
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // This file finds out whether a label is a speaker's where one snippet doesn't show it. Each shard looks only at its
-// own snippets, so several shards may decide otherwise than one would.
+// own snippets, so several shards may decide differently from a single one.
 
 // A search reads up to maxPassages passages for a label, each of up to passageSnippets snippets. It gives up
 // after maxSkipped snippets that aren't worth a passage.
@@ -84,7 +84,7 @@ func (x *searcher) passageOf(number uint64) ([]uint64, error) {
 	if d.SnippetCount == 1 {
 		return []uint64{number}, nil
 	}
-	index, err := x.place(d, number, t.Index)
+	index, err := x.currentIndex(d, number, t.Index)
 	if err != nil {
 		return nil, err
 	}
@@ -92,8 +92,8 @@ func (x *searcher) passageOf(number uint64) ([]uint64, error) {
 	return x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, from, min(from+passageSnippets, d.SnippetCount))
 }
 
-// settleLabel changes the trait Labelled to ByOther if the other snippets with that label show a speaker.
-func (x *searcher) settleLabel(traits rank.Traits, content string) (rank.Traits, error) {
+// resolveLabel changes the trait Labelled to ByOther if the other snippets with that label show a speaker.
+func (x *searcher) resolveLabel(traits rank.Traits, content string) (rank.Traits, error) {
 	if traits&rank.Labelled == 0 || len(x.understanding.Speakers) == 0 {
 		return traits, nil
 	}

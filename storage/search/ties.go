@@ -14,7 +14,7 @@ func (x *searcher) first(top *rank.Top, want int) ([]rank.Scored, error) {
 	return x.firstOf(hits, cut, want)
 }
 
-// firstOf is first for a sorted list. cut says that the list doesn't have all hits with the score of the last.
+// firstOf is like first, for a sorted list. cut means that the list lacks some hits that are tied with its last.
 func (x *searcher) firstOf(hits []rank.Scored, cut bool, want int) ([]rank.Scored, error) {
 	// Ordering ties costs a read for each. A fusion by scores gives the same result in any order, but reciprocal rank
 	// fusion doesn't, and a coordinator needs sorted lists to merge them.
@@ -83,7 +83,7 @@ func (x *searcher) sortByID(hits []rank.Scored) error {
 		if err != nil {
 			return err
 		}
-		if list[i].index, err = x.place(d, list[i].Number, list[i].index); err != nil {
+		if list[i].index, err = x.currentIndex(d, list[i].Number, list[i].index); err != nil {
 			return err
 		}
 	}

@@ -66,7 +66,7 @@ func (x *searcher) created(p snippet.Period) (firstMs, lastMs *int64, err error)
 	if !ok {
 		return nil, nil, nil
 	}
-	owners := x.known
+	owners := x.knownOwners
 	if owners == nil {
 		owners = []snippet.Owner{{}} // the zero owner stands for the whole collection
 	}
@@ -100,7 +100,7 @@ func (x *searcher) traitsOf(hit rank.Scored) (rank.Traits, error) {
 		}
 		title = d.Title
 	}
-	traits, err := x.settleLabel(x.understanding.TraitsOf(title, content), content)
+	traits, err := x.resolveLabel(x.understanding.TraitsOf(title, content), content)
 	if err != nil {
 		return 0, err
 	}

@@ -62,10 +62,10 @@ func (x *searcher) prepareVectors() error {
 		return nil
 	}
 	allowed := (x.q.Approximate || x.coll.Approximate) && !x.q.Exact
-	wholeCollection := x.known == nil // the approximate index can't be limited to the rows of some owners
+	wholeCollection := x.knownOwners == nil // the approximate index can't be limited to the rows of some owners
 	x.approximate = allowed && wholeCollection && vectorcache.CanApproximate(x.coll)
-	request := vectorcache.Request{Collection: x.coll, Owners: x.known, Vectors: x.counts.Embedded,
-		OwnerCount: int64(len(x.known)), Index: x.view.Index(), Approximate: x.approximate}
+	request := vectorcache.Request{Collection: x.coll, Owners: x.knownOwners, Vectors: x.counts.Embedded,
+		OwnerCount: int64(len(x.knownOwners)), Index: x.view.Index(), Approximate: x.approximate}
 	if wholeCollection {
 		request.OwnerCount = x.counts.Owners()
 	}
@@ -168,7 +168,7 @@ const firstTier = 10
 // own. A tier drops what it finds of the vectors that an earlier tier has missed, so that the scores stay sorted.
 func (x *searcher) nearestInTiers(want int) (hits []rank.Scored, err error) {
 	for end := firstTier; len(hits) < want; end *= 10 {
-		k := end + (end-firstTier)/10 // some more, in place of those that are dropped
+		k := end + (end-firstTier)/10 // a tenth more, to make up for dropped hits
 		matches, ok, err := x.filteredCache().Approximate(x.ctx, k, vector.Thorough)
 		if err != nil {
 			return nil, err
@@ -311,10 +311,10 @@ func (x *searcher) scanStored(top *rank.Top) error {
 	}
 	defer end()
 	owners := []*snippet.Owner{nil} // nil stands for the whole collection
-	if x.known != nil {
+	if x.knownOwners != nil {
 		owners = nil
-		for i := range x.known {
-			owners = append(owners, &x.known[i])
+		for i := range x.knownOwners {
+			owners = append(owners, &x.knownOwners[i])
 		}
 	}
 	for _, owner := range owners {
@@ -355,8 +355,8 @@ func (x *searcher) vectorOf(number uint64) (snippet.Vector, error) {
 		}
 		return x.view.Vector(x.coll.ID, x.owners[owner], number)
 	}
-	if len(x.known) == 1 {
-		return x.view.Vector(x.coll.ID, x.known[0], number)
+	if len(x.knownOwners) == 1 {
+		return x.view.Vector(x.coll.ID, x.knownOwners[0], number)
 	}
 	d, err := x.document(number)
 	if err != nil || d == nil {

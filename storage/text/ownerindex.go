@@ -107,7 +107,7 @@ func (x *OwnerIndex) Delete(number, position uint64) {
 }
 
 // Compact makes the postings of each term adjacent, so that following a list doesn't miss the CPU cache at every step.
-// It also frees unused capacity. No search may have the index yet.
+// It also frees unused capacity. Call it before any search uses the index.
 func (x *OwnerIndex) Compact() {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -85,7 +85,7 @@ func (s *OwnerSpan) AddSkips() error {
 		if !ok {
 			return errPostings
 		}
-		// An owner may continue from the previous chunk. A skip to that place would miss its first postings.
+		// An owner may continue from the previous chunk. A skip to that offset would miss its first postings.
 		if since >= skipInterval && owner != previous {
 			skips = append(skips, skip{owner, uint32(len(s.Chunks) - len(rest))})
 			since = 0

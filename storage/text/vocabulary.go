@@ -112,7 +112,7 @@ func (v *Vocabulary) neighbours(word string) []string {
 	var prefix uint64
 	factor := hashBase
 	for i := 0; i <= n; i++ {
-		// These are the hashes of the word with a gap at i, either before letters[i] or in its place. Each letter of
+		// These are the hashes of the word with a gap at i, either before letters[i] or replacing it. Each letter of
 		// the alphabet then fills the gap.
 		inserted := prefix + factor*suffixes[i]
 		replaced := prefix + factor*suffixes[i+1]

@@ -52,7 +52,7 @@ func readDigits(first, second, third, separator string) (d Date, ok bool) {
 	var month, day string
 	swappable := false
 	switch {
-	case year(first) != 0: // no language goes on with the day
+	case year(first) != 0: // if the year comes first, the month comes second
 		d.Year = year(first)
 		month = second
 		day = third

@@ -30,7 +30,7 @@ type monthName struct {
 
 // table has all languages but English and those of numbered.go. It is read-only.
 type table struct {
-	// names are by their folded words, with a space between two.
+	// names is keyed by the folded words of a name, joined by spaces.
 	names map[string][]monthName
 	// monthsOfWord has, for the longest word of each name, a bit for each month that it may stand for.
 	monthsOfWord     map[string]uint16
@@ -95,7 +95,7 @@ func phrases(list string) (items []string) {
 	return items
 }
 
-// inflect returns a name, and its forms with each ending after its last letter or in place of it. Some of these forms
+// inflect returns a name, and its forms with each ending after its last letter or instead of it. Some of these forms
 // aren't words, which does no harm.
 func inflect(name string, endings []string) []string {
 	forms := []string{name}

@@ -89,7 +89,7 @@ func (t *text) skipFiller(l *language, i, step int) int {
 // maxOrdinalRunes is the length of the ending of an ordinal: "1er", "1º", "3-го", "3:e".
 const maxOrdinalRunes = 3
 
-// take sets the day or the year, as a letter of language.order says, if the word at i is one.
+// take parses the word at i as the day (field 'd') or the year ('y'), and reports whether it is valid.
 func (r *reading) take(field byte, word string, i int) bool {
 	if field == 'y' {
 		r.Year = year(strings.TrimRightFunc(word, unicode.IsLetter)) // "2023г"
@@ -124,7 +124,7 @@ func (t *text) isPlausible(r reading) bool {
 	case r.name.prepositions == nil && unicode.Is(unicode.Latin, initial):
 		return isFull // in the less common languages: "Mac 2019" isn't the Malay March
 	case looksLikeName && r.Day == 0:
-		// Months are often capitalized against the rule. Believe that with a year, and a preposition or a filler.
+		// Accept a wrongly capitalized month only if it has a year, and a preposition or a filler.
 		hasFiller := r.end-r.first > 2
 		return r.Year != 0 && (hasFiller || endsIn(t.keys[:r.first], r.name.prepositions[inMonth]))
 	}

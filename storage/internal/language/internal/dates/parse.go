@@ -32,7 +32,7 @@ type found struct {
 	// lastDay is the end of a range within the month that begins with Day, or 0.
 	lastDay  int
 	from, to int // the offsets in text.s
-	// before are the folded words before it, and written are its own.
+	// before are the folded words before it, and written are the words of the date itself.
 	before, written []string
 	// languages are those in which the words are this date, English first. A numbered date has none.
 	languages []*language
@@ -92,7 +92,7 @@ func (t *text) key(i int) string {
 // hasDot reports whether a dot follows a word.
 func (t *text) hasDot(i int) bool { return strings.HasPrefix(t.s[t.words[i].to:], ".") }
 
-// found returns the date that the words from first to before end are in a language.
+// found returns a date that a language has read from the words in [first, end).
 func (t *text) found(d Date, first, end int, l *language) found {
 	f := found{Date: d, from: t.words[first].from, to: t.words[end-1].to, before: t.keys[:first]}
 	f.languages = []*language{l}

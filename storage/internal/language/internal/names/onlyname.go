@@ -47,7 +47,7 @@ func MayShareOnlyName(query, s string) bool {
 }
 
 // wordsFoundAsNames returns the words of a query, and where a text has them as names. It returns nil if the query has
-// no name, if the text has one of its other words, or if it lacks none.
+// no name, if the text has one of its other words, or if the text has all its content words.
 func wordsFoundAsNames(query, s string) []askedWord {
 	if strings.ContainsFunc(query, lexicon.Unspaced) { // its words can't be told apart, so none would seem to be shared
 		return nil

@@ -65,8 +65,8 @@ func CountExchanges(query string, counts map[string]int, passages Passages) erro
 	return nil
 }
 
-// MayAlternate reports whether a snippet has a turn that can make its label count in CountExchanges. One in lower
-// case, as the entries of a glossary have, never does, so its neighbours needn't be read.
+// MayAlternate reports whether a snippet has a turn that can make its label count in CountExchanges. A label in
+// lower case, as in a glossary, never counts, so its neighbours needn't be read.
 func MayAlternate(snippet string) bool {
 	for line := range firstLines([]string{snippet}) {
 		if t, ok := Cut(line); ok && !isLowerCase(t.Label) {

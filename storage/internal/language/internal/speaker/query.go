@@ -15,8 +15,8 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/language/internal/langid"
 )
 
-// Count returns the document frequencies that Named needs, by term, without those that are 0. docFreq returns one.
-// If there are no turns, it is called only once.
+// Count returns the document frequencies that Named needs, by term, without those that are 0.
+// If there are no turns, docFreq is called only once.
 func Count(query string, docFreq func(term string) (int, error)) (map[string]int, error) {
 	// Most collections have no turns, and nearly every query has a candidate, so the turns are counted first.
 	turns, err := docFreq(AnyTurn)
@@ -26,7 +26,7 @@ func Count(query string, docFreq func(term string) (int, error)) (map[string]int
 	return count(candidates(norm.NFC.String(query)), turns, docFreq)
 }
 
-// count is Count for some candidates, among snippets with so many turns.
+// count is Count for some candidates, given the number of turns.
 func count(list []candidate, turns int, docFreq func(term string) (int, error)) (_ map[string]int, err error) {
 	if len(list) == 0 || turns == 0 {
 		return nil, nil
@@ -99,8 +99,8 @@ func (c candidate) isAmongTalkers(counts map[string]int) bool {
 	return own >= 3 && 10*questions >= turns && !onlyAsk(turns, questions)
 }
 
-// Speaks reports whether a label is that of a speaker, by the signs that need no other snippet to be read. docFreq
-// counts among so many snippets.
+// Speaks reports whether a label is that of a speaker, by the signs that need no other snippet to be read. snippets
+// is the number of snippets among which docFreq counts.
 func Speaks(label string, snippets int64, docFreq func(term string) (int, error)) (bool, error) {
 	for _, word := range Words(label) { // the first word stands for the label
 		c := candidate{word: word, capitalized: word != strings.ToLower(word)}
@@ -117,7 +117,7 @@ func Speaks(label string, snippets int64, docFreq func(term string) (int, error)
 }
 
 // Named returns the speakers that a query names, as it writes them but without case endings, and the query without
-// their names. counts are those of Count and CountExchanges, among so many snippets.
+// their names. counts are those of Count and CountExchanges, and snippets is the number of searched snippets.
 func Named(query string, counts map[string]int, snippets int64) (speakers []string, rest string) {
 	if len(counts) == 0 {
 		return nil, query

@@ -36,7 +36,7 @@ func spokenTerm(word string) string   { return turnsTerm(word) + ":" }
 func questionTerm(word string) string { return turnsTerm(word) + ":?" }
 
 // prefixTerm is the term of the labels that begin like a word in a script without spaces. A name may be anywhere in a
-// query in such a script, and this term rules out most places with one lookup each.
+// query in such a script, and this term rules out most offsets with one lookup each.
 func prefixTerm(word string) string { return ":" + firstRunes(word, 2) + ":*" }
 
 // Terms returns the extra terms of a snippet for the text index. They depend on no other snippet, so an index is the
