@@ -10,6 +10,7 @@
 //	digits.go        dates in digits alone
 //	ranges.go        two days that share their month
 //	relative.go      the words for another year, which rule out a date without a year
+//	unreadable.go    years that are written but can't be read, which rule it out too
 //	languages.go     reads months.txt, which the command in generate makes from CLDR
 //	prepositions.go  the words that show a month to be a time and not a name, which CLDR doesn't have
 package dates
@@ -92,7 +93,8 @@ func when(query string) (list []found) {
 			list = append(list, f)
 		}
 	}
-	return slices.DeleteFunc(list, func(f found) bool { return f.Year == 0 && t.speaksOfOtherYear(f) })
+	unread := t.lacksWrittenYear(all, list)
+	return slices.DeleteFunc(list, func(f found) bool { return f.Year == 0 && (unread || t.speaksOfOtherYear(f)) })
 }
 
 // opensRange reports whether a date and the next one are the ends of a range.
@@ -165,8 +167,17 @@ func AnyIn(text string, list []Date) bool {
 	if !slices.ContainsFunc(list, func(d Date) bool { return d.mayBeIn(text) }) {
 		return false
 	}
-	named := split(text).parse()
-	return slices.ContainsFunc(named, func(f found) bool { return slices.ContainsFunc(list, f.within) })
+	t := split(text)
+	named := t.parse()
+	for _, f := range named {
+		for _, d := range list {
+			assumesYear := f.Year == 0 && d.Year != 0
+			if f.within(d) && (!assumesYear || !t.hasUnreadYear(f, named)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mayBeIn is much quicker than parsing, and rules out most texts.

@@ -141,6 +141,92 @@ func TestADateInARelativeYearIsNotGuessed(t *testing.T) {
 	})
 }
 
+// These are the languages that the manual promises.
+func TestADayInEachLanguage(t *testing.T) {
+	for language, layout := range map[string]string{
+		"Arabic":     "في 17 مارس %s",
+		"Catalan":    "el 17 de març del %s",
+		"Chinese":    "%s年3月17号",
+		"Croatian":   "17. ožujka %s.",
+		"Czech":      "17. března %s",
+		"Dutch":      "op 17 maart %s",
+		"English":    "on March 17, %s",
+		"Finnish":    "17. maaliskuuta %s",
+		"French":     "le 17 mars %s",
+		"German":     "am 17. März %s",
+		"Greek":      "17 Μαρτίου %s",
+		"Hebrew":     "17 במרץ %s",
+		"Hindi":      "17 मार्च %s को",
+		"Hungarian":  "%s. március 17-én",
+		"Italian":    "il 17 marzo %s",
+		"Japanese":   "%s年3月17日に",
+		"Korean":     "%s년 3월 17일에",
+		"Malay":      "17 Mac %s",
+		"Polish":     "17 marca %s r.",
+		"Portuguese": "em 17 de março de %s",
+		"Russian":    "17 марта %s года",
+		"Spanish":    "el 17 de marzo de %s",
+		"Swedish":    "den 17 mars %s",
+		"Turkish":    "17 Mart %s'te",
+		"Ukrainian":  "17 березня %s року",
+		"Vietnamese": "ngày 17 tháng 3 năm %s",
+	} {
+		for year, want := range map[string]string{"2023": "2023-03-17 2023-03-18", "2566": "", "1850": "", "23": ""} {
+			query := strings.Replace(layout, "%s", year, 1)
+			if got := period(query); got != want {
+				t.Errorf("%s: %q is %q, want %q", language, query, got, want)
+			}
+		}
+	}
+}
+
+func TestADateWithAnUnreadableYearIsNoDate(t *testing.T) {
+	expectPeriods(t, map[string][]string{
+		"": {
+			// Eras.
+			"ซื้ออะไร 17 มีนาคม 2566", "17 มีนาคม ค.ศ. 2023", "17 มีนาคม พ.ศ.2566 ซื้ออะไร", "17 มีนาคม พุทธศักราช 2566",
+			"พ.ศ. 2566 วันที่ 17 มีนาคม", "17 มี.ค. 66", "17 มีนาคม พ.ศ. 66", "17 مارس 1444هـ", "on 15 March 44 BC",
+			"on March 15, 44 BC", "on 17 March AD 1066", "on 17 March, A.D. 461", "on 17 March 4 BC", "令和元年3月5日",
+			"令和5年の3月", "癸卯年3月", "令和5年3月から5月まで", "3月5日 2566",
+			// Other digits.
+			"๑๗ มีนาคม ๒๕๖๖", "۱۷ مارس ۱۴۰۱", "17 במרץ תשפ״ג", "17 ማርች ፳፻፲፭", "il 17 marzo MMXXIII",
+			// Short years, and those out of range.
+			"on 17 March '23", "on March 17, ’23 in Rome", "in March '23", "in March of '99", "im März 23",
+			"Was hat Ana am 17. März 23 gekauft?", "17 марта 23г.", "in March 1850", "on 25 December 800",
+			"on 17 March 20233", "in March 2022/23", "on 17 March (1850)",
+			// The year stands where the parser doesn't expect it.
+			"on 17 March in 1850", "on 17 March of the year 2023", "In 1850, who came on 17 March?", "2023, 17 April",
+			"2023 yılında 17 Mart", "2023 में 17 मार्च", "3月17日, 2023",
+			// Ranges.
+			"between March and May 1850", "on March 3–5, 1850", "vom 3. bis 5. März 1850",
+		},
+		"2023-01-01 2024-01-01": {"In 2023, who came on 17 March?", "on 17 March in 2023", "2023年的3月17日"},
+		"2023-05-01 2023-06-01": {"in March 1850 or May 2023"},
+		"2025-12-01 2026-03-01": {"from December 2025 to February", "2025年12月到2月"},
+		"2026-03-17 2026-03-18": {
+			// These numbers are no years.
+			"on 17 March at 1400", "on 17 March 10:30", "on 17 March 10 am", "on 17 March 10am", "le 17 mars 14h",
+			"am 17. März 14 Uhr", "am 17. März 14.30", "Wer hat am 17. März 300 Euro bezahlt?", "On March 17, 20 people came",
+			"Who paid invoice 4711 on 17 March?", "on 17 March for 2500 euros", "on 17 March in room 1204",
+			"on 17 March $2500", "on 17 March 12,500 came", "Who spoke of the 2024 budget on 17 March?",
+			"on 17 March in 20 minutes", "Rechnung 4711, 17. März", "3月17日10点", "今年的3月17日", "17 มีนาคม",
+			"17 มีนาคม ซื้อ 20 เล่ม",
+		},
+		"2026-03-17 2026-04-21": {"on 17 March, 20 April"},
+	})
+}
+
+func TestATextWithAnUnreadableYearNamesOnlyADateWithoutAYear(t *testing.T) {
+	for _, text := range []string{"born on 8 May 1850", "8 พฤษภาคม 2566", "on May 8, '23"} {
+		if AnyIn(text, []Date{{2026, time.May, 8}}) {
+			t.Errorf("%q names 8 May 2026", text)
+		}
+		if !AnyIn(text, []Date{{0, time.May, 8}}) {
+			t.Errorf("%q doesn't name 8 May", text)
+		}
+	}
+}
+
 func TestDatesInDigits(t *testing.T) {
 	expectPeriods(t, map[string][]string{
 		"2023-03-13 2023-03-14": {
@@ -199,7 +285,9 @@ func TestEveryLanguageHasTwelveMonths(t *testing.T) {
 func FuzzWhen(f *testing.F) {
 	f.Add("seit dem 3. März 2023, 十二月三十一日から\xff2024年 tháng 3")
 	f.Add("vom 3.-15.03.2023, March 3–5, 2023, 去年3月3日到5日")
+	f.Add("พ.ศ. 2566 17 มีนาคม ค.ศ. 66, in March '23 BC, 元年3月 10")
 	f.Fuzz(func(t *testing.T, query string) {
+		AnyIn(query, []Date{{2023, time.March, 0}}) // it must not panic
 		if list := When(query); len(list) > 0 {
 			if from, to := Span(list, time.Unix(1e9, 0)); !from.Before(to) {
 				t.Errorf("%q is from %v to %v", query, from, to)

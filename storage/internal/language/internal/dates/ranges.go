@@ -124,7 +124,7 @@ func (t *text) followsDash(i int) bool {
 	if i < 1 || i >= len(t.words) {
 		return false
 	}
-	return strings.TrimPrefix(t.s[t.words[i-1].to:t.words[i].from], ".") == "–"
+	return strings.TrimPrefix(t.gapBefore(i), ".") == "–"
 }
 
 func (f found) followsStartOfRange() bool { return f.follows(from) || f.follows(between) }
