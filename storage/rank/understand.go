@@ -9,8 +9,8 @@ import (
 )
 
 // This file is query understanding. Package language finds the speakers and dates in the text of a search, and this
-// file checks them against the searched documents. The result depends only on the search and on Clues, which add up over
-// shards, so every node and every shard understands the same.
+// file checks them against the searched documents. The result depends only on the search and on Clues, which add up
+// over shards, so every node and every shard understands the same.
 
 // maxUnderstoodBytes is the length of the longest text that is taken for a question. The names and dates in a pasted
 // page say little about what is wanted.

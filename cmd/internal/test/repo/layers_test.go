@@ -60,7 +60,9 @@ var mayImport = map[string][]string{
 	},
 
 	// The rules about language. storage/internal/language/DESIGN.md explains these packages.
-	language:                      {heuristics + "dates", heuristics + "speaker", heuristics + "names", heuristics + "langid", lexicon},
+	language: {
+		heuristics + "dates", heuristics + "speaker", heuristics + "names", heuristics + "langid", lexicon,
+	},
 	heuristics + "speaker":        {heuristics + "dates", heuristics + "langid", lexicon},
 	heuristics + "dates":          {heuristics + "langid", lexicon},
 	heuristics + "dates/generate": {},

@@ -184,7 +184,8 @@ func TestADateWithAnUnreadableYearIsNoDate(t *testing.T) {
 	expectPeriods(t, map[string][]string{
 		"": {
 			// Eras.
-			"ซื้ออะไร 17 มีนาคม 2566", "17 มีนาคม ค.ศ. 2023", "17 มีนาคม พ.ศ.2566 ซื้ออะไร", "17 มีนาคม พุทธศักราช 2566",
+			"ซื้ออะไร 17 มีนาคม 2566", "17 มีนาคม ค.ศ. 2023", "17 มีนาคม พ.ศ.2566 ซื้ออะไร",
+			"17 มีนาคม พุทธศักราช 2566",
 			"พ.ศ. 2566 วันที่ 17 มีนาคม", "17 มี.ค. 66", "17 มีนาคม พ.ศ. 66", "17 مارس 1444هـ", "on 15 March 44 BC",
 			"on March 15, 44 BC", "on 17 March AD 1066", "on 17 March, A.D. 461", "on 17 March 4 BC", "令和元年3月5日",
 			"令和5年の3月", "癸卯年3月", "令和5年3月から5月まで", "3月5日 2566",
@@ -206,7 +207,8 @@ func TestADateWithAnUnreadableYearIsNoDate(t *testing.T) {
 		"2026-03-17 2026-03-18": {
 			// These numbers are no years.
 			"on 17 March at 1400", "on 17 March 10:30", "on 17 March 10 am", "on 17 March 10am", "le 17 mars 14h",
-			"am 17. März 14 Uhr", "am 17. März 14.30", "Wer hat am 17. März 300 Euro bezahlt?", "On March 17, 20 people came",
+			"am 17. März 14 Uhr", "am 17. März 14.30", "Wer hat am 17. März 300 Euro bezahlt?",
+			"On March 17, 20 people came",
 			"Who paid invoice 4711 on 17 March?", "on 17 March for 2500 euros", "on 17 March in room 1204",
 			"on 17 March $2500", "on 17 March 12,500 came", "Who spoke of the 2024 budget on 17 March?",
 			"on 17 March in 20 minutes", "Rechnung 4711, 17. März", "3月17日10点", "今年的3月17日", "17 มีนาคม",

@@ -155,11 +155,11 @@ func (t *text) isShortYear(f found, end, i int) bool {
 // isLeadingYear reports whether the number at i is the year of a date that begins with the word at first. Few
 // languages put the year first, and in the others "invoice 4711, 17 March" is likelier.
 func (t *text) isLeadingYear(f found, first, i int) bool {
-	yearComesFirst := slices.ContainsFunc(f.languages, func(l *language) bool { return strings.HasPrefix(l.order, "y") })
+	yearLeads := slices.ContainsFunc(f.languages, func(l *language) bool { return strings.HasPrefix(l.order, "y") })
 	if !longYear.MatchString(t.keys[i]) {
-		return yearComesFirst && i == first-1 && t.hasDot(i) && shortYear.MatchString(t.keys[i]) // "23. március 17."
+		return yearLeads && i == first-1 && t.hasDot(i) && shortYear.MatchString(t.keys[i]) // "23. március 17."
 	}
-	return yearComesFirst || f.hasUnknownPrepositions() || year(t.key(i)) != 0
+	return yearLeads || f.hasUnknownPrepositions() || year(t.key(i)) != 0
 }
 
 // isElidedYear reports whether the word at i is two digits after an apostrophe.
