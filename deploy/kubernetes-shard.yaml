@@ -1,5 +1,5 @@
-# A further shard, named b, for the cluster of kubernetes.yaml. manual/INSTALL.md says how to make the secret
-# snipdb-b-certs first. The Services of that file cover these pods too, and the data moves by itself.
+# A further shard, named b, for the cluster of kubernetes.yaml. manual/reference/KUBERNETES.md says how to make
+# the secret snipdb-b-certs first. The Services of that file cover these pods too, and the data moves by itself.
 # For another shard, replace snipdb-b and "shard: b" everywhere.
 apiVersion: v1
 kind: ConfigMap

@@ -1,4 +1,4 @@
-# Three nodes of snipdb on Kubernetes 1.27 or newer. manual/INSTALL.md says how to make the image and the
+# Three nodes of snipdb on Kubernetes 1.27 or newer. manual/reference/KUBERNETES.md says how to make the image and the
 # secret snipdb-certs first. The names in it, snipdb-0 to snipdb-2, are those of the pods.
 # These nodes are the shard default. To add a shard, also apply kubernetes-shard.yaml.
 apiVersion: v1

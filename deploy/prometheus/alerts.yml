@@ -407,7 +407,7 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbdiskfull
       - alert: SnipdbMemoryLow
         # The panels "Memory", "Block cache", "Memtables", "Go heap" and "Request bodies in memory" show what uses it.
-        # Lower `--memory` or `--vector-memory`, or give the process [more](SETTINGS.md#memory).
+        # Lower `--memory` or `--vector-memory`, or give the process [more](reference/SETTINGS.md#memory).
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="memory_low"} > 0
         for: 1m
@@ -699,7 +699,7 @@ groups:
         # `snipctl collection update NAME --embedder EMBEDDER`.
         #
         # If you have removed an embedder or changed its model on all nodes,
-        # [embed its collections again](SETTINGS.md#embedders-and-collections), or turn their embedder off with
+        # [embed its collections again](MODELS.md#change-the-model), or turn their embedder off with
         # `--embedder ''`.
         expr: >-
           (count by (cluster, instance) (snipdb_embedder_pending_snippets)

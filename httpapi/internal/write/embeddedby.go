@@ -16,7 +16,7 @@ import (
 
 // An embedder's vectors leave the database in exports and reads, and come back in writes. This file decides what
 // becomes of them, because the state machine knows only the names of embedders, and not their models. The rules are in
-// deploy/manual/EMBEDDINGS.md.
+// deploy/manual/reference/MODELS.md#exported-vectors.
 
 // provenance is what a request says about where the vector of a snippet comes from.
 type provenance struct {

@@ -262,9 +262,11 @@ func TestBackupPage(t *testing.T) {
 		return nil
 	})
 	moment := time.Now().UTC()
+	var backupID string
 	proctest.Eventually(t, "the log is archived", func() error {
 		nodetest.Request(t, http.MethodPut, base+docs+"/after", `{"content":"x"}`)
 		found := backupTask(t, []*proctest.Node{{URL: base}}, store, "list")
+		backupID = found.Backups[0].ID
 		if until := found.Backups[0].Until; !until.After(moment) {
 			return fmt.Errorf("until %v", until)
 		}
@@ -278,8 +280,8 @@ func TestBackupPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	script := strings.NewReplacer("/mnt/backups", store, "2026-12-18T10:15:00Z", moment.Format(time.RFC3339Nano)).
-		Replace(shellBlocks(t, page))
+	script := strings.NewReplacer("/mnt/backups", store, "2026-12-18T10:15:00Z", moment.Format(time.RFC3339Nano),
+		"BACKUP_ID", backupID).Replace(shellBlocks(t, page))
 	restored := 0
 	script = regexp.MustCompile("/var/lib/snipdb").ReplaceAllStringFunc(script, func(string) string {
 		restored++

@@ -10,14 +10,11 @@ import (
 func TestSecurityPageReplacesALostAndAnOldCA(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	o := &operator{lan: newLAN(t), nodes: map[string]*daemon{}, values: map[string]string{}}
+	o := newOperator(t, 3)
 	addrs := []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}
-	for _, addr := range addrs {
-		o.at(addr)
-	}
 	o.follow(commandsUnder(t, clusterPage, "Start a cluster"))
 	replace := func(heading string) {
-		for _, command := range commandsUnder(t, "deploy/manual/SECURITY.md", heading) {
+		for _, command := range commandsUnder(t, securityPage, heading) {
 			o.follow([]string{command})
 			if !strings.Contains(command, "scp ") {
 				continue

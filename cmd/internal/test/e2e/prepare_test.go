@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -20,109 +19,16 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// onMachine is the comment by which a page says where a command runs. All others run on the administrator's machine.
-var onMachine = regexp.MustCompile(` +# on (10\.0\.0\.\d+)$`)
-
-func readRepositoryFile(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repositoryRoot, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// commandsUnder returns the commands in the shell blocks of a page's section.
-func commandsUnder(t *testing.T, page, heading string) (commands []string) {
-	t.Helper()
-	_, section, _ := strings.Cut(readRepositoryFile(t, page), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, block := range exampleBlock.FindAllStringSubmatch(section, -1) {
-		commands = append(commands, strings.Split(strings.TrimSpace(strings.ReplaceAll(block[2], "\\\n", "")), "\n")...)
-	}
-	if len(commands) == 0 {
-		t.Fatalf("%s has no commands under %q", page, heading)
-	}
-	return commands
-}
-
 const clusterPage = "deploy/manual/CLUSTER.md"
-
-// operator follows CLUSTER.md.
-type operator struct {
-	*lan
-	exports string             // the page's export commands so far
-	nodes   map[string]*daemon // by address
-	// values are what the operator has read in the output of commands, by the word that stands for it on the page.
-	values map[string]string
-}
-
-// printedValues say where those values are in the output.
-var printedValues = map[string]*regexp.Regexp{
-	"TOKEN": regexp.MustCompile(`(?m)^token +(\S+)$`),
-	"ID":    regexp.MustCompile(`--cluster (\S+) --to-time`),
-
-	"2026-12-18T10:15:00Z": regexp.MustCompile(`--to-time (\S+)`),
-}
-
-func (o *operator) follow(commands []string) {
-	o.t.Helper()
-	for _, command := range commands {
-		m := o.desk
-		if where := onMachine.FindStringSubmatch(command); where != nil {
-			m = o.at(where[1])
-		}
-		for word, value := range o.values {
-			command = regexp.MustCompile(` `+word+`\b`).ReplaceAllLiteralString(command, " "+value)
-		}
-		switch {
-		case strings.HasPrefix(command, "export "):
-			o.exports += command + "\n"
-		case strings.HasPrefix(command, "snipdb serve "):
-			o.nodes[m.addr] = m.start("exec " + command)
-		case strings.HasPrefix(command, "kill "):
-			m.must(strings.Replace(command, "PID", strconv.Itoa(o.nodes[m.addr].Process.Pid), 1))
-			delete(o.nodes, m.addr)
-		default:
-			o.run(m, command)
-		}
-	}
-}
-
-// run runs a command of the page, and notes the values that it prints.
-func (o *operator) run(m *machine, command string) {
-	o.t.Helper()
-	proctest.Eventually(o.t, command, func() error {
-		output, err := m.run(o.exports + command)
-		// A backup by hand may meet a scheduled one.
-		if err != nil && !strings.Contains(output, "busy with another backup task") {
-			o.t.Fatal(err)
-		}
-		for word, pattern := range printedValues {
-			if found := pattern.FindStringSubmatch(output); found != nil {
-				o.values[word] = found[1]
-			}
-		}
-		return err
-	})
-}
-
-// expect runs a command that isn't on the page, to check the result of those that are.
-func (o *operator) expect(script string, want ...string) {
-	o.t.Helper()
-	wantText(o.t, o.desk.must(o.exports+script), want...)
-}
 
 var backupDone = regexp.MustCompile(`"backup task done".* action=create`)
 
-// A user who isn't root runs the commands of CLUSTER.md as they are written, with their addresses and paths.
+// A user who isn't root runs the commands of CLUSTER.md as they are written, with their addresses and paths, and
+// goes on to add a shard and to restore both.
 func TestClusterPage(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	o := &operator{lan: newLAN(t), nodes: map[string]*daemon{}, values: map[string]string{}}
-	for i := 1; i <= 7; i++ {
-		o.at(fmt.Sprint("10.0.0.", i))
-	}
+	o := newOperator(t, 7)
 	section := func(heading string) []string { return commandsUnder(t, clusterPage, heading) }
 
 	o.follow(section("Start a cluster"))
@@ -144,7 +50,7 @@ func TestClusterPage(t *testing.T) {
 		return errNotYet
 	})
 
-	o.follow(section("Add a shard"))
+	o.followSections(shardsPage, "Add a shard")
 	o.desk.eventually(o.exports+"snipctl shards -o json | grep -c '\"slots\": 128'", "2")
 
 	const keysAndCertificates = "cat prod/*/node.key prod/*/client.key prod/ca/ca.key | cksum; cat prod/*/*.crt | cksum"
@@ -165,20 +71,16 @@ func TestClusterPage(t *testing.T) {
 		})
 	}
 
-	backUpAndRestore := section("Back up and restore")
-	restore := slices.IndexFunc(backUpAndRestore, onMachine.MatchString)
-	o.follow(backUpAndRestore[:restore])
-	for addr, node := range o.nodes {
-		_ = node.Process.Kill()
-		_ = node.Wait()
-		o.at(addr).must("mv n?/data old-data")
+	o.followSections(shardsPage, "Back up, restore, recover")
+	for addr := range o.nodes {
+		o.loseData(addr)
 	}
 	if output, err := o.at("10.0.0.5").run("snipdb restore --config n5/snipdb.yaml"); err == nil {
 		t.Errorf("a node of shard b has restored another shard:\n%s", output)
 	} else {
 		wantText(t, output, "is of shard default", "is for shard b", "--cluster")
 	}
-	o.follow(backUpAndRestore[restore:])
+	o.followSections(shardsPage, "Restore all shards")
 	// The empty nodes start first here, which is the order in which they might form a second cluster.
 	for _, addr := range slices.Backward(slices.Sorted(maps.Keys(o.nodes))) {
 		o.at(addr).start(o.nodes[addr].script)
@@ -187,7 +89,7 @@ func TestClusterPage(t *testing.T) {
 	o.expect("snipctl export notes - --token "+o.values["TOKEN"]+" | grep -c '\"id\"'", "22")
 }
 
-// The first steps stay short, and the README has the same commands.
+// The first steps stay short.
 func TestClusterPageBeginsWithSixCommands(t *testing.T) {
 	start := commandsUnder(t, clusterPage, "Start a cluster")
 	write := slices.IndexFunc(start, func(command string) bool { return strings.Contains(command, "Bearer TOKEN") })
@@ -195,12 +97,6 @@ func TestClusterPageBeginsWithSixCommands(t *testing.T) {
 	first := slices.DeleteFunc(slices.Clone(start[:write+1]), copies)
 	if write < 0 || len(first) > 6 {
 		t.Errorf("the commands up to the first write are %q", first)
-	}
-	for _, command := range commandsUnder(t, "README.md", "Start a cluster") {
-		command, _, _ = strings.Cut(command, "    #")
-		if !slices.ContainsFunc(start, func(c string) bool { return strings.HasPrefix(c, command) }) {
-			t.Errorf("the README has %q, and CLUSTER.md doesn't", command)
-		}
 	}
 }
 
@@ -210,10 +106,7 @@ func TestAPreparedFolderFitsTheUnit(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	l := newLAN(t)
-	unit := readRepositoryFile(t, "deploy/snipdb.service")
-	setting := func(key string) string {
-		return regexp.MustCompile("(?m)^" + key + "=(.*)$").FindStringSubmatch(unit)[1]
-	}
+	setting := func(key string) string { return unitSetting(t, key) }
 	first, second := l.at("10.0.0.1"), l.at("10.0.0.2")
 	for _, m := range []*machine{l.desk, second} {
 		m.as("root").must("echo 10.0.0.1 db1 >>/etc/hosts")
@@ -350,12 +243,12 @@ func (k *kubelet) mountedFiles(pod podSpec) map[string][]byte {
 	return files
 }
 
-// With the commands of INSTALL.md, nodes start from the Secrets and the manifests, and form two shards.
+// With the commands of KUBERNETES.md, nodes start from the Secrets and the manifests, and form two shards.
 func TestTheSecretsFitTheManifests(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	k := &kubelet{lan: newLAN(t), objects: map[string]kubernetesObject{}}
-	for _, command := range commandsUnder(t, "deploy/manual/INSTALL.md", "Kubernetes") {
+	for _, command := range commandsUnder(t, "deploy/manual/reference/KUBERNETES.md", "Start a cluster") {
 		switch files, applies := strings.CutPrefix(command, "kubectl apply -f "); {
 		case applies:
 			for file := range strings.SplitSeq(files, " -f ") {

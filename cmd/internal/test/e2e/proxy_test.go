@@ -145,7 +145,7 @@ if (count !== 800 || !error.message.includes("client_max_body_size")) throw new 
 	client.Run(t, "node", "--input-type=module", "-e", program, startDefaultNginx(t))
 }
 
-// The settings of PROXY.md run as they are written, but for their addresses and paths.
+// The proxies' settings in CLUSTER.md run as they are written, but for their addresses and paths.
 func TestProxyPage(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -162,7 +162,7 @@ func TestProxyPage(t *testing.T) {
 	c.WaitReady()
 	var shells []func(string, ...string)
 	for _, program := range []string{"nginx", "haproxy"} {
-		_, settings, _ := strings.Cut(readRepositoryFile(t, "deploy/manual/PROXY.md"), "```"+program+"\n")
+		_, settings, _ := strings.Cut(readRepositoryFile(t, clusterPage), "```"+program+"\n")
 		settings, _, _ = strings.Cut(settings, "```")
 		addr := startProxy(t, program, strings.NewReplacer(words...).Replace(settings))
 		expect := proxyShell(t, "URL=https://"+addr, "C="+program, "SNIPCTL_TOKEN="+token,

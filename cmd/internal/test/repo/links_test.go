@@ -126,7 +126,8 @@ func TestTheIndexListsEveryPageOfTheManual(t *testing.T) {
 
 // Pages describe today's product.
 func TestOnlyTheUpgradePageNamesCommits(t *testing.T) {
-	for _, page := range filesThat(t, func(name string) bool { return isPage(name) && name != upgradePage }) {
+	exempt := []string{upgradePage, "deploy/manual/reference/RELEASES.md"}
+	for _, page := range filesThat(t, func(name string) bool { return isPage(name) && !slices.Contains(exempt, name) }) {
 		for _, word := range commitHash.FindAllString(read(t, page), -1) {
 			if strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789") {
 				t.Errorf("%s names the commit %s; link to %s instead", page, word, upgradePage)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# The manifests on Kubernetes, with the commands of INSTALL.md: a rolling restart, recovery, a restore, and a shard.
+# The manifests on Kubernetes, with the commands of KUBERNETES.md: a rolling restart, recovery, a restore, and a shard.
 . /host/lib.sh
 . /host/kubernetes-setup.sh
+export PAGE=deploy/manual/reference/KUBERNETES.md
 
 show_logs() {
   journalctl --no-pager -n 20 -u 'kube*' -u coredns

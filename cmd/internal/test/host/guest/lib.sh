@@ -55,10 +55,10 @@ example() {
   ' "/host/$1"
 }
 
-# follow TEXT runs the commands of the example in INSTALL.md that contains the text.
+# follow TEXT runs the commands of the example that contains the text, in $PAGE or else in INSTALL.md.
 follow() {
   local commands
-  commands=$(example deploy/manual/INSTALL.md "$1") || return
+  commands=$(example "${PAGE:-deploy/manual/INSTALL.md}" "$1") || return
   bash -exc "$commands"
 }
 

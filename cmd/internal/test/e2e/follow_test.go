@@ -1,0 +1,201 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+)
+
+// onMachine is the comment by which a page says where a command runs. All others run on the administrator's machine.
+var onMachine = regexp.MustCompile(` +# on (10\.0\.0\.\d+)$`)
+
+func readRepositoryFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repositoryRoot, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// commandsIn returns the commands in the shell blocks of a text.
+func commandsIn(text string) (commands []string) {
+	for _, block := range exampleBlock.FindAllStringSubmatch(text, -1) {
+		for line := range strings.Lines(strings.TrimSpace(strings.ReplaceAll(block[2], "\\\n", ""))) {
+			commands = append(commands, strings.TrimSpace(line))
+		}
+	}
+	return commands
+}
+
+// commandsUnder returns the commands in the shell blocks of a page's section.
+func commandsUnder(t *testing.T, page, heading string) (commands []string) {
+	t.Helper()
+	_, section, _ := strings.Cut(readRepositoryFile(t, page), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	commands = commandsIn(section)
+	if len(commands) == 0 {
+		t.Fatalf("%s has no commands under %q", page, heading)
+	}
+	return commands
+}
+
+// operator runs the commands of the manual on a lan, with the addresses and paths that they are written with.
+type operator struct {
+	*lan
+	exports string             // the page's export commands so far
+	nodes   map[string]*daemon // by address
+	server  *machine           // where the commands with sudo run
+	// values are what the operator has read in the output of commands, by the word that stands for it on the page.
+	values map[string]string
+}
+
+// newOperator returns an operator with a desk, and with so many machines from 10.0.0.1 on.
+func newOperator(t *testing.T, machines int) *operator {
+	t.Helper()
+	o := &operator{lan: newLAN(t), nodes: map[string]*daemon{}, values: map[string]string{}}
+	for i := 1; i <= machines; i++ {
+		o.at(fmt.Sprint("10.0.0.", i))
+	}
+	return o
+}
+
+// printedValues say where those values are in the output.
+var printedValues = map[string]*regexp.Regexp{
+	"TOKEN":    regexp.MustCompile(`(?m)^token +(\S+)$`),
+	"TOKEN_ID": regexp.MustCompile(`(?m)^id +(\S+)\ntoken `),
+	"ID":       regexp.MustCompile(`--cluster (\S+) --to-time`),
+
+	"2026-12-18T10:15:00Z": regexp.MustCompile(`--to-time (\S+)`),
+}
+
+func (o *operator) followSections(page string, headings ...string) {
+	o.t.Helper()
+	for _, heading := range headings {
+		o.follow(commandsUnder(o.t, page, heading))
+	}
+}
+
+func (o *operator) follow(commands []string) {
+	o.t.Helper()
+	for _, command := range commands {
+		m := o.desk
+		if where := onMachine.FindStringSubmatch(command); where != nil {
+			m = o.at(where[1])
+		}
+		for word, value := range o.values {
+			command = regexp.MustCompile(` `+word+`\b`).ReplaceAllLiteralString(command, " "+value)
+		}
+		switch {
+		case strings.HasPrefix(command, "export "):
+			o.exports += command + "\n"
+		case strings.HasPrefix(command, "sudo "):
+			o.sudo(strings.TrimPrefix(command, "sudo "))
+		case strings.HasPrefix(strings.TrimPrefix(command, "bin/"), "snipdb serve"):
+			o.nodes[m.addr] = m.start("exec " + command)
+		case strings.HasPrefix(command, "kill "):
+			m.must(strings.Replace(command, "PID", strconv.Itoa(o.nodes[m.addr].Process.Pid), 1))
+			delete(o.nodes, m.addr)
+		default:
+			o.run(m, command)
+		}
+	}
+}
+
+// healthCheck matches the commands that fail while a cluster is settling, such as before its first backup.
+var healthCheck = regexp.MustCompile(`^snipctl (status|doctor|check|wait|shards *(#|$))`)
+
+// run runs a command of the page, checks the hit that it promises, and notes the values that it prints.
+func (o *operator) run(m *machine, command string) {
+	o.t.Helper()
+	script := command
+	if m == o.desk {
+		script = o.exports + command
+	}
+	proctest.Eventually(o.t, command, func() error {
+		output, err := m.run(script)
+		// A backup by hand may meet a scheduled one.
+		transient := strings.Contains(output, "busy with another backup task") || healthCheck.MatchString(command)
+		if err != nil && !transient {
+			o.t.Fatal(err)
+		}
+		if hit := promisedHit.FindStringSubmatch(command); hit != nil {
+			wantText(o.t, output, hit[1])
+		}
+		for word, pattern := range printedValues {
+			if found := pattern.FindStringSubmatch(output); found != nil {
+				o.values[word] = found[1]
+			}
+		}
+		return err
+	})
+}
+
+// expect runs a command that isn't on the page, to check the result of those that are.
+func (o *operator) expect(script string, want ...string) {
+	o.t.Helper()
+	wantText(o.t, o.desk.must(o.exports+script), want...)
+}
+
+// loseData kills the node at an address, and moves its data directory away.
+func (o *operator) loseData(addr string) {
+	o.t.Helper()
+	_ = o.nodes[addr].Process.Kill()
+	_ = o.nodes[addr].Wait()
+	o.at(addr).must("mv n?/data old-data")
+}
+
+// servicePath is the folder of a service's program. Unlike /usr/bin, each machine has its own.
+const servicePath = "/var/lib/bin"
+
+func unitSetting(t *testing.T, key string) string {
+	t.Helper()
+	unit := readRepositoryFile(t, "deploy/snipdb.service")
+	return regexp.MustCompile("(?m)^" + key + "=(.*)$").FindStringSubmatch(unit)[1]
+}
+
+// startServices follows "Start a cluster", but runs the nodes as services, with the given server program.
+func (o *operator) startServices(program string) {
+	o.t.Helper()
+	o.onHost(`install "$1" bin/installed`, program)
+	for _, command := range commandsUnder(o.t, clusterPage, "Start a cluster") {
+		where := onMachine.FindStringSubmatch(command)
+		if where == nil {
+			o.follow([]string{command})
+			continue
+		}
+		o.server = o.at(where[1])
+		o.sudo("mount --bind -o ro /usr /usr") // it is the host's, which no example may change
+		o.sudo("install -d /etc/snipdb " + servicePath + "; ln -s /mnt/bin/installed " + servicePath + "/snipdb")
+		o.values["n1"] = "n" + strings.TrimPrefix(where[1], "10.0.0.")
+		o.followSections(clusterPage, "Run as a service")
+	}
+	delete(o.values, "n1")
+	o.expect("snipctl wait --nodes 3 --timeout 80s")
+}
+
+// sudo runs a command as root on o.server. The machines have no systemd, so it starts and stops the service itself.
+func (o *operator) sudo(command string) {
+	o.t.Helper()
+	command, _, _ = strings.Cut(command, " #")
+	root := o.server.as("root")
+	switch strings.TrimSpace(command) {
+	case "systemctl stop snipdb":
+		node := o.nodes[root.addr]
+		_ = node.Process.Signal(syscall.SIGTERM)
+		_ = node.Wait()
+	case "systemctl start snipdb", "systemctl enable --now snipdb":
+		user := unitSetting(o.t, "User")
+		root.must("install -d -o " + user + " /var/lib/" + unitSetting(o.t, "StateDirectory"))
+		o.nodes[root.addr] = root.as(user).start("cd /; exec " + servicePath + "/" + unitSetting(o.t, "ExecStart"))
+	default:
+		o.run(root, command)
+	}
+}

@@ -1,0 +1,211 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/storage"
+)
+
+// These tests run the examples of the manual's pages for operators. Pages that name machines and system paths run on a
+// lan, and the others in a terminal. `make test-host` runs the examples that need Docker or Kubernetes.
+
+const (
+	securityPage = "deploy/manual/SECURITY.md"
+	shardsPage   = "deploy/manual/SHARDS.md"
+	runbookPage  = "deploy/manual/RUNBOOK.md"
+)
+
+func TestInstallPage(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	o := newOperator(t, 0)
+	o.desk.must("ln -s /mnt/bin bin") // in place of the first command, which builds them
+	o.follow(commandsUnder(t, "deploy/manual/INSTALL.md", "From source")[1:])
+	o.expect("test -d data/state")
+}
+
+func TestConsistencyAndQuotasPages(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := proctest.Start(t, proctest.Options{Args: steady})
+	term := newTerminal(t, proctest.URLs(c.Nodes))
+	for _, page := range []string{"deploy/manual/CONSISTENCY.md", "deploy/manual/reference/QUOTAS.md"} {
+		for _, block := range exampleBlock.FindAllStringSubmatch(readRepositoryFile(t, page), -1) {
+			term.run(block[2])
+		}
+	}
+	term.run(`test "$(snipctl export orders - | grep -c 'oak table')" = 1`)
+}
+
+// The models are the real ones, because the page promises hits by meaning. A second node is the model server.
+func TestModelsPage(t *testing.T) {
+	skipIfShort(t)
+	const model = "sentence-transformers/all-MiniLM-L6-v2"
+	for _, name := range []string{model, "intfloat/e5-small-v2", "cross-encoder/ms-marco-MiniLM-L6-v2"} {
+		pull := exec.CommandContext(t.Context(), proctest.Binary(t, "snipdb"), "pull", name)
+		if output, err := pull.CombinedOutput(); err != nil {
+			t.Skipf("%s can't be downloaded: %v\n%s", name, err, output)
+		}
+	}
+	t.Parallel()
+	server := proctest.Start(t, proctest.Options{Nodes: 1, Args: []string{"--model", model}}).Nodes[0]
+	c := proctest.Start(t, proctest.Options{Nodes: 1})
+	term := newTerminal(t, proctest.URLs(c.Nodes))
+
+	page := readRepositoryFile(t, "deploy/manual/MODELS.md")
+	_, settings, _ := strings.Cut(page, "```yaml\n")
+	settings, _, _ = strings.Cut(settings, "```")
+	settings = strings.ReplaceAll(settings, "http://127.0.0.1:8090", server.URL)
+	file := filepath.Join(term.dir, "snipdb.yaml")
+	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	paths := strings.NewReplacer("snipdb.yaml", file, "./", term.dir+"/")
+	for _, block := range exampleBlock.FindAllStringSubmatch(page, -1) {
+		flags, serves := strings.CutPrefix(block[2], "snipdb serve ")
+		if !serves {
+			term.run(block[2])
+			continue
+		}
+		c.Nodes[0].Stop()
+		c.Nodes[0].Start(strings.Fields(paths.Replace(flags))...)
+		c.WaitReady()
+	}
+}
+
+func TestSecurityPageLimitsAndErasesATenant(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	o := newOperator(t, 3)
+	o.followSections(clusterPage, "Start a cluster", "Operate", "Addresses and settings", "Run behind a proxy")
+	o.desk.eventually("curl --cacert prod/admin/ca.crt --resolve db.example.com:8001:10.0.0.1 "+
+		"https://db.example.com:8001/readyz", "")
+
+	o.followSections(securityPage, "Tokens", "Revoke a token")
+	o.desk.eventually(o.exports+"! snipctl doc get notes hello --token "+o.values["TOKEN"], "token")
+	o.followSections(securityPage, "Separate tenants", "Set quotas", "Limit the write rate")
+	const findText = "grep -rq 'Ana prefers' ../10.0.0.?/n?/data"
+	o.expect(findText)
+	o.followSections(securityPage, "Purge deleted data")
+	o.expect("! " + findText)
+
+	o.exports = "" // the last example starts a node of its own
+	o.followSections(securityPage, "Use a root token")
+	o.expect("snipctl token list --token "+o.values["TOKEN"], "admin")
+}
+
+func TestRunbookPage(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	o := newOperator(t, 3)
+	o.startServices(proctest.Binary(t, "snipdb"))
+	o.follow(commandsIn(strings.Split(readRepositoryFile(t, runbookPage), "\n## ")[0]))
+	o.server = o.at("10.0.0.3")
+	o.followSections(runbookPage, "Replace disks, or add nodes")
+	slow := commandsUnder(t, runbookPage, "The leader is slow")
+	o.follow(slow[:1])
+	// The exit code depends on the speed of this disk.
+	measured, _ := o.server.as("root").run(strings.TrimPrefix(slow[1], "sudo "))
+	wantText(t, measured, "fsync")
+
+	emptied := []*machine{o.at("10.0.0.1"), o.at("10.0.0.2")}
+	for _, m := range emptied {
+		o.server = m
+		o.followSections(runbookPage, "Empty a data directory")
+		m.as("root").must("test -d /var/lib/snipdb/old/state")
+	}
+	o.server = o.at("10.0.0.3")
+	o.followSections(runbookPage, "The majority is lost")
+	for _, m := range emptied {
+		o.server = m
+		o.sudo("systemctl start snipdb")
+	}
+	o.expect("snipctl wait --nodes 3 --timeout 80s; snipctl doc get notes first", "Stored on three machines.")
+	o.followSections(runbookPage, "A node has diverged")
+}
+
+//test:upgrade
+func TestUpgradePage(t *testing.T) {
+	skipIfShort(t)
+	released := proctest.Released(t)
+	t.Parallel()
+	o := newOperator(t, 3)
+	o.startServices(released)
+	o.values["/usr/bin/snipdb"] = servicePath + "/snipdb"
+	commands := commandsUnder(t, "deploy/manual/UPGRADE.md", "Upgrade")
+	stop := slices.Index(commands, "sudo systemctl stop snipdb")
+	o.follow(commands[:stop])
+	for i := 1; i <= 3; i++ {
+		o.server = o.at(fmt.Sprint("10.0.0.", i))
+		o.server.must("ln -s /mnt/bin bin")
+		o.follow(commands[stop:])
+	}
+	o.desk.eventually(o.exports+"snipctl status", fmt.Sprint("format level ", storage.NewestLevel))
+	o.expect("snipctl doc get notes first", "Stored on three machines.")
+}
+
+// This runs all of the page but "Restore all shards", which TestClusterPage has, and the runbook's steps for shards.
+//
+//test:shards
+func TestShardsPage(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	o := newOperator(t, 8)
+	const countDocuments = `snipctl export notes - 2>/dev/null | wc -l`
+	const halved = `snipctl shards -o json | grep -c '"slots": 128'`
+	o.followSections(clusterPage, "Start a cluster")
+	o.expect("for i in $(seq 20); do echo raft | snipctl doc put notes d$i; done") // enough to reach both shards
+	// A scheduled backup that coincides with the join may have no restore point, which would fail the verification.
+	o.desk.eventually(o.exports+"snipctl backup list -o json", `"taken"`)
+	o.followSections(shardsPage, "Add a shard")
+	o.desk.eventually(o.exports+halved, "2")
+	o.followSections(shardsPage, "Back up, restore, recover")
+
+	// A trial restore prints the restore point and the id of shard b.
+	o.run(o.desk, "snipdb restore --from file:///mnt/backups --data-dir trial --node-id trial")
+	secondCopy := commandsUnder(t, runbookPage, "Somebody deleted or changed the wrong data")
+	withShards := commandsUnder(t, runbookPage, "With shards")
+	o.expect("snipctl doc delete notes $(seq -f d%g 20)")
+	o.follow(secondCopy[:2])
+	o.follow([]string{
+		"snipdb restore --from file:///mnt/backups --cluster ID --to-time 2026-12-18T10:15:00Z " +
+			"--data-dir past-b --node-id past-b",
+		withShards[0],
+		"snipctl --certs-dir= --endpoints http://127.0.0.1:9001 --token TOKEN wait --nodes 2 --timeout 80s",
+		secondCopy[2] + " --token TOKEN",
+	})
+	o.follow(secondCopy[3:])
+	o.expect(countDocuments, "21")
+	o.run(o.desk, "snipctl backup create")
+
+	shardB := []string{"10.0.0.5", "10.0.0.6", "10.0.0.7"}
+	for _, addr := range shardB {
+		o.loseData(addr)
+	}
+	o.followSections(shardsPage, "Read while a shard is down", "Restore one shard")
+	for _, addr := range shardB {
+		o.nodes[addr] = o.at(addr).start(o.nodes[addr].script)
+	}
+	o.expect("snipctl wait --nodes 6 --timeout 80s")
+	o.follow(withShards[1:])
+
+	o.followSections(shardsPage, "Remove a shard")
+	o.desk.eventually(o.exports+"snipctl shards", "drained")
+	o.expect(countDocuments, "21")
+
+	o.expect("snipdb prepare prod --shard c n8=10.0.0.8; scp -r prod/n8 10.0.0.8:")
+	o.follow([]string{"snipdb serve --config n8/snipdb.yaml # on 10.0.0.8"})
+	o.desk.eventually(o.exports+halved, "2")
+	o.loseData("10.0.0.8")
+	remove := commandsUnder(t, shardsPage, "Give up a dead shard")
+	o.expect("! "+strings.Replace(remove[0], " b ", " c ", 1), "would be lost")
+	o.expect(strings.Replace(remove[1], " b ", " c ", 1))
+	o.expect("snipctl collection create works-again")
+}
