@@ -5,11 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/split"
 )
 
 func TestReadFile(t *testing.T) {
-	archive := zipOf(t, "a.md", "x ![](data:image/png;base64,"+strings.Repeat("A", 100)+")", "logo.png", "png",
+	archive := ZipOf(t, "a.md", "x ![](data:image/png;base64,"+strings.Repeat("A", 100)+")", "logo.png", "png",
 		"b.csv", "id,text\n1,caf\xe9\n2,y,z\n")
 	got, err := ReadFile("all.zip", []byte(archive), Options{Prefix: "p/"})
 	if err != nil {

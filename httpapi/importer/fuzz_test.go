@@ -3,7 +3,6 @@ package importer
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 	"testing"
 	"unicode/utf8"
 )
@@ -61,22 +60,6 @@ func checkFile(t *testing.T, name string, data []byte) {
 			t.Errorf("got %+v", doc)
 		}
 	}
-}
-
-// FuzzParts changes one part of an Office or EPUB file. Changes of the archive itself would only fail its checksums.
-func FuzzParts(f *testing.F) {
-	files := [][]string{wordParts(wordBody), excelParts(recordSheet, otherSheet), slideParts, bookParts,
-		numberedParts(wordMarkup + wordClauses + wordMerged), deckParts(slideShapes), drawnWorkbook()}
-	for file, parts := range files {
-		for part := range len(parts) / 2 {
-			f.Add(uint(file), uint(part), parts[2*part+1])
-		}
-	}
-	f.Fuzz(func(t *testing.T, file, part uint, content string) {
-		parts := slices.Clone(files[file%uint(len(files))])
-		parts[part%uint(len(parts)/2)*2+1] = content
-		checkFile(t, "f", []byte(zipOf(t, parts...)))
-	})
 }
 
 // FuzzNamedFile reaches the readers that only a file's name selects.

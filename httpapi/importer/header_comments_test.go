@@ -3,6 +3,8 @@ package importer
 import (
 	"strings"
 	"testing"
+
+	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 )
 
 func TestCommentsAreNoHeader(t *testing.T) {
@@ -126,7 +128,7 @@ func TestCommentsAboveUnusualNames(t *testing.T) {
 }
 
 func TestCommentsAboveOtherTables(t *testing.T) {
-	sheet := zipOf(t, excelParts(sheetOf("# a,b,c,d\nItem,Qty\nWinch,3\n"))...)
+	sheet := ZipOf(t, ExcelParts(SheetOf("# a,b,c,d\nItem,Qty\nWinch,3\n"))...)
 	for _, c := range []struct{ name, file, content, text, want string }{
 		{"a sheet without texts", "f.xlsx", sheet, "", "| Item | Qty |"},
 		{"below a title", "f.csv", "Repairs\n# by us,today\nwho,what\nAna,It makes a noise\n", "", `"who":"Ana"`},

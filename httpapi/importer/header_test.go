@@ -6,16 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 )
-
-// sheetOf returns the rows of a table with "," between its cells as those of a sheet.
-func sheetOf(table string) (rows string) {
-	for line := range strings.Lines(table) {
-		rows += sheetRow(strings.Split(strings.TrimSuffix(line, "\n"), ",")...)
-	}
-	return rows
-}
 
 func TestHeaderIsFoundByShape(t *testing.T) {
 	const (
@@ -54,7 +47,7 @@ func TestHeaderIsFoundByShape(t *testing.T) {
 		if got := remarked(t, "f.csv", c.table); !strings.Contains(got, c.csv) {
 			t.Errorf("%s, CSV:\n got %s\nwant %s", c.name, got, c.csv)
 		}
-		if got := remarked(t, "f.xlsx", zipOf(t, excelParts(sheetOf(c.table))...)); !strings.Contains(got, c.sheet) {
+		if got := remarked(t, "f.xlsx", ZipOf(t, ExcelParts(SheetOf(c.table))...)); !strings.Contains(got, c.sheet) {
 			t.Errorf("%s, Excel:\n got %s\nwant %s", c.name, got, c.sheet)
 		}
 	}
@@ -76,7 +69,7 @@ func TestNoRowIsDropped(t *testing.T) {
 			}
 		}
 		for name, content := range map[string]string{"f.csv": table,
-			"f.xlsx": zipOf(t, excelParts(sheetOf(table))...)} {
+			"f.xlsx": ZipOf(t, ExcelParts(SheetOf(table))...)} {
 			result, err := ReadFile(name, []byte(content), Options{})
 			if name == "f.csv" && (err != nil || result.Failures != nil) {
 				continue
@@ -114,7 +107,7 @@ func TestARowIsFoundByItsOtherCells(t *testing.T) {
 	}{
 		{"f.csv", table, Options{}, []string{"||pays late⏎⏎Supplier: Brightwell⏎Home Town: Leeds|",
 			"||Supplier: Tamsin⏎Home Town: Hull⏎Since: 2020|", `"supplier":"Brightwell"`}},
-		{"f.xlsx", zipOf(t, excelParts(sheetOf(table))...), Options{},
+		{"f.xlsx", ZipOf(t, ExcelParts(SheetOf(table))...), Options{},
 			[]string{"||pays late⏎⏎Supplier: Brightwell⏎Home Town: Leeds|"}},
 		{"f.csv", table, Options{Text: []string{"notes"}}, []string{"||pays late|"}},
 		{"f.csv", "name,town\nBrightwell,Leeds\n", Options{}, []string{"|Brightwell|Brightwell⏎⏎town: Leeds|"}},
@@ -149,7 +142,7 @@ func allText(t *testing.T, name, content string) (text string, documents int) {
 func tableFiles(t *testing.T, table string) map[string]string {
 	table = strings.ReplaceAll(table, " / ", "\n") + "\n"
 	return map[string]string{"f.csv": table, "f.tsv": strings.ReplaceAll(table, ",", "\t"),
-		"f.xlsx": zipOf(t, excelParts(sheetOf(table))...)}
+		"f.xlsx": ZipOf(t, ExcelParts(SheetOf(table))...)}
 }
 
 func TestAFirstRowOfDataIsKept(t *testing.T) {
@@ -211,10 +204,10 @@ func TestAHeaderIsNoDocument(t *testing.T) {
 
 func TestWhatIsHiddenAboveTheHeaderIsMarked(t *testing.T) {
 	for _, header := range []string{"Text", "Place"} { // a document for each row, and a table
-		sheet := `<cols><col min="2" max="2" hidden="1"/></cols>` + sheetData(hiddenRow("Margin", "", "40"),
-			sheetRow("Site", "Harbour"), sheetRow("ID", "Kind", header, "Town", "Day"),
-			sheetRow("a", "b", "c", "d", "e"))
-		got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{})
+		sheet := `<cols><col min="2" max="2" hidden="1"/></cols>` + SheetData(HiddenRow("Margin", "", "40"),
+			SheetRow("Site", "Harbour"), SheetRow("ID", "Kind", header, "Town", "Day"),
+			SheetRow("a", "b", "c", "d", "e"))
+		got := read(t, "f.xlsx", ZipOf(t, RichWorkbook(sheet, "")...), Options{})
 		if !strings.Contains(got, "Margin | 40 (hidden)⏎") || !strings.Contains(got, "Site | Harbour (hidden)⏎") {
 			t.Errorf("got %s", got)
 		}
@@ -223,7 +216,7 @@ func TestWhatIsHiddenAboveTheHeaderIsMarked(t *testing.T) {
 
 func TestTablesWithoutAUsualName(t *testing.T) {
 	const headless = "Ana,Leeds,The parcel never came\nBo,York,The invoice was wrong\n"
-	sheet := zipOf(t, excelParts(sheetOf(headless))...)
+	sheet := ZipOf(t, ExcelParts(SheetOf(headless))...)
 	for _, c := range []struct{ file, content, text, want string }{
 		{"f.csv", headless, "", "If that row is data, say --text column_3"},
 		{"f.csv", headless, "column_3", `f.csv:1||The parcel never came|{"column_1":"Ana","column_2":"Leeds"}` +

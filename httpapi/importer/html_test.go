@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
@@ -43,19 +42,6 @@ func TestMenusAreLeftOutByTheirRoles(t *testing.T) {
 	}
 }
 
-func TestABookHasItsStyleSheetsAndDrawings(t *testing.T) {
-	parts := append(slices.Clone(bookParts), "OPS/css/a.css", ".up {vertical-align: super} .page {display: none}",
-		"OPS/a.svg", "<svg><text>Q1</text></svg>")
-	parts[slices.Index(parts, "OPS/z.xhtml")+1] = `<html><head><link rel="stylesheet" href="css/a.css"/>` +
-		`<link rel="stylesheet" href="missing.css"/></head><body><p>10<span class="up">6</span><span class="page"/> ` +
-		`a<br/>` +
-		`<![CDATA[b < c]]><span epub:type="pagebreak">7</span><img src="a.svg"/></p></body></html>`
-	got := read(t, "f.epub", zipOf(t, parts...), Options{})
-	if !strings.HasPrefix(got, "f.epub|Harbour|10^6 a⏎b < c Q1¶") {
-		t.Errorf("got %s", got)
-	}
-}
-
 func TestMadeUpTitlesGiveWayToTheName(t *testing.T) {
 	for title, own := range map[string]bool{
 		"untitled": false, "Untitled Document": false, "Untitled-1": false, "Microsoft Word - Document1": false,
@@ -75,5 +61,13 @@ func TestMadeUpTitlesGiveWayToTheName(t *testing.T) {
 		if !strings.HasPrefix(got, "f.html|"+want+"|") {
 			t.Errorf("%s: got %s", title, got)
 		}
+	}
+}
+
+func TestPartsOfMathMLStayApart(t *testing.T) {
+	const page = "<math><mstyle><mfrac><mn>1</mn><mi>a</mi></mfrac></mstyle><mi>b</mi><mo>+</mo>" +
+		"<mi>x</mi><mrow><mfrac><mn>1</mn><mn>2</mn></mfrac></mrow></math>"
+	if got := read(t, "f.html", page, Options{}); !strings.Contains(got, "|(1/a)b+x 1/2|") {
+		t.Errorf("MathML: got %s", got)
 	}
 }

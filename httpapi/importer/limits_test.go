@@ -12,6 +12,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 )
 
 // allocated reads a file, and returns how many bytes that has allocated, and its first error.
@@ -43,18 +44,18 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 	for i := range 18 {
 		laughs += fmt.Sprintf("a%d: &a%d [%s]\n", i+1, i+1, r(fmt.Sprintf("*a%d, ", i), 9))
 	}
-	longStyle := numberedParts(r(wordLine(wordRun(`<w:rStyle w:val="Up"/>`, "x")), 1000))
+	longStyle := NumberedParts(r(WordLine(WordRun(`<w:rStyle w:val="Up"/>`, "x")), 1000))
 	longStyle[7] = `<w:style w:styleId="Up"><w:rPr><w:position w:val="` + r("x", 1<<20) + `"/></w:rPr></w:style>`
-	longLink := numberedParts(wordLine(`<w:hyperlink r:id="web" w:anchor="` + r("(", 170) + `"><w:r>` +
+	longLink := NumberedParts(WordLine(`<w:hyperlink r:id="web" w:anchor="` + r("(", 170) + `"><w:r>` +
 		r("<w:t>a</w:t><w:br/>", 42_000) + "</w:r></w:hyperlink>"))
 	struck := r("a\n", 20_000)
 	for range 30 {
-		struck = mathOf("borderBox", "borderBoxPr", "<m:strikeH/>", "e", struck)
+		struck = MathOf("borderBox", "borderBoxPr", "<m:strikeH/>", "e", struck)
 	}
 	for _, c := range []struct{ name, content, want string }{
-		{"style.docx", zipOf(t, longStyle...), ""},
-		{"link.docx", zipOf(t, longLink...), limit.ErrTooMuchText.Error()},
-		{"struck.docx", zipOf(t, wordParts(wordLine("<m:oMath>"+struck+"</m:oMath>"))...), ""},
+		{"style.docx", ZipOf(t, longStyle...), ""},
+		{"link.docx", ZipOf(t, longLink...), limit.ErrTooMuchText.Error()},
+		{"struck.docx", ZipOf(t, WordParts(WordLine("<m:oMath>"+struck+"</m:oMath>"))...), ""},
 		{"cell.html", `<table><tr><th>a<th>b<tr><td colspan="20000" rowspan="20000">x</table>`, ""},
 		{"spans.html", "<table><tr>" + r("<td colspan=32 rowspan=0>x", 2000) + r("<tr>", 20_000),
 			limit.ErrTooMuchText.Error()},
@@ -77,15 +78,15 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"brackets.md", "---\na: " + r("[", 30_000) + "\n---\nx", ""},
 		{"columns.csv", "text" + r(",a", 100_000) + "\nx\n", "columns"},
 		{"parts.eml", numbered("Content-Type: multipart/mixed; boundary=%[1]d\n\n--%[1]d\n", 5000), "parts"},
-		{"deep.docx", zipOf(t, wordParts(r("<w:tbl>", 10_000))...), "nested"},
-		{"tables.docx", zipOf(t, wordParts(r("<w:tbl><w:tr><w:tc>", 80)+paragraph("", r("abcdefg ", 50_000))+
+		{"deep.docx", ZipOf(t, WordParts(r("<w:tbl>", 10_000))...), "nested"},
+		{"tables.docx", ZipOf(t, WordParts(r("<w:tbl><w:tr><w:tc>", 80)+Paragraph("", r("abcdefg ", 50_000))+
 			r("</w:tc><w:tc/></w:tr></w:tbl>", 80))...), limit.ErrTooMuchText.Error()},
-		{"spans.docx", zipOf(t, wordParts("<w:tbl><w:tr>"+
+		{"spans.docx", ZipOf(t, WordParts("<w:tbl><w:tr>"+
 			r(`<w:tc><w:tcPr><w:gridSpan w:val="2000000000"/></w:tcPr></w:tc>`, 20_000)+"</w:tr></w:tbl>")...),
 			limit.ErrTooMuchText.Error()},
-		{"merged.xlsx", zipOf(t, richWorkbook(sheetData(sheetRow("a"), sheetRow("", "b"))+
+		{"merged.xlsx", ZipOf(t, RichWorkbook(SheetData(SheetRow("a"), SheetRow("", "b"))+
 			r(`<mergeCell ref="A1:XFD2000000000"/><hyperlink ref="A1:XFD2000000000" r:id="r1"/>`, 1000), "")...), ""},
-		{"wide.xlsx", zipOf(t, excelParts(sheetRow(`<c r="ZZZZZZ1"><v>1</v></c>`))...), "columns"},
+		{"wide.xlsx", ZipOf(t, ExcelParts(SheetRow(`<c r="ZZZZZZ1"><v>1</v></c>`))...), "columns"},
 	} {
 		bytes, failure := allocated(c.name, c.content)
 		if bytes > 200<<20 || !strings.Contains(failure, c.want) || c.want == "" && failure != "" {
@@ -97,7 +98,7 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 
 func TestDecompressionIsLimited(t *testing.T) {
 	r := strings.Repeat
-	shared := excelParts(r(sheetRow(`<c t="s"><v>0</v></c>`), 1000))
+	shared := ExcelParts(r(SheetRow(`<c t="s"><v>0</v></c>`), 1000))
 	shared[3] = "<sst><si><t>" + r("x", 10_000) + "</t></si></sst>"
 	type text struct {
 		Text string `parquet:"text,dict"`
@@ -107,10 +108,10 @@ func TestDecompressionIsLimited(t *testing.T) {
 	}
 	for name, content := range map[string]string{
 		"f.txt.gz.gz": gz(gz(r("x", 1<<20))),
-		"f.zip":       zipOf(t, "a.txt", r("x", 1<<20)),
-		"nested.zip":  zipOf(t, "a.zip", zipOf(t, "a.txt", r("x", 1<<20))),
-		"f.docx":      zipOf(t, wordParts(r(" ", 1<<20))...),
-		"f.xlsx":      zipOf(t, shared...),
+		"f.zip":       ZipOf(t, "a.txt", r("x", 1<<20)),
+		"nested.zip":  ZipOf(t, "a.zip", ZipOf(t, "a.txt", r("x", 1<<20))),
+		"f.docx":      ZipOf(t, WordParts(r(" ", 1<<20))...),
+		"f.xlsx":      ZipOf(t, shared...),
 		"f.parquet":   parquetOf(t, slices.Repeat([]text{{r("x", 1000)}}, 10_000)),
 	} {
 		f := newFiles(Options{})
@@ -150,8 +151,8 @@ func repetitive(tb testing.TB, n int) map[string]string {
 		"nested.json":    r(`{"a":[`, 5) + r(`{"text":"x"},`, n) + `{"text":"x"}` + r("]}", 5),
 		"names.csv":      "text" + r(",a", n/4) + "\n" + r("x\n", n),
 		"indented.py":    numbered("def f%d():\n  if x:\n    y\n", n),
-		"paragraph.docx": zipOf(tb, wordParts(r(paragraph("", "x"), n))...),
-		"rows.xlsx":      zipOf(tb, excelParts(r(sheetRow("a", "b"), n))...),
+		"paragraph.docx": ZipOf(tb, WordParts(r(Paragraph("", "x"), n))...),
+		"rows.xlsx":      ZipOf(tb, ExcelParts(r(SheetRow("a", "b"), n))...),
 	}
 }
 

@@ -3,8 +3,10 @@ package importer
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/parquet-go/parquet-go"
 	codecs "github.com/parquet-go/parquet-go/compress"
@@ -100,5 +102,65 @@ func TestParquetWithHalfPrecision(t *testing.T) {
 	file = binary.LittleEndian.AppendUint32(append(file[:start], footer...), uint32(len(footer)))
 	if got := remarked(t, "f.parquet", string(file)+"PAR1"); got != `f.parquet:1||x[0.5 -1]|{"score":2.5}` {
 		t.Errorf("got %s", got)
+	}
+}
+
+func parquetOf[T any](tb testing.TB, rows []T, options ...parquet.WriterOption) string {
+	tb.Helper()
+	var b bytes.Buffer
+	if err := parquet.Write(&b, rows, options...); err != nil {
+		tb.Fatal(err)
+	}
+	return b.String()
+}
+
+type parquetRow struct {
+	ID        uint64    `parquet:"id"`
+	Text      string    `parquet:"text,dict"`
+	Embedding []float32 `parquet:"embedding,list"`
+	Day       int32     `parquet:"day,date"`
+	At        time.Time `parquet:"at,timestamp(millisecond)"`
+	Price     int64     `parquet:"price,decimal(2:18)"`
+	Raw       []byte    `parquet:"raw"`
+	Parts     []struct {
+		Sizes []int32 `parquet:"sizes,list"`
+		Code  *string `parquet:"code,optional"`
+	} `parquet:"parts,list"`
+}
+
+func parquetRows() []parquetRow {
+	code := "007"
+	first := parquetRow{ID: 1<<64 - 1, Text: "x", Embedding: []float32{0.1, 2}, Day: 19753,
+		Price: -1234567890123456789 / 10,
+		At:    time.Date(2024, 1, 31, 10, 0, 0, 5e6, time.UTC), Raw: []byte{0xff}}
+	first.Parts = slices.Grow(first.Parts, 2)[:2]
+	first.Parts[0].Sizes, first.Parts[1].Code = []int32{1, 2}, &code
+	return []parquetRow{first, {ID: 2, Text: "y", At: time.Unix(0, 0), Raw: []byte("ok")}}
+}
+
+func TestParquet(t *testing.T) {
+	const want = `18446744073709551615||x[0.1 2]|{"at":"2024-01-31T10:00:00.005Z","day":"2024-01-31",` +
+		`"parts":[{"code":null,"sizes":[1,2]},{"code":"007","sizes":[]}],` +
+		`"price":-1234567890123456.78,"raw":null}` + "\n" +
+		`2||y⏎⏎raw: ok|` +
+		`{"at":"1970-01-01T00:00:00Z","day":"1970-01-01","embedding":[],"parts":[],"price":0.00,"raw":"ok"}` +
+		"\nleft out: [binary values:1]"
+	for i, option := range []parquet.WriterOption{
+		parquet.Compression(&parquet.Snappy), parquet.Compression(&parquet.Zstd), parquet.Compression(&parquet.Gzip),
+		parquet.Compression(&parquet.Lz4Raw), parquet.DataPageVersion(1), parquet.MaxRowsPerRowGroup(1),
+	} {
+		if got := remarked(t, "f.parquet", parquetOf(t, parquetRows(), option)); got != want {
+			t.Errorf("form %d:\n got %s\nwant %s", i, got, want)
+		}
+	}
+	file := parquetOf(t, parquetRows(), parquet.Compression(&parquet.Lz4Raw))
+	for at := range file { // any of these bytes may be a length
+		damaged := file[:at] + "\xff\xff\xff\x7f" + file[min(at+4, len(file)):]
+		if bytes, _ := allocated("f.parquet", damaged); bytes > 100<<20 {
+			t.Errorf("with damage at byte %d: %d MiB", at, bytes>>20)
+		}
+	}
+	if got := read(t, "f.parquet", file[:200], Options{}); !strings.Contains(got, "can't be read") {
+		t.Errorf("half a file: %s", got)
 	}
 }

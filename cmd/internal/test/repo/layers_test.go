@@ -181,6 +181,7 @@ var mayImport = map[string][]string{
 		"httpapi/importer/internal/limit", "httpapi/importer/internal/report", "httpapi/importer/internal/markup",
 		"httpapi/importer/internal/tabular",
 	},
+	"httpapi/importer/internal/officetest": {},
 	"httpapi/importer/internal/office": {
 		"httpapi/importer/internal/limit", "httpapi/importer/internal/report", "httpapi/importer/internal/textenc",
 		"httpapi/importer/internal/markup", "httpapi/importer/internal/tabular", "httpapi/importer/internal/html",

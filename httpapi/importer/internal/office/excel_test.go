@@ -1,38 +1,13 @@
-package importer
+package office_test
 
 import (
 	"fmt"
 	"html"
 	"strings"
 	"testing"
+
+	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 )
-
-// The styles of richWorkbook, by their index.
-const richStyles = `<styleSheet><fonts><font/><font><strike/></font><font><name val="Wingdings"/></font></fonts>` +
-	`<cellXfs><xf/><xf numFmtId="10"/><xf fontId="1"/><xf fontId="2"/>` +
-	`<xf><extLst><xfpb:xfComplement i="0"/></extLst></xf></cellXfs></styleSheet>`
-
-// richWorkbook returns the parts of a workbook with one sheet, which has a link, a check box and a drawing.
-func richWorkbook(sheet, state string) []string {
-	return []string{
-		"[Content_Types].xml", "<Types/>",
-		"xl/workbook.xml", `<workbook><sheet name="S" state="` + state + `" r:id="r1"/></workbook>`,
-		"xl/_rels/workbook.xml.rels", relationships("worksheet", "0.xml", "styles", "styles.xml"),
-		"xl/styles.xml", richStyles,
-		"xl/0.xml", "<x:worksheet>" + sheet + "</x:worksheet>",
-		"xl/_rels/0.xml.rels",
-		strings.Replace(relationships("hyperlink", "https://a.example/", "vmlDrawing", "v.vml", "drawing", "d.xml"),
-			"/>", ` TargetMode="External"/>`, 1),
-	}
-}
-
-func sheetData(rows ...string) string {
-	return "<x:sheetData>" + strings.Join(rows, "") + "</x:sheetData>"
-}
-
-func hiddenRow(cells ...string) string {
-	return strings.Replace(sheetRow(cells...), "<row>", `<row hidden="1">`, 1)
-}
 
 func styled(style int, runs string) string {
 	return fmt.Sprintf(`<c t="inlineStr" s="%d"><is>%s</is></c>`, style, runs)
@@ -54,12 +29,12 @@ func TestCellsAreWhatExcelShows(t *testing.T) {
 		`<c s="4" t="b"><v>0</v></c>`: "[ ]",
 		`<c t="str"><f>HYPERLINK("https://b.example","b")</f><v>b</v></c>`: "[b](https://b.example)",
 	} {
-		table := richWorkbook(sheetData(sheetRow("Item", "Value"), sheetRow("a", cell)), "")
-		if got := read(t, "f.xlsx", zipOf(t, table...), Options{}); !strings.Contains(got, "| a | "+want+" |") {
+		table := RichWorkbook(SheetData(SheetRow("Item", "Value"), SheetRow("a", cell)), "")
+		if got := read(t, "f.xlsx", ZipOf(t, table...)); !strings.Contains(got, "| a | "+want+" |") {
 			t.Errorf("a table: got %s, want %s", got, want)
 		}
-		records := richWorkbook(sheetData(sheetRow("Text", "Value"), sheetRow(cell, "a")), "")
-		if got := read(t, "f.xlsx", zipOf(t, records...), Options{}); !strings.Contains(got, "||"+want+"⏎⏎Value: a|") {
+		records := RichWorkbook(SheetData(SheetRow("Text", "Value"), SheetRow(cell, "a")), "")
+		if got := read(t, "f.xlsx", ZipOf(t, records...)); !strings.Contains(got, "||"+want+"⏎⏎Value: a|") {
 			t.Errorf("a record: got %s, want %s", got, want)
 		}
 	}
@@ -89,10 +64,10 @@ func TestNumberFormats(t *testing.T) {
 		{"yyyy-mm-dd 00:00", "45322", "2024-01-31"}, {"[mm]", "0.0625", "01:30:00"},
 		{"mm:ss.00", "0.000965856", "00:01:23.45"},
 	} {
-		parts := richWorkbook(sheetData(sheetRow("Item"), sheetRow(`<c s="0"><v>`+c[1]+"</v></c>")), "")
+		parts := RichWorkbook(SheetData(SheetRow("Item"), SheetRow(`<c s="0"><v>`+c[1]+"</v></c>")), "")
 		parts[7] = `<s><numFmts><numFmt numFmtId="200" formatCode="` + html.EscapeString(c[0]) + `"/></numFmts>` +
 			`<cellXfs><xf numFmtId="200"/></cellXfs></s>`
-		if got := read(t, "f.xlsx", zipOf(t, parts...), Options{}); !strings.Contains(got, "| "+c[2]+" |") {
+		if got := read(t, "f.xlsx", ZipOf(t, parts...)); !strings.Contains(got, "| "+c[2]+" |") {
 			t.Errorf("%s in %s: got %s, want %s", c[1], c[0], got, c[2])
 		}
 	}
@@ -100,9 +75,9 @@ func TestNumberFormats(t *testing.T) {
 
 // layoutSheet has a hidden column and row, merged cells and a link.
 func layoutSheet(text string) string {
-	return `<cols><col min="4" max="4" hidden="1"/></cols>` + sheetData(sheetRow("ID", "Site", text, "Rate"),
-		sheetRow("7", "Harbour", "seal", `<c s="1"><v>0.5</v></c>`), hiddenRow("", "", "bearing"), sheetRow(),
-		sheetRow("", "", "hose")) +
+	return `<cols><col min="4" max="4" hidden="1"/></cols>` + SheetData(SheetRow("ID", "Site", text, "Rate"),
+		SheetRow("7", "Harbour", "seal", `<c s="1"><v>0.5</v></c>`), HiddenRow("", "", "bearing"), SheetRow(),
+		SheetRow("", "", "hose")) +
 		`<mergeCell ref="A2:A3"/><mergeCell ref="B2:B4"/><hyperlink ref="B2" r:id="r1"/>`
 }
 
@@ -117,27 +92,27 @@ func TestLayoutOfASheet(t *testing.T) {
 			"f.xlsx|f.xlsx|# S (hidden)⏎⏎| ID | Site | Part | Rate (hidden) |⏎|-|-|-|-|⏎| 7 | " + site +
 				" | seal | 50.00% |⏎| 7 | " + site + ` | bearing (hidden row) |⏎|  |  | hose ||` +
 				`{"format":"excel","path":"f.xlsx"}`},
-		{sheetData(sheetRow("a", "b"), sheetRow("c", "d", "e")), "",
+		{SheetData(SheetRow("a", "b"), SheetRow("c", "d", "e")), "",
 			`f.xlsx|f.xlsx|# S⏎⏎| a | b |  |⏎|-|-|-|⏎| c | d | e ||{"format":"excel","path":"f.xlsx"}`},
 	} {
-		if got := remarked(t, "f.xlsx", zipOf(t, richWorkbook(c.sheet, c.state)...)); got != c.want {
+		if got := remarked(t, "f.xlsx", ZipOf(t, RichWorkbook(c.sheet, c.state)...)); got != c.want {
 			t.Errorf("\n got %s\nwant %s", got, c.want)
 		}
 	}
 }
 
 func TestHeaderOfTwoRows(t *testing.T) {
-	sheet := sheetData(sheetRow("Site", "Description", "Cost"), sheetRow("", "", "Parts", "Labour"),
-		sheetRow("Quay", "seal", "high", "low"), sheetRow("Dock", "hose")) +
+	sheet := SheetData(SheetRow("Site", "Description", "Cost"), SheetRow("", "", "Parts", "Labour"),
+		SheetRow("Quay", "seal", "high", "low"), SheetRow("Dock", "hose")) +
 		`<mergeCell ref="A1:A2"/><mergeCell ref="B1:B2"/><mergeCell ref="C1:D1"/>`
 	const want = "f.xlsx:2||seal⏎⏎Site: Quay⏎Cost Parts: high⏎Cost Labour: low|"
-	if got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{}); !strings.Contains(got, want) {
+	if got := read(t, "f.xlsx", ZipOf(t, RichWorkbook(sheet, "")...)); !strings.Contains(got, want) {
 		t.Errorf("\n got %s\nwant %s", got, want)
 	}
 
-	sheet = sheetData(sheetRow("Pumps", "Text", "Cost"), sheetRow("", "seal", "high"), sheetRow("", "hose", "low")) +
+	sheet = SheetData(SheetRow("Pumps", "Text", "Cost"), SheetRow("", "seal", "high"), SheetRow("", "hose", "low")) +
 		`<mergeCell ref="A1:A3"/>`
-	if got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{}); !strings.Contains(got, "Cost: low") {
+	if got := read(t, "f.xlsx", ZipOf(t, RichWorkbook(sheet, "")...)); !strings.Contains(got, "Cost: low") {
 		t.Errorf("with a caption beside all rows: got %s", got)
 	}
 }
@@ -159,11 +134,11 @@ func TestLowerRowsOfAHeaderNameTheColumns(t *testing.T) {
 			"f.xlsx:1||The lamp"},
 		{"a caption beside the only row", "Pumps,Text,Date\n,seal,today\n", "A1:A2", "f.xlsx:1||seal"},
 	} {
-		sheet := sheetData(sheetOf(c.table))
+		sheet := SheetData(SheetOf(c.table))
 		for cells := range strings.FieldsSeq(c.merged) {
 			sheet += `<mergeCell ref="` + cells + `"/>`
 		}
-		if got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{}); !strings.HasPrefix(got, c.want) {
+		if got := read(t, "f.xlsx", ZipOf(t, RichWorkbook(sheet, "")...)); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
 		}
 	}
@@ -176,10 +151,10 @@ func drawnWorkbook() []string {
 			`<x:ClientData ObjectType="Checkbox">`+
 			`<x:Anchor>1, 5, %d, 18, 2, 0, %d, 1</x:Anchor>%s</x:ClientData></v:shape>`, row-2, row, checked)
 	}
-	return append(richWorkbook(layoutSheet("Part"), ""),
+	return append(RichWorkbook(layoutSheet("Part"), ""),
 		"xl/v.vml", "<xml>"+box(5, "<x:Checked>1</x:Checked>")+box(9, "")+"</xml>",
 		"xl/d.xml", `<xdr:wsDr><xdr:sp><a:p><a:r><a:t>Draft</a:t></a:r></a:p></xdr:sp><c:chart r:id="r1"/></xdr:wsDr>`,
-		"xl/_rels/d.xml.rels", relationships("chart", "c.xml"),
+		"xl/_rels/d.xml.rels", Relationships("chart", "c.xml"),
 		"xl/c.xml",
 		`<c:chartSpace><c:chart><c:title><c:tx><c:rich><a:p><a:r><a:t>Faults</a:t></a:r></a:p></c:rich>`+
 			`</c:tx></c:title>`+
@@ -188,7 +163,7 @@ func drawnWorkbook() []string {
 
 func TestDrawingsOfASheet(t *testing.T) {
 	const want = "|  | [x] Paid | hose |⏎⏎- [ ] Paid⏎⏎Draft⏎⏎Chart: Faults|"
-	if got := remarked(t, "f.xlsx", zipOf(t, drawnWorkbook()...)); !strings.Contains(got, want) {
+	if got := remarked(t, "f.xlsx", ZipOf(t, drawnWorkbook()...)); !strings.Contains(got, want) {
 		t.Errorf("\n got %s\nwant %s", got, want)
 	}
 }

@@ -1,8 +1,10 @@
-package importer
+package office_test
 
 import (
 	"strings"
 	"testing"
+
+	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 )
 
 func TestCodesOfSymbolFonts(t *testing.T) {
@@ -19,7 +21,7 @@ func TestCodesOfSymbolFonts(t *testing.T) {
 		}
 	}
 	for fonts, want := range map[string]string{`w:ascii="Arial" w:hAnsi="Symbol"`: "5 µg", `w:ascii="Other"`: unknown} {
-		got := shownText(t, "f.docx", numberedParts(wordLine(wordRun("<w:rFonts "+fonts+"/>", "5 \uf06dg"))))
+		got := shownText(t, "f.docx", NumberedParts(WordLine(WordRun("<w:rFonts "+fonts+"/>", "5 \uf06dg"))))
 		if got != want {
 			t.Errorf("Word, %s: got %q, want %q", fonts, got, want)
 		}
@@ -27,7 +29,7 @@ func TestCodesOfSymbolFonts(t *testing.T) {
 	for cell, want := range map[string]string{
 		"5 \uf06dg": unknown, styled(0, richRun(`<rFont val="Marlett"/>`, "a")): "✓",
 	} {
-		got := shownText(t, "f.xlsx", richWorkbook(sheetData(sheetRow("Dose"), sheetRow(cell)), ""))
+		got := shownText(t, "f.xlsx", RichWorkbook(SheetData(SheetRow("Dose"), SheetRow(cell)), ""))
 		if !strings.Contains(got, want) {
 			t.Errorf("Excel: got %q, want %q", got, want)
 		}

@@ -1,8 +1,10 @@
-package importer
+package office_test
 
 import (
 	"fmt"
 	"testing"
+
+	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 )
 
 func slideLine(properties, text string) string {
@@ -21,10 +23,10 @@ func deckParts(slide string) []string {
 	return []string{
 		"[Content_Types].xml", "<Types/>",
 		"ppt/presentation.xml", `<p:presentation><p:sldId id="1" r:id="r1"/></p:presentation>`,
-		"ppt/_rels/presentation.xml.rels", relationships("slide", "1.xml"),
+		"ppt/_rels/presentation.xml.rels", Relationships("slide", "1.xml"),
 		"ppt/1.xml", slide,
 		"ppt/_rels/1.xml.rels",
-		relationships("slideLayout", "layout.xml", "chart", "chart.xml", "diagramData", "data.xml"),
+		Relationships("slideLayout", "layout.xml", "chart", "chart.xml", "diagramData", "data.xml"),
 		"ppt/layout.xml", "<p:sldLayout>" + boxAt(0, 50, 10, `<p:ph idx="1"/>`) + "</p:sldLayout>",
 		"ppt/chart.xml",
 		"<c:chartSpace><c:chart><c:title><c:tx><c:rich>" + slideLine("", "Share") + "</c:rich></c:tx></c:title>" +

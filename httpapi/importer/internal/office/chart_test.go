@@ -1,9 +1,11 @@
-package importer
+package office_test
 
 import (
 	"slices"
 	"strings"
 	"testing"
+
+	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 )
 
 func TestChartsAreStoredAsTheyAreShown(t *testing.T) {
@@ -30,7 +32,7 @@ func TestChartsAreStoredAsTheyAreShown(t *testing.T) {
 		parts := append(deckParts(`<p:sld><p:graphicFrame><c:chart r:id="r2"/></p:graphicFrame></p:sld>`),
 			"ppt/boxes.xml", "<c:userShapes>"+slideLine("", "Source: survey")+"</c:userShapes>")
 		if strings.Contains(c.plot, "userShapes") {
-			parts = append(parts, "ppt/_rels/chart.xml.rels", relationships("chartUserShapes", "boxes.xml"))
+			parts = append(parts, "ppt/_rels/chart.xml.rels", Relationships("chartUserShapes", "boxes.xml"))
 		}
 		parts[slices.Index(parts, "ppt/chart.xml")+1] = "<c:chartSpace><c:chart><c:plotArea>" + c.plot +
 			"</c:plotArea></c:chart></c:chartSpace>"
