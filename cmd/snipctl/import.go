@@ -304,13 +304,7 @@ func (a *app) importResult(report *ingest.Report, err error) error {
 	if err != nil {
 		return err
 	}
-	if report.Failed > 0 {
-		return fmt.Errorf("%d of %d documents failed", report.Failed, report.Failed+report.Documents)
-	}
-	if report.HeldBack > 0 {
-		return fmt.Errorf("%d documents are held back; --force deletes them", report.HeldBack)
-	}
-	return nil
+	return report.Err()
 }
 
 // printNotes prints each note with the number of documents that it is about.

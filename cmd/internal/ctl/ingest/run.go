@@ -73,6 +73,17 @@ type Report struct {
 	failedFiles map[string]bool // files with at least one failure
 }
 
+// Err returns an error if documents have failed or are held back.
+func (r *Report) Err() error {
+	if r.Failed > 0 {
+		return fmt.Errorf("%d of %d documents failed", r.Failed, r.Failed+r.Documents)
+	}
+	if r.HeldBack > 0 {
+		return fmt.Errorf("%d documents are held back; --force deletes them", r.HeldBack)
+	}
+	return nil
+}
+
 // sentDocument is a document with the file that it is from.
 type sentDocument struct {
 	importer.Document

@@ -26,9 +26,9 @@ func TestEveryWayOfWritingALargeDocumentIsAtomic(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	base := "http://" + proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0].HTTPAddr
-	f := &syncedFolder{t: t, base: base, collection: "books", dir: t.TempDir()}
+	f := newFolder(t, base, "books", t.TempDir())
 	const owner = "owner_type=user&owner_id=ann"
-	nodetest.Request(t, http.MethodPut, f.url(), `{"ids":"per_owner","quota":{"bytes":2600000}}`)
+	nodetest.Request(t, http.MethodPut, f.URL(), `{"ids":"per_owner","quota":{"bytes":2600000}}`)
 	document := func(text string, split bool) string {
 		in := wire.DocumentInput{ID: "b.txt", Owner: &wire.Owner{Type: "user", ID: "ann"}, Split: split}
 		if in.Content = (wire.Content{text}); !split {
@@ -38,7 +38,7 @@ func TestEveryWayOfWritingALargeDocumentIsAtomic(t *testing.T) {
 		return string(body)
 	}
 	send := func(method, path, contentType, body string) string {
-		r, _ := http.NewRequestWithContext(t.Context(), method, f.url()+path, strings.NewReader(body))
+		r, _ := http.NewRequestWithContext(t.Context(), method, f.URL()+path, strings.NewReader(body))
 		r.Header.Set("Content-Type", contentType)
 		response, err := http.DefaultClient.Do(r)
 		if err != nil {
@@ -55,8 +55,8 @@ func TestEveryWayOfWritingALargeDocumentIsAtomic(t *testing.T) {
 		"import": func(text string) string { return send("POST", "/import", wire.TypeNDJSON, document(text, false)) },
 		"upload": func(text string) string { return send("POST", "/files?name=b.txt&"+owner, wire.TypeFile, text) },
 		"snipctl": func(text string) string {
-			f.write("b.txt", text)
-			out, _ := f.command("--owner", "user/ann").Output()
+			f.Write("b.txt", text)
+			out, _ := importCommand(f, "--owner", "user/ann").Output()
 			var report struct{ Failures []struct{ Code string } }
 			if err := json.Unmarshal(out, &report); err != nil || len(report.Failures) == 0 {
 				return ""
@@ -70,7 +70,7 @@ func TestEveryWayOfWritingALargeDocumentIsAtomic(t *testing.T) {
 		if refusal := write(book("refused", 2800)); refusal != "quota_exceeded not_applied" {
 			t.Errorf("%s: beyond the quota: %q", way, refusal)
 		}
-		stored := string(nodetest.Request(t, http.MethodGet, f.url()+"/docs/b.txt?"+owner, ""))
+		stored := string(nodetest.Request(t, http.MethodGet, f.URL()+"/docs/b.txt?"+owner, ""))
 		if strings.Contains(stored, "refused") || !strings.Contains(stored, way+" 0 ") ||
 			!strings.Contains(stored, way+" 2199 ") {
 			t.Errorf("%s: the stored version is not whole", way)
@@ -83,25 +83,25 @@ func TestALongTextBeyondAQuotaLeavesTheStoredOne(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	base := "http://" + proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0].HTTPAddr
-	f := &syncedFolder{t: t, base: base, collection: "books", dir: t.TempDir()}
+	f := newFolder(t, base, "books", t.TempDir())
 	const owner = "owner_type=user&owner_id=ann"
 	sections := func(version string, n int) string {
 		return strings.Repeat("# A\n\n"+version+" "+strings.Repeat("x", 10)+"\n\n", n)
 	}
 	for way, write := range map[string]func(text string){
-		"upload":  func(text string) { nodetest.Send(t, http.MethodPost, f.url()+"/files?name=b.md&"+owner, text) },
-		"snipctl": func(text string) { f.write("b.md", text); _ = f.command("--owner", "user/ann").Run() },
+		"upload":  func(text string) { nodetest.Send(t, http.MethodPost, f.URL()+"/files?name=b.md&"+owner, text) },
+		"snipctl": func(text string) { f.Write("b.md", text); _ = importCommand(f, "--owner", "user/ann").Run() },
 	} {
 		snippets := func() (n []int) {
 			var list wire.DocumentList
-			_ = json.Unmarshal(nodetest.Request(t, http.MethodGet, f.url()+"/docs?order=id&"+owner, ""), &list)
+			_ = json.Unmarshal(nodetest.Request(t, http.MethodGet, f.URL()+"/docs?order=id&"+owner, ""), &list)
 			for _, d := range list.Items {
 				n = append(n, d.SnippetCount)
 			}
 			return n
 		}
-		nodetest.Send(t, http.MethodDelete, f.url(), "")
-		nodetest.Request(t, http.MethodPut, f.url(), `{"quota":{"bytes":300000}}`)
+		nodetest.Send(t, http.MethodDelete, f.URL(), "")
+		nodetest.Request(t, http.MethodPut, f.URL(), `{"quota":{"bytes":300000}}`)
 		write(sections("old", 100))
 		if write(sections("new", 20_100)); fmt.Sprint(snippets()) != "[100]" {
 			t.Errorf("%s: beyond the quota, the documents have %v snippets", way, snippets())

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -60,10 +59,10 @@ func TestMovingFromPgvector(t *testing.T) {
 	wantText(t, sh.run(0, pgvectorTable(300, 8, 0), "import imported -"), "embedding = vector of 8",
 		"(300×): the text gets no vector")
 	wantText(t, upload("uploaded", pgvectorTable(600, 8, 0)), "embedding = vector of 8", "who = owner")
-	folder := &syncedFolder{t, n.URL, "owned", filepath.Join(t.TempDir(), "tables")}
-	folder.write("t.csv", pgvectorTable(2, 8, 0))
-	folder.run("5 0 0 0", "--sync", "--ids", "per_owner", "--owner-field", "who")
-	folder.run("0 5 0 0", "--sync", "--ids", "per_owner", "--owner-field", "who")
+	folder := newFolder(t, n.URL, "owned", filepath.Join(t.TempDir(), "tables"))
+	folder.Write("t.csv", pgvectorTable(2, 8, 0))
+	folder.Run("5 0 0 0", "--sync", "--ids", "per_owner", "--owner-field", "who")
+	folder.Run("0 5 0 0", "--sync", "--ids", "per_owner", "--owner-field", "who")
 	for _, name := range []string{"imported", "uploaded", "owned"} {
 		var c wire.Collection
 		n.Must(http.StatusOK, http.MethodGet, "/v1/collections/"+name, nil, &c)
@@ -117,11 +116,11 @@ func TestUpgradeOfASyncedPgvectorTable(t *testing.T) {
 	options := newModelServer(t).cluster("local", "--default-embedder", "local")
 	options.Nodes = 1
 	n := proctest.Start(t, options).Nodes[0]
-	f := &syncedFolder{t, n.URL, "c", filepath.Join(t.TempDir(), "tables")}
-	f.write("ids.csv", pgvectorTable(0, 32, 1), "rows.csv", strings.Replace(pgvectorTable(0, 8, 0), "id,", "kind,", 1))
-	f.check(exec.CommandContext(t.Context(), released, f.command("--sync").Args[1:]...), "6 0 0 0")
-	f.patch("tea", `{"tag":1}`)
-	f.patch("rows.csv:2", `{"mark":2}`)
+	f := newFolder(t, n.URL, "c", filepath.Join(t.TempDir(), "tables"))
+	f.Write("ids.csv", pgvectorTable(0, 32, 1), "rows.csv", strings.Replace(pgvectorTable(0, 8, 0), "id,", "kind,", 1))
+	f.Check(syncWith(released, f), "6 0 0 0")
+	f.Patch("tea", `{"tag":1}`)
+	f.Patch("rows.csv:2", `{"mark":2}`)
 	wantModel := func(want string) {
 		t.Helper()
 		var doc wire.Document
@@ -130,13 +129,13 @@ func TestUpgradeOfASyncedPgvectorTable(t *testing.T) {
 			t.Errorf("the snippet is %+v, want a vector of the model %q", s, want)
 		}
 	}
-	f.run("6 0 0 0", "--sync", "--wait")
-	f.succeed("0 6 0 0")
+	f.Run("6 0 0 0", "--sync", "--wait")
+	f.Succeed("0 6 0 0")
 	wantModel("words")
 
-	f.run("3 3 0 0", "--sync", "--vector", "embedding")
-	f.succeed("0 6 0 0")
+	f.Run("3 3 0 0", "--sync", "--vector", "embedding")
+	f.Succeed("0 6 0 0")
 	wantModel("")
-	f.wantField("tag", "tea=1")
-	f.wantField("mark", "rows.csv:2=2")
+	f.WantField("tag", "tea=1")
+	f.WantField("mark", "rows.csv:2=2")
 }

@@ -3,7 +3,6 @@ package e2e
 import (
 	"bufio"
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -69,7 +68,7 @@ func TestSnipctlWithOwners(t *testing.T) {
 		name string
 		run  func(shell)
 	}{
-		{"documents", ownersDocuments}, {"quota and export", ownersQuotaAndExport}, {"sync", ownersSync},
+		{"documents", ownersDocuments}, {"quota and export", ownersQuotaAndExport},
 		{"changes", ownersChanges}, {"mcp", ownersMCP},
 		{"tokens", ownersTokens}, // last, because from then on the node wants a token
 	} {
@@ -131,37 +130,6 @@ func ownersQuotaAndExport(s shell) {
 	if strings.Contains(out, "quota") {
 		s.t.Errorf("the quota is still there:\n%s", out)
 	}
-}
-
-func ownersSync(s shell) {
-	needInodes(s.t)
-	f := &syncedFolder{s.t, s.base, "synced", s.t.TempDir()}
-	f.write("a.md", "A", "b.md", "B")
-	f.run("2 0 0 0", "--sync", "--owner", "agent/a1", "--ids", "per_owner")
-	f.run("2 0 0 0", "--sync", "--owner", "agent/a2")
-	f.run("2 0 0 0", "--sync")
-	f.write("a.md", "")
-	wantText(s.t, f.run("0 1 1 0", "--sync", "--owner", "agent/a2", "--dry-run"), "would delete a.md of agent/a2")
-	f.run("0 1 1 0", "--sync", "--owner", "agent/a2")
-	s.holds("synced", "a.md@=A a.md@a1=A b.md@=B b.md@a1=B b.md@a2=B")
-
-	// Records name their owners, in one file and in several.
-	record := func(owner string) string {
-		return fmt.Sprintf(`{"id":"p","owner":{"type":"agent","id":%q},"text":%[1]q}`+"\n", owner)
-	}
-	f = &syncedFolder{s.t, s.base, "records", s.t.TempDir()}
-	f.write("x.ndjson", record("a1")+record("a2"), "y.ndjson", record("a3"))
-	f.run("3 0 0 0", "--sync", "--ids", "per_owner")
-	f.write("x.ndjson", record("a2"))
-	f.run("0 2 1 0", "--sync")
-	s.holds("records", "p@a2=a2 p@a3=a3")
-
-	// A document that takes several writes.
-	f = &syncedFolder{s.t, s.base, "large", s.t.TempDir()}
-	f.write("l.txt", strings.Repeat(strings.Repeat("word ", 200)+"\n\n", 2500)+strings.Repeat("z", 5000)+"\n\nEnd")
-	s.run(0, "", "collection create large --ids per_owner --analyzer none")
-	f.run("1 0 0 0", "--sync", "--owner", "agent/a1")
-	f.run("0 1 0 0", "--sync", "--owner", "agent/a1")
 }
 
 func ownersChanges(s shell) {
@@ -235,29 +203,19 @@ func ownersMCP(s shell) {
 	s.holds("memory", "")
 }
 
-// A token for one owner needs no --owner, and what it has imported is not another's to delete.
+// A token for one owner needs no --owner.
 func ownersTokens(admin shell) {
-	needInodes(admin.t)
 	token := func(flags string) string {
 		return decode[wire.Token](admin.t, []byte(regexp.MustCompile(`(?s)\{.*\}`).FindString(
 			admin.run(0, "", "token create -o json "+flags)))).Token
 	}
 	admin.token = token("--role admin")
 	own := shell{admin.t, admin.base, token("--role write --owner agent/a1")}
-	f := &syncedFolder{admin.t, admin.base, "tokens", admin.t.TempDir()}
-	f.write("a.md", "A", "b.md", "B")
-	f.run("2 0 0 0", "--sync", "--ids", "per_owner", "--token", own.token)
-	f.write("a.md", "")
-	f.run("1 0 0 0", "--sync", "--token", admin.token)
-	admin.holds("tokens", "a.md@a1=A b.md@=B b.md@a1=B")
-	f.run("0 1 1 0", "--sync", "--ids", "per_owner", "--token", own.token)
-	// It is the same folder whether the token or --owner names the owner.
-	f.run("0 1 0 0", "--sync", "--owner", "agent/a1", "--token", own.token)
-	f.run("0 1 0 0", "--sync", "--owner", "agent/a1", "--token", admin.token)
-	f.write("c.md", "C")
-	f.run("1 1 0 0", "--sync", "--owner", "agent/a1", "--token", admin.token)
-	f.write("c.md", "")
-	f.run("0 1 1 0", "--sync", "--token", own.token)
+	f := newFolder(admin.t, admin.base, "tokens", admin.t.TempDir())
+	f.Write("b.md", "B")
+	f.Run("1 0 0 0", "--sync", "--ids", "per_owner", "--token", own.token)
+	f.Run("1 0 0 0", "--sync", "--token", admin.token)
+	f.Run("0 1 0 0", "--sync", "--owner", "agent/a1", "--token", admin.token)
 
 	a1 := own.agent("--collection tokens")
 	a1.must("read", map[string]any{"id": "b.md"}, "B")

@@ -3,11 +3,15 @@
 package nodetest
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +20,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/server/node"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // LoadConfig reads settings from a configuration file's text, an environment and flags, as `snipdb serve` does.
@@ -73,15 +78,28 @@ func Start(t *testing.T, config *node.Config, log io.Writer) (base string, stop 
 	return "", nil
 }
 
-// StartIn starts a cluster of one node, n1, with this data directory.
-func StartIn(t *testing.T, dir string) (base string, stop func() error) {
+// StartIn starts a cluster of one node, n1, with this data directory. Flags override its settings.
+func StartIn(t *testing.T, dir string, flags ...string) (base string, stop func() error) {
 	t.Helper()
-	config, _, err := LoadConfig(t, "", nil, "--node-id", "n1", "--data-dir", dir,
-		"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--profile", "small", "--log-level", "error")
+	args := []string{"--node-id", "n1", "--data-dir", dir,
+		"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--profile", "small", "--log-level", "error"}
+	config, _, err := LoadConfig(t, "", nil, append(args, flags...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return Start(t, config, Log(t))
+}
+
+// Serve is like StartIn, with a temporary directory. The node stops when the test ends.
+func Serve(t *testing.T, flags ...string) (base string) {
+	t.Helper()
+	base, stop := StartIn(t, t.TempDir(), flags...)
+	t.Cleanup(func() {
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	return base
 }
 
 // Log returns a writer to the test's log.
@@ -95,17 +113,17 @@ func (w logWriter) Write(p []byte) (int, error) {
 }
 
 // Request sends a request that must succeed, and returns the response's body.
-func Request(t *testing.T, method, url, body string) []byte {
+func Request(t *testing.T, method, url, body string, header ...string) []byte {
 	t.Helper()
-	status, text := Send(t, method, url, body)
+	status, text := Send(t, method, url, body, header...)
 	if status/100 != 2 {
 		t.Fatalf("%s %s: %d %.300s", method, url, status, text)
 	}
 	return text
 }
 
-// Send sends a request with a JSON body, or with none, and returns the response.
-func Send(t *testing.T, method, url, body string) (status int, responseBody []byte) {
+// Send sends a request with a JSON body, or with none, and returns the response. header has pairs of name and value.
+func Send(t *testing.T, method, url, body string, header ...string) (status int, responseBody []byte) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), proctest.Timeout)
 	defer cancel()
@@ -117,6 +135,9 @@ func Send(t *testing.T, method, url, body string) (status int, responseBody []by
 	if body != "" {
 		r.Header.Set("Content-Type", "application/json")
 	}
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
 	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -126,4 +147,48 @@ func Send(t *testing.T, method, url, body string) (status int, responseBody []by
 		t.Fatal(err)
 	}
 	return response.StatusCode, responseBody
+}
+
+// Decode decodes JSON, such as the body of a response.
+func Decode[T any](t *testing.T, text []byte) (out T) {
+	t.Helper()
+	if err := json.Unmarshal(text, &out); err != nil {
+		t.Fatalf("%v: %.300s", err, text)
+	}
+	return out
+}
+
+// bearer returns the header with a token, or none for "".
+func bearer(token string) []string {
+	if token == "" {
+		return nil
+	}
+	return []string{"Authorization", "Bearer " + token}
+}
+
+// NewToken creates a token, which is limited to the owner agent/ID unless agentID is "". A node's first token needs
+// no admin's token; from then on, every request needs one.
+func NewToken(t *testing.T, base, admin, role, agentID string) string {
+	t.Helper()
+	body := fmt.Sprintf(`{"role":%q}`, role)
+	if agentID != "" {
+		body = fmt.Sprintf(`{"role":%q,"owner":{"type":"agent","id":%q}}`, role, agentID)
+	}
+	return Decode[wire.Token](t, Request(t, http.MethodPost, base+"/v1/tokens", body, bearer(admin)...)).Token
+}
+
+// Holds checks the documents of the small collection at a URL, given as "id@owner=text" in alphabetical order. The
+// token may be "".
+func Holds(t *testing.T, collection, token, want string) {
+	t.Helper()
+	list := Request(t, http.MethodGet, collection+"/docs?with_snippets=true", "", bearer(token)...)
+	var got []string
+	for _, doc := range Decode[wire.DocumentList](t, list).Items {
+		owner := cmp.Or(doc.Owner, &wire.Owner{})
+		got = append(got, doc.ID+"@"+owner.ID+"="+doc.Snippets[len(doc.Snippets)-1].Content)
+	}
+	slices.Sort(got)
+	if strings.Join(got, " ") != want {
+		t.Fatalf("%s has %s, want %s", collection, got, want)
+	}
 }

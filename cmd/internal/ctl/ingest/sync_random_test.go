@@ -1,8 +1,7 @@
-package e2e
+package ingest_test
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/cmd/internal/test/foldertest"
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 )
 
@@ -31,7 +31,7 @@ func (f *randomFile) text() string { return fmt.Sprintf("%s %s v%d.", f.marker, 
 
 // randomFolder is a folder that changes at random, with a drive that is mounted below it.
 type randomFolder struct {
-	*syncedFolder
+	*foldertest.Folder
 	random             *rand.Rand
 	files              []*randomFile
 	names              int
@@ -54,11 +54,11 @@ func (r *randomFolder) save(f *randomFile) {
 	} else if f.unreadable {
 		content += unreadableEnd
 	}
-	r.write(f.name, content)
+	r.Write(f.name, content)
 	f.current = false
 }
 
-func (r *randomFolder) create(dir string) {
+func (r *randomFolder) addFile(dir string) {
 	name, extension := r.newName(), []string{".md", ".txt", ".csv"}[r.random.IntN(3)]
 	if len(r.files) == 0 { // it identifies the folder by its hash, which tables and text files lack
 		extension = ".md"
@@ -85,7 +85,7 @@ func (r *randomFolder) change() string {
 	}
 	dir, action := []string{".", "a", "a/b", "c"}[r.random.IntN(4)], r.random.IntN(15)
 	if len(present) < 3 || action < 2 {
-		r.create(dir)
+		r.addFile(dir)
 		return "create " + r.files[len(r.files)-1].name
 	}
 	f := present[r.random.IntN(len(present))]
@@ -96,7 +96,7 @@ func (r *randomFolder) change() string {
 			dir = oldDir
 		}
 		f.name = path.Join(dir, r.newName()+path.Ext(old))
-		r.move(old, f.name)
+		r.Move(old, f.name)
 		f.current = false
 		if action == 2 {
 			return "rename " + old + " to " + f.name
@@ -108,12 +108,12 @@ func (r *randomFolder) change() string {
 		return fmt.Sprintf("edit %s as %s, unreadable: %v", old, f.name, f.unreadable)
 	case action == 7 && !onDrive(f):
 		f.deleted = true
-		r.write(old, "")
+		r.Write(old, "")
 		return "delete " + old
 	case action == 8 && oldDir != "." && oldDir != "mnt":
 		to, remove := path.Join(path.Dir(oldDir), r.newName()), !onDrive(f) && r.random.IntN(2) == 0
-		if r.move(oldDir, to); remove {
-			r.write(to, "")
+		if r.Move(oldDir, to); remove {
+			r.Write(to, "")
 		}
 		for _, f := range r.files {
 			if rest, ok := strings.CutPrefix(f.name, oldDir+"/"); ok {
@@ -133,29 +133,29 @@ func (r *randomFolder) change() string {
 		return "swap " + old + " and " + f.name
 	case action < 11:
 		if r.unmounted = !r.unmounted; r.unmounted {
-			r.unmount("mnt")
+			r.Unmount("mnt")
 		} else {
-			r.mount("mnt")
+			r.Mount("mnt")
 		}
 		return fmt.Sprint("unmounted: ", r.unmounted)
 	}
-	used := r.usage()
+	used := r.Usage()
 	quotas := []string{"", fmt.Sprint(`"documents":`, used.Documents), fmt.Sprint(`"bytes":`, used.Bytes)}
 	quota := quotas[r.random.IntN(len(quotas))]
-	r.quota("%s", quota)
+	r.Quota("%s", quota)
 	r.limited = quota != ""
 	return "quota " + quota
 }
 
 // relocate moves the folder, and synchronises a new one at its old path.
 func (r *randomFolder) relocate() {
-	old := r.syncedFolder
-	r.syncedFolder = old.moveTo(r.newName())
-	old.write("today.md", "Fresh")
+	old := r.Folder
+	r.Folder = old.MoveTo(r.newName())
+	old.Write("today.md", "Fresh")
 	if r.random.IntN(2) == 0 {
 		r.sync()
 	}
-	_ = old.command(asOwner...).Run() // it may hold documents back
+	importFolder(old, asOwner...) // it may hold documents back
 }
 
 // copyInSteps plays a second machine, to which the folder is copied in random order and which synchronises meanwhile.
@@ -174,35 +174,35 @@ func (r *randomFolder) copyInSteps() {
 	hasArrived := func(name string) bool {
 		return slices.ContainsFunc(files[:arrived], func(f *randomFile) bool { return f.name == name })
 	}
-	name := filepath.Base(r.dir)
+	name := filepath.Base(r.Dir)
 	if r.random.IntN(2) == 0 {
 		name = r.newName()
 	}
-	copied := r.copyTo(name, hasArrived)
-	before := textOfDocuments(r.documents()...)
+	copied := r.CopyTo(name, hasArrived)
+	before := foldertest.TextOfDocuments(r.Documents()...)
 	for range 1 + r.random.IntN(3) {
 		if last := files[arrived]; r.random.IntN(2) == 0 { // it is created, and not yet written
-			copied.create(last.name, nil)
+			copied.Create(last.name, nil)
 		}
-		r.t.Logf("%d of %d files are copied to %s", arrived, len(files), name)
-		if out, err := copied.command(asOwner...).CombinedOutput(); err == nil {
-			r.t.Fatalf("the sync of an incomplete copy has succeeded:\n%s", out)
+		r.T.Logf("%d of %d files are copied to %s", arrived, len(files), name)
+		if result := importFolder(copied, asOwner...); result.Err == nil {
+			r.T.Fatalf("the sync of an incomplete copy has succeeded:\n%s", result.Messages)
 		}
-		if after := textOfDocuments(r.documents()...); after != before {
-			r.t.Fatalf("the collection had\n%s\nand has\n%s", before, after)
+		if after := foldertest.TextOfDocuments(r.Documents()...); after != before {
+			r.T.Fatalf("the collection had\n%s\nand has\n%s", before, after)
 		}
 		arrived += r.random.IntN(len(files) - arrived)
-		copied.receive(hasArrived)
+		copied.Receive(hasArrived)
 	}
 	if r.random.IntN(2) == 0 {
-		r.comeBack(copied)
+		r.ComeBack(copied)
 	} else {
-		copied.receive(everything)
-		copied.write(elsewhere, "")
-		r.syncedFolder = copied
+		copied.Receive(everything)
+		copied.Write(foldertest.Elsewhere, "")
+		r.Folder = copied
 	}
 	if !r.sync() {
-		r.t.Fatal("the sync of the complete folder has failed")
+		r.T.Fatal("the sync of the complete folder has failed")
 	}
 }
 
@@ -222,21 +222,19 @@ func (r *randomFolder) isInDoubt(f *randomFile) bool {
 // sync checks that no file has lost its text or its added metadata, or is there twice. If the sync reports nothing
 // amiss, the collection must be equal to the folder. It returns whether that is so.
 func (r *randomFolder) sync() (complete bool) {
-	var messages strings.Builder
-	command := r.command(asOwner...)
-	command.Stderr = &messages
-	out, err := command.Output()
-	if complete = err == nil; !json.Valid(out) {
-		r.t.Fatalf("%v\n%s", err, &messages)
+	result := importFolder(r.Folder, asOwner...)
+	if result.Report == nil {
+		r.T.Fatalf("%v\n%s", result.Err, result.Messages)
 	}
-	r.t.Logf("sync: %s", &messages)
-	docs := r.documents()
+	complete = result.Err == nil
+	r.T.Logf("sync: %s", result.Messages)
+	docs := r.Documents()
 	r.swapped = false
 	for _, f := range r.files {
 		var ids []string
 		var text, metadata string
 		for _, doc := range docs {
-			if one := textOfDocuments(doc); strings.Contains(one, f.marker) {
+			if one := foldertest.TextOfDocuments(doc); strings.Contains(one, f.marker) {
 				ids, text, metadata = append(ids, doc.ID), one, string(doc.Metadata)
 			}
 		}
@@ -246,20 +244,20 @@ func (r *randomFolder) sync() (complete bool) {
 			f.current = false
 			continue
 		case len(ids) > 1:
-			r.t.Fatalf("%s is there twice: %v", f.name, ids)
+			r.T.Fatalf("%s is there twice: %v", f.name, ids)
 		case f.deleted && len(ids) > 0 && !r.limited:
-			r.t.Fatalf("%s is deleted, and %s stays", f.name, ids[0])
+			r.T.Fatalf("%s is deleted, and %s stays", f.name, ids[0])
 		case f.deleted:
 		case strings.Contains(metadata, `"tag"`) && !strings.Contains(metadata, `"tag":"`+f.marker):
-			r.t.Fatalf("%s has the added metadata of another file: %s", f.name, metadata)
+			r.T.Fatalf("%s has the added metadata of another file: %s", f.name, metadata)
 		case f.stored && len(ids) == 0:
-			r.t.Fatalf("the text of %s is lost", f.name)
+			r.T.Fatalf("the text of %s is lost", f.name)
 		case !current && (complete || !r.limited && !f.unreadable && !(r.unmounted && onDrive(f))):
-			r.t.Fatalf("%s is stored as %v: %q", f.name, ids, text)
+			r.T.Fatalf("%s is stored as %v: %q", f.name, ids, text)
 		case f.patched && f.patchedVersion == f.version && !strings.Contains(metadata, `"tag"`):
-			r.t.Fatalf("%s has lost its added metadata", f.name)
+			r.T.Fatalf("%s has lost its added metadata", f.name)
 		case current && !f.patched && !r.limited && r.random.IntN(4) == 0:
-			r.patch(ids[0], `{"tag":"`+f.marker+`"}`)
+			r.Patch(ids[0], `{"tag":"`+f.marker+`"}`)
 			f.patched, f.patchedVersion = true, f.version
 		}
 		if f.stored, f.current = len(ids) > 0, current; current {
@@ -269,24 +267,25 @@ func (r *randomFolder) sync() (complete bool) {
 	return complete
 }
 
+//test:long
 func TestSyncOfRandomChanges(t *testing.T) {
-	needInodes(t)
+	t.Parallel()
+	foldertest.NeedInodes(t)
 	first, err := strconv.ParseUint(cmp.Or(os.Getenv("SYNC_SEED"), "0"), 10, 64)
 	if err != nil {
 		t.Fatal("SYNC_SEED: ", err)
 	}
-	base, stop := nodetest.StartIn(t, t.TempDir())
-	defer stop()
+	base := nodetest.Serve(t)
 	seeds := uint64(3)
 	if testing.Short() {
 		seeds = 1
 	}
 	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			folder := &syncedFolder{t, base, fmt.Sprint("c", seed), filepath.Join(t.TempDir(), "notes")}
-			r := &randomFolder{syncedFolder: folder, random: rand.New(rand.NewPCG(seed, 0))}
+			folder := newFolder(t, base, fmt.Sprint("c", seed), filepath.Join(t.TempDir(), "notes"))
+			r := &randomFolder{Folder: folder, random: rand.New(rand.NewPCG(seed, 0))}
 			for _, dir := range append([]string{".", ".", "a", "a/b", "c"}, slices.Repeat([]string{"mnt/d"}, 24)...) {
-				r.create(dir)
+				r.addFile(dir)
 			}
 			for range 25 {
 				complete := r.sync()
@@ -305,8 +304,8 @@ func TestSyncOfRandomChanges(t *testing.T) {
 				}
 			}
 			// Once nothing is in the way, one sync mends everything.
-			if r.quota(""); r.unmounted {
-				r.mount("mnt")
+			if r.Quota(""); r.unmounted {
+				r.Mount("mnt")
 			}
 			r.unmounted, r.limited = false, false
 			for _, f := range r.files {

@@ -1,0 +1,56 @@
+package ingest_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+)
+
+// longText returns a text that --target 20 splits into so many snippets. version has the word for each 10,000 of them.
+func longText(snippets int, version ...string) string {
+	var text strings.Builder
+	for i := range snippets {
+		fmt.Fprintf(&text, "%s paragraph %05d\n\n", version[i/10_000], i)
+	}
+	return text.String()
+}
+
+//test:long
+func TestImportOfATextThatIsContinued(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
+	base := nodetest.Serve(t)
+	f := newFolder(t, base, "long", t.TempDir())
+	nodetest.Request(t, "PUT", f.URL(), `{"analyzer":"none"}`)
+	plain := []string{"--owner", "user/u1", "--target", "20"}
+	sync := append([]string{"--sync"}, plain...)
+	f.Write("big.txt", longText(20_100, "aa", "aaaa", "aa"))
+	f.Run("3 0 0 0", sync...)
+	f.Quota(`"bytes":%d`, f.Usage().Bytes)
+
+	// A longer version that doesn't fit replaces nothing, although its beginning is unchanged.
+	f.Write("big.txt", longText(30_000, "aa", "cc", "cc"))
+	f.Run("0 1 0 2", sync...)
+	f.Has("aa paragraph", 20_100)
+
+	// A version with fewer parts that doesn't fit deletes nothing, and replaces nothing although its last part fits.
+	f.Write("big.txt", strings.Repeat(strings.Repeat("b", 38)+"\n\n", 12_000))
+	f.Run("0 0 0 2", sync...)
+	f.Has("aa paragraph", 20_100)
+
+	// This one fits only after the last part is deleted.
+	f.Write("big.txt", longText(20_000, "d", "ddddd"))
+	f.Run("2 0 1 0", sync...)
+	f.Has("d paragraph", 20_000)
+	f.Has("paragraph", 20_000)
+
+	f.Write("big.txt", "Big no more")
+	f.Dir = filepath.Join(f.Dir, "big.txt")
+	wantText(t, f.Run("1 0 1 0", plain...), "continued a text that is shorter now")
+	f.Want("big.txt=Big no more")
+}

@@ -1,0 +1,156 @@
+package foldertest
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// Write writes files, given as pairs of path and content. The content "" removes a file.
+func (f *Folder) Write(files ...string) {
+	f.T.Helper()
+	for i := 0; i < len(files); i += 2 {
+		name := filepath.Join(f.Dir, files[i])
+		err := os.RemoveAll(name)
+		if files[i+1] != "" {
+			_ = os.MkdirAll(filepath.Dir(name), 0o700) // WriteFile reports a failure
+			err = os.WriteFile(name, []byte(files[i+1]), 0o600)
+		}
+		if err != nil {
+			f.T.Fatal(err)
+		}
+	}
+}
+
+// Notes writes n files, whose names have the number at %d.
+func (f *Folder) Notes(name string, n int) {
+	for i := range n {
+		f.Write(fmt.Sprintf(name, i), fmt.Sprintf("Note number %d.", i))
+	}
+}
+
+// Create writes a file, which may be empty.
+func (f *Folder) Create(name string, content []byte) {
+	f.T.Helper()
+	name = filepath.Join(f.Dir, name)
+	_ = os.MkdirAll(filepath.Dir(name), 0o700) // WriteFile reports a failure
+	if err := os.WriteFile(name, content, 0o600); err != nil {
+		f.T.Fatal(err)
+	}
+}
+
+// Truncate empties a file.
+func (f *Folder) Truncate(name string) {
+	f.T.Helper()
+	if err := os.Truncate(filepath.Join(f.Dir, name), 0); err != nil {
+		f.T.Fatal(err)
+	}
+}
+
+// Move renames a file or subfolder. The names may lead out of the folder.
+func (f *Folder) Move(from, to string) {
+	f.T.Helper()
+	to = filepath.Join(f.Dir, to)
+	_ = os.MkdirAll(filepath.Dir(to), 0o700) // Rename reports a failure
+	if err := os.Rename(filepath.Join(f.Dir, from), to); err != nil {
+		f.T.Fatal(err)
+	}
+}
+
+// MoveTo moves the folder itself, and returns it at its new path.
+func (f *Folder) MoveTo(name string) *Folder {
+	f.Move(".", "../"+name)
+	return f.At(filepath.Join(f.Dir, "..", name))
+}
+
+// Elsewhere is the name of a folder while a test plays another machine. Nothing looks for it there.
+const Elsewhere = "../elsewhere/original"
+
+// CopyTo plays another machine: the folder is out of sight, and a new one with this name has some of its files.
+func (f *Folder) CopyTo(name string, arrived func(file string) bool) *Folder {
+	f.Move(".", Elsewhere)
+	copied := f.At(filepath.Join(f.Dir, "..", name))
+	copied.Receive(arrived)
+	return copied
+}
+
+// Receive goes on with the copy that CopyTo has begun.
+func (f *Folder) Receive(arrived func(file string) bool) {
+	f.T.Helper()
+	if err := os.MkdirAll(f.Dir, 0o700); err != nil {
+		f.T.Fatal(err)
+	}
+	original := os.DirFS(filepath.Join(f.Dir, Elsewhere))
+	err := fs.WalkDir(original, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || !arrived(name) {
+			return err
+		}
+		content, err := fs.ReadFile(original, name)
+		f.Create(name, content)
+		return err
+	})
+	if err != nil {
+		f.T.Fatal(err)
+	}
+}
+
+// ComeBack ends CopyTo: the original is at its path again, and the copy is out of sight.
+func (f *Folder) ComeBack(copied *Folder) {
+	copied.Write(".", "")
+	f.Move(Elsewhere, ".")
+}
+
+// Unmount leaves an empty subfolder. The files are in ../drive.
+func (f *Folder) Unmount(dir string) {
+	f.Move(dir, "../drive")
+	f.Write(dir+"/x", "x", dir+"/x", "")
+}
+
+// Mount undoes Unmount.
+func (f *Folder) Mount(dir string) {
+	f.Write(dir, "")
+	f.Move("../drive", dir)
+}
+
+// NeedInodes skips a test unless the file system records when a folder was created. Without that, a sync takes every
+// folder for a copy, and holds more back.
+func NeedInodes(t *testing.T) {
+	t.Helper()
+	var info unix.Statx_t
+	err := unix.Statx(unix.AT_FDCWD, t.TempDir(), 0, unix.STATX_BTIME, &info)
+	if err != nil || info.Mask&unix.STATX_BTIME == 0 || info.Btime.Sec == 0 {
+		t.Skip("this file system doesn't record when a folder was created; set TMPDIR to one that does, such as ext4")
+	}
+}
+
+// NumberedRows returns a table without ids, whose rows have the numbers from first to last.
+func NumberedRows(first, last int) string {
+	var text strings.Builder
+	text.WriteString("text\n")
+	for i := first; i <= last; i++ {
+		fmt.Fprintf(&text, "row %d.\n", i)
+	}
+	return text.String()
+}
+
+// DeleteNotes deletes the files with the numbers from first to before end.
+func (f *Folder) DeleteNotes(name string, first, end int) {
+	for i := first; i < end; i++ {
+		f.Write(fmt.Sprintf(name, i), "")
+	}
+}
+
+// Below returns a condition for CopyTo: the notes with smaller numbers have arrived, in any subfolder.
+func Below(number int) func(file string) bool {
+	return func(file string) bool {
+		var n int
+		_, err := fmt.Sscanf(path.Base(file), "%d.", &n)
+		return err == nil && n < number
+	}
+}
