@@ -13,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// What agents do with the tools is tested against a node, in cmd/internal/test/e2e.
+// What agents do with the tools is tested against a node, in package mcpserver.
 
 func TestMCPListensOnLoopbackOnly(t *testing.T) {
 	for listen, want := range map[string]string{

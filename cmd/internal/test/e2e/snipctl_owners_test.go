@@ -69,7 +69,7 @@ func TestSnipctlWithOwners(t *testing.T) {
 		run  func(shell)
 	}{
 		{"documents", ownersDocuments}, {"quota and export", ownersQuotaAndExport},
-		{"changes", ownersChanges}, {"mcp", ownersMCP},
+		{"changes", ownersChanges},
 		{"tokens", ownersTokens}, // last, because from then on the node wants a token
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(shell{t: t, base: base}) })
@@ -174,33 +174,6 @@ func ownersChanges(s shell) {
 
 func (s shell) agent(flags string) *agent {
 	return newAgent(s.t, &mcp.CommandTransport{Command: s.command("mcp " + flags)})
-}
-
-func ownersMCP(s shell) {
-	type arguments = map[string]any
-	s.run(0, "", "collection create memory --ids per_owner")
-	a1, a2, all := s.agent("--owner agent/a1"), s.agent("--owner agent/a2"), s.agent("")
-	a1.must("remember", arguments{"id": "profile", "text": "Ana likes tea."}, "!owner")
-	a2.must("remember", arguments{"id": "profile", "text": "Bob likes tea."})
-	a2.must("remember", arguments{"text": "Bob likes tea.", "tags": "drinks"}, `"profile"`, "already remembered")
-	a2.must("search", arguments{"query": "tea"}, "Bob", "drinks", "!Ana", "!owner")
-	a1.must("read", arguments{"id": "profile", "owner": "agent/a2"}, "Ana", "ignored: owner")
-
-	all.must("search", arguments{"query": "tea"}, `"owner":"agent/a1","text":"Ana`, `"owner":"agent/a2","text":"Bob`)
-	all.must("read", arguments{"id": "profile", "owner": "agent/a2"}, "Bob")
-	response, failed := all.call("read", arguments{"id": "profile"})
-	if !failed || !strings.Contains(response, "2 owners") {
-		s.t.Errorf("an ambiguous id gets %s", response)
-	}
-	all.must("remember", arguments{"id": "profile", "text": "Nobody."})
-	all.must("remember", arguments{"id": "profile", "owner": "agent/a2", "text": "Bob."})
-	all.must("read", arguments{"id": "profile"}, "Nobody")
-	all.must("forget", arguments{"ids": "profile"}, `"forgotten":["profile"]`, "pass the owner")
-	a1.must("forget", arguments{"ids": "profile"}, `"forgotten":["profile"]`)
-	all.must("forget", arguments{"ids": "profile"}, `"forgotten":[]`)
-	s.holds("memory", "profile@a2=Bob.")
-	all.must("forget", arguments{"ids": "profile", "owner": "agent/a2"}, `"forgotten":["profile"]`)
-	s.holds("memory", "")
 }
 
 // A token for one owner needs no --owner.

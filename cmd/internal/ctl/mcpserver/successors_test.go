@@ -1,10 +1,9 @@
-package e2e
+package mcpserver_test
 
 import (
 	"fmt"
 	"net/http"
 	"reflect"
-	"regexp"
 	"slices"
 	"time"
 
@@ -13,27 +12,15 @@ import (
 
 // These are cases of TestFactsChange.
 
-// finds checks the texts that a search returns, in order.
-func (a *agent) finds(arguments toolInput, want ...string) {
-	a.t.Helper()
-	var got []string
-	for _, memory := range decoded[struct{ Memories []struct{ Text string } }](a, "search", arguments).Memories {
-		got = append(got, memory.Text)
-	}
-	if !slices.Equal(got, want) {
-		a.t.Errorf("search %v: got %q, want %q", arguments, got, want)
-	}
-}
-
 // putForeign creates a document as another program does. The id may be followed by a query.
 func (m memoryTest) putForeign(id, text string, metadata toolInput) {
 	m.t.Helper()
 	doc := toolInput{"content": text, "metadata": metadata}
-	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
+	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
 }
 
 func factsSuccessors(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	const question, bath, cello = "Priya lives where?", "Priya bought a house in Bath.", "Priya plays cello."
 	leeds := a.remember("Priya lives in Leeds.", "old")
 	a.remember(cello)
@@ -48,7 +35,7 @@ func factsSuccessors(m memoryTest) {
 	a.finds(toolInput{"query": "Leeds", "tags": "new"}, bath)
 	a.finds(toolInput{"query": "Leeds", "tags": "old"})
 	var doc wire.Document
-	m.node.Must(http.StatusOK, http.MethodGet, m.path("/docs/"+last+"?consistency=linearizable"), nil, &doc)
+	m.request(http.StatusOK, http.MethodGet, m.path("/docs/"+last+"?consistency=linearizable"), nil, &doc)
 	a.finds(toolInput{"query": "Leeds", "since": doc.UpdatedAt.Format(time.RFC3339Nano)}, bath)
 	a.finds(toolInput{"query": "Leeds", "until": doc.UpdatedAt.Add(-time.Millisecond).Format(time.RFC3339Nano)})
 	a.must("search", toolInput{"query": "Leeds", "filter": toolInput{"colour": "red"}}, "no document has", "colour")
@@ -65,7 +52,7 @@ func factsSuccessors(m memoryTest) {
 
 // Text that comes after a replacement is never hidden, expired or deleted.
 func factsLaterText(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	m.putForeign("chat", "chat", nil)
 	m.putForeign("note", "note", toolInput{"path": "note.md", "format": "markdown", "_upload_by": "x"})
 	m.putForeign("untouched", "untouched", nil)
@@ -78,9 +65,9 @@ func factsLaterText(m memoryTest) {
 	m.putForeign("edited", "edited", toolInput{replacedBy: correction, "text_sha256": textHash("before")})
 	a.has("chat>new", "edited", "hashed>new", "new", "note>new", "own>new", "unhashed>new", "untouched>new")
 
-	m.node.Must(http.StatusOK, http.MethodPost, m.path("/docs/chat/snippets"), toolInput{"content": "turn"}, nil)
+	m.request(http.StatusOK, http.MethodPost, m.path("/docs/chat/snippets"), toolInput{"content": "turn"}, nil)
 	for id, text := range map[string]string{"note": "note 2", own: "own 2"} {
-		m.node.Must(http.StatusOK, http.MethodPatch, m.path("/docs/"+id+"/snippets/0"), toolInput{"content": text}, nil)
+		m.request(http.StatusOK, http.MethodPatch, m.path("/docs/"+id+"/snippets/0"), toolInput{"content": text}, nil)
 	}
 	a.finds(toolInput{"query": "turn"}, "turn")
 	a.must("read", toolInput{"id": "note"}, "!replaced_by")
@@ -96,14 +83,14 @@ func factsLaterText(m memoryTest) {
 
 // A former version gets its own lifetime back with another text, however often that was shortened.
 func factsOwnExpiry(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	permanent := a.remember("A")
 	temporary := a.stores(toolInput{"text": "B", "days": 30})
 	want := map[string]time.Time{permanent: {}, temporary: m.expiry(temporary)}
 	week := a.stores(toolInput{"text": "C", "replaces": []string{permanent, temporary}, "days": 7})
 	day := a.stores(toolInput{"text": "D", "replaces": week, "days": 1})
 	for id, own := range want {
-		m.node.Must(http.StatusOK, http.MethodPost, m.path("/docs/"+id+"/snippets"), toolInput{"content": "more"}, nil)
+		m.request(http.StatusOK, http.MethodPost, m.path("/docs/"+id+"/snippets"), toolInput{"content": "more"}, nil)
 		if got := m.expiry(id); !got.Equal(own) {
 			m.t.Errorf("appended text expires at %v, want %v", got, own)
 		}
@@ -128,7 +115,7 @@ func factsOwnExpiry(m memoryTest) {
 
 // A retry has the result of the first request. Of so many ids and owners, some are in different shards.
 func factsRetries(m memoryTest, ids string) {
-	m.run(0, "", "collection create "+m.collection+" --ids "+ids)
+	m.create(toolInput{"ids": ids})
 	for i := range 12 {
 		var owner *wire.Owner
 		if i%2 == 1 {
@@ -137,7 +124,7 @@ func factsRetries(m memoryTest, ids string) {
 		post := func(status int, route, key string, in, out any) {
 			m.t.Helper()
 			key = fmt.Sprint(m.collection, key, i)
-			m.node.Must(status, http.MethodPost, m.path(route), in, out, wire.HeaderIdempotencyKey, key)
+			m.request(status, http.MethodPost, m.path(route), in, out, wire.HeaderIdempotencyKey, key)
 		}
 		remember := func(text, id string, replaces ...string) string {
 			m.t.Helper()
@@ -178,15 +165,15 @@ func factsRetries(m memoryTest, ids string) {
 			}
 		}
 	}
-	m.agent("").has("D0", "D1", "D10", "D11", "D2", "D3", "D4", "D5", "D6", "D7", "D8", "D9")
+	m.agent().has("D0", "D1", "D10", "D11", "D2", "D3", "D4", "D5", "D6", "D7", "D8", "D9")
 }
 
 // Without --owner, a text alone means a memory without an owner.
 func factsUndoWithOwner(m memoryTest) {
-	own := m.agent("--owner agent/a1")
+	own := m.agent(ownedBy("a1"))
 	peanuts := own.remember("peanuts", "food")
 	m.putForeign("note?owner_type=agent&owner_id=a1", "shellfish", nil)
-	all := m.agent("")
+	all := m.agent()
 	wrong := all.stores(toolInput{"text": "penicillin", "replaces": []string{peanuts, "note"}, "days": 1})
 	for id, text := range map[string]string{peanuts: "peanuts", "note": "shellfish"} {
 		all.stores(toolInput{"text": text, "owner": "agent/a1", "replaces": id}, `"restored"`, "!itself")
@@ -198,7 +185,7 @@ func factsUndoWithOwner(m memoryTest) {
 
 // The steps are those of the tools' descriptions.
 func factsUndo(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	m.putForeign("note", "shellfish", toolInput{"tags": []string{"food"}})
 	peanuts := a.remember("peanuts", "food")
 	wrong := a.stores(toolInput{"text": "penicillin", "replaces": []string{peanuts, "note"}, "days": 1})
@@ -215,7 +202,7 @@ func factsUndo(m memoryTest) {
 }
 
 func factsUnknownArguments(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	a.stores(toolInput{"id": "journal", "text": "Monday", "append": true}, "ignored: append")
 	for _, value := range []any{true, false, "", 0} {
 		a.isRefused("remember", toolInput{"id": "journal", "text": "Tuesday", "append": value}, "append")
@@ -232,14 +219,14 @@ func factsUnknownArguments(m memoryTest) {
 // An agent with fixed ids names the same one in id and in replaces.
 func factsSameID(m memoryTest) {
 	collection := m.collection
-	for i, flags := range []string{"", "--owner agent/a1", "--owner agent/a1 --ids per_owner"} {
+	for i, options := range [][]option{{}, {ownedBy("a1")}, {ownedBy("a1"), idsPerOwner}} {
 		m.collection = fmt.Sprint(collection, i)
-		a := m.agent(flags)
+		a := m.agent(options...)
 		a.stores(toolInput{"id": "diet", "text": "vegan", "tags": "food"})
 		for _, text := range []string{"keto", "keto", "paleo"} {
 			a.stores(toolInput{"id": "diet", "text": text, "replaces": "diet", "days": 1}, `"overwritten"`)
 		}
-		m.agent("--owner agent/a2").must("forget", toolInput{"ids": "diet"}, `"not_found":["diet"]`)
+		m.agent(ownedBy("a2")).must("forget", toolInput{"ids": "diet"}, `"not_found":["diet"]`)
 		a.has("keto>paleo", "paleo", "vegan>paleo")
 		a.finds(toolInput{"query": "vegan"}, "paleo")
 		a.must("search", toolInput{"query": "vegan", "tags": "food", "history": true}, `"expires"`)
@@ -250,7 +237,7 @@ func factsSameID(m memoryTest) {
 }
 
 func factsCutList(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	a.replace("Task 0", a.remember("Draft", "todo"))
 	for i := 1; i < 6; i++ {
 		a.remember(fmt.Sprint("Task ", i), "todo")
@@ -273,19 +260,4 @@ func factsCutList(m memoryTest) {
 	a.must("search", toolInput{"query": "task", "limit": 5}, "more matches")
 	a.must("search", toolInput{"query": "task", "limit": 6}, "!more matches")
 	a.isRefused("search", toolInput{"next": "2"}, "previous response")
-}
-
-func factsDocList(m memoryTest) {
-	a := m.agent("--owner agent/a1")
-	a.stores(toolInput{"id": "1", "text": "Lives in\nLeeds.", "tags": "home"})
-	a.stores(toolInput{"id": "2", "text": "Likes \x1b[31mjazz."})
-	a.stores(toolInput{"id": "3", "text": "Moved to Bristol.", "replaces": "1"})
-	for flags, want := range map[string]string{
-		"":           `\n2 [^\x1b]*jazz.*\n3 .*Moved to Bristol. \[home\].*\n1 .*former: Lives in Leeds`,
-		" --limit 1": `former: Lives in Leeds. \[home\] \(replaced by 3\)`,
-	} {
-		if got := m.run(0, "", "doc list "+m.collection+flags); !regexp.MustCompile(want).MatchString(got) {
-			m.t.Errorf("doc list%s shows\n%s\nwant %s", flags, got, want)
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package mcpserver_test
 
 import (
 	"crypto/sha256"
@@ -8,6 +8,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -15,84 +16,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// toolInput is the arguments of a tool, or an object in them.
-type toolInput = map[string]any
-
 // replacedBy is the field that links a former version to its successor. The manual documents it.
 const replacedBy = "_snipdb_replaced_by"
-
-// stores calls remember, checks the response as must does, and returns the id.
-func (a *agent) stores(arguments toolInput, texts ...string) string {
-	a.t.Helper()
-	return decode[struct{ ID string }](a.t, []byte(a.must("remember", arguments, texts...))).ID
-}
-
-// replace remembers a text in place of other memories, and returns its id.
-func (a *agent) replace(text string, ids ...string) string {
-	a.t.Helper()
-	return a.stores(toolInput{"text": text, "replaces": ids})
-}
-
-// isRefused calls a tool, which must fail with an error that has the text.
-func (a *agent) isRefused(tool string, arguments toolInput, text string) {
-	a.t.Helper()
-	if response, failed := a.call(tool, arguments); !failed || !strings.Contains(response, text) {
-		a.t.Errorf("%s %v: got %s, want an error with %q", tool, arguments, response, text)
-	}
-}
-
-// has checks all memories, given in alphabetical order as "text" or, for a former version, as "text>its successor's".
-func (a *agent) has(want ...string) {
-	a.t.Helper()
-	type memory struct {
-		ID, Text   string
-		ReplacedBy string `json:"replaced_by"`
-	}
-	type result struct{ Memories []memory }
-	all := decoded[result](a, "search", toolInput{"history": true, "limit": 100}).Memories
-	var got []string
-	current := 0
-	for _, m := range all {
-		successor := slices.IndexFunc(all, func(other memory) bool { return other.ID == m.ReplacedBy })
-		if successor >= 0 {
-			m.Text += ">" + all[successor].Text
-		} else {
-			current++
-		}
-		got = append(got, m.Text)
-	}
-	slices.Sort(got)
-	if !slices.Equal(got, want) {
-		a.t.Errorf("the memories are %q, want %q", got, want)
-	}
-	if found := decoded[result](a, "search", toolInput{"limit": 100}).Memories; len(found) != current {
-		a.t.Errorf("without history, a search finds %v, want the %d current memories", found, current)
-	}
-}
-
-// memoryTest is a test with a collection of its own.
-type memoryTest struct {
-	shell
-	node       *proctest.Node
-	collection string
-}
-
-// agent starts a server for the collection.
-func (m memoryTest) agent(flags string) *agent {
-	return m.shell.agent("--collection " + m.collection + " " + flags)
-}
-
-func (m memoryTest) path(rest string) string { return "/v1/collections/" + m.collection + rest }
 
 // expiry returns when an ownerless memory expires; the zero time for never.
 func (m memoryTest) expiry(id string) time.Time {
 	m.t.Helper()
 	var doc wire.Document
-	m.node.Must(http.StatusOK, http.MethodGet, m.path("/docs/"+id+"?consistency=linearizable"), nil, &doc)
+	m.request(http.StatusOK, http.MethodGet, m.path("/docs/"+id+"?consistency=linearizable"), nil, &doc)
 	if doc.ExpiresAt == nil {
 		return time.Time{}
 	}
@@ -106,13 +41,13 @@ func (m memoryTest) putReleased(id, text string) {
 	m.t.Helper()
 	metadata := toolInput{"text_sha256": textHash(text)}
 	doc := toolInput{"content": text, "metadata": metadata, "created_at": "2020-01-01T00:00:00Z"}
-	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
+	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
 }
 
 // behind starts a server whose requests go through a handler, which passes them on to the node.
 func (m memoryTest) behind(handle func(w http.ResponseWriter, r *http.Request, node http.Handler)) *agent {
 	m.base = m.proxy(handle)
-	return m.agent("")
+	return m.agent()
 }
 
 // withoutFactRoutes makes a node look like one of a release without them.
@@ -139,9 +74,12 @@ func (m memoryTest) proxy(handle func(w http.ResponseWriter, r *http.Request, no
 	return proxy.URL
 }
 
+// readByPost matches the paths of the reads that have a body.
+var readByPost = regexp.MustCompile(`^/v1/collections/[^/]+/(search|recall|list|count|export)$`)
+
 // isWrite reports whether a request changes something.
 func (m memoryTest) isWrite(r *http.Request) bool {
-	if isFactRoute(r) && m.base != m.node.URL { // it meets withoutFactRoutes
+	if isFactRoute(r) && m.base != m.node { // it meets withoutFactRoutes
 		return false
 	}
 	return r.Method != http.MethodGet && !readByPost.MatchString(r.URL.Path)
@@ -160,14 +98,11 @@ func (m memoryTest) overtakenBy(rival func()) *agent {
 
 // The cluster has two shards, so the versions of an ownerless memory are linked by cross-shard transactions.
 func TestFactsChange(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
-	c := proctest.Start(t, proctest.Options{Nodes: 1})
-	c.AddShard("b", 1)
-	n := c.Nodes[0]
-	direct := memoryTest{shell: shell{t: t, base: n.URL}, node: n}
-	// Each case runs twice: with the rules in the node, and with the rules in snipctl.
-	bases := map[string]string{"": n.URL, "-fallback": direct.proxy(withoutFactRoutes)}
+	m := newMemoryTest(t)
+	m.addShard()
+	// Each case runs twice: with the rules in the node, and with the rules in the MCP server.
+	bases := map[string]string{"": m.node, "-fallback": m.proxy(withoutFactRoutes)}
 	for _, test := range []struct {
 		name string
 		run  func(memoryTest)
@@ -187,7 +122,7 @@ func TestFactsChange(t *testing.T) {
 		{"races", factsRaces},
 		{"lost-response", factsLostResponse},
 		{"owners", factsOwners},
-		{"quota-and-export", factsQuotaAndExport},
+		{"quota", factsQuota},
 		{"successors", factsSuccessors},
 		{"later-text", factsLaterText},
 		{"own-expiry", factsOwnExpiry},
@@ -196,29 +131,24 @@ func TestFactsChange(t *testing.T) {
 		{"unknown-arguments", factsUnknownArguments},
 		{"same-id", factsSameID},
 		{"cut-list", factsCutList},
-		{"doc-list", factsDocList},
 	} {
 		for suffix, base := range bases {
-			name := test.name + suffix
-			t.Run(name, func(t *testing.T) { test.run(memoryTest{shell{t: t, base: base}, n, name}) })
+			m.subtest(test.name+suffix, base, test.run)
 		}
 	}
 	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
-		name := "retries-" + ids
-		t.Run(name, func(t *testing.T) { factsRetries(memoryTest{shell{t: t, base: n.URL}, n, name}, ids) })
+		m.subtest("retries-"+ids, m.node, func(m memoryTest) { factsRetries(m, ids) })
 	}
 	// These come last, because from now on the nodes want a token.
-	var admin wire.Token
-	n.Must(http.StatusCreated, http.MethodPost, "/v1/tokens", wire.TokenInput{Role: "admin"}, &admin)
+	admin := nodetest.NewToken(t, m.node, "", "admin", "")
 	for suffix, base := range bases {
-		name := "tokens" + suffix
-		t.Run(name, func(t *testing.T) { factsTokens(memoryTest{shell{t: t, base: base}, n, name}, admin) })
+		m.subtest("tokens"+suffix, base, func(m memoryTest) { factsTokens(m, admin) })
 	}
 }
 
 func factsSimilar(m memoryTest) {
-	a := m.agent("--owner agent/a1")
-	foreign := m.agent("--owner agent/a2").remember("Ana lives in Porto.")
+	a := m.agent(ownedBy("a1"))
+	foreign := m.agent(ownedBy("a2")).remember("Ana lives in Porto.")
 	porto := a.stores(toolInput{"text": "Ana lives in Porto."}, `"status":"created"`, `!"similar":`)
 	a.stores(toolInput{"text": "The key is in the box."}, `!"similar":`)
 	lyon := a.stores(toolInput{"text": "Ana has moved to Lyon."}, `"similar":[{"id":"`+porto, "!"+foreign, "!key")
@@ -228,7 +158,7 @@ func factsSimilar(m memoryTest) {
 	a.stores(toolInput{"text": "Ana has moved to Lyon.", "replaces": porto}, lyon, `"replaced":["`+porto, `!"similar":`)
 	a.must("search", toolInput{"query": "Ana lives where?"}, "Lyon", "!Porto")
 	a.must("read", toolInput{"id": porto}, "Porto", `"replaced_by":"`+lyon)
-	reader := m.agent("--owner agent/a1 --read-only")
+	reader := m.agent(ownedBy("a1"), readOnly)
 	reader.must("search", toolInput{"query": "Porto", "history": "true"}, `"replaced_by":"`+lyon, "!"+replacedBy)
 
 	for i := range 5 {
@@ -241,7 +171,7 @@ func factsSimilar(m memoryTest) {
 }
 
 func factsChains(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	first := a.remember("A")
 	second := a.replace("B", first)
 	third := a.replace("C", second)
@@ -263,14 +193,14 @@ func factsChains(m memoryTest) {
 	// Another program has linked two documents in a cycle.
 	for id, successor := range map[string]string{"P": "Q", "Q": "P"} {
 		doc := toolInput{"content": id, "metadata": toolInput{replacedBy: successor, "text_sha256": textHash(id)}}
-		m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
+		m.request(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), doc, nil)
 	}
 	a.must("forget", toolInput{"ids": a.replace("R", "P")}, `"former_versions":2`)
 	a.has()
 }
 
 func factsGoingBack(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	first := a.stores(toolInput{"text": "A", "metadata": toolInput{"city": "Porto"}})
 	second := a.stores(toolInput{"text": "B", "metadata": toolInput{"city": "Lyon"}, "replaces": first})
 	third := a.replace("C", second)
@@ -283,7 +213,7 @@ func factsGoingBack(m memoryTest) {
 }
 
 func factsInheritance(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	const allergy = "Allergic to penicillin."
 	anas := a.stores(toolInput{"text": allergy, "metadata": toolInput{"person": "Ana"}})
 	bens := a.stores(toolInput{"text": "No allergies.", "metadata": toolInput{"person": "Ben"}})
@@ -301,7 +231,7 @@ func factsInheritance(m memoryTest) {
 }
 
 func factsLifetimes(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	first := a.remember("A")
 	second := a.replace("B", first)
 	third := a.stores(toolInput{"text": "C", "replaces": second, "days": 7}, "expire with it")
@@ -341,7 +271,7 @@ func factsLifetimes(m memoryTest) {
 
 // No passage is hidden or deleted that the agent hasn't seen.
 func factsPassages(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	// So many chats match better than the fact that they fill a page of hits.
 	var operations []toolInput
 	for i := range 110 {
@@ -349,7 +279,7 @@ func factsPassages(m memoryTest) {
 		operations = append(operations, toolInput{"op": "put_doc", "id": fmt.Sprint("chat-", i), "doc": doc})
 	}
 	fact := a.remember("Ben owns a Fiat.")
-	m.node.Must(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
+	m.request(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
 	long := a.remember("Ben drives to work. " + strings.Repeat("Some words that fill a paragraph. ", 200))
 
 	const kia = "Ben now drives a Kia."
@@ -361,9 +291,9 @@ func factsPassages(m memoryTest) {
 	a.stores(toolInput{"text": kia, "replaces": long}, `"replaced":["`+long) // a repetition
 
 	// A chat is replaced while it has one turn, and then goes on.
-	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/live"), toolInput{"content": "Ben: Hello."}, nil)
+	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/live"), toolInput{"content": "Ben: Hello."}, nil)
 	successor := a.replace(kia, "live")
-	m.node.Must(http.StatusOK, http.MethodPost, m.path("/docs/live/snippets"), toolInput{"content": "Ben: Bye."}, nil)
+	m.request(http.StatusOK, http.MethodPost, m.path("/docs/live/snippets"), toolInput{"content": "Ben: Bye."}, nil)
 	a.must("forget", toolInput{"ids": successor}, `"former_versions":1`, "live")
 	a.must("search", toolInput{"query": "bye"}, `"id":"live"`)
 
@@ -374,7 +304,7 @@ func factsPassages(m memoryTest) {
 
 // A text that is too large for a batch replaces nothing, and the error has advice that a model can follow.
 func factsLarge(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	old := a.remember("Small.")
 	large := strings.Repeat(strings.Repeat("-", 99)+" ", 22_000)
 	a.isRefused("remember", toolInput{"text": large, "replaces": old}, "shorter text")
@@ -382,7 +312,7 @@ func factsLarge(m memoryTest) {
 }
 
 func factsComposed(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	first := a.remember("Zoe\u0308 mag Ka\u0308se.")
 	for _, text := range []string{"Zo\u00eb mag K\u00e4se.", "Zo\u00eb mag Ka\u0308se."} {
 		a.stores(toolInput{"text": text}, first, "already_remembered")
@@ -401,7 +331,7 @@ func factsComposed(m memoryTest) {
 
 // A history may have more versions than one batch takes, and a version may have several snippets.
 func factsLongHistory(m memoryTest) {
-	a := m.agent("--owner agent/a1")
+	a := m.agent(ownedBy("a1"))
 	long := strings.Repeat("Some words that fill a paragraph. ", 200)
 	first := a.remember(long + "The end.")
 	second := a.replace(long+"Another end.", first)
@@ -416,16 +346,16 @@ func factsLongHistory(m memoryTest) {
 			doc := toolInput{"content": "old", "metadata": metadata}
 			operations = append(operations, toolInput{"op": "put_doc", "id": fmt.Sprint(batch, "-", i), "doc": doc})
 		}
-		m.node.Must(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
+		m.request(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
 	}
-	all := m.agent("")
+	all := m.agent()
 	all.stores(toolInput{"id": "head", "text": "new"})
 	all.must("forget", toolInput{"ids": []string{"head", first}}, `"former_versions":1021`)
 	all.has()
 }
 
 func factsByID(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	id := a.stores(toolInput{
 		"text": "Room 12.", "title": "Hotel", "tags": "x, y", "metadata": toolInput{"person": "Ana"}, "days": 7,
 	})
@@ -442,7 +372,7 @@ func factsByID(m memoryTest) {
 }
 
 func factsDuplicates(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	about := func(metadata toolInput) toolInput { return toolInput{"text": "Allergic.", "metadata": metadata} }
 	ana := a.stores(about(toolInput{"person": "Ana"}))
 	ben := a.stores(about(toolInput{"person": "Ben"}), `"status":"created"`)
@@ -451,7 +381,7 @@ func factsDuplicates(m memoryTest) {
 
 	m.putReleased("old", "coffee")
 	newer := toolInput{"content": "cola", "created_at": "2021-01-01T00:00:00Z"}
-	m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/newer"), newer, nil)
+	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/newer"), newer, nil)
 	question := toolInput{"query": "coffee or cola", "recency": "30d"}
 	a.must("search", question, `[{"id":"newer"`)
 	a.stores(toolInput{"text": "coffee"}, `"id":"old"`)
@@ -459,7 +389,7 @@ func factsDuplicates(m memoryTest) {
 }
 
 func factsOwnMetadata(m memoryTest) {
-	a := m.agent("")
+	a := m.agent()
 	other := a.remember("A")
 	metadata := toolInput{"replaced_by": other, replacedBy: other, "text_sha256": "mine", "tags": "own"}
 	a.stores(toolInput{"text": "B", "metadata": metadata, "tags": "given"}, "reserved")
@@ -469,7 +399,7 @@ func factsOwnMetadata(m memoryTest) {
 }
 
 func factsRaces(m memoryTest) {
-	rival := m.agent("")
+	rival := m.agent()
 	says := func(tag string) func() { return func() { rival.remember("A", tag) } }
 	first := m.overtakenBy(says("w")).remember("A", "x")
 	m.overtakenBy(says("y")).remember("A", "z")
@@ -518,10 +448,10 @@ func factsOwners(m memoryTest) {
 	name := m.collection
 	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
 		m.collection = name + "-" + ids
-		m.run(0, "", "collection create "+m.collection+" --ids "+ids)
-		a1 := m.agent("--owner agent/a1")
-		a2 := m.agent("--owner agent/a2")
-		all := m.agent("")
+		m.create(toolInput{"ids": ids})
+		a1 := m.agent(ownedBy("a1"))
+		a2 := m.agent(ownedBy("a2"))
+		all := m.agent()
 		own := a1.remember("Office closed.")
 		all.stores(toolInput{"text": "Office closed.", "tags": "private"}, `"status":"created"`, `!"similar":`)
 		a1.must("search", nil, own, "!private")
@@ -539,48 +469,26 @@ func factsOwners(m memoryTest) {
 
 		// Another owner's link to the same id is no part of this history.
 		foreign := toolInput{"content": "Mine.", "metadata": toolInput{replacedBy: successor}}
-		m.node.Must(http.StatusCreated, http.MethodPut, m.path("/docs/mine?owner_type=agent&owner_id=a2"), foreign, nil)
+		m.request(http.StatusCreated, http.MethodPut, m.path("/docs/mine?owner_type=agent&owner_id=a2"), foreign, nil)
 		all.must("forget", toolInput{"ids": successor, "owner": "agent/a1"}, `"former_versions":1`)
 		a1.has()
 		a2.must("read", toolInput{"id": "mine"}, "Mine.")
 	}
 }
 
-func factsQuotaAndExport(m memoryTest) {
-	m.run(0, "", "collection create "+m.collection+" --quota-documents 2")
-	a := m.agent("--owner agent/a1")
+func factsQuota(m memoryTest) {
+	m.create(toolInput{"quota": toolInput{"documents": 2}})
+	a := m.agent(ownedBy("a1"))
 	second := a.replace("B", a.remember("A"))
 	a.isRefused("remember", toolInput{"text": "C", "replaces": second}, "former versions count")
 	a.remember("B", "again")
 	a.has("A>B", "B")
-
-	exported := m.run(0, "", "export "+m.collection)
-	var lines strings.Builder
-	for line := range strings.Lines(exported) {
-		if strings.HasPrefix(line, "{") {
-			lines.WriteString(line)
-		}
-	}
-	m.collection += "-copy"
-	m.run(0, lines.String(), "import "+m.collection+" -")
-	copied := m.agent("--owner agent/a1")
-	copied.has("A>B", "B")
-	copied.must("forget", toolInput{"ids": second})
-	copied.has()
 }
 
 // A token implies its owner. With global ids, an owner can't derive the id that another one has for a text.
-func factsTokens(m memoryTest, admin wire.Token) {
-	start := func(owner string) *agent {
-		var token wire.Token
-		in := wire.TokenInput{Role: "write", Owner: &wire.Owner{Type: "agent", ID: owner}}
-		m.node.Must(http.StatusCreated, http.MethodPost, "/v1/tokens", in, &token,
-			"Authorization", "Bearer "+admin.Token)
-		m.token = token.Token
-		return m.agent("")
-	}
-	a1 := start("a1")
-	a2 := start("a2")
+func factsTokens(m memoryTest, admin string) {
+	a1 := m.withAgentsToken(admin, "a1").agent()
+	a2 := m.withAgentsToken(admin, "a2").agent()
 	first := a1.remember("Likes tea.")
 	a1.stores(toolInput{"text": "Likes tea."}, first, "already_remembered")
 	second := a1.stores(toolInput{"text": "Likes juice."}, `"similar":[{"id":"`+first)
