@@ -45,8 +45,9 @@ type importLine struct {
 	in     wire.DocumentInput
 	// account has the line's memory, from its first byte until it has its result.
 	account *budget.Account
-	// wrong is the error from decoding the line.
-	wrong error
+	// proposal is the line's command, and wrong the error from decoding the line or building that.
+	proposal *write.Proposal
+	wrong    error
 	// placed is closed when before is set.
 	placed chan struct{}
 	// key identifies the line's document.
@@ -235,8 +236,8 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 		defer im.memory.Release(line.size)
 		defer close(line.done)
 		defer account.Release()
-		// Lines are decoded concurrently, but placed in their order, which keeps the order of lines with the same key.
-		line.wrong = im.safely(func() error { return line.decode(waits, text) })
+		// Lines are built concurrently, but placed in their order, which keeps the order of lines with the same key.
+		line.wrong = im.safely(func() error { return im.build(waits, line, text) })
 		if ahead != nil {
 			<-ahead.placed
 		}
@@ -246,13 +247,28 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 	return true
 }
 
-func (line *importLine) decode(waits context.Context, text []byte) error {
+// build decodes a line and makes its command, as PUT does. These are the line's last charges. They must come before it
+// is placed, because after that a later line may take the overdraft and wait for this one.
+func (im *importRun) build(waits context.Context, line *importLine, text []byte) error {
+	ctx := budget.With(waits, line.account)
 	line.account.Credit(int64(len(text)) + lineBytes/2) // readLine has charged for an ordinary document
-	err := jsonbody.Decode(budget.With(waits, line.account), text, &line.in, writeLists...)
+	err := jsonbody.Decode(ctx, text, &line.in, writeLists...)
 	if err != nil && waits.Err() != nil {
 		return gaveUp(waits)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if err := snippet.ValidateID("id", line.in.ID); err != nil {
+		return err
+	}
+	b := im.x.write.NewBuilder(ctx)
+	m, err := b.PutDocument(line.in.ID, &line.in)
+	if err != nil {
+		return err
+	}
+	line.proposal = write.NewProposal(b, m)
+	return nil
 }
 
 // linkToPrevious links the line to the previous line with the same key, if that is still in flight.
@@ -312,6 +328,7 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 	im.mu.Unlock()
 	// The line stays in the window until the client reads its result, so the rest of its memory is released.
 	line.in = wire.DocumentInput{}
+	line.proposal = nil
 	line.key = ""
 	line.before = nil
 	line.result.Line = line.number
@@ -370,15 +387,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 			return gaveUp(waits)
 		}
 	}
-	if err := snippet.ValidateID("id", line.in.ID); err != nil {
-		return err
-	}
-	b := im.x.write.NewBuilder(waits)
-	m, err := b.PutDocument(line.in.ID, &line.in)
-	if err != nil {
-		return err
-	}
-	p := write.NewProposal(b, m)
+	p := line.proposal
 	result, err := im.submit(ctx, waits, p)
 	if err != nil {
 		return err
@@ -439,9 +448,9 @@ func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error 
 	for number := 1; ; number++ {
 		account := im.x.s.accounts.Open(fair.OwnerOf(ctx))
 		if im.newest != nil {
-			account.After = im.newest.placed // a line waits for the earlier ones to be decoded
+			account.After = im.newest.placed // a line waits for the earlier ones to be built
 		}
-		text, err := readLine(im.reading, body, &account)
+		text, err := im.readLine(body, &account)
 		im.x.received += int64(len(text))
 		whole := err == nil || errors.Is(err, io.EOF) // after another error, it may be half of a line
 		text = bytes.TrimSpace(text)
@@ -463,22 +472,40 @@ const lineCopies, lineBytes = 3, 4 << 10
 
 // readLine reads a line like wire.ReadLine, and charges for it as it arrives. So imports slow down when their lines
 // fill the node's memory.
-func readLine(ctx context.Context, body *bufio.Reader, account *budget.Account) ([]byte, error) {
+func (im *importRun) readLine(body *bufio.Reader, account *budget.Account) ([]byte, error) {
 	var line []byte
+	var deadline *time.Timer
 	for {
 		piece, readErr := body.ReadSlice('\n')
-		if len(line)+len(piece) > maxImportLine {
+		length := len(line) + len(piece)
+		if length > maxImportLine {
 			return nil, wire.ErrLineTooLong
 		}
-		if len(piece) == 0 {
+		more := errors.Is(readErr, bufio.ErrBufferFull)
+		broken := readErr != nil && !more && !errors.Is(readErr, io.EOF)
+		if length == 0 || broken {
 			return line, readErr
 		}
-		if err := account.Charge(ctx, "the next line", int64(lineCopies*len(piece)+lineBytes)); err != nil {
+		size := len(piece)
+		if !more { // the copies are charged last, so that a slow client holds only what it has sent
+			size += (lineCopies-1)*length + lineBytes
+		}
+		if err := account.Charge(im.reading, "the next line", int64(size)); err != nil {
 			return nil, apierr.Translate(err)
 		}
 		line = append(line, piece...)
-		if !errors.Is(readErr, bufio.ErrBufferFull) {
+		if !more {
 			return line, readErr
 		}
+		if account.Overdrawn() && deadline == nil {
+			// All other large requests now wait for this client, so it gets no more time than for any other body.
+			deadline = time.AfterFunc(im.x.s.opts.MaxTimeout, im.endSlowLine)
+			defer deadline.Stop()
+		}
 	}
+}
+
+func (im *importRun) endSlowLine() {
+	im.end(apierr.New(wire.CodeTimeout, "", "a long line took more than %v to arrive while the node was short of "+
+		"memory; send it faster, or raise --memory-limit", im.x.s.opts.MaxTimeout))
 }

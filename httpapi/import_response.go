@@ -221,7 +221,7 @@ func (im *importRun) explainEnd(last *wire.ImportResult) {
 	o := &im.x.s.opts
 	e := &apierr.Error{Code: wire.CodeTimeout}
 	switch {
-	case errors.As(readErr, &e): // it can't be decompressed, or there is no memory for a line
+	case errors.As(readErr, &e): // it can't be decompressed, or a line takes too much memory or time
 	case errors.Is(readErr, context.Canceled):
 		e = apierr.Translate(contract.ErrShutdown) // a line that ends the import has explained itself
 	case errors.Is(readErr, errStalled):

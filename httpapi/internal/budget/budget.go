@@ -91,6 +91,9 @@ func Of(ctx context.Context) *Account {
 // Used returns the sum of the charges less the credits.
 func (a *Account) Used() int64 { return a.used }
 
+// Overdrawn reports whether the account has the overdraft, for which other accounts may be waiting.
+func (a *Account) Overdrawn() bool { return a.overdrawn }
+
 // Credit makes the next n bytes free of charge.
 func (a *Account) Credit(n int64) { a.used -= n }
 

@@ -1,0 +1,59 @@
+package httpapi
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestTheSplitTextsOfAnImportAreCharged(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.MemoryLimit = 2 << 20 })
+	line := func(texts int) string {
+		text := `"` + strings.Repeat(`# a\nb\n`, 150) + `",`
+		return `{"id":"d","split":true,"content":[` + strings.Repeat(text, texts) + `"a"]}` + "\n"
+	}
+	// The first line can never fit. Each of the others needs the overdraft, and waits for the line before it.
+	wantAnswers(t, n.imported(t, "", line(30)+strings.Repeat(line(2), 3)), "1:413 2:201 3:200 4:200")
+}
+
+func TestAnUnfinishedLineGivesUpTheOverdraft(t *testing.T) {
+	n := startNode(t, func(o *settings) {
+		o.MemoryLimit = 1 << 20 // the first piece of a long line needs the overdraft
+		o.MaxTimeout = time.Millisecond
+		o.ImportIdle = time.Hour
+	})
+	results := n.heldImport(t, "", strings.Repeat(" ", importBuffer+1))
+	if last := results[0]; last.Code != string(wire.CodeTimeout) || !strings.Contains(last.Detail, "a long line") {
+		t.Errorf("got %+v", results)
+	}
+}
+
+func TestAnUnfinishedLineIsChargedOnlyItsText(t *testing.T) {
+	n := startNode(t, func(o *settings) {
+		registry := prometheus.NewRegistry()
+		o.Registerer = registry
+		o.Gatherer = registry
+		o.ImportIdle = time.Hour
+	})
+	w, resp := n.openImport(t, "")
+	defer func() { _ = w.Close() }()
+	_, _ = io.WriteString(w, strings.Repeat(" ", importBuffer))
+	var reserved float64
+	waitFor(t, "the charge", func() bool {
+		_, value, _ := strings.Cut(string(n.do(t, "GET", "/metrics", "").body), "\nsnipdb_httpapi_body_memory_bytes ")
+		_, _ = fmt.Sscan(value, &reserved)
+		return reserved > 0
+	})
+	if reserved >= 2*importBuffer {
+		t.Errorf("%v bytes are reserved for %d", reserved, importBuffer)
+	}
+	_, _ = io.WriteString(w, `{"id":"d"}`)
+	_ = w.Close()
+	wantAnswers(t, answersOf(t, resp.Body), "1:201")
+}
