@@ -18,13 +18,17 @@ type Hold int
 const (
 	// HoldNothing begins it at once.
 	HoldNothing Hold = iota
-	// HoldBriefly begins it after a delay.
+	// HoldBriefly begins it when the waits for the peer add up to a delay, or after maxDelays of them. A proxy that
+	// doesn't identify itself still sends a buffered body as fast as the node reads.
 	HoldBriefly
 	// HoldUntilPause begins it when nothing has arrived for that delay.
 	HoldUntilPause
 	// HoldUntilEnd doesn't begin it.
 	HoldUntilEnd
 )
+
+// maxDelays keeps HoldBriefly below the 30 seconds for which the Go client waits for a result.
+const maxDelays = 10
 
 var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Real-Ip"}
 
@@ -50,7 +54,7 @@ func HoldFor(r *http.Request, summaryOnly bool) Hold {
 type HeldBody struct {
 	source  io.Reader
 	hold    Hold
-	delay   time.Duration
+	delay   time.Duration // how long the next read may wait
 	release func()
 	timer   *time.Timer // of HoldBriefly
 
@@ -78,7 +82,7 @@ func NewHeldBody(source io.Reader, hold Hold, delay time.Duration, readAhead int
 		readAhead = 0
 	}
 	if hold == HoldBriefly {
-		b.timer = time.AfterFunc(delay, release)
+		b.timer = time.AfterFunc(maxDelays*delay, release)
 	}
 	b.ahead = make(chan []byte, readAhead/smallPiece)
 	go b.readAhead(readAhead)
@@ -97,12 +101,16 @@ func (b *HeldBody) readAhead(limit int64) {
 }
 
 func (b *HeldBody) readSource(p []byte) (int, error) {
-	if b.hold == HoldUntilPause {
+	if b.hold == HoldBriefly || b.hold == HoldUntilPause {
 		pause := time.AfterFunc(b.delay, b.release)
 		defer pause.Stop()
 	}
+	start := time.Now()
 	n, err := b.source.Read(p)
-	if err != nil {
+	if b.hold == HoldBriefly {
+		b.delay -= time.Since(start)
+	}
+	if err != nil || b.delay < 0 {
 		b.release()
 	}
 	return n, err

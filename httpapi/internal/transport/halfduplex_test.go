@@ -1,0 +1,38 @@
+package transport
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// slowSource is an endless body, each read of which takes that long.
+type slowSource time.Duration
+
+func (s slowSource) Read(p []byte) (int, error) {
+	time.Sleep(time.Duration(s))
+	return len(p), nil
+}
+
+func TestABriefHoldCountsOnlyTheWaitsForThePeer(t *testing.T) {
+	const delay, step = 2 * time.Second, 300 * time.Millisecond
+	for name, c := range map[string]struct{ peer, node, want time.Duration }{
+		"a slow client":                  {peer: step, want: delay},
+		"a proxy that outpaces the node": {node: step, want: maxDelays * delay},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			due, release := context.WithCancel(t.Context())
+			start := time.Now()
+			body := NewHeldBody(slowSource(c.peer), HoldBriefly, delay, 0, release)
+			defer body.Wait()
+			for due.Err() == nil {
+				_, _ = body.Read(make([]byte, 1))
+				time.Sleep(c.node)
+			}
+			if held := time.Since(start); held < c.want || held > c.want+step {
+				t.Errorf("%s: held for %v, want %v", name, held, c.want)
+			}
+		})
+	}
+}
