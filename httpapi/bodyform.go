@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -57,19 +58,19 @@ func (x *exchange) readInput() (err error) {
 }
 
 func translateSelection(c *call) ([]byte, error) {
-	var in wire.SelectionInput
-	// A list that the body lacks stays as it is, whereas null, [] and ids replace it.
-	const absent = "\xff" // no JSON string decodes to it
-	in.IDs = []string{absent}
+	var in struct {
+		wire.SelectionInput
+		IDs jsonbody.Optional[[]string] `json:"ids"`
+	}
 	if err := c.decode(&in, idList); err != nil {
 		return nil, err
 	}
-	if !slices.Equal(in.IDs, []string{absent}) {
+	if ids := in.IDs.Value; in.IDs.Present {
 		// Neither an empty list nor null may select all documents.
-		if len(in.IDs) == 0 || len(in.IDs) > snippet.MaxPage {
-			return nil, apierr.Field("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(in.IDs))
+		if len(ids) == 0 || len(ids) > snippet.MaxPage {
+			return nil, apierr.Field("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(ids))
 		}
-		c.params[wire.ParamID] = in.IDs
+		c.params[wire.ParamID] = ids
 	}
 	c.setFilter(in.Filter)
 	return nil, nil

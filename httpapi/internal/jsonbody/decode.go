@@ -65,6 +65,18 @@ func Decode(ctx context.Context, body []byte, into any, limits ...Limit) error {
 	return refusal
 }
 
+// Optional is a field whose absence differs from null.
+type Optional[T any] struct {
+	Value   T
+	Present bool
+}
+
+// UnmarshalJSONFrom implements json.UnmarshalerFrom.
+func (o *Optional[T]) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	o.Present = true
+	return json.UnmarshalDecode(d, &o.Value)
+}
+
 // ErrType is the error of DecodeField for a value of the wrong type.
 var ErrType = errors.New("jsonbody: the field has another type")
 
