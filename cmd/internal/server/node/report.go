@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -87,6 +88,9 @@ func (r *reporter) peerProbes(status *wire.Status) (probes []probe.Probe) {
 		add(check(probe.RaftPort, n.RaftAddr, func(ctx context.Context) error {
 			return r.s.ping(ctx, n.RaftAddr, n.ID)
 		}))
+		if hasPublishedPort(n) {
+			continue
+		}
 		add(check(probe.APIAddress, n.HTTPAddr, func(ctx context.Context) error {
 			id, err := r.identify(ctx, n.HTTPAddr)
 			if err == nil && id.NodeID != n.ID {
@@ -96,6 +100,14 @@ func (r *reporter) peerProbes(status *wire.Status) (probes []probe.Probe) {
 		}))
 	}
 	return probes
+}
+
+// hasPublishedPort reports whether a node advertises its API on loopback, but Raft elsewhere, as under Compose. That
+// address is for clients on the containers' host, so only snipctl can check it.
+func hasPublishedPort(n wire.NodeStatus) bool {
+	api, err := url.Parse(n.HTTPAddr)
+	raftHost, _, _ := net.SplitHostPort(n.RaftAddr)
+	return err == nil && isLoopback(api.Hostname()) && !isLoopback(raftHost)
 }
 
 func (r *reporter) storeProbes(store string) []probe.Probe {

@@ -27,7 +27,7 @@ import (
 // loaded is what Load has read, so that a report can load the settings again and compare.
 type loaded struct {
 	file string
-	// repeatable is false if the file can be read only once, as a pipe can.
+	// repeatable is false if the file or that of a key can be read only once, as a pipe can.
 	repeatable bool
 	flags      *pflag.FlagSet
 	// values has the settings by name. Some have secrets, so only the names may be shown.
@@ -50,13 +50,18 @@ func (c *Config) remember(f *pflag.FlagSet, file string) {
 	values["reranker key"], _ = c.Reranker.key()
 	values[backups.ConfigKey] = fmt.Sprint(c.Backup)
 	values[embeddersKey] = ""
+	files := []string{file}
 	for _, name := range slices.Sorted(maps.Keys(c.Embedders)) {
 		text, _ := yaml.Marshal(c.Embedders[name])
 		values[embeddersKey] += fmt.Sprintln(name, string(text), c.Embedders[name].options.Key)
+		files = append(files, c.Embedders[name].APIKeyFile)
 	}
-	info, err := os.Stat(file)
-	repeatable := file == "" || err == nil && info.Mode().IsRegular()
-	c.loaded = loaded{file: file, repeatable: repeatable, flags: f, values: values}
+	c.loaded = loaded{file: file, repeatable: !slices.ContainsFunc(files, isSpecialFile), flags: f, values: values}
+}
+
+func isSpecialFile(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && !info.Mode().IsRegular()
 }
 
 // reload returns the settings that a start with the same command line and environment would have now.
