@@ -50,6 +50,8 @@ Each finding says what to do. The exit code is 1 if a check fails.
 			// Running nodes are judged by their own limits and settings, and may be on other machines.
 			if local || memory > 0 {
 				checks = append(checks, doctor.Machine(uint64(memory))...)
+			} else {
+				checks = append(checks, doctor.SkipMachine()...)
 			}
 			if !local {
 				checks = append(checks, confirmed(cmd.Context(), a.examine)...)
@@ -227,10 +229,9 @@ func (a *app) nodeMetrics(
 
 // backupNodes returns what each node reports about backups. metrics has those of each view, or nil.
 func backupNodes(views []view, metrics []map[string]float64, reports []wire.Report) (nodes []doctor.BackupNode) {
-	home := homeCluster(views)
 	for i, v := range views {
 		known := slices.ContainsFunc(nodes, func(n doctor.BackupNode) bool { return n.ID == v.node })
-		if metrics[i] == nil || v.foreign(home) || known || v.original(views) != nil {
+		if metrics[i] == nil || known || !v.isOfMember(views) {
 			continue
 		}
 		node := doctor.BackupNode{

@@ -52,12 +52,16 @@ func (a *app) withMembers(ctx context.Context, views []view, limit time.Duration
 	return views, status, err
 }
 
+// isOfMember reports whether a member has responded, and not a node of another cluster or a second one with its id.
+func (v view) isOfMember(views []view) bool {
+	return v.err == nil && !v.foreign(homeCluster(views)) && v.original(views) == nil
+}
+
 // memberViews returns one view of each node of the cluster that has responded.
 func memberViews(views []view) (members []view) {
-	home := homeCluster(views)
 	for _, v := range views {
 		known := slices.ContainsFunc(members, func(m view) bool { return m.node == v.node })
-		if v.err == nil && !known && !v.foreign(home) && v.original(views) == nil {
+		if !known && v.isOfMember(views) {
 			members = append(members, v)
 		}
 	}

@@ -49,3 +49,10 @@ func TestASecondNodeWithAnIDDoesNotHideTheMember(t *testing.T) {
 		t.Error(all.out)
 	}
 }
+
+func TestDoctorSaysThatItHasNotCheckedItsOwnMachine(t *testing.T) {
+	got, _ := finding(t, statusNode(t, "n1", threeNodes), "memory", "here", doctor.Skip)
+	if !strings.Contains(got.Found, "--local") {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -110,6 +110,12 @@ func Machine(budget uint64) []Check {
 	return []Check{openFiles(), machineMemory(budget)}
 }
 
+// SkipMachine returns the checks of Machine as skipped, so that people and scripts see that they weren't made.
+func SkipMachine() []Check {
+	const found = "this machine is checked with --local or --memory"
+	return []Check{newCheck("open files", "here", Skip, found, ""), newCheck("memory", "here", Skip, found, "")}
+}
+
 func openFiles() Check {
 	soft, hard, err := fileLimit()
 	if err != nil {
