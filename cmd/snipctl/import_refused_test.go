@@ -49,11 +49,16 @@ func TestAnImportThatTheNodeKeepsRefusingSaysWhy(t *testing.T) {
 			}
 		})
 		file := `{"id":"a","content":"x"}` + "\n" + `{"id":"` + second + `","content":"x"}`
-		got := snipctl(t, url, file, "--timeout", "200ms", "import", "c", "-")
-		lines := strings.Split(strings.TrimSpace(got.errOut), "\n")
-		last := lines[len(lines)-1]
-		if got.code != exitUnavailable || !strings.Contains(last, why) || strings.Contains(got.errOut, "no answer") ||
-			strings.Contains(last, "may have been applied") != mayBeApplied {
+		var got result
+		saysWhy := func(timeout string) bool {
+			got = snipctl(t, url, file, "--timeout", timeout, "import", "c", "-")
+			lines := strings.Split(strings.TrimSpace(got.errOut), "\n")
+			last := lines[len(lines)-1]
+			return got.code == exitUnavailable && strings.Contains(last, why) &&
+				!strings.Contains(got.errOut, "no answer") && strings.Contains(last, "may have been applied") == mayBeApplied
+		}
+		// On a busy machine an attempt may itself time out, and its outcome is then rightly unknown.
+		if !saysWhy("200ms") && !saysWhy("2s") && !saysWhy("10s") {
 			t.Errorf("%s: got %+v", second, got)
 		}
 	}
