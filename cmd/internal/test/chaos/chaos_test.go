@@ -104,6 +104,9 @@ func TestChaos(t *testing.T) {
 		var table strings.Builder
 		r.Report(&table, time.Since(start))
 		t.Logf("\n%s", table.String())
+		if o.Soak {
+			fmt.Printf("\n%s\n", r.soakReport()) // The test's log would indent the Markdown.
+		}
 		if err := r.Result(); err != nil {
 			t.Errorf("seed %d: %v", o.Seed, err)
 		}

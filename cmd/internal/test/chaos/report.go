@@ -158,6 +158,34 @@ func (r *Run) Report(w io.Writer, took time.Duration) {
 	}
 }
 
+// soakReport returns the Markdown that BENCHMARKS.md shows of a soak.
+func (r *Run) soakReport() string {
+	table := soakTable(r.samples[r.spared[0].ID], r.samples[r.spared[1].ID])
+	return fmt.Sprintf("%s\nSeed %d, for %v: %d voters, %d calls, %d faults, %d violations.\n",
+		table, r.o.Seed, r.o.Duration, len(r.voters), r.figures.total, len(r.figures.windows), len(r.violations))
+}
+
+// soakTable returns the median resources of the two spared nodes in each third of a soak.
+func soakTable(voter, learner []Held) string {
+	if min(len(voter), len(learner)) < 3 {
+		return "The table of resources needs three quiet phases. Give the soak a longer DURATION.\n"
+	}
+	var table strings.Builder
+	table.WriteString("| voter / learner | first third | second third | last third |\n| --- | --- | --- | --- |\n")
+	row := func(name, what string, unit int64) {
+		v1, v2, v3 := mediansOfThirds(voter, what)
+		l1, l2, l3 := mediansOfThirds(learner, what)
+		fmt.Fprintf(&table, "| %s | %d / %d | %d / %d | %d / %d |\n",
+			name, v1/unit, l1/unit, v2/unit, l2/unit, v3/unit, l3/unit)
+	}
+	row("anonymous memory, MiB", memory, 1<<20)
+	row("disk, MiB", disk, 1<<20)
+	for _, what := range []string{goroutines, sockets, files} {
+		row(what, what, 1)
+	}
+	return table.String()
+}
+
 // outcomes counts the calls of all kinds by outcome.
 func (f *Figures) outcomes() string {
 	sum := map[string]int{}

@@ -157,18 +157,8 @@ func CheckFlat(node string, samples []Held) (found workload.Violations) {
 	if len(samples) < least {
 		return nil // too short to say anything
 	}
-	third := len(samples) / 3
-	median := func(part []Held, what string) int64 {
-		var all []int64
-		for _, h := range part {
-			all = append(all, h[what])
-		}
-		slices.Sort(all)
-		return all[len(all)/2]
-	}
 	for what, more := range growth {
-		early := median(samples[:third], what)
-		late := median(samples[len(samples)-third:], what)
+		early, _, late := mediansOfThirds(samples, what)
 		if what == memory {
 			more += early / 2
 		}
@@ -177,4 +167,19 @@ func CheckFlat(node string, samples []Held) (found workload.Violations) {
 		}
 	}
 	return found
+}
+
+// mediansOfThirds returns the median of a resource in each third of the samples, of which there are at least three.
+func mediansOfThirds(samples []Held, what string) (early, middle, late int64) {
+	median := func(part []Held) int64 {
+		var all []int64
+		for _, h := range part {
+			all = append(all, h[what])
+		}
+		slices.Sort(all)
+		return all[len(all)/2]
+	}
+	third := len(samples) / 3
+	last := len(samples) - third
+	return median(samples[:third]), median(samples[third:last]), median(samples[last:])
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -140,5 +141,25 @@ func TestCheckFlat(t *testing.T) {
 		if found := CheckFlat("n1", run(c.each)); len(found) != c.want {
 			t.Errorf("%s: %v; want %d", c.name, found, c.want)
 		}
+	}
+}
+
+func TestSoakTable(t *testing.T) {
+	var voter, learner []Held
+	for _, n := range []int64{1, 90, 2, 5, 4, 3, 7, 8, 6} {
+		voter = append(voter, Held{memory: n << 20, sockets: 20})
+		learner = append(learner, Held{memory: 50 << 20, sockets: n})
+	}
+	table := soakTable(voter, learner)
+	for _, want := range []string{
+		"| anonymous memory, MiB | 2 / 50 | 4 / 50 | 7 / 50 |\n",
+		"| sockets | 20 / 2 | 20 / 4 | 20 / 7 |\n",
+	} {
+		if !strings.Contains(table, want) {
+			t.Errorf("no row %q in:\n%s", want, table)
+		}
+	}
+	if short := soakTable(voter, learner[:2]); !strings.Contains(short, "longer DURATION") {
+		t.Errorf("with two samples: %s", short)
 	}
 }
