@@ -146,6 +146,7 @@ GOTEST := go run ./cmd/internal/test/gotest -timeout 15m
 HARNESSES := ./cmd/internal/test
 E2E       := $(HARNESSES)/e2e
 COZO      := $(HARNESSES)/compare/postgres/cozo
+SEARCH    := $(HARNESSES)/compare/search
 
 # A directive such as //test:shards gives a test its step: see $(HARNESSES)/steps. TESTS selects those of the current
 # target. Its pattern would fill a screen, so the commands with it aren't echoed.
@@ -218,7 +219,7 @@ lint-vuln:
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:
-	@set -e; for folder in $(CURDIR)/httpapi/clients/python* $(CURDIR)/httpapi/qdrant/tests $(CURDIR)/$(COZO); do \
+	@set -e; for folder in $(abspath httpapi/clients/python* httpapi/qdrant/tests $(COZO) $(SEARCH)); do \
 		cd $$folder; \
 		tools=requirements-dev.txt; [ -e $$tools ] || tools=$(CURDIR)/httpapi/clients/python/$$tools; \
 		if ! python=$$($(CURDIR)/httpapi/clients/python/venv.sh $$tools); then \
@@ -334,10 +335,13 @@ bench: setup ## run each Go benchmark once
 
 COMPARE = go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^$$' -benchtime 1x $(HARNESSES)/compare
 
+# The server that a benchmark measures: WITH=path/to/snipdb, or that of these sources.
+MEASURED = $(abspath $(or $(WITH),bin/snipdb))
+
 # The next two need Postgres 17 or newer with pgvector, and say how to install them. The data is in /var/tmp, because /tmp
 # may be in memory, where a sync costs nothing. deploy/manual/BENCHMARKS.md explains the variables.
 COMPARE_POSTGRES = SNIPDB_COMPARE_PROGRAMS='$(abspath $(POSTGRES))' SNIPDB_COMPARE_TEXTS='$(abspath $(TEXTS))' \
-	SNIPDB_COMPARE_SCALE='$(SCALE)' PROCTEST_SNIPDB='$(abspath $(or $(WITH),bin/snipdb))' TMPDIR="$${TMPDIR:-/var/tmp}" \
+	SNIPDB_COMPARE_SCALE='$(SCALE)' PROCTEST_SNIPDB='$(MEASURED)' TMPDIR="$${TMPDIR:-/var/tmp}" \
 	$(COMPARE)/postgres
 
 bench-postgres: $(if $(WITH),setup,build) ## compare with Postgres 17+ and pgvector, which it needs; NODES=3 SCALE=0.1 LOADS=agent
@@ -347,6 +351,20 @@ bench-postgres: $(if $(WITH),setup,build) ## compare with Postgres 17+ and pgvec
 bench-cozo: $(if $(WITH),setup,build) ## 16 workers store documents in CozoDB, Postgres and snipdb; needs Postgres too; SCALE=0.1
 	python=$$(httpapi/clients/python/venv.sh $(COZO)/requirements.txt) && \
 		SNIPDB_COMPARE_COZO=$$python $(COMPARE_POSTGRES) -bench '^BenchmarkCozo$$'
+
+# DATA is a folder with public data sets. If a file is missing there, the programs say where it comes from.
+DATA_SETS = $(or $(DATA),$(error $@ needs DATA=folder. deploy/manual/BENCHMARKS.md says where to get the data sets))
+
+bench-search: $(if $(WITH),,build) ## compare searches of 100,000 texts with Qdrant, faiss and tantivy; DATA=folder
+	@python=$$(httpapi/clients/python/venv.sh $(SEARCH)/requirements.txt) && \
+		OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 RAYON_NUM_THREADS=1 QDRANT__TELEMETRY_DISABLED=1 \
+		TMPDIR="$${TMPDIR:-/var/tmp}" $$python $(SEARCH)/speed.py '$(MEASURED)' '$(DATA_SETS)'
+
+bench-quality: $(if $(WITH),,build) ## how well searches rank public data sets; DATA=folder SETS="xquad locomo" MODELS=name
+	@$(PYTHON) $(SEARCH)/quality.py '$(MEASURED)' '$(DATA_SETS)' $(if $(SETS),--sets $(SETS)) $(if $(MODELS),--models $(MODELS))
+
+bench-models: $(if $(WITH),,build) ## the memory that a node takes with each model
+	@$(PYTHON) $(SEARCH)/models.py '$(MEASURED)'
 
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
 	SNIPDB_COMPARE='$(or $(WITH),etcd)' $(COMPARE) -bench '^BenchmarkCompareWrites$$'
@@ -364,4 +382,4 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 .PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: manual proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
-.PHONY: bench bench-postgres bench-cozo bench-compare bench-feed bench-flood bench-shards
+.PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards

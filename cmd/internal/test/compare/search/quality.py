@@ -1,0 +1,119 @@
+"""make bench-quality: how well snipdb ranks documents, and how well it recalls conversations."""
+
+import argparse
+import random
+import re
+from collections import defaultdict
+from pathlib import Path
+from statistics import mean
+
+import readers
+from metrics import LIMIT, ndcg, recall
+from node import JSON, MINILM, RERANKER, Node, serve
+from readers import DataSet, Hit, Query
+from report import print_table, progress, score, short_name
+
+SETS = {
+    "cranfield": ("Cranfield: scientific abstracts", readers.cranfield),
+    "stackfaq": ("StackFAQ: frequent questions", readers.stackfaq),
+    "cosqa": ("CoSQA: Python functions", readers.cosqa),
+    "xquad": ("XQuAD: paragraphs of articles", readers.xquad),
+}
+MODES = ("text", "vector", "hybrid")
+RERANK_EVERY = 10  # Reranking all questions would take as long as the rest of the run.
+
+
+def search(node: Node, collection: str, query: Query, options: JSON) -> list[Hit]:
+    answer = node.search(collection, {"text": query.text, "limit": LIMIT, **query.options, **options})
+    return [(hit["id"], hit["index"]) for hit in answer["hits"]]
+
+
+def rank_documents(program: str, models: list[str], sets: dict[str, DataSet]) -> None:
+    header = ["data set", "documents", "queries"]
+    rows = {name: [SETS[name][0], f"{len(data.documents):,}", f"{len(data.queries):,}"] for name, data in sets.items()}
+    for model in models:
+        modes = MODES if model == models[0] else MODES[1:]  # A text search doesn't depend on the model.
+        header += [f"{short_name(model)}: vector" if mode == "vector" else mode for mode in modes]
+        with serve(program, f"--model={model}") as node:
+            for name, data in sets.items():
+                progress(f"{name} with {model}")
+                node.store(name, data.documents)
+                gains = defaultdict(list)
+                for query in data.queries:
+                    for mode in modes:
+                        gains[mode].append(ndcg(search(node, name, query, {"mode": mode}), query.relevant))
+                rows[name] += [score(mean(gains[mode])) for mode in modes]
+    print_table(header, rows.values())
+
+
+def with_typo(text: str) -> str:
+    """Drop, swap, double or mistype a letter inside a word of five or more letters, the same in every run."""
+    chance = random.Random(text)
+    words = list(re.finditer(r"[A-Za-z]{5,}", text))
+    if not words:
+        return text
+    word = chance.choice(words)
+    at = chance.randrange(word.start() + 1, word.end() - 1)
+    letter = text[at]
+    following = text[at + 1]
+    keys = next(row for row in ("qwertyuiop", "asdfghjkl", "zxcvbnm") if letter.lower() in row)
+    left, _, right = keys.partition(letter.lower())
+    neighbour = chance.choice(left[-1:] + right[:1])
+    typo = chance.choice([following, following + letter, letter + letter + following, neighbour + following])
+    return text[:at] + typo + text[at + 2 :]
+
+
+def variants(number: int, question: Query) -> dict[str, JSON]:
+    """Return the rows that a question counts for, with the options of each."""
+    rows: dict[str, JSON] = {
+        "text": {"mode": "text"},
+        "vector": {"mode": "vector"},
+        "**hybrid, the default**": {},
+        '… `"understand": false`': {"understand": False},
+        '… `"alpha": 0.3`': {"alpha": 0.3},
+        '… `"min_relevance": 0.5`': {"min_relevance": 0.5},
+        '… `"recency": "30d"`': {"recency": "30d"},
+        "… with a typo in each question": {"text": with_typo(question.text)},
+    }
+    if number % RERANK_EVERY == 0:
+        rows[f"hybrid, every {RERANK_EVERY}th question"] = {}
+        rows['… `"rerank": true`'] = {"rerank": True}
+    return rows
+
+
+def recall_conversations(program: str, models: list[str], data: DataSet) -> None:
+    header = [f"{len(data.queries):,} questions"]
+    rows: dict[str, list[str]] = defaultdict(list)
+    for model in models:
+        progress(f"locomo with {model}")
+        header += [f"{short_name(model)}: recall@10", "nDCG@10"]
+        results = defaultdict(list)
+        with serve(program, f"--model={model}", f"--reranker={RERANKER}") as node:
+            node.store("locomo", data.documents)
+            # The variants of a question follow each other, so that the node still has its vector in the cache.
+            for number, question in enumerate(data.queries):
+                for row, options in variants(number, question).items():
+                    results[row].append((search(node, "locomo", question, options), question.relevant))
+        for row, answers in results.items():
+            rows[row] += [score(mean(metric(*answer) for answer in answers)) for metric in (recall, ndcg)]
+    print_table(header, ([row, *cells] for row, cells in rows.items()))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", help="path of snipdb")
+    parser.add_argument("data", type=Path, help="folder with the data sets")
+    parser.add_argument("--sets", nargs="+", choices=[*SETS, "locomo"], default=[*SETS, "locomo"])
+    parser.add_argument("--models", nargs="+", default=[MINILM, "intfloat/e5-small-v2"])
+    args = parser.parse_args()
+    # Everything is read first, so that a missing file ends the run at once.
+    sets = {name: read(args.data) for name, (_, read) in SETS.items() if name in args.sets}
+    conversations = readers.locomo(args.data) if "locomo" in args.sets else None
+    if sets:
+        rank_documents(args.program, args.models, sets)
+    if conversations:
+        recall_conversations(args.program, args.models, conversations)
+
+
+if __name__ == "__main__":
+    main()
