@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,8 +19,9 @@ type dialers struct {
 	// processes returns the names of the processes to scan, by pid.
 	processes func() map[int]string
 
-	mu sync.Mutex        // held during a scan; guards what follows
-	of map[uint32]string // process names by socket inode, as of the last scan
+	mu      sync.Mutex        // held during a scan; guards what follows
+	of      map[uint32]string // process names by socket inode, as of the last scan
+	scanned time.Time         // when the last scan began
 }
 
 // dialer returns the name of the process that opened a connection, or "" for an unknown process. It asks the kernel,
@@ -30,9 +32,17 @@ func (s *dialers) dialer(from, to net.Addr) string {
 	if err != nil {
 		return "" // the connection is closed already
 	}
+	return s.owner(inode, time.Now())
+}
+
+// owner returns the name of the process with a socket that was open at the given time.
+func (s *dialers) owner(inode uint32, open time.Time) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, known := s.of[inode]; !known {
+	// A socket that a later scan has missed will never be found. If each dial that timed out while it waited here
+	// caused another scan, the dials behind it would time out too.
+	if _, known := s.of[inode]; !known && !s.scanned.After(open) {
+		s.scanned = time.Now()
 		s.of = map[uint32]string{}
 		for pid, name := range s.processes() {
 			s.scan(pid, name)
