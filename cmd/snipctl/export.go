@@ -1,23 +1,18 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/ingest"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 // filterFlags are the flags that select documents.
@@ -96,7 +91,8 @@ from which "snipctl import" creates the collection.
   snipctl export notes notes.ndjson
 
 The data goes to FILE.partial, which is renamed when it is complete. If the export breaks
-off, it prints how to continue.`,
+off, repeat the command with the --after that it prints. That continues FILE.partial, from a
+newer snapshot. Without such a file, and on standard output, --after gives only the rest.`,
 	}
 	read.add(cmd, client.LevelLinearizable)
 	filter.add(cmd)
@@ -112,66 +108,70 @@ off, it prints how to continue.`,
 			}
 			query.AfterOwner = *owner
 		}
-		var settings *wire.Collection
-		export := func(w io.Writer) error {
-			sum, err := cl.Export(ctx, args[0], w, query, opts...)
-			if err != nil && sum.LastOwner != (wire.Owner{}) {
-				return fmt.Errorf("%w; to continue, add --after %q and, if ids are per owner, --after-owner %q",
-					err, sum.LastID, display.Owner(&sum.LastOwner))
-			}
-			if err != nil && sum.Documents > 0 {
-				return fmt.Errorf("%w; to continue, add --after %q", err, sum.LastID)
-			}
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(a.stderr, "%d documents\n", sum.Documents)
-			if missing := sum.MissingShards(); len(missing) > 0 { // then the collection can't be read either
-				a.warnOfMissingShards(missing)
-			} else {
-				settings, _, _ = cl.GetCollection(ctx, args[0], opts...) // exportSettings tells if there are none
-			}
-			return nil
-		}
 		var file string
+		var sum client.ExportSummary
+		export := func(w io.Writer, query client.ExportQuery) (client.ExportSummary, error) {
+			return cl.Export(ctx, args[0], w, query, opts...)
+		}
 		var err error
 		if len(args) == 1 || args[1] == "-" {
-			err = export(a.stdout)
+			sum, err = export(a.stdout, query)
 		} else {
-			file, err = args[1], writeFile(args[1], export)
+			file = args[1]
+			sum, err = a.exportToFile(file, query, export)
 		}
+		a.warnOfMissingShards(sum.MissingShards()) // also after an error, because a continued export keeps the gaps
 		if err != nil {
-			return err
+			return withResumeAdvice(err, sum, file)
+		}
+		fmt.Fprintf(a.stderr, "%d documents\n", sum.Documents)
+		var settings *wire.Collection
+		if len(sum.MissingShards()) == 0 { // otherwise the collection can't be read either
+			settings, _, _ = cl.GetCollection(ctx, args[0], opts...) // exportSettings tells if there are none
 		}
 		return a.exportSettings(settings, file)
 	})
 	return cmd
 }
 
-// writeFile writes to a temporary file and renames it when it is complete. Unlike atomicfile.Write, it keeps what a
-// failed export has written.
-func writeFile(name string, write func(io.Writer) error) error {
-	partial := name + ".partial"
-	file, err := os.Create(partial)
-	if err != nil {
-		return err
-	}
-	out := bufio.NewWriterSize(file, 1<<20)
-	err = write(out)
-	for _, step := range []func() error{out.Flush, file.Sync, file.Close} {
-		if stepErr := step(); err == nil {
-			err = stepErr
+// exportToFile runs export into a file. With query.After, it continues an unfinished export to that file, if there is
+// one, and the summary counts the documents of both.
+func (a *app) exportToFile(
+	file string, query client.ExportQuery, export func(io.Writer, client.ExportQuery) (client.ExportSummary, error),
+) (sum client.ExportSummary, err error) {
+	var kept resumePoint
+	if query.After != "" {
+		kept, err = findResumePoint(file+partialSuffix, query.After)
+		if err != nil {
+			return sum, err
+		}
+		if kept.documents > 0 {
+			query.AfterOwner = kept.Owner
+			fmt.Fprintf(a.stderr, "continuing %s after its first %d documents\n", file+partialSuffix, kept.documents)
+		} else {
+			fmt.Fprintf(a.stderr, "%s gets only the documents after %q\n", file, query.After)
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("%s is not complete: %w", partial, err)
-	}
-	if err := os.Rename(partial, name); err != nil {
+	err = writeFile(file, kept.bytes, func(w io.Writer) (err error) {
+		sum, err = export(w, query)
 		return err
-	}
-	// A directory that may be written but not read can't be synced. The export is complete all the same.
-	if err := atomicfile.SyncDir(filepath.Dir(name)); !errors.Is(err, fs.ErrPermission) {
+	})
+	sum.Documents += kept.documents
+	return sum, err
+}
+
+// withResumeAdvice adds to an export's error how to continue. file is "" for standard output.
+func withResumeAdvice(err error, sum client.ExportSummary, file string) error {
+	flags := resumePoint{ID: sum.LastID, Owner: sum.LastOwner}.flags()
+	_, outputFailed := errors.AsType[*fs.PathError](err)
+	switch {
+	case sum.LastID == "":
 		return err
+	case file != "":
+		return fmt.Errorf("%w; to continue, add %s", err, flags)
+	case outputFailed: // the output may end in half a line, so nothing can be appended
+		return err
+	default:
+		return fmt.Errorf("%w; keep the output, and append the rest with >> instead of >; to continue, add %s", err, flags)
 	}
-	return nil
 }

@@ -20,7 +20,7 @@ const noSettings = "the collection's settings, such as its analyzer, are not in 
 func (a *app) exportSettings(c *wire.Collection, file string) error {
 	name := file + ingest.SettingsSuffix
 	if file != "" && needsSettingsFile(c) {
-		err := writeFile(name, func(w io.Writer) error { return json.NewEncoder(w).Encode(settingsOf(c)) })
+		err := writeFile(name, 0, func(w io.Writer) error { return json.NewEncoder(w).Encode(settingsOf(c)) })
 		if err == nil {
 			fmt.Fprintf(a.stderr, "the collection's settings are in %s; keep it beside the export\n", name)
 		}

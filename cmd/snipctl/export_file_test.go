@@ -1,0 +1,110 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// exportedKeys has the ids and owners of a collection with ids per owner, in their order.
+var exportedKeys = [][2]string{{"a", "1"}, {"b $x's", "1"}, {"b $x's", "2"}, {"c", "1"}}
+
+func exportedLines(from, to int) (text string) {
+	for _, key := range exportedKeys[from:to] {
+		text += fmt.Sprintf(`{"id":%q,"owner":{"type":"user","id":%q}}`+"\n", key[0], key[1])
+	}
+	return text
+}
+
+// exportServer returns the URL of a node whose exports break off after limit documents.
+func exportServer(t *testing.T, limit int) string {
+	t.Helper()
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/collections/c/export", func(w http.ResponseWriter, r *http.Request) {
+		after := r.FormValue(wire.ParamAfter) + "\x01" + r.FormValue(wire.ParamAfterOwnerID)
+		sent := 0
+		for i, key := range exportedKeys {
+			if key[0]+"\x01"+key[1] <= after {
+				continue
+			}
+			if sent == limit {
+				_ = http.NewResponseController(w).Flush()
+				panic(http.ErrAbortHandler)
+			}
+			fmt.Fprint(w, exportedLines(i, i+1))
+			sent++
+		}
+	})
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// advisedFlags returns the flags at the end of a message, as a shell reads them.
+func advisedFlags(t *testing.T, message string) []string {
+	t.Helper()
+	flags := regexp.MustCompile(`--after .*`).FindString(message)
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+flags).Output()
+	if err != nil || flags == "" {
+		t.Fatalf("no usable advice in %q: %v", message, err)
+	}
+	return strings.Split(strings.TrimSpace(string(out)), "\n")
+}
+
+func TestFollowingTheAdviceCompletesAnExport(t *testing.T) {
+	url := exportServer(t, 1)
+	for _, target := range []string{filepath.Join(t.TempDir(), "docs.ndjson"), "-"} {
+		got := snipctl(t, url, "", "export", "c", target)
+		if strings.Contains(got.errOut, ">>") != (target == "-") {
+			t.Errorf("to %s, the advice is %q", target, got.errOut)
+		}
+		text := got.out
+		snipctl(t, exportServer(t, 0), "", "export", "c", target) // an attempt that gets nothing must lose nothing
+		for range len(exportedKeys) - 1 {
+			got = snipctl(t, url, "", append([]string{"export", "c", target}, advisedFlags(t, got.errOut)...)...)
+			text += got.out
+		}
+		if target != "-" {
+			data, _ := os.ReadFile(target)
+			text = string(data)
+		}
+		if got.code != exitOK || text != exportedLines(0, 4) {
+			t.Errorf("to %s: %+v, and the export is\n%s", target, got, text)
+		}
+	}
+}
+
+func TestExportBesideAPartialFile(t *testing.T) {
+	url := exportServer(t, len(exportedKeys))
+	all := exportedLines(0, 4)
+	for _, tt := range []struct{ name, partial, flags, want string }{
+		{"the last line is torn", exportedLines(0, 1) + `{"id":`, "--after a --after-owner user/1", all},
+		{"the advice is an earlier one", exportedLines(0, 3), "--after a --after-owner user/1", all},
+		{"nothing is left", all + `{"id":`, "--after c", all},
+		{"a new start", all + all, "", all},
+		{"only the rest is wanted", "", "--after b", exportedLines(1, 4)},
+		{"an export of the rest is repeated", exportedLines(1, 2), "--after b", exportedLines(1, 4)},
+		{"a gap is refused", exportedLines(0, 1), "--after c", ""},
+	} {
+		file := filepath.Join(t.TempDir(), "docs.ndjson")
+		if err := os.WriteFile(file+".partial", []byte(tt.partial), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got := snipctl(t, url, "", append([]string{"export", "c", file}, strings.Fields(tt.flags)...)...)
+		text, _ := os.ReadFile(file)
+		if string(text) != tt.want || (got.code == exitOK) != (tt.want != "") {
+			t.Errorf("%s: %+v, and the export is\n%s", tt.name, got, text)
+		}
+		if left, _ := os.ReadFile(file + ".partial"); tt.want == "" && string(left) != tt.partial {
+			t.Errorf("%s: the partial file has %q", tt.name, left)
+		}
+	}
+}
