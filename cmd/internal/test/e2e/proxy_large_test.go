@@ -3,6 +3,8 @@ package e2e
 import "testing"
 
 // A document above the proxy's limit is written in parts only if it is new, and a refusal leaves nothing of it.
+//
+//test:long
 func TestLargeDocumentsBehindNginx(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
