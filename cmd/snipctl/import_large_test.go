@@ -30,9 +30,7 @@ func TestImportOfALargeDocumentReportsItsVectors(t *testing.T) {
 			var doc wire.DocumentInput
 			_ = json.NewDecoder(r.Body).Decode(&doc)
 			if inParts && len(doc.Snippets) > 1000 {
-				w.Header().Set("Content-Type", wire.TypeProblem)
-				w.WriteHeader(http.StatusRequestEntityTooLarge)
-				_ = json.NewEncoder(w).Encode(wire.Problem{Code: wire.CodeDocumentTooLarge, Outcome: "not_applied"})
+				w.WriteHeader(http.StatusRequestEntityTooLarge) // as a proxy does, without a problem
 				return
 			}
 			w.Header().Set(wire.HeaderReembedded, "3")

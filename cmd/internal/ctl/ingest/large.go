@@ -1,12 +1,10 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
@@ -18,9 +16,6 @@ import (
 // vectorPage is how many snippets are read with their vectors at a time.
 const vectorPage = 200
 
-// impossibleRevision is no document's revision: the first entry of a log is Raft's configuration.
-const impossibleRevision = 1
-
 // sendLarge writes r.sent, which is a document that is too large for a line of an import, and its continuations. An
 // error ends the import.
 func (r *importRun) sendLarge(ctx context.Context) error {
@@ -28,7 +23,7 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 	for i := range r.sent {
 		parts[i] = &r.sent[i].Document
 	}
-	result, err := r.storeText(ctx, parts)
+	result, err := r.loader.StoreText(ctx, parts)
 	if result.Mixture != "" {
 		r.note(result.Mixture + "; import it again")
 	}
@@ -41,40 +36,6 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 		} else {
 			r.answer(wire.ImportResult{Status: refusal.Status, Code: string(refusal.Code), Detail: refusal.Detail})
 		}
-	}
-	return nil
-}
-
-// storeText writes a document and its continuations, unless a proxy would let only some of them be replaced.
-func (r *importRun) storeText(ctx context.Context, parts []*importer.Document) (loader.Result, error) {
-	if len(parts) > 1 {
-		refusal, err := asRefusal(ctx, r.checkProxyLimit(ctx, parts))
-		if refusal != nil || err != nil {
-			return loader.Result{Refusal: refusal}, err
-		}
-	}
-	return r.loader.StoreText(ctx, parts)
-}
-
-// checkProxyLimit returns a proxy's refusal of the largest document that replaces a stored one. Only a request reveals
-// the limit, so it sends that document with a condition that can't hold.
-func (r *importRun) checkProxyLimit(ctx context.Context, docs []*importer.Document) error {
-	var replacing []*importer.Document
-	for _, doc := range docs {
-		err := r.Read(ctx, []string{r.keyOf(&doc.First)}, false, func(string, *wire.Document) {
-			replacing = append(replacing, doc)
-		})
-		if remote.IsUnavailable(err) { // the writes will report any other error that matters
-			return err
-		}
-	}
-	if len(replacing) < 2 { // new documents are deleted again after a refusal
-		return nil
-	}
-	largest := slices.MaxFunc(replacing, func(a, b *importer.Document) int { return cmp.Compare(a.Bytes, b.Bytes) })
-	_, _, err := r.cl.PutDocument(ctx, r.name, largest.First.ID, largest.Whole(), client.IfMatch(impossibleRevision))
-	if isTooLargeForProxy(err) || remote.IsUnavailable(err) {
-		return err
 	}
 	return nil
 }
@@ -102,12 +63,11 @@ func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) er
 // Put implements loader.Collection. It writes a document in a request of its own, or in parts if that is too large.
 func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created uint64, _ *wire.Problem, _ error) {
 	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.Whole())
-	switch {
-	case isTooLargeForProxy(err):
-		created, err = r.createInParts(ctx, doc, err)
-	case isTooLarge(err):
-		err = r.replaceInParts(ctx, *doc)
-	case err == nil:
+	if isTooLarge(err) {
+		r.note("it is written in parts and not atomically, because it is too large for one write to this cluster " +
+			"or its proxy (in nginx, raise client_max_body_size)")
+		err = r.putAndAppend(ctx, *doc)
+	} else if err == nil {
 		r.countVectors(meta.Vectors)
 		if meta.Status == http.StatusCreated {
 			created = stored.Revision
@@ -122,9 +82,6 @@ func isTooLarge(err error) bool {
 	refused, ok := errors.AsType[*client.Error](err)
 	return ok && refused.Status == http.StatusRequestEntityTooLarge && !client.OutcomeUnknown(err)
 }
-
-// isTooLargeForProxy reports whether such a refusal is a proxy's, which has no code.
-func isTooLargeForProxy(err error) bool { return isTooLarge(err) && client.CodeOf(err) == "" }
 
 // Batch implements loader.Collection.
 func (r *importRun) Batch(
@@ -156,50 +113,18 @@ func asRefusal(ctx context.Context, err error) (*wire.Problem, error) {
 	return &wire.Problem{Status: refused.Status, Code: refused.Problem.Code, Detail: remote.Message(err)}, nil
 }
 
-// createInParts writes a new document that a proxy has refused with tooLarge, and deletes it again if a part fails. It
-// never replaces a document: the proxy's limit can be raised, so it is no reason to risk the stored version.
-func (r *importRun) createInParts(ctx context.Context, doc *importer.Document, tooLarge error) (uint64, error) {
-	revision, err := r.putAndAppend(ctx, *doc, client.IfAbsent())
-	if err == nil {
-		return revision, nil
-	}
-	if client.CodeOf(err) == wire.CodeAlreadyExists {
-		return 0, fmt.Errorf("the stored version is kept: %w", tooLarge)
-	}
-	if revision != 0 {
-		// If this fails too, err says what is stored.
-		deleted, _ := r.Delete(ctx, []loader.Stored{{Key: r.keyOf(&doc.First), Revision: revision}})
-		if deleted > 0 {
-			return 0, errors.Unwrap(err)
-		}
-	}
-	return 0, err
-}
-
-// replaceInParts writes a document that the nodes refuse as one write. A cluster below format level 7 does so above
-// 2 MiB, and any cluster above a node's limit for one request, which a document can exceed by appends.
-func (r *importRun) replaceInParts(ctx context.Context, doc importer.Document) error {
+// putAndAppend writes a document in several requests. A cluster below format level 7 needs that for more than 2 MiB,
+// and any cluster for more than a node's limit for one request, which a document can exceed by appends.
+func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) error {
 	doc, err := r.keepVectors(ctx, doc)
 	if err != nil {
 		return err
 	}
-	_, err = r.putAndAppend(ctx, doc)
-	return err
-}
-
-// putAndAppend writes a document in several requests, the first with opts. It returns the last revision that it has
-// written, also with an error.
-func (r *importRun) putAndAppend(
-	ctx context.Context, doc importer.Document, opts ...client.WriteOption,
-) (revision uint64, _ error) {
-	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.First, opts...)
+	_, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.First)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	r.note("it is written in parts and not atomically, because it is too large for one write to this cluster " +
-		"or its proxy")
 	r.countVectors(meta.Vectors)
-	revision = stored.Revision
 	owner := remote.KeyOwner(r.keyOf(&doc.First))
 	index := len(doc.First.Snippets)
 	for _, group := range doc.Rest {
@@ -208,18 +133,14 @@ func (r *importRun) putAndAppend(
 			at := index + i
 			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
 		}
-		operations[0].IfRevision = revision // so that two writers' texts can't be mixed
-		batch, meta, err := r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner))
+		_, meta, err = r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner))
 		if err != nil {
-			return revision, fmt.Errorf("only the first %d snippets are stored: %w", index, err)
+			return fmt.Errorf("only the first %d snippets are stored: %w", index, err)
 		}
 		r.countVectors(meta.Vectors)
-		for _, result := range batch.Results {
-			revision = max(revision, result.Revision)
-		}
 		index += len(group)
 	}
-	return revision, nil
+	return nil
 }
 
 // keepVectors returns a document with the vectors that its texts have in the collection. The first request replaces

@@ -32,7 +32,6 @@ class Proxy:
 
     def __init__(self) -> None:
         self.limit: int | None = None
-        self.as_nginx = False
         self.requests: list[httpx.Request] = []
         self.before: Callable[[httpx.Request], object] = lambda _: None
 
@@ -41,8 +40,6 @@ class Proxy:
         self.before(request)
         if self.limit is None or len(request.content) <= self.limit:
             return None
-        if self.as_nginx:
-            return httpx.Response(413, html="<html>Too Large</html>")
         return httpx.Response(413, json={"code": "document_too_large", "detail": "too large", "outcome": "not_applied"})
 
 
@@ -121,32 +118,6 @@ def test_a_refused_part(mine: Any, proxy: Proxy, write: Write) -> None:
         write(mine, TEXTS)
     assert (caught.value.code, caught.value.outcome) == ("quota_exceeded", "unknown")
     assert mine.get("n1").texts == TEXTS[:2]
-
-
-@each_write
-@pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_the_limit_of_a_proxy_replaces_nothing_in_parts(mine: Any, proxy: Proxy, write: Write) -> None:
-    proxy.limit, proxy.as_nginx = 2 << 20, True
-    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
-    with pytest.raises(snipdb.Error, match="client_max_body_size") as caught:
-        write(mine, TEXTS)
-    assert caught.value.outcome == "not_applied"
-    assert mine.get("n1").texts == OLD
-
-
-@pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_a_new_document_above_the_limit_of_a_proxy(mine: Any, proxy: Proxy) -> None:
-    proxy.limit, proxy.as_nginx = 2 << 20, True
-    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
-    with pytest.raises(snipdb.Error, match="quota_exceeded"):
-        mine.put("n2", TEXTS)
-    assert mine.count() == 1
-
-    mine.for_owner(None).configure(quota={})
-    mine.put("n2", TEXTS)
-    assert mine.get("n2").texts == TEXTS
-    with pytest.raises(snipdb.Error, match="already_exists"):
-        mine.put("n2", TEXTS, new=True)
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")

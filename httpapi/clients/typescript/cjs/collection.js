@@ -115,29 +115,19 @@ class Collection {
         const { body, wait, signal, timeout = this.#transport.timeout } = request;
         const shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false };
         const factor = Math.min(parts.length, maxTimeoutFactor);
-        let tooLarge;
         try {
             return await this.#store({ ...request, shared, timeout: factor * timeout }, check);
         }
         catch (error) {
             if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || parts.length === 1)
                 throw error;
-            tooLarge = error;
         }
-        const onlyNew = request.method === "PUT" && !tooLarge.code;
-        if (onlyNew && request.revision)
-            throw tooLarge;
-        const [first = [], ...more] = parts;
-        const beginning = { ...request, shared, absent: request.absent || onlyNew, body: { ...body, snippets: first } };
-        let stored = await this.#store(beginning, check).catch((error) => {
-            const exists = (0, errors_js_1.hasCode)(error, "already_exists") && error.outcome === "not_applied";
-            throw exists && !request.absent ? tooLarge : error;
-        });
         this.#transport.warnOnce(partsWarning);
+        const [first = [], ...more] = parts;
+        let stored = await this.#store({ ...request, shared, body: { ...body, snippets: first } }, check);
         let count = first.length;
         const ofOwner = this.forOwner(stored.owner);
-        const path = `/docs/${inPath(stored.id)}`;
-        const append = { path: `${path}/snippets`, wait, signal, timeout };
+        const append = { path: `/docs/${inPath(stored.id)}/snippets`, wait, signal, timeout };
         for (const snippets of more) {
             const { revision } = stored;
             try {
@@ -146,12 +136,6 @@ class Collection {
             catch (error) {
                 if (!(error instanceof errors_js_1.SnipdbError))
                     throw error;
-                if (onlyNew) {
-                    const deletion = ofOwner.#byID({ method: "DELETE", path, write: true, revision, timeout });
-                    const deleted = await deletion.then(() => true).catch(() => false);
-                    if (deleted)
-                        throw error;
-                }
                 const partly = `only the beginning was stored, at least ${count} of ${body.snippets.length} texts`;
                 throw (0, errors_js_1.amended)(error, { detail: `${error.detail}; ${partly}`, outcome: "unknown", id: stored.id });
             }

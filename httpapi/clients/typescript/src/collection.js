@@ -198,8 +198,7 @@ export class Collection {
 
   /**
    * Sends a put or an append as one atomic write. If the nodes refuse it as too large, it is repeated with its first
-   * part only, and the others are appended. A proxy's limit can be raised, so it is no reason to risk a stored version:
-   * then only a new document is put in parts, and it is deleted again if a part fails.
+   * part only, and the others are appended.
    *
    * @param {Omit<Request, "body" | "wait"> & PutOptions & { body: { snippets: object[], split?: boolean } }} request
    * @param {object[][]} parts the snippets of the body
@@ -210,38 +209,23 @@ export class Collection {
     // The first part keeps the idempotency key: an earlier attempt may have stored the whole at another node.
     const shared = { key: newID(), mayBeApplied: false };
     const factor = Math.min(parts.length, maxTimeoutFactor);
-    /** @type {SnipdbError} */
-    let tooLarge;
     try {
       return await this.#store({ ...request, shared, timeout: factor * timeout }, check);
     } catch (error) {
       if (!(error instanceof SnipdbError) || error.status !== 413 || parts.length === 1) throw error;
-      tooLarge = error;
     }
-    const onlyNew = request.method === "PUT" && !tooLarge.code; // a proxy's 413 has no code
-    if (onlyNew && request.revision) throw tooLarge;
-    const [first = [], ...more] = parts;
-    const beginning = { ...request, shared, absent: request.absent || onlyNew, body: { ...body, snippets: first } };
-    let stored = await this.#store(beginning, check).catch((error) => {
-      const exists = hasCode(error, "already_exists") && error.outcome === "not_applied";
-      throw exists && !request.absent ? tooLarge : error;
-    });
     this.#transport.warnOnce(partsWarning);
+    const [first = [], ...more] = parts;
+    let stored = await this.#store({ ...request, shared, body: { ...body, snippets: first } }, check);
     let count = first.length;
     const ofOwner = this.forOwner(stored.owner);
-    const path = `/docs/${inPath(stored.id)}`;
-    const append = { path: `${path}/snippets`, wait, signal, timeout };
+    const append = { path: `/docs/${inPath(stored.id)}/snippets`, wait, signal, timeout };
     for (const snippets of more) {
       const { revision } = stored; // so that two writers' texts can't be mixed
       try {
         stored = await ofOwner.#store({ ...append, method: "POST", body: { snippets, split: body.split }, revision });
       } catch (error) {
         if (!(error instanceof SnipdbError)) throw error;
-        if (onlyNew) {
-          const deletion = ofOwner.#byID({ method: "DELETE", path, write: true, revision, timeout });
-          const deleted = await deletion.then(() => true).catch(() => false);
-          if (deleted) throw error;
-        }
         const partly = `only the beginning was stored, at least ${count} of ${body.snippets.length} texts`;
         // "not_applied" would promise that the old version is still there.
         throw amended(error, { detail: `${error.detail}; ${partly}`, outcome: "unknown", id: stored.id });

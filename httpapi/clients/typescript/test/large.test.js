@@ -13,7 +13,6 @@ const roomForTwo = { quota: { bytes: 2_000_000 } };
 /** Stands between the client and the nodes. With a `limit`, it refuses large writes as an older release does. */
 class Proxy {
   limit = Infinity;
-  asNginx = false;
   urls = [];
   before;
 
@@ -21,7 +20,6 @@ class Proxy {
     this.urls.push(new URL(url));
     await this.before?.(url, init);
     if (!(init.body?.length > this.limit)) return await fetch(url, init);
-    if (this.asNginx) return new Response("<html>Too Large</html>", { status: 413 });
     return Response.json({ code: "document_too_large", detail: "too large", outcome: "not_applied" }, { status: 413 });
   };
 }
@@ -80,29 +78,7 @@ for (const [name, write] of Object.entries(writes)) {
     await assert.rejects(write(mine, texts), { code: "quota_exceeded", outcome: "unknown", message });
     await assertTexts(mine, texts.slice(0, 2));
   });
-
-  withDocument(`${name} replaces nothing in parts for a proxy's limit`, async ({ all, mine, proxy }) => {
-    proxy.limit = 2 << 20;
-    proxy.asNginx = true;
-    await all.configure(roomForTwo);
-    await assert.rejects(write(mine, texts), { outcome: "not_applied", message: /client_max_body_size/ });
-    await assertTexts(mine, old);
-  });
 }
-
-withDocument("a new document above a proxy's limit is stored whole or deleted", async ({ all, mine, proxy }) => {
-  proxy.limit = 2 << 20;
-  proxy.asNginx = true;
-  await mine.delete({ ids: ["n1"] });
-  await all.configure(roomForTwo);
-  await assert.rejects(writes.put(mine, texts), { code: "quota_exceeded" });
-  assert.equal(await mine.count(), 0);
-
-  await all.configure({ quota: {} });
-  await writes.put(mine, texts);
-  await assertTexts(mine, texts);
-  await assert.rejects(mine.put({ id: "n1", content: texts }, { new: true }), { code: "already_exists" });
-});
 
 withDocument("a large append is written in parts", async ({ all, mine, warnings }) => {
   await mine.append("n1", texts);

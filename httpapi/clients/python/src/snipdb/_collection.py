@@ -8,7 +8,6 @@ import os
 import random
 import warnings
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from threading import Event
@@ -914,16 +913,7 @@ class Calls(FactCalls):
         except Error as error:
             if error.status != 413 or len(parts := [*_parts(texts)]) == 1:
                 raise
-            # A proxy's 413 has no code. Its limit can be raised, so it is no reason to risk a stored version.
-            only_new = not error.code
-            if only_new and revision:
-                raise
-            try:
-                reply = yield from self._put_parts(request, body, parts, query, only_new=only_new)
-            except Error as refusal:
-                if refusal.code == "already_exists" and refusal.outcome == "not_applied" and not new:
-                    raise error from None
-                raise
+            reply = yield from self._put_parts(request, body, parts, query)
         counts = (int(reply.headers.get(f"x-snipdb-{name}", 0)) for name in ("reembedded", "other-model"))
         warn_of_vectors(request.path, *counts)
         stored = document(json.loads(reply.body))
@@ -932,47 +922,26 @@ class Calls(FactCalls):
         return stored
 
     def _put_parts(
-        self,
-        whole: Request,
-        body: dict[str, Any],
-        parts: Sequence[Sequence[object]],
-        query: dict[str, Any] | None,
-        *,
-        only_new: bool,
+        self, whole: Request, body: dict[str, Any], parts: Sequence[Sequence[object]], query: dict[str, Any] | None
     ) -> Steps[Reply]:
-        """Repeat a put with its first part only, and append the others.
-
-        With `only_new`, the document must not exist, and is deleted again if a part fails.
-        """
+        """Repeat a put with its first part only, and append the others."""
         warnings.warn(PARTS_WARNING, RuntimeWarning, stacklevel=1)
-        if only_new:
-            whole.headers["If-None-Match"] = "*"
         # The idempotency key stays the same: an earlier attempt may have stored the whole document at another node.
         whole.body, whole.timeout_factor = to_json(body | {"snippets": parts[0]}), 1
         reply = yield from self._settings.write(whole)
-        of_owner, path = self.for_owner(body.get("owner")), whole.path.removeprefix(self._path)
+        of_owner, path = self.for_owner(body.get("owner")), whole.path.removeprefix(self._path) + "/snippets"
         stored = len(parts[0])
         for part in parts[1:]:
             last = json.loads(reply.body)["revision"]  # so that two writers' texts can't be mixed
             rest = given({"snippets": part, "split": body.get("split")})
-            append = self._request("POST", f"{path}/snippets", rest, query=query, revision=last)
             try:
-                reply = yield from of_owner._by_id(append)
+                reply = yield from of_owner._by_id(self._request("POST", path, rest, query=query, revision=last))
             except Error as error:
-                if only_new and (yield from of_owner._try_delete(path, last)):
-                    raise
                 error.detail += f"; only the beginning was stored, at least {stored} of {len(body['snippets'])} texts"
                 error.outcome = "unknown"  # "not_applied" would promise that the old version is still there
                 raise
             stored += len(part)
         return reply
-
-    def _try_delete(self, path: str, revision: int) -> Steps[bool]:
-        """Delete a document if it has this revision, and return whether that has succeeded."""
-        with suppress(Error):
-            yield from self._by_id(self._request("DELETE", path, revision=revision))
-            return True
-        return False
 
     def _send(self, request: Import, embedder: str | None) -> Steps[None]:
         """Send the lines of an import."""
