@@ -218,6 +218,39 @@ func TestADateWithAnUnreadableYearIsNoDate(t *testing.T) {
 	})
 }
 
+func TestAQuantityAfterADateIsNoYear(t *testing.T) {
+	expectPeriods(t, map[string][]string{
+		"2026-03-05 2026-03-06": {
+			"Wer hat am 5. März 2500 Euro bezahlt?", "am 5. März 25 €", "am 5. März 50 EUR", "am 5. März 10 km weit",
+			"on March 5 20 people came", "on March 5, 2500 people came", "on March 5 (20 people)",
+			"On March 5, 20% were late", "on March 5, 2500.50 was paid", "on March 5 in 1500 words",
+			"3月5日に2500円", "3月5日花了2500元", "3월 5일 25000원",
+			// Times of day.
+			"on March 5, 14 UTC", "on March 5, 1430 hrs", "on March 5 10-11 am", "le 5 mars 14 heures",
+			"op 5 maart 14 uur",
+			// Numbers that belong to what follows.
+			"on March 5, 3 VPN outages", "on March 5, PR 1234 was merged", "on March 5 the 2024 budget passed",
+			"It broke on March 5. 500 errors followed", "It broke on 5 March. 2500 left",
+		},
+		"": {
+			"Who on March 5, 1850 was there?", "On March 5, 1850 James came", "What was on 5 Mar. 1850?",
+			"Was hat am 5. März 1850 Goethe getan?", "am 5. März 1850 hörte er", "3月5日 2566年",
+		},
+	})
+}
+
+// Reading the whole text again for each of its dates would take hours.
+func TestOnlyTheYearBesideADateInATextCounts(t *testing.T) {
+	day := []Date{{2026, time.March, 5}}
+	text := strings.Repeat("令和5年の3月5日に会議。", 10_000)
+	if AnyIn(text, day) {
+		t.Error("a date of another era counts")
+	}
+	if !AnyIn(text+"次は3月5日。", day) {
+		t.Error("the date without a year doesn't count")
+	}
+}
+
 func TestATextWithAnUnreadableYearNamesOnlyADateWithoutAYear(t *testing.T) {
 	for _, text := range []string{"born on 8 May 1850", "8 พฤษภาคม 2566", "on May 8, '23"} {
 		if AnyIn(text, []Date{{2026, time.May, 8}}) {

@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
@@ -24,11 +23,19 @@ var (
 	shortYear = regexp.MustCompile(`^\d{2,3}[^\da-z:/-]*:?$`)
 	// numeralYear matches the text after a date if it begins with a year in Roman, Hebrew or Ethiopic numerals.
 	numeralYear = regexp.MustCompile(`^,? (M[MDC][MDCLXVI]+\b|(ה['׳]?)?תש\pL?["״]\pL|\p{No}{2})`)
-	// timeOrDecimal matches the text after a short number that is an hour, or has more digits.
-	timeOrDecimal = regexp.MustCompile(`^(?i:[.,]\d| ([ap]\.?m|h|o.clock)\b)`)
+	// quantity matches a text that begins with an amount or a time of day.
+	quantity = regexp.MustCompile(`^(?i:` + strings.Join([]string{
+		`\d+[.,]\d`,       // 14.30
+		`\d\d?–\d`,        // 10–11
+		`\d+ ?[%°\p{Sc}]`, // 25 €
+		`\d+ ?([ap]\.?m|h|hrs|o.clock|uhr|uur|heures|utc|gmt|euros?|eur|usd|gbp|chf|km|kg|[kmgt]b)([^\pL]|$)`,
+	}, "|") + `)`)
 	// yearBeforeMonth matches the unit of a year before a numbered month, except in "this year" and "every year".
 	yearBeforeMonth = regexp.MustCompile(`[^今本每毎금매][年년][度도的の의 ,、]*` + numeral + `[月월]`)
 )
+
+// eras are the abbreviations of eras that are written without dots.
+var eras = []string{"AD", "BC", "CE", "BCE", "AH", "BE"}
 
 // lacksWrittenYear reports whether a date was read without the year that the text writes for it. all are the text's
 // dates, and counted are those that say when.
@@ -37,7 +44,7 @@ func (t *text) lacksWrittenYear(all, counted []found) bool {
 		return false
 	}
 	guessesYear := counted[len(counted)-1].Year == 0 // otherwise Span takes it from the last date: "17 March in 2023"
-	return slices.ContainsFunc(all, func(f found) bool {
+	return t.hasUnreadNumberedYear(all) || slices.ContainsFunc(all, func(f found) bool {
 		return f.Year == 0 && (t.hasUnreadYear(f, all) || guessesYear && t.hasYearPhrase(f, all))
 	})
 }
@@ -46,7 +53,7 @@ func (t *text) lacksWrittenYear(all, counted []found) bool {
 func (t *text) hasYearPhrase(f found, all []found) bool {
 	for i, key := range t.keys {
 		number := found{before: t.keys[:i], languages: f.languages}
-		if longYear.MatchString(key) && number.follows(inYear) && !belongsToMonth(t.words[i], all) {
+		if longYear.MatchString(key) && number.follows(inYear) && t.mayBeYear(f, i, all) {
 			return true
 		}
 	}
@@ -54,8 +61,13 @@ func (t *text) hasYearPhrase(f found, all []found) bool {
 }
 
 // hasUnreadYear reports whether a year stands beside a date that was read without one. all are the text's dates.
+// A long snippet may have thousands of them, so it reads only the words near f.
 func (t *text) hasUnreadYear(f found, all []found) bool {
-	if numeralYear.MatchString(t.s[f.to:]) || f.numbered && t.hasUnreadNumberedYear(all) {
+	if numeralYear.MatchString(t.s[f.to:]) {
+		return true
+	}
+	const yearRunes = 5 // the end of a year, its unit, and particles
+	if f.numbered && yearBeforeMonth.MatchString(lastRunes(t.s[:f.from], yearRunes)+t.s[f.from:f.to]) {
 		return true
 	}
 	first, _ := slices.BinarySearchFunc(t.words, f.from+1, func(w word, at int) int { return w.to - at })
@@ -63,13 +75,13 @@ func (t *text) hasUnreadYear(f found, all []found) bool {
 	if t.isElidedYear(end - 1) { // "March '23" was read as a day
 		return true
 	}
-	if i, ok := t.nextNumber(f, end-1, +1); ok && !belongsToMonth(t.words[i], all) {
+	if i, ok := t.nextNumber(f, end-1, +1); ok && t.mayBeYear(f, i, all) && !t.endsSentence(f, end-1) {
 		if longYear.MatchString(t.keys[i]) || t.isShortYear(f, end, i) {
 			return true
 		}
 	}
 	i, ok := t.nextNumber(f, first, -1)
-	return ok && !belongsToMonth(t.words[i], all) && t.isLeadingYear(f, first, i)
+	return ok && t.mayBeYear(f, i, all) && t.isLeadingYear(f, first, i)
 }
 
 // hasUnreadNumberedYear reports whether a numbered month follows a year that isn't part of a date: 令和元年3月.
@@ -79,9 +91,43 @@ func (t *text) hasUnreadNumberedYear(all []found) bool {
 	})
 }
 
-// belongsToMonth reports whether a word is part of a date that has a month.
+// mayBeYear reports whether the number at i, near the date f, is neither a quantity nor a part of another date.
+func (t *text) mayBeYear(f found, i int, all []found) bool {
+	w := t.words[i]
+	if belongsToMonth(w, all) || quantity.MatchString(t.s[w.from:]) {
+		return false
+	}
+	if t.key(i+1) == "" {
+		return true
+	}
+	next := t.words[i+1].written
+	if f.numbered && t.gapBefore(i+1) == "" { // a unit is attached, as in 2500円
+		return strings.IndexAny(next, "年년") == 0
+	}
+	countsNoun := t.isInEnglish(f) && t.gapBefore(i+1) == " " && isEnglishPlural(next)
+	return !countsNoun
+}
+
+func isEnglishPlural(word string) bool {
+	isRegular := strings.HasSuffix(word, "s") && !lexicon.IsCapitalized(word) && !lexicon.IsEnglishStopWord(word)
+	return isRegular || word == "people"
+}
+
+// endsSentence reports whether a full stop follows the word at last, with which an English date ends.
+func (t *text) endsSentence(f found, last int) bool {
+	isAbbreviation := month(t.key(last)) != 0 && t.key(last) != monthNames[f.Month-1]
+	return t.isInEnglish(f) && t.hasDot(last) && !isAbbreviation
+}
+
+// isInEnglish reports whether a date is in English. Its own words may not show that: "17 April".
+func (t *text) isInEnglish(f found) bool {
+	return slices.Contains(f.languages, english) && (t.isEnglish || len(f.languages) == 1 || f.after("on"))
+}
+
+// belongsToMonth reports whether a word is part of a date that has a month. all are in the order of the text.
 func belongsToMonth(w word, all []found) bool {
-	return slices.ContainsFunc(all, func(f found) bool { return f.Month != 0 && f.contains(w) })
+	i, _ := slices.BinarySearchFunc(all, w.from+1, func(f found, at int) int { return f.to - at })
+	return i < len(all) && all[i].Month != 0 && all[i].contains(w)
 }
 
 // nextNumber returns the index of the first number after (step +1) or before (-1) the word at a date's edge. ok is
@@ -113,24 +159,24 @@ func (t *text) marksYear(f found, i int) bool {
 	isForm := func(noun string) bool { return len(noun) > 2 && strings.HasPrefix(key, noun) } // "yılında"
 	return t.mayBeEra(i) || slices.ContainsFunc(f.languages, func(l *language) bool {
 		if l == english {
-			return key == "of" || key == "the" || key == "year" || key == "in" && t.key(i+2) == "year"
+			precedesYear := key == "the" && t.key(i+1) == "year" || key == "in" && t.key(i+2) == "year"
+			return key == "of" || key == "year" || precedesYear
 		}
 		isFiller := slices.Contains(l.fillers, key) || slices.Contains(l.prepositions[article], key)
 		return isFiller || slices.ContainsFunc(l.years.nouns, isForm)
 	})
 }
 
-// mayBeEra reports whether there is an abbreviation at i: two or three capitals, or a letter with a dot.
+// mayBeEra reports whether the word at i is one of eras, or a letter with a dot.
 func (t *text) mayBeEra(i int) bool {
 	if t.key(i) == "" {
 		return false
 	}
 	written := t.words[i].written
-	letters := utf8.RuneCountInString(written)
-	if letters == 1 {
+	if utf8.RuneCountInString(written) == 1 {
 		return t.hasDot(i)
 	}
-	return letters <= len("BCE") && strings.TrimFunc(written, unicode.IsUpper) == ""
+	return slices.Contains(eras, written)
 }
 
 // isShortYear reports whether the number at i, of up to three digits, is the year of a date that ends before the word
@@ -138,7 +184,7 @@ func (t *text) mayBeEra(i int) bool {
 func (t *text) isShortYear(f found, end, i int) bool {
 	isLinked := i == end || t.marksYear(f, i-1)
 	switch {
-	case f.numbered, !isLinked, timeOrDecimal.MatchString(t.s[t.words[i].to:]):
+	case f.numbered, !isLinked:
 		return false
 	case t.isElidedYear(i), number(t.key(i), 1, 999) != 0 && t.mayBeEra(i+1):
 		return true
