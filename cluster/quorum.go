@@ -78,7 +78,7 @@ func (q *quorum) ask(others []raft.Server, term uint64) (result <-chan error) {
 			q.probes[s.ID] = probe
 		}
 		probe.wanted = q.round
-		if !probe.busy { // probe busy voterProbe reads wanted after its call
+		if !probe.busy { // a busy probe reads wanted after its call
 			probe.busy = true
 			q.tasks.run(func(ctx context.Context) { q.talk(ctx, s, probe) })
 		}

@@ -363,7 +363,7 @@ func (c *change) checkIDIsFree(id string, owner snippet.Owner, current *storage.
 	}
 
 	// Another shard has the id's slot. The command must carry the version of an entry that points at this owner, as a
-	// fencing token. The latest move has fenced all older versions, and the id may have a fence of its own.
+	// fencing token. The latest migration has fenced all older versions, and the id may have a fence of its own.
 	version := c.hint.GetIdEntryVersion()
 	aboveMoveFence := version > s.moveFence()
 	aboveIDFence := version > current.Version

@@ -65,7 +65,8 @@ func translateSelection(c *call) ([]byte, error) {
 	if err := c.decode(&in, idList); err != nil {
 		return nil, err
 	}
-	if ids := in.IDs.Value; in.IDs.Present {
+	if in.IDs.Present {
+		ids := in.IDs.Value
 		// Neither an empty list nor null may select all documents.
 		if len(ids) == 0 || len(ids) > snippet.MaxPage {
 			return nil, apierr.Field("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(ids))

@@ -48,8 +48,8 @@ type importLine struct {
 	// proposal is the line's command, and wrong the error from decoding the line or building that.
 	proposal *write.Proposal
 	wrong    error
-	// placed is closed when before is set.
-	placed chan struct{}
+	// linked is closed when before is set.
+	linked chan struct{}
 	// key identifies the line's document.
 	key snippet.Key
 	// before is the line before it with the same key, still in flight: the two
@@ -220,7 +220,7 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 		account: account,
 		number:  number,
 		size:    min(int64(len(text)), im.x.s.opts.ImportWindowBytes), // a longer line has the window to itself
-		placed:  make(chan struct{}),
+		linked:  make(chan struct{}),
 		done:    make(chan struct{}),
 	}
 	if im.memory.Acquire(ctx, line.size) != nil {
@@ -236,10 +236,10 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 		defer im.memory.Release(line.size)
 		defer close(line.done)
 		defer account.Release()
-		// Lines are built concurrently, but placed in their order, which keeps the order of lines with the same key.
+		// Lines are built concurrently, but linked in their order, which keeps the order of lines with the same key.
 		line.wrong = im.safely(func() error { return im.build(waits, line, text) })
 		if ahead != nil {
-			<-ahead.placed
+			<-ahead.linked
 		}
 		im.linkToPrevious(line)
 		im.serve(ctx, waits, line)
@@ -248,7 +248,7 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 }
 
 // build decodes a line and makes its command, as PUT does. These are the line's last charges. They must come before it
-// is placed, because after that a later line may take the overdraft and wait for this one.
+// is linked, because after that a later line may take the overdraft and wait for this one.
 func (im *importRun) build(waits context.Context, line *importLine, text []byte) error {
 	ctx := budget.With(waits, line.account)
 	line.account.Credit(int64(len(text)) + lineBytes/2) // readLine has charged for an ordinary document
@@ -273,7 +273,7 @@ func (im *importRun) build(waits context.Context, line *importLine, text []byte)
 
 // linkToPrevious links the line to the previous line with the same key, if that is still in flight.
 func (im *importRun) linkToPrevious(line *importLine) {
-	defer close(line.placed)
+	defer close(line.linked)
 	if line.wrong != nil {
 		return
 	}
@@ -448,7 +448,7 @@ func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error 
 	for number := 1; ; number++ {
 		account := im.x.s.accounts.Open(fair.OwnerOf(ctx))
 		if im.newest != nil {
-			account.After = im.newest.placed // a line waits for the earlier ones to be built
+			account.After = im.newest.linked // a line waits for the earlier ones to be built
 		}
 		text, err := im.readLine(body, &account)
 		im.x.received += int64(len(text))

@@ -121,7 +121,7 @@ func (t *term) find(ctx context.Context, state State, cur *scanCursor, s span) (
 	})
 	if blank := len(found) - len(texts); blank > 0 {
 		t.met.text(cur.embedder, "refused", blank)
-		t.note(cur.coll.ID, func(cur *progress) { cur.Refused += uint64(blank) })
+		t.note(cur.coll.ID, func(p *progress) { p.Refused += uint64(blank) })
 	}
 	return texts, err
 }

@@ -248,7 +248,7 @@ func (c *core) do(ctx context.Context, r *request) (*answer, Meta, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.opts.Timeout+r.wait)
 	defer cancel()
-	t := newTrial(c, r)
+	t := newRetryState(c, r)
 	for {
 		ep, err := t.pick()
 		if err != nil {

@@ -93,7 +93,7 @@ func (c *Client) Export(
 	// writing to w does not count.
 	watchdog := time.AfterFunc(c.core.opts.Timeout, func() { cancel(errExportStalled) })
 	defer watchdog.Stop()
-	for t := newTrial(c.core, r); ; {
+	for t := newRetryState(c.core, r); ; {
 		ep, err := t.pick()
 		if err != nil {
 			return sum, err

@@ -73,7 +73,7 @@ func (c *core) sendLines(
 func (c *core) sendEpoch(
 	ctx context.Context, r *request, maxResumes int, maybe *bool, l lines, fn onResult,
 ) (answered, resumes int, err error) {
-	t := newTrial(c, r)
+	t := newRetryState(c, r)
 	t.maxSpent, t.maybe = maxResumes+1, *maybe
 	epoch, cancel := context.WithTimeout(ctx, stallFactor*c.opts.Timeout)
 	defer cancel()

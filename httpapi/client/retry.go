@@ -49,7 +49,7 @@ type retryState struct {
 	answered *failure
 }
 
-func newTrial(c *core, r *request) *retryState {
+func newRetryState(c *core, r *request) *retryState {
 	c.budget.call()
 	return &retryState{c: c, r: r, maxSpent: c.opts.MaxAttempts, tried: map[*endpoint]bool{}}
 }

@@ -403,7 +403,8 @@ func (s *search) single(t term) (term, error) {
 	if err != nil {
 		return t, err
 	}
-	if n = s.globalDocFreq(&t, n); n == 0 && len(t.Unaccented) > 0 {
+	n = s.globalDocFreq(&t, n)
+	if n == 0 && len(t.Unaccented) > 0 {
 		t.Terms, t.Unaccented = t.Unaccented[:1], t.Unaccented[1:]
 		return s.single(t)
 	}
@@ -492,7 +493,8 @@ func (s *search) prefix(prefix string, others []string) ([]Posting, error) {
 			if len(all) == before {
 				continue
 			}
-			if expansions[term] = struct{}{}; len(expansions) > maxPrefix {
+			expansions[term] = struct{}{}
+			if len(expansions) > maxPrefix {
 				return nil, &TooBroadError{fmt.Sprintf("more than %d words begin with %q: give more letters",
 					maxPrefix, prefix)}
 			}

@@ -307,7 +307,8 @@ func (r *DeltaRange) appendPostings(postings []Posting, term string) ([]Posting,
 	}
 	if r.owned != nil && len(entries) > seekCost*len(r.owned) {
 		for _, at := range r.owned {
-			if entries = entries[seek(entries, at):]; len(entries) > 0 && entries[0].at == at {
+			entries = entries[seek(entries, at):]
+			if len(entries) > 0 && entries[0].at == at {
 				add(entries[0])
 			}
 		}

@@ -24,8 +24,8 @@ func (a *Analyzer) fold(s string) string {
 	return folded
 }
 
-// withDigraphs lists the analyzers that index these spellings: the languages in which they are usual, and the
-// language-neutral analyzer.
+// withDigraphs lists the analyzers that index spellings such as "mueller": the languages in which they are usual, and
+// the language-neutral analyzer.
 var withDigraphs = []string{Standard, "german", "danish", "norwegian", "swedish"}
 
 // withoutAccents returns the stemmed spellings of a folded word without its accents. It leaves out spellings that have

@@ -143,7 +143,8 @@ func (p *pattern) count(a *Analyzer, s string) (times uint32) {
 		if w.Kind != Plain {
 			return
 		}
-		if found = p.after(found, w.Text); found == len(p.terms) {
+		found = p.after(found, w.Text)
+		if found == len(p.terms) {
 			times++
 		}
 	})

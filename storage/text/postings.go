@@ -163,7 +163,8 @@ func decodePostings(b []byte, list []Posting) ([]Posting, error) {
 		i += size
 		count := uint64(1)
 		if delta&1 == 0 {
-			if count, size = uvarint(b[i:]); size <= 0 {
+			count, size = uvarint(b[i:])
+			if size <= 0 {
 				return nil, errPostings
 			}
 			i += size

@@ -401,7 +401,8 @@ func (r *ranker) complete(block *pendingBlock, candidates []candidate, dense []*
 	for batch := range slices.Chunk(candidates, completeBatch) {
 		rest := bound
 		for _, c := range dense {
-			if batch = reaching(batch, r.threshold-rest); len(batch) == 0 {
+			batch = reaching(batch, r.threshold-rest)
+			if len(batch) == 0 {
 				break
 			}
 			batch = r.lookUp(c, batch)
@@ -483,7 +484,8 @@ func (r *ranker) matches(block *pendingBlock, at uint16) bool {
 func (r *ranker) raiseThreshold(estimate float32) {
 	switch {
 	case len(r.best) < r.k:
-		if r.best = append(r.best, estimate); len(r.best) < r.k {
+		r.best = append(r.best, estimate)
+		if len(r.best) < r.k {
 			return
 		}
 		for i := r.k/2 - 1; i >= 0; i-- {
@@ -527,7 +529,8 @@ func (r *ranker) finishPending() {
 func (r *ranker) dropPending() {
 	for i := range r.pending {
 		block := &r.pending[i]
-		if block.cursors = nil; cap(block.found) > blockSize/16 {
+		block.cursors = nil
+		if cap(block.found) > blockSize/16 {
 			block.found = nil
 		}
 	}

@@ -30,8 +30,8 @@ func (x *index) snapshot(at uint64) *Snapshot {
 
 func (s *Snapshot) newSet() bitmap { return newBitmap(uint64(s.rows)) }
 
-// laterDeaths returns the rows that commits after the snapshot have replaced or deleted. The caller holds s.x.mu.
-func (s *Snapshot) laterDeaths() []tombstone {
+// laterTombstones returns the rows that commits after the snapshot have replaced or deleted. The caller holds s.x.mu.
+func (s *Snapshot) laterTombstones() []tombstone {
 	tombstones := s.x.tombstones
 	if len(tombstones) == 0 || tombstones[len(tombstones)-1].at <= s.at {
 		return nil
@@ -46,7 +46,7 @@ func (s *Snapshot) visible() bitmap {
 	for i, dead := range s.x.dead[:len(set)] {
 		set[i] = ^dead
 	}
-	later := s.laterDeaths()
+	later := s.laterTombstones()
 	s.x.mu.RUnlock()
 	// The rows that later commits have killed are still alive for this snapshot.
 	for _, d := range later {
@@ -65,7 +65,7 @@ func (s *Snapshot) visibleOf(rows []uint32) []uint32 {
 	s.x.mu.RLock()
 	defer s.x.mu.RUnlock()
 	var stillLive []uint32
-	for _, d := range s.laterDeaths() {
+	for _, d := range s.laterTombstones() {
 		stillLive = append(stillLive, d.row)
 	}
 	slices.Sort(stillLive)

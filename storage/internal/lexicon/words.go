@@ -76,7 +76,7 @@ func WordLength(term string) (letters int) {
 		if r < 'a' || r > 'z' {
 			c := ClassOf(r)
 			inWord := c == Letter || c == Joiner
-			if !inWord || unicode.IsNumber(r) { // the class letter includes digits
+			if !inWord || unicode.IsNumber(r) { // the class Letter includes digits
 				return 0
 			}
 		}
