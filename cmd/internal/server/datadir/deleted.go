@@ -1,28 +1,32 @@
 package datadir
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
-// CheckOpenFiles returns an error if a file of the log, the vote or the state was deleted while this process has it
-// open. Writes and syncs of such a file succeed, but it is gone when the process ends.
+// dataFile matches the Raft log's files, and RocksDB's write-ahead logs, tables and manifests. These are closed before
+// they are deleted. A healthy node does delete other files while they are open, such as blobs and the vector cache's.
+var dataFile = regexp.MustCompile(`(\.log|\.sst|/MANIFEST-\d+)$`)
+
+// CheckOpenFiles returns an error if a file of the log or the state was deleted while this process has it open. Writes
+// and syncs of such a file succeed, but it is gone when the process ends.
 func (d *Dir) CheckOpenFiles() error {
 	deleted := deletedOpenFiles()
-	for _, folder := range []string{d.Log(), d.Node(), d.State()} {
+	for _, folder := range []string{d.Log(), d.State()} {
 		absolute, err := filepath.Abs(folder)
 		if err != nil {
 			return err
 		}
-		resolved, err := filepath.EvalSymlinks(absolute)
-		if err != nil {
-			return err
-		}
+		// This fails if the folder is moved or unreadable, which doesn't mean that its files are lost.
+		resolved, _ := filepath.EvalSymlinks(absolute)
+		prefix := cmp.Or(resolved, absolute) + "/"
 		for _, file := range deleted {
-			// RocksDB itself deletes blob files that are still in its cache of open files.
-			if strings.HasPrefix(file, resolved+"/") && filepath.Ext(file) != ".blob" {
+			if strings.HasPrefix(file, prefix) && dataFile.MatchString(file) {
 				return fmt.Errorf("files in use were deleted, such as %s", file)
 			}
 		}
