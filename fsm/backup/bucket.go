@@ -148,9 +148,12 @@ type folder struct{ dir string }
 
 func (f folder) path(key string) string { return filepath.Join(f.dir, filepath.FromSlash(key)) }
 
-func (f folder) list(_ context.Context, prefix string) ([]object, error) {
+func (f folder) list(ctx context.Context, prefix string) ([]object, error) {
 	var all []object
 	err := filepath.WalkDir(f.path(prefix), func(path string, e fs.DirEntry, err error) error {
+		if ctx.Err() != nil { // a large folder on a network share takes long to list
+			return ctx.Err()
+		}
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // never written, or removed meanwhile
 		}
