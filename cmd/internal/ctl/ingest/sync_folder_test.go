@@ -142,6 +142,7 @@ func TestSyncOfAFolder(t *testing.T) {
 		f.WaitFor("1=one c.md=C d/b.md=B")
 	})
 }
+
 func TestSyncEmbedsOnlyWhatHasChangedInALongFile(t *testing.T) {
 	t.Parallel()
 	var embedded sync.Map

@@ -252,7 +252,9 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.Run("1200 0 0 0", asOwner...)
 		f.Quota(`"documents":1200`)
 		f.Move("t.csv", "u.csv")
-		importFolder(f.RefusingBatch(2), asOwner...) // it fails
+		if result := importFolder(f.RefusingBatch(2), asOwner...); result.Err == nil {
+			f.T.Error("the sync has succeeded")
+		}
 		f.Has("row ", 1200)
 	})
 

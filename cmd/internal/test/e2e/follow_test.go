@@ -126,7 +126,7 @@ func (o *operator) run(m *machine, command string) {
 		if err != nil && !transient {
 			o.t.Fatal(err)
 		}
-		if hit := promisedHit.FindStringSubmatch(command); hit != nil {
+		if hit := promisedHit.FindStringSubmatch(command); hit != nil && err == nil {
 			wantText(o.t, output, hit[1])
 		}
 		for word, pattern := range printedValues {

@@ -300,8 +300,8 @@ var never = map[string][]string{
 	"httpapi/client": {"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "cluster", module + "fsm"},
 	"httpapi/wire":   {"github.com/gin-gonic/gin"},
 	"cmd/snipctl": {
-		"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", "storage", "cluster",
-		"fsm", "httpapi",
+		"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin",
+		module + "storage", module + "cluster", module + "fsm", module + "httpapi",
 	},
 	"cluster": {"github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "fsm", module + "httpapi"},
 	"fsm":     {"github.com/gin-gonic/gin", module + "cluster", module + "httpapi"},
