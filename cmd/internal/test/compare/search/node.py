@@ -69,7 +69,14 @@ class Node:
             answer = self._send("POST", path + "/import?results=errors&timeout=60s", lines, "application/x-ndjson")
             if json.loads(answer.splitlines()[-1]).get("applied") != len(batch):
                 sys.exit(f"import into {collection}: {answer[:500]}")
-        wait_until(f"{collection} is embedded", lambda: not self.call("GET", path).get("embedding", {}).get("pending"))
+        wait_until(f"{collection} is embedded", lambda: self._is_embedded(path))
+
+    def _is_embedded(self, path: str) -> bool:
+        collection = self.call("GET", path)
+        embedding = collection.get("embedding")
+        if embedding and embedding.get("refused"):
+            sys.exit(f"the model refused texts of {path}: {embedding}")
+        return not embedding or collection["embedded"] == collection["snippets"]
 
     def search(self, collection: str, request: JSON) -> Any:
         """Return an answer without a warning. A busy node warns that it has left out the vector or the reranking."""

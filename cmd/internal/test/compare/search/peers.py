@@ -38,7 +38,8 @@ class Qdrant:
         )
         folder.mkdir()
         shard = qdrant.EdgeShard.create(str(folder), config)
-        for field in (*corpus.masks, "owner"):
+        shard.update(qdrant.UpdateOperation.create_field_index("owner", qdrant.KeywordIndexParams(is_tenant=True)))
+        for field in corpus.masks:
             shard.update(qdrant.UpdateOperation.create_field_index(field, qdrant.PayloadSchemaType.Keyword))
         for batch in np.array_split(np.arange(len(corpus.texts)), 100):
             points = [self._point(corpus, number) for number in batch.tolist()]

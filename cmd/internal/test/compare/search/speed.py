@@ -13,10 +13,9 @@ from metrics import LIMIT
 from node import JSON, Node, serve, wait_until
 from peers import Faiss, Qdrant, Setting, Tantivy
 from report import progress
-from timing import Row, Series, measure, neighbour_recall, print_comparison
+from timing import TARGET_RECALL, Row, Series, measure, neighbour_recall, print_comparison
 from workload import Corpus, Query, Search, Vectors
 
-TARGET_RECALL = 0.99
 EFFORTS = (8, 16, 24, 32, 48, 64, 80, 100, 128, 160, 200, 256, 320, 400, 512, 700, 1000, 1500)
 LITTLE_MEMORY = "28MiB"  # half of what the vectors and their index need
 

@@ -72,6 +72,12 @@ def test_the_fastest_peer_counts(capsys: pytest.CaptureFixture[str]) -> None:
     assert "mean is 2.00, and 0.50 without the first row" in output
 
 
+def test_a_low_recall_is_pointed_out(capsys: pytest.CaptureFixture[str]) -> None:
+    row = Row("vector", measured("snipdb", 1), [measured("peer", 1)], [{7}] * QUERIES)
+    print_comparison([row, row])
+    assert '"vector", snipdb misses the recall' in capsys.readouterr().out
+
+
 def test_a_node_returns_hits_as_the_readers_name_them() -> None:
     data = readers.DataSet()
     data.add("Ana: I like tea")

@@ -9,6 +9,7 @@ from metrics import LIMIT
 from report import print_table, score
 from workload import QUERIES, Search
 
+TARGET_RECALL = 0.99
 WARM_UP = 30  # queries
 ROUND = 40  # queries
 ROUNDS = (QUERIES - WARM_UP) // ROUND
@@ -66,3 +67,6 @@ def print_comparison(rows: list[Row]) -> None:
     print_table(["snipdb / fastest peer", "peer", "µs of CPU time", "ratio", "recall@10"], lines)
     overall = geometric_mean(ratios)
     print(f"The geometric mean is {overall:.2f}, and {geometric_mean(ratios[1:]):.2f} without the first row.")
+    for row in rows:
+        if row.nearest and neighbour_recall(row.snipdb.hits, row.nearest) < TARGET_RECALL:
+            print(f'In the row "{row.name}", snipdb misses the recall that the peers had to reach.')

@@ -92,7 +92,7 @@ def keywords(text: str) -> str:
 
 
 def make_rows(questions: list[Query], held_out: Vectors) -> dict[str, list[Query]]:
-    """Return the queries of each row. No row repeats a query of another, so that caches help no more than in use."""
+    """Return the queries of each row. All are distinct, because a repeated query would find its hits cached."""
     unused = iter(questions)
     vectors = chain.from_iterable(zip((question.vector for question in questions), held_out, strict=False))
     rows = {
