@@ -61,11 +61,6 @@ func (a *agent) must(tool string, arguments map[string]any, texts ...string) str
 	return response
 }
 
-func (a *agent) remember(text string) {
-	a.t.Helper()
-	a.must("remember", map[string]any{"text": text}, `"id"`)
-}
-
 // bearer sends a token with each request.
 type bearer string
 
