@@ -12,22 +12,37 @@ import (
 // This file connects queries and the correction of typos to the rules about names, which are in package language.
 
 // Names are the words of a query that may be names.
-type Names language.Names
+type Names []queryName
+
+// queryName keeps the types of package language out of this package's API.
+type queryName language.Name
+
+// converted returns the names as package language takes them.
+func (names Names) converted() language.Names {
+	converted := make(language.Names, 0, len(names))
+	for _, name := range names {
+		converted = append(converted, language.Name(name))
+	}
+	return converted
+}
 
 // NamesIn returns the capitalized words of a query. There are none if the collection's analyzer is for a language other
 // than English, because that may capitalize all nouns, or inflect its names.
-func NamesIn(analyzer, query string) Names {
+func NamesIn(analyzer, query string) (names Names) {
 	if analyzer != englishName && stemmers[analyzer] != nil {
 		return nil
 	}
-	return Names(language.NamesIn(query))
+	for _, name := range language.NamesIn(query) {
+		names = append(names, queryName(name))
+	}
+	return names
 }
 
 // MixedUpIn reports whether a text lacks one of the names, and has another name that is one edit away from it.
-func (names Names) MixedUpIn(s string) bool { return language.Names(names).MixedUpIn(s) }
+func (names Names) MixedUpIn(s string) bool { return names.converted().MixedUpIn(s) }
 
 // MayBeMixedUpIn is like MixedUpIn, but also true if the text's word may be either another name or another form.
-func (names Names) MayBeMixedUpIn(s string) bool { return language.Names(names).MayBeMixedUpIn(s) }
+func (names Names) MayBeMixedUpIn(s string) bool { return names.converted().MayBeMixedUpIn(s) }
 
 // SharesOnlyName reports whether a text has a name of a query, and none of the words that say what the query asks about
 // that name.

@@ -5,6 +5,9 @@ import "github.com/snipdb/snipdb/storage/internal/language/internal/names"
 // Names are the words of a query that may be names. Their methods find a similar name in a text: Maria for Mario.
 type Names = names.Names
 
+// Name is one of them.
+type Name = names.Name
+
 // NamesIn returns the words of a query that may be names.
 func NamesIn(query string) Names { return names.In(query) }
 

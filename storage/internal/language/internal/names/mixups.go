@@ -16,9 +16,10 @@ import (
 // Termine do, or the Polish Adam and Adama. That takes the language (package langid).
 
 // Names are the words of a query that may be names.
-type Names []queryName
+type Names []Name
 
-type queryName struct {
+// Name is a capitalized word of a query.
+type Name struct {
 	capitalizedWord
 	// certain is false if the word would have a capital letter anyway, as the first one of a sentence has.
 	certain bool
@@ -34,7 +35,7 @@ func In(query string) (names Names) {
 	heading := isInTitleCase(query)
 	for w := range capitalizedWords(query) {
 		certain := w.inSentence && !heading
-		names = append(names, queryName{capitalizedWord: w, certain: certain, query: query})
+		names = append(names, Name{capitalizedWord: w, certain: certain, query: query})
 		if len(names) == maxNames {
 			break
 		}
@@ -67,7 +68,7 @@ func (names Names) hasLookalike(s string, least difference) bool {
 	// Whether the text has a name takes a scan to find out, so it is found out once.
 	present := make([]bool, len(names))
 	for other := range capitalizedWords(s) {
-		if slices.ContainsFunc(names, func(n queryName) bool { return n.isSpellingOf(other) }) {
+		if slices.ContainsFunc(names, func(n Name) bool { return n.isSpellingOf(other) }) {
 			continue
 		}
 		for i, n := range names {
@@ -88,7 +89,7 @@ const maxCaseEnding = 2
 
 // differenceTo compares the name with a word that looks like it. Outside English, a different ending may be a case or a
 // plural.
-func (n queryName) differenceTo(other capitalizedWord, language langid.Set) difference {
+func (n Name) differenceTo(other capitalizedWord, language langid.Set) difference {
 	stem := lexicon.CommonPrefix(n.word, []byte(other.word))
 	ending := max(len(n.word), len(other.word)) - stem
 	onlyEndingDiffers := ending <= maxCaseEnding && 2*ending <= stem
@@ -108,7 +109,7 @@ func (n queryName) differenceTo(other capitalizedWord, language langid.Set) diff
 }
 
 // looksLike reports whether a word is one edit away from the name, and not just another form of it.
-func (n queryName) looksLike(other string) bool {
+func (n Name) looksLike(other string) bool {
 	if !lexicon.OneEditApart(n.word, []byte(other)) {
 		return false
 	}
