@@ -92,7 +92,10 @@ def keywords(text: str) -> str:
 
 
 def make_rows(questions: list[Query], held_out: Vectors) -> dict[str, list[Query]]:
-    """Return the queries of each row. All are distinct, because a repeated query would find its hits cached."""
+    """Return the queries of each row. All are distinct, because a repeated query would find its hits cached.
+
+    Half of the row "hybrid" reuses the vectors of the row whose filter matches 50 %.
+    """
     unused = iter(questions)
     vectors = chain.from_iterable(zip((question.vector for question in questions), held_out, strict=False))
     rows = {
