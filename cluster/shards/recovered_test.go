@@ -230,11 +230,13 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 			must(t, err)
 			count += coll.Documents
 			v.Close()
-			view := n.view(contract.Linearizable)
+			random := rand.New(rand.NewPCG(uint64(i), count))
 			for range stableDocuments {
-				must(t, readOne(t.Context(), view, rand.New(rand.NewPCG(uint64(i), count))))
+				view := n.view(contract.Linearizable) // a view has the deadline of one request
+				err := readOne(t.Context(), view, random)
+				view.Close()
+				must(t, err)
 			}
-			view.Close()
 		}
 		if count != stableDocuments {
 			t.Errorf("at point %d of %d there are %d documents, want %d", i+1, points, count, stableDocuments)

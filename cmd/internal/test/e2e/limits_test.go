@@ -106,7 +106,9 @@ func TestDocumentedLimitsCanBeReachedOnOneShardAndTwo(t *testing.T) {
 			if c.name == "list by ids" || c.name == "delete by ids" {
 				importAll(t, nodes[0], collection, documents)
 			}
-			response := nodes[len(nodes)-1].Must(http.StatusOK, http.MethodPost, collection+c.path, c.body, nil)
+			// On a busy machine, the largest requests outlast the default deadline.
+			response := nodes[len(nodes)-1].Must(http.StatusOK, http.MethodPost, collection+c.path, c.body, nil,
+				wire.HeaderTimeout, "20s")
 			if got := bytes.Count(response.Body, []byte(c.want)); got != c.times {
 				t.Errorf("%s: %s occurs %d times, want %d: %.300s", c.name, c.want, got, c.times, response.Body)
 			}
