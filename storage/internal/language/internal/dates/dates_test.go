@@ -235,6 +235,9 @@ func TestAQuantityAfterADateIsNoYear(t *testing.T) {
 		"": {
 			"Who on March 5, 1850 was there?", "On March 5, 1850 James came", "What was on 5 Mar. 1850?",
 			"Who saw the March 5, 1770 riots?", "on 17 March 1445 H",
+			"Was geschah am 5. März 1850 am Rhein?", "Wer war im März 1848 am Hof?",
+			"Which letter of March 5, 1850 mentions Ana?", "What happened on March 5, 1770 across Boston?",
+			"In March 1848 revolutions began where?",
 			"Was hat am 5. März 1850 Goethe getan?", "am 5. März 1850 hörte er", "3月5日 2566年",
 		},
 	})
