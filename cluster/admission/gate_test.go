@@ -126,7 +126,7 @@ func TestWhyWritesAreRefused(t *testing.T) {
 		{"no space left, a deletion", func(s *gateInputs) { s.free = 1 << 20 }, true, contract.DiskLow},
 		{"the free space is needed for the memtables",
 			func(s *gateInputs) { s.free, s.pending = 4<<30, 3<<30 }, false, contract.DiskLow},
-		{"a part of the free space is needed for the memtables", func(s *gateInputs) { s.free, s.pending = 4<<30, 1<<30 }, false, ""},
+		{"memtables need some space", func(s *gateInputs) { s.free, s.pending = 4<<30, 1<<30 }, false, ""},
 		{"pressure 0.5 refuses nothing", func(s *gateInputs) { s.pressure = 0.5; s.dice = 0 }, false, ""},
 		{"pressure 0.75 refuses half of the writes",
 			func(s *gateInputs) { s.pressure = 0.75; s.dice = 0.49 }, false, contract.StorageStalled},
