@@ -90,7 +90,10 @@ func TestImportOfAKnownLengthAnswersAClientThatWaits(t *testing.T) {
 
 // The clients give up an import without progress, so results must not wait for the later lines to be written.
 func TestSlowImportShowsProgressBehindAProxy(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.ImportWindow = 2 })
+	n := startNode(t, func(o *settings) {
+		o.ImportWindow = 2
+		o.ImportWindowBytes = 1 << 19 // less than the body, as on a small node
+	})
 	n.proposeInOrder(map[string]func() (bool, error){"d1": func() (bool, error) { return false, nil }})
 	body := importBody(10) + strings.Repeat("\n", 1<<20)
 	conn := defaultNginx.begin(t, n, len(body), body)

@@ -17,6 +17,10 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
+// minImportReadAhead is the size of the Go client's requests. That client gives up an import that shows no progress, so
+// even a small node must read such a request to its end, which releases the response.
+const minImportReadAhead = 4 << 20
+
 // errStalled ends an import whose client sends lines without reading their results.
 var errStalled = errors.New("httpapi: the answers of an import are not read")
 
@@ -50,7 +54,7 @@ func (im *importRun) holdResponse() *transport.HeldBody {
 		// If the proxy now stops sending, the last line must say so before the proxy's own timeout.
 		overflowed: func() { im.body.ShortenIdle(o.ImportStall) },
 	}
-	readAhead := o.ImportWindowBytes
+	readAhead := max(o.ImportWindowBytes, minImportReadAhead)
 	if x.sent.ContentLength > readAhead { // reading ahead would use memory without reaching the body's end
 		readAhead = 0
 	}
