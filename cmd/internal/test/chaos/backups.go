@@ -81,8 +81,7 @@ func longShardFaults(o Options) []shardFault {
 // command runs snipdb or snipctl, which must succeed, and returns its output.
 func (r *shardRun) command(program string, args ...string) []byte {
 	r.tb.Helper()
-	// A purge waits for the views in other shards whose release a fault has lost, which expire after 3 minutes.
-	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute+2*wholeWait)
+	ctx, cancel := context.WithTimeout(context.Background(), commandWait)
 	defer cancel()
 	binary := proctest.Binary(r.tb, "snipdb", "failpoints")
 	if program == "snipctl" {

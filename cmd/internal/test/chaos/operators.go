@@ -171,7 +171,7 @@ func (r *Run) stop(n *proctest.Node) {
 
 // snipctl runs a command against some nodes.
 func (r *Run) snipctl(nodes []*proctest.Node, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*wholeWait)
+	ctx, cancel := context.WithTimeout(context.Background(), commandWait)
 	defer cancel()
 	all := []string{"--endpoints", strings.Join(proctest.URLs(nodes), ",")}
 	if _, token := nodes[0].Credentials(); token != "" {

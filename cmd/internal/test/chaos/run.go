@@ -21,6 +21,9 @@ const (
 	// wholeWait. Both are long, because the machine may be busy.
 	recoverWait = 60 * time.Second
 	wholeWait   = 60 * time.Second
+	// commandWait bounds an operator's command. The slowest is a purge. It rewrites all data under load, which takes
+	// minutes late in a soak. It also waits for views in other shards whose release was lost, for up to 3 minutes.
+	commandWait = 6 * time.Minute
 	// A phase is a fault and the calm after it. phaseOps calls must succeed in it, and phaseRate per second
 	// of the calm.
 	phaseOps  = 10
