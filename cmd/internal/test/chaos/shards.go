@@ -232,7 +232,10 @@ func (r *shardRun) growAndDrain() {
 	r.grown++
 	name := fmt.Sprint("g", r.grown)
 	var added []*proctest.Node
-	r.pageAcross(func() { r.withFaults(func(<-chan struct{}) { added = r.cluster.AddShard(name, 1) }) })
+	r.pageAcross(func() {
+		added = r.cluster.StartShard(name, 1)
+		r.awaitWithFaults(name+" has its slots", func() error { return r.cluster.CheckJoined(name) })
+	})
 	r.cluster.WaitReady()
 	r.load.WaitWrites(phaseOps)
 	added[0].Must(http.StatusNoContent, http.MethodPost, "/v1/cluster/shards/"+name+"/drain", nil, nil)
@@ -249,44 +252,25 @@ func (r *shardRun) growAndDrain() {
 		}
 		return nil
 	}
-	r.withFaults(func(faultsEnded <-chan struct{}) {
-		for drained() != nil {
-			select {
-			case <-faultsEnded:
-				return
-			case <-time.After(100 * time.Millisecond): // the poll interval
-			}
-		}
-	})
-	proctest.Eventually(r.tb, name+" is drained", drained) // the deadline begins after the faults, which stall the drain
+	r.awaitWithFaults(name+" is drained", drained)
 	r.shards = r.shards[:len(r.shards)-1]
 	added[0].Kill()
 }
 
-// withFaults injects other faults while do runs. Their number is limited, because slots can't finish moving while a
-// node keeps dying.
-func (r *shardRun) withFaults(do func(faultsEnded <-chan struct{})) {
-	stop := make(chan struct{})
-	ended := make(chan struct{})
-	defer func() {
-		close(stop)
-		<-ended
-	}()
-	go func() {
-		defer close(ended)
-		for range r.overlap {
-			select {
-			case <-stop:
-				return
-			case <-time.After(1500 * time.Millisecond):
-			}
-			others := shardAccidents()
-			f := others[r.random.IntN(len(others))]
-			r.tb.Logf("  meanwhile: %s", f.name)
-			f.run(r)
+// awaitWithFaults injects other faults until check returns nil. Slots can't finish moving while a node keeps dying, so
+// the number of faults is limited, and the deadline begins after the last.
+func (r *shardRun) awaitWithFaults(what string, check func() error) {
+	const pause = 1500 * time.Millisecond
+	for range r.overlap {
+		if proctest.Until(pause, check) == nil {
+			return
 		}
-	}()
-	do(ended)
+		others := shardAccidents()
+		f := others[r.random.IntN(len(others))]
+		r.tb.Logf("  meanwhile: %s", f.name)
+		f.run(r)
+	}
+	proctest.Eventually(r.tb, what, check)
 }
 
 // waitTxnsResolved waits until no shard has a prepared part or a commit record of a cross-shard transaction.

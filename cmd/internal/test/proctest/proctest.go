@@ -233,7 +233,18 @@ func (c *Cluster) AddNode(id string, args ...string) *Node {
 
 // AddShard starts the nodes of a new shard, and waits until every running node reports that the shard's share of the
 // slots has moved there. The nodes of a shard "b" are named b1, b2 and so on.
-func (c *Cluster) AddShard(name string, nodes int) (shard []*Node) {
+func (c *Cluster) AddShard(name string, nodes int) []*Node {
+	c.tb.Helper()
+	shard := c.StartShard(name, nodes)
+	for _, n := range shard {
+		n.WaitReady()
+	}
+	Eventually(c.tb, "shard "+name+" has its slots", func() error { return c.CheckJoined(name) })
+	return shard
+}
+
+// StartShard is AddShard without the wait.
+func (c *Cluster) StartShard(name string, nodes int) (shard []*Node) {
 	c.tb.Helper()
 	join := c.join
 	for i := range nodes {
@@ -245,30 +256,29 @@ func (c *Cluster) AddShard(name string, nodes int) (shard []*Node) {
 		n.extra = []string{"--shard", name, "--bootstrap-expect", fmt.Sprint(nodes), "--join", join}
 		n.Start()
 	}
-	for _, n := range shard {
-		n.WaitReady()
-	}
-	for _, n := range c.Nodes {
-		Eventually(c.tb, n.ID+" knows the slots of shard "+name, func() error {
-			if !n.Running() {
-				return nil
-			}
-			status, err := n.Status()
-			if err != nil {
-				return err
-			}
-			for _, s := range status.Shards {
-				if s.Arriving+s.Leaving > 0 || s.Name == name && s.Slots == 0 {
-					return fmt.Errorf("%+v", s)
-				}
-			}
-			if !slices.ContainsFunc(status.Shards, func(s wire.ShardStatus) bool { return s.Name == name }) {
-				return errors.New("the shard is not in the node's status")
-			}
-			return nil
-		})
-	}
 	return shard
+}
+
+// CheckJoined returns nil if every running node reports that a shard has slots, and that none are moving.
+func (c *Cluster) CheckJoined(name string) error {
+	for _, n := range c.Nodes {
+		if !n.Running() {
+			continue
+		}
+		status, err := n.Status()
+		if err != nil {
+			return err
+		}
+		for _, s := range status.Shards {
+			if s.Arriving+s.Leaving > 0 || s.Name == name && s.Slots == 0 {
+				return fmt.Errorf("%s reports %+v", n.ID, s)
+			}
+		}
+		if !slices.ContainsFunc(status.Shards, func(s wire.ShardStatus) bool { return s.Name == name }) {
+			return fmt.Errorf("the shard is not in the status of %s", n.ID)
+		}
+	}
+	return nil
 }
 
 // LoneNode makes a node that forms a cluster of its own; it is not started.
