@@ -227,7 +227,7 @@ func TestAQuantityAfterADateIsNoYear(t *testing.T) {
 			"3月5日に2500円", "3月5日花了2500元", "3월 5일 25000원",
 			// Times of day.
 			"on March 5, 14 UTC", "on March 5, 1430 hrs", "on March 5 10-11 am", "le 5 mars 14 heures",
-			"op 5 maart 14 uur",
+			"op 5 maart 14 uur", "on March 5, 1030 am", "on March 5 930 pm", "on March 5, 1215p.m.",
 			// Numbers that belong to what follows.
 			"on March 5, 3 VPN outages", "on March 5, PR 1234 was merged", "on March 5 the 2024 budget passed",
 			"It broke on March 5. 500 errors followed", "It broke on 5 March. 2500 left",
@@ -235,7 +235,7 @@ func TestAQuantityAfterADateIsNoYear(t *testing.T) {
 		"": {
 			"Who on March 5, 1850 was there?", "On March 5, 1850 James came", "What was on 5 Mar. 1850?",
 			"Who saw the March 5, 1770 riots?", "on 17 March 1445 H",
-			"Was geschah am 5. März 1850 am Rhein?", "Wer war im März 1848 am Hof?",
+			"Was geschah am 5. März 1850 am Rhein?", "Wer war im März 1848 am Hof?", "Wer war am 5. März 1230 am Hof?",
 			"Which letter of March 5, 1850 mentions Ana?", "What happened on March 5, 1770 across Boston?",
 			"In March 1848 revolutions began where?",
 			"Was hat am 5. März 1850 Goethe getan?", "am 5. März 1850 hörte er", "3月5日 2566年",

@@ -31,6 +31,8 @@ var (
 		`\d+ ?[%°\p{Sc}]`,               // 25 €
 		`\d+ ?(hrs|o.clock|uhr|uur|heures|utc|gmt|euros?|eur|usd|gbp|chf|km|kg|[kmgt]b)([^\pL]|$)`,
 	}, "|") + `)`)
+	// englishTime matches a text that begins with a time without a colon: "1030 am". In German, "am" follows years too.
+	englishTime = regexp.MustCompile(`^(?i:(0?[1-9]|1[0-2])[0-5]\d ?[ap]\.?m([^\pL]|$))`)
 	// yearBeforeMonth matches the unit of a year before a numbered month, except in "this year" and "every year".
 	yearBeforeMonth = regexp.MustCompile(`[^今本每毎금매][年년][度도的の의 ,、]*` + numeral + `[月월]`)
 )
@@ -96,6 +98,9 @@ func (t *text) hasUnreadNumberedYear(all []found) bool {
 func (t *text) mayBeYear(f found, i int, all []found) bool {
 	w := t.words[i]
 	if belongsToMonth(w, all) || quantity.MatchString(t.s[w.from:]) {
+		return false
+	}
+	if t.isInEnglish(f) && englishTime.MatchString(t.s[w.from:]) {
 		return false
 	}
 	if t.key(i+1) == "" {
