@@ -140,8 +140,8 @@ lint-and-test: setup ## lint, test and test-full with one summary, as in CI
 $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
 $(TEST_STEPS) $(FULL_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
 
-# GOTEST is `go test` without the test cache, and with a report of the skipped tests.
-GOTEST := go run ./cmd/internal/test/gotest -timeout 15m
+# GOTEST is `go test` without the test cache, and with a report of the skipped tests. It leaves vet to lint-vet.
+GOTEST := go run ./cmd/internal/test/gotest -vet=off -timeout 15m
 
 HARNESSES := ./cmd/internal/test
 E2E       := $(HARNESSES)/e2e

@@ -43,6 +43,7 @@ func checkedCluster(t *testing.T, verdicts [2]string, scan wire.Verification) (s
 }
 
 func TestCheckConsistency(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for seconds")
 	}

@@ -36,6 +36,7 @@ func answeringServer(t *testing.T, answer func(doc wire.DocumentInput) wire.Impo
 }
 
 func TestAnImportThatTheNodeKeepsRefusingSaysWhy(t *testing.T) {
+	t.Parallel()
 	const why = "the cluster is below the format level"
 	// The second document is refused too, or stored behind the refused one.
 	for second, mayBeApplied := range map[string]bool{"refused": false, "stored": true} {

@@ -170,6 +170,7 @@ func TestStatusWithAHangingNode(t *testing.T) {
 // Three endpoints: two nodes of one cluster, and a node that has the id of the third member but
 // leads a cluster of its own.
 func TestEndpointsOfDifferentClusters(t *testing.T) {
+	t.Parallel()
 	serve := func(node string, status *wire.Status) string {
 		return fakeNode(t, node, func(_ http.ResponseWriter, r *http.Request) any {
 			switch r.URL.Path {
@@ -238,6 +239,7 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 // A node with a new disk is ready before it has its vote. If the next node were stopped then, there would be no
 // majority.
 func TestWaitForVotes(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for seconds")
 	}

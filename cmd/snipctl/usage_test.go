@@ -106,6 +106,7 @@ func TestStatusWithoutLeader(t *testing.T) {
 
 // A node that accepts connections but never answers doesn't delay the list.
 func TestMembersListWithAHangingNode(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for seconds")
 	}

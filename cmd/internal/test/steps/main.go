@@ -10,8 +10,10 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -71,7 +73,7 @@ func selectTests(tests []test, steps []string) (selection, error) {
 			s.packages = append(s.packages, t.pkg)
 		}
 	}
-	s.packages = slices.Compact(s.packages)
+	s.packages = largestFirst(s.packages)
 	for _, t := range tests {
 		if slices.Contains(steps, t.step) || !slices.Contains(s.packages, t.pkg) {
 			continue
@@ -84,6 +86,18 @@ func selectTests(tests []test, steps []string) (selection, error) {
 		s.others = append(s.others, t.name)
 	}
 	return s, nil
+}
+
+// largestFirst gets the package of each test, and returns the distinct ones by descending number of tests. `go test`
+// starts packages in this order, and a large one that starts late would run alone at the end.
+func largestFirst(packages []string) []string {
+	tests := map[string]int{}
+	for _, pkg := range packages {
+		tests[pkg]++
+	}
+	return slices.SortedFunc(maps.Keys(tests), func(a, b string) int {
+		return cmp.Or(cmp.Compare(tests[b], tests[a]), cmp.Compare(a, b))
+	})
 }
 
 func pattern(names []string) string { return "^(" + strings.Join(names, "|") + ")$" }

@@ -38,6 +38,13 @@ func TestDirectivesChooseTheStep(t *testing.T) {
 	}
 }
 
+func TestThePackageWithTheMostTestsStartsFirst(t *testing.T) {
+	got, err := runIn(t, "//test:long\nfunc TestMain()\nfunc TestB()\nfunc TestC()\n", "run test-long")
+	if err != nil || !strings.HasSuffix(got, "' ./b ./a") {
+		t.Errorf("got %q, %v; want b before a", got, err)
+	}
+}
+
 func TestATestWithoutExactlyOneStepIsAnError(t *testing.T) {
 	for _, c := range []struct{ b, args, want string }{
 		{"//test:lnog\nfunc TestB()", "run test-unit", "b_test.go:2:1: there is no step test-lnog"},
