@@ -449,12 +449,8 @@ func (s *search) countLive(part int, list *PostingList) int {
 		base, block := list.blocks[i].number*blockSize, list.block(i)
 		if block.dense != nil {
 			n -= s.Tombstones.countAmong(base, &block.dense.bits, s.Position)
-			continue
-		}
-		for _, p := range block.postings {
-			if s.Tombstones.Has(base+uint64(p.at), s.Position) {
-				n--
-			}
+		} else {
+			n -= s.Tombstones.countAmongSparse(base, block.postings, s.Position)
 		}
 	}
 	return n

@@ -10,8 +10,8 @@ import (
 // changes it, while others read.
 type Tombstones struct {
 	pages atomic.Pointer[[]atomic.Pointer[tombstonePage]]
-	// newest is the highest position of any tombstone.
-	newest atomic.Uint64
+	// newest is the highest position of any tombstone. A copy shares pages with its original, and so it shares this too.
+	newest *atomic.Uint64
 }
 
 // tombstonePage covers 1,024 consecutive numbers. since has the position of each tombstone, or 0, and bits is a bitmap
@@ -25,7 +25,7 @@ const tombstonePageLen = 1024
 
 // NewTombstones returns an empty set of tombstones.
 func NewTombstones() *Tombstones {
-	r := &Tombstones{}
+	r := &Tombstones{newest: new(atomic.Uint64)}
 	r.pages.Store(new([]atomic.Pointer[tombstonePage]))
 	return r
 }
@@ -114,7 +114,29 @@ func (r *Tombstones) countAmong(base uint64, snippets *blockBitmap, position uin
 	return n
 }
 
-// Without returns a copy without the tombstones in [from, to) that exist at a position. r doesn't change.
+// countAmongSparse is countAmong for the postings of a block that has no bitmap.
+func (r *Tombstones) countAmongSparse(base uint64, postings []packed, position uint64) (n int) {
+	// Adding up the bits spares a mispredicted branch and a cache miss for each deleted snippet.
+	for _, p := range postings {
+		if page := r.existingPage(base + uint64(p.at)); page != nil {
+			at := p.at % tombstonePageLen
+			n += int(page.bits[at/64].Load() >> (at % 64) & 1)
+		}
+	}
+	if n == 0 || r.newest.Load() <= position {
+		return n
+	}
+	// Some of these snippets may have been deleted after the position.
+	n = 0
+	for _, p := range postings {
+		if r.Has(base+uint64(p.at), position) {
+			n++
+		}
+	}
+	return n
+}
+
+// Without returns a copy without the tombstones in [from, to) that exist at a position. r keeps them.
 func (r *Tombstones) Without(from, to, position uint64) *Tombstones {
 	old := *r.pages.Load()
 	pages := make([]atomic.Pointer[tombstonePage], len(old))
@@ -126,8 +148,7 @@ func (r *Tombstones) Without(from, to, position uint64) *Tombstones {
 		}
 		pages[i].Store(page)
 	}
-	next := &Tombstones{}
-	next.newest.Store(r.newest.Load())
+	next := &Tombstones{newest: r.newest}
 	next.pages.Store(&pages)
 	return next
 }

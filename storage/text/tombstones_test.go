@@ -22,3 +22,27 @@ func TestTombstonesAreCountedInAnyRange(t *testing.T) {
 		}
 	}
 }
+
+// A search keeps its set of tombstones while a merge installs a copy, which then gets the deletions.
+func TestLaterDeletionsDontChangeADocumentFrequency(t *testing.T) {
+	for name, step := range map[string]uint64{"dense": 2, "sparse": 100} {
+		var postings []Posting
+		for number := uint64(0); number < 2*blockSize; number += step {
+			postings = append(postings, Posting{Number: number, Count: 1, Length: 1})
+		}
+		list := new(Arena).List(postings)
+		set := NewTombstones()
+		for _, number := range []uint64{100, 101, 20_000} { // the list doesn't have 101
+			set.Mark(number, 5)
+		}
+		s := search{Index: &Index{Tombstones: set, Position: 5}, hasTombstones: []bool{true}}
+		want := len(postings) - 2
+		if got := s.countLive(0, &list); got != want {
+			t.Errorf("%s: %d snippets, want %d", name, got, want)
+		}
+		set.Without(5000, 6000, 5).Mark(200, 6)
+		if got := s.countLive(0, &list); got != want {
+			t.Errorf("%s: %d snippets after a later deletion, want %d", name, got, want)
+		}
+	}
+}
