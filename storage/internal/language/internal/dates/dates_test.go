@@ -225,9 +225,11 @@ func TestAQuantityAfterADateIsNoYear(t *testing.T) {
 			"on March 5 20 people came", "on March 5, 2500 people came", "on March 5 (20 people)",
 			"On March 5, 20% were late", "on March 5, 2500.50 was paid", "on March 5 in 1500 words",
 			"3月5日に2500円", "3月5日花了2500元", "3월 5일 25000원",
+			"On March 5, 1500 people came", "on March 5 (1200 people)",
 			// Times of day.
 			"on March 5, 14 UTC", "on March 5, 1430 hrs", "on March 5 10-11 am", "le 5 mars 14 heures",
 			"op 5 maart 14 uur", "on March 5, 1030 am", "on March 5 930 pm", "on March 5, 1215p.m.",
+			"el 5 de marzo 1030 pm", "on March 5, 1430 pm", "on March 5, 1430 hours",
 			// Numbers that belong to what follows.
 			"on March 5, 3 VPN outages", "on March 5, PR 1234 was merged", "on March 5 the 2024 budget passed",
 			"It broke on March 5. 500 errors followed", "It broke on 5 March. 2500 left",
@@ -237,7 +239,8 @@ func TestAQuantityAfterADateIsNoYear(t *testing.T) {
 			"Who saw the March 5, 1770 riots?", "on 17 March 1445 H",
 			"Was geschah am 5. März 1850 am Rhein?", "Wer war im März 1848 am Hof?", "Wer war am 5. März 1230 am Hof?",
 			"Which letter of March 5, 1850 mentions Ana?", "What happened on March 5, 1770 across Boston?",
-			"In March 1848 revolutions began where?",
+			"In March 1848 revolutions began where?", "In March of 1848 revolutions began where?",
+			"On March 5, 1500 users left", // a count, but it has the shape of those above
 			"Was hat am 5. März 1850 Goethe getan?", "am 5. März 1850 hörte er", "3月5日 2566年",
 		},
 	})

@@ -25,14 +25,15 @@ var (
 	numeralYear = regexp.MustCompile(`^,? (M[MDC][MDCLXVI]+\b|(ה['׳]?)?תש\pL?["״]\pL|\p{No}{2})`)
 	// quantity matches a text that begins with an amount or a time of day.
 	quantity = regexp.MustCompile(`^(?i:` + strings.Join([]string{
-		`\d+[.,]\d`,                     // 14.30
-		`\d\d?–\d`,                      // 10–11
-		`\d\d? ?(h|[ap]\.?m)([^\pL]|$)`, // 14 h, but neither the Hijri year 1445 H nor "1850 am Rhein"
-		`\d+ ?[%°\p{Sc}]`,               // 25 €
-		`\d+ ?(hrs|o.clock|uhr|uur|heures|utc|gmt|euros?|eur|usd|gbp|chf|km|kg|[kmgt]b)([^\pL]|$)`,
+		`\d+[.,]\d`,               // 14.30
+		`\d\d?–\d`,                // 10–11
+		`\d\d? ?(h|am)([^\pL]|$)`, // 14 h, but neither the Hijri year 1445 H nor "1850 am Rhein"
+		`\d+ ?[%°\p{Sc}]`,         // 25 €
+		`\d+ ?(p\.?m|a\.m|hrs|hours|o.clock|uhr|uur|heures|utc|gmt)([^\pL]|$)`,
+		`\d+ ?(euros?|eur|usd|gbp|chf|km|kg|[kmgt]b)([^\pL]|$)`,
 	}, "|") + `)`)
 	// englishTime matches a text that begins with a time without a colon: "1030 am". In German, "am" follows years too.
-	englishTime = regexp.MustCompile(`^(?i:(0?[1-9]|1[0-2])[0-5]\d ?[ap]\.?m([^\pL]|$))`)
+	englishTime = regexp.MustCompile(`^(?i:(0?[1-9]|1[0-2])[0-5]\d ?am([^\pL]|$))`)
 	// yearBeforeMonth matches the unit of a year before a numbered month, except in "this year" and "every year".
 	yearBeforeMonth = regexp.MustCompile(`[^今本每毎금매][年년][度도的の의 ,、]*` + numeral + `[月월]`)
 )
@@ -111,7 +112,8 @@ func (t *text) mayBeYear(f found, i int, all []found) bool {
 		return strings.IndexAny(next, "年년") == 0
 	}
 	// Verbs end in "s" too, so a number that reads like a historical year is one: "of March 5, 1850 mentions".
-	if i > 0 && f.contains(t.words[i-1]) && number(t.key(i), 1000, firstYear) != 0 {
+	followsDate := i > 0 && (f.contains(t.words[i-1]) || t.key(i-1) == "of")
+	if followsDate && strings.HasSuffix(next, "s") && number(t.key(i), 1000, firstYear) != 0 {
 		return true
 	}
 	countsNoun := t.isInEnglish(f) && t.gapBefore(i+1) == " " && isEnglishPlural(next)
