@@ -171,7 +171,11 @@ func (r *Run) stop(n *proctest.Node) {
 
 // snipctl runs a command against some nodes.
 func (r *Run) snipctl(nodes []*proctest.Node, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), commandWait)
+	wait := 2 * wholeWait
+	if r.o.Duration > growing {
+		wait = commandWait
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	all := []string{"--endpoints", strings.Join(proctest.URLs(nodes), ",")}
 	if _, token := nodes[0].Credentials(); token != "" {

@@ -21,8 +21,9 @@ const (
 	// wholeWait. Both are long, because the machine may be busy.
 	recoverWait = 60 * time.Second
 	wholeWait   = 60 * time.Second
-	// commandWait bounds an operator's command. The slowest is a purge. It rewrites all data under load, which takes
-	// minutes late in a soak. It also waits for views in other shards whose release was lost, for up to 3 minutes.
+	// commandWait bounds an operator's command in a long run or with shards. The slowest is a purge. It rewrites all
+	// data under load, which takes minutes late in a soak. It also waits for views in other shards whose release was
+	// lost, for up to 3 minutes.
 	commandWait = 6 * time.Minute
 	// A phase is a fault and the calm after it. phaseOps calls must succeed in it, and phaseRate per second
 	// of the calm.
@@ -106,12 +107,17 @@ type Run struct {
 	hashes     *Book[wire.HashPoint]
 }
 
+// keepsLongLog reports whether the nodes keep megabytes of log. In a long run or with large documents, installing a
+// snapshot takes longer. With a short log, a node would then need one snapshot after another.
+func (o Options) keepsLongLog() bool {
+	return o.Duration > growing || o.large() || slices.Contains(o.Faults, "back_up")
+}
+
 // smallLimits returns flags with which nodes take and install snapshots all the time. The seed decides how
-// much log is kept. In a long run or with large documents, installing a snapshot takes longer. With a
-// short log, a node would then need one snapshot after another.
+// much log is kept.
 func smallLimits(o Options) []string {
 	trailing := []string{"16KiB", "64KiB", "256KiB"}[o.Seed%3]
-	if o.Duration > growing || o.large() {
+	if o.keepsLongLog() {
 		trailing = "8MiB"
 	}
 	return []string{

@@ -73,13 +73,8 @@ func runShards(t *testing.T, o Options, n int) {
 	if o.Duration < time.Minute {
 		r.overlap = 2 // with 8, the first round alone can take two minutes
 	}
-	args := smallLimits(o)
-	if slices.ContainsFunc(faults, func(f shardFault) bool { return f.name == "back_up" }) {
-		// A backup of several shards fails unless the log still has what was written while it ran.
-		args = append(args, "--trailing-log-bytes", "8MiB")
-	}
 	r.cluster = proctest.Start(t, proctest.Options{
-		Args:     args,
+		Args:     smallLimits(o),
 		NodeArgs: func(n *proctest.Node) []string { return append(r.network.advertise(n), "--shard", "default") },
 		Tags:     []string{"failpoints"},
 	})
