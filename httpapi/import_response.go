@@ -17,7 +17,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// minImportReadAhead is the size of the Go client's requests. That client gives up an import that shows no progress, so
+// minImportReadAhead is client.DefaultImportBytes. The Go client gives up an import that shows no progress, so
 // even a small node must read such a request to its end, which releases the response.
 const minImportReadAhead = 4 << 20
 

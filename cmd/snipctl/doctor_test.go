@@ -69,7 +69,6 @@ func finding(t *testing.T, endpoints, name, where string, want doctor.Verdict) (
 // With one endpoint, the doctor also reads the clocks of the other members. If it can't reach a
 // member, it uses what another one says about it.
 func TestDoctorComparesClocks(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		ahead     time.Duration // n2's clock, according to n2
 		told      time.Duration // n2's clock, according to n1; 0: unknown

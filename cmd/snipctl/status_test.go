@@ -239,7 +239,6 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 // A node with a new disk is ready before it has its vote. If the next node were stopped then, there would be no
 // majority.
 func TestWaitForVotes(t *testing.T) {
-	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for seconds")
 	}

@@ -32,7 +32,7 @@ func NewTombstones() *Tombstones {
 
 // Mark records that a snippet was deleted at a position, which must not be 0.
 func (r *Tombstones) Mark(number, position uint64) {
-	r.newest.Store(max(r.newest.Load(), position)) // before countAmong can see the bit
+	r.newest.Store(max(r.newest.Load(), position)) // before a reader can see the bit
 	r.page(number).mark(number%tombstonePageLen, position)
 }
 
@@ -123,7 +123,7 @@ func (r *Tombstones) countAmongSparse(base uint64, postings []packed, position u
 			n += int(page.bits[at/64].Load() >> (at % 64) & 1)
 		}
 	}
-	if n == 0 || r.newest.Load() <= position {
+	if n == 0 || r.newest.Load() <= position { // loaded after the bits, so it covers them
 		return n
 	}
 	// Some of these snippets may have been deleted after the position.
@@ -136,7 +136,8 @@ func (r *Tombstones) countAmongSparse(base uint64, postings []packed, position u
 	return n
 }
 
-// Without returns a copy without the tombstones in [from, to) that exist at a position. r keeps them.
+// Without returns a copy without the tombstones in [from, to) that exist at a position. r keeps them. The two
+// share their other pages, so a later Mark of the copy may show in r, and only one of them may be changed at a time.
 func (r *Tombstones) Without(from, to, position uint64) *Tombstones {
 	old := *r.pages.Load()
 	pages := make([]atomic.Pointer[tombstonePage], len(old))

@@ -88,7 +88,7 @@ func selectTests(tests []test, steps []string) (selection, error) {
 	return s, nil
 }
 
-// largestFirst gets the package of each test, and returns the distinct ones by descending number of tests. `go test`
+// largestFirst takes one package for each test, and returns the distinct ones by descending number of tests. `go test`
 // starts packages in this order, and a large one that starts late would run alone at the end.
 func largestFirst(packages []string) []string {
 	tests := map[string]int{}
