@@ -22,8 +22,6 @@ const (
 	// maxAppendEntries bounds one AppendEntries request and one batch of the state
 	// machine: 16 entries of 2 MiB are 32 MiB.
 	maxAppendEntries = 16
-	// logCacheEntries stay in memory for followers that are nearly up to date: at most 128 MiB.
-	logCacheEntries = 64
 	// neverSnapshot disables the library's own schedule, which counts entries.
 	neverSnapshot = 1 << 62
 	// divergedFactor multiplies the timeouts of a diverged voter, so that others stand for
@@ -176,10 +174,7 @@ func (g *Group) startRaft() error {
 		sent:    &g.snapshots.sent,
 		notices: notices,
 	}
-	cache, err := raft.NewLogCache(logCacheEntries, entries)
-	if err != nil {
-		return fmt.Errorf("cluster: log cache: %w", err)
-	}
+	cache := &logCache{LogStore: entries}
 	state := &guardedState{StateMachine: g.state, store: g.parts.Snapshots, log: g.entries,
 		fatal: g.host.o.Fatal}
 	snapshots := guardedSnapshots{SnapshotStore: g.parts.Snapshots, leads: g.replica.leads,
