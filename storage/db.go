@@ -28,8 +28,8 @@ type DB struct {
 	opts   Options
 	log    *slog.Logger
 	limits limits
-	// effective are the options that the database was opened with.
-	effective map[string]OptionValue
+	// effective are the options that apply now.
+	effective atomic.Pointer[map[string]OptionValue]
 	n         *native
 	// pins counts the views, batches and calls that use n (S6).
 	pins *pins
@@ -89,14 +89,14 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
 	}
 	db := &DB{
-		dir:       dir,
-		opts:      o,
-		log:       o.logger(),
-		limits:    r.limits(),
-		effective: o.Effective(),
-		n:         n,
-		pins:      newPins(),
+		dir:    dir,
+		opts:   o,
+		log:    o.logger(),
+		limits: r.limits(),
+		n:      n,
+		pins:   newPins(),
 	}
+	db.effective.Store(new(o.Effective()))
 	if err := db.load(); err != nil {
 		n.close()
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)

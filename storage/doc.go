@@ -35,6 +35,7 @@
 //	db.go          one database: opening, commits and checkpoints
 //	pins.go        counting the users of a database
 //	options*.go    RocksDB's options; shared.go has what several databases share
+//	memory.go      the sizes of the caches, and changing them
 //	native*        the calls into RocksDB, and the C++ that its C API lacks
 //	stats.go       statistics, with counters.go
 //	space.go       writes that wait on a full disk

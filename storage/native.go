@@ -410,6 +410,10 @@ func (s *nativeShared) cacheUsage() uint64    { return uint64(C.snip_shared_cach
 func (s *nativeShared) cachePinned() uint64   { return uint64(C.snip_shared_cache_pinned(s.c)) }
 func (s *nativeShared) cacheCapacity() uint64 { return uint64(C.snip_shared_cache_capacity(s.c)) }
 
+func (s *nativeShared) resize(cacheBytes, memtableBytes int64) {
+	C.snip_shared_resize(s.c, C.size_t(cacheBytes), C.size_t(memtableBytes))
+}
+
 func (s *nativeShared) setRoom(bytes uint64) { C.snip_shared_set_room(s.c, C.uint64_t(bytes)) }
 
 func (s *nativeShared) setOptions(o *grocksdb.Options) {

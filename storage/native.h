@@ -68,6 +68,8 @@ void snip_shared_free(snip_shared* s);
 size_t snip_shared_cache_usage(snip_shared* s);
 size_t snip_shared_cache_pinned(snip_shared* s);
 size_t snip_shared_cache_capacity(snip_shared* s);
+void snip_shared_resize(snip_shared* s, size_t cache_bytes,
+                        size_t memtable_bytes);
 void snip_shared_set_db(snip_shared* s, rocksdb_options_t* o);
 void snip_shared_set_table(snip_shared* s,
                            rocksdb_block_based_table_options_t* o);

@@ -43,6 +43,12 @@ size_t snip_shared_cache_capacity(snip_shared* s) {
   return s->cache->GetCapacity();
 }
 
+void snip_shared_resize(snip_shared* s, size_t cache_bytes,
+                        size_t memtable_bytes) {
+  s->cache->SetCapacity(cache_bytes);
+  s->memtables->SetBufferSize(memtable_bytes);
+}
+
 void snip_shared_set_db(snip_shared* s, rocksdb_options_t* o) {
   o->rep.write_buffer_manager = s->memtables;
   o->rep.rate_limiter = s->limiter;

@@ -47,7 +47,7 @@ const minMemoryBytes = 64 << 20
 // defaultCloseTimeout is how long Close waits for pinned views.
 const defaultCloseTimeout = 30 * time.Second
 
-// Options configure a database. They are fixed once it is open.
+// Options configure a database. Once it is open, only Store.SetMemoryLimits changes any.
 type Options struct {
 	// Profile chooses the defaults; empty means Default.
 	Profile Profile
@@ -127,21 +127,6 @@ func (o Options) Effective() map[string]OptionValue {
 	out["vector_bytes"] = OptionValue{Value: formatBytes(o.vectorBytes()), Source: cmp.Or(o.VectorSource, r.from())}
 	return out
 }
-
-// SearchBytes returns the most Go memory that the indexes and caches of searches take together.
-func (o Options) SearchBytes() int64 {
-	return o.vectorBytes() + o.filterBytes() + o.postingsBytes()
-}
-
-// filterBytes is the memory limit of the filter indexes. A document takes about half as much there as its vector of 384
-// dimensions does in the vector cache, so both limits are reached together.
-func (o Options) filterBytes() int64 { return o.vectorBytes() / 2 }
-
-// postingsBytes is the memory limit of the text index's caches.
-func (o Options) postingsBytes() int64 { return max(o.vectorBytes()/8, 16*mib) }
-
-// RowCacheBytes returns the memory limit of the cached rows of hits, which are outside Go's heap.
-func (o Options) RowCacheBytes() int64 { return min(o.vectorBytes()/16, 128*mib) }
 
 func (o Options) vectorBytes() int64 {
 	if o.VectorBytes > 0 {

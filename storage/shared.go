@@ -62,6 +62,15 @@ func (s *Shared) Close() {
 	}
 }
 
+// resize sets the capacity of the block cache and the limit on all memtables.
+func (s *Shared) resize(cacheBytes, memtableBytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.n != nil {
+		s.n.resize(cacheBytes, memtableBytes)
+	}
+}
+
 // SharedStats are the statistics of a process's shared parts.
 type SharedStats struct {
 	BlockCacheBytes         uint64

@@ -104,7 +104,7 @@ func (db *DB) Stats() (Stats, error) {
 		Snapshots:           db.property("num-snapshots"),
 		OldestSnapshotUnixS: db.property("oldest-snapshot-time"),
 		Families:            make(map[string]FamilyStats, familyCount),
-		Options:             maps.Clone(db.effective),
+		Options:             maps.Clone(*db.effective.Load()),
 	}
 	if db.damaged.Load() { // so that the alert and the doctor report a node that goes on with damaged data
 		s.BackgroundErrors++

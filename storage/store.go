@@ -55,6 +55,9 @@ type Store struct {
 	serial int
 	// retiring counts old generations that wait for their readers.
 	retiring sync.WaitGroup
+	// resizing guards memoryLimits, which is nil until SetMemoryLimits is called. It is taken after changes.
+	resizing     sync.Mutex
+	memoryLimits *MemoryLimits
 }
 
 // generation is a database that is or was the live one.
@@ -354,6 +357,7 @@ func (st *Store) Install(scratch string, accept func(at Position, clusterID stri
 	st.current.Store(g)
 	old.db.vectors.Free() // its readers may stay for long, and the new one needs the memory
 	old.db.filters.Free()
+	st.inheritMemoryLimits(g.db)
 	g.db.warm()
 	failpoint.Hit(failpoint.SwapAfter)
 	st.retire(old)

@@ -31,6 +31,7 @@ func (db *DB) openWords() (*textindex.Indexes, error) {
 		Log:             db.log.With("component", "storage"),
 		SegmentSnippets: db.opts.SegmentSnippets,
 		CacheBytes:      db.opts.postingsBytes(),
+		DeltaBytes:      int(db.opts.deltaBytes()),
 		ReindexesTitles: level >= TitlesLevel,
 		PacksRows:       level >= packedWordsLevel,
 	})

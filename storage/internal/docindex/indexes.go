@@ -39,8 +39,8 @@ type Indexes struct {
 	// turn is held by the one load that may run. The others wait for it, at most one for each collection.
 	turn chan struct{}
 
-	// mu guards what follows and the fields of each collection. It is taken after the database's commit lock, and
-	// before index.mu.
+	// mu guards o.LimitBytes, what follows, and the fields of each collection. It is taken after the database's commit
+	// lock, and before index.mu.
 	mu          sync.Mutex
 	collections map[uint32]*collection
 	used        int64 // the memory of all indexes and loads
@@ -76,6 +76,19 @@ func (w *Indexes) Free() {
 	for coll := range w.collections {
 		w.forget(coll)
 	}
+}
+
+// SetLimit changes Options.LimitBytes, and evicts the indexes that exceed it.
+func (w *Indexes) SetLimit(bytes int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if bytes > w.o.LimitBytes { // an index that didn't fit may fit now
+		for _, c := range w.collections {
+			c.retry = time.Time{}
+		}
+	}
+	w.o.LimitBytes = bytes
+	w.makeRoom(w.o.Now())
 }
 
 // Close is Free, and waits until the loads have ended.

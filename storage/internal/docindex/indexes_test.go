@@ -197,3 +197,17 @@ func BenchmarkSelect(b *testing.B) {
 		})
 	}
 }
+
+func TestAnIndexGoesAndReturnsWithItsLimit(t *testing.T) {
+	db := newDatabase(t, math.MaxInt64)
+	fill(db, 1, 1000)
+	db.loaded(1)
+	db.SetLimit(0)
+	if used := db.Stats().Bytes; used != 0 || db.loaded(1) != nil {
+		t.Errorf("there is an index without memory for it: %d bytes", used)
+	}
+	db.SetLimit(math.MaxInt64)
+	if db.loaded(1) == nil {
+		t.Error("the index isn't loaded although there is room again")
+	}
+}

@@ -79,8 +79,7 @@ func New(limitBytes int64) (*Cache, error) {
 	c := &Cache{seed: maphash.MakeSeed(), shards: make([]shard, max(limitBytes/bytesPerShard, 1))}
 	shardBytes := int(limitBytes) / len(c.shards)
 	buckets := max(shardBytes/bytesPerBucket, 1)
-	pages := max((shardBytes-buckets*bucketBytes)/os.Getpagesize(), 1)
-	logBytes := pages * os.Getpagesize()
+	logBytes := logBytesOf(shardBytes, buckets)
 	var err error
 	c.memory, err = unix.Mmap(-1, 0, len(c.shards)*logBytes,
 		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
@@ -88,7 +87,7 @@ func New(limitBytes int64) (*Cache, error) {
 		return nil, fmt.Errorf("map %d bytes for the row cache: %w", limitBytes, err)
 	}
 	for i := range c.shards {
-		log := c.memory[i*logBytes:][:logBytes]
+		log := c.memory[i*logBytes:][:logBytes:logBytes]
 		c.shards[i] = shard{buckets: make([]bucket, buckets), log: log, end: uint64(logBytes)}
 		// Huge pages save page faults and TLB misses. The log begins with small ones, so that a small database takes
 		// little memory.
@@ -97,6 +96,33 @@ func New(limitBytes int64) (*Cache, error) {
 		}
 	}
 	return c, nil
+}
+
+// SetLimit changes the limit, up to that of New. A change empties the cache, and returns its memory to the system.
+func (c *Cache) SetLimit(limitBytes int64) {
+	for i := range c.shards {
+		c.shards[i].resize(int(limitBytes) / len(c.shards))
+	}
+}
+
+func (s *shard) resize(shardBytes int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	logBytes := min(logBytesOf(shardBytes, len(s.buckets)), cap(s.log))
+	if logBytes == len(s.log) {
+		return
+	}
+	_ = unix.Madvise(s.log[:cap(s.log)], unix.MADV_DONTNEED) // it fails only for memory that isn't mapped
+	s.log = s.log[:logBytes]
+	s.end = uint64(logBytes)
+	for i := range s.buckets {
+		clear(s.buckets[i].positions[:]) // changed stays, because older views still must not add their rows
+	}
+}
+
+// logBytesOf returns the whole pages that the buckets leave of a shard's memory, but at least one.
+func logBytesOf(shardBytes, buckets int) int {
+	return max((shardBytes-buckets*bucketBytes)/os.Getpagesize(), 1) * os.Getpagesize()
 }
 
 // Close frees the memory. No call may be running or follow.
@@ -158,11 +184,11 @@ func (c *Cache) Put(family int, key, value []byte, at uint64) (stored bool) {
 	hash := c.hash(family, key)
 	s := c.shardOf(hash)
 	size := headerBytes + len(key) + len(value)
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if len(value) > maxValueBytes || size > len(s.log) {
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	b := s.bucketOf(hash)
 	if at < b.changed { // a later commit may have changed the row
 		return false

@@ -118,3 +118,29 @@ func TestMissesCountOnlyWhileTheirRowsWouldStayCached(t *testing.T) {
 		t.Error("misses count although all rows were evicted since")
 	}
 }
+
+func TestANewLimitEmptiesTheCache(t *testing.T) {
+	c := newCache(t, 1<<20)
+	value := make([]byte, 1000)
+	cached := func() (rows int) {
+		for key := range byte(200) {
+			if c.Get(1, []byte{key}, 5, nil) != nil {
+				rows++
+			}
+		}
+		return rows
+	}
+	c.Invalidate(1, []byte{0}, 5)
+	for _, row := range []struct{ limit, least, most int }{{512 << 10, 200, 200}, {0, 1, 64}, {1 << 30, 200, 200}} {
+		c.SetLimit(int64(row.limit))
+		if cached() > 0 || c.Put(1, []byte{0}, value, 4) {
+			t.Errorf("limit %d: a row has stayed, or an outdated one was taken", row.limit)
+		}
+		for key := range byte(200) {
+			c.Put(1, []byte{key}, value, 5)
+		}
+		if rows := cached(); rows < row.least || rows > row.most {
+			t.Errorf("limit %d: %d rows", row.limit, rows)
+		}
+	}
+}

@@ -26,8 +26,10 @@ type postingsCache struct {
 	mu    sync.RWMutex
 	parts map[partID]*partCache
 	bytes int64
+	// target is the size that eviction keeps. It is less than limit while memory is short.
+	target int64
 	// filterBytes and ownerIndexBytes are the parts of bytes that the owner filters and the indexes of small owners
-	// take. evict can't free these, but their limits add up to less than limit, so it can always make room.
+	// take. evict can't free these. Their limits add up to less than limit.
 	filterBytes, ownerIndexBytes int64
 }
 
@@ -70,7 +72,7 @@ type cacheEntry struct {
 }
 
 func newPostingsCache(limit int64) *postingsCache {
-	return &postingsCache{limit: limit, parts: map[partID]*partCache{}}
+	return &postingsCache{limit: limit, target: limit, parts: map[partID]*partCache{}}
 }
 
 // memory returns the approximate memory of an entry.
@@ -115,7 +117,9 @@ func (p *partCache) get(term string) *cacheEntry {
 // admits decides whether to cache postings that a search has read. When the cache is nearly full, it admits one entry
 // in four, so that frequent terms are likelier to be cached than rare ones.
 func (p *partCache) admits() bool {
-	return int64(p.cache.size()) <= p.cache.limit/10*9 || rand.IntN(4) == 0
+	p.cache.mu.RLock()
+	defer p.cache.mu.RUnlock()
+	return p.cache.bytes <= p.cache.target/10*9 || rand.IntN(4) == 0
 }
 
 // putList caches a copy of a posting list. to is only needed for deltas.
@@ -163,7 +167,7 @@ func (p *partCache) replace(term string, e *cacheEntry) {
 	if p.terms == nil { // the part was dropped
 		return
 	}
-	if e.memory() > c.limit-c.filterBytes-c.ownerIndexBytes { // it wouldn't fit even if all others were evicted
+	if e.memory() > c.target-c.filterBytes-c.ownerIndexBytes { // it wouldn't fit even if all others were evicted
 		return
 	}
 	if old := p.terms[term]; old != nil {
@@ -171,17 +175,29 @@ func (p *partCache) replace(term string, e *cacheEntry) {
 	}
 	p.terms[strings.Clone(term)] = e
 	c.bytes += e.memory()
-	for c.bytes > c.limit {
+	c.shrink()
+}
+
+func (c *postingsCache) setTarget(bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.target = bytes
+	c.shrink()
+}
+
+// shrink evicts entries until the cache has its target size, or none is left. The caller holds mu.
+func (c *postingsCache) shrink() {
+	for c.bytes > max(c.target, c.filterBytes+c.ownerIndexBytes) {
 		c.evict()
 	}
 }
 
-// evict visits entries in random order until the cache fits its limit. An entry that was used since the last visit gets
+// evict visits entries in random order until the cache has its target. An entry that was used since the last visit gets
 // a second chance, and the others are dropped.
 func (c *postingsCache) evict() {
 	for _, part := range c.parts { // the order of a map is random
 		for term, e := range part.terms {
-			if c.bytes <= c.limit {
+			if c.bytes <= c.target {
 				return
 			}
 			if !e.used.Swap(false) {
@@ -198,9 +214,7 @@ func (c *postingsCache) setOwnerIndexBytes(bytes int64) {
 	defer c.mu.Unlock()
 	c.bytes += bytes - c.ownerIndexBytes
 	c.ownerIndexBytes = bytes
-	for c.bytes > c.limit {
-		c.evict()
-	}
+	c.shrink()
 }
 
 func (c *postingsCache) drop(id partID) {

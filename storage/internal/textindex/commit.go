@@ -333,7 +333,7 @@ func (c *commit) write() {
 			c.key = at.x.key(c.key[:0], rowTotal)
 			c.rows.Put(c.key, nil, total.append(nil))
 		}
-		if c.full(at.x) || c.totalDeltaBytes.Load() > int64(c.deltaBytes) {
+		if c.full(at.x) || c.totalDeltaBytes.Load() > c.deltaLimit.Load() {
 			c.wake()
 		}
 	}

@@ -28,6 +28,7 @@
 //	rebuild.go      building an index again from the texts
 //	search.go       the index as one search sees it
 //	cache.go        the cache of posting lists
+//	limits.go       changing the memory limits
 //	ownerfilter.go  Bloom filters that say which owners have a term in a segment
 //	owners.go       the cached indexes of small owners
 //	vocabulary.go   the words of an index, for word forms and typos

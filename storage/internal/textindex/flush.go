@@ -13,9 +13,9 @@ const (
 	// deltaSnippets is the size at which a delta becomes a segment. Merging such segments twice,
 	// eight at a time, results in maxSegmentSnippets.
 	deltaSnippets = 1 << 14
-	// deltaBytes limits the deltas of all collections together, because a restart has to index their texts again. Above
-	// the limit, the largest deltas are flushed.
-	deltaBytes = 64 << 20
+	// MaxDeltaBytes limits the deltas of all collections together, because a restart has to index their texts again.
+	// Above the limit, the largest deltas are flushed.
+	MaxDeltaBytes = 64 << 20
 )
 
 // full reports whether a delta must be written. There are several deltas only if a flush has begun and not ended.
@@ -90,10 +90,10 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 		}
 	}
 	w.mu.RUnlock()
-	if total > w.deltaBytes {
+	if limit := int(w.deltaLimit.Load()); total > limit {
 		// Go down to half the limit, so that the next commits don't exceed it again at once.
 		slices.SortFunc(others, func(a, b sized) int { return cmp.Compare(b.bytes, a.bytes) })
-		for ; total > w.deltaBytes/2; others = others[1:] {
+		for ; total > limit/2; others = others[1:] {
 			full = append(full, others[0])
 			total -= others[0].bytes
 		}

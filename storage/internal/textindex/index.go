@@ -101,7 +101,7 @@ type Options struct {
 	Log *slog.Logger
 	// SegmentSnippets is the size at which a delta becomes a segment; 0 means deltaSnippets.
 	SegmentSnippets int
-	// DeltaBytes limits the deltas of all collections together; 0 means deltaBytes.
+	// DeltaBytes limits the deltas of all collections together; 0 means MaxDeltaBytes.
 	DeltaBytes int
 	// CacheBytes limits the cached posting lists, owner filters and indexes, and phrase signatures together.
 	CacheBytes int64
@@ -118,7 +118,7 @@ type Indexes struct {
 	db              Database
 	log             *slog.Logger
 	segmentSnippets int // see Options
-	deltaBytes      int
+	deltaLimit      atomic.Int64
 	postings        *postingsCache
 	smallOwners     *ownerCache
 	// reindexesTitles is Options.ReindexesTitles. While it is false, snippets stay indexed with their old title.
@@ -146,7 +146,7 @@ type Indexes struct {
 	// signatureRequests queues the blocks of phrase signatures for the background goroutine to build. All blocks
 	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest
-	signatureLimit    int64
+	signatureLimit    atomic.Int64
 	// These queue the owner filters for it to build, and the indexes of small owners and the vocabularies for it to load.
 	ownerFilterRequests chan ownerFilterRequest
 	ownerRequests       chan ownerOfIndex
@@ -154,7 +154,7 @@ type Indexes struct {
 	// singlesRequests queues the calls of checkSingles.
 	singlesRequests chan *Index
 	// vocabularyLimit and vocabulariesChecked, a time in Unix seconds, are for dropIdleVocabularies.
-	vocabularyLimit     int64
+	vocabularyLimit     atomic.Int64
 	vocabulariesChecked atomic.Int64
 
 	stop context.CancelFunc

@@ -23,20 +23,18 @@ func Open(db Database, o Options) (*Indexes, error) {
 		log:                 o.Log,
 		colls:               map[uint32]*collectionIndexes{},
 		segmentSnippets:     int(failpoint.Value(failpoint.WordsSnippets, int64(cmp.Or(o.SegmentSnippets, deltaSnippets)))),
-		deltaBytes:          cmp.Or(o.DeltaBytes, deltaBytes),
 		work:                make(chan struct{}, 1),
 		stop:                stop,
 		done:                make(chan struct{}),
 		postings:            newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
 		signatureRequests:   make(chan signatureRequest, 1024),
-		signatureLimit:      o.CacheBytes / signatureShare,
 		ownerFilterRequests: make(chan ownerFilterRequest, 256),
 		ownerRequests:       make(chan ownerOfIndex, 256),
 		vocabularyRequests:  make(chan *Index, 256),
 		singlesRequests:     make(chan *Index, 256),
 		purgeRequests:       make(chan purgeRequest),
-		vocabularyLimit:     o.CacheBytes / vocabularyShare,
 	}
+	w.storeLimits(Limits{CacheBytes: o.CacheBytes, DeltaBytes: int64(cmp.Or(o.DeltaBytes, MaxDeltaBytes))})
 	w.smallOwners = newOwnerCache(w.postings)
 	w.reindexesTitles.Store(o.ReindexesTitles)
 	w.packsRows.Store(o.PacksRows)

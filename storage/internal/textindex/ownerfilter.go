@@ -139,7 +139,5 @@ func (p *partCache) putFilter(filter ownerFilter) {
 	p.filter.Store(&filter)
 	c.filterBytes += filter.bytes()
 	c.bytes += filter.bytes()
-	for c.bytes > c.limit {
-		c.evict()
-	}
+	c.shrink()
 }

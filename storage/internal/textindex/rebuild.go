@@ -144,7 +144,8 @@ func (r *rebuildRun) run() error {
 	}
 	err := r.texts(func(number uint64, owner uint32, tokens text.Tokens) error {
 		// Between two texts there may be millions of unused numbers.
-		if delta != nil && (number-delta.First >= uint64(r.segmentSnippets) || delta.Bytes() >= deltaBytes) {
+		maxBytes := int(r.deltaLimit.Load())
+		if delta != nil && (number-delta.First >= uint64(r.segmentSnippets) || delta.Bytes() >= maxBytes) {
 			if err := write(); err != nil {
 				return err
 			}

@@ -135,7 +135,7 @@ func (w *Indexes) BuildSignatures() {
 // keepSignatures adds the signatures of a delta that is being flushed to the index's cache, as far as the memory limit
 // allows.
 func (w *Indexes) keepSignatures(x *Index, delta *text.PhraseSignatures) {
-	room := w.signatureLimit - w.signatureBytes(false)
+	room := w.signatureLimit.Load() - w.signatureBytes(false)
 	cache := &x.signatures
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
@@ -190,12 +190,12 @@ func (w *Indexes) buildSignatureBlock(ctx context.Context, request signatureRequ
 			return nil
 		}
 	}
-	if w.signatureBytes(false) >= w.signatureLimit {
+	if w.signatureBytes(false) >= w.signatureLimit.Load() {
 		if !request.bySearch {
 			return nil
 		}
 		// Evict the idle blocks, and give up if that isn't enough.
-		if w.signatureBytes(true) >= w.signatureLimit {
+		if w.signatureBytes(true) >= w.signatureLimit.Load() {
 			return nil
 		}
 	}
@@ -203,7 +203,7 @@ func (w *Indexes) buildSignatureBlock(ctx context.Context, request signatureRequ
 	cache.mu.Lock()
 	delete(cache.blocks, request.block)
 	cache.mu.Unlock()
-	room := w.signatureLimit - w.signatureBytes(false)
+	room := w.signatureLimit.Load() - w.signatureBytes(false)
 	analyzer, err := text.New(request.x.name)
 	if err != nil {
 		return err

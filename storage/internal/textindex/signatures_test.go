@@ -31,8 +31,8 @@ func (longView) Contents(_ context.Context, _ uint32, from, to uint64, _ *error)
 // If not all signature blocks fit, those that searches need replace idle ones.
 func TestIdleSignatureBlocksAreEvicted(t *testing.T) {
 	x := &Index{name: text.Standard}
-	w := &Indexes{db: longTexts{}, colls: map[uint32]*collectionIndexes{1: {current: x}},
-		signatureLimit: SignatureBlockSize*4 + 15_000}
+	w := &Indexes{db: longTexts{}, colls: map[uint32]*collectionIndexes{1: {current: x}}}
+	w.signatureLimit.Store(SignatureBlockSize*4 + 15_000)
 	build := func(at uint64, searched bool) {
 		t.Helper()
 		if err := w.buildSignatureBlock(t.Context(), signatureRequest{x, at, searched}); err != nil {
@@ -70,7 +70,8 @@ func TestSignaturesComeFromTheDeltas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &Indexes{colls: map[uint32]*collectionIndexes{1: {current: x}}, signatureLimit: 1 << 20}
+	w := &Indexes{colls: map[uint32]*collectionIndexes{1: {current: x}}}
+	w.signatureLimit.Store(1 << 20)
 	tokens := func(number uint64) text.Tokens {
 		_, list := x.analyzer.AppendTokens(nil, "", fmt.Sprintf("text %d%s", number, strings.Repeat(" a", int(number%5))))
 		return list

@@ -104,7 +104,7 @@ func (w *Indexes) preloadVocabulary(ctx context.Context, x *Index) error {
 	}
 	defer view.Close()
 	w.mu.RLock()
-	full := x.vocabulary.Load() == nil && w.vocabularyBytes() >= w.vocabularyLimit
+	full := x.vocabulary.Load() == nil && w.vocabularyBytes() >= w.vocabularyLimit.Load()
 	w.mu.RUnlock()
 	if full || !slices.Contains(w.of(x.coll), x) {
 		return nil
@@ -219,7 +219,7 @@ func (w *Indexes) dropIdleVocabularies(now time.Time) {
 	}
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	if w.vocabularyBytes() <= w.vocabularyLimit {
+	if w.vocabularyBytes() <= w.vocabularyLimit.Load() {
 		return
 	}
 	for _, c := range w.colls {

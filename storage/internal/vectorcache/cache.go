@@ -32,7 +32,7 @@ type Cache struct {
 	stop       context.CancelFunc
 	background sync.WaitGroup
 
-	// mu guards the following fields, and the sets and loads.
+	// mu guards opts.LimitBytes, the following fields, and the sets and loads.
 	mu    sync.Mutex
 	sets  map[setKey]*cachedSet
 	loads map[setKey]*load
@@ -42,6 +42,8 @@ type Cache struct {
 	seen map[uint32]bool
 	// used is the memory of the sets, and that reserved for running loads and index builds.
 	used int64
+	// residentShare is that of SetLimit.
+	residentShare float64
 	// dropped are deleted collections whose spill files are still there.
 	dropped []uint32
 	// unstored has the changes that the index files lack, by collection. purges counts the calls of Purge.
@@ -94,18 +96,19 @@ type cachedSet struct {
 func New(db Database, o Options) *Cache {
 	o.ApproximateFrom = cmp.Or(o.ApproximateFrom, snippet.MinApproximateVectors)
 	c := &Cache{
-		db:           db,
-		opts:         o,
-		now:          time.Now,
-		sets:         map[setKey]*cachedSet{},
-		loads:        map[setKey]*load{},
-		lru:          list.New(),
-		seen:         map[uint32]bool{},
-		unstored:     map[uint32]*unstoredChanges{},
-		files:        map[string]int64{},
-		databaseScan: searchqueue.DatabaseScans.New(o.NewQueue),
-		training:     make(chan struct{}, 1),
-		fileWork:     make(chan struct{}, 1),
+		db:            db,
+		opts:          o,
+		now:           time.Now,
+		residentShare: 1,
+		sets:          map[setKey]*cachedSet{},
+		loads:         map[setKey]*load{},
+		lru:           list.New(),
+		seen:          map[uint32]bool{},
+		unstored:      map[uint32]*unstoredChanges{},
+		files:         map[string]int64{},
+		databaseScan:  searchqueue.DatabaseScans.New(o.NewQueue),
+		training:      make(chan struct{}, 1),
+		fileWork:      make(chan struct{}, 1),
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c

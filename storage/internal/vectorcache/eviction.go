@@ -10,7 +10,8 @@ import (
 
 // This file decides which vectors are resident in memory. Memory is freed in the order of least harm: first by spilling
 // rows that are also in a spill file, where searches still find them, then by dropping approximate indexes, and last by
-// evicting whole sets. Within each step, the least recently searched set goes first. All callers hold Cache.mu.
+// evicting whole sets. Within each step, the least recently searched set goes first. The callers of the unexported
+// methods hold Cache.mu.
 
 // minResidency is how long after a search a set doesn't give way to the loads of others. Otherwise two collections that
 // don't both fit would evict each other at each search.
@@ -18,6 +19,36 @@ const minResidency = time.Minute
 
 // loadLimit is how much of the memory loads and index builds may fill. The rest is for new vectors.
 func (c *Cache) loadLimit() int64 { return c.opts.LimitBytes / 10 * snippet.VectorLoadTenths }
+
+// SetLimit changes Options.LimitBytes. What is cheap to read again stays resident only within residentShare of it, from
+// 0 to 1: the rows that are in a spill file, and the sets of single owners.
+func (c *Cache) SetLimit(bytes int64, residentShare float64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.opts.LimitBytes = bytes
+	c.residentShare = residentShare
+	c.spillDownTo(c.residentLimit(), c.now())
+	for key, set := range c.sets {
+		if !key.all && c.used > c.residentLimit() {
+			c.remove(set)
+		}
+	}
+	c.shrink()
+	for _, set := range c.sets {
+		c.pageIn(set)
+	}
+}
+
+func (c *Cache) residentLimit() int64 { return int64(c.residentShare * float64(c.opts.LimitBytes)) }
+
+// mayBeResident reports whether rows of some size may be loaded into memory, if other sets give way. While memory is
+// short none does, so they must fit beside the others.
+func (c *Cache) mayBeResident(bytes int64) bool {
+	if c.residentShare < 1 && c.used+bytes > c.residentLimit() {
+		return false
+	}
+	return bytes <= c.loadLimit()
+}
 
 // shrink frees memory until the rest is within the limit.
 func (c *Cache) shrink() {
@@ -68,7 +99,7 @@ func (c *Cache) evictDownTo(target int64, before time.Time) {
 // startLoadIfRoom starts a load that needs some bytes, or returns nil if there is no room. A whole collection that
 // doesn't fit is loaded into its spill file.
 func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64) *load {
-	if need <= c.loadLimit() {
+	if c.mayBeResident(need) {
 		// A set that is partly spilled anyway gives way to one that fits.
 		for e := c.lru.Back(); e != nil && c.used+need > c.loadLimit(); e = e.Prev() {
 			if set := e.Value.(*cachedSet); set.SpilledBytes() > 0 {
@@ -99,7 +130,7 @@ func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64
 // a buffer for writing that. resident is what it needs otherwise.
 func bytesIfSpilled(coll *snippet.Collection, resident int64) int64 {
 	inFile := int64(coll.Embedded) * (vector.BytesPerVector(coll.Dimension) - vector.BytesPerVector(0))
-	return resident - inFile + inFile>>Splits
+	return resident - inFile + min(inFile>>Splits, writeBytes)
 }
 
 // pageIn makes the spilled chunks of a set resident, in the background, as long as there is room.
@@ -133,7 +164,7 @@ func (c *Cache) pageIn(set *cachedSet) {
 // mayPageIn reports whether a set has a spilled chunk, and there is room for it.
 func (c *Cache) mayPageIn(set *cachedSet) bool {
 	chunk, bytes := set.NextSpilled()
-	if chunk == nil || c.sets[set.setKey] != set || set.file.damaged() {
+	if chunk == nil || c.sets[set.setKey] != set || set.file.damaged() || !c.mayBeResident(bytes) {
 		return false
 	}
 	if c.used+bytes <= c.loadLimit() {
@@ -167,7 +198,7 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 		c.remove(set)
 	}
 	need := int64(set.Len()) * vector.BytesPerVector(set.dimension)
-	if need <= c.loadLimit() && c.admit(need) {
+	if c.mayBeResident(need) && c.admit(need) {
 		c.startLoad(set.setKey, need, false)
 		return
 	}

@@ -165,7 +165,7 @@ func (c *Cache) warmOne(coll *snippet.Collection) {
 	load := c.loads[key]
 	if !c.cachedOrLoading(key) && c.ctx.Err() == nil {
 		switch {
-		case c.used+bytes <= c.loadLimit():
+		case c.used+bytes <= c.loadLimit() && c.mayBeResident(bytes):
 			load = c.startLoad(key, bytes, false)
 		case c.used+bytesIfSpilled(coll, bytes) <= c.loadLimit():
 			load = c.startLoad(key, bytesIfSpilled(coll, bytes), true)

@@ -212,7 +212,8 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 	c.fromFile.Add(uint64(claimed))
 	c.fromDatabase.Add(uint64(len(missing)))
 	// The missing vectors are read in batches, so that a set that doesn't fit can spill each before the next.
-	for some := range slices.Chunk(missing, 64*minWriteRows) {
+	batch := max(writeBytes/int(vector.BytesPerVector(s.dimension))/minWriteRows, 1) * minWriteRows
+	for some := range slices.Chunk(missing, batch) {
 		parts, err := inParallel(c.ctx, slices.Collect(slices.Chunk(some, minWriteRows)),
 			func(ctx context.Context, list []Key) (*ownedSet, error) {
 				if err := ctx.Err(); err != nil {
@@ -345,6 +346,7 @@ func (c *Cache) writeSome() error {
 		c.mu.Lock()
 		u.set.file = u.file
 		u.set.MarkWritten(written)
+		c.spillDownTo(c.residentLimit(), c.now())
 		c.mu.Unlock()
 	}
 	return nil

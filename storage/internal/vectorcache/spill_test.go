@@ -267,3 +267,22 @@ func TestALoadWithoutRoomForAFileFailsNoSearch(t *testing.T) {
 	<-load.done
 	must(t, load.err)
 }
+
+func TestRowsStayInTheFileWhileMemoryIsShort(t *testing.T) {
+	db := newDB(t)
+	c := db.embed("a", 5000, 5, 256)
+	db.writeAll()
+	db.SetLimit(1<<30, 0)
+	_, before := db.held(c)
+	db.embedMore(c, 3000, 5)
+	db.writeAll()
+	cached := db.check(c) && db.check(c, owner(2))
+	if _, after := db.held(c); !cached || before == 0 || after <= before || db.Stats().Loads > 0 {
+		t.Errorf("cached: %v; %d bytes were spilled, and then %d; %+v", cached, before, after, db.Stats())
+	}
+	db.SetLimit(1<<30, 1)
+	eventually(t, "the rows are resident without a search", func() bool {
+		_, spilled := db.held(c)
+		return spilled == 0
+	})
+}
