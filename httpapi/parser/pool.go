@@ -55,6 +55,9 @@ type Options struct {
 	Workers int
 	// Memory returns how many bytes the children may use now, for each of Workers; nil means MaxMemory.
 	Memory func() int64
+	// FreeMemory, if not nil, is called when a job has run out of memory. If Memory is higher afterwards, the job runs
+	// once more.
+	FreeMemory func()
 	// Timeout bounds one job; 0 means DefaultTimeout.
 	Timeout time.Duration
 }
@@ -119,7 +122,7 @@ func (p *Pool) Split(ctx context.Context, text string, o importer.SplitOptions) 
 	return last.Snippets, err
 }
 
-// run runs one job in a new child, and returns the child's last message.
+// run runs one job when it is its turn, and returns the child's last message.
 func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) error) (message, error) {
 	owner := fair.OwnerOf(ctx)
 	if err := p.workers.Acquire(ctx, owner, 1); err != nil {
@@ -127,6 +130,31 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 	}
 	defer p.workers.Release(owner, 1)
 	memory := min(p.options.Memory(), MaxMemory)
+	delivered := 0
+	last, err := p.runChild(ctx, j, data, memory, func(item Item) error {
+		delivered++
+		return each(item)
+	})
+	if !errors.Is(err, ErrNoMemory) || p.options.FreeMemory == nil || memory == MaxMemory {
+		return last, err
+	}
+	p.options.FreeMemory()
+	more := min(p.options.Memory(), MaxMemory)
+	if more <= memory {
+		return last, err
+	}
+	// The second child finds the same items, so those that the caller has got are skipped.
+	return p.runChild(ctx, j, data, more, func(item Item) error {
+		if delivered > 0 {
+			delivered--
+			return nil
+		}
+		return each(item)
+	})
+}
+
+// runChild runs a job in a new child. memory is the result of Options.Memory.
+func (p *Pool) runChild(ctx context.Context, j job, data []byte, memory int64, each func(Item) error) (message, error) {
 	total := memory * int64(p.options.Workers)
 	if total < baseMemory+int64(len(data)) { // the child could not even read its input
 		return message{}, &MemoryError{Free: total}

@@ -41,6 +41,12 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 	case "100 MiB":
 		held = append(held, bytes.Repeat([]byte{1}, 100<<20))
 		time.Sleep(time.Hour)
+	case "short of memory halfway":
+		_ = send(Item{Problem: "first"})
+		if j.Heap < 100<<20 {
+			return misbehave(job{Name: "100 MiB"}, data, send)
+		}
+		return message{}, send(Item{Problem: "second"})
 	case "recursion":
 		var deeper func(int) int
 		deeper = func(n int) int { return deeper(n+1) + 1 }
@@ -173,6 +179,19 @@ func TestAJobNeedsMemoryByItsSize(t *testing.T) {
 		if err := parse(name, data); !errors.Is(err, ErrNoMemory) || !strings.Contains(err.Error(), "80 MiB") {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestAJobRunsAgainWithTheMemoryOfTheCaches(t *testing.T) {
+	free := int64(80 << 20)
+	pool := testPool(Options{Memory: func() int64 { return free }, FreeMemory: func() { free = 400 << 20 }})
+	var got []string
+	_, err := pool.File(t.Context(), "short of memory halfway", nil, importer.Options{}, 1<<20, func(item Item) error {
+		got = append(got, item.Problem)
+		return nil
+	})
+	if err != nil || strings.Join(got, " ") != "first second" {
+		t.Errorf("got %v, %v", got, err)
 	}
 }
 

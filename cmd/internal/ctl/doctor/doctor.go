@@ -265,7 +265,7 @@ func diskCheck(n wire.NodeStatus) Check {
 
 // refusalAdvice is what to do about a node that refuses all writes, by reason.
 var refusalAdvice = map[string]string{
-	"memory_low":      "The process is at its memory limit. Lower --memory or --vector-memory, or raise --memory-limit.",
+	"memory_low":      "The process is at its memory limit. Raise --memory-limit and the container's limit.",
 	"apply_lag":       "The node can't keep up with the cluster. Check its disk, CPU and storage stalls.",
 	"storage_stalled": "RocksDB is close to a write stall. See --profile and --rocksdb-option, or the disk fails.",
 	"queue_full":      "There are more writes in progress than the node accepts. Clients retry. If it lasts, send less.",
@@ -416,8 +416,9 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 			found = bytesText(uint64(held)) + " resident without file pages"
 		}
 		if budget > 0 {
-			// Go's heap, connections and requests come on top of the budget.
-			verdict = judge(false, resident > 2*float64(budget)+1<<30)
+			// Vectors, indexes and requests come on top of the budget, and a node may fill its limit with them.
+			expected := max(2*float64(budget)+1<<30, values["snipdb_process_memory_limit_bytes"])
+			verdict = judge(false, resident > expected)
 			found += fmt.Sprintf(", %s budgeted for RocksDB", bytesText(budget))
 		}
 		checks = append(checks, newCheck("memory", node, verdict, found,
@@ -450,7 +451,7 @@ func Certificate(where, file string, expires time.Time) Check {
 		fmt.Sprintf("%s is valid until %s", file, expires.UTC().Format(time.DateTime)), advice)
 }
 
-// memoryLimit warns if a node's models and budgets don't fit into its memory limit.
+// memoryLimit warns if a node's models, budgets and data don't fit into its memory limit.
 func memoryLimit(node string, values map[string]float64, budget uint64) []Check {
 	limit := uint64(values["snipdb_process_memory_limit_bytes"])
 	// Older releases don't report what they need, which is more than RocksDB's budget.
@@ -458,9 +459,9 @@ func memoryLimit(node string, values map[string]float64, budget uint64) []Check 
 	if limit == 0 || needed <= limit {
 		return nil
 	}
-	found := fmt.Sprintf("its models and settings need %s, and the limit is %s", bytesText(needed), bytesText(limit))
+	found := fmt.Sprintf("its models, settings and data need %s, and the limit is %s", bytesText(needed), bytesText(limit))
 	advice := fmt.Sprintf("The node may refuse writes or be killed. Raise --memory-limit and the container's limit "+
-		"to at least %dMiB, lower --memory or --vector-memory, or take a smaller model.", needed>>20)
+		"to at least %dMiB, lower --memory or --vector-memory, take a smaller model, or add a shard.", needed>>20)
 	return []Check{newCheck("memory limit", node, Warn, found, advice)}
 }
 

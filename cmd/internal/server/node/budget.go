@@ -4,65 +4,125 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sort"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
+	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/storage"
 )
 
 const (
-	// rocksDBShare divides the memory limit to give the most that RocksDB's budget may be if --memory is not set.
-	// The rest is for vectors, indexes, models and requests.
-	rocksDBShare = 2
-	// baseMemory is what a node takes besides its budgets and models: the Go runtime, Raft, and a few requests.
-	baseMemory = 64 << 20
-	mebibyte   = 1 << 20
+	mebibyte = 1 << 20
+	// baseMemory is what a node takes besides its budgets and models: the Go runtime, Raft, and compactions.
+	baseMemory = 64 * mebibyte
+	// The bounds of the memory for request bodies. The lower one is the largest ordinary body.
+	minBodyMemory, maxBodyMemory = 16 * mebibyte, 256 * mebibyte
 )
 
-// rocksDBMemory returns RocksDB's budget under a memory limit, or 0 if the profile's applies.
-func (c *Config) rocksDBMemory(limit uint64) int64 {
-	if c.Memory != 0 || limit == 0 {
-		return int64(c.Memory)
-	}
-	most := max(int64(limit/rocksDBShare/mebibyte*mebibyte), minMemoryBudget)
-	profile, err := storage.Options{Profile: storage.Profile(c.Profile)}.MemoryBudget()
-	if err != nil || profile <= most { // Validate reports a wrong profile
-		return 0
-	}
-	return most
+// These divide the memory limit.
+const (
+	bodyShare       = 16
+	requestShare    = 8
+	maxRocksDBShare = 2
+	minRocksDBShare = 8
+	maxVectorShare  = 4
+	minVectorShare  = 10
+)
+
+// memoryBudget is the division of a node's memory, in bytes. 0 means the default of the package that gets the part.
+type memoryBudget struct {
+	// bodies is for the bodies of requests, and requests for what they decode and read.
+	bodies, requests int64
+	// rocksDB is for the block cache and the memtables.
+	rocksDB int64
+	// vectors is for the vector cache. The other indexes and caches of searches are in proportion to it.
+	vectors int64
 }
 
-// reservedMemory returns the memory that the settings promise to RocksDB and to vectors under a limit. The default for
-// vectors doesn't count: it is a share of any limit, and only a node with that many vectors uses it.
-func (c *Config) reservedMemory(limit uint64) int64 {
-	options := c.storageOptions()
-	options.MemoryBytes = c.rocksDBMemory(limit)
-	budget, _ := options.MemoryBudget() // opening the database reports wrong options
-	// --rocksdb-option can make the parts of the budget larger than the whole.
-	effective := options.Effective()
-	var cache, memtables settings.Bytes
-	_ = cache.Set(effective["block_cache_bytes"].Value)
-	_ = memtables.Set(effective["write_buffer_manager_bytes"].Value)
-	return max(budget, int64(cache+memtables)) + int64(c.VectorMemory)
-}
-
-// neededMemory returns the lowest memory limit that has room for the settings and for models of the given size.
-// RocksDB's default budget grows with the limit, up to the profile's, so this is a fixed-point iteration.
-func (c *Config) neededMemory(models int64) uint64 {
-	limit := uint64(baseMemory)
-	for {
-		used := baseMemory + models + c.reservedMemory(limit)
-		needed := (uint64(float64(used)/memoryShare)/mebibyte + 1) * mebibyte
-		if needed <= limit {
-			return limit
+// divideMemory divides what lies below the gate of a memory limit, which is 0 if it is unknown. Models, requests and
+// explicit settings come first, then searches. RocksDB gets the rest, because the kernel caches its files too.
+//
+// The parts add up to more only if the explicit settings and the minimums do. Package memory then shrinks the caches
+// when they fill.
+func (c *Config) divideMemory(limit, models int64) memoryBudget {
+	b := memoryBudget{bodies: maxBodyMemory, rocksDB: int64(c.Memory), vectors: int64(c.VectorMemory)}
+	if limit == 0 {
+		return b
+	}
+	b.bodies = min(max(limit/bodyShare, minBodyMemory), maxBodyMemory)
+	b.requests = limit / requestShare
+	caches := memory.Gate(limit) - baseMemory - models - b.bodies - b.requests
+	profile, _ := storage.Options{Profile: storage.Profile(c.Profile)}.MemoryBudget() // Validate reports the error
+	leastRocksDB := cmp.Or(b.rocksDB, max(min(wholeMiB(limit/minRocksDBShare), profile), minMemoryBudget))
+	if b.vectors == 0 {
+		fitting := largestFitting(limit/maxVectorShare, caches-c.rocksDBMemory(leastRocksDB), searchMemory)
+		b.vectors = max(fitting, wholeMiB(limit/minVectorShare), mebibyte)
+	}
+	if b.rocksDB == 0 {
+		fitting := largestFitting(min(limit/maxRocksDBShare, profile), caches-searchMemory(b.vectors), c.rocksDBMemory)
+		if budget := max(fitting, leastRocksDB); budget < profile { // otherwise the status names the profile as the source
+			b.rocksDB = budget
 		}
-		limit = needed
 	}
+	return b
 }
 
-// reserveModelMemory counts a model that is about to be loaded, and warns if it doesn't fit. The warning comes first,
-// because the kernel may kill the process while the model loads.
+func wholeMiB(bytes int64) int64 { return bytes / mebibyte * mebibyte }
+
+// largestFitting returns the largest setting up to most, in whole MiB, whose cost is within room; 0 if there is none.
+func largestFitting(most, room int64, cost func(setting int64) int64) int64 {
+	exceeds := func(n int) bool { return cost(int64(n+1)*mebibyte) > room }
+	return int64(sort.Search(int(most/mebibyte), exceeds)) * mebibyte
+}
+
+// searchMemory returns the memory of all indexes and caches of searches, given that of the vector cache.
+func searchMemory(vectors int64) int64 {
+	options := storage.Options{VectorBytes: vectors}
+	return options.SearchBytes() + options.RowCacheBytes()
+}
+
+// rocksDBMemory returns the memory that RocksDB takes with a budget, where 0 means the smallest. --rocksdb-option can
+// make the parts of the budget larger than the whole.
+func (c *Config) rocksDBMemory(budget int64) int64 {
+	budget = max(budget, minMemoryBudget)
+	effective := c.storageOptionsWith(memoryBudget{rocksDB: budget}).Effective()
+	var cache, memtables settings.Bytes
+	_ = cache.Set(effective["block_cache_bytes"].Value) // Effective has only valid values
+	_ = memtables.Set(effective["write_buffer_manager_bytes"].Value)
+	return max(budget, int64(cache+memtables))
+}
+
+// reservedMemory returns the memory that a node needs without any data: for itself, its models, and the budgets that
+// its settings promise. The default budgets of searches and requests don't count, because they follow the limit.
+func (c *Config) reservedMemory(models int64) int64 {
+	reserved := baseMemory + models + c.rocksDBMemory(int64(c.Memory))
+	if c.VectorMemory != 0 {
+		reserved += searchMemory(int64(c.VectorMemory))
+	}
+	return reserved
+}
+
+// neededMemory returns the lowest memory limit that has room for reservedMemory.
+func (c *Config) neededMemory(models int64) uint64 {
+	return uint64(memory.LimitFor(c.reservedMemory(models)))
+}
+
+// budget returns the node's budget with the models that it has counted so far.
+func (s *server) budget() memoryBudget {
+	return s.config.divideMemory(int64(s.config.memoryLimit()), s.modelMemory)
+}
+
+// cacheBudget returns the part of the budget that the memory governor needs.
+func (s *server) cacheBudget() memory.Budget {
+	b := s.budget()
+	return memory.Budget{RocksDB: b.rocksDB, Vectors: b.vectors, Reserved: s.config.reservedMemory(s.modelMemory)}
+}
+
+// reserveModelMemory takes a model that is about to be loaded out of the budget, and warns if it doesn't fit. The
+// warning comes first, because the kernel may kill the process while the model loads. The budget can't count the models
+// from the start, because the open database says which revisions they have.
 func (s *server) reserveModelMemory(ctx context.Context, source *hub.Source) error {
 	size, err := bert.MemoryBytes(ctx, source)
 	if err != nil {
@@ -70,6 +130,7 @@ func (s *server) reserveModelMemory(ctx context.Context, source *hub.Source) err
 	}
 	s.modelMemory += size
 	s.warnOfLowMemory()
+	s.governor.SetBudget(s.cacheBudget())
 	return nil
 }
 
@@ -86,15 +147,14 @@ func (s *server) warnOfLowerContainerLimit() {
 func (s *server) warnOfLowMemory() {
 	limit := s.config.memoryLimit()
 	// --memory-limit may be more than the machine has.
-	available := min(limit, cmp.Or(machineMemory(), limit))
-	reserved := s.config.reservedMemory(limit)
-	fits := float64(baseMemory+s.modelMemory+reserved) <= memoryShare*float64(available)
-	if limit == 0 || fits {
+	available := min(limit, cmp.Or(memory.OfMachine(), limit))
+	needed := s.config.neededMemory(s.modelMemory)
+	if limit == 0 || needed <= available {
 		return
 	}
 	inMiB := func(bytes int64) string { return fmt.Sprintf("%dMiB", bytes/mebibyte) }
 	s.log.Warn("the node needs more memory than it may use, and may refuse writes or be killed: "+
 		"raise --memory-limit and the container's limit, lower --memory or --vector-memory, or take a smaller model",
-		"needed", inMiB(int64(s.config.neededMemory(s.modelMemory))), "limit", inMiB(int64(available)),
-		"models", inMiB(s.modelMemory), "rocksdb_and_vectors", inMiB(reserved))
+		"needed", inMiB(int64(needed)), "limit", inMiB(int64(available)),
+		"models", inMiB(s.modelMemory), "rocksdb_and_vectors", inMiB(s.config.reservedMemory(0)-baseMemory))
 }

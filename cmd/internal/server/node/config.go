@@ -18,6 +18,7 @@ import (
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/server/backups"
+	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/httpapi"
 	"github.com/snipdb/snipdb/storage"
@@ -132,9 +133,10 @@ func (c *Config) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.Profile, "profile", "default",
 		"RocksDB options for the size of the machine: small, default or large")
 	f.Var(&c.Memory, "memory",
-		"memory for RocksDB's caches and write buffers (default: from the profile, but at most half of --memory-limit)")
+		"memory for RocksDB's caches and write buffers (default: from the profile, as far as --memory-limit has room)")
 	f.Var(&c.VectorMemory, "vector-memory",
-		"memory for cached vectors; filter indexes get half as much in addition (default: a quarter of --memory-limit)")
+		"memory for cached vectors; filter indexes get half as much in addition "+
+			"(default: up to a quarter of --memory-limit)")
 	f.StringArrayVar(&c.RocksDBOptions, "rocksdb-option", nil, "override a RocksDB option, as NAME=VALUE; repeatable")
 	f.Var(&c.DiskLowBytes, "disk-low-bytes",
 		"refuse writes when less than this is free on the disk (default: 5 % of it, 64MiB to 2GiB)")
@@ -414,21 +416,21 @@ func (c *Config) validateWords() []error {
 	return errs
 }
 
-// vectorShare is the fraction of the memory limit that cached vectors may take
-// if --vector-memory is not set: one in four.
-const vectorShare = 4
-
-// storageOptions returns the options of package storage.
+// storageOptions returns the options of package storage, for a node without models.
 func (c *Config) storageOptions() storage.Options {
+	return c.storageOptionsWith(c.divideMemory(int64(c.memoryLimit()), 0))
+}
+
+func (c *Config) storageOptionsWith(budget memoryBudget) storage.Options {
 	options := storage.DefaultOptions()
 	options.Profile = storage.Profile(c.Profile)
 	options.ProfileSource = c.sources["profile"]
-	options.MemoryBytes = c.rocksDBMemory(c.memoryLimit())
+	options.MemoryBytes = budget.rocksDB
 	options.MemorySource = c.sources["memory"]
 	if c.Memory == 0 {
 		options.MemorySource = "memory limit" // storage ignores this if the profile's budget applies
 	}
-	options.VectorBytes = cmp.Or(int64(c.VectorMemory), int64(c.memoryLimit()/vectorShare))
+	options.VectorBytes = budget.vectors
 	options.VectorSource = c.sources["vector-memory"]
 	options.NewSearchQueue = newSearchQueue
 	options.Overrides = map[string]string{}
@@ -444,7 +446,7 @@ func (c *Config) storageOptions() storage.Options {
 // memoryLimit is how much memory the process may use; 0 if unknown. The kernel enforces the limit of a container,
 // whatever --memory-limit says.
 func (c *Config) memoryLimit() uint64 {
-	limit := cmp.Or(uint64(c.MemoryLimit), machineMemory())
+	limit := cmp.Or(uint64(c.MemoryLimit), memory.OfMachine())
 	return min(limit, cmp.Or(c.containerMemory, limit))
 }
 

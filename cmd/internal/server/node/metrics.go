@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/certs"
 	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/storage"
 )
@@ -20,7 +21,7 @@ type processMetrics struct {
 	shared       *storage.Shared
 	dir          *datadir.Dir
 	memoryLimit  uint64
-	memoryNeeded uint64
+	memoryNeeded func() int64
 	certs        *certs.Files // nil: no TLS
 	clock        func() time.Time
 }
@@ -34,10 +35,10 @@ func (m *processMetrics) Collect(to chan<- prometheus.Metric) {
 	send.gauge("snipdb_process_memory_limit_bytes",
 		"Memory that the process may use; near it, writes are refused. 0 if unknown.", float64(m.memoryLimit))
 	send.gauge("snipdb_process_memory_needed_bytes",
-		"Lowest memory limit that has room for the node's models and its budgets for RocksDB and vectors.",
-		float64(m.memoryNeeded))
+		"Lowest memory limit that has room for the node's models, its settings, and what its data needs.",
+		float64(m.memoryNeeded()))
 	send.gauge("snipdb_process_held_memory_bytes",
-		"Resident memory of the process without file pages, which the kernel can take back.", float64(usedMemory()))
+		"Resident memory of the process without file pages, which the kernel can take back.", float64(memory.Used()))
 	send.gauge("snipdb_process_clock_seconds", "Unix time by this node's clock, which dates documents and log entries.",
 		float64(m.clock().UnixMilli())/1e3)
 	send.gauge("snipdb_storage_native_objects", "C objects that are not freed yet.", float64(storage.LiveObjects()))

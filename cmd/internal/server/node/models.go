@@ -46,7 +46,6 @@ func (s *server) loadModels(ctx context.Context) error {
 	if err := s.loadReranker(ctx); err != nil {
 		return s.revisions.explain(s.config.Reranker.Source, err)
 	}
-	s.leaveRoomForModels()
 	// Record the commits last, so that a model that can't be loaded is never pinned.
 	return s.revisions.record()
 }

@@ -16,13 +16,12 @@ const (
 	maxReclaimBackoff = time.Hour
 )
 
-// startUpkeep starts the loops that look after the database's files and memory. stop ends them.
+// startUpkeep starts the loops that look after the database's files. stop ends them.
 func (s *server) startUpkeep() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var loops sync.WaitGroup
 	loops.Go(func() { s.keepReclaiming(ctx) })
 	loops.Go(func() { s.watchForDamage(ctx) })
-	loops.Go(func() { keepTrimmingMalloc(ctx) })
 	return func() {
 		cancel()
 		loops.Wait()

@@ -10,8 +10,7 @@
 //     parts have the methods that their users look up by a type assertion.
 //   - models.go loads the models that run in the process, revisions.go pins their commits, and embedders_check.go
 //     reports nodes whose embedders differ.
-//   - budget.go checks that the settings and models fit into the memory limit, and memory.go and malloc_linux.go keep
-//     the process within it.
+//   - budget.go divides the memory limit, and package memory keeps the process within it.
 //   - report.go and report_settings.go have the probes whose results snipctl doctor compares.
 //   - reclaim.go frees the disk space of deleted data, and metrics.go exports the statistics of the process and of
 //     storage.
@@ -40,6 +39,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/server/backups"
 	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/cmd/internal/server/purge"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/snapshot"
@@ -69,24 +69,24 @@ type server struct {
 	reranker        httpapi.Reranker            // nil: none
 	modelMemory     int64                       // the estimated bytes of the models that run in the process
 
-	certs         *certs.Files // nil: no TLS
-	dir           *datadir.Dir
-	listener      net.Listener
-	stopSpace     func()
-	stopUpkeep    func()
-	shared        *storage.Shared
-	resetGoMemory func()
-	store         *storage.Store
-	snapshots     *snapshot.Store
-	fsm           *fsm.FSM
-	host          *cluster.Host
-	shards        *shards.Shards
-	guard         *httpapi.Guard
-	group         *cluster.Group
-	embedders     *embedder.Embedders
-	backups       *backups.Runner
-	purge         *purge.Runner
-	api           *httpapi.Server
+	certs      *certs.Files // nil: no TLS
+	dir        *datadir.Dir
+	listener   net.Listener
+	stopSpace  func()
+	stopUpkeep func()
+	shared     *storage.Shared
+	store      *storage.Store
+	governor   *memory.Governor
+	snapshots  *snapshot.Store
+	fsm        *fsm.FSM
+	host       *cluster.Host
+	shards     *shards.Shards
+	guard      *httpapi.Guard
+	group      *cluster.Group
+	embedders  *embedder.Embedders
+	backups    *backups.Runner
+	purge      *purge.Runner
+	api        *httpapi.Server
 	// ping connects to the Raft port of a node of any shard.
 	ping func(ctx context.Context, addr, node string) error
 	// served receives the error with which the API's accept loop ended.
@@ -262,14 +262,14 @@ func (s *server) stop() error {
 	if s.fsm != nil {
 		s.fsm.Close()
 	}
+	if s.governor != nil {
+		s.governor.Close()
+	}
 	// All readers and writers are gone.
 	if s.store != nil {
 		failpoint.Hit(failpoint.CloseStoreBefore)
 		errs = append(errs, s.store.Close())
 		failpoint.Hit(failpoint.CloseStoreAfter)
-	}
-	if s.resetGoMemory != nil {
-		s.resetGoMemory()
 	}
 	// The database used the shared cache until it was closed.
 	if s.shared != nil {
@@ -323,17 +323,14 @@ func (s *server) openStorage() (err error) {
 	if s.shared, err = storage.NewShared(options); err != nil {
 		return err
 	}
-	rocksDBMemory, err := options.MemoryBudget()
-	if err != nil {
-		return err
-	}
 	s.warnOfLowerContainerLimit()
 	s.warnOfLowMemory()
-	tuneMalloc(s.config.memoryLimit())
-	offHeap := rocksDBMemory + options.RowCacheBytes()
-	s.resetGoMemory = tuneGoMemory(s.config.memoryLimit(), offHeap, options.SearchBytes())
-	s.store, err = storage.OpenStore(s.dir.State(), options, s.shared)
-	return err
+	memory.TuneMalloc(s.config.memoryLimit())
+	if s.store, err = storage.OpenStore(s.dir.State(), options, s.shared); err != nil {
+		return err
+	}
+	s.governor = memory.Start(int64(s.config.memoryLimit()), s.store, s.cacheBudget(), s.log)
+	return nil
 }
 
 func (s *server) openStateMachine() (err error) {
@@ -346,7 +343,7 @@ func (s *server) openStateMachine() (err error) {
 		shared:       s.shared,
 		dir:          s.dir,
 		memoryLimit:  s.config.memoryLimit(),
-		memoryNeeded: s.config.neededMemory(s.modelMemory),
+		memoryNeeded: s.governor.Needed,
 		certs:        s.certs,
 		clock:        s.now,
 	})

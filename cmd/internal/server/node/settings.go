@@ -17,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/cgroup"
 	"github.com/snipdb/snipdb/cmd/internal/server/backups"
 	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
@@ -95,7 +96,7 @@ func (c *Config) loadBackup(values *settings.Values) error {
 // fromMachine returns the defaults that depend on the machine, by flag name.
 func (c *Config) fromMachine() (map[string]settings.Bytes, error) {
 	options := c.storageOptions()
-	memory, err := options.MemoryBudget()
+	rocksDB, err := options.MemoryBudget()
 	if err != nil {
 		return nil, err
 	}
@@ -113,8 +114,8 @@ func (c *Config) fromMachine() (map[string]settings.Bytes, error) {
 		return nil, err
 	}
 	return map[string]settings.Bytes{
-		"memory":         settings.Bytes(memory),
-		"memory-limit":   settings.Bytes(machineMemory()),
+		"memory":         settings.Bytes(rocksDB),
+		"memory-limit":   settings.Bytes(memory.OfMachine()),
 		"vector-memory":  settings.Bytes(options.VectorBytes),
 		"disk-low-bytes": settings.Bytes(admission.Options{DiskLowFloor: uint64(floor)}.Mark(disk)),
 	}, nil

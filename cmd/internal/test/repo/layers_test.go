@@ -213,14 +213,14 @@ var mayImport = map[string][]string{
 	"httpapi/client": {"httpapi/wire", "cluster/certs"},
 
 	// Only for tests.
-	"httpapi/apitest":                     {},
-	"cmd/internal/server/node/malloctest": {},
-	"cmd/internal/test/gotest":            {},
-	"cmd/internal/test/steps":             {},
-	"cmd/internal/test/host/hub":          {},
-	"cmd/internal/test/proctest":          {"cluster/certs", "httpapi/wire"},
-	"cmd/internal/test/nodetest":          {"cmd/internal/server/node", "cmd/internal/test/proctest", "httpapi/wire"},
-	"cmd/internal/test/workload":          {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
+	"httpapi/apitest":                       {},
+	"cmd/internal/server/memory/malloctest": {},
+	"cmd/internal/test/gotest":              {},
+	"cmd/internal/test/steps":               {},
+	"cmd/internal/test/host/hub":            {},
+	"cmd/internal/test/proctest":            {"cluster/certs", "httpapi/wire"},
+	"cmd/internal/test/nodetest":            {"cmd/internal/server/node", "cmd/internal/test/proctest", "httpapi/wire"},
+	"cmd/internal/test/workload":            {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
 	"cmd/internal/test/foldertest": {
 		"cmd/internal/ctl/ingest", "cmd/internal/test/nodetest", "cmd/internal/test/proctest", "httpapi/wire",
 	},
@@ -269,7 +269,9 @@ var mayImport = map[string][]string{
 		"cluster/shards", "cluster/raftlog", "httpapi/wire", "cmd/internal/server/backups",
 		"cmd/internal/server/datadir", "cmd/internal/server/node", "cmd/internal/settings",
 	},
+	"cmd/internal/server/memory": {"cluster/contract", "cmd/internal/cgroup", "storage"},
 	"cmd/internal/server/node": {
+		"cmd/internal/server/memory",
 		"storage", "storage/failpoint", "storage/snippet", "storage/feed", "storage/atomicfile", "fsm",
 		"fsm/snapshot", "fsm/command", "cluster", "cluster/shards", "cluster/certs", "cluster/contract",
 		"cluster/embedder", "cluster/raftlog", "cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",

@@ -1,4 +1,4 @@
-package node
+package memory
 
 // #include <malloc.h>
 import "C"
@@ -13,10 +13,10 @@ import (
 // trimInterval is how often a node returns the C allocator's free memory.
 const trimInterval = time.Minute
 
-// tuneMalloc makes glibc give freed memory back on a small node, at some cost in system calls. By default glibc raises
+// TuneMalloc makes glibc give freed memory back on a small node, at some cost in system calls. By default glibc raises
 // its mmap threshold to the largest block that was freed, and keeps such blocks in each of its arenas. The write
 // batches of large documents then hold on to a sixth of a node with 512 MiB.
-func tuneMalloc(limit uint64) {
+func TuneMalloc(limit uint64) {
 	const (
 		smallNode     = 2 << 30 // bytes
 		mmapThreshold = 1 << 20 // bytes

@@ -1,0 +1,37 @@
+package memory
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+func TestGoGetsWhatTheRestOfTheProcessLeaves(t *testing.T) {
+	for name, row := range map[string]struct{ used, held, live, want int64 }{ // in MiB of 1,000
+		"empty caches":              {100, 80, 40, 830},
+		"full caches":               {700, 200, 100, 350},
+		"garbage always has room":   {880, 380, 370, 420},
+		"pages that aren't touched": {100, 200, 150, 850},
+	} {
+		got := softLimit(1000*mebibyte, row.used*mebibyte, heapUse{row.held * mebibyte, row.live * mebibyte})
+		if got != row.want*mebibyte {
+			t.Errorf("%s: %d MiB, want %d", name, got/mebibyte, row.want)
+		}
+	}
+}
+
+func TestTheSoftLimitIsRestoredAndYieldsToGOMEMLIMIT(t *testing.T) {
+	const limit = 4 << 30
+	before := debug.SetMemoryLimit(-1)
+	for variable, changes := range map[string]bool{"": true, "off": false} {
+		t.Setenv("GOMEMLIMIT", variable)
+		heap := newGoHeap()
+		heap.adjust(limit, int64(Used()))
+		if now := debug.SetMemoryLimit(-1); (now != before) != changes || changes && now >= Gate(limit) {
+			t.Errorf("GOMEMLIMIT=%s: the soft limit is %d", variable, now)
+		}
+		heap.restore()
+		if now := debug.SetMemoryLimit(-1); now != before {
+			t.Errorf("the soft limit is %d, and was %d", now, before)
+		}
+	}
+}
