@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"maps"
+
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 )
 
@@ -83,7 +85,12 @@ func (l MemoryLimits) applyTo(o Options) Options {
 
 func (db *DB) resize(l MemoryLimits) {
 	o := l.applyTo(db.opts)
-	db.effective.Store(new(o.Effective()))
+	effective := maps.Clone(*db.effective.Load())
+	resized := o.Effective()
+	for _, name := range []string{"memory_bytes", "block_cache_bytes", "write_buffer_manager_bytes", "vector_bytes"} {
+		effective[name] = resized[name]
+	}
+	db.effective.Store(&effective)
 	db.hitRows.SetLimit(scaled(o.RowCacheBytes(), l.CacheShare, 0))
 	db.words.SetLimits(textindex.Limits{
 		CacheBytes: scaled(o.postingsBytes(), l.CacheShare, 0),

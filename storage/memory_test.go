@@ -1,6 +1,9 @@
 package storage
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 
@@ -53,5 +56,44 @@ func TestAnInstalledDatabaseKeepsTheMemoryLimits(t *testing.T) {
 	must(t, err)
 	if s.VectorLimitBytes != 4*mib || s.Filters.LimitBytes != 2*mib || s.Options["vector_bytes"].Value != "8MiB" {
 		t.Errorf("vectors: %d of %v, filters: %d", s.VectorLimitBytes, s.Options["vector_bytes"], s.Filters.LimitBytes)
+	}
+}
+
+// A merge of segments writes more than all memtables of a small node hold.
+func TestABusyColumnFamilyDoesNotFlushTheOthers(t *testing.T) {
+	db := openDB(t, t.TempDir(), Options{MemoryBytes: minMemoryBytes})
+	embed(t, db, "c", 1, 1, 4)
+	for i := range 40 {
+		putWords(t, db, map[string][]byte{wordsKey(9, fmt.Sprint(i)): make([]byte, mib)})
+		eventually(t, "the flush has ended", func() bool { return db.familyStats(cfWords).ImmutableMemtables == 0 })
+	}
+	if words, docs := db.fileBytes(cfWords), db.fileBytes(cfDocs); words == 0 || docs > 0 {
+		t.Errorf("the text index has %d bytes in files, and the documents have %d", words, docs)
+	}
+}
+
+func TestCompactionsLeaveTheVectorsInTheirFiles(t *testing.T) {
+	db := openDB(t, t.TempDir(), small())
+	r := rand.New(rand.NewPCG(1, 1))
+	c := embedEach(t, db, "c", 10, func(int) snippet.Vector { return randomVector(r, 256) })
+	must(t, db.Flush())
+	oldest := one(t, db.dir, "*.blob")
+	for i := range 7 {
+		commit(t, db, func(b *Batch) { // the files overlap, so they are merged and not moved
+			put(t, b, c, fmt.Sprint("low", i), snippet.Owner{}, 1, 256)
+			put(t, b, c, fmt.Sprint("high", i), snippet.Owner{Type: "zzzzzzzz", ID: "z"}, 1, 256)
+		})
+		must(t, db.Flush())
+		eventually(t, "level 0 is compacted", func() bool { return db.familyStats(cfVectors).L0Files < 4 })
+	}
+	if _, err := os.Stat(oldest); err != nil {
+		t.Errorf("a file without garbage was rewritten: %v", err)
+	}
+}
+
+func TestAnExplicitThresholdOfBlobGarbageHasFilesToApplyTo(t *testing.T) {
+	o := Options{Overrides: map[string]string{"embeddings.blob_garbage_collection_force_threshold": "0.3"}}
+	if got := o.Effective()["embeddings.blob_garbage_collection_age_cutoff"]; got.Value != "0.25" {
+		t.Errorf("the cutoff is %+v", got)
 	}
 }

@@ -35,7 +35,7 @@ void snip_compact_range(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
   // with its tombstones.
   o.bottommost_level_compaction = BottommostLevelCompaction::kForceOptimized;
   // RocksDB's check for free space doesn't count the blobs that a compaction
-  // copies, so their garbage is left to the automatic compactions.
+  // copies, so their garbage is left to Store.Reclaim.
   o.blob_garbage_collection_policy = BlobGarbageCollectionPolicy::kDisable;
   Slice first(lo, lolen), last(hi, hilen);
   Status s = db->rep->CompactRange(o, cf->rep, lolen > 0 ? &first : nullptr,

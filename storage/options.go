@@ -246,12 +246,36 @@ func (r *resolved) value(name string, cf int) setting {
 		percent, _ := strconv.ParseInt(share, 10, 64)
 		text, source = formatBytes(r.memory*percent/100), "memory budget"
 	}
+	if adapted, reason := r.adaptDefault(name, cf, text); reason != "" {
+		text, source = adapted, reason
+	}
 	v, err := s.parse(text)
 	if err != nil { // a mistake in the table, which TestProfilesAreValid finds
 		panic(fmt.Sprintf("storage: the default of option %s is wrong: %v", name, err))
 	}
 	v.source = source
 	return v
+}
+
+// adaptDefault returns what replaces the profile's value of an option because of other settings, and the source to
+// show for it. That is empty if the profile's value applies.
+func (r *resolved) adaptDefault(name string, cf int, ofProfile string) (text, source string) {
+	switch name {
+	case "write_buffer_size":
+		// A busy column family must fill its own memtable before it fills the limit on all of them. At that limit,
+		// RocksDB flushes the others too, whose tiny files pile up in level 0 until writes are refused.
+		const share = 3
+		most := int64(r.value("write_buffer_manager_bytes", -1).num) / share / mib * mib
+		if size, _ := parseBytes(ofProfile); size > most {
+			return formatBytes(most), "memory budget"
+		}
+	case "blob_garbage_collection_age_cutoff":
+		// The threshold applies only to the files within the cutoff, so an explicit one gets RocksDB's default cutoff.
+		if threshold := r.value("blob_garbage_collection_force_threshold", cf); threshold.source != r.from() {
+			return "0.25", threshold.source
+		}
+	}
+	return "", ""
 }
 
 // findSpec finds an option by its name, with or without a column family.

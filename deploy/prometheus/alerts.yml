@@ -407,7 +407,8 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbdiskfull
       - alert: SnipdbMemoryLow
         # The panels "Memory", "Block cache", "Memtables", "Go heap" and "Request bodies in memory" show what uses it.
-        # Lower `--memory` or `--vector-memory`, or give the process [more](reference/SETTINGS.md#memory).
+        # The node has given up its caches already. Give it [more memory](reference/SETTINGS.md#memory); `snipctl doctor`
+        # says how much.
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="memory_low"} > 0
         for: 1m
@@ -559,7 +560,7 @@ groups:
           description: "RocksDB can't delete old data meanwhile."
           runbook_url: deploy/manual/ALERTS.md#snipdboldview
       - alert: SnipdbBlobGarbage
-        # Ignore it if the disk has room. Otherwise lower `blob_garbage_collection_force_threshold` or raise
+        # Ignore it if the disk has room. Otherwise look in the log why reclaiming fails, or raise
         # `blob_garbage_collection_age_cutoff`.
         expr: snipdb_storage_blob_garbage_bytes / (snipdb_storage_blob_bytes > 1e9) > 0.6
         for: 1h

@@ -41,7 +41,7 @@ use_direct_io_for_flush_and_compaction:
     false: reads get slower during compactions (`snipdb_httpapi_request_duration_seconds`); true on a slow disk:
     `snipdb_storage_immutable_memtables` grows
 write_buffer_size:
-  meaning: "size of a memtable"
+  meaning: "size of a memtable; the default is at most a third of write_buffer_manager_bytes"
   symptoms: >-
     too small: `snipdb_storage_l0_files` and write amplification grow; too large: slow restarts, because
     `snipdb_storage_wal_bytes` grows
@@ -77,7 +77,7 @@ target_file_size_base:
   symptoms: >-
     too small: thousands of `snipdb_storage_level_files`; too large: single compactions take long
 max_bytes_for_level_base:
-  meaning: "size of the first level below level 0; about as much as level0_file_num_compaction_trigger memtables"
+  meaning: "size of the first level below level 0, which each compaction of level 0 rewrites"
   symptoms: >-
     too small: many levels in `snipdb_storage_level_bytes`; too large: `snipdb_storage_l0_files` stays high
 compression:
@@ -99,12 +99,14 @@ blob_file_size:
   symptoms: >-
     too large: `snipdb_storage_blob_garbage_bytes` stays high; too small: thousands of .blob files
 blob_garbage_collection_age_cutoff:
-  meaning: "share of the oldest blob files to clean up"
+  meaning: >-
+    share of the oldest blob files that each compaction rewrites, with garbage or without; with 0, the node rewrites
+    them when a fifth of its files is garbage
   symptoms: >-
     too low: `snipdb_storage_blob_garbage_bytes` stays above half of `snipdb_storage_blob_bytes`; too high:
     `snipdb_storage_blob_relocated_bytes_total` grows as fast as `snipdb_storage_blob_written_bytes_total`
 blob_garbage_collection_force_threshold:
-  meaning: "share of garbage in the oldest blob files that forces a compaction"
+  meaning: "share of garbage in the oldest blob files that forces a compaction; setting it makes the default cutoff 0.25"
   symptoms: >-
     too high: `snipdb_storage_blob_garbage_bytes` stays high; too low: `snipdb_storage_blob_relocated_bytes_total` keeps
     growing
