@@ -385,6 +385,7 @@ func TestPressureIsThatOfTheClosestLimit(t *testing.T) {
 		f    FamilyStats
 		want float64
 	}{{FamilyStats{}, 0}, {FamilyStats{L0Files: 4}, 1}, {FamilyStats{L0Files: 2}, 0.5}, {FamilyStats{ImmutableMemtables: 3}, 1},
+		{FamilyStats{L0Files: 3}, 0.5}, // too few for a compaction
 		{FamilyStats{PendingBytes: 8 << 30}, 1}} {
 		if got := l.pressure(cfDocs, c.f); got != c.want {
 			t.Errorf("pressure of %+v is %v, want %v", c.f, got, c.want)

@@ -70,6 +70,7 @@ func (s Stats) DataBytes() uint64 { return s.LiveSSTBytes + s.BlobBytes + s.Memt
 
 // limits are the options that Pressure compares with, by column family, and what Reclaim does.
 type limits struct {
+	l0Compaction [familyCount]float64
 	l0Slowdown   [familyCount]float64
 	pendingSoft  [familyCount]float64
 	maxMemtables [familyCount]float64
@@ -80,6 +81,7 @@ func (r *resolved) limits() limits {
 	l := limits{leastWaste: uint64(
 		r.value("write_buffer_size", cfText).num * r.value("level0_file_num_compaction_trigger", cfText).num)}
 	for cf := range familyCount {
+		l.l0Compaction[cf] = r.value("level0_file_num_compaction_trigger", cf).num
 		l.l0Slowdown[cf] = r.value("level0_slowdown_writes_trigger", cf).num
 		l.pendingSoft[cf] = r.value("soft_pending_compaction_bytes_limit", cf).num
 		l.maxMemtables[cf] = r.value("max_write_buffer_number", cf).num
@@ -137,10 +139,18 @@ func (db *DB) Stats() (Stats, error) {
 	return s, nil
 }
 
+// harmlessPressure is the highest pressure at which admission control refuses no write.
+const harmlessPressure = 0.5
+
 // pressure returns how close a column family is to a limit at which RocksDB slows
 // writes: level-0 files, pending compaction or memtables, whichever is closest.
 func (l *limits) pressure(cf int, f FamilyStats) float64 {
-	p := max(float64(f.L0Files)/l.l0Slowdown[cf], float64(f.PendingBytes)/l.pendingSoft[cf])
+	level0 := float64(f.L0Files) / l.l0Slowdown[cf]
+	if float64(f.L0Files) < l.l0Compaction[cf] {
+		// Only more writes would get these files compacted, so they must not be a reason to refuse any.
+		level0 = min(level0, harmlessPressure)
+	}
+	p := max(level0, float64(f.PendingBytes)/l.pendingSoft[cf])
 	// RocksDB slows writes when all memtables but one are full (if there may be more than
 	// three), and stops them when all are.
 	return max(p, float64(f.ImmutableMemtables)/l.maxMemtables[cf])
