@@ -39,6 +39,25 @@ func listFiles(dir string) ([]File, error) {
 	return files, nil
 }
 
+// errIncomplete means that somebody has deleted a part of a snapshot.
+var errIncomplete = fmt.Errorf("%w: it is incomplete", ErrCorrupt)
+
+// checkFiles returns errIncomplete unless all files are in the directory, with their lengths.
+func checkFiles(dir string, files []File) error {
+	for _, f := range files {
+		info, err := os.Lstat(filepath.Join(dir, f.Name))
+		switch {
+		case errors.Is(err, os.ErrNotExist):
+			return fmt.Errorf("%w: %s is missing", errIncomplete, f.Name)
+		case err != nil:
+			return err
+		case !info.Mode().IsRegular() || info.Size() != f.Size:
+			return fmt.Errorf("%w: %s has %d bytes, %d were written", errIncomplete, f.Name, info.Size(), f.Size)
+		}
+	}
+	return nil
+}
+
 // syncFiles syncs the files of a directory and the directory itself.
 func syncFiles(dir string, files []File) error {
 	for _, f := range files {

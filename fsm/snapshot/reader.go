@@ -28,22 +28,11 @@ type Reader struct {
 	sent       chan struct{} // closed when no file is open any more
 }
 
-// newReader opens a snapshot. The caller pins it. It checks first that all files exist with the
-// lengths in the metadata.
-func newReader(s *Store, m *metaFile) (*Reader, error) {
+// newReader opens a snapshot. The caller pins it.
+func newReader(s *Store, m *metaFile) *Reader {
 	r := &Reader{store: s, meta: m, dir: filepath.Join(s.dir, m.Raft.ID, dbName), sent: make(chan struct{})}
-	for _, f := range m.Files {
-		info, err := os.Lstat(filepath.Join(r.dir, f.Name))
-		if err != nil {
-			return nil, fmt.Errorf("snapshot: read: %w: %v", ErrCorrupt, err)
-		}
-		if !info.Mode().IsRegular() || info.Size() != f.Size {
-			return nil, fmt.Errorf("snapshot: read: file %s has %d bytes, %d were written: %w",
-				f.Name, info.Size(), f.Size, ErrCorrupt)
-		}
-	}
 	r.from, r.to = io.Pipe()
-	return r, nil
+	return r
 }
 
 // SnapshotIndex returns the index of the snapshot. Package cluster uses it through an

@@ -404,6 +404,21 @@ func TestDamagedMetadataIsAnError(t *testing.T) {
 	}
 }
 
+func TestAPartlyDeletedSnapshotIsReplaced(t *testing.T) {
+	for _, part := range []string{"..", ".", "meta.json", "db", "db/000009.sst"} {
+		dir := filepath.Join(t.TempDir(), "store")
+		s := newStore(t, dir, Options{})
+		must(t, os.RemoveAll(filepath.Join(dir, take(t, s, 8, 2, checkpoint()), part)))
+		if list, err := s.List(); err != nil || len(list) > 0 {
+			t.Errorf("without %s, the list is %v, %v", part, list, err)
+		}
+		id := take(t, s, 7, 2, checkpoint())
+		if left := names(t, dir); !slices.Equal(left, []string{id}) {
+			t.Errorf("without %s, the next snapshot leaves %v", part, left)
+		}
+	}
+}
+
 func TestOpenChecksTheFiles(t *testing.T) {
 	s := newStore(t, t.TempDir(), Options{})
 	id := take(t, s, 7, 2, checkpoint())

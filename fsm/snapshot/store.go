@@ -131,7 +131,7 @@ func NewStore(dir string, o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(metas) > 1 {
+	if len(metas) > 0 {
 		s.reap(metas[0].Raft.ID)
 	}
 	return s, nil
@@ -169,13 +169,26 @@ func (s *Store) checkCluster(id string) error {
 func (s *Store) Scratch() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	_ = s.ensureDir() // if this fails, so does the caller's checkpoint
 	for {
 		s.scratch++
 		dir := filepath.Join(s.dir, "checkpoint-"+strconv.FormatUint(s.scratch, 10)+tmpSuffix)
-		if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Lstat(dir); err != nil {
 			return dir
 		}
 	}
+}
+
+// ensureDir creates the store's directory again if somebody has removed it.
+func (s *Store) ensureDir() error {
+	err := os.Mkdir(s.dir, dirMode)
+	if errors.Is(err, os.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("snapshot: create %s: %w", s.dir, err)
+	}
+	return syncPath(filepath.Dir(s.dir))
 }
 
 // Create implements raft.SnapshotStore. The snapshot becomes visible when the sink is closed.
@@ -188,6 +201,9 @@ func (s *Store) Create(
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.ensureDir(); err != nil {
+		return nil, err
+	}
 	ms := s.o.Now().UnixMilli()
 	var id, tmp string
 	for ; ; ms++ { // there may be another snapshot of this index and millisecond
@@ -238,10 +254,15 @@ func (s *Store) Import(checkpoint, clusterID string, index, term uint64) (io.Rea
 	return reader, err
 }
 
-// List implements raft.SnapshotStore: newest first. It returns an error if a snapshot can't be
-// read. Leaving it out would lose data, because the log is truncated up to it.
+// List implements raft.SnapshotStore: newest first. A snapshot that was partly deleted counts as deleted. One that
+// can't be read for another reason is an error (invariant P7).
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.metas()
+	if err == nil && len(metas) == 0 { // a new snapshot may have replaced the one that was being read
+		s.mu.Lock()
+		metas, err = s.metas()
+		s.mu.Unlock()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -270,12 +291,8 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	r, err := newReader(s, m)
-	if err != nil {
-		return nil, nil, err
-	}
 	s.pins[id]++
-	return &m.Raft, r, nil
+	return &m.Raft, newReader(s, m), nil
 }
 
 // unpin removes a reader's pin.
@@ -298,14 +315,15 @@ func (s *Store) unpin(id string) {
 // and is about to be opened. The caller holds mu. Errors are only logged, because the next
 // snapshot tries again.
 func (s *Store) reap(keep string) {
-	metas, err := s.metas()
-	if err != nil {
+	ids, errIDs := s.ids() // including incomplete ones
+	metas, errMetas := s.metas()
+	if err := errors.Join(errIDs, errMetas); err != nil {
 		s.log.Warn("can't remove old snapshots", "error", err)
 		return
 	}
-	for i, m := range metas {
-		id := m.Raft.ID
-		if i == 0 || id == keep || s.pins[id] > 0 {
+	for _, id := range ids {
+		newest := len(metas) > 0 && id == metas[0].Raft.ID
+		if newest || id == keep || s.pins[id] > 0 {
 			continue
 		}
 		// Rename it first, so that a crash can't leave a visible snapshot with some of its files.
@@ -321,20 +339,31 @@ func (s *Store) reap(keep string) {
 	}
 }
 
-// metas reads all visible snapshots, newest first.
-func (s *Store) metas() ([]metaFile, error) {
+// ids lists the visible snapshots. A directory that was removed has none.
+func (s *Store) ids() (ids []string, err error) {
 	entries, err := os.ReadDir(s.dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("snapshot: list %s: %w", s.dir, err)
 	}
-	var metas []metaFile
 	for _, e := range entries {
-		if !e.IsDir() || !idPattern.MatchString(e.Name()) {
-			continue
+		if e.IsDir() && idPattern.MatchString(e.Name()) {
+			ids = append(ids, e.Name())
 		}
-		m, err := s.readMeta(e.Name())
-		if errors.Is(err, ErrNotFound) {
-			continue // removed meanwhile
+	}
+	return ids, nil
+}
+
+// metas reads all complete snapshots, newest first.
+func (s *Store) metas() ([]metaFile, error) {
+	ids, err := s.ids()
+	if err != nil {
+		return nil, err
+	}
+	var metas []metaFile
+	for _, id := range ids {
+		m, err := s.readMeta(id)
+		if errors.Is(err, ErrNotFound) || errors.Is(err, errIncomplete) {
+			continue
 		}
 		if err != nil {
 			return nil, err
@@ -355,7 +384,7 @@ func compareIDs(a, b string) int {
 	})
 }
 
-// readMeta reads and checks one meta.json.
+// readMeta reads and checks one meta.json, and checks that the files that it names are there.
 func (s *Store) readMeta(id string) (*metaFile, error) {
 	if !idPattern.MatchString(id) {
 		return nil, fmt.Errorf("snapshot: open %q: %w", id, ErrNotFound)
@@ -365,6 +394,7 @@ func (s *Store) readMeta(id string) (*metaFile, error) {
 		if _, derr := os.Lstat(filepath.Join(s.dir, id)); derr != nil {
 			return nil, fmt.Errorf("snapshot: open %s: %w", id, ErrNotFound)
 		}
+		err = fmt.Errorf("%w: %s is missing", errIncomplete, metaName)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: open %s: %w", id, err)
@@ -374,6 +404,9 @@ func (s *Store) readMeta(id string) (*metaFile, error) {
 		return nil, fmt.Errorf("snapshot: %s of %s in %s: %w; move the snapshot away, and if the node doesn't start "+
 			"then, start it with an empty data directory to join again",
 			metaName, id, s.dir, errors.Join(err, ErrCorrupt))
+	}
+	if err := checkFiles(filepath.Join(s.dir, id, dbName), m.Files); err != nil {
+		return nil, fmt.Errorf("snapshot: open %s: %w", id, err)
 	}
 	return m, nil
 }
