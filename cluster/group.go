@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,15 +169,20 @@ func (g *Group) build() {
 	g.proposals = g.newProposals()
 	g.forwarder = g.newForwarder()
 	g.reads = g.newReads()
+	store := &recordingSnapshots{SnapshotStore: g.parts.Snapshots, dir: g.o.DataDir}
+	g.parts.Snapshots = store
 	g.snapshots = &snapshots{
 		replica:  g.replica,
 		log:      g.entries,
-		store:    g.parts.Snapshots,
+		store:    store,
+		gate:     g.gate,
 		before:   g.parts.BeforeSnapshot,
 		metrics:  g.metrics,
 		logger:   g.log,
 		limit:    g.o.SnapshotBytes,
 		trailing: g.o.TrailingBytes,
+
+		upkeepInterval: cmp.Or(g.o.tuning.upkeepInterval, upkeepInterval),
 	}
 	g.membership = &membership{
 		o: g.o, log: g.log, state: g.state, tasks: g.tasks, replica: g.replica, roster: g.roster,
@@ -344,12 +350,12 @@ func (g *Group) TransferLeadership(ctx context.Context, to string) error {
 }
 
 // Snapshot takes a snapshot of this node's state, removes the log that is no longer needed, and
-// returns the index of the newest snapshot. It takes none if nothing was applied since the last.
+// returns the index of the newest snapshot.
 func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
 	if !g.replica.running() || g.fencing.replaced() != nil {
 		return 0, g.fencing.notRunning()
 	}
-	return g.snapshots.take(ctx)
+	return g.snapshots.renew(ctx)
 }
 
 // Commands calls f with each command in this node's log that is applied here, oldest first.

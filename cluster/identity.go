@@ -68,9 +68,11 @@ func openIdentity(dir, nodeID string) (*identity, error) {
 }
 
 func (id *identity) load(nodeID string) error {
-	// A crash may have left it.
-	if err := os.Remove(filepath.Join(id.dir, identityFile+".tmp")); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("cluster: clean %s: %w", id.dir, err)
+	for _, name := range []string{identityFile, configurationFile} {
+		err := os.Remove(filepath.Join(id.dir, name+".tmp")) // a crash may have left it
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("cluster: clean %s: %w", id.dir, err)
+		}
 	}
 	rec, err := readIdentity(id.dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -31,6 +31,8 @@ type inbox struct {
 	// askCommit starts a read round if consumers of the change feed are waiting, and reports whether they are. It may
 	// be nil.
 	askCommit func() bool
+	// installBegins is called when Raft gets a snapshot. It may be nil.
+	installBegins func()
 }
 
 func newInbox(t *transport, admit func(raft.RPC) bool) *inbox {
@@ -73,6 +75,9 @@ func (b *inbox) run(ctx context.Context) {
 				}
 			case *raft.InstallSnapshotRequest:
 				snapshot = newInstall(&rpc, request)
+				if b.installBegins != nil {
+					b.installBegins()
+				}
 			}
 		case <-quiet.C:
 			// A consumer that is between two requests may begin to wait before the leader's next request comes.

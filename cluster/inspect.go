@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/raftlog"
+	"github.com/snipdb/snipdb/fsm/command"
 )
 
 // Inspection has the positions of a stopped node's files, and what a start would do.
@@ -24,10 +25,11 @@ type Inspection struct {
 	FirstLog     uint64 `json:"first_log_index"`
 	LastLog      uint64 `json:"last_log_index"`
 	LastLogTerm  uint64 `json:"last_log_term"`
-	// Restore and DropLog say what a start would do first, and Reason why.
-	Restore bool   `json:"restore_snapshot"`
-	DropLog bool   `json:"drop_log"`
-	Reason  string `json:"reason,omitempty"`
+	// TakeSnapshot, Restore and DropLog say what a start would do first, and Reason why.
+	TakeSnapshot bool   `json:"take_snapshot"`
+	Restore      bool   `json:"restore_snapshot"`
+	DropLog      bool   `json:"drop_log"`
+	Reason       string `json:"reason,omitempty"`
 	// Diverged describes how the state differs from the majority's, or is "".
 	Diverged string `json:"diverged,omitempty"`
 	// Replaced is the cluster that replaced the node's, or "".
@@ -51,6 +53,14 @@ func (p position) Applied() (index, term uint64) { return p.index, p.term }
 // Options.DataDir. applied and term are the position of its state. The caller closes the log.
 func Inspect(
 	dataDir string, applied, term uint64, snapshots raft.SnapshotStore, log raftlog.Store,
+) (Inspection, error) {
+	return InspectWithMembers(dataDir, applied, term, nil, snapshots, log)
+}
+
+// InspectWithMembers is Inspect for a caller that has read the members in the state. They decide whether a lost
+// snapshot of an earlier release can be replaced.
+func InspectWithMembers(
+	dataDir string, applied, term uint64, members []*command.Member, snapshots raft.SnapshotStore, log raftlog.Store,
 ) (Inspection, error) {
 	id, err := readIdentity(dataDir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -81,8 +91,19 @@ func Inspect(
 		i.Replaced = id.Successor.Lineage[0]
 		i.ReplacedNode, i.ReplacedAddr = id.Successor.Node, id.Successor.HTTPAddr
 	}
+	replacement, err := planReplacement(s, dataDir, id.NodeID, members, log)
+	if err != nil {
+		i.Violation = err.Error()
+	}
+	if replacement != nil {
+		i.TakeSnapshot = true
+		s = s.withSnapshotOfState()
+	}
 	plan, err := planStartup(s)
 	i.Restore, i.DropLog, i.Reason = plan.Restore, plan.DropLog, plan.Reason
+	if i.TakeSnapshot {
+		i.Reason = errSnapshotLost.Error()
+	}
 	if err != nil {
 		i.Violation = err.Error()
 	}

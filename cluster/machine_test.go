@@ -159,6 +159,13 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	return machineSnapshot(b), err
 }
 
+func (m *machine) SnapshotApplied() (raft.FSMSnapshot, uint64, uint64, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	b, err := json.Marshal(m.s)
+	return machineSnapshot(b), m.s.Index, m.s.Term, err
+}
+
 func (m *machine) Restore(rc io.ReadCloser) error {
 	m.mu.Lock()
 	m.restoring = true

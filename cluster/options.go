@@ -18,8 +18,8 @@ type Options struct {
 	// Name is the name of the group (its shard), in handshakes and in the metrics' label group. It is the same on all
 	// members.
 	Name string
-	// DataDir holds identity.json and the votes. It must exist, and the caller must have locked it for
-	// this process.
+	// DataDir holds identity.json, configuration.json and the votes. It must exist, and the caller must have locked
+	// it for this process.
 	DataDir string
 	// BootstrapExpect is how many new nodes bootstrap a cluster together. 0 or 1 without Join means
 	// this node alone. 0 with Join means that the node only joins an existing cluster.
@@ -69,6 +69,8 @@ type tuning struct {
 	joinPollInterval time.Duration
 	// unreachableAfter overrides the constant of that name.
 	unreachableAfter time.Duration
+	// upkeepInterval overrides the constant of that name, unless it is 0.
+	upkeepInterval time.Duration
 }
 
 // DefaultOptions returns the defaults. Set DataDir.
@@ -91,7 +93,8 @@ func DefaultOptions() Options {
 	}
 }
 
-// StateMachine is the replicated state (package fsm).
+// StateMachine is the replicated state (package fsm). A lost snapshot is replaced at the start only if it also has
+// the method SnapshotApplied of fsm.FSM.
 type StateMachine interface {
 	raft.BatchingFSM
 	// Applied is the position of the last entry that reads can see. Raft's own applied index also

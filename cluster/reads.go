@@ -33,10 +33,11 @@ type round struct {
 	readers int
 	done    chan struct{} // closed once the fields below are set
 
-	sent   time.Time
-	stamp  contract.ReadStamp
-	quorum bool // whether this node led and asked the voters
-	err    error
+	sent     time.Time
+	answered time.Time
+	stamp    contract.ReadStamp
+	quorum   bool // whether this node led and asked the voters
+	err      error
 }
 
 // reads runs one round at a time. Readers that come meanwhile share the next one, so the number of
@@ -51,8 +52,8 @@ type reads struct {
 	quorum  *quorum
 	port    *leaderPort
 	wake    chan struct{}
-	// caughtUp is set when this node has applied everything that was committed at some time after
-	// its start.
+	catchUp catchUp
+	// caughtUp is set when catchUp is first done, and stays set: session reads go on without a leader.
 	caughtUp atomic.Bool
 	// boundedAt is the time of the last bounded read, or nil.
 	boundedAt atomic.Pointer[time.Time]
@@ -78,6 +79,8 @@ func (g *Group) newReads() *reads {
 		},
 		port: &leaderPort{tuning: g.o.tuning, roster: g.roster, log: g.log},
 		wake: make(chan struct{}, 1),
+		// Longer than it takes leaderPort to report a closed port, which is the better explanation.
+		catchUp: catchUp{maxSilence: unreachableAfter + maxIdlePoll + g.o.HeartbeatTimeout},
 	}
 }
 
@@ -117,7 +120,7 @@ func (g *reads) run(ctx context.Context) {
 func (g *reads) mayPollSlowly(last *round) bool {
 	at := g.boundedAt.Load()
 	servesBounded := at != nil && time.Since(*at) < boundedMemory
-	return last.err == nil && g.caughtUp.Load() && !servesBounded
+	return last.err == nil && g.catchUp.isDone() && !servesBounded
 }
 
 func (g *reads) close() {
@@ -147,6 +150,12 @@ func (g *reads) enter(readers int) (*round, error) {
 	}
 	g.next.readers += readers
 	return g.next, nil
+}
+
+// installBegins makes this node unready until it has caught up after the install of a snapshot.
+func (g *reads) installBegins() {
+	g.catchUp.restart()
+	_, _ = g.enter(0) // the next poll may be far off
 }
 
 // askCommitIfWatched implements inbox.askCommit.
@@ -190,7 +199,8 @@ func (g *reads) ask(ctx context.Context, r *round) {
 	default:
 		r.stamp, r.err = g.commitByLeader(ctx)
 	}
-	took := time.Since(r.sent)
+	r.answered = time.Now()
+	took := r.answered.Sub(r.sent)
 	if r.err == nil && took > limit {
 		r.err = fmt.Errorf("%w: a round took %v", contract.ErrNotReady, took)
 	}
@@ -274,6 +284,11 @@ func (g *reads) onReadIndex(ctx context.Context, _ *empty) (*readIndexResponse, 
 // record keeps a successful round until its index is applied. If there are too many, it drops one in
 // the middle: the oldest is applied first, and the newest is the freshest.
 func (g *reads) record(r *round) {
+	g.catchUp.roundAnswered(r)
+	// Only a round after an install covers all that was written during it.
+	if g.replica.installing(g.state) != nil {
+		g.catchUp.restart()
+	}
 	g.mu.Lock()
 	if len(g.ended) >= maxEnded {
 		g.ended = slices.Delete(g.ended, maxEnded/2, maxEnded/2+1)
@@ -292,7 +307,10 @@ func (g *reads) freshest() *round {
 	for len(g.ended) > 0 && g.ended[0].stamp.Index <= applied {
 		g.newest = g.ended[0]
 		g.ended = g.ended[1:]
-		g.caughtUp.Store(true)
+		done := g.catchUp.roundApplied(g.newest)
+		if done {
+			g.caughtUp.Store(true)
+		}
 	}
 	return g.newest
 }

@@ -88,12 +88,18 @@ func TestOnlyBoundedReadsKeepAHealthyNodePollingOften(t *testing.T) {
 			}
 		}
 		check("before it has caught up", &round{}, false)
-		g.caughtUp.Store(true)
+		poll := func() {
+			r := &round{sent: time.Now(), answered: time.Now()}
+			g.catchUp.roundAnswered(r)
+			g.catchUp.roundApplied(r)
+		}
+		poll()
 		check("after it has caught up", &round{}, true)
 		check("after a failed round", &round{err: contract.ErrNoLeader}, false)
 		g.boundedAt.Store(new(time.Now()))
 		check("after a bounded read", &round{}, false)
 		time.Sleep(boundedMemory)
+		poll()
 		check("long after a bounded read", &round{}, true)
 	})
 }

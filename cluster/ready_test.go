@@ -41,3 +41,30 @@ func TestAnEmptiedNodeIsReadyOnlyOnceItVotes(t *testing.T) {
 		eventually(t, n.id+" is ready while another member is down", n.Ready)
 	}
 }
+
+func TestARunningLearnerCatchesUpAfterAnInstall(t *testing.T) {
+	c := newTestCluster(t)
+	c.opts = func(id string, o *nodeOptions) {
+		o.TrailingBytes = 1
+		o.TickInterval = time.Hour // no entry may be pending when the state machine is held
+		o.Learner = id == "n2"
+	}
+	leader := c.start("n1", 0)
+	learner := c.start("n2", 0, "n1")
+	c.allReady()
+	waitFor(t, "the addresses are recorded", func() bool { return len(learner.sm.Members()) == 2 })
+	c.write("d", "before")
+	learner.waitTitle(t, "before")
+	c.net.isolate("n2", true)
+	c.write("d", "in the snapshot")
+	c.truncate(leader)
+	c.write("d", "after the snapshot")
+	release := learner.sm.setHold()
+	defer release()
+	c.net.isolate("n2", false)
+	learner.waitTitle(t, "in the snapshot")
+	learner.waitRefusal(t, "catches up")
+	release()
+	eventually(t, "it is ready", learner.Ready)
+	learner.wantTitle(t, "after the snapshot")
+}

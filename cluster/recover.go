@@ -80,6 +80,7 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 	if err != nil {
 		return err
 	}
+	p.Snapshots = &recordingSnapshots{SnapshotStore: p.Snapshots, dir: o.DataDir}
 	old := id.record()
 	if old.Diverged != nil && !o.AcceptDiverged {
 		return fmt.Errorf("cluster: recover: this node has diverged: %s; recover from another node, or, "+
@@ -117,6 +118,10 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 		cluster = uuid.NewString()
 	}
 	if p.StateMachine.ClusterID() != cluster { // else an interrupted recovery has applied its entry already
+		err := replaceLostSnapshot(p, id, term, o.Logger)
+		if err != nil && !errors.Is(err, errUnknownVoters) { // the old voters don't matter here
+			return err
+		}
 		if err := checkStartup(p, p.Log, term, o.Logger); err != nil {
 			return err
 		}
@@ -283,9 +288,14 @@ func takeSnapshot(p Parts, c raft.Configuration) error {
 		return fmt.Errorf("take a snapshot: %w", err)
 	}
 	defer taken.Release()
+	return persistSnapshot(taken, p.Snapshots, configurationSpan{From: 1, To: index, Configuration: c}, term)
+}
+
+// persistSnapshot stores a snapshot of the state at the end of a span.
+func persistSnapshot(taken raft.FSMSnapshot, store raft.SnapshotStore, span configurationSpan, term uint64) error {
 	_, trans := raft.NewInmemTransport("") // some snapshot stores need one to encode addresses
 	defer trans.Close()
-	sink, err := p.Snapshots.Create(raft.SnapshotVersionMax, index, term, c, 1, trans)
+	sink, err := store.Create(raft.SnapshotVersionMax, span.To, term, span.Configuration, span.From, trans)
 	if err != nil {
 		return fmt.Errorf("make a snapshot: %w", err)
 	}

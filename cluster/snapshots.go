@@ -9,10 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
@@ -28,7 +30,10 @@ const installLimit = 3
 type snapshots struct {
 	replica *replica
 	log     *raftlog.Log
-	store   raft.SnapshotStore
+	store   *recordingSnapshots
+	gate    *admission.Gate
+	// delivered is guardedState.delivered, once Raft runs.
+	delivered *atomic.Uint64
 	// before is Parts.BeforeSnapshot.
 	before   func() error
 	metrics  *metrics
@@ -36,6 +41,8 @@ type snapshots struct {
 	limit    uint64 // bytes of log at which a snapshot is taken
 	trailing uint64 // bytes of log that are kept after a snapshot
 	sent     sentSnapshots
+
+	upkeepInterval time.Duration
 }
 
 // run takes snapshots until the context ends or Raft stops.
@@ -155,6 +162,8 @@ type guardedState struct {
 	store raft.SnapshotStore
 	log   *raftlog.Log
 	fatal func(error)
+	// delivered is the index of the last entry that Raft has delivered since its start.
+	delivered atomic.Uint64
 
 	mu       sync.Mutex // guards the fields below
 	last     uint64     // index of the last installed snapshot
@@ -163,6 +172,7 @@ type guardedState struct {
 
 // ApplyBatch applies entries that are durable here: see leaderLog.
 func (s *guardedState) ApplyBatch(entries []*raft.Log) []any {
+	s.delivered.Store(entries[len(entries)-1].Index)
 	s.log.AwaitSync(entries[len(entries)-1].Index)
 	return s.StateMachine.ApplyBatch(entries)
 }

@@ -42,11 +42,17 @@ func (g *Group) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := replaceLostSnapshot(g.parts, g.identity, term, g.log); err != nil {
+		return err
+	}
 	if err := checkStartup(g.parts, g.entries, term, g.log); err != nil {
 		return err
 	}
 	if err := g.identity.checkState(g.state.ClusterID()); err != nil {
 		return err
+	}
+	if err := g.snapshots.store.recordNewest(); err != nil { // a node must start on a full disk too
+		g.log.Warn("could not copy the snapshot's configuration; the next snapshot will", "error", err)
 	}
 	hasState, err := g.hasRaftState()
 	if err != nil {
@@ -167,6 +173,7 @@ func (g *Group) startRaft() error {
 	}
 	inbox := newInbox(transport, filter.admit)
 	inbox.askCommit = g.askCommitIfWatched
+	inbox.installBegins = g.reads.installBegins
 	entries := leaderLog{
 		Log:     g.entries,
 		leads:   g.replica.leads,
@@ -177,6 +184,7 @@ func (g *Group) startRaft() error {
 	cache := &logCache{LogStore: entries}
 	state := &guardedState{StateMachine: g.state, store: g.parts.Snapshots, log: g.entries,
 		fatal: g.host.o.Fatal}
+	g.snapshots.delivered = &state.delivered
 	snapshots := guardedSnapshots{SnapshotStore: g.parts.Snapshots, leads: g.replica.leads,
 		diverged: g.check.Diverged, sent: &g.snapshots.sent}
 	r, err := raft.NewRaft(g.raftConfig(), state, cache, g.votes, snapshots, inbox)
@@ -188,6 +196,7 @@ func (g *Group) startRaft() error {
 	g.tasks.run(inbox.run)
 	g.tasks.run(g.leadership.run)
 	g.tasks.run(g.snapshots.run)
+	g.tasks.run(g.snapshots.upkeep)
 	g.tasks.run(g.diskRole.run)
 	g.tasks.run(g.proposals.watchTransfer)
 	g.tasks.run(g.proposals.run)

@@ -50,9 +50,9 @@ func (g *Group) Leader() contract.LeaderInfo {
 // Members returns the members, sorted by id.
 func (g *Group) Members() []contract.Member { return g.roster.members() }
 
-// Ready returns nil if this node can serve: it is a member, it knows and reaches the leader, it has caught up since its
-// start, and it votes or is a learner. Otherwise it returns ErrShutdown, ErrNotReady or ErrNoLeader, wrapped with what
-// it waits for.
+// Ready returns nil if this node can serve: it is a member, it knows and reaches the leader, it has caught up since it
+// was last away, and it votes or is a learner. Otherwise it returns ErrShutdown, ErrNotReady or ErrNoLeader, wrapped
+// with what it waits for.
 func (g *Group) Ready() error {
 	if err := g.fencing.checkMember(); err != nil {
 		return err
@@ -67,6 +67,9 @@ func (g *Group) Ready() error {
 	if err := g.replica.installing(state); err != nil {
 		return err
 	}
+	unreachable := g.reads.port.failingFor(g.o.tuning.unreachableAfter)
+	// A node that was ready and then lost the leader's port reports ErrLeaderUnreachable instead.
+	behind := !g.reads.caughtUp.Load() || !g.reads.catchUp.isDone() && unreachable == nil
 	switch {
 	case state.ClusterID() == "" && g.identity.record().Bootstrapping:
 		return errForming
@@ -77,7 +80,7 @@ func (g *Group) Ready() error {
 		return contract.ErrNoLeader
 	case leader.Self && state.TickTerm() != leader.Term:
 		return fmt.Errorf("%w: the new leader catches up", contract.ErrNotReady)
-	case !leader.Self && !g.reads.caughtUp.Load():
+	case !leader.Self && behind:
 		if err := g.reads.port.failingFor(0); err != nil {
 			return fmt.Errorf("%w: it can't catch up: %v", contract.ErrNotReady, err)
 		}
@@ -89,8 +92,8 @@ func (g *Group) Ready() error {
 		// still replaying the log may find its old vote there.
 		return contract.ErrNoVote
 	}
-	if err := g.reads.port.failingFor(g.o.tuning.unreachableAfter); err != nil {
-		return fmt.Errorf("%w: %v", contract.ErrLeaderUnreachable, err)
+	if unreachable != nil {
+		return fmt.Errorf("%w: %v", contract.ErrLeaderUnreachable, unreachable)
 	}
 	return nil
 }
@@ -134,6 +137,8 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 	note(err)
 	if newest != nil {
 		s.SnapshotIndex, s.SnapshotAge = newest.Index, snapshotAge(newest, now).Seconds()
+	} else if g.snapshots.isLost() {
+		note(fmt.Errorf("%w: the node takes a new one; if this lasts, check its disk and its log", errSnapshotLost))
 	}
 	s.FirstLogIndex, err = g.entries.FirstIndex()
 	note(err)

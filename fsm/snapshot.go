@@ -48,6 +48,21 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	return f.checkpoint()
 }
 
+// SnapshotApplied is Snapshot for a caller other than Raft, who stores the snapshot under the returned position. It
+// may be called at any time.
+func (f *FSM) SnapshotApplied() (_ raft.FSMSnapshot, index, term uint64, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.stopped != nil {
+		return nil, 0, 0, fmt.Errorf("fsm: snapshot: %w", ErrStopped)
+	}
+	snap, err := f.checkpoint()
+	if err != nil {
+		return nil, 0, 0, err
+	}
+	return snap, snap.at.Index, snap.at.Term, nil
+}
+
 // Backup takes a checkpoint for a backup, as Snapshot does. The files in dir belong to the
 // caller, who removes them.
 func (f *FSM) Backup() (dir, clusterID string, at storage.Point, err error) {

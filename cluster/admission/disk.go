@@ -137,3 +137,10 @@ func (g *Gate) Disk() Disk {
 	defer g.mu.Unlock()
 	return g.disk
 }
+
+// NeedsSpace reports whether the disk is low, or was too low for a write after a point in time.
+func (g *Gate) NeedsSpace(since time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.disk.Low || g.diskRefusedAt.After(since)
+}

@@ -38,6 +38,8 @@ const (
 
 // Identity, bootstrap and joining (package cluster).
 const (
+	// configuration.json.tmp is written, and its snapshot not begun.
+	ConfigurationBeforeRename Name = "configuration.rename.before"
 	// identity.json.tmp is written. The old identity counts.
 	IdentityBeforeRename Name = "identity.rename.before"
 	// The file is renamed, and the directory not synced.
@@ -251,7 +253,7 @@ var points = map[Name]kind{
 	BootstrapAfter: plain, FoundingEnd: plain, JoinTakenIn: plain,
 	ProposeBefore: plain, ProposeAnswer: plain, TickBefore: plain, TickAfter: plain,
 	MemberChange: plain, HandOverBefore: plain, HandOverAfter: plain,
-	StartupRestored: plain, StartupDropped: plain,
+	StartupRestored: plain, StartupDropped: plain, ConfigurationBeforeRename: plain,
 	TxnPrepared: plain, TxnCommitted: plain, TxnFinished: plain,
 	PartPrepare: plain, PartCommit: plain, PartFinish: plain,
 	ChunkStage: plain, ChunksStaged: plain, ChunksAssemble: plain,

@@ -1,6 +1,6 @@
 // Package datadir has the layout and the lock of a node's data directory. The server and the offline commands share it.
 // restore.go prepares a directory for a restore, and cleans up after one that fails. owner.go keeps the files
-// accessible for the node's user.
+// accessible for the node's user. damage.go says what to do about a damaged state.
 package datadir
 
 import (

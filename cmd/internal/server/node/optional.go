@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/shards"
@@ -76,3 +78,8 @@ var (
 	_ shards.View        = view{}
 	_ shards.LocalSearch = localSearch{}
 )
+
+// Package cluster replaces a lost snapshot with this.
+var _ interface {
+	SnapshotApplied() (raft.FSMSnapshot, uint64, uint64, error)
+} = (*fsm.FSM)(nil)

@@ -327,7 +327,7 @@ func (s *server) openStorage() (err error) {
 	s.warnOfLowMemory()
 	memory.TuneMalloc(s.config.memoryLimit())
 	if s.store, err = storage.OpenStore(s.dir.State(), options, s.shared); err != nil {
-		return err
+		return s.dir.ExplainDamage(err)
 	}
 	s.governor = memory.Start(int64(s.config.memoryLimit()), s.store, s.cacheBudget(), s.log)
 	return nil

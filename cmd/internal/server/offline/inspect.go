@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/fsm"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/failpoint"
@@ -26,6 +27,8 @@ type Report struct {
 	Collections []reportCollection             `json:"collections"`
 	Options     map[string]storage.OptionValue `json:"storage_options,omitempty"`
 	Replay      *replay                        `json:"replay,omitempty"`
+
+	members []*command.Member
 }
 
 type reportMember struct {
@@ -108,11 +111,17 @@ func inspect(path string, replay bool, replayTo uint64, warnings io.Writer) (_ *
 	}
 	defer func() { err = errors.Join(err, release()) }()
 	r := new(Report)
+	if err := r.readState(db); err != nil {
+		return nil, err
+	}
 	if err := r.readPositions(dir, db.Position(), warnings); err != nil {
 		return nil, err
 	}
-	if err := r.readState(db); err != nil {
-		return nil, err
+	if r.TakeSnapshot {
+		// The snapshot needs every file of the state, and opening it doesn't notice all that are missing.
+		if err := verifyFiles(dir); err != nil {
+			r.Violation = err.Error()
+		}
 	}
 	stats, err := db.Stats()
 	r.Options = stats.Options
@@ -122,6 +131,16 @@ func inspect(path string, replay bool, replayTo uint64, warnings io.Writer) (_ *
 	return r, err
 }
 
+// verifyFiles reads all files of the state.
+func verifyFiles(dir *datadir.Dir) error {
+	live, err := storage.LiveDir(dir.State())
+	if err != nil {
+		return err
+	}
+	_, _, err = storage.VerifyCheckpoint(live, storage.DefaultOptions())
+	return dir.ExplainDamage(err)
+}
+
 // openState opens the state of a stopped node read-only.
 func openState(dir *datadir.Dir, warnings io.Writer) (*storage.DB, func() error, error) {
 	live, err := storage.LiveDir(dir.State())
@@ -129,7 +148,8 @@ func openState(dir *datadir.Dir, warnings io.Writer) (*storage.DB, func() error,
 		return nil, nil, err
 	}
 	if live == "" {
-		return nil, nil, fmt.Errorf("there is no state in %s: the node has never run", dir.State())
+		return nil, nil, fmt.Errorf("there is no state in %s: the node has never run, or its state is lost. A start "+
+			"rebuilds it from the snapshot and the log, or says what to do", dir.State())
 	}
 	options := storage.DefaultOptions()
 	options.ReadOnly = true
@@ -142,7 +162,7 @@ func openState(dir *datadir.Dir, warnings io.Writer) (*storage.DB, func() error,
 	db, err := storage.Open(live, options, shared)
 	if err != nil {
 		shared.Close()
-		return nil, nil, err
+		return nil, nil, dir.ExplainDamage(err)
 	}
 	return db, func() error {
 		defer shared.Close()
@@ -161,7 +181,7 @@ func (r *Report) readPositions(dir *datadir.Dir, at storage.Position, warnings i
 		return err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
-	r.Inspection, err = cluster.Inspect(dir.Node(), at.Index, at.Term, snapshots, log)
+	r.Inspection, err = cluster.InspectWithMembers(dir.Node(), at.Index, at.Term, r.members, snapshots, log)
 	return err
 }
 
@@ -173,11 +193,11 @@ func (r *Report) readState(db *storage.DB) error {
 		return err
 	}
 	defer pinned.Close()
-	members, err := fsm.ReadMembers(pinned)
+	r.members, err = fsm.ReadMembers(pinned)
 	if err != nil {
 		return err
 	}
-	for _, m := range members {
+	for _, m := range r.members {
 		r.Members = append(r.Members, reportMember{m.GetNodeId(), m.GetRaftAddr(), m.GetHttpAddr(), m.GetLearner()})
 	}
 	for after := ""; ; {
@@ -235,6 +255,8 @@ func (r *Report) verdict() string {
 	switch {
 	case r.Violation != "":
 		return "REFUSED: " + r.Violation
+	case r.TakeSnapshot:
+		return "would take a snapshot of the state: " + r.Reason
 	case r.Restore && r.DropLog:
 		return "would drop the log and restore the snapshot: " + r.Reason
 	case r.Restore:

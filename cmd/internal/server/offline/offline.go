@@ -47,7 +47,7 @@ func openParts(dir *datadir.Dir, options storage.Options, logger *slog.Logger) (
 		return n, err
 	}
 	if n.store, err = storage.OpenStore(n.dir.State(), options, n.shared); err != nil {
-		return n, err
+		return n, n.dir.ExplainDamage(err)
 	}
 	if n.snapshots, err = snapshot.NewStore(n.dir.Snapshots(), snapshot.Options{Logger: logger}); err != nil {
 		return n, err

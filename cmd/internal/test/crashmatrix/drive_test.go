@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
+	"path/filepath"
 	"syscall"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
@@ -24,6 +26,8 @@ type drive struct {
 	former int
 	// wipe empties the node's directory while it is down.
 	wipe bool
+	// noSnapshot means that the node dies without a snapshot, so its state can't be replayed then.
+	noSnapshot bool
 	// still pauses the clients until the node is ready again. Otherwise the leader may truncate its log again
 	// and send another snapshot, which repairs whatever the crash broke.
 	still bool
@@ -76,9 +80,11 @@ var (
 	installIntoWiped = drive{name: "install-into-empty", nodes: 3, args: smallLog, wipe: true, kill: killInInstall}
 	installThenMoved = drive{name: "install-then-another-leads", nodes: 3, args: smallLog, still: true, moved: true, kill: killInInstall}
 	installTwice     = drive{name: "recovery", nodes: 3, args: smallLog, still: true, moved: true, kill: killInRecovery}
-	joining          = drive{name: "join", nodes: 3, args: wholeLog, kill: killJoiner}
-	takingIn         = drive{name: "leader-takes-in", nodes: 3, args: wholeLog, kill: killTakingIn}
-	stopping         = drive{name: "leader-stops", nodes: 3, args: wholeLog, kill: killStopping}
+	lostSnapshot     = drive{name: "start-without-snapshot", nodes: 3, args: smallLog, noSnapshot: true,
+		kill: killWithoutSnapshot}
+	joining  = drive{name: "join", nodes: 3, args: wholeLog, kill: killJoiner}
+	takingIn = drive{name: "leader-takes-in", nodes: 3, args: wholeLog, kill: killTakingIn}
+	stopping = drive{name: "leader-stops", nodes: 3, args: wholeLog, kill: killStopping}
 )
 
 // fall waits until the node was killed at the point.
@@ -205,6 +211,25 @@ func (c *crash) away() *proctest.Node {
 		c.resume = c.load.Pause()
 	}
 	return n
+}
+
+// killWithoutSnapshot deletes the snapshot of a follower, which then dies while its start takes another.
+func killWithoutSnapshot(c *crash) *proctest.Node {
+	n := c.Followers()[0]
+	proctest.Eventually(c.t, "the log is truncated", func() error {
+		self, err := n.Self()
+		if err == nil && self.FirstLogIndex <= 1 {
+			return errors.New("it is whole")
+		}
+		return err
+	})
+	n.Stop()
+	if err := os.RemoveAll(filepath.Join(n.Dir, "snapshots")); err != nil {
+		c.t.Fatal(err)
+	}
+	c.arm(n, c.result.point, c.result.hit)
+	n.Start()
+	return c.fall(n, c.result.point)
 }
 
 func killInInstall(c *crash) *proctest.Node {

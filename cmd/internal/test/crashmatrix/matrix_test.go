@@ -199,6 +199,10 @@ var matrix = []row{
 	{point: failpoint.SweepBefore, drive: installTwice, before: failpoint.RestoreCopied},
 	{point: failpoint.SweepBefore, drive: installTwice, before: failpoint.SwapBefore},
 
+	// A snapshot's configuration is recorded, and a lost snapshot is replaced.
+	{point: failpoint.ConfigurationBeforeRename, drive: followerSnapshots},
+	{point: failpoint.PublishBeforeRename, drive: lostSnapshot},
+
 	// Nodes join and stop.
 	{point: failpoint.JoinTakenIn, drive: joining},
 	// The first hit is when the data directory is created.

@@ -55,7 +55,7 @@ func (c *crash) examine(n *proctest.Node) {
 		c.violate("inspect", "the data directory of %s after the crash: %v: %s", n.ID, err, text)
 	default:
 		c.result.plan = i.plan()
-		if !i.Restore { // a state older than the snapshot can't be replayed
+		if !i.Restore && !c.result.drive.noSnapshot { // a state older than the snapshot can't be replayed
 			c.checkReplay(n.ID+" after the crash", i)
 		}
 	}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -118,6 +119,44 @@ func TestGapBetweenStateAndLogIsRefused(t *testing.T) {
 	copyDir(t, filepath.Join(old, "state"), filepath.Join(n.Dir, "state"))
 	removeData(t, n, "snapshots")
 	wantText(t, refusedStart(t, n), "I2")
+}
+
+// I6: the snapshot was deleted, or a part of it. The state is whole, so the node takes another.
+func TestLostSnapshotIsReplaced(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	n, _, written := aged(t, true)
+	for _, pattern := range []string{"snapshots", "snapshots/*/meta.json", "snapshots/*/db/*.sst"} {
+		parts, _ := fs.Glob(os.DirFS(n.Dir), pattern)
+		removeData(t, n, parts...)
+		out, err := runSnipdb(t, "inspect", "--data-dir", n.Dir)
+		if err != nil {
+			t.Errorf("inspect without %s: %v", pattern, err)
+		}
+		wantText(t, out, "would take a snapshot")
+		n.Start()
+		n.WaitReady()
+		readAll(t, n, written)
+		n.Stop()
+		if left := n.Leftovers(); len(left) > 0 {
+			t.Errorf("without %s, the start leaves %v", pattern, left)
+		}
+	}
+}
+
+// Without the snapshot, nothing on this node can replace a part of the state.
+func TestIncompleteStateIsRefusedWithAdvice(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	n, _, _ := aged(t, true)
+	removeData(t, n, "snapshots")
+	for _, pattern := range []string{"state/*/*.sst", "state/*/MANIFEST-*"} {
+		parts, _ := fs.Glob(os.DirFS(n.Dir), pattern)
+		removeData(t, n, parts...)
+		out, _ := runSnipdb(t, "inspect", "--data-dir", n.Dir)
+		wantText(t, out, "restore a backup")
+		wantText(t, refusedStart(t, n), "restore a backup")
+	}
 }
 
 // I3: the state is ahead of the log and of every snapshot: the log was lost.

@@ -1,0 +1,57 @@
+package cluster
+
+import (
+	"sync"
+	"time"
+)
+
+// maxCatchUpLag is how long after learning a commit index a node may apply it, and count as caught up. It isn't 0,
+// because under steady writes a follower never has the newest entry.
+const maxCatchUpLag = 2 * time.Second
+
+// catchUp tracks whether this node has caught up since it was last away: stopped, installing a snapshot, or out of
+// contact with a leader. Lag alone doesn't undo that, or a burst of writes would make all followers unready at once.
+type catchUp struct {
+	// maxSilence is how long a node may go without a successful read round before it counts as away.
+	maxSilence time.Duration
+
+	mu       sync.Mutex // guards the fields below
+	answered time.Time  // when a round last succeeded
+	awayAt   time.Time  // rounds that were sent before this prove nothing
+	done     bool
+}
+
+// restart notes that this node has to catch up again.
+func (c *catchUp) restart() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.awayAt = time.Now()
+	c.done = false
+}
+
+// roundAnswered notes a successful round.
+func (c *catchUp) roundAnswered(r *round) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r.answered.Sub(c.answered) > c.maxSilence {
+		c.done = false
+	}
+	c.answered = r.answered
+}
+
+// roundApplied notes that the index of a round is applied, and reports whether this node has caught up. An old round
+// doesn't count, because any amount may have been written since.
+func (c *catchUp) roundApplied(r *round) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r.sent.After(c.awayAt) && time.Since(r.answered) <= maxCatchUpLag {
+		c.done = true
+	}
+	return c.done
+}
+
+func (c *catchUp) isDone() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.done && time.Since(c.answered) <= c.maxSilence
+}

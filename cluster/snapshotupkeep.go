@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+)
+
+const (
+	// upkeepInterval is how often a node checks whether it needs a snapshot although its log hasn't grown.
+	upkeepInterval = 5 * time.Second
+	// freeSpaceChecks is how many checks apart the snapshots for a low disk are. One isn't enough, because each keeps
+	// the files that the next compactions replace.
+	freeSpaceChecks = 6
+	// snapshotRoom is the bytes that a snapshot needs beyond the flush, for the files that it can't link.
+	snapshotRoom = 4 << 20
+)
+
+// upkeep takes the snapshots that no write will bring about, until the context ends or Raft stops.
+func (s *snapshots) upkeep(ctx context.Context) {
+	var freedAt time.Time
+	for contract.Pause(ctx, s.upkeepInterval) && s.replica.raft.Load().State() != raft.Shutdown {
+		var reason string
+		switch {
+		case s.isLost():
+			reason = errSnapshotLost.Error()
+		case time.Since(freedAt) >= freeSpaceChecks*s.upkeepInterval && s.gate.NeedsSpace(freedAt):
+			// A snapshot flushes the memtables, which frees RocksDB's log. It also truncates the Raft log, and
+			// releases the files that only the old snapshot links.
+			reason = "the data disk is low"
+		default:
+			continue
+		}
+		if disk := s.gate.Disk(); disk.Mark > 0 && disk.Left < snapshotRoom {
+			continue // the flush would fill the disk, and then block
+		}
+		index, err := s.renew(ctx)
+		freedAt = time.Now()
+		switch {
+		case err == nil:
+			s.logger.Info("snapshot taken", "index", index, "reason", reason)
+		case ctx.Err() == nil:
+			s.logger.Warn("snapshot failed; it will be tried again", "reason", reason, "error", err)
+		}
+	}
+}
+
+// isLost reports whether invariant I6 is violated.
+func (s *snapshots) isLost() bool {
+	// The snapshot is read last, because it is stored before the state or the log change.
+	needed, _ := s.replica.state.Applied()
+	first, err := s.log.FirstIndex()
+	if first > 0 {
+		needed = first - 1
+	}
+	if err != nil || needed == 0 {
+		return false
+	}
+	newest, err := newestSnapshot(s.store)
+	return err == nil && (newest == nil || newest.Index < needed)
+}
+
+// renew is like take, but also replaces the snapshot if Raft has not delivered the state's entries since its start.
+func (s *snapshots) renew(ctx context.Context) (index uint64, err error) {
+	state := s.replica.state
+	applied, _ := state.Applied()
+	_, supported := state.(appliedSnapshotter)
+	delivered := s.delivered.Load() >= applied
+	// A snapshot may be ahead of the state by no-ops, or during an install. An older one can't replace it.
+	if delivered || !supported || applied < s.index() {
+		return s.take(ctx)
+	}
+	err = snapshotState(state, s.store, func(index uint64) (configurationSpan, error) {
+		return configurationAt(index, recordedConfiguration(s.store.dir), s.log)
+	})
+	s.metrics.snapshot(err)
+	return s.index(), err
+}
