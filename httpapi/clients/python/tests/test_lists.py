@@ -85,8 +85,10 @@ def test_a_document_that_was_read_gets_the_owner_of_the_collection(db: Any) -> N
         (GUEST, snipdb.Document("", ["text"], owner=doc.owner)),
         (BEN, replace(doc, owner=of_ben.owner)),
         (BEN, replace(doc, owner=doc.owner._replace(id="ben"))),
+        (BEN, replace(doc, owner=doc.owner._make(BEN))),  # as copy.replace does
     ]
-    ids = account.put_many(replace(one, id=str(n)) for n, (_, one) in enumerate(copies))
+    with pytest.warns(RuntimeWarning, match="as a pair"):  # of the copy by asdict
+        ids = account.put_many(replace(one, id=str(n)) for n, (_, one) in enumerate(copies))
     assert [one.owner for one in everybody.get(ids)] == [owner for owner, _ in copies]
     everybody.put_many([replace(doc, id="kept")])
     assert guest.get("kept")

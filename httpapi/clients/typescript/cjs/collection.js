@@ -530,13 +530,14 @@ class Collection {
         return query;
     }
     async delete({ ids, ...options }, misplaced) {
-        (0, conditions_js_1.refuseMisplaced)(misplaced);
+        (0, conditions_js_1.refuseMisplaced)((0, conditions_js_1.withoutUnrelated)(misplaced, this.#transport));
         const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
         if (Boolean(ids) === (0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
         }
-        if (!ids)
-            return await this.#delete(this.#filter(conditions), (0, conditions_js_1.callOptionsOf)(call));
+        if (!ids) {
+            return await this.#delete(this.#filter(conditions), (0, conditions_js_1.callOptionsOf)((0, conditions_js_1.withoutUnrelated)(call, this.#transport)));
+        }
         let deleted = 0;
         for (const query of inURLs((0, values_js_1.idsOf)(ids))) {
             try {

@@ -2,20 +2,35 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.conditionsOf = conditionsOf;
 exports.selects = selects;
+exports.withoutUnrelated = withoutUnrelated;
 exports.callOptionsOf = callOptionsOf;
 exports.refuseMisplaced = refuseMisplaced;
+const restrictions_js_1 = require("./restrictions.js");
 function conditionsOf({ where, owner, createdSince, createdBefore, updatedSince, updatedBefore, ...rest }) {
     return { conditions: { where, owner, createdSince, createdBefore, updatedSince, updatedBefore }, rest };
 }
 function selects(conditions) {
     const given = Object.entries(conditions).filter(([, value]) => value !== undefined && value !== null);
     for (const [name, value] of given) {
+        if (name.endsWith("Since") && value === 0)
+            continue;
         if (!value)
             throw new TypeError(`snipdb: ${name} can't be "${value}"; give it a value, or leave it out`);
     }
-    return given.length > 0;
+    return given.some(([, value]) => value);
 }
 const harmless = ["order", "orderBy", "texts", "vectors", "consistency", "partial", "onMissingShards"];
+const accepted = ["timeout", "signal", ...harmless];
+function withoutUnrelated(options, warner) {
+    const kept = [];
+    for (const [name, value] of Object.entries(options ?? {})) {
+        if (value === undefined || accepted.includes(name) || (0, restrictions_js_1.restricts)(name, value))
+            kept.push([name, value]);
+        else
+            warner.warnOnce(`delete has no option "${name}", and ignores it`);
+    }
+    return Object.fromEntries(kept);
+}
 function callOptionsOf({ timeout, signal, ...others }) {
     for (const [name, value] of Object.entries(others)) {
         if (value === undefined || harmless.includes(name))
@@ -27,7 +42,7 @@ function callOptionsOf({ timeout, signal, ...others }) {
 }
 function refuseMisplaced(argument) {
     for (const [name, value] of Object.entries(argument ?? {})) {
-        if (value === undefined || ["timeout", "signal", ...harmless].includes(name))
+        if (value === undefined || accepted.includes(name))
             continue;
         throw new TypeError(`snipdb: this call takes one object, so "${name}" can't be in a second argument`);
     }

@@ -14,6 +14,8 @@ const maxPartBytes = 1_900_000;
 const encoder = new TextEncoder();
 const copyWarning = "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
     'as a pair, such as owner: ["user", "ben"]';
+const changedOwnerWarning = "a copy whose owner was changed is stored under that owner, and not under the owner of this collection. To confirm " +
+    'that, name it as a pair, such as owner: ["user", "ben"]';
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
     const id = (0, values_js_1.idOf)(givenID ?? (0, ids_js_1.newID)());
@@ -55,18 +57,21 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
 const omitsVectors = ({ snippets = [], vector, vectors }) => !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
 exports.omitsVectors = omitsVectors;
 const readOwners = new WeakMap();
-function storedOwner({ owner, updatedAt, snippetCount }, ofCollection, warner) {
+const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
+function storedOwner({ owner, originalOwner, updatedAt, snippetCount }, ofCollection, warner) {
     const given = ownerOf(owner);
     if (!given || !ofCollection)
         return given ?? ofCollection;
+    if (keyOf(given) === keyOf(ofCollection))
+        return given;
     const read = updatedAt && readOwners.get(updatedAt);
     if (read)
-        return read.owner === owner && read.json === JSON.stringify(owner) ? ofCollection : given;
+        return read.owner === owner && read.key === keyOf(given) ? ofCollection : given;
     if (snippetCount === undefined || Array.isArray(owner))
         return given;
-    if (given.type !== ofCollection.type || given.id !== ofCollection.id)
-        warner?.warnOnce(copyWarning);
-    return ofCollection;
+    const changed = originalOwner !== undefined && originalOwner !== keyOf(given);
+    warner?.warnOnce(changed ? changedOwnerWarning : copyWarning);
+    return changed ? given : ofCollection;
 }
 function fromJSON(json) {
     const shown = {};
@@ -81,8 +86,10 @@ function fromJSON(json) {
             shown[camel(name)] = value;
     }
     const { updatedAt, owner, snippetCount } = shown;
-    if (updatedAt && snippetCount !== undefined)
-        readOwners.set(updatedAt, { owner, json: JSON.stringify(owner) });
+    if (updatedAt && snippetCount !== undefined) {
+        shown["originalOwner"] = keyOf(owner);
+        readOwners.set(updatedAt, { owner, key: keyOf(owner) });
+    }
     return shown;
 }
 function documentOf(json) {
@@ -94,7 +101,8 @@ const contentOf = (snippets) => snippets.map(({ content }) => content).join("\n\
 const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
 function toJSON(options) {
     const snake = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-    return Object.fromEntries(Object.entries(options).map(([name, value]) => [snake(name), (0, values_js_1.jsonOf)(value, name)]));
+    const sent = Object.entries(options).filter(([name]) => name !== "originalOwner");
+    return Object.fromEntries(sent.map(([name, value]) => [snake(name), (0, values_js_1.jsonOf)(value, name)]));
 }
 const filterOf = (where) => JSON.stringify((0, values_js_1.jsonOf)(where, "where", { filter: true }));
 exports.filterOf = filterOf;

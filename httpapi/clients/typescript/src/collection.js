@@ -1,5 +1,5 @@
 import { operationsOf } from "./batch.js";
-import { callOptionsOf, conditionsOf, refuseMisplaced, selects } from "./conditions.js";
+import { callOptionsOf, conditionsOf, refuseMisplaced, selects, withoutUnrelated } from "./conditions.js";
 import { documentOf, filterOf, fromJSON, inputOf, merge, omitsVectors, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
@@ -762,12 +762,14 @@ export class Collection {
    * @param {unknown} [misplaced]
    */
   async delete({ ids, ...options }, misplaced) {
-    refuseMisplaced(misplaced);
+    refuseMisplaced(withoutUnrelated(misplaced, this.#transport));
     const { conditions, rest: call } = conditionsOf(options);
     if (Boolean(ids) === selects(conditions)) {
       throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
     }
-    if (!ids) return await this.#delete(this.#filter(conditions), callOptionsOf(call));
+    if (!ids) {
+      return await this.#delete(this.#filter(conditions), callOptionsOf(withoutUnrelated(call, this.#transport)));
+    }
     let deleted = 0;
     for (const query of inURLs(idsOf(ids))) {
       try {

@@ -12,6 +12,9 @@ const encoder = new TextEncoder();
 const copyWarning =
   "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
   'as a pair, such as owner: ["user", "ben"]';
+const changedOwnerWarning =
+  "a copy whose owner was changed is stored under that owner, and not under the owner of this collection. To confirm " +
+  'that, name it as a pair, such as owner: ["user", "ben"]';
 
 // The read-only fields of a document.
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
@@ -72,31 +75,37 @@ export const omitsVectors = ({ snippets = [], vector, vectors }) =>
   !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
 
 /**
- * The owner with which each document was read: the object, and its JSON at that time. The key is the document's
- * `updatedAt`, because a copy such as `{ ...doc, title }` shares that object.
+ * The owner with which each document was read: the object, and its key at that time. Unlike `originalOwner`, this
+ * shows whether a program has named the same owner again. It is found by the document's `updatedAt`, because a copy
+ * such as `{ ...doc, title }` shares that object.
  *
- * @type {WeakMap<Date, { owner: Owner | undefined, json: string | undefined }>}
+ * @type {WeakMap<Date, { owner: Owner | undefined, key: string }>}
  */
 const readOwners = new WeakMap();
+
+/** @param {Owner | undefined} owner */
+const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
 
 /**
  * Returns the owner under which a document is stored: the one that the program has given it, else the collection's,
  * else the one with which it was read.
  *
- * @param {{ owner?: OwnerInput, updatedAt?: Date, snippetCount?: number }} doc
+ * @param {{ owner?: OwnerInput, originalOwner?: string, updatedAt?: Date, snippetCount?: number }} doc
  * @param {Owner | undefined} ofCollection
  * @param {Warner} [warner]
  */
-function storedOwner({ owner, updatedAt, snippetCount }, ofCollection, warner) {
+function storedOwner({ owner, originalOwner, updatedAt, snippetCount }, ofCollection, warner) {
   const given = ownerOf(owner);
   if (!given || !ofCollection) return given ?? ofCollection;
+  if (keyOf(given) === keyOf(ofCollection)) return given;
   const read = updatedAt && readOwners.get(updatedAt);
-  if (read) return read.owner === owner && read.json === JSON.stringify(owner) ? ofCollection : given;
+  if (read) return read.owner === owner && read.key === keyOf(given) ? ofCollection : given;
   // Only a document that was read has a snippetCount, and no owner is read as a pair.
   if (snippetCount === undefined || Array.isArray(owner)) return given;
-  // This is a deep copy, as from JSON, which doesn't show whether its owner was changed.
-  if (given.type !== ofCollection.type || given.id !== ofCollection.id) warner?.warnOnce(copyWarning);
-  return ofCollection;
+  // This is a deep copy, as from JSON. One that an older client has saved doesn't show whether its owner was changed.
+  const changed = originalOwner !== undefined && originalOwner !== keyOf(given);
+  warner?.warnOnce(changed ? changedOwnerWarning : copyWarning);
+  return changed ? given : ofCollection;
 }
 
 /**
@@ -115,7 +124,11 @@ export function fromJSON(json) {
     else shown[camel(name)] = value;
   }
   const { updatedAt, owner, snippetCount } = shown;
-  if (updatedAt && snippetCount !== undefined) readOwners.set(updatedAt, { owner, json: JSON.stringify(owner) });
+  if (updatedAt && snippetCount !== undefined) {
+    // A string, because a clone would keep sharing an object with `owner`, and so follow its changes.
+    shown["originalOwner"] = keyOf(owner);
+    readOwners.set(updatedAt, { owner, key: keyOf(owner) });
+  }
   return shown;
 }
 
@@ -143,7 +156,8 @@ const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase(
  */
 export function toJSON(options) {
   const snake = (/** @type {string} */ name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-  return Object.fromEntries(Object.entries(options).map(([name, value]) => [snake(name), jsonOf(value, name)]));
+  const sent = Object.entries(options).filter(([name]) => name !== "originalOwner"); // only this client knows it
+  return Object.fromEntries(sent.map(([name, value]) => [snake(name), jsonOf(value, name)]));
 }
 
 /**

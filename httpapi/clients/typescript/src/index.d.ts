@@ -316,6 +316,8 @@ export interface Stored<Meta extends object = Record<string, unknown>> {
   title: string;
   metadata: Meta;
   owner?: Owner;
+  /** Lets `put` tell whether the `owner` of a copy was changed. It is never sent. */
+  originalOwner?: string;
   createdAt: Date;
   updatedAt: Date;
   expiresAt?: Date;

@@ -1,6 +1,7 @@
 // Pages, orders, conditions on time, changes by filter, and documents that go to another owner, with real nodes.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
 import test from "node:test";
 import { Snipdb } from "snipdb";
 
@@ -84,7 +85,8 @@ withDocuments("a named owner is never replaced silently", 1, async (guest, t) =>
   await account.put(doc);
   await account.put(structuredClone(await account.get(0)));
   assert.equal(warn.mock.callCount(), 0);
-  assert.equal((await account.put({ ...structuredClone(doc), owner })).owner.id, "ana");
+  const savedByAnOlderClient = { ...structuredClone(doc), originalOwner: undefined };
+  assert.equal((await account.put({ ...savedByAnOlderClient, owner })).owner.id, "ana");
   assert.match(warn.mock.calls[0].arguments[0], /as a pair/);
   assert.equal((await account.put({ ...doc, updatedAt: undefined })).owner.id, "ana");
 });
@@ -96,6 +98,45 @@ withDocuments("a write by filter ignores no unknown condition", 1, async (notes)
   }
   await assert.rejects(notes.updateMany({ where, ids: ["other"], metadata: { n: 1 } }), /no option "ids"/);
   assert.equal(await notes.delete({ where, order: "id", texts: false, limit: undefined, timeout: 60_000 }), 1);
+});
+
+withDocuments("a deep copy whose owner was changed goes to that owner", 1, async ({ name, owner }, t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const guest = new Snipdb({ endpoints }).collection(name, { owner });
+  const ben = { type: "user", id: "ben" };
+  const doc = await guest.get(0);
+  const changed = structuredClone(doc);
+  changed.owner.id = "ben";
+  const ownerless = await guest.forOwner(undefined).put({ id: 0, content: "template" });
+  const clones = [structuredClone(doc), JSON.parse(JSON.stringify(doc)), structuredClone(ownerless)];
+  for (const clone of [changed, ...clones.map((one) => ({ ...one, owner: ben }))]) {
+    const copy = { ...clone, content: "about Ben", revision: undefined };
+    assert.deepEqual((await guest.put(copy)).owner, ben);
+    await guest.putMany([copy]);
+    await guest.batch([{ ...copy, op: "put" }]);
+  }
+  assert.deepEqual(await guest.get(0), doc);
+  assert.match(warn.mock.calls[0].arguments[0], /owner was changed/);
+  await guest.update(0, ({ title, originalOwner }) => ({ title, originalOwner })); // a node would refuse the field
+});
+
+withDocuments("a deletion ignores only options that can't restrict it", 40, async (notes, t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const { refused, ignored } = JSON.parse(readFileSync(new URL("../../option-names.json", import.meta.url), "utf8"));
+  const where = { n: 39 };
+  for (const name of refused) {
+    await assert.rejects(notes.delete({ where, [name]: true }), /no option/, name);
+    await assert.rejects(notes.delete({ where }, { [name]: true }), /one object/, name);
+  }
+  await assert.rejects(notes.delete({ where, confirm: false }), /no option/);
+  await assert.rejects(notes.delete({ updatedSince: 0 }), /which documents/);
+  await assert.rejects(notes.delete({ where, updatedBefore: 0 }), TypeError);
+  await assert.rejects(notes.updateMany({ where, metadata: {}, title: "New" }), /no option/);
+  for (const [n, name] of ignored.entries()) {
+    assert.equal(await notes.delete({ where: { n }, [name]: "text" }, { [name]: "text" }), 1, name);
+    assert.match(warn.mock.calls[n].arguments[0], new RegExp(name));
+  }
+  assert.equal(await notes.delete({ where, updatedSince: 0, confirm: true }), 1);
 });
 
 withDocuments("a deletion that fails halfway says so", 1001, async ({ name }) => {

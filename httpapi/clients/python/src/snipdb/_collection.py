@@ -37,6 +37,7 @@ from ._data import (
     hits,
     is_one_id,
     named_owner,
+    owner_is_in_doubt,
     owner_json,
     owner_of,
     snippets,
@@ -98,6 +99,11 @@ PARTS_WARNING = (
 LOST_VECTORS_WARNING = (
     'documents that had vectors are stored in "{}" without them, and it has no embedder. Before you delete the '
     "originals, read them with vectors=True and put them again"
+)
+
+COPY_WARNING = (
+    "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it as "
+    'a pair, such as owner=("user", "ben")'
 )
 
 OTHER_OWNER_WARNING = (
@@ -1081,7 +1087,7 @@ class Calls(FactCalls):
                 "title": source.title,
                 "metadata": source.metadata,
                 "vectors": source.vectors,
-                "owner": named_owner(source) if self.owner else source.owner,
+                "owner": self._owner_of_copy(source),
                 "created_at": source.created_at,
                 "expires_at": source.expires_at,
             }
@@ -1104,6 +1110,13 @@ class Calls(FactCalls):
             return id, to_json({"id": id, **self._input(fields.pop("text", []), **fields)})
         except (TypeError, ValueError) as error:
             raise type(error)(f"document {id!r}: {error}") from None
+
+    def _owner_of_copy(self, doc: Document) -> Owner | None:
+        if not self.owner:
+            return doc.owner
+        if doc.owner != self.owner and owner_is_in_doubt(doc):
+            self._cluster.warn_once(COPY_WARNING)
+        return named_owner(doc)
 
     def _export_line(self, id: str, fields: dict[str, Any]) -> bytes:
         if self.owner:

@@ -339,8 +339,10 @@ class _ReadOwner(Owner):
     def __repr__(self) -> str:
         return repr(Owner(*self))
 
-    def _replace(self, **changes: str) -> Owner:  # type: ignore[override]
-        return Owner(*self)._replace(**changes)
+    @classmethod
+    def _make(cls, iterable: Iterable[str]) -> Owner:  # type: ignore[override]
+        """Make an owner that the program has named. _replace and copy.replace call this too."""
+        return Owner(*iterable)
 
 
 def _read_owner(raw: Mapping[str, Any], *times: datetime | None) -> Owner | None:
@@ -357,6 +359,14 @@ def named_owner(doc: Document) -> Owner | None:
         return doc.owner
     as_read = not doc.owner.times or any(time is doc.created_at or time is doc.updated_at for time in doc.owner.times)
     return None if as_read else doc.owner
+
+
+def owner_is_in_doubt(doc: Document) -> bool:
+    """Report whether an owner that counts as read may have been taken from another Document."""
+    if not isinstance(doc.owner, _ReadOwner) or named_owner(doc):
+        return False
+    pairs = zip(doc.owner.times, (doc.created_at, doc.updated_at), strict=False)
+    return not doc.owner.times or any(time is not None and time is not read for read, time in pairs)
 
 
 def _time(text: str | None) -> datetime | None:
