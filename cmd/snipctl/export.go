@@ -41,17 +41,21 @@ func (f *filterFlags) addTimes(cmd *cobra.Command) {
 	flags.TimeVar(&f.UpdatedBefore, "updated-before", time.Time{}, formats, "only documents changed before this time")
 }
 
-// refuseEmpty is for a change or deletion. It refuses a flag whose value a client.Filter takes for no condition, such
-// as that of an unset variable, because the command would then cover too many documents.
-func (f *filterFlags) refuseEmpty(cmd *cobra.Command) error {
+// checkEmpty is for a change or deletion. It refuses a flag whose value a client.Filter takes for no condition, such
+// as that of an unset variable, because the command would then cover too many documents. An empty --filter beside an
+// owner only gets a warning, because released scripts select all of an owner's documents that way.
+func (f *filterFlags) checkEmpty(cmd *cobra.Command, warn func(string)) error {
 	for name, empty := range map[string]bool{
-		"filter":         f.Match == "",
+		"filter":         f.Match == "" && len(f.owner) == 0,
 		"created-before": f.CreatedBefore.IsZero(),
 		"updated-before": f.UpdatedBefore.IsZero(),
 	} {
 		if empty && cmd.Flags().Changed(name) {
 			return usagef("--%s is empty or zero: give it a value, or leave it out", name)
 		}
+	}
+	if f.Match == "" && cmd.Flags().Changed("filter") {
+		warn("--filter is empty, so it excludes none of the owner's documents")
 	}
 	return nil
 }

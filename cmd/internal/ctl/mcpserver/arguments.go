@@ -41,9 +41,11 @@ func argumentKey(name string) string {
 	return strings.NewReplacer("_", "", "-", "", " ", "").Replace(strings.ToLower(name))
 }
 
-// decodeArguments decodes the arguments of a tool call into the struct that schema describes. It returns the names that
+// decodeArguments decodes the arguments of a tool call into the struct that schema describes. It returns those that
 // the tool doesn't have.
-func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, into any) (ignored []string, err error) {
+func decodeArguments(
+	raw json.RawMessage, schema *jsonschema.Schema, into any,
+) (ignored map[string]json.RawMessage, err error) {
 	var given map[string]json.RawMessage
 	if !isAbsent(raw) {
 		// The whole object may come as a JSON string.
@@ -60,6 +62,7 @@ func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, into any) (
 		// An unknown argument may be a flag, whose presence alone has a meaning.
 		return string(value) == "null" || isKnown && isAbsent(value)
 	})
+	ignored = map[string]json.RawMessage{}
 	converted := map[string]any{}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		key := argumentKey(name)
@@ -72,7 +75,7 @@ func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, into any) (
 			})
 		}
 		if i < 0 {
-			ignored = append(ignored, name)
+			ignored[name] = given[name]
 			continue
 		}
 		value, err := convert(given[name], schema.Properties[known[i]].Type)

@@ -3,6 +3,8 @@ package mcpserver
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,7 +36,7 @@ func TestArgumentsAreTakenAsModelsSendThem(t *testing.T) {
 		var into map[string]any
 		ignored, err := decodeArguments(json.RawMessage(arguments), schema, &into)
 		encoded, _ := json.Marshal(into)
-		got := fmt.Sprint(string(encoded), " ", ignored)
+		got := fmt.Sprint(string(encoded), " ", slices.Sorted(maps.Keys(ignored)))
 		if err != nil {
 			got = err.Error()
 		}

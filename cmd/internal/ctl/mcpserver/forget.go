@@ -25,7 +25,7 @@ type forgetOutput struct {
 }
 
 func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forgetOutput, error) {
-	if len(c.unknown) > 0 {
+	if len(c.restrictions) > 0 {
 		return nil, c.refuseUnknown("delete these memories for good")
 	}
 	owner, err := m.ownerOr(in.Owner)

@@ -53,9 +53,9 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 	}
 	request := wire.RememberInput{
 		Text: in.Text, Replaces: idList(in.Replaces), Title: in.Title, Tags: splitCommas(in.Tags), Metadata: metadata,
-		Days: in.Days, ID: in.ID, IfAbsent: len(c.unknown) > 0,
+		Days: in.Days, ID: in.ID, IfAbsent: len(c.restrictions) > 0,
 	}
-	if len(c.unknown) > 0 && in.Days > 0 && len(request.Replaces) > 0 {
+	if len(c.restrictions) > 0 && in.Days > 0 && len(request.Replaces) > 0 {
 		return nil, c.refuseUnknown("delete the replaced memories when the new one expires")
 	}
 	var remarks notes

@@ -5,6 +5,7 @@
 //   - server.go has the transports: standard input and output, and HTTP.
 //   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
 //   - arguments.go converts what a model sends to a tool's input.
+//   - restrictions.go says which unknown arguments a deletion or an overwrite must not ignore.
 //   - owners.go finds the memory that an id and an owner name.
 //
 // # A new field of a document

@@ -211,8 +211,9 @@ func factsUnknownArguments(m memoryTest) {
 	a.isRefused("remember", toolInput{"text": "Off", "replaces": "journal", "days": 1, "dry_run": true}, "dry_run")
 	a.has("Monday")
 	a.stores(toolInput{"id": "journal", "content": "Tuesday", "append": nil, "tag": ""}, "overwritten")
+	a.stores(toolInput{"id": "journal", "text": "Thursday", "reason": "late"}, "overwritten", "ignored: reason")
 	next := a.stores(toolInput{"text": "Friday", "replaces": "journal", "why": "late"}, "ignored: why")
-	a.must("forget", toolInput{"id": next, "dry_run": nil})
+	a.must("forget", toolInput{"id": next, "dry_run": nil, "reason": "done", "confirm": true}, "ignored: confirm")
 	a.has()
 }
 

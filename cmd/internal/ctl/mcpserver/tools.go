@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -44,15 +45,15 @@ type memories struct {
 type caller struct {
 	client *client.Client
 	token  string
-	// unknown has the names of the call's arguments that the tool doesn't have.
-	unknown []string
+	// restrictions names the call's unknown arguments that may have been meant to restrict what it destroys.
+	restrictions []string
 }
 
 // refuseUnknown returns the error of a call that would destroy text. An unknown argument such as dry_run or append may
 // have been meant to prevent just that.
 func (c caller) refuseUnknown(effect string) error {
 	return fmt.Errorf("nothing was changed, because these arguments are unknown: %.200s. "+
-		"Without them, the call would %s", strings.Join(c.unknown, ", "), effect)
+		"Without them, the call would %s", strings.Join(c.restrictions, ", "), effect)
 }
 
 // server returns an MCP server with the tools.
@@ -166,10 +167,11 @@ func addTool[In any, Out output](
 			return nil, err
 		}
 		c := m.callerOf(r)
-		c.unknown = ignored
+		c.restrictions = restrictions(ignored)
 		out, err := call(ctx, c, in)
 		if err == nil && len(ignored) > 0 {
-			out.note(fmt.Sprintf("unknown arguments were ignored: %.200s", strings.Join(ignored, ", ")))
+			names := slices.Sorted(maps.Keys(ignored))
+			out.note(fmt.Sprintf("unknown arguments were ignored: %.200s", strings.Join(names, ", ")))
 		}
 		return out, err
 	}
