@@ -1,0 +1,40 @@
+// Package grown runs the tests of the Python program in this folder, which is make bench-grown.
+//
+//   - grown.py reads the arguments, and runs the steps of steps.py.
+//   - run.py owns a step's processes and files, and table.py measures its parts.
+//   - process.py watches a process, and node.py talks to a node.
+//   - data.py makes documents and queries from the pieces of texts.py.
+package grown
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/apitest"
+)
+
+func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
+
+//test:e2e
+func TestASmallNodeTakesMoreDataThanMemory(t *testing.T) { pytest(t, "test_small_node.py") }
+
+//test:clients
+func TestTheGrownBenchmarkNoticesFailures(t *testing.T) { pytest(t, "test_failures.py") }
+
+func pytest(t *testing.T, file string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("starts real nodes")
+	}
+	python := apitest.Python(t, "../../../../../httpapi/clients/python/requirements-dev.txt", "make bench-grown")
+	cmd := exec.CommandContext(t.Context(), python, "-B", "-m", "pytest", "-qs", "-p", "no:cacheprovider", file)
+	cmd.Env = append(os.Environ(),
+		"SNIPDB_PROGRAM="+proctest.Binary(t, "snipdb"), "SNIPCTL_PROGRAM="+proctest.Binary(t, "snipctl"))
+	output, err := cmd.CombinedOutput()
+	t.Logf("%s", output)
+	if err != nil {
+		t.Fatalf("pytest: %v", err)
+	}
+}
