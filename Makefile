@@ -25,7 +25,7 @@ CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
 
 # The last released version: the newest tag, or this commit as long as there is no tag. A cluster must be able to
 # upgrade from it, and its golden files must not change.
-LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),e9a9273)
+LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),83f7802)
 
 # In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
 # other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.
@@ -147,6 +147,7 @@ HARNESSES := ./cmd/internal/test
 E2E       := $(HARNESSES)/e2e
 COZO      := $(HARNESSES)/compare/postgres/cozo
 SEARCH    := $(HARNESSES)/compare/search
+GROWN     := $(HARNESSES)/compare/grown
 
 # A directive such as //test:shards gives a test its step: see $(HARNESSES)/steps. TESTS selects those of the current
 # target. Its pattern would fill a screen, so the commands with it aren't echoed.
@@ -219,7 +220,7 @@ lint-vuln:
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:
-	@set -e; for folder in $(abspath httpapi/clients/python* httpapi/qdrant/tests $(COZO) $(SEARCH)); do \
+	@set -e; for folder in $(abspath httpapi/clients/python* httpapi/qdrant/tests $(COZO) $(SEARCH) $(GROWN)); do \
 		cd $$folder; \
 		tools=requirements-dev.txt; [ -e $$tools ] || tools=$(CURDIR)/httpapi/clients/python/$$tools; \
 		if ! python=$$($(CURDIR)/httpapi/clients/python/venv.sh $$tools); then \
@@ -366,6 +367,14 @@ bench-quality: $(if $(WITH),,build) ## how well searches rank public data sets; 
 bench-models: $(if $(WITH),,build) ## the memory that a node takes with each model
 	@$(PYTHON) $(SEARCH)/models.py '$(MEASURED)'
 
+# The snipctl beside the measured server, or else that of these sources.
+MEASURED_SNIPCTL = $(if $(WITH),$(wildcard $(dir $(MEASURED))snipctl))
+
+bench-grown: $(if $(WITH),$(if $(MEASURED_SNIPCTL),,build-snipctl),build) ## what operating a large node costs; SIZE=1000000 STEPS="small purge"
+	@TMPDIR="$${TMPDIR:-/var/tmp}" $(PYTHON) -B $(GROWN)/grown.py '$(MEASURED)' '$(or $(MEASURED_SNIPCTL),bin/snipctl)' \
+		$(or $(SIZE),100000) $(STEPS) --flags='$(FLAGS)' $(if $(TEXTS),--texts='$(TEXTS)') $(if $(KEEP),--keep='$(KEEP)') \
+		$(if $(MEMORY),--small-memory='$(MEMORY)')
+
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
 	SNIPDB_COMPARE='$(or $(WITH),etcd)' $(COMPARE) -bench '^BenchmarkCompareWrites$$'
 
@@ -383,3 +392,4 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 .PHONY: manual proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards
+.PHONY: bench-grown

@@ -177,12 +177,12 @@ func TestManyValuesAndManyDocuments(t *testing.T) {
 	})
 }
 
-// A shard of the last release without created_before and order_by would ignore them, and lose all its documents.
+// A shard of a release without created_before and order_by would ignore them, and lose all its documents.
 //
 //test:shards
 func TestAnOldShardIgnoresNoCondition(t *testing.T) {
 	skipIfShort(t)
-	released := proctest.Release(t, "e9a9273")
+	released := proctest.Release(t, fifthRelease)
 	t.Parallel()
 	mixed := startRelease(t, released)
 	old, current := mixed.Nodes[0], mixed.AddShard("b", 1)[0]
@@ -209,7 +209,7 @@ func TestAnOldShardIgnoresNoCondition(t *testing.T) {
 // The new node finds the documents itself, and sends the leader only their ids.
 func TestADeletionByAgeThroughAnOldLeader(t *testing.T) {
 	skipIfShort(t)
-	released := proctest.Release(t, "e9a9273")
+	released := proctest.Release(t, fifthRelease)
 	t.Parallel()
 	mixed := startRelease(t, released)
 	follower := mixed.AddNode("n2")

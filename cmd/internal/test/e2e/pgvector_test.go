@@ -112,7 +112,7 @@ func TestMovingFromPgvector(t *testing.T) {
 //test:upgrade
 func TestUpgradeOfASyncedPgvectorTable(t *testing.T) {
 	skipIfShort(t)
-	released := proctest.ReleasedProgram(t, "snipctl", "e9a9273")
+	released := proctest.ReleasedProgram(t, "snipctl", fifthRelease)
 	options := newModelServer(t).cluster("local", "--default-embedder", "local")
 	options.Nodes = 1
 	n := proctest.Start(t, options).Nodes[0]

@@ -12,12 +12,13 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// The releases before the last one. Their clients and their data keep working, but their nodes don't fit into a cluster
-// with these sources.
+// The releases before the last one. Their clients and their data keep working, but their nodes needn't fit into a
+// cluster with these sources.
 const (
 	firstRelease  = "bb483d4"
 	secondRelease = "8bf4aba"
 	thirdRelease  = "f7ad437"
+	fifthRelease  = "e9a9273"
 )
 
 // startRelease starts a cluster of one node that runs the given server. Nodes that are added run these sources.

@@ -13,11 +13,12 @@ import (
 )
 
 // The text index isn't replicated state, but it travels in snapshots, and a node that goes back finds it on its disk.
+// The old release here is the last one with another format of that index.
 //
 //test:upgrade
-func TestUpgradeKeepsTheTextIndexReadableForTheLastRelease(t *testing.T) {
+func TestUpgradeKeepsTheTextIndexReadableForAnOlderRelease(t *testing.T) {
 	skipIfShort(t)
-	old, next := proctest.Released(t), proctest.Binary(t, "snipdb")
+	old, next := proctest.Release(t, fifthRelease), proctest.Binary(t, "snipdb")
 	t.Parallel()
 	c := proctest.Start(t, proctest.Options{
 		Args: []string{"--trailing-log-bytes", "16KiB"},
