@@ -1,8 +1,6 @@
 package storage
 
 import (
-	"maps"
-
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 )
 
@@ -58,7 +56,9 @@ func (st *Store) SetMemoryLimits(l MemoryLimits) error {
 	}
 	st.memoryLimits = &l
 	blocks := scaled(int64(r.value("block_cache_bytes", -1).num), l.CacheShare, minBlockCacheBytes)
-	memtables := scaled(int64(r.value("write_buffer_manager_bytes", -1).num), l.CacheShare, minMemtableBytes)
+	// Memtables shrink last, because smaller ones make more files to compact.
+	memtableShare := min(2*l.CacheShare, 1)
+	memtables := scaled(int64(r.value("write_buffer_manager_bytes", -1).num), memtableShare, minMemtableBytes)
 	st.shared.resize(blocks, memtables)
 	db, release := st.DB()
 	defer release()
@@ -85,12 +85,10 @@ func (l MemoryLimits) applyTo(o Options) Options {
 
 func (db *DB) resize(l MemoryLimits) {
 	o := l.applyTo(db.opts)
-	effective := maps.Clone(*db.effective.Load())
-	resized := o.Effective()
-	for _, name := range []string{"memory_bytes", "block_cache_bytes", "write_buffer_manager_bytes", "vector_bytes"} {
-		effective[name] = resized[name]
+	effective := o.Effective()
+	if before := db.effective.Swap(&effective); (*before)["memory_bytes"] != effective["memory_bytes"] {
+		db.resizeMemtables(o)
 	}
-	db.effective.Store(&effective)
 	db.hitRows.SetLimit(scaled(o.RowCacheBytes(), l.CacheShare, 0))
 	db.words.SetLimits(textindex.Limits{
 		CacheBytes: scaled(o.postingsBytes(), l.CacheShare, 0),
@@ -98,6 +96,17 @@ func (db *DB) resize(l MemoryLimits) {
 	})
 	db.vectors.SetLimit(scaled(o.vectorBytes(), l.IndexShare, 0), l.CacheShare)
 	db.filters.SetLimit(scaled(o.filterBytes(), l.IndexShare, 0))
+}
+
+// resizeMemtables gives each column family the size of memtables that suits a new budget.
+func (db *DB) resizeMemtables(o Options) {
+	const name = "write_buffer_size"
+	r, _ := o.resolve() // SetMemoryLimits has checked them
+	for cf, family := range db.n.families {
+		if err := db.n.db.SetOptionsCF(family.h, []string{name}, []string{r.value(name, cf).rocks}); err != nil {
+			db.log.Warn("can't resize the memtables", "component", "storage", "family", familyName(cf), "err", err)
+		}
+	}
 }
 
 // scaled returns a share of a limit. The floor doesn't raise a limit that is below it.

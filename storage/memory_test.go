@@ -61,7 +61,10 @@ func TestAnInstalledDatabaseKeepsTheMemoryLimits(t *testing.T) {
 
 // A merge of segments writes more than all memtables of a small node hold.
 func TestABusyColumnFamilyDoesNotFlushTheOthers(t *testing.T) {
-	db := openDB(t, t.TempDir(), Options{MemoryBytes: minMemoryBytes})
+	st := openStore(t, t.TempDir(), Options{})
+	must(t, st.SetMemoryLimits(MemoryLimits{MemoryBytes: minMemoryBytes, CacheShare: 0.5}))
+	db, release := st.DB()
+	defer release()
 	embed(t, db, "c", 1, 1, 4)
 	for i := range 40 {
 		putWords(t, db, map[string][]byte{wordsKey(9, fmt.Sprint(i)): make([]byte, mib)})

@@ -23,11 +23,17 @@ const (
 	wasteShare = 5
 	// urgency is the factor by which that threshold drops when the disk is close to its low-water mark.
 	urgency = 10
+	// Each flush with vectors leaves a blob file, however few they are. The files are merged when there are
+	// spareBlobFiles more than their bytes would fill at smallBlobFileBytes each.
+	spareBlobFiles     = 256
+	smallBlobFileBytes = 8 * mib
 )
 
-// Reclaim compacts the live database if deleted data takes much of its files. That may take minutes. snapshot is the
-// size of the newest Raft snapshot in bytes. again tells the caller to take a new snapshot, even after an error,
-// because the old one has hard links to files that the database no longer needs.
+// Reclaim compacts the live database if deleted data takes much of its files, or if the vectors are in many small
+// files. That may take minutes.
+//
+// snapshot is the size of the newest Raft snapshot in bytes. again tells the caller to take a new snapshot, even
+// after an error, because the old one has hard links to files that the database no longer needs.
 func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err error) {
 	db, release := st.DB()
 	defer release()
@@ -44,7 +50,7 @@ func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err 
 		files += db.fileBytes(cf)
 	}
 	waste := uint64(share * float64(files))
-	if !db.worth(waste, files) {
+	if !db.worth(waste, files) && !db.blobsAreFragmented() {
 		// The database is lean, but the snapshot may still keep much larger files alive.
 		return db.worth(snapshot-min(snapshot, files), snapshot), nil
 	}
@@ -71,6 +77,12 @@ func (db *DB) worth(waste, total uint64) bool {
 		least = min(least, uint64(mark)/2)
 	}
 	return waste >= total/wasteShare && waste >= least
+}
+
+// blobsAreFragmented reports whether the vectors are in so many small files that merging them is worth rewriting all.
+func (db *DB) blobsAreFragmented() bool {
+	filled := db.familyProperty(cfVectors, "live-blob-file-size") / db.limits.smallBlobFile
+	return db.familyProperty(cfVectors, "num-blob-files") > filled+db.limits.spareBlobFiles
 }
 
 // room returns the bytes that a compaction may write. It leaves half of the low-water mark for the Raft log.
@@ -156,7 +168,8 @@ func (db *DB) compactAll() (first error) {
 	blobs := db.familyProperty(cfVectors, "live-blob-file-size")
 	waste := db.familyProperty(cfVectors, "live-blob-file-garbage-size")
 	// With half the usual threshold, because otherwise the next few deletions would start all compactions again.
-	if room := db.room(); room > 0 && db.worth(2*waste, blobs) {
+	due := db.worth(2*waste, blobs) || db.blobsAreFragmented()
+	if room := db.room(); room > 0 && due {
 		compact(cfVectors, min(1, float64(room)/2/float64(blobs)))
 	}
 	return first

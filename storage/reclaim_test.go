@@ -194,3 +194,20 @@ func TestTheFilesOfADeletedCollectionNeedNoRoomToGo(t *testing.T) {
 		t.Error("the state has changed")
 	}
 }
+
+func TestManySmallBlobFilesAreMerged(t *testing.T) {
+	st := openStore(t, t.TempDir(), small())
+	db, release := st.DB()
+	defer release()
+	db.limits.spareBlobFiles = 3
+	c := embed(t, db, "c", 1, 1, 256)
+	for i, want := range []uint64{1, 2, 3, 1, 2} {
+		commit(t, db, func(b *Batch) { put(t, b, c, fmt.Sprint("new", i), owner(0), 1, 256) })
+		must(t, db.Flush())
+		_, err := st.Reclaim(t.Context(), 0)
+		must(t, err)
+		if files := db.familyProperty(cfVectors, "num-blob-files"); files != want {
+			t.Errorf("%d flushes have left %d blob files, want %d", i+1, files, want)
+		}
+	}
+}

@@ -75,11 +75,15 @@ type limits struct {
 	pendingSoft  [familyCount]float64
 	maxMemtables [familyCount]float64
 	leastWaste   uint64 // as much as level 0 has when RocksDB compacts it anyway
+	// These are the thresholds of blobsAreFragmented.
+	smallBlobFile, spareBlobFiles uint64
 }
 
 func (r *resolved) limits() limits {
 	l := limits{leastWaste: uint64(
 		r.value("write_buffer_size", cfText).num * r.value("level0_file_num_compaction_trigger", cfText).num)}
+	l.smallBlobFile = uint64(min(smallBlobFileBytes, r.value("blob_file_size", cfVectors).num/2))
+	l.spareBlobFiles = spareBlobFiles
 	for cf := range familyCount {
 		l.l0Compaction[cf] = r.value("level0_file_num_compaction_trigger", cf).num
 		l.l0Slowdown[cf] = r.value("level0_slowdown_writes_trigger", cf).num

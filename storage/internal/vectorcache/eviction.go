@@ -28,8 +28,11 @@ func (c *Cache) SetLimit(bytes int64, residentShare float64) {
 	c.opts.LimitBytes = bytes
 	c.residentShare = residentShare
 	c.spillDownTo(c.residentLimit(), c.now())
+	idle := c.now().Add(-minResidency)
 	for key, set := range c.sets {
-		if !key.all && c.used > c.residentLimit() {
+		// While memory is short, no load evicts an idle set, so it goes here.
+		inTheWay := residentShare < 1 && set.searched.Before(idle)
+		if !key.all && (inTheWay || c.used > c.residentLimit()) {
 			c.remove(set)
 		}
 	}
