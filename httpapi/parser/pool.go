@@ -135,7 +135,8 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 		delivered++
 		return each(item)
 	})
-	if !errors.Is(err, ErrNoMemory) || p.options.FreeMemory == nil || memory == MaxMemory {
+	needsMore := errors.Is(err, ErrNoMemory) || errors.As(err, new(addressSpaceError))
+	if !needsMore || p.options.FreeMemory == nil || memory == MaxMemory {
 		return last, err
 	}
 	p.options.FreeMemory()
@@ -265,13 +266,18 @@ var outOfMemory = []string{
 	"address space collisions", "failed to allocate",
 }
 
+// addressSpaceError marks the error of a child that has reached its own limit on memory.
+type addressSpaceError struct{ error }
+
+func (e addressSpaceError) Unwrap() error { return e.error }
+
 // crash returns the error for a child that has ended early. Wait must have returned.
 func (c *child) crash(j job) error {
 	stderr := string(c.stderr)
 	for _, words := range outOfMemory {
 		if strings.Contains(stderr, words) {
 			reason := fmt.Sprintf("parsing it takes more than %d MiB of memory", j.Memory>>20)
-			return &InputError{Reason: reason, Limit: true}
+			return addressSpaceError{&InputError{Reason: reason, Limit: true}}
 		}
 	}
 	return &InputError{

@@ -44,7 +44,7 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 	case "short of memory halfway":
 		_ = send(Item{Problem: "first"})
 		if j.Heap < 100<<20 {
-			return misbehave(job{Name: "100 MiB"}, data, send)
+			return misbehave(job{Name: string(data)}, data, send)
 		}
 		return message{}, send(Item{Problem: "second"})
 	case "recursion":
@@ -183,15 +183,18 @@ func TestAJobNeedsMemoryByItsSize(t *testing.T) {
 }
 
 func TestAJobRunsAgainWithTheMemoryOfTheCaches(t *testing.T) {
-	free := int64(80 << 20)
-	pool := testPool(Options{Memory: func() int64 { return free }, FreeMemory: func() { free = 400 << 20 }})
-	var got []string
-	_, err := pool.File(t.Context(), "short of memory halfway", nil, importer.Options{}, 1<<20, func(item Item) error {
-		got = append(got, item.Problem)
-		return nil
-	})
-	if err != nil || strings.Join(got, " ") != "first second" {
-		t.Errorf("got %v, %v", got, err)
+	for _, fault := range []string{"100 MiB", "one large allocation"} {
+		free := int64(80 << 20)
+		pool := testPool(Options{Memory: func() int64 { return free }, FreeMemory: func() { free = 400 << 20 }})
+		var got []string
+		_, err := pool.File(t.Context(), "short of memory halfway", []byte(fault), importer.Options{}, 1<<20,
+			func(item Item) error {
+				got = append(got, item.Problem)
+				return nil
+			})
+		if err != nil || strings.Join(got, " ") != "first second" {
+			t.Errorf("%s: got %v, %v", fault, got, err)
+		}
 	}
 }
 

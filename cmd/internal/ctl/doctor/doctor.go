@@ -484,6 +484,10 @@ func vectorMemory(node string, values map[string]float64) (checks []Check) {
 	const loadedShare = snippet.VectorLoadTenths / 10.0 // a node keeps the rest of the limit free for new vectors
 	advice := fmt.Sprintf("Searches in it are slower, and exact if the approximate index doesn't fit. "+
 		"Raise the nodes' --vector-memory to at least %.0fMiB.", math.Ceil(needed/loadedShare/(1<<20)))
+	if share, ok := values["snipdb_process_cache_share_ratio"]; ok && share < 1 {
+		advice = "Searches in it are slower, because the node has shrunk its caches for lack of memory. " +
+			"If that lasts, raise --memory-limit and the container's limit."
+	}
 	for _, text := range found {
 		checks = append(checks, newCheck("vectors", node, Warn, text, advice))
 	}

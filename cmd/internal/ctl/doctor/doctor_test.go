@@ -263,6 +263,10 @@ func TestMetrics(t *testing.T) {
 		!strings.Contains(got.Advice, "--vector-memory to at least 10240MiB") {
 		t.Errorf("got %+v", got)
 	}
+	values["snipdb_process_cache_share_ratio"] = 0.5
+	if got := Metrics("n1", values, 1<<30)[3]; !strings.Contains(got.Advice, "raise --memory-limit") {
+		t.Errorf("with shrunken caches: %+v", got)
+	}
 	values = map[string]float64{
 		"process_open_fds":              90,
 		"process_max_fds":               65536,

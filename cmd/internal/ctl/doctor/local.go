@@ -104,7 +104,7 @@ const goMemory = 512 << 20
 // defaultBudget is RocksDB's budget in the default profile.
 const defaultBudget = 1 << 30
 
-// Machine checks the limits of this machine and shell, for a node with the given memory budget. 0 means the budget
+// Machine checks the limits of this machine and shell, for a node with the given memory budget. 0 means the most
 // that a node would choose here.
 func Machine(budget uint64) []Check {
 	return []Check{openFiles(), machineMemory(budget)}

@@ -20,7 +20,7 @@ func TestGarbageDoesNotCloseTheMemoryGate(t *testing.T) {
 	g.limit = LimitFor(int64(before+Used()) / 2)
 	g.used = func() int64 { return int64(Used()) }
 	g.release = releaseGarbage
-	if low, detail := g.Low(); low {
-		t.Error(detail)
+	if !g.MakeRoom(0) {
+		t.Errorf("the process uses %d bytes of %d", Used(), g.limit)
 	}
 }

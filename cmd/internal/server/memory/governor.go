@@ -35,6 +35,8 @@ const (
 	goPercent = 85
 	// Above gatePercent, the indexes go, and then writes are refused. The rest is for bursts between two checks.
 	gatePercent = 95
+	// Up to gracePercent, the gate stays open for graceTime while memory is being freed.
+	gracePercent = 98
 )
 
 const (
@@ -44,6 +46,8 @@ const (
 	minInterval = 50 * time.Millisecond
 	// reviewInterval is how often the caches may grow again, and the longest pause between two measurements.
 	reviewInterval = 10 * time.Second
+	// See gracePercent. The process is measured after each gracePause.
+	graceTime, gracePause = 500 * time.Millisecond, 10 * time.Millisecond
 )
 
 func percent(limit, n int64) int64 { return int64(float64(limit) * float64(n) / 100) }
@@ -61,6 +65,7 @@ func LimitFor(bytes int64) int64 { return limitFor(bytes, highPercent) }
 type Store interface {
 	SetMemoryLimits(storage.MemoryLimits) error
 	MemoryUse() storage.MemoryUse
+	Unflushed() uint64
 	Flush() error
 }
 
@@ -83,6 +88,10 @@ type Governor struct {
 
 	// reserved is Budget.Reserved. shortage is the limit that a node needs that can't keep any cache; otherwise 0.
 	reserved, shortage atomic.Int64
+	// level is len(freed), for readers who must not wait for mu.
+	level atomic.Int64
+	// exhausted says that watch has last failed to get below the gate.
+	exhausted atomic.Bool
 	// flushes has at most one request for keepFlushing, which closes it when the flush has ended.
 	flushes chan chan struct{}
 	stop    context.CancelFunc
@@ -149,13 +158,13 @@ func (g *Governor) SetBudget(b Budget) {
 	g.resize()
 }
 
-// watch looks after a node whose memory grows without a call of MakeRoom: by searches, or by the leader's writes.
+// watch measures the process and frees memory, until ctx ends.
 func (g *Governor) watch(ctx context.Context, heap *goHeap) {
 	defer heap.restore()
 	reviewed := time.Now()
 	for {
 		heap.adjust(g.limit, g.used())
-		g.MakeRoom(0)
+		g.exhausted.Store(!g.MakeRoom(0))
 		if time.Since(reviewed) >= reviewInterval {
 			g.review()
 			reviewed = time.Now()
@@ -167,13 +176,21 @@ func (g *Governor) watch(ctx context.Context, heap *goHeap) {
 	}
 }
 
-// Low reports whether writes must be refused, because nothing more can be freed.
+// Low reports whether writes must be refused. Above the gate, it gives watch a moment to free memory. It frees none
+// itself, because that can take seconds, in which writes would go on unchecked.
 func (g *Governor) Low() (low bool, detail string) {
-	if g.MakeRoom(0) {
-		return false, ""
+	deadline := time.Now().Add(graceTime)
+	for g.limit > 0 && !g.fits(0, gatePercent) {
+		if g.exhausted.Load() || !g.fits(0, gracePercent) || time.Now().After(deadline) {
+			return true, fmt.Sprintf("the process uses %d bytes of %d", g.used(), g.limit)
+		}
+		<-time.After(gracePause)
 	}
-	return true, fmt.Sprintf("the process uses %d bytes of %d, although it has given up its caches", g.used(), g.limit)
+	return false, ""
 }
+
+// CacheShare returns the share of their budgets that the caches may use now, from 0 to 1.
+func (g *Governor) CacheShare() float64 { return levels[g.level.Load()].caches }
 
 // Needed returns the lowest limit that has room for what the node can't give up.
 func (g *Governor) Needed() int64 {

@@ -26,8 +26,11 @@ const (
 const (
 	// flushWait bounds the wait for a flush, which doesn't end on a full disk.
 	flushWait = 2 * time.Second
-	// flushInterval keeps lasting pressure from filling RocksDB's level 0 with tiny files.
+	// These keep lasting pressure from filling RocksDB's level 0 with tiny files.
 	flushInterval = 10 * time.Second
+	minFlushBytes = 4 * mebibyte
+	// calmTime is how long after they have shrunk the caches may grow beyond the low watermark.
+	calmTime = time.Minute
 	// Collections that follow no shrinking take at most 1/collectionShare of the time.
 	collectionShare = 10
 )
@@ -87,7 +90,10 @@ func (g *Governor) shrinkCaches(bytes int64) {
 		g.stepDown()
 	}
 	// RocksDB enforces the limit of the memtables only when it gets a write (M1).
-	if !g.fits(bytes, lowPercent) && time.Since(g.flushed) >= flushInterval {
+	if g.fits(bytes, lowPercent) || time.Since(g.flushed) < flushInterval {
+		return
+	}
+	if g.store.Unflushed() >= minFlushBytes || !g.fits(0, gatePercent) {
 		g.flush()
 	}
 }
@@ -116,6 +122,7 @@ func (g *Governor) stepDown() {
 
 // resize gives the store the limits of the present level.
 func (g *Governor) resize() {
+	g.level.Store(int64(len(g.freed)))
 	level := levels[len(g.freed)]
 	err := g.store.SetMemoryLimits(storage.MemoryLimits{
 		MemoryBytes: g.budget.RocksDB,
@@ -181,8 +188,11 @@ func (g *Governor) stepUp() {
 	used := g.used()
 	for level := len(g.freed); level > 0; level-- {
 		watermark := int64(lowPercent)
-		if level > noCaches {
+		switch {
+		case level > noCaches:
 			watermark = highPercent
+		case time.Since(g.shrunk) >= calmTime: // otherwise one spike would cost a full node its caches for good
+			watermark = goPercent
 		}
 		if used+g.freed[level-1] > percent(g.limit, watermark) {
 			break
@@ -190,7 +200,7 @@ func (g *Governor) stepUp() {
 		used += g.freed[level-1]
 		g.freed = g.freed[:level-1]
 	}
-	g.resize() // also at the same level, because vocabularies may have become idle (M1)
+	g.resize() // also at the same level, because vocabularies and vectors may have become idle (M1)
 	if len(g.freed) == 0 {
 		g.log.Info("the caches have their full size again")
 	}

@@ -29,6 +29,8 @@ func (p *process) MemoryUse() storage.MemoryUse {
 	return storage.MemoryUse{Caches: int64(cached * mebibyte), Required: p.required * mebibyte}
 }
 
+func (p *process) Unflushed() uint64 { return uint64(p.memtables * mebibyte) }
+
 func (p *process) Flush() error {
 	if p.disk != nil {
 		<-p.disk
@@ -61,7 +63,7 @@ func governorOf(t *testing.T, p *process) *Governor {
 
 // reviewLater reviews as if reviewInterval had passed.
 func (g *Governor) reviewLater() {
-	g.shrunk = time.Time{}
+	g.shrunk = g.shrunk.Add(-reviewInterval)
 	g.review()
 }
 
@@ -94,6 +96,7 @@ func TestMemoryIsGivenUpInTheOrderOfLeastHarm(t *testing.T) {
 func TestCachesReturnAsFarAsTheyFit(t *testing.T) {
 	p := &process{other: 960, caches: 400, indexes: 200}
 	g := governorOf(t, p)
+	g.exhausted.Store(!g.MakeRoom(0))
 	if low, detail := g.Low(); !low || detail == "" {
 		t.Fatalf("low: %v, %q", low, detail)
 	}
@@ -115,7 +118,7 @@ func TestANodeSaysWhatItNeedsBeforeWritesFail(t *testing.T) {
 		"measured": {other: 700, caches: 400, indexes: 200},
 	} {
 		g := governorOf(t, p)
-		low, _ := g.Low()
+		low := !g.MakeRoom(0)
 		g.reviewLater()
 		g.reviewLater()
 		needed := g.Needed()
@@ -130,11 +133,11 @@ func TestANodeSaysWhatItNeedsBeforeWritesFail(t *testing.T) {
 	}
 }
 
-func TestAFlushOnAFullDiskHoldsNobodyUp(t *testing.T) {
+func TestTheWaitForAFlushEndsOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &process{other: 900, memtables: 100, disk: make(chan struct{})}
 		g := governorOf(t, p)
-		if low, _ := g.Low(); !low {
+		if g.MakeRoom(0) {
 			t.Error("the gate is open before the flush")
 		}
 		close(p.disk)
@@ -150,5 +153,40 @@ func TestAnUnknownLimitRefusesNothing(t *testing.T) {
 	defer g.Close()
 	if !g.MakeRoom(1 << 50) {
 		t.Error("there is a gate, but no limit")
+	}
+}
+
+func TestAFullNodeGetsItsCachesBackAfterASpike(t *testing.T) {
+	p := &process{other: 240, caches: 400, indexes: 200}
+	g := governorOf(t, p)
+	g.MakeRoom(200 * mebibyte)
+	shrunk := g.CacheShare()
+	for range calmTime / reviewInterval {
+		g.reviewLater()
+	}
+	if shrunk == 1 || g.CacheShare() != 1 {
+		t.Errorf("the share was %v, and is %v", shrunk, g.CacheShare())
+	}
+}
+
+func TestTheGateWaitsBrieflyForMemoryToBeFreed(t *testing.T) {
+	for _, row := range []struct {
+		used    int64
+		freedIn time.Duration
+		low     bool
+	}{{960, graceTime / 2, false}, {960, 2 * graceTime, true}, {990, graceTime / 2, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			g := governorOf(t, &process{})
+			start := time.Now()
+			g.used = func() int64 {
+				if time.Since(start) >= row.freedIn {
+					return 0
+				}
+				return row.used * mebibyte
+			}
+			if low, _ := g.Low(); low != row.low {
+				t.Errorf("%+v: low: %v", row, low)
+			}
+		})
 	}
 }

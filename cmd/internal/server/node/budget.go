@@ -97,11 +97,7 @@ func (c *Config) rocksDBMemory(budget int64) int64 {
 // reservedMemory returns the memory that a node needs without any data: for itself, its models, and the budgets that
 // its settings promise. The default budgets of searches and requests don't count, because they follow the limit.
 func (c *Config) reservedMemory(models int64) int64 {
-	reserved := baseMemory + models + c.rocksDBMemory(int64(c.Memory))
-	if c.VectorMemory != 0 {
-		reserved += searchMemory(int64(c.VectorMemory))
-	}
-	return reserved
+	return baseMemory + models + c.rocksDBMemory(int64(c.Memory)) + int64(c.VectorMemory)
 }
 
 // neededMemory returns the lowest memory limit that has room for reservedMemory.

@@ -18,12 +18,12 @@ import (
 // at each scrape. What can't be read is left out: the rest is needed most when something
 // is broken.
 type processMetrics struct {
-	shared       *storage.Shared
-	dir          *datadir.Dir
-	memoryLimit  uint64
-	memoryNeeded func() int64
-	certs        *certs.Files // nil: no TLS
-	clock        func() time.Time
+	shared      *storage.Shared
+	dir         *datadir.Dir
+	memoryLimit uint64
+	governor    *memory.Governor
+	certs       *certs.Files // nil: no TLS
+	clock       func() time.Time
 }
 
 // Describe sends nothing, which tells the registry that Collect names the metrics.
@@ -36,7 +36,9 @@ func (m *processMetrics) Collect(to chan<- prometheus.Metric) {
 		"Memory that the process may use; near it, writes are refused. 0 if unknown.", float64(m.memoryLimit))
 	send.gauge("snipdb_process_memory_needed_bytes",
 		"Lowest memory limit that has room for the node's models, its settings, and what its data needs.",
-		float64(m.memoryNeeded()))
+		float64(m.governor.Needed()))
+	send.gauge("snipdb_process_cache_share_ratio",
+		"Share of their budgets that the caches may use; below 1 while memory is short.", m.governor.CacheShare())
 	send.gauge("snipdb_process_held_memory_bytes",
 		"Resident memory of the process without file pages, which the kernel can take back.", float64(memory.Used()))
 	send.gauge("snipdb_process_clock_seconds", "Unix time by this node's clock, which dates documents and log entries.",

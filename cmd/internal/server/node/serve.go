@@ -340,12 +340,12 @@ func (s *server) openStateMachine() (err error) {
 		return err
 	}
 	s.registry.MustRegister(&processMetrics{
-		shared:       s.shared,
-		dir:          s.dir,
-		memoryLimit:  s.config.memoryLimit(),
-		memoryNeeded: s.governor.Needed,
-		certs:        s.certs,
-		clock:        s.now,
+		shared:      s.shared,
+		dir:         s.dir,
+		memoryLimit: s.config.memoryLimit(),
+		governor:    s.governor,
+		certs:       s.certs,
+		clock:       s.now,
 	})
 	registerer := cluster.GroupRegisterer(s.registry, s.config.Shard)
 	registerer.MustRegister(&groupMetrics{store: s.store, snapshots: s.snapshots})
