@@ -2,6 +2,7 @@ package mcpserver
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,28 +14,35 @@ import (
 var (
 	// restrictingStem matches anywhere in a name, so that it needs no separators.
 	restrictingStem = anyOf(
-		"limit ^max count offset cursor keep retain retention skip",
-		"dry preview simulat pretend whatif noop only",
-		"uuid identifier prefix except exclu includ",
+		"limit ^max count offset cursor keep retain retention skip amount quantity sample preserv protect",
+		"dry preview simulat pretend whatif noop only rehears",
+		"uuid ids$ identifier prefix except exclu includ without",
 		"owne user tenant agent scope namespace",
-		"filter where meta query match condition criteri predicate select revision",
+		"filter where meta query match condition criteri predicate select revision contains pattern regex",
 		"before after since until created updated modified older newer oldest newest latest expir cutoff timestamp",
-		"append prepend merge patch insert concat extend partial preserv exist absent archiv trash passage snippet",
+		"earlier later between within recent stale",
+		"append prepend merge patch insert concat extend partial exist absent archiv trash passage snippet",
 	)
-	// restrictingWord matches whole words, because these are also parts of harmless ones, as "id" is of "provider".
-	restrictingWord = regexp.MustCompile("^(" + anyOf(
-		"n k max min top topk first last take most size cap num number",
-		"test(run|mode)? check plan validate",
-		"(doc|document|memory)?id(list)? key doc document",
-		"tag if unless",
-		"(start|end|from|to|date|min)?(time|date|age)(range)? at from to start end range period when ttl",
+	// These match whole words, because they are also parts of harmless ones, as "id" is of "provider".
+	wholeWords = anyOf(
+		"n k max min top first last take most size cap num number page",
+		"test testing trial fake mock check plan validate soft (no|not|dont|donot|never)delete",
+		"id uid guid pk key doc document",
+		"tag if unless not omit ignore search q",
+		"time date age at from to start end range period window when ttl old asof",
 		"second minute hour day week month year",
-		"mode action op operation method strategy command add update edit soft old new find text content part line",
+		"mode action op operation method strategy command add update edit new find text content part line",
 		"index position section field version history",
-	).String() + ")s?$")
+	)
+	// fillers say nothing alone, but join those words in a name without separators, such as "batchsize".
+	fillers         = anyOf("is per up prior ago run mode batch list row item record session memory")
+	restrictingWord = regexp.MustCompile(fmt.Sprintf("^(%[1]s)*(%[2]s)s?((%[2]s|%[1]s)s?)*$", fillers, wholeWords))
+	// aboutRequest matches names that have a restricting word, but describe the request and not its memories.
+	aboutRequest = regexp.MustCompile(
+		`^((request|trace|span|correlation)id|idempotencykey|useragent|max(retries|attempts))$`)
 	// consent matches a switch that asks for the destruction if it is true, and forbids it otherwise.
 	consent = regexp.MustCompile(`^(confirm|force|overwrite|replace|upsert|permanent|hard|commit|execute|apply)`)
-	negated = regexp.MustCompile(`^(no|not|dont|donot|never)(overwrite|replace|delete|clobber)`)
+	negated = regexp.MustCompile(`^(no|not|dont|donot|never)(overwrite|replace|clobber)`)
 
 	nameWords = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+s?`)
 )
@@ -56,14 +64,45 @@ func restrictions(unknown map[string]json.RawMessage) (names []string) {
 }
 
 func restricts(name string, value json.RawMessage) bool {
-	key := argumentKey(name)
-	if restrictingStem.MatchString(key) || negated.MatchString(key) {
+	words := nameWords.FindAllString(name, -1)
+	if len(words) == 0 {
+		return true // nothing shows that it is harmless
+	}
+	key := strings.ToLower(strings.Join(words, ""))
+	if aboutRequest.MatchString(key) {
+		return false
+	}
+	if restrictingStem.MatchString(key) || negated.MatchString(key) || isTypo(key) {
 		return true
 	}
 	if consent.MatchString(key) && !strings.EqualFold(string(unquoted(value)), "true") {
 		return true
 	}
-	return slices.ContainsFunc(append(nameWords.FindAllString(name, -1), key), func(word string) bool {
+	return slices.ContainsFunc(append(words, key), func(word string) bool {
 		return restrictingWord.MatchString(strings.ToLower(word))
 	})
+}
+
+// isTypo reports whether key is one of the commonest restrictions, with a letter missing, added, changed or moved.
+func isTypo(key string) bool {
+	for _, word := range []string{"where", "filter", "owner", "limit", "dryrun", "append"} {
+		if len(key) > len(word)+1 { // the variants of a long name would take much memory
+			continue
+		}
+		for _, variant := range variants(key) {
+			if slices.Contains(variants(word), variant) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// variants returns a word, and its forms with one letter left out.
+func variants(word string) []string {
+	forms := []string{word}
+	for i := range len(word) {
+		forms = append(forms, word[:i]+word[i+1:])
+	}
+	return forms
 }
