@@ -10,6 +10,7 @@ from typing import Any
 from process import MB, Process, StepError, wait_until
 
 COLLECTION = "/v1/collections/memory"
+WRITE_PATH = re.compile(r"/(docs|import)\b")
 CALL_TIMEOUT = 600  # seconds
 MAX_IDLE = 30  # seconds after which a connection isn't used again, because the node may be closing it
 ATTEMPTS = 100  # of a request, a second apart
@@ -24,7 +25,7 @@ class Node:
     def __init__(self, process: Process) -> None:
         self.process = process
         self.retries = 0
-        self._memory_low_responses = 0
+        self._failed_writes: list[str] = []
         self._local = threading.local()
         wait_until("the node listens", self._logged_addresses)
         self._address = self._logged_addresses()[0]
@@ -59,12 +60,13 @@ class Node:
                 return text
             if status not in RETRIED:
                 break
-            self._before_retry(text)
+            self._before_retry(f"{status} {text}", is_write=method == "POST" and bool(WRITE_PATH.search(path)))
         raise StepError(f"{method} {path}: {status} {text[:500]}")
 
-    def _before_retry(self, response: str) -> None:
+    def _before_retry(self, response: str, *, is_write: bool) -> None:
         self.retries += 1
-        self._memory_low_responses += "memory_low" in response
+        if is_write:  # the step fails, but goes on for its measurements
+            self._failed_writes.append(response.strip()[:300])
         time.sleep(1)
 
     def call(self, method: str, path: str, body: str = "") -> Any:
@@ -78,7 +80,7 @@ class Node:
                 return
             if any(result.get("status", NO_RESPONSE) not in RETRIED for result in results):
                 break
-            self._before_retry(text)
+            self._before_retry(text, is_write=True)
         raise StepError(f"import into {collection}: {text[:500]}")
 
     def create_collection(self) -> None:
@@ -111,11 +113,13 @@ class Node:
     def rewritten_vectors(self) -> str:
         return f"{self.metric('blob_relocated_bytes_total') / MB:,.0f} MB of old vectors rewritten"
 
-    def memory_failures(self) -> list[str]:
-        """Say how the node has run out of memory since its start, if it has."""
+    def failures(self) -> list[str]:
+        """Say whether the node has failed writes or run out of memory since its start."""
         failures = []
+        if self._failed_writes:
+            failures.append(f"{len(self._failed_writes)} writes were retried, the last after {self._failed_writes[-1]}")
         # The metric also has the refusals that snipctl, or an import within the node, has retried.
-        refusals = max(self.metric("cluster_refusals_total", "memory_low"), self._memory_low_responses)
+        refusals = self.metric("cluster_refusals_total", "memory_low")
         if refusals:
             failures.append(f"{refusals:.0f} writes were refused with memory_low")
         limit = self.metric("process_memory_limit_bytes")

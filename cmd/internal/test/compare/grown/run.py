@@ -60,7 +60,7 @@ class Run:
 
     def stop(self, node: Node, how: signal.Signals = signal.SIGTERM) -> None:
         self.nodes.remove(node)
-        self.failures += node.memory_failures()
+        self.failures += node.failures()
         node.process.stop(how)
         if how == signal.SIGTERM:
             node.process.succeed()

@@ -18,7 +18,7 @@ DATA = Data(1000, ["a text"])
 def test_failed_writes_and_a_peak_above_the_limit(settings: Settings) -> None:
     def step(run: Run) -> None:
         node = run.start("n1").ready()
-        assert node.memory_failures() == []
+        assert node.failures() == []
         with patch.object(node, "attempt", return_value=(503, "no_leader")) as attempt, Row(run, "row", node):
             wait_until("the light load writes", lambda: attempt.called)
         with patch.object(node, "attempt", side_effect=[(429, "memory_low"), (201, "{}")]):
@@ -30,6 +30,20 @@ def test_failed_writes_and_a_peak_above_the_limit(settings: Settings) -> None:
     assert "writes failed" in write
     assert "memory_low" in retry
     assert "above its limit" in peak
+
+
+def test_a_retry_hides_no_failed_write(settings: Settings) -> None:
+    def step(run: Run) -> None:
+        node = run.start("n1").ready()
+        done = (200, '{"done":true}')
+        responses = [(504, "timeout"), done, (200, '{"status":503}'), done, (503, "a search may be retried"), done]
+        with patch.object(node, "attempt", side_effect=responses), patch("time.sleep"):
+            node.call("POST", COLLECTION + "/docs", DATA.new_document())
+            node.import_lines(DATA.new_document())
+            node.search(DATA.query(0))
+
+    (failure,) = run_step(step, settings, DATA)
+    assert "2 writes were retried" in failure
 
 
 def test_a_node_that_has_died(settings: Settings) -> None:
