@@ -73,9 +73,52 @@ func (s *snapshots) renew(ctx context.Context) (index uint64, err error) {
 	if delivered || !supported || applied < s.index() {
 		return s.take(ctx)
 	}
-	err = snapshotState(state, s.store, func(index uint64) (configurationSpan, error) {
+	return s.takeWithoutRaft()
+}
+
+// takeWithoutRaft takes a snapshot of the state, and keeps the log.
+func (s *snapshots) takeWithoutRaft() (index uint64, err error) {
+	err = snapshotState(s.replica.state, s.store, func(index uint64) (configurationSpan, error) {
 		return configurationAt(index, recordedConfiguration(s.store.dir), s.log)
 	})
 	s.metrics.snapshot(err)
 	return s.index(), err
+}
+
+// truncateIfDiskLow takes a snapshot and truncates the log to its trailing part, if the disk is low. A follower that
+// starts with a full disk refuses all entries, so Raft would never do that.
+//
+// It must run before Raft starts: Raft reads all entries after the snapshot that it started with, and panics if one
+// is missing.
+func (g *Group) truncateIfDiskLow() error {
+	disk := g.host.o.Admission
+	if disk.DiskFree == nil {
+		return nil
+	}
+	left, total, err := disk.DiskFree() // the gate may have no reading yet
+	if err != nil {
+		return err
+	}
+	if g.parts.Unflushed != nil {
+		left -= min(left, g.parts.Unflushed())
+	}
+	if left >= disk.Mark(total) || left < snapshotRoom { // without room, the flush would block the start
+		return nil
+	}
+	s, _, err := readDiskState(g.parts, g.entries, 0)
+	if err != nil {
+		return err
+	}
+	trailing := min(s.Last, g.snapshots.trailingEntries())
+	through := min(s.Applied, s.Last-trailing)
+	if through == 0 || through < s.First {
+		return nil
+	}
+	if s.Snapshot < through { // invariant I6
+		if _, err := g.snapshots.takeWithoutRaft(); err != nil {
+			return err
+		}
+	}
+	g.log.Info("start-up: truncating the log", "reason", "the data disk is low", "first", s.First, "last", through)
+	return g.entries.DeleteRange(s.First, through)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
 // A node that refuses writes never fills its memtables or its log, so it must free their space without that.
@@ -44,4 +45,31 @@ func TestALowDiskGetsItsSpaceBackWithoutWrites(t *testing.T) {
 			waitFor(t, "a snapshot", func() bool { return n.snapshots.index() > 0 })
 		})
 	}
+}
+
+// The follower refuses the entries that it missed, so Raft delivers none and can't take a snapshot.
+func TestAFollowerRestartedWithAFullDiskTruncatesItsLog(t *testing.T) {
+	c := newShortLogCluster(t)
+	c.start("n1", 0)
+	follower := c.start("n2", 0, "n1")
+	c.write("d", "x")
+	follower.waitTitle(t, "x")
+	c.stop("n2")
+	c.write("d", "y")
+
+	var log raftlog.Store
+	c.parts = func(_ string, p *Parts) { log = p.Log }
+	shortLog := c.opts
+	c.opts = func(id string, o *nodeOptions) {
+		shortLog(id, o)
+		o.Admission.DiskLowBytes = 1 << 30
+		o.Admission.DiskFree = func() (uint64, uint64, error) {
+			first, err := log.FirstIndex()
+			if first > 1 {
+				return plenty, 1 << 40, err
+			}
+			return 2 * snapshotRoom, 1 << 40, err
+		}
+	}
+	c.start("n2", 0).waitTitle(t, "y")
 }

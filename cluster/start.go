@@ -54,6 +54,9 @@ func (g *Group) start(ctx context.Context) error {
 	if err := g.snapshots.store.recordNewest(); err != nil { // a node must start on a full disk too
 		g.log.Warn("could not copy the snapshot's configuration; the next snapshot will", "error", err)
 	}
+	if err := g.truncateIfDiskLow(); err != nil {
+		g.log.Warn("start-up: could not truncate the log to free disk space", "error", err)
+	}
 	hasState, err := g.hasRaftState()
 	if err != nil {
 		return err
