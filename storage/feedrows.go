@@ -220,15 +220,16 @@ func (r *feedReader) full() bool {
 }
 
 // pass moves the position past a change, and adds the change to the batch if it is wanted.
-func (r *feedReader) pass(c feed.Change, wanted bool) {
+func (r *feedReader) pass(ctx context.Context, c feed.Change, wanted bool) error {
 	r.out.End = r.out.End.Past(&c)
 	if !wanted {
-		return
+		return nil
 	}
 	r.out.Changes = append(r.out.Changes, c)
 	if d := c.Document; d != nil {
 		r.bytes += len(d.Title) + len(d.Metadata)
 	}
+	return snippet.MeterOf(ctx).Charge(ctx, c.Document.MemoryBytes())
 }
 
 // scanDocuments adds the documents that have no feed row, by id. A document that changes during the scan gets a row, or
@@ -246,7 +247,9 @@ func (r *feedReader) scanDocuments(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		r.pass(feed.Change{ID: d.ID, Owner: d.Owner, Document: d}, d.Change.IsZero())
+		if err := r.pass(ctx, feed.Change{ID: d.ID, Owner: d.Owner, Document: d}, d.Change.IsZero()); err != nil {
+			return err
+		}
 	}
 	return err
 }
@@ -289,10 +292,10 @@ func (r *feedReader) readRows(ctx context.Context) error {
 		}
 		var err error
 		if changeIsNext {
-			err = r.addDocument(string(id))
+			err = r.addDocument(ctx, string(id))
 			changeKey, id, hasChange = changes.next()
 		} else {
-			err = r.addDeletion(tombstoneKey, value)
+			err = r.addDeletion(ctx, tombstoneKey, value)
 			tombstoneKey, value, hasTombstone = tombstones.next()
 		}
 		if err != nil {
@@ -301,24 +304,24 @@ func (r *feedReader) readRows(ctx context.Context) error {
 	}
 }
 
-func (r *feedReader) addDocument(id string) error {
+func (r *feedReader) addDocument(ctx context.Context, id string) error {
 	d, err := r.listedDocument(r.coll, id)
 	if err == nil {
-		r.pass(feed.Change{Key: d.Change, ID: id, Owner: d.Owner, Document: d}, true)
+		err = r.pass(ctx, feed.Change{Key: d.Change, ID: id, Owner: d.Owner, Document: d}, true)
 	}
 	return err
 }
 
 // addDeletion adds a tombstone, unless its owner has created the document again. Checking that here spares every
 // creation a read.
-func (r *feedReader) addDeletion(key, value []byte) error {
+func (r *feedReader) addDeletion(ctx context.Context, key, value []byte) error {
 	t, err := decodeTombstone(key, value)
 	if err != nil {
 		return err
 	}
 	d, err := readDocument(r.session, r.coll, t.ID)
 	if err == nil {
-		r.pass(feed.Change{Key: t.Key, ID: t.ID, Owner: t.Owner}, d == nil || d.Owner != t.Owner)
+		err = r.pass(ctx, feed.Change{Key: t.Key, ID: t.ID, Owner: t.Owner}, d == nil || d.Owner != t.Owner)
 	}
 	return err
 }

@@ -34,6 +34,7 @@ func (v *View) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 	v.listedFor.Store(&l.selector.Owners)
 	l.turn = turn{view: v, queue: v.db.searchPermits, owners: l.selector.Owners}
 	defer l.turn.release()
+	l.meter = snippet.MeterOf(ctx)
 	return l.page(ctx, s)
 }
 
@@ -74,6 +75,7 @@ type listing struct {
 	lo, hi   []byte
 	flags    int
 	turn     turn
+	meter    snippet.Meter // is charged for the documents that are kept
 	// byField is set for an order by a field of the metadata. The rows are then those of the order by id.
 	byField *snippet.FieldOrder
 }
@@ -261,12 +263,12 @@ func (p *pager) offer(ctx context.Context, d *snippet.Document) error {
 	if err != nil {
 		return fmt.Errorf("storage: list documents: %w", err)
 	}
-	if ok {
-		p.page.Documents = append(p.page.Documents, *d)
-	} else {
+	if !ok {
 		p.missed++
+		return nil
 	}
-	return nil
+	p.page.Documents = append(p.page.Documents, *d)
+	return p.meter.Charge(ctx, d.MemoryBytes())
 }
 
 // A scan that may give up does so when more documents have not matched than missesAtFirst, plus missesPerMatch for each
@@ -327,10 +329,13 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 		d   *snippet.Document
 	}
 	var list []placed
-	err := s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) {
-		if key := l.keyOf(d); bytes.Compare(key, l.lo) >= 0 && (l.hi == nil || bytes.Compare(key, l.hi) < 0) {
-			list = append(list, placed{key, d})
+	err := s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) error {
+		key := l.keyOf(d)
+		if bytes.Compare(key, l.lo) < 0 || l.hi != nil && bytes.Compare(key, l.hi) >= 0 {
+			return nil
 		}
+		list = append(list, placed{key, d})
+		return l.meter.Charge(ctx, d.MemoryBytes())
 	})
 	if err != nil {
 		return nil, fmt.Errorf("storage: list documents: %w", err)

@@ -51,6 +51,9 @@ func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPa
 		if err != nil {
 			return nil, err
 		}
+		if err := l.meter.Charge(ctx, d.MemoryBytes()); err != nil {
+			return nil, err
+		}
 		page.Documents = append(page.Documents, *d)
 	}
 	return page, nil
@@ -89,8 +92,9 @@ func (l *listing) offerScanned(ctx context.Context, s session, first *firstPlace
 		return err
 	}
 	if ids != nil {
-		return s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) {
+		return s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) error {
 			first.offer([]byte(d.ID), l.byField.AppendPlace(nil, d))
+			return nil
 		})
 	}
 	for key, value := range s.rows(ctx, l.cf, l.lo, l.hi, scanPast, &err) {

@@ -93,18 +93,13 @@ func (s session) selectByReading(
 		}
 	}
 	found := &search.Selection{}
-	var failed error
-	err = s.eachMatch(ctx, coll, selector, ids, func(d *snippet.Document) {
+	err = s.eachMatch(ctx, coll, selector, ids, func(d *snippet.Document) (err error) {
 		found.Documents++
-		if failed == nil {
-			found.Sorted, failed = s.appendSnippetNumbers(ctx, found.Sorted, coll, d, 0, d.SnippetCount)
-		}
+		found.Sorted, err = s.appendSnippetNumbers(ctx, found.Sorted, coll, d, 0, d.SnippetCount)
+		return err
 	})
 	if err != nil {
 		return nil, err
-	}
-	if failed != nil {
-		return nil, failed
 	}
 	slices.Sort(found.Sorted)
 	return found, nil
@@ -252,7 +247,7 @@ func (s session) ownedIDs(ctx context.Context, coll uint32, owners []snippet.Own
 
 // eachMatch calls fn for each of some documents that exists and that a selector chooses.
 func (s session) eachMatch(
-	ctx context.Context, coll uint32, selector *snippet.Selector, ids []string, fn func(*snippet.Document),
+	ctx context.Context, coll uint32, selector *snippet.Selector, ids []string, fn func(*snippet.Document) error,
 ) error {
 	for _, id := range ids {
 		d, err := readDocument(s, coll, id)
@@ -266,8 +261,11 @@ func (s session) eachMatch(
 		if err != nil {
 			return err
 		}
-		if ok {
-			fn(d)
+		if !ok {
+			continue
+		}
+		if err := fn(d); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -320,10 +318,11 @@ func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, g
 		return nil, nil
 	}
 	// The index doesn't have these documents' values of the field, so they are read.
-	err = s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) {
+	err = s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) error {
 		if !count.TooManyGroups() {
 			count.Add(d.Metadata, groupBy)
 		}
+		return nil
 	})
 	return count, err
 }

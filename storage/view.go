@@ -302,6 +302,14 @@ func (v *View) Snippets(
 	if err != nil {
 		return nil, err
 	}
+	meter := snippet.MeterOf(ctx)
+	textBytes := 0
+	for _, m := range metas {
+		textBytes += m.ContentLength
+	}
+	if err := meter.Charge(ctx, textBytes); err != nil {
+		return nil, err
+	}
 	list := make([]snippet.Snippet, 0, len(metas))
 	for len(metas) > 0 {
 		n := consecutive(metas)
@@ -310,7 +318,11 @@ func (v *View) Snippets(
 		}
 		from, metas = from+n, metas[n:]
 	}
-	return list, nil
+	vectorBytes := 0 // the meta rows don't have this size
+	for i := range list {
+		vectorBytes += len(list[i].Vector)
+	}
+	return list, meter.Charge(ctx, vectorBytes)
 }
 
 func missingSnippet(d *snippet.Document, index int) error {

@@ -87,14 +87,18 @@ func (x *searcher) keeps(number uint64) (bool, error) {
 	if err != nil || d == nil {
 		return false, err
 	}
-	kept, known := x.verdicts[d.ID]
-	if !known {
-		if x.verdicts == nil {
-			x.verdicts = map[string]bool{}
-		}
-		kept, err = x.selector().Matches(x.ctx, d.Document)
-		x.verdicts[d.ID] = kept
+	if kept, known := x.verdicts[d.ID]; known {
+		return kept, nil
 	}
+	_, whole, err := x.wholeDocument(d.ID)
+	if err != nil {
+		return false, err
+	}
+	if x.verdicts == nil {
+		x.verdicts = map[string]bool{}
+	}
+	kept, err := x.selector().Matches(x.ctx, whole)
+	x.verdicts[d.ID] = kept
 	return kept, err
 }
 

@@ -9,9 +9,15 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
+// maxKeptMetadata bounds the bytes of metadata that a search keeps of the documents which it has looked at. These may
+// be thousands, and only filters and hits need their metadata.
+const maxKeptMetadata = 256 << 10
+
 // foundDocument is a document and what a search knows about it.
 type foundDocument struct {
 	*snippet.Document
+	// stripped says that Document lacks its metadata: see wholeDocument.
+	stripped bool
 	// indexes maps the numbers of its snippets to their indexes. It is nil until currentIndex needs it.
 	indexes map[uint64]int
 }
@@ -30,25 +36,48 @@ func (x *searcher) document(number uint64) (*foundDocument, error) {
 	return d, err
 }
 
-// documentByID returns a document that an index names.
+// documentByID returns a document that an index names, perhaps without its metadata.
 func (x *searcher) documentByID(id string) (*foundDocument, error) {
 	if d := x.docs[id]; d != nil {
 		return d, nil
 	}
+	found, _, err := x.wholeDocument(id)
+	return found, err
+}
+
+// wholeDocument is like documentByID, and also returns the document with its metadata.
+func (x *searcher) wholeDocument(id string) (*foundDocument, *snippet.Document, error) {
+	found := x.docs[id]
+	if found != nil && !found.stripped {
+		return found, found.Document, nil
+	}
 	if err := x.ctx.Err(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	d, err := x.view.Document(x.coll.ID, id)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if d == nil {
-		return nil, fmt.Errorf("storage: search: document %s is in an index and does not exist: %w",
+		return nil, nil, fmt.Errorf("storage: search: document %s is in an index and does not exist: %w",
 			snippet.QuoteDocument(id), snippet.ErrCorrupt)
 	}
-	found := &foundDocument{Document: d}
-	x.docs[id] = found
-	return found, nil
+	if found == nil {
+		found = x.keepDocument(d)
+		x.docs[id] = found
+	}
+	return found, d, nil
+}
+
+// keepDocument returns what the search keeps of a document.
+func (x *searcher) keepDocument(d *snippet.Document) *foundDocument {
+	if x.metadataBytes+len(d.Metadata) <= maxKeptMetadata {
+		x.metadataBytes += len(d.Metadata)
+		return &foundDocument{Document: d}
+	}
+	stripped := *d
+	stripped.Metadata = nil
+	return &foundDocument{Document: &stripped, stripped: true}
 }
 
 // text returns the text of a snippet, which must exist. It is valid until the next read.
@@ -87,7 +116,7 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 		return err
 	}
 	content := string(t.Content) // the row is valid until the next one is read
-	d, err := x.documentByID(string(t.DocumentID))
+	d, whole, err := x.wholeDocument(string(t.DocumentID))
 	if err != nil {
 		return err
 	}
@@ -95,7 +124,7 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	if err != nil {
 		return err
 	}
-	*shown = snippet.Hit{Document: *d.Document, Index: index, Content: content, Score: hit.Score}
+	*shown = snippet.Hit{Document: *whole, Index: index, Content: content, Score: hit.Score}
 	if x.q.WithEmbeddings {
 		v, err := x.view.Vector(x.coll.ID, d.Owner, hit.Number)
 		if err != nil {
@@ -122,7 +151,7 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	if x.q.Highlight && x.textQuery != nil {
 		shown.Highlights = text.Highlight(x.index.Analyzer, x.textQuery, content)
 	}
-	return nil
+	return x.meter.Charge(x.ctx, whole.MemoryBytes()+len(content)+len(shown.Vector))
 }
 
 // currentIndex returns the index of a snippet in its document. written is the index that is stored with its text, which

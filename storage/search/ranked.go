@@ -53,6 +53,9 @@ func (r ranked) Vector(hit rank.Scored) (snippet.Vector, error) {
 		return nil, err
 	}
 	row, err := r.x.view.Vector(r.x.coll.ID, d.Owner, hit.Number)
+	if err == nil {
+		err = r.x.meter.Charge(r.x.ctx, len(row))
+	}
 	return slices.Clone(row), err // the row is valid until the next one is read
 }
 

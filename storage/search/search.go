@@ -68,6 +68,7 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 		sources:      from,
 		view:         v,
 		ctx:          ctx,
+		meter:        snippet.MeterOf(ctx),
 		q:            q,
 		docs:         map[string]*foundDocument{},
 		docsByNumber: map[uint64]*foundDocument{},
@@ -93,6 +94,7 @@ type searcher struct {
 	sources Sources
 	view    View
 	ctx     context.Context     // ends the search
+	meter   snippet.Meter       // is charged for the hits
 	coll    *snippet.Collection // nil: there is no such collection
 	q       *snippet.Search
 
@@ -124,6 +126,8 @@ type searcher struct {
 	// The documents read so far, by id and by the numbers of snippets.
 	docs         map[string]*foundDocument
 	docsByNumber map[uint64]*foundDocument
+	// metadataBytes is the size of the metadata in docs.
+	metadataBytes int
 
 	// expired: some documents have expired and are still stored. The filter drops them.
 	expired bool

@@ -49,6 +49,7 @@ func (p *ShardSearch) step(ctx context.Context, do func(x *searcher) error) erro
 		return nil // a shard that doesn't have the collection contributes nothing
 	}
 	defer context.AfterFunc(ctx, p.cancel)()
+	p.x.meter = snippet.MeterOf(ctx)
 	if err := do(p.x); err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}

@@ -7,6 +7,7 @@
 //	vector.go     vectors
 //	search.go     searches and their hits
 //	usage.go      quotas and usage
+//	meter.go      charging a read for the memory of its rows
 //	limits.go     the limits of all these
 //	validate.go   the checks of names, ids and texts
 //	sum.go        the sums of the state checksum
