@@ -84,7 +84,7 @@ func (x *exchange) admitWrite() error {
 // wait for large ones. The gates and the memory for bodies bound the sum.
 const freeBytes = 32 << 10
 
-// openAccount returns a context with the request's account. Admin routes have none, because they never wait (H9), and
+// openAccount returns a context with the request's accounts. Admin routes have none, because they never wait (H9), and
 // an import has one for each line.
 func (x *exchange) openAccount(ctx context.Context, owner fair.Owner) context.Context {
 	if x.route.Class == classAdmin || x.route.Kind == byStream {
@@ -92,6 +92,10 @@ func (x *exchange) openAccount(ctx context.Context, owner fair.Owner) context.Co
 	}
 	x.account = x.s.accounts.Open(owner)
 	x.account.Credit(freeBytes)
+	if !x.route.Body.File { // an upload writes between its reads, and has reserved memory for its documents
+		x.rows = x.s.rowPool.Open(owner)
+		ctx = budget.WithRows(ctx, &x.rows)
+	}
 	return budget.With(ctx, &x.account)
 }
 

@@ -40,8 +40,9 @@ type call struct {
 	condition  *command.Condition
 	key        string // Idempotency-Key
 	body       []byte
-	// account is charged for what the body becomes.
+	// account is charged for what the body becomes, and rows for what the request reads.
 	account budget.Account
+	rows    budget.Rows
 
 	// documentOwner is the owner whose documents a request by id or ids means, from the query or else the token. Zero
 	// means any owner, or with ids per owner the ownerless document.

@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
@@ -34,6 +35,7 @@ func followChanges(x *exchange) (*reply, error) {
 		if rep != nil || err != nil {
 			return rep, err
 		}
+		x.rows.Release()
 		if err := x.awaitChange(wait, in); err != nil {
 			return nil, err
 		}
@@ -113,7 +115,9 @@ func (x *exchange) readChanges(in *feed.Request) (*feed.Page, error) {
 	// A node that can't serve the read must not take all of max_wait to say so.
 	ctx, cancel := context.WithTimeout(x.ctx(), max(x.timeout-x.query.maxWait, x.s.opts.DefaultTimeout))
 	defer cancel()
-	page, err := x.s.backend.Changes(ctx, want, in)
+	page, err := budget.Read(ctx, func(ctx context.Context) (*feed.Page, error) {
+		return x.s.backend.Changes(ctx, want, in)
+	})
 	switch {
 	case errors.Is(err, feed.ErrNoCollection):
 		err = query.NoCollection(x.collection)

@@ -92,7 +92,7 @@ func (w *contentWriter) document(doc *snippet.Document, withSnippets bool) error
 		}
 	}
 	w.text("}")
-	return nil
+	return w.flush(contentPiece)
 }
 
 // open writes an object without its closing brace.
@@ -108,8 +108,9 @@ func (w *contentWriter) list(
 	name string, doc *snippet.Document, withVectors bool, render func([]byte, *snippet.Snippet) ([]byte, error),
 ) error {
 	w.text(`,"` + name + `":[`)
+	used := w.c.rows.Used()
 	for from := 0; from < doc.SnippetCount; {
-		piece, err := w.snippets.Snippets(w.c.ctx(), w.coll.ID, doc, from, snippetPiece, withVectors)
+		piece, err := query.Snippets(w.c.ctx(), w.snippets, w.coll.ID, doc, from, snippetPiece, withVectors)
 		if err != nil {
 			return err
 		}
@@ -122,11 +123,12 @@ func (w *contentWriter) list(
 			if w.buf, err = render(w.buf, &piece[i]); err != nil {
 				return err
 			}
+			if err := w.flush(contentPiece); err != nil {
+				return err
+			}
 		}
 		from += len(piece)
-		if err := w.flush(contentPiece); err != nil {
-			return err
-		}
+		w.c.rows.Rewind(used)
 	}
 	w.text("]")
 	return nil
@@ -145,8 +147,8 @@ func (w *contentWriter) flush(atLeast int) error {
 			return err
 		}
 	}
-	n, err := w.out.Write(w.buf)
-	w.sent += n
+	err := w.c.writeBody(w.out, w.buf)
+	w.sent += len(w.buf)
 	w.buf = w.buf[:0]
 	if err != nil {
 		return fmt.Errorf("%w: %w", errClientGone, err)
@@ -227,6 +229,7 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	w.pieceTimeout = c.s.opts.ImportIdle
 	q.Order, q.Limit = snippet.ByID, exportPage
 	for {
+		c.rows.Release() // of the previous page
 		page, err := query.Documents(c.ctx(), v, coll, q)
 		if err != nil {
 			return nil, err

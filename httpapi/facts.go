@@ -7,6 +7,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -61,8 +62,15 @@ func recallFacts(c *call) (_ *reply, err error) {
 		return nil, err
 	}
 	s := &factStore{c: c, want: want}
-	defer s.close()
-	out, err := facts.Recall(c.ctx(), s, in)
+	// A recall keeps the rows of many small reads. As one read, it holds none of them while it waits.
+	out, err := budget.Read(c.ctx(), func(ctx context.Context) (*wire.RecallResult, error) {
+		defer s.close()
+		out, err := facts.Recall(ctx, s, in)
+		if err != nil {
+			return nil, err
+		}
+		return out, snippet.MeterOf(ctx).Charge(ctx, encodingBytes(out))
+	})
 	if err != nil {
 		return nil, s.failure(err)
 	}
@@ -70,6 +78,15 @@ func recallFacts(c *call) (_ *reply, err error) {
 		c.warnIfNoEmbedder(false)
 	}
 	return &reply{status: http.StatusOK, body: out}, nil
+}
+
+// encodingBytes estimates the memory that encoding a result takes.
+func encodingBytes(r *wire.RecallResult) (bytes int) {
+	const copies = 3 // the encoder's buffer as it grows, and the response
+	for i := range r.Facts {
+		bytes += copies * (len(r.Facts[i].Text) + len(r.Facts[i].Metadata))
+	}
+	return bytes
 }
 
 // forgetFacts deletes facts with their former versions.

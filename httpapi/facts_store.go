@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -86,7 +87,8 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	if err := s.openView(ctx); err != nil || s.coll == nil {
 		return out, err
 	}
-	page, err := s.read(ctx, q)
+	used := s.c.rows.Used()
+	page, err := budget.Read(ctx, func(ctx context.Context) (*snippet.ListPage, error) { return s.read(ctx, q) })
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +98,11 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 		out.Items = append(out.Items, renderDocument(s.coll.Name, &doc))
 		s.unreserved += int64(factOverheadBytes + len(doc.Title) + len(doc.Metadata))
 	}
-	// A history may be of any size, and the request keeps all of it.
+	if !s.c.route.writes() {
+		return out, nil
+	}
+	// A write keeps a history of any size while it waits for locks and for the log, so that counts as its body.
+	s.c.rows.Rewind(used)
 	for ; s.unreserved >= factMemoryStep; s.unreserved -= factMemoryStep {
 		free, err := s.c.s.memory.Reserve(ctx, factMemoryStep)
 		if err != nil {
@@ -154,6 +160,9 @@ func (s *factStore) lookUp(ctx context.Context, lookup query.Lookup, ids []strin
 		if err != nil {
 			return nil, err
 		}
+		if err := snippet.MeterOf(ctx).Charge(ctx, doc.MemoryBytes()); err != nil {
+			return nil, err
+		}
 		if !lookup.Missing(doc) {
 			page.Documents = append(page.Documents, *doc)
 		}
@@ -188,7 +197,7 @@ func (s *factStore) Texts(ctx context.Context, doc *wire.Document, n int) iter.S
 		stored, err := s.locate(ctx, doc)
 		for from := 0; err == nil && stored != nil && from < min(n, stored.SnippetCount); {
 			var piece []snippet.Snippet
-			piece, err = s.view.Snippets(ctx, s.coll.ID, stored, from, min(snippetPiece, n-from), false)
+			piece, err = query.Snippets(ctx, s.view, s.coll.ID, stored, from, min(snippetPiece, n-from), false)
 			if err == nil && len(piece) == 0 {
 				err = fmt.Errorf("httpapi: snippet %d of document %s is missing", from, stored.Key())
 			}
@@ -224,11 +233,12 @@ func (s *factStore) Search(ctx context.Context, in wire.SearchInput) (*wire.Sear
 		return &wire.SearchResult{}, err
 	}
 	s.c.index, s.c.term = result.Index, result.Term
-	return renderSearch(result.Found, result.Took, noVectors), nil
+	return renderSearch(result.Found, result.Took), nil
 }
 
 func (s *factStore) Write(ctx context.Context, ops []wire.Operation, commit bool) (facts.Written, error) {
 	s.closeView()
+	s.c.rows.Release() // the holder of a lock that this write needs may be waiting for them
 	o := s.c.write
 	o.Idempotency = nil
 	if commit {

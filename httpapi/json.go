@@ -43,15 +43,8 @@ func appendSnippet(b []byte, s *wire.Snippet) []byte {
 	return append(b, '}')
 }
 
-// appendSearchResult appends the response of a search.
-func appendSearchResult(b []byte, r *wire.SearchResult) []byte {
-	b = append(b, `{"hits":[`...)
-	for i := range r.Hits {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = appendHit(b, &r.Hits[i])
-	}
+// appendSearchEnd appends what follows the last hit in the response of a search.
+func appendSearchEnd(b []byte, r *wire.SearchResult) []byte {
 	b = strconv.AppendBool(append(b, `],"exact":`...), r.Exact)
 	b = strconv.AppendUint(append(b, `,"unembedded":`...), r.Unembedded, 10)
 	b = appendFloat(append(b, `,"took_ms":`...), r.TookMS)

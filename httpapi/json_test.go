@@ -61,3 +61,12 @@ func same(t *rapid.T, v any, got []byte) {
 		t.Fatalf("got  %s\nwant %s, %v", got, want, err)
 	}
 }
+
+func appendSearchResult(b []byte, r *wire.SearchResult) []byte {
+	w := &contentWriter{buf: append(b, `{"hits":[`...)}
+	for i := range r.Hits {
+		w.comma(i)
+		w.buf = appendHit(w.buf, &r.Hits[i])
+	}
+	return appendSearchEnd(w.buf, r)
+}

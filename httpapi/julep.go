@@ -104,9 +104,16 @@ func searchJulepDocs(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	docs, result, err := julep.Search(c.ctx(), c.s.searcher, r, c.body)
-	c.index, c.term = result.Index, result.Term
-	return &reply{status: http.StatusOK, body: docs}, err
+	found, err := julep.Search(c.ctx(), c.s.searcher, r, c.body)
+	if err != nil {
+		return nil, err
+	}
+	c.index, c.term = found.Index, found.Term
+	w := julepResponse{newContentWriter(c, nil, nil, wire.TypeJSON)}
+	if err := julep.WriteHits(w, found); err != nil {
+		return nil, err
+	}
+	return w.end()
 }
 
 func embedJulep(c *call) (*reply, error) {
@@ -119,7 +126,12 @@ type julepResponse struct{ *contentWriter }
 
 func (w julepResponse) Text(piece string) { w.text(piece) }
 
-func (w julepResponse) Open(head any) error { return w.open(head) }
+func (w julepResponse) Open(head any) error {
+	if err := w.flush(contentPiece); err != nil {
+		return err
+	}
+	return w.open(head)
+}
 
 func (w julepResponse) List(
 	name string, d *snippet.Document, withVectors bool, render func([]byte, *snippet.Snippet) ([]byte, error),

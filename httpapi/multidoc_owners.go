@@ -78,6 +78,7 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 	}
 	var page *snippet.ListPage
 	for ; ; count = (count + 3) / 4 {
+		w.c.rows.Release() // of the page that this one replaces
 		var err error
 		page, err = query.Documents(w.c.ctx(), w.view, w.coll, snippet.ListQuery{
 			IDs:   slices.Sorted(slices.Values(ids[from.next : from.next+count])),

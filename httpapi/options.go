@@ -104,6 +104,8 @@ type settings struct {
 	MaxConsumers int
 	// QueueWait is how long a request waits for a free permit of its class.
 	QueueWait time.Duration
+	// MaxStall is how long a client may leave a piece of a large response unread while other reads wait for its memory.
+	MaxStall time.Duration
 
 	// DefaultTimeout is the deadline of a request that names none, MaxTimeout the longest one.
 	DefaultTimeout time.Duration
@@ -154,6 +156,7 @@ func newSettings(o Options) settings {
 		AdminConcurrency:    32,
 		MaxConsumers:        connections / 2,
 		QueueWait:           250 * time.Millisecond,
+		MaxStall:            4 * time.Second,
 		DefaultTimeout:      10 * time.Second,
 		MaxTimeout:          time.Minute,
 		EmbedTimeout:        9 * time.Minute,

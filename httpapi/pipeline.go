@@ -39,6 +39,7 @@ func (s *Server) handler(r *route) gin.HandlerFunc {
 func (x *exchange) handle() {
 	defer x.finish()
 	defer x.account.Release()
+	defer x.rows.Release()
 	defer func() {
 		if x.freeBody != nil {
 			x.freeBody()
@@ -170,6 +171,7 @@ func (x *exchange) serveWrite(leave func()) (*reply, error) {
 	if err == nil && x.write.HasTexts() {
 		leave() // free the permit for other writes during the wait
 		x.account.Release()
+		x.rows.Release()
 		if !x.write.AwaitVectors(x.ctx()) {
 			rep.status = http.StatusAccepted
 			x.warnIfNoEmbedder(true)

@@ -42,9 +42,11 @@ func (x *exchange) respond(rep *reply) {
 			x.fail(err)
 			return
 		}
+		rep.body = nil
 		content = encoded
 		contentType = wire.TypeJSON
 	}
+	x.rows.Rewind(int64(len(content))) // a slow client holds only its response
 	x.send(rep.status, contentType, content)
 }
 
@@ -137,7 +139,7 @@ func (x *exchange) send(status int, contentType string, content []byte) {
 	x.g.Writer.WriteHeaderNow()
 	if hasBody && len(content) > 0 && !x.head() {
 		transport.Coalesce(x.g.Request, len(content))
-		_, _ = x.g.Writer.Write(content) // it fails only if the client is gone
+		_ = x.writeBody(x.g.Writer, content) // it fails only if the client is gone
 	}
 }
 

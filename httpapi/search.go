@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"encoding/json"
-	"net/http"
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
@@ -40,9 +39,19 @@ func searchSnippets(c *call) (*reply, error) {
 	if in.EmbeddingsBase64 {
 		form = vectorsAsBase64
 	}
-	out := renderSearch(result.Found, result.Took, form)
-	raw := appendSearchResult(make([]byte, 0, likelyLength(out)), out)
-	return &reply{status: http.StatusOK, raw: raw, contentType: wire.TypeJSON}, nil
+	out := renderSearch(result.Found, result.Took)
+	w := &contentWriter{c: c, contentType: wire.TypeJSON, buf: make([]byte, 0, min(likelyLength(out), contentPiece))}
+	w.text(`{"hits":[`)
+	for i, hit := range out.Hits { // hit is a copy, so only one rendered vector is in memory
+		hit.Vector, hit.VectorBase64 = renderVector(result.Found.Hits[i].Vector, form)
+		w.comma(i)
+		w.buf = appendHit(w.buf, &hit)
+		if err := w.flush(contentPiece); err != nil {
+			return nil, err
+		}
+	}
+	w.buf = appendSearchEnd(w.buf, out)
+	return w.end()
 }
 
 // likelyLength returns a length that a result's JSON seldom exceeds, unless it has vectors or highlights.
@@ -62,7 +71,8 @@ func (c *call) searchRequest() (query.Request, error) {
 	return query.Request{Collection: c.collection, Scope: c.scope, Consistency: want}, err
 }
 
-func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) *wire.SearchResult {
+// renderSearch returns a result without the vectors of its hits.
+func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResult {
 	out := &wire.SearchResult{
 		Hits:       make([]wire.Hit, len(r.Hits)),
 		Exact:      r.Exact,
@@ -98,7 +108,6 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 		if h.Relevance != nil {
 			out.Hits[i].Relevance = *h.Relevance
 		}
-		out.Hits[i].Vector, out.Hits[i].VectorBase64 = renderVector(h.Vector, form)
 	}
 	return out
 }

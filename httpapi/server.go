@@ -46,6 +46,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		tries:     transport.NewRateLimits(o.Now),
 	}}
 	s.accounts = s.memory.NewPool(o.MemoryLimit, o.HasMemory, o.MaxTimeout)
+	s.rowPool = s.memory.NewRowPool(o.MemoryLimit, o.HasMemory, o.MaxTimeout)
 	s.connectOperations()
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.router = s.newRouter()

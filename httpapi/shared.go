@@ -30,8 +30,9 @@ type service struct {
 	sites     *transport.Sites
 	gates     map[class]*transport.Gate
 	memory    *transport.Memory
-	// accounts has the memory for what the bodies become.
+	// accounts has the memory for what the bodies become, and rowPool that for the rows which requests read.
 	accounts *budget.Pool
+	rowPool  *budget.RowPool
 	tries    *transport.RateLimits // wrong tokens, by address
 	// imported bounds the lines of all imports that are proposed at the same time.
 	imported *fair.Semaphore

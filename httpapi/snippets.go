@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -87,7 +88,7 @@ func getSnippet(c *call, v View) (*reply, error) {
 		return &reply{status: http.StatusNotModified, etag: doc.Revision}, nil
 	}
 	raw := strings.Contains(c.g.GetHeader("Accept"), wire.TypeVector)
-	found, err := v.Snippets(c.ctx(), coll.ID, doc, c.snippet, 1, raw || c.query.vectors != noVectors)
+	found, err := query.Snippets(c.ctx(), v, coll.ID, doc, c.snippet, 1, raw || c.query.vectors != noVectors)
 	if err != nil {
 		return nil, err
 	}
@@ -114,11 +115,16 @@ func listSnippets(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := wire.SnippetList{Items: []wire.Snippet{}}
+	w := newContentWriter(c, v, coll, wire.TypeJSON)
+	w.etag = doc.Revision
+	w.text(`{"items":[`)
+	first := from
 	end := min(from+c.query.limit, doc.SnippetCount)
+	withVectors := c.query.vectors != noVectors
 	size := 0
 	for from < end && size < snippetPageBytes {
-		piece, err := v.Snippets(c.ctx(), coll.ID, doc, from, min(snippetPiece, end-from), c.query.vectors != noVectors)
+		c.rows.Release() // of the previous piece
+		piece, err := query.Snippets(c.ctx(), v, coll.ID, doc, from, min(snippetPiece, end-from), withVectors)
 		if err != nil {
 			return nil, err
 		}
@@ -127,14 +133,20 @@ func listSnippets(c *call, v View) (*reply, error) {
 		}
 		for i := range piece {
 			size += len(piece[i].Content) + len(piece[i].Vector)
-			page.Items = append(page.Items, c.renderSnippet(&piece[i]))
+			w.comma(from - first + i)
+			w.buf = appendSnippet(w.buf, new(c.renderSnippet(&piece[i])))
+			if err := w.flush(contentPiece); err != nil {
+				return nil, err
+			}
 		}
 		from += len(piece)
 	}
+	w.text("]")
 	if from < doc.SnippetCount {
-		page.NextCursor = cursorOf(snippetCursor, strconv.Itoa(from))
+		w.text(`,"next_cursor":"` + cursorOf(snippetCursor, strconv.Itoa(from)) + `"`) // base64url: nothing to escape
 	}
-	return &reply{status: http.StatusOK, body: page, etag: doc.Revision}, nil
+	w.text("}\n")
+	return w.end()
 }
 
 // The kinds of cursors made here. The cursors of documents come from package storage.

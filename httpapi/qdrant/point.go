@@ -8,6 +8,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -82,8 +83,11 @@ func (r *reader) newPoint(d *snippet.Document, s *snippet.Snippet) *point {
 
 // selected yields the selected points from an id on, in the order of their ids, without their vectors. The zero id is
 // the beginning. expected is how many the caller will probably take. An error is the last value.
+// The points are charged only while they are yielded, so the caller must not keep them.
 func (r *reader) selected(ctx context.Context, s selection, from pointID, expected int) iter.Seq2[*point, error] {
 	return func(yield func(*point, error) bool) {
+		rows := budget.RowsOf(ctx)
+		defer rows.Rewind(rows.Used())
 		for d, err := range r.documents(ctx, s, from.document, expected) {
 			if err != nil {
 				yield(nil, err)
@@ -95,6 +99,7 @@ func (r *reader) selected(ctx context.Context, s selection, from pointID, expect
 				index = from.index
 			}
 			for ; index < end; index += snippetPiece {
+				used := rows.Used()
 				piece, err := r.points(ctx, d, index, min(snippetPiece, end-index))
 				if err != nil {
 					yield(nil, err)
@@ -109,6 +114,7 @@ func (r *reader) selected(ctx context.Context, s selection, from pointID, expect
 						return
 					}
 				}
+				rows.Rewind(used)
 			}
 		}
 	}
@@ -127,7 +133,7 @@ func (r *reader) points(ctx context.Context, d *snippet.Document, from, n int) (
 	if r.coll.Points && d.SnippetCount <= 1 { // the document says all that is needed
 		return []*point{r.newPoint(d, &snippet.Snippet{Embedded: d.EmbeddedCount > 0})}, nil
 	}
-	snippets, err := r.view.Snippets(ctx, r.coll.ID, d, from, n, false)
+	snippets, err := query.Snippets(ctx, r.view, r.coll.ID, d, from, n, false)
 	for i := range snippets {
 		all = append(all, r.newPoint(d, &snippets[i]))
 	}
@@ -139,7 +145,7 @@ func (r *reader) loadVector(ctx context.Context, p *point) error {
 	if !p.embedded || p.vector != nil {
 		return nil
 	}
-	found, err := r.view.Snippets(ctx, r.coll.ID, p.document, p.id.index, 1, true)
+	found, err := query.Snippets(ctx, r.view, r.coll.ID, p.document, p.id.index, 1, true)
 	if len(found) > 0 {
 		p.vector = found[0].Vector
 	}
@@ -167,7 +173,10 @@ func (r *reader) documents(
 				}
 			}
 		}
+		rows := budget.RowsOf(ctx)
+		used := rows.Used()
 		for {
+			rows.Rewind(used)
 			page, err := query.Documents(ctx, r.view, r.coll, q)
 			if err != nil && q.Cursor == "" && s.fallBack(ctx) { // a cursor is for one filter
 				q.Filter = s.filter
@@ -196,7 +205,10 @@ func (r *reader) documents(
 // named yields the documents with these ids, in that order, without the missing ones.
 func (r *reader) named(ctx context.Context, ids []string) iter.Seq2[*snippet.Document, error] {
 	return func(yield func(*snippet.Document, error) bool) {
+		rows := budget.RowsOf(ctx)
+		used := rows.Used()
 		for some := range slices.Chunk(ids, snippet.MaxPage) {
+			rows.Rewind(used)
 			keys := make([]snippet.Key, len(some))
 			for i, id := range some {
 				keys[i] = r.lookup.Key(r.coll, id)
@@ -221,6 +233,11 @@ func (r *reader) named(ctx context.Context, ids []string) iter.Seq2[*snippet.Doc
 
 // byID returns the points with these ids. The caller bounds their number.
 func (r *reader) byID(ctx context.Context, ids []pointID) (map[pointID]*point, error) {
+	return budget.Read(ctx, func(ctx context.Context) (map[pointID]*point, error) { return r.readByID(ctx, ids) })
+}
+
+func (r *reader) readByID(ctx context.Context, ids []pointID) (map[pointID]*point, error) {
+	meter := snippet.MeterOf(ctx)
 	var names []string
 	indexes := map[string][]int{}
 	for _, id := range ids {
@@ -237,6 +254,9 @@ func (r *reader) byID(ctx context.Context, ids []pointID) (map[pointID]*point, e
 		for _, index := range indexes[d.Key().ID()] {
 			if index >= r.pointsIn(d) {
 				continue
+			}
+			if err := meter.Charge(ctx, d.MemoryBytes()); err != nil { // each point's payload has the metadata
+				return nil, err
 			}
 			one, err := r.points(ctx, d, index, 1)
 			if err != nil {

@@ -147,6 +147,9 @@ func (r *Request) view(ctx context.Context, read func(View) error) error {
 			return nil, err
 		}
 		defer v.Close()
+		// A write must not hold rows while it waits for the collection's lock, whose holder may need them.
+		rows := budget.RowsOf(ctx)
+		defer rows.Rewind(rows.Used())
 		return nil, read(v)
 	})
 	return attempts.Err

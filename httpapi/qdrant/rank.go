@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -73,6 +74,8 @@ func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]
 	where := query.Request{Collection: r.Collection, Scope: r.Scope}
 	where.Consistency.Level = contract.Linearizable
 	where.Consistency.Reached, _ = rd.view.AppliedPosition() // the view has waited already
+	rows := budget.RowsOf(ctx)
+	used := rows.Used()
 	for limit := min(n, snippet.MaxHits); ; limit = min(limit*overfetch, snippet.MaxHits) {
 		q := &snippet.Search{
 			Mode: snippet.ByVector, Vector: s.vector, Filter: s.filter, Limit: limit,
@@ -99,6 +102,7 @@ func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]
 		if complete || exhausted {
 			return hits, nil
 		}
+		rows.Rewind(used)
 		if limit == snippet.MaxHits { // no search returns more
 			return rd.scan(ctx, s, n)
 		}
@@ -119,6 +123,7 @@ func (r *reader) keep(ctx context.Context, s *search, found []snippet.Hit, n int
 			return hits, true
 		}
 		p := r.newPoint(&h.Document, &snippet.Snippet{Index: h.Index, Content: h.Content, Embedded: true, Vector: h.Vector})
+		h.Content = "" // the payload has a copy, and the request is charged for one
 		if !s.holds(p) {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -50,7 +51,10 @@ func (r *Request) Retrieve(ctx context.Context) error {
 			return err
 		}
 		return r.writePoints(ctx, rd, with, func(write func(*point, []byte) error) error {
+			rows := budget.RowsOf(ctx)
+			used := rows.Used()
 			for some := range slices.Chunk(ids, pointsAtOnce) {
+				rows.Rewind(used)
 				found, err := rd.byID(ctx, some)
 				if err != nil {
 					return err

@@ -224,6 +224,8 @@ func (r *Request) writeSearch(ctx context.Context, rd *reader, in *searchInput, 
 	if err != nil {
 		return err
 	}
+	rows := budget.RowsOf(ctx)
+	defer rows.Rewind(rows.Used())
 	hits, err := r.rank(ctx, rd, s)
 	if err != nil {
 		return err
@@ -235,6 +237,7 @@ func (r *Request) writeSearch(ctx context.Context, rd *reader, in *searchInput, 
 	return r.writePoints(ctx, rd, s.with, func(write func(*point, []byte) error) error {
 		var more []byte
 		for some := range slices.Chunk(hits[min(s.offset, len(hits)):], pointsAtOnce) {
+			used := rows.Used()
 			loaded, err := rd.load(ctx, some)
 			if err != nil {
 				return err
@@ -248,6 +251,7 @@ func (r *Request) writeSearch(ctx context.Context, rd *reader, in *searchInput, 
 				}
 			}
 			clear(some) // a long result isn't kept in memory
+			rows.Rewind(used)
 		}
 		return nil
 	})

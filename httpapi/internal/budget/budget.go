@@ -4,6 +4,8 @@
 // A request learns what it needs only bit by bit, so it waits for more while it holds some. That can't deadlock,
 // because one account at a time gets the overdraft, and then waits for no other account. The overdraft also lets a
 // small node serve a request that is far larger than the shared capacity.
+//
+// The rows that requests read are charged to a second account, Rows, from a RowPool.
 package budget
 
 import (
@@ -155,28 +157,39 @@ func (a *Account) reserve(ctx context.Context, n int64) error {
 		}
 		a.overdraw()
 	}
-	return p.awaitRoom(ctx, n)
+	return awaitRoom(ctx, p.opts.HasRoom, n)
 }
 
 // awaitEither waits for n shared bytes or for the overdraft, whichever comes first.
 func (a *Account) awaitEither(ctx context.Context, n int64) error {
+	awaitShared := func(ctx context.Context) error { return a.pool.shared.Acquire(ctx, a.owner, n) }
+	overdrawn, err := either(ctx, awaitShared, a.awaitOverdraft, func() { a.pool.overdraft.Release(a.owner, 1) })
+	if overdrawn {
+		a.overdraw()
+	}
+	return err
+}
+
+// either runs two waits until one succeeds, and reports whether that was the wait for the overdraft.
+func either(
+	ctx context.Context, awaitShared, awaitOverdraft func(context.Context) error, releaseOverdraft func(),
+) (overdrawn bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	overdraft := make(chan error, 1)
 	go func() {
 		defer cancel()
-		overdraft <- a.awaitOverdraft(ctx)
+		overdraft <- awaitOverdraft(ctx)
 	}()
-	err := a.pool.shared.Acquire(ctx, a.owner, n)
+	err = awaitShared(ctx)
 	cancel()
 	if <-overdraft != nil {
-		return err
+		return false, err
 	}
 	if err == nil { // it has got both
-		a.pool.overdraft.Release(a.owner, 1)
-		return nil
+		releaseOverdraft()
+		return false, nil
 	}
-	a.overdraw()
-	return nil
+	return true, nil
 }
 
 func (a *Account) awaitOverdraft(ctx context.Context) error {
@@ -197,10 +210,10 @@ func (a *Account) overdraw() {
 }
 
 // awaitRoom waits until the process can grow by n bytes.
-func (p *Pool) awaitRoom(ctx context.Context, n int64) error {
+func awaitRoom(ctx context.Context, hasRoom func(int64) bool, n int64) error {
 	ctx, cancel := context.WithTimeout(ctx, roomWait)
 	defer cancel()
-	for p.opts.HasRoom != nil && !p.opts.HasRoom(n) {
+	for hasRoom != nil && !hasRoom(n) {
 		select {
 		case <-time.After(roomPause):
 		case <-ctx.Done():

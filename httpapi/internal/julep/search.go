@@ -3,6 +3,7 @@ package julep
 import (
 	"context"
 	"encoding/json"
+	"strconv"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
@@ -32,24 +33,41 @@ type hit struct {
 	Distance float64 `json:"distance"`
 }
 
-// Search searches an owner's documents. It also returns the result, for its position.
-func Search(ctx context.Context, s *query.Searcher, r query.Request, body []byte) (any, query.Result, error) {
+// Result is what a search has found.
+type Result struct {
+	query.Result
+	mode snippet.Mode
+}
+
+// Search searches an owner's documents.
+func Search(ctx context.Context, s *query.Searcher, r query.Request, body []byte) (Result, error) {
 	q, err := parseSearch(ctx, body)
 	if err != nil {
-		return nil, query.Result{}, err
+		return Result{}, err
 	}
 	result, err := s.Search(ctx, r, q)
-	if err != nil {
-		return nil, result, err
-	}
-	hits := []hit{}
+	return Result{result, q.Mode}, err
+}
+
+// WriteHits writes the response of a search.
+func WriteHits(w Response, result Result) error {
+	var hits []snippet.Hit
 	if result.Found != nil { // otherwise the first document will create the collection
-		for i := range result.Found.Hits {
-			hits = append(hits, renderHit(&result.Found.Hits[i], q.Mode))
+		hits = result.Found.Hits
+	}
+	w.Text(`{"docs":[`)
+	for i := range hits {
+		if i > 0 {
+			w.Text(",")
 		}
+		if err := w.Open(renderHit(&hits[i], result.mode)); err != nil {
+			return err
+		}
+		w.Text("}")
 	}
 	seconds := max(result.Took.Seconds(), 1e-6) // the SDK wants it above 0
-	return map[string]any{"docs": hits, "time": seconds}, result, nil
+	w.Text(`],"time":` + strconv.FormatFloat(seconds, 'f', -1, 64) + "}\n")
+	return nil
 }
 
 // parseSearch reads the body. A text without a vector searches the text only, even

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -28,7 +29,11 @@ func Count(ctx context.Context, v Counter, coll *snippet.Collection, q snippet.L
 	q.Order = snippet.ByID
 	q.Limit = snippet.MaxPage
 	until := HalfTime(ctx)
+	rows := budget.RowsOf(ctx)
+	used := rows.Used()
+	defer rows.Rewind(used)
 	for time.Now().Before(until) {
+		rows.Rewind(used)
 		page, err := Documents(ctx, v, coll, q)
 		if err != nil {
 			return nil, false, err

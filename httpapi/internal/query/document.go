@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -70,7 +71,12 @@ func DocumentsFrom(
 ) ([]snippet.Document, error) {
 	var found []snippet.Document
 	limit := q.Limit
+	rows := budget.RowsOf(ctx)
+	used := rows.Used()
 	for {
+		if len(found) == 0 { // all documents so far were skipped
+			rows.Rewind(used)
+		}
 		q.Limit = min(offset+limit-len(found), snippet.MaxPage)
 		page, err := Documents(ctx, v, coll, q)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -115,11 +116,13 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 
 // find has the backend run a normalized search.
 func (s *Searcher) find(ctx context.Context, r Request, q *snippet.Search) (Result, error) {
-	found, index, term, err := s.Backend.Search(ctx, r.Consistency, r.Collection, q)
-	if err != nil {
-		return Result{}, Waited(r.Consistency, err)
-	}
-	return Result{Found: found, Index: index, Term: term}, nil
+	return budget.Read(ctx, func(ctx context.Context) (Result, error) {
+		found, index, term, err := s.Backend.Search(ctx, r.Consistency, r.Collection, q)
+		if err != nil {
+			return Result{}, Waited(r.Consistency, err)
+		}
+		return Result{Found: found, Index: index, Term: term}, nil
+	})
 }
 
 // validate checks a search before it waits or calls a model, which may cost money. It limits the search to the scope,

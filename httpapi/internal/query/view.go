@@ -21,6 +21,8 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -75,14 +77,25 @@ func CollectionAt(ctx context.Context, b Viewer, name string, level contract.Lev
 	return v.Collection(name)
 }
 
-// Documents reads a page of documents. A wrong query is an error of its parameter.
+// Documents reads a page of documents, and charges it to the request. A wrong query is an error of its parameter.
 func Documents(ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery) (*snippet.ListPage, error) {
-	page, err := v.Documents(ctx, coll.ID, q)
+	page, err := budget.Read(ctx, func(ctx context.Context) (*snippet.ListPage, error) {
+		return v.Documents(ctx, coll.ID, q)
+	})
 	var field *snippet.FieldError
 	if errors.As(err, &field) {
 		return nil, apierr.BadParameter(field.Field, err)
 	}
 	return page, err
+}
+
+// Snippets reads snippets of a document, and charges them to the request.
+func Snippets(
+	ctx context.Context, v feed.SnippetReader, coll uint32, d *snippet.Document, from, limit int, withVectors bool,
+) ([]snippet.Snippet, error) {
+	return budget.Read(ctx, func(ctx context.Context) ([]snippet.Snippet, error) {
+		return v.Snippets(ctx, coll, d, from, limit, withVectors)
+	})
 }
 
 // HalfTime returns the time halfway between now and the request's deadline.
@@ -96,11 +109,12 @@ func Document(v View, coll uint32, key snippet.Key) (*snippet.Document, error) {
 	return v.Document(coll, string(key))
 }
 
-// Gather is v.Gather for keys.
+// Gather is v.Gather for keys. It charges the request for the documents that the view keeps.
 func Gather(ctx context.Context, v View, keys []snippet.Key) error {
 	raw := make([]string, len(keys))
 	for i, key := range keys {
 		raw[i] = string(key)
 	}
-	return v.Gather(ctx, raw)
+	_, err := budget.Read(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, v.Gather(ctx, raw) })
+	return err
 }

@@ -48,6 +48,17 @@ func (m *Memory) NewPool(limit int64, hasRoom func(bytes int64) bool, maxWait ti
 	})
 }
 
+// NewRowPool is NewPool for the rows that requests read.
+func (m *Memory) NewRowPool(limit int64, hasRoom func(bytes int64) bool, maxWait time.Duration) *budget.RowPool {
+	return budget.NewRowPool(budget.RowOptions{
+		Shared:    limit / 8,
+		MaxWait:   maxWait,
+		HasRoom:   hasRoom,
+		Observe:   m.metrics.bodyBytes.Add,
+		Exhausted: m.Exhausted,
+	})
+}
+
 // FileLimit returns the largest file that this node accepts. It leaves as much memory for the file's documents.
 func (m *Memory) FileLimit() int64 { return min(MaxFileBytes, m.fileBytes/2) }
 

@@ -40,7 +40,7 @@ func NewMetrics(factory promauto.Factory) *Metrics {
 		refused: factory.NewCounterVec(
 			prometheus.CounterOpts{Name: "refused_total", Help: "Requests refused by a gate before any work."},
 			[]string{"gate", "reason"}),
-		bodyBytes:   gauge("body_memory_bytes", "Bytes of request bodies in memory, raw and decoded."),
+		bodyBytes:   gauge("body_memory_bytes", "Bytes of request bodies in memory, raw and decoded, and of rows read."),
 		connections: gauge("connections", "Open connections."),
 	}
 	m.refused.WithLabelValues(reasonConnections, string(contract.Concurrency))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -101,7 +102,11 @@ func (o *Operation) findDocuments(
 	q.Cursor = found.end.cursor
 	needsSecondPass := q.Cursor != "" && !found.end.secondPass
 	until := query.HalfTime(ctx)
+	rows := budget.RowsOf(ctx)
+	used := rows.Used()
+	defer rows.Rewind(used)
 	for {
+		rows.Rewind(used)
 		q.Limit = snippet.MaxOwnerDelete - len(found.documents)
 		page, err := query.Documents(ctx, v, coll, q)
 		if err != nil {

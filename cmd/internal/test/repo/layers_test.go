@@ -138,7 +138,9 @@ var mayImport = map[string][]string{
 		"cluster/fair", "httpapi/internal/apierr", "httpapi/internal/budget", "httpapi/wire", "cluster/contract",
 		"fsm/command",
 	},
-	"httpapi/internal/budget":   {"cluster/fair", "httpapi/internal/apierr", "httpapi/wire"},
+	"httpapi/internal/budget": {
+		"cluster/contract", "cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "storage/snippet",
+	},
 	"httpapi/internal/jsonbody": {"httpapi/internal/apierr", "httpapi/internal/budget", "httpapi/wire", "storage/snippet"},
 	"httpapi/qdrant": {
 		"httpapi/internal/apierr", "httpapi/internal/jsonbody", "httpapi/internal/query", "httpapi/internal/write",
@@ -153,6 +155,7 @@ var mayImport = map[string][]string{
 	"httpapi/internal/apierr": {"httpapi/wire", "cluster/contract", "fsm/command", "storage/snippet"},
 	"httpapi/internal/query": {
 		"cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "storage/snippet", "storage/text",
+		"httpapi/internal/budget", "storage/feed",
 	},
 	"httpapi/internal/write": {
 		"httpapi/internal/apierr", "httpapi/internal/query", "httpapi/importer", "httpapi/parser", "httpapi/wire",

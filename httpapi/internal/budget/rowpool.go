@@ -1,0 +1,97 @@
+package budget
+
+import (
+	"context"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
+)
+
+// RowOptions are the settings of a RowPool.
+type RowOptions struct {
+	// Shared is the capacity in bytes that all reads share. One read at a time may take any amount instead.
+	Shared int64
+	// Copies is how many further copies of its rows a read makes afterwards, to encode them.
+	Copies int64
+	// These are as in Options. Observe and Exhausted may be nil.
+	MaxWait   time.Duration
+	HasRoom   func(bytes int64) bool
+	Observe   func(bytes float64)
+	Exhausted func(detail string) error
+}
+
+// RowPool is the memory of the rows that requests have read. It is apart from Pool, so that slow readers don't hold up
+// writes. A request that holds rows must not wait for a Pool.
+type RowPool struct {
+	opts RowOptions
+	// classes keep large reads from using up the memory of small ones. The smallest comes first.
+	classes   []*sizeClass
+	overdraft *fair.Semaphore // has one unit
+}
+
+// sizeClass is the capacity for reads of up to maxBytes each.
+type sizeClass struct {
+	*fair.Semaphore // in bytes
+	maxBytes        int64
+}
+
+// newSizeClass returns a class into which at least so many reads fit.
+func newSizeClass(capacity, reads int64) *sizeClass {
+	return &sizeClass{fair.NewSemaphore(fair.Limits{Capacity: capacity, Reserve: capacity / 4}), capacity / reads}
+}
+
+// NewRowPool returns a pool of which nothing is reserved.
+func NewRowPool(o RowOptions) *RowPool {
+	if o.Observe == nil {
+		o.Observe = func(float64) {}
+	}
+	if o.Exhausted == nil {
+		o.Exhausted = func(detail string) error {
+			return &contract.OverloadError{Reason: contract.MemoryLow, RetryAfter: time.Second, Detail: detail}
+		}
+	}
+	rowBytes := o.Shared / (1 + o.Copies)
+	return &RowPool{
+		opts:      o,
+		classes:   []*sizeClass{newSizeClass(rowBytes/4, 16), newSizeClass(rowBytes/4*3, 3)},
+		overdraft: fair.NewSemaphore(fair.Limits{Capacity: 1}),
+	}
+}
+
+// Open returns an empty account. The caller must call Release.
+func (p *RowPool) Open(owner fair.Owner) Rows { return Rows{pool: p, owner: owner} }
+
+// Serve is Read with an account of its own, which keeps the rows until ctx ends.
+func (p *RowPool) Serve(ctx context.Context, read func(context.Context) error) error {
+	rows := p.Open(fair.OwnerOf(ctx))
+	defer func() {
+		if rows.Used() > freeRowBytes {
+			context.AfterFunc(ctx, rows.Release)
+		} else {
+			rows.Release()
+		}
+	}()
+	return rows.read(ctx, read)
+}
+
+// Waiting returns how many reads wait for memory.
+func (p *RowPool) Waiting() int {
+	_, waiting := p.overdraft.Load() // each of them would take the overdraft
+	return waiting
+}
+
+// classOf returns the smallest class for a read of n bytes, or nil if it needs the overdraft.
+func (p *RowPool) classOf(n int64) *sizeClass {
+	for _, class := range p.classes {
+		if n <= class.maxBytes {
+			return class
+		}
+	}
+	return nil
+}
+
+func (p *RowPool) exhausted() error {
+	return p.opts.Exhausted(
+		"the node has too little memory free for this read now; try again, ask for less at once, or raise --memory-limit")
+}

@@ -1,0 +1,100 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// holdOverdraft takes the overdraft for rows, as a very large read would.
+func (n *node) holdOverdraft(t *testing.T) (release func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	err := n.server.rowPool.Serve(ctx, func(ctx context.Context) error { return snippet.MeterOf(ctx).Charge(ctx, 1<<30) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cancel
+}
+
+func TestLargeReadsWaitTheirTurnAndSmallRequestsDoNot(t *testing.T) {
+	n := startNode(t, func(o *settings) {
+		o.MemoryLimit = 8 << 20
+		o.DefaultTimeout = time.Minute
+	})
+	const c, q = "/v1/collections/julep", "/collections/julep"
+	const documents = 20
+	padding := strings.Repeat("-", 30<<10)
+	for i := range documents {
+		n.want(t, 201, nil, "PUT", fmt.Sprint(c, "/docs/d", i), fmt.Sprintf(`{"owner":{"type":"agent","id":"a"},
+			"metadata":{"n":%d,"pad":%q},"snippets":[{"content":"apple","vector":[1,%[1]d]}]}`, i, padding))
+	}
+	n.want(t, 201, nil, "PUT", c+"/docs/long", `{"content":"`+strings.Repeat(padding, documents)+`"}`)
+	took := regexp.MustCompile(`"(took_ms|time)":[\d.]+`)
+	for _, r := range [][3]string{
+		{"POST", c + "/search", `{"text":"apple","limit":100,"filter":{"n":{"$gte":0}},"group_by":"document"}`},
+		{"POST", c + "/recall", `{"text":"apple","limit":100}`},
+		{"POST", c + "/recall", `{"limit":100}`},
+		{"GET", c + "/docs"},
+		{"GET", c + "/docs?order_by=n"},
+		{"GET", c + "/docs?id=long&with_snippets=true"},
+		{"GET", c + "/docs/long"},
+		{"GET", c + "/docs/long/snippets"},
+		{"GET", c + "/docs/long/snippets/0"},
+		{"GET", c + "/export"},
+		{"POST", q + "/points/scroll", `{"limit":100}`},
+		{"POST", q + "/points/query", `{"limit":100,"with_payload":true,"query":[1,1]}`},
+		{"GET", "/julep/agents/a/docs"},
+		{"POST", "/julep/agents/a/search", `{"text":"apple","limit":50}`},
+		{"GET", c + "/changes"},
+	} {
+		t.Run(r[1], func(t *testing.T) {
+			read := func() string { return took.ReplaceAllString(string(n.do(t, r[0], r[1], r[2]).body), "") }
+			release := n.holdOverdraft(t)
+			defer release()
+			n.want(t, 200, nil, "POST", c+"/search", `{"text":"apple","limit":5}`)
+			n.want(t, 201, nil, "POST", "/v1/collections/other/docs", `{"content":"`+padding+`"}`)
+			var got string
+			var reader sync.WaitGroup
+			reader.Go(func() { got = read() })
+			waitFor(t, "the read to wait", func() bool { return n.server.rowPool.Waiting() == 1 })
+			release()
+			reader.Wait()
+			if want := read(); got != want || strings.Count(got, padding) < documents {
+				t.Errorf("got %d bytes after the wait, and %d without one: %.200s", len(got), len(want), got)
+			}
+		})
+	}
+}
+
+func TestAClientThatStopsReadingGivesUpTheOverdraft(t *testing.T) {
+	n := startNode(t, func(o *settings) {
+		o.MemoryLimit = 64 << 20
+		o.DefaultTimeout = time.Minute
+		o.MaxStall = time.Millisecond
+	})
+	// Each of these characters takes six bytes in JSON, so the response doesn't fit into the sockets' buffers.
+	document := `{"content":"apple ` + strings.Repeat(`\u0001`, 200_000) + `"}`
+	for range 30 {
+		n.want(t, 201, nil, "POST", "/v1/collections/c/docs", document)
+	}
+	search := strings.NewReader(`{"text":"apple","limit":100}`)
+	stalled, err := n.client.Post(n.url+"/v1/collections/c/search", wire.TypeJSON, search)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = stalled.Body.Close() }()
+	n.holdOverdraft(t)()
+	if _, err := io.Copy(io.Discard, stalled.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("the stalled response ended with %v", err)
+	}
+}
