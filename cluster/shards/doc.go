@@ -23,7 +23,7 @@
 //   - shardClient: sends a command or an RPC to any shard, with failover (client.go, remote.go).
 //   - catalogSyncer: polls, serves and changes the catalog (catalog_sync.go, catalog_stale.go, recovered.go).
 //   - transactions: two-phase commit and its recovery (txn*.go).
-//   - clusterReader: reads, searches and the change feed over all shards (reader.go, reads.go, search*.go, feed*.go).
+//   - clusterReader: reads, searches and the change feed over all shards (reader.go, reads*.go, search*.go, feed*.go).
 //   - idIndex: writes, checks and repairs the id index (idindex*.go).
 //   - router: takes a client's write to its shards (propose*.go, plan*.go).
 //   - migrator: starts migrations and moves the data (migrate*.go).

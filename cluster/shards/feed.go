@@ -325,7 +325,12 @@ var feedErrors = map[string]error{
 
 // onFeed serves a readRequest with a Feed. It pins the view only if the caller may come back for snippets.
 func (cr *clusterReader) onFeed(ctx context.Context, g Group, in *readRequest) ([]byte, error) {
-	v, b, err := cr.readFeed(ctx, g, in.Consistency, in.Feed)
+	var v View
+	var b *feed.Batch
+	err := cr.meterRead(ctx, in.QueuedFor, func(ctx context.Context) (err error) {
+		v, b, err = cr.readFeed(ctx, g, in.Consistency, in.Feed)
+		return err
+	})
 	for name, known := range feedErrors {
 		if errors.Is(err, known) {
 			return json.Marshal(&readResponse{Feed: &feedResponse{Error: name}})

@@ -73,6 +73,9 @@ type node struct {
 
 	// positionReads counts how often a view has told its position, as it does for each read RPC.
 	positionReads atomic.Int64
+	// shortOfMemory makes the node repeat the reads of other nodes, which repeatedReads counts.
+	shortOfMemory atomic.Bool
+	repeatedReads atomic.Int64
 
 	// fault is the injected network fault, or nil.
 	fault atomic.Pointer[networkFault]
@@ -226,6 +229,7 @@ func (n *node) open() {
 		State:        testState{n.state},
 		Endpoint:     n.port.NewEndpoint("shards"),
 		Logger:       log,
+		MeterRead:    n.meterRead,
 		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout, pollInterval: n.pollInterval, staleAfter: n.staleAfter,
 		maxSilence: time.Minute, // a busy machine may stall all nodes of this process for seconds
 	})

@@ -70,6 +70,7 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 			}
 			found, err := v.locate(ctx, shard, byShard[shard], probes)
 			if err != nil {
+				v.gathered = nil // the request may now wait for memory
 				return nil, err
 			}
 			for i, id := range byShard[shard] {
@@ -111,7 +112,7 @@ func (v *view) locate(
 	}
 	remote := v.remote(shard)
 	if remote == nil {
-		return locate(v.View, v.collection, ids, slots)
+		return locate(ctx, v.View, v.collection, ids, slots)
 	}
 	remote.mu.Lock()
 	defer remote.mu.Unlock()
@@ -140,7 +141,7 @@ func (r *lookupResult) metadataBytes() int {
 }
 
 // locate calls lookup for each id, with the slot at the same index.
-func locate(v View, collection string, ids []string, slots []byte) ([]*lookupResult, error) {
+func locate(ctx context.Context, v View, collection string, ids []string, slots []byte) ([]*lookupResult, error) {
 	if len(slots) != len(ids) {
 		return nil, fmt.Errorf("shards: %d slots for %d documents", len(slots), len(ids))
 	}
@@ -148,6 +149,9 @@ func locate(v View, collection string, ids []string, slots []byte) ([]*lookupRes
 	for i, id := range ids {
 		var err error
 		if out[i], err = lookup(v, collection, slots[i], id); err != nil {
+			return nil, err
+		}
+		if err := snippet.MeterOf(ctx).Charge(ctx, out[i].Document.MemoryBytes()); err != nil {
 			return nil, err
 		}
 	}

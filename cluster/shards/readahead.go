@@ -104,9 +104,7 @@ func readFirstSnippets(
 		if err != nil {
 			return nil, err
 		}
-		for i := range first {
-			size += snippetOverhead + len(first[i].Content) + len(first[i].Vector)
-		}
+		size += snippetsBytes(first)
 		if size > readAheadBytes {
 			if len(all) == 0 { // an empty result would look like that of an older release
 				all = append(all, nil)
@@ -116,4 +114,11 @@ func readFirstSnippets(
 		all = append(all, first)
 	}
 	return all, nil
+}
+
+func snippetsBytes(snippets []snippet.Snippet) (size int) {
+	for i := range snippets {
+		size += snippetOverhead + len(snippets[i].Content) + len(snippets[i].Vector)
+	}
+	return size
 }

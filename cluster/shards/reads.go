@@ -104,8 +104,7 @@ type readRequest struct {
 // readResponse has the id of the view, its position, and the result of the operation. After a request for a Document,
 // only the Index of the position is set.
 type readResponse struct {
-	View uint64 `json:"view,omitempty"`
-	readPosition
+	viewHead
 	Collection *snippet.Collection `json:"collection,omitempty"`
 	Found      *lookupResult       `json:"found,omitempty"`
 	Snippets   []snippet.Snippet   `json:"snippets,omitempty"`
@@ -115,6 +114,12 @@ type readResponse struct {
 	Count      *countResponse      `json:"count,omitempty"`
 	Feed       *feedResponse       `json:"feed,omitempty"`
 	Usage      *snippet.UsagePage  `json:"usage,omitempty"`
+}
+
+// viewHead is the part of a readResponse that names its view.
+type viewHead struct {
+	View uint64 `json:"view,omitempty"`
+	readPosition
 }
 
 // responseOptions decode a readResponse as encoding/json would, but in a single pass, which is much faster.
@@ -379,14 +384,22 @@ func (rv *remoteView) call(ctx context.Context, in *readRequest) (*readResponse,
 		return nil, rv.shard.readError(err)
 	}
 	out := new(readResponse)
-	if err := jsonv2.Unmarshal(response, out, responseOptions); err != nil {
+	var into any = out
+	var noMemory error
+	if in.asksForRows() {
+		noMemory = chargeResponse(ctx, response)
+	}
+	if noMemory != nil { // skip the rows, but note the view, which the other node has pinned
+		into = &out.viewHead
+	}
+	if err := jsonv2.Unmarshal(response, into, responseOptions); err != nil {
 		return nil, fmt.Errorf("shards: decode the response to a read: %w", err)
 	}
 	rv.node = node
 	rv.id = out.View
 	rv.position = out.readPosition
 	rv.shard.observe(out.Index)
-	return out, nil
+	return out, noMemory
 }
 
 func (rv *remoteView) lookup(ctx context.Context, collection string, slot byte, id string) (*lookupResult, error) {

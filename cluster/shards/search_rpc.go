@@ -48,7 +48,26 @@ func runStep(
 	default:
 		err = fmt.Errorf("shards: search: unknown step %v", request.Step)
 	}
-	return response, err
+	if err != nil {
+		return nil, err
+	}
+	return response, nil
+}
+
+// runFirstStep opens a search and runs a step. After an error nothing is open, so another attempt starts afresh.
+func runFirstStep(
+	ctx context.Context, local Searcher, request *searchrpc.Request,
+) (LocalSearch, *searchrpc.Response, error) {
+	search, err := openSearch(ctx, local, request.Query)
+	if err != nil {
+		return nil, nil, err
+	}
+	response, err := runStep(ctx, search, request)
+	if err != nil {
+		search.Close()
+		return nil, nil, err
+	}
+	return search, response, nil
 }
 
 // onSearch serves routeSearch: it runs a step for a coordinator in another shard. An error for the client is part of
@@ -82,23 +101,31 @@ func (cr *clusterReader) serveStep(ctx context.Context, request *searchrpc.Reque
 	}
 	var search LocalSearch
 	owner := fair.OwnerOf(ctx) // the coordinator, unless the search is for one owner
-	if request.ID == 0 && request.Query != nil {
+	first := request.ID == 0 && request.Query != nil
+	if first {
 		if owners := request.Query.Search.Owners; len(owners) == 1 {
 			owner = fair.DocumentOwner(owners[0].Type, owners[0].ID)
 		}
-		search, err = openSearch(ctx, g, request.Query)
 	} else {
 		var pinned closer
 		pinned, owner = cr.views.take(request.ID)
 		search, _ = pinned.(LocalSearch)
 		if search == nil {
-			err = fmt.Errorf("%w: the search is no longer open", contract.ErrNotReady)
+			return nil, fmt.Errorf("%w: the search is no longer open", contract.ErrNotReady)
 		}
 	}
-	if err != nil {
+	var response *searchrpc.Response
+	err = cr.meterRead(ctx, owner, func(ctx context.Context) (err error) {
+		if first {
+			search, response, err = runFirstStep(ctx, g, request)
+		} else {
+			response, err = runStep(ctx, search, request)
+		}
+		return err
+	})
+	if search == nil { // the first step has failed
 		return nil, err
 	}
-	response, err := runStep(ctx, search, request)
 	if err == nil {
 		err = ctx.Err() // a coordinator that has given up would never release the search
 	}
@@ -161,6 +188,13 @@ func (c searchClient) send(
 	}
 	if body, err = c.call(ctx, n, routeSearch, body); err != nil {
 		return nil, err
+	}
+	// A response with the id of a new search must be decoded, or nobody would release the search.
+	pins := request.ID == 0 && request.Step != searchrpc.StepSearch
+	if !pins {
+		if err := chargeResponse(ctx, body); err != nil {
+			return nil, err
+		}
 	}
 	return searchrpc.DecodeResponse(body)
 }

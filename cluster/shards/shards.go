@@ -45,6 +45,9 @@ type Options struct {
 	// CheckModel returns an error for clients if this node embeds a collection's queries with another model than the
 	// given one. It may be nil.
 	CheckModel func(ctx context.Context, collection, model string) error
+	// MeterRead runs a read for another node with a snippet.Meter, perhaps several times, and keeps its memory reserved
+	// until ctx ends. With nil, the memory of these reads has no bound.
+	MeterRead func(ctx context.Context, read func(context.Context) error) error
 
 	// These override the constants of the same names in tests; 0 keeps the constant.
 	orphanAfter, lockTimeout, pollInterval, staleAfter, maxSilence time.Duration

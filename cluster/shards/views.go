@@ -163,15 +163,23 @@ func (cr *clusterReader) onRead(ctx context.Context, body []byte) ([]byte, error
 			return nil, err
 		}
 	}
-	out := &readResponse{}
+	var out *readResponse
+	err = cr.meterRead(ctx, in.QueuedFor, func(ctx context.Context) error {
+		attempt := &readResponse{}
+		if err := attempt.read(ctx, v, cr.o.Name, in); err != nil {
+			return err
+		}
+		out = attempt
+		return nil
+	})
+	if err != nil {
+		v.Close()
+		return nil, err
+	}
 	if in.Document == "" {
 		out.readPosition = readPositionOf(v, in.Collection)
 	} else { // the read of one document is not validated against other views
 		out.Index, _ = v.AppliedPosition()
-	}
-	if err := out.read(ctx, v, cr.o.Name, in); err != nil {
-		v.Close()
-		return nil, err
 	}
 	if ctx.Err() != nil { // a caller that has given up would never release the view
 		v.Close()
@@ -190,7 +198,7 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	ctx = fair.WithOwner(ctx, cmp.Or(in.QueuedFor, fair.OwnerOf(ctx)))
 	switch {
 	case len(in.Locate) > 0:
-		out.Located, err = locate(v, in.Collection, in.Locate, in.Slots)
+		out.Located, err = locate(ctx, v, in.Collection, in.Locate, in.Slots)
 		out.Located = out.Located[:fitting(out.Located, (*lookupResult).metadataBytes)]
 		return err
 	case in.Count != nil, in.CountV2 != nil:
@@ -220,10 +228,12 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	case in.Limit > 0: // further snippets of a document that the caller has found in this view
 		doc, err = v.Document(coll.ID, in.Document)
 	case out.Found.Document != nil: // send the first snippets along, which usually saves an RPC
-		doc = out.Found.Document
-		in.Limit = min(doc.SnippetCount, firstSnippets)
+		out.Snippets, err = v.Snippets(ctx, coll.ID, out.Found.Document, 0, firstSnippets, in.Vectors)
+		if snippetsBytes(out.Snippets) > readAheadBytes { // the caller has reserved no memory for them
+			out.Snippets = nil
+		}
 	}
-	if err == nil && doc != nil && in.Limit > 0 {
+	if err == nil && doc != nil {
 		out.Snippets, err = v.Snippets(ctx, coll.ID, doc, in.From, in.Limit, in.Vectors)
 	}
 	if err == nil {

@@ -69,7 +69,7 @@ const (
 )
 
 // NewMultiplexer returns a Multiplexer for the endpoint's nodes. handlers serve the requests of other nodes, by
-// route.
+// route. A handler's context ends once its response has been written, so it can hold memory for that until then.
 func (e *Endpoint) NewMultiplexer(handlers map[string]func(context.Context, []byte) ([]byte, error)) *Multiplexer {
 	m := &Multiplexer{endpoint: e, handlers: handlers, jobs: make(chan func()), nodes: map[string]*muxPeer{}}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -411,16 +411,15 @@ func (m *Multiplexer) serveConn(conn net.Conn, buffered io.Reader, node string) 
 		cancels.Store(id, cancel)
 		respond := func(response []byte, err error) {
 			cancels.Delete(id)
-			cancel()
 			if err == nil && len(response) > maxFrameBytes {
 				err = fmt.Errorf("response of %d bytes, at most %d", len(response), maxFrameBytes)
 			}
 			if err != nil {
 				text, _ := json.Marshal(EncodeError(err)) // can't fail: only strings and numbers
-				out.send(id, frameError, text)
+				out.sendThen(cancel, id, frameError, text)
 				return
 			}
-			out.send(id, frameResponse, response)
+			out.sendThen(cancel, id, frameResponse, response)
 		}
 		if m.isClosing() || !m.work(func() { respond(m.handle(ctx, route, body)) }) {
 			respond(nil, contract.ErrShutdown)
@@ -451,10 +450,16 @@ type frameWriter struct {
 
 	mu      sync.Mutex // guards what follows
 	waiting []byte
-	writing bool // write runs; stays true after a write has failed
+	written []func() // to call when waiting has been written
+	writing bool     // write runs; stays true after a write has failed
 }
 
 func (f *frameWriter) send(id uint64, kind byte, parts ...[]byte) {
+	f.sendThen(nil, id, kind, parts...)
+}
+
+// sendThen queues a frame. written, unless it is nil, is called when the frame has been written.
+func (f *frameWriter) sendThen(written func(), id uint64, kind byte, parts ...[]byte) {
 	size := frameHead - 4
 	for _, part := range parts {
 		size += len(part)
@@ -467,6 +472,9 @@ func (f *frameWriter) send(id uint64, kind byte, parts ...[]byte) {
 	f.waiting = append(f.waiting, kind)
 	for _, part := range parts {
 		f.waiting = append(f.waiting, part...)
+	}
+	if written != nil {
+		f.written = append(f.written, written)
 	}
 	if !f.writing {
 		f.writing = f.mux.work(f.write)
@@ -481,6 +489,8 @@ func (f *frameWriter) write() {
 		f.mu.Lock()
 		out := f.waiting
 		f.waiting = next[:0]
+		written := f.written
+		f.written = nil
 		if len(out) == 0 {
 			f.writing = false
 			f.mu.Unlock()
@@ -493,6 +503,9 @@ func (f *frameWriter) write() {
 				_ = f.conn.Close() // the reading goroutine then ends all requests
 				return
 			}
+		}
+		for _, notify := range written {
+			notify()
 		}
 		next = out
 		if cap(next) > maxRequestBytes { // don't reuse a buffer that a large frame has grown

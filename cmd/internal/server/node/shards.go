@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/httpapi"
 )
 
 // openShards opens the router that sends this node's requests to the cluster's shards. A cluster of one shard has it
@@ -32,6 +33,10 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		Logger:       s.log,
 		Registerer:   cluster.GroupRegisterer(s.registry, s.config.Shard),
 		CheckModel:   s.checkModel,
+		MeterRead: httpapi.MeterPeerReads(httpapi.Options{
+			MemoryLimit: int64(s.config.memoryLimit()),
+			HasMemory:   hasMemory(s.config.memoryLimit()),
+		}),
 	})
 	return err
 }
