@@ -41,7 +41,7 @@ const importBuffer = 64 << 10
 // importLine is one line on its way. Its result is there when done is closed.
 type importLine struct {
 	number int
-	size   int64 // of its text
+	size   int64 // its share of the window, in bytes
 	in     wire.DocumentInput
 	// account has the line's memory, from its first byte until it has its result.
 	account *budget.Account
@@ -219,7 +219,7 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 	line := &importLine{
 		account: account,
 		number:  number,
-		size:    min(int64(len(text)), im.x.s.opts.ImportWindowBytes), // a longer line has the window to itself
+		size:    im.windowShare(len(text)),
 		linked:  make(chan struct{}),
 		done:    make(chan struct{}),
 	}
@@ -245,6 +245,28 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 		im.serve(ctx, waits, line)
 	})
 	return true
+}
+
+// limitedWindows is how many windows of imports with a rate limit would make up the node's memory.
+const limitedWindows = 512
+
+// windowShare returns how many bytes of the window a line of that length takes. A very long line has it to itself.
+//
+// Under a rate limit the window is smaller, because its lines may hold their memory for minutes. It would be too late
+// to stop reading when a line is refused: the reader can fill the window before the leader has answered.
+func (im *importRun) windowShare(length int) int64 {
+	o := &im.x.s.opts
+	share := int64(length)
+	if im.limited() {
+		factor := max(o.ImportWindowBytes*limitedWindows/o.MemoryLimit, 1)
+		share = (share + lineBytes/lineCopies) * factor
+	}
+	return min(share, o.ImportWindowBytes)
+}
+
+// limited reports whether a rate limit applies to the import now.
+func (im *importRun) limited() bool {
+	return transport.Limited(im.x.s.backend.Limits(), im.x.origin(1))
 }
 
 // build decodes a line and makes its command, as PUT does. These are the line's last charges. They must come before it
@@ -388,7 +410,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 		}
 	}
 	p := line.proposal
-	result, err := im.submit(ctx, waits, p)
+	result, err := im.submit(ctx, waits, line)
 	if err != nil {
 		return err
 	}
@@ -404,7 +426,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 
 // submit proposes the command of a line. It waits out overload and write conflicts for up to settings.ImportRetry, and
 // rate limits for any length of time.
-func (im *importRun) submit(ctx, waits context.Context, p *write.Proposal) (*command.Result, error) {
+func (im *importRun) submit(ctx, waits context.Context, line *importLine) (*command.Result, error) {
 	s := im.x.s
 	retryUntil := time.Now().Add(s.opts.ImportRetry)
 	whileBusy := func(attempt int, result *command.Result, err error) (time.Duration, bool) {
@@ -423,7 +445,10 @@ func (im *importRun) submit(ctx, waits context.Context, p *write.Proposal) (*com
 			if waits.Err() != nil || s.imported.Acquire(waits, fair.OwnerOf(ctx), 1) != nil {
 				return transport.ErrGaveUp
 			}
-			result, err = im.propose(ctx, p)
+			result, err = im.propose(ctx, line.proposal)
+			if transport.OverRate(err) > 0 {
+				line.account.Park()
+			}
 			return err
 		})
 		return result, err
@@ -446,6 +471,10 @@ func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.R
 // stopped, or else the error of the read. Blank lines are skipped, but have a number.
 func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error {
 	for number := 1; ; number++ {
+		// Under a rate limit, a line that is read ahead of a full window would hold its memory for long too.
+		if im.limited() {
+			im.awaitWindow()
+		}
 		account := im.x.s.accounts.Open(fair.OwnerOf(ctx))
 		if im.newest != nil {
 			account.After = im.newest.linked // a line waits for the earlier ones to be built
@@ -464,6 +493,14 @@ func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error 
 		if err != nil {
 			return err
 		}
+	}
+}
+
+// awaitWindow waits until the window is not full, or the import ends.
+func (im *importRun) awaitWindow() {
+	err := im.memory.Acquire(im.reading, 1)
+	if err == nil {
+		im.memory.Release(1)
 	}
 }
 

@@ -57,3 +57,29 @@ func TestAnUnfinishedLineIsChargedOnlyItsText(t *testing.T) {
 	_ = w.Close()
 	wantAnswers(t, answersOf(t, resp.Body), "1:201")
 }
+
+func TestImportsThatWaitForARateLimitLeaveMemoryForOthers(t *testing.T) {
+	for name, lineLength := range map[string]int{"many short lines": 10, "a line with the overdraft": 100 << 10} {
+		t.Run(name, func(t *testing.T) {
+			n := startNode(t, func(o *settings) {
+				o.MemoryLimit = 8 << 20
+				o.ImportWindowBytes = o.MemoryLimit / 64
+				o.ImportIdle = time.Hour
+			})
+			n.want(t, 200, nil, "PUT", "/v1/cluster/limits",
+				`{"rate_limits":[{"scope":"collection","name":"c","writes_per_second":0.001,"burst":1}]}`)
+			var lines strings.Builder
+			for i := 0; lines.Len() < 30<<10 || i < 3; i++ {
+				fmt.Fprintf(&lines, `{"id":"d%d","content":%q}`+"\n", i, strings.Repeat("-", lineLength))
+			}
+			limited, _ := n.openImport(t)
+			go func() { _, _ = io.WriteString(limited, lines.String()) }() // it ends when the test closes the pipe
+			waitFor(t, "the burst", func() bool { return n.lines("applied") == 1 })
+			other := n.want(t, 200, nil, "POST", "/v1/collections/other/import?results=errors", lines.String(),
+				"Content-Type", wire.TypeNDJSON)
+			if last := parseLines(t, other.body)[0]; last.Applied != strings.Count(lines.String(), "\n") {
+				t.Errorf("got %+v", last)
+			}
+		})
+	}
+}

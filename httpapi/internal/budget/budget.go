@@ -46,6 +46,7 @@ type Pool struct {
 	opts      Options
 	shared    *fair.Semaphore // in bytes
 	overdraft *fair.Semaphore // has one unit
+	parked    *fair.Semaphore // in bytes: see Account.Park
 }
 
 // NewPool returns a pool of which nothing is reserved.
@@ -54,6 +55,7 @@ func NewPool(o Options) *Pool {
 		opts:      o,
 		shared:    fair.NewSemaphore(fair.Limits{Capacity: o.Shared, Reserve: o.Shared / 4}),
 		overdraft: fair.NewSemaphore(fair.Limits{Capacity: 1}),
+		parked:    fair.NewSemaphore(fair.Limits{Capacity: o.Shared / 2}),
 	}
 }
 
@@ -70,6 +72,8 @@ type Account struct {
 	used, reserved int64
 	// overdrawn says that reserved is from the overdraft. The account has none of the shared capacity then.
 	overdrawn bool
+	// parked says that reserved is from the capacity for parked accounts.
+	parked bool
 }
 
 // Open returns an empty account. The caller must call Release.
@@ -223,16 +227,35 @@ func awaitRoom(ctx context.Context, hasRoom func(int64) bool, n int64) error {
 	return nil
 }
 
+// Park is for work that has made its last charge, and may now wait for minutes. If there is room, it moves the account
+// to a separate capacity of half the shared one, so that other accounts don't wait for that work.
+func (a *Account) Park() {
+	if a.parked || !a.pool.parked.TryAcquire(a.owner, a.reserved) {
+		return
+	}
+	a.free()
+	a.overdrawn = false
+	a.parked = true
+}
+
+// free gives the reservation back to where it is from.
+func (a *Account) free() {
+	switch {
+	case a.parked:
+		a.pool.parked.Release(a.owner, a.reserved)
+	case a.overdrawn:
+		a.pool.overdraft.Release(a.owner, 1)
+	default:
+		a.pool.shared.Release(a.owner, a.reserved)
+	}
+}
+
 // Release gives back all of the account's memory. The account may be used again.
 func (a *Account) Release() {
 	if a.reserved == 0 && !a.overdrawn {
 		return
 	}
 	a.pool.opts.Observe(-float64(a.reserved))
-	if a.overdrawn {
-		a.pool.overdraft.Release(a.owner, 1)
-	} else {
-		a.pool.shared.Release(a.owner, a.reserved)
-	}
+	a.free()
 	*a = a.pool.Open(a.owner)
 }

@@ -119,6 +119,17 @@ func (r *RateLimits) admit(rules []*command.RateLimit, w contract.Write, charge 
 	}
 }
 
+// Limited reports whether one of the rules applies to a write.
+func Limited(rules []*command.RateLimit, w contract.Write) bool {
+	return slices.ContainsFunc(rules, func(rule *command.RateLimit) bool {
+		name := w.Collection
+		if rule.GetScope() == ScopeToken {
+			name = w.Token
+		}
+		return name != "" && (rule.GetName() == name || rule.GetName() == EachOne)
+	})
+}
+
 // OverRate returns how long a write that was refused by a rate limit must wait, or 0 for any other error.
 func OverRate(err error) time.Duration {
 	var overload *contract.OverloadError
