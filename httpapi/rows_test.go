@@ -19,7 +19,9 @@ import (
 func (n *node) holdOverdraft(t *testing.T) (release func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	err := n.server.rowPool.Serve(ctx, func(ctx context.Context) error { return snippet.MeterOf(ctx).Charge(ctx, 1<<30) })
+	err := n.server.rowPool.Serve(ctx, func(ctx context.Context) error {
+		return snippet.MeterOf(ctx).Charge(ctx, 1<<30)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

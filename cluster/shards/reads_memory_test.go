@@ -58,7 +58,9 @@ func TestBothNodesChargeTheRowsOfARead(t *testing.T) {
 	for name, read := range map[string]func(context.Context) error{
 		"a search whose lists have the hits": search(3),
 		"a search that fetches its hits":     search(len(ids)),
-		"a multi-get":                        inView(func(ctx context.Context, v *view) error { return v.Gather(ctx, ids) }),
+		"a multi-get": inView(func(ctx context.Context, v *view) error {
+			return v.Gather(ctx, ids)
+		}),
 		"a list": inView(func(ctx context.Context, v *view) error {
 			_, err := v.Documents(ctx, 0, snippet.ListQuery{})
 			return err

@@ -93,5 +93,5 @@ func (p *RowPool) classOf(n int64) *sizeClass {
 
 func (p *RowPool) exhausted() error {
 	return p.opts.Exhausted(
-		"the node has too little memory free for this read now; try again, ask for less at once, or raise --memory-limit")
+		"the node has too little memory free for this read now; try again, ask for less, or raise --memory-limit")
 }
