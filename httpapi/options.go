@@ -71,8 +71,11 @@ type Options struct {
 	WriteConcurrency int
 	// BodyMemory bounds the bytes of request bodies in memory. Default 256 MiB.
 	BodyMemory int64
-	// MemoryLimit is how many bytes the process may use. Decoded requests get shares of it. Default 4 GiB.
+	// MemoryLimit is how many bytes the process may use. It bounds a single request. Default 4 GiB.
 	MemoryLimit int64
+	// RequestMemory bounds what ordinary requests decode together, and also what they read. Reads for other shards get
+	// half as much. Default: an eighth of MemoryLimit.
+	RequestMemory int64
 	// HasMemory reports whether the process can grow by so many bytes now. Only very large requests ask. nil: it can.
 	HasMemory func(bytes int64) bool
 
@@ -171,3 +174,6 @@ func newSettings(o Options) settings {
 
 // secured reports whether callers must authenticate even without tokens in the state.
 func (o *Options) secured() bool { return o.TLS != nil || o.RootToken != "" }
+
+// requestMemory returns RequestMemory or its default.
+func (o *Options) requestMemory() int64 { return cmp.Or(o.RequestMemory, o.MemoryLimit/8) }

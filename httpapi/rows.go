@@ -14,14 +14,14 @@ import (
 
 // MeterPeerReads returns the function that bounds the memory of the reads which a node serves for other shards. It
 // calls read with a snippet.Meter, again if that had to wait, and keeps the memory until ctx ends. The options are
-// those of the node's Server, of which only MemoryLimit and HasMemory matter.
+// those of the node's Server, of which only those about memory matter.
 //
 // These reads have a pool of their own. With that of the node's clients, two nodes could each hold the memory for which
 // the other's read waits.
 func MeterPeerReads(o Options) func(ctx context.Context, read func(context.Context) error) error {
 	s := newSettings(o)
 	return budget.NewRowPool(budget.RowOptions{
-		Shared:  s.MemoryLimit / 16,
+		Shared:  s.requestMemory() / 2,
 		Copies:  2, // the response, and the connection's buffer
 		MaxWait: s.MaxTimeout,
 		HasRoom: s.HasMemory,

@@ -45,8 +45,8 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		consumers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.MaxConsumers), Reserve: int64(o.MaxConsumers / 4)}),
 		tries:     transport.NewRateLimits(o.Now),
 	}}
-	s.accounts = s.memory.NewPool(o.MemoryLimit, o.HasMemory, o.MaxTimeout)
-	s.rowPool = s.memory.NewRowPool(o.MemoryLimit, o.HasMemory, o.MaxTimeout)
+	s.accounts = s.memory.NewPool(o.requestMemory(), o.MemoryLimit, o.HasMemory, o.MaxTimeout)
+	s.rowPool = s.memory.NewRowPool(o.requestMemory(), o.HasMemory, o.MaxTimeout)
 	s.connectOperations()
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.router = s.newRouter()

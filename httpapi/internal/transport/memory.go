@@ -37,10 +37,10 @@ func NewMemory(bytes int64, wait time.Duration, m *Metrics) *Memory {
 
 // NewPool returns the part of the budget that is for what bodies become, on a node with a memory limit of so many
 // bytes. It is apart from the bodies' own, so that a long filter doesn't make the node refuse small requests unread.
-func (m *Memory) NewPool(limit int64, hasRoom func(bytes int64) bool, maxWait time.Duration) *budget.Pool {
+func (m *Memory) NewPool(shared, limit int64, hasRoom func(bytes int64) bool, maxWait time.Duration) *budget.Pool {
 	return budget.NewPool(budget.Options{
-		Shared:    limit / 8,
-		Overdraft: limit / 8 * 5, // what Go's heap gets with the default settings
+		Shared:    shared,
+		Overdraft: limit / 8 * 5, // the caches give way to it
 		MaxWait:   maxWait,
 		HasRoom:   hasRoom,
 		Observe:   m.metrics.bodyBytes.Add,
@@ -49,9 +49,9 @@ func (m *Memory) NewPool(limit int64, hasRoom func(bytes int64) bool, maxWait ti
 }
 
 // NewRowPool is NewPool for the rows that requests read.
-func (m *Memory) NewRowPool(limit int64, hasRoom func(bytes int64) bool, maxWait time.Duration) *budget.RowPool {
+func (m *Memory) NewRowPool(shared int64, hasRoom func(bytes int64) bool, maxWait time.Duration) *budget.RowPool {
 	return budget.NewRowPool(budget.RowOptions{
-		Shared:    limit / 8,
+		Shared:    shared,
 		MaxWait:   maxWait,
 		HasRoom:   hasRoom,
 		Observe:   m.metrics.bodyBytes.Add,

@@ -33,7 +33,8 @@ const (
 
 // memoryBudget is the division of a node's memory, in bytes. 0 means the default of the package that gets the part.
 type memoryBudget struct {
-	// bodies is for the bodies of requests, and requests for what they decode and read.
+	// bodies is for the bodies of requests, and requests for what they decode or read. They seldom fill it with both
+	// at once, and then the caches give way.
 	bodies, requests int64
 	// rocksDB is for the block cache and the memtables.
 	rocksDB int64

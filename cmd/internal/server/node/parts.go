@@ -141,6 +141,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		Now:              s.now,
 		WriteConcurrency: s.config.MaxConcurrentWrites,
 		BodyMemory:       s.budget().bodies,
+		RequestMemory:    s.budget().requests,
 		MemoryLimit:      int64(s.config.memoryLimit()),
 		HasMemory:        s.governor.MakeRoom,
 		Parser:           newParser(s.parserCommand, s.config.memoryLimit(), s.governor),

@@ -34,8 +34,8 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		Registerer:   cluster.GroupRegisterer(s.registry, s.config.Shard),
 		CheckModel:   s.checkModel,
 		MeterRead: httpapi.MeterPeerReads(httpapi.Options{
-			MemoryLimit: int64(s.config.memoryLimit()),
-			HasMemory:   hasMemory(s.config.memoryLimit()),
+			RequestMemory: s.budget().requests,
+			HasMemory:     s.governor.MakeRoom,
 		}),
 	})
 	return err
