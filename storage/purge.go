@@ -1,8 +1,5 @@
 package storage
 
-// #include "native.h"
-import "C"
-
 import (
 	"context"
 	"errors"
@@ -137,7 +134,7 @@ func (p *purge) dropDeletedRows() error {
 		return err
 	}
 	for cf := range familyCount {
-		if err := p.compact(cf, 0); err != nil {
+		if err := p.compactFamily(cf, 0); err != nil {
 			return err
 		}
 	}
@@ -163,7 +160,7 @@ func (p *purge) rewriteFiles() error {
 			return errors.New("the compactions have left old files in use: try again")
 		}
 		for cf := range familyCount {
-			if err := p.compact(cf, 1); err != nil {
+			if err := p.compactFamily(cf, 1); err != nil {
 				return err
 			}
 		}
@@ -208,7 +205,7 @@ func (p *purge) replaceManifest() error {
 		return err
 	}
 	failpoint.Hit(failpoint.PurgeManifest)
-	if err := p.compact(cfMeta, 1); err != nil {
+	if err := p.compactFamily(cfMeta, 1); err != nil {
 		return err
 	}
 	return p.awaitDeletion(old)
@@ -247,13 +244,6 @@ func (p *purge) awaitFormerDatabases() error {
 	}
 	former = slices.DeleteFunc(former, func(path string) bool { return path == p.dir })
 	return p.await("the readers of a replaced database", func() bool { return allGone(former) })
-}
-
-// compact compacts a column family. With blobs = 1 it rewrites the last level and all blob files as well.
-func (p *purge) compact(cf int, blobs float64) error {
-	var text *C.char
-	C.snip_compact(p.n.rocks(), p.n.cf(cf), C.double(blobs), &text)
-	return cError(text)
 }
 
 // await polls done until it returns true.

@@ -4,6 +4,7 @@ package storage
 import "C"
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,18 +51,25 @@ func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err 
 		files += db.fileBytes(cf)
 	}
 	waste := uint64(share * float64(files))
-	if !db.worth(waste, files) && !db.blobsAreFragmented() {
+	var compact func() error
+	switch {
+	case db.worth(waste, files):
+		db.log.Info("compacting, to give the space of deleted data back", "component", "storage", "bytes", waste)
+		compact = func() error { return errors.Join(db.removeDeadFiles(ctx), db.compactAll()) }
+	case db.blobsAreFragmented():
+		db.log.Info("merging many small files of vectors", "component", "storage")
+		compact = db.rewriteBlobs
+	default:
 		// The database is lean, but the snapshot may still keep much larger files alive.
 		return db.worth(snapshot-min(snapshot, files), snapshot), nil
 	}
-	db.log.Info("compacting, to give the space of deleted data back", "component", "storage", "bytes", waste)
 	stop := db.watchCompaction(func() bool {
 		g := st.current.Load()
 		stillLive := g != nil && g.db == db // the store is open, and no snapshot has replaced the database
 		return ctx.Err() == nil && stillLive && db.room() > 0
 	})
 	defer stop()
-	if err := errors.Join(db.removeDeadFiles(ctx), db.compactAll()); err != nil {
+	if err := compact(); err != nil {
 		return true, fmt.Errorf("storage: compact %s: %w", db.dir, err)
 	}
 	return true, nil
@@ -151,28 +159,37 @@ func (db *DB) rows(cf int) uint64 {
 	return entries - min(entries, deletions)
 }
 
-// compactAll compacts each column family, and then garbage-collects the blob files of the vectors. RocksDB's check for
-// free space before a compaction ignores blob files, so only as many of the oldest ones are rewritten as there is room
-// for.
+// compactAll compacts each column family, and then garbage-collects the blob files of the vectors.
 func (db *DB) compactAll() (first error) {
-	compact := func(cf int, blobs float64) {
-		var text *C.char
-		C.snip_compact(db.n.rocks(), db.n.cf(cf), C.double(blobs), &text)
-		if err := cError(text); first == nil { // go on: compacting the other families may free space for this one
-			first = err
-		}
-	}
-	for cf := range familyCount {
-		compact(cf, 0)
+	for cf := range familyCount { // also after an error: compacting the other families may free space for this one
+		first = cmp.Or(first, db.compactFamily(cf, 0))
 	}
 	blobs := db.familyProperty(cfVectors, "live-blob-file-size")
 	waste := db.familyProperty(cfVectors, "live-blob-file-garbage-size")
 	// With half the usual threshold, because otherwise the next few deletions would start all compactions again.
-	due := db.worth(2*waste, blobs) || db.blobsAreFragmented()
-	if room := db.room(); room > 0 && due {
-		compact(cfVectors, min(1, float64(room)/2/float64(blobs)))
+	if db.worth(2*waste, blobs) {
+		first = cmp.Or(first, db.rewriteBlobs())
 	}
 	return first
+}
+
+// rewriteBlobs rewrites the blob files. RocksDB's check for free space before a compaction ignores them, so only as
+// many of the oldest ones are rewritten as there is room for.
+func (db *DB) rewriteBlobs() error {
+	room := db.room()
+	if room <= 0 {
+		return nil
+	}
+	blobs := db.familyProperty(cfVectors, "live-blob-file-size")
+	return db.compactFamily(cfVectors, min(1, float64(room)/2/float64(blobs)))
+}
+
+// compactFamily compacts a column family, and rewrites a share of its blob files, the oldest first. With a share
+// above 0, it rewrites the last level as well.
+func (db *DB) compactFamily(cf int, blobs float64) error {
+	var text *C.char
+	C.snip_compact(db.n.rocks(), db.n.cf(cf), C.double(blobs), &text)
+	return cError(text)
 }
 
 // watchCompaction polls goOn until stop is called, and cancels manual compactions when goOn returns false.
