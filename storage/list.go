@@ -326,7 +326,8 @@ func (p *pager) offerMatches(ctx context.Context, s session, m *docindex.Matches
 func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snippet.ListPage, error) {
 	type placed struct {
 		key []byte
-		d   *snippet.Document
+		id  string
+		d   *snippet.Document // nil if it must be read again
 	}
 	var list []placed
 	err := s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) error {
@@ -334,7 +335,11 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 		if bytes.Compare(key, l.lo) < 0 || l.hi != nil && bytes.Compare(key, l.hi) >= 0 {
 			return nil
 		}
-		list = append(list, placed{key, d})
+		if len(list) >= l.q.Limit { // a short page must not take the memory of all matches
+			list = append(list, placed{key, d.ID, nil})
+			return nil
+		}
+		list = append(list, placed{key, d.ID, d})
 		return l.meter.Charge(ctx, d.MemoryBytes())
 	})
 	if err != nil {
@@ -351,6 +356,15 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 		if i >= l.q.Limit && !bytes.Equal(p.key, list[i-1].key) {
 			page.NextCursor = encodeCursor(l.coll, &l.q, list[i-1].key[len(l.prefix):])
 			break
+		}
+		if p.d == nil {
+			p.d, err = readDocument(s, l.coll, p.id)
+			if err != nil {
+				return nil, fmt.Errorf("storage: list documents: %w", err)
+			}
+			if err := l.meter.Charge(ctx, p.d.MemoryBytes()); err != nil {
+				return nil, err
+			}
 		}
 		page.Documents = append(page.Documents, *p.d)
 	}

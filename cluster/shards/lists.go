@@ -72,6 +72,9 @@ type listResponse struct {
 	End       *listKey           `json:"end,omitempty"`
 }
 
+// minListPart is the fewest documents that listShard reads at a time as its page nears maxReadBytes.
+const minListPart = 32
+
 // listShard returns the page of one shard from its view.
 func listShard(ctx context.Context, v View, shard, collection string, in *listRequest) (*listResponse, error) {
 	coll, err := v.Collection(collection)
@@ -85,8 +88,15 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 	if in.From != nil {
 		q.Cursor = v.CursorAt(coll.ID, q, in.From.scanAfter(q.Order))
 	}
+	room := maxReadBytes
 	// The scan begins with the documents that are tied with From, and goes on if some of them were listed already.
 	for {
+		// Read little more than fits into an RPC, except by a field, where each part would scan all documents.
+		most := max(room/snippet.MaxMetadataBytes, minListPart)
+		inParts := byField == nil && most < q.Limit && q.Limit <= snippet.MaxPage
+		if inParts {
+			q.Limit = most
+		}
 		page, err := v.Documents(ctx, coll.ID, q)
 		if err != nil {
 			return nil, err
@@ -96,6 +106,9 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 			return !follows(listKeyOf(byField, &d, shard))
 		})
 		out.Documents = append(out.Documents, fresh...)
+		for i := range fresh {
+			room -= len(fresh[i].Metadata)
+		}
 		out.End = nil
 		q.Cursor = page.NextCursor
 		if q.Cursor == "" {
@@ -109,9 +122,9 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		q.Limit = max(1, in.Limit-len(out.Documents))
 		// The page must end after From, or the client's cursor would not advance.
 		advanced := follows(*out.End)
-		// Documents that were listed already have used up part of the limit, so scan on to fill the page.
-		shortened := len(fresh) < read && len(out.Documents) < in.Limit
-		if advanced && !shortened {
+		// Scan on to fill the page if this was only a part, or documents that were listed already have used up the limit.
+		shortened := (len(fresh) < read || inParts && read >= most) && len(out.Documents) < in.Limit
+		if advanced && (!shortened || room < 0) {
 			break
 		}
 	}

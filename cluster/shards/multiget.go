@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -112,7 +113,7 @@ func (v *view) locate(
 	}
 	remote := v.remote(shard)
 	if remote == nil {
-		return locate(ctx, v.View, v.collection, ids, slots)
+		return locate(ctx, v.View, v.collection, ids, slots, math.MaxInt)
 	}
 	remote.mu.Lock()
 	defer remote.mu.Unlock()
@@ -140,8 +141,10 @@ func (r *lookupResult) metadataBytes() int {
 	return len(r.Document.Metadata)
 }
 
-// locate calls lookup for each id, with the slot at the same index.
-func locate(ctx context.Context, v View, collection string, ids []string, slots []byte) ([]*lookupResult, error) {
+// locate calls lookup for each id, with the slot at the same index. It stops before the metadata exceeds maxBytes.
+func locate(
+	ctx context.Context, v View, collection string, ids []string, slots []byte, maxBytes int,
+) ([]*lookupResult, error) {
 	if len(slots) != len(ids) {
 		return nil, fmt.Errorf("shards: %d slots for %d documents", len(slots), len(ids))
 	}
@@ -150,6 +153,10 @@ func locate(ctx context.Context, v View, collection string, ids []string, slots 
 		var err error
 		if out[i], err = lookup(v, collection, slots[i], id); err != nil {
 			return nil, err
+		}
+		maxBytes -= out[i].metadataBytes()
+		if maxBytes < 0 {
+			return out[:i], nil
 		}
 		if err := snippet.MeterOf(ctx).Charge(ctx, out[i].Document.MemoryBytes()); err != nil {
 			return nil, err

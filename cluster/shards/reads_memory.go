@@ -30,3 +30,16 @@ func chargeResponse(ctx context.Context, response []byte) error {
 func (in *readRequest) asksForRows() bool {
 	return in.Limit > 0 || len(in.Locate) > 0 || in.List != nil || in.ListV2 != nil || in.Feed != nil
 }
+
+// repeatedMetadata returns the bytes of metadata that hits share in memory, and that a response repeats for each.
+func repeatedMetadata(hits []snippet.Hit) (bytes int) {
+	seen := map[string]bool{}
+	for i := range hits {
+		d := &hits[i].Document
+		if seen[d.ID] {
+			bytes += len(d.Metadata)
+		}
+		seen[d.ID] = true
+	}
+	return bytes
+}

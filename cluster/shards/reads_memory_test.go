@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -95,4 +98,58 @@ func TestBothNodesChargeTheRowsOfARead(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// countingMeter adds up the charges of one goroutine.
+type countingMeter struct{ bytes int }
+
+func (m *countingMeter) Charge(_ context.Context, bytes int) error {
+	m.bytes += bytes
+	return nil
+}
+
+func TestTheFirstResponseOfASearchIsCharged(t *testing.T) {
+	t.Parallel()
+	client := newMixedShard(t, nil).client
+	response, err := searchrpc.EncodeResponse(&searchrpc.Response{ID: 1})
+	must(t, err)
+	client.call = func(context.Context, *command.Member, string, []byte) ([]byte, error) { return response, nil }
+	meter := &countingMeter{}
+	_, err = client.send(snippet.WithMeter(t.Context(), meter), nil, &searchrpc.Request{Step: searchrpc.StepList})
+	if err != nil || meter.bytes == 0 {
+		t.Errorf("%d bytes were charged: %v", meter.bytes, err)
+	}
+}
+
+func TestAPeerReadsLittleMoreThanItSends(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, Default)
+	metadata := fmt.Appendf(nil, `{"pad":%q}`, strings.Repeat("-", 60<<10))
+	ids := make([]string, 360)
+	for i := range ids {
+		ids[i] = fmt.Sprint("d", i)
+		m := put(ids[i], "apple", "")
+		m.GetPutDocument().Metadata = metadata
+		n.propose(m)
+	}
+	g, err := n.shards.client.servingGroup()
+	must(t, err)
+	v, err := g.ReadView(t.Context(), linearizable)
+	must(t, err)
+	defer v.Close()
+	for _, in := range []*readRequest{
+		{Collection: "c", Locate: ids, Slots: make([]byte, len(ids))},
+		{Collection: "c", List: &listRequest{ListQuery: snippet.ListQuery{Order: snippet.ByID, Limit: len(ids)}}},
+	} {
+		meter := &countingMeter{}
+		var out readResponse
+		must(t, out.read(snippet.WithMeter(t.Context(), meter), v, Default, in))
+		sent := len(out.Located)
+		if out.List != nil {
+			sent = len(out.List.Documents)
+		}
+		if sent != maxReadBytes/len(metadata) || meter.bytes > maxReadBytes+minListPart*snippet.MaxMetadataBytes {
+			t.Errorf("%d documents were sent, and %d bytes read", sent, meter.bytes)
+		}
+	}
 }

@@ -54,6 +54,18 @@ func runStep(
 	return response, nil
 }
 
+// runPeerStep is runStep for a response that will be encoded.
+func runPeerStep(ctx context.Context, search LocalSearch, request *searchrpc.Request) (*searchrpc.Response, error) {
+	response, err := runStep(ctx, search, request)
+	if err != nil {
+		return nil, err
+	}
+	if err := snippet.MeterOf(ctx).Charge(ctx, repeatedMetadata(response.Result.Hits)); err != nil {
+		return nil, err
+	}
+	return response, nil
+}
+
 // runFirstStep opens a search and runs a step. After an error nothing is open, so another attempt starts afresh.
 func runFirstStep(
 	ctx context.Context, local Searcher, request *searchrpc.Request,
@@ -62,7 +74,7 @@ func runFirstStep(
 	if err != nil {
 		return nil, nil, err
 	}
-	response, err := runStep(ctx, search, request)
+	response, err := runPeerStep(ctx, search, request)
 	if err != nil {
 		search.Close()
 		return nil, nil, err
@@ -119,7 +131,7 @@ func (cr *clusterReader) serveStep(ctx context.Context, request *searchrpc.Reque
 		if first {
 			search, response, err = runFirstStep(ctx, g, request)
 		} else {
-			response, err = runStep(ctx, search, request)
+			response, err = runPeerStep(ctx, search, request)
 		}
 		return err
 	})
@@ -189,12 +201,16 @@ func (c searchClient) send(
 	if body, err = c.call(ctx, n, routeSearch, body); err != nil {
 		return nil, err
 	}
-	// A response with the id of a new search must be decoded, or nobody would release the search.
-	pins := request.ID == 0 && request.Step != searchrpc.StepSearch
-	if !pins {
-		if err := chargeResponse(ctx, body); err != nil {
-			return nil, err
+	noMemory := chargeResponse(ctx, body)
+	if noMemory == nil {
+		return searchrpc.DecodeResponse(body)
+	}
+	// Only the response has the id of a new search, which nobody else would release.
+	if request.ID == 0 && request.Step != searchrpc.StepSearch {
+		response, err := searchrpc.DecodeResponse(body)
+		if err == nil && response.ID != 0 {
+			c.shard.release(n, response.ID)
 		}
 	}
-	return searchrpc.DecodeResponse(body)
+	return nil, noMemory
 }

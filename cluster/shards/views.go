@@ -198,8 +198,7 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	ctx = fair.WithOwner(ctx, cmp.Or(in.QueuedFor, fair.OwnerOf(ctx)))
 	switch {
 	case len(in.Locate) > 0:
-		out.Located, err = locate(ctx, v, in.Collection, in.Locate, in.Slots)
-		out.Located = out.Located[:fitting(out.Located, (*lookupResult).metadataBytes)]
+		out.Located, err = locate(ctx, v, in.Collection, in.Locate, in.Slots, maxReadBytes)
 		return err
 	case in.Count != nil, in.CountV2 != nil:
 		out.Count, err = countShard(ctx, v, in.Collection, cmp.Or(in.Count, in.CountV2))

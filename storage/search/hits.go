@@ -69,6 +69,19 @@ func (x *searcher) wholeDocument(id string) (*foundDocument, *snippet.Document, 
 	return found, d, nil
 }
 
+// shownDocument is wholeDocument for a hit. The hits of a document share its metadata, which is charged once.
+func (x *searcher) shownDocument(id string) (*foundDocument, *snippet.Document, error) {
+	if whole := x.shownDocs[id]; whole != nil {
+		return x.docs[id], whole, nil
+	}
+	found, whole, err := x.wholeDocument(id)
+	if err != nil {
+		return nil, nil, err
+	}
+	x.shownDocs[id] = whole
+	return found, whole, x.meter.Charge(x.ctx, len(whole.Metadata))
+}
+
 // keepDocument returns what the search keeps of a document.
 func (x *searcher) keepDocument(d *snippet.Document) *foundDocument {
 	if x.metadataBytes+len(d.Metadata) <= maxKeptMetadata {
@@ -116,7 +129,7 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 		return err
 	}
 	content := string(t.Content) // the row is valid until the next one is read
-	d, whole, err := x.wholeDocument(string(t.DocumentID))
+	d, whole, err := x.shownDocument(string(t.DocumentID))
 	if err != nil {
 		return err
 	}
@@ -151,7 +164,7 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	if x.q.Highlight && x.textQuery != nil {
 		shown.Highlights = text.Highlight(x.index.Analyzer, x.textQuery, content)
 	}
-	return x.meter.Charge(x.ctx, whole.MemoryBytes()+len(content)+len(shown.Vector))
+	return x.meter.Charge(x.ctx, whole.MemoryBytes()-len(whole.Metadata)+len(content)+len(shown.Vector))
 }
 
 // currentIndex returns the index of a snippet in its document. written is the index that is stored with its text, which
