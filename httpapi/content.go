@@ -147,8 +147,9 @@ func (w *contentWriter) flush(atLeast int) error {
 			return err
 		}
 	}
-	err := w.c.writeBody(w.out, w.buf)
-	w.sent += len(w.buf)
+	w.c.rows.Yield()
+	n, err := w.out.Write(w.buf)
+	w.sent += n
 	w.buf = w.buf[:0]
 	if err != nil {
 		return fmt.Errorf("%w: %w", errClientGone, err)

@@ -62,15 +62,20 @@ func recallFacts(c *call) (_ *reply, err error) {
 		return nil, err
 	}
 	s := &factStore{c: c, want: want}
-	// A recall keeps the rows of many small reads. As one read, it holds none of them while it waits.
-	out, err := budget.Read(c.ctx(), func(ctx context.Context) (*wire.RecallResult, error) {
+	recall := func(ctx context.Context) (*wire.RecallResult, error) {
 		defer s.close()
 		out, err := facts.Recall(ctx, s, in)
 		if err != nil {
 			return nil, err
 		}
-		return out, snippet.MeterOf(ctx).Charge(ctx, encodingBytes(out))
-	})
+		return out, budget.ChargeRows(ctx, encodingBytes(out))
+	}
+	var out *wire.RecallResult
+	if in.Text == "" { // a list keeps the rows of many small reads; as one read, it holds none while it waits
+		out, err = budget.Read(c.ctx(), recall)
+	} else { // starting over would call the models again
+		out, err = recall(c.ctx())
+	}
 	if err != nil {
 		return nil, s.failure(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -73,6 +74,8 @@ type importRun struct {
 	memory *semaphore.Weighted
 	// turn lets one line at a time wait for a rate limit: see transport.WaitTurn.
 	turn *semaphore.Weighted
+	// throttled is set once a rate limit has refused a line.
+	throttled atomic.Bool
 	// giveUp ends the waits of the lines that are not proposed yet. Its cause is the error that they would have got.
 	giveUp context.CancelCauseFunc
 	// reading lasts until end is called; no line is started after that. The first
@@ -252,8 +255,7 @@ const limitedWindows = 512
 
 // windowShare returns how many bytes of the window a line of that length takes. A very long line has it to itself.
 //
-// Under a rate limit the window is smaller, because its lines may hold their memory for minutes. It would be too late
-// to stop reading when a line is refused: the reader can fill the window before the leader has answered.
+// The window of a limited import is smaller, because its lines may hold their memory for minutes.
 func (im *importRun) windowShare(length int) int64 {
 	o := &im.x.s.opts
 	share := int64(length)
@@ -264,9 +266,11 @@ func (im *importRun) windowShare(length int) int64 {
 	return min(share, o.ImportWindowBytes)
 }
 
-// limited reports whether a rate limit applies to the import now.
+// limited reports whether the import has reached a rate limit, or has one that allows less than a window a second. With
+// so low a limit, the first refusal would come too late: the reader can fill the window before the leader has answered.
 func (im *importRun) limited() bool {
-	return transport.Limited(im.x.s.backend.Limits(), im.x.origin(1))
+	s := im.x.s
+	return im.throttled.Load() || transport.LowestRate(s.backend.Limits(), im.x.origin(1)) < float64(s.opts.ImportWindow)
 }
 
 // build decodes a line and makes its command, as PUT does. These are the line's last charges. They must come before it
@@ -447,6 +451,7 @@ func (im *importRun) submit(ctx, waits context.Context, line *importLine) (*comm
 			}
 			result, err = im.propose(ctx, line.proposal)
 			if transport.OverRate(err) > 0 {
+				im.throttled.Store(true)
 				line.account.Park()
 			}
 			return err

@@ -76,7 +76,7 @@ type Options struct {
 	// RequestMemory bounds what ordinary requests decode together, and also what they read. Reads for other shards get
 	// half as much. Default: an eighth of MemoryLimit.
 	RequestMemory int64
-	// HasMemory reports whether the process can grow by so many bytes now. Only very large requests ask. nil: it can.
+	// HasMemory reports whether the process can grow by so many bytes now. Only large requests ask. nil: it can.
 	HasMemory func(bytes int64) bool
 
 	// MaxFiles is how many files the process may open. Client connections take at most half of them, because the
@@ -107,8 +107,6 @@ type settings struct {
 	MaxConsumers int
 	// QueueWait is how long a request waits for a free permit of its class.
 	QueueWait time.Duration
-	// MaxStall is how long a client may leave a piece of a large response unread while other reads wait for its memory.
-	MaxStall time.Duration
 
 	// DefaultTimeout is the deadline of a request that names none, MaxTimeout the longest one.
 	DefaultTimeout time.Duration
@@ -159,7 +157,6 @@ func newSettings(o Options) settings {
 		AdminConcurrency:    32,
 		MaxConsumers:        connections / 2,
 		QueueWait:           250 * time.Millisecond,
-		MaxStall:            4 * time.Second,
 		DefaultTimeout:      10 * time.Second,
 		MaxTimeout:          time.Minute,
 		EmbedTimeout:        9 * time.Minute,

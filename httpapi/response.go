@@ -139,7 +139,8 @@ func (x *exchange) send(status int, contentType string, content []byte) {
 	x.g.Writer.WriteHeaderNow()
 	if hasBody && len(content) > 0 && !x.head() {
 		transport.Coalesce(x.g.Request, len(content))
-		_ = x.writeBody(x.g.Writer, content) // it fails only if the client is gone
+		x.rows.Yield()
+		_, _ = x.g.Writer.Write(content) // it fails only if the client is gone
 	}
 }
 

@@ -2,9 +2,9 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"regexp"
 	"strings"
 	"sync"
@@ -82,7 +82,6 @@ func TestAClientThatStopsReadingGivesUpTheOverdraft(t *testing.T) {
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = 64 << 20
 		o.DefaultTimeout = time.Minute
-		o.MaxStall = time.Millisecond
 	})
 	// Each of these characters takes six bytes in JSON, so the response doesn't fit into the sockets' buffers.
 	document := `{"content":"apple ` + strings.Repeat(`\u0001`, 200_000) + `"}`
@@ -96,7 +95,50 @@ func TestAClientThatStopsReadingGivesUpTheOverdraft(t *testing.T) {
 	}
 	defer func() { _ = stalled.Body.Close() }()
 	n.holdOverdraft(t)()
-	if _, err := io.Copy(io.Discard, stalled.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, err := io.Copy(io.Discard, stalled.Body); err != nil {
 		t.Errorf("the stalled response ended with %v", err)
+	}
+}
+
+func TestAFullNodeSharesMetadataAmongHitsAndDeletesByFilter(t *testing.T) {
+	n := startNode(t, func(o *settings) {
+		o.MemoryLimit = 64 << 20
+		o.HasMemory = func(int64) bool { return false }
+	})
+	const c = "/v1/collections/c"
+	snippets := strings.Repeat(`{"content":"apple"},`, 9) + `{"content":"apple"}`
+	for i := range 60 {
+		n.want(t, 201, nil, "POST", c+"/docs",
+			fmt.Sprintf(`{"metadata":{"n":%d,"k":1,"pad":%q},"snippets":[%s]}`, i, strings.Repeat("-", 50<<10), snippets))
+	}
+	n.want(t, 200, nil, "POST", c+"/search", `{"text":"apple","limit":200,"filter":{"n":{"$lt":20}}}`)
+	n.want(t, 200, nil, "DELETE", c+"/docs?filter="+url.QueryEscape(`{"k":1}`), "")
+	var left wire.DocumentList
+	n.want(t, 200, &left, "GET", c+"/docs", "")
+	if len(left.Items) > 0 {
+		t.Errorf("%d documents are left", len(left.Items))
+	}
+}
+
+func TestARecallThatWaitsForMemoryReranksOnce(t *testing.T) {
+	reranked := make(recordingReranker, 10)
+	n := startNode(t, func(o *settings) {
+		o.MemoryLimit = 8 << 20
+		o.Reranker = reranked
+	})
+	for range 4 { // the hits fit into a size class, and their encoding doesn't
+		n.want(t, 201, nil, "POST", notes+"/docs",
+			fmt.Sprintf(`{"content":"apple","metadata":{"pad":%q}}`, strings.Repeat("-", 30<<10)))
+	}
+	n.want(t, 200, nil, "PUT", notes, `{"rerank":true}`)
+	release := n.holdOverdraft(t)
+	defer release()
+	var reader sync.WaitGroup
+	reader.Go(func() { n.do(t, "POST", notes+"/recall", `{"text":"apple"}`) })
+	waitFor(t, "the recall to wait", func() bool { return n.server.rowPool.Waiting() == 1 })
+	release()
+	reader.Wait()
+	if len(reranked) != 1 {
+		t.Errorf("the reranker was called %d times", len(reranked))
 	}
 }

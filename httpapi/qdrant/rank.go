@@ -94,6 +94,9 @@ func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]
 		if result.Found == nil {
 			return nil, r.noCollection()
 		}
+		if err := budget.ChargeRows(ctx, rd.copiedBytes(result.Found.Hits)); err != nil {
+			return nil, err
+		}
 		hits, complete := rd.keep(ctx, s, result.Found.Hits, n)
 		if err := ctx.Err(); err != nil { // keep may have stopped early
 			return nil, err
@@ -107,6 +110,17 @@ func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]
 			return rd.scan(ctx, s, n)
 		}
 	}
+}
+
+// copiedBytes returns how much metadata newPoint copies into the payloads of hits.
+func (r *reader) copiedBytes(hits []snippet.Hit) (bytes int) {
+	if r.coll.Points { // the metadata is the payload
+		return 0
+	}
+	for i := range hits {
+		bytes += len(hits[i].Document.Metadata)
+	}
+	return bytes
 }
 
 // keep returns up to n of snipdb's hits that the search selects. complete is true if later ones can add nothing. It

@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -28,6 +29,8 @@ type RowPool struct {
 	// classes keep large reads from using up the memory of small ones. The smallest comes first.
 	classes   []*sizeClass
 	overdraft *fair.Semaphore // has one unit
+	// yielded is the bytes of the rows that only the process's memory bounds: see Rows.Yield.
+	yielded atomic.Int64
 }
 
 // sizeClass is the capacity for reads of up to maxBytes each.
@@ -75,7 +78,7 @@ func (p *RowPool) Serve(ctx context.Context, read func(context.Context) error) e
 	return rows.read(ctx, read)
 }
 
-// Waiting returns how many reads wait for memory.
+// Waiting returns how many reads wait for a size class or the overdraft.
 func (p *RowPool) Waiting() int {
 	_, waiting := p.overdraft.Load() // each of them would take the overdraft
 	return waiting
@@ -89,6 +92,28 @@ func (p *RowPool) classOf(n int64) *sizeClass {
 		}
 	}
 	return nil
+}
+
+// needsRoom reports whether a read of n bytes must check the process's memory. The node's budget has room for the size
+// classes, unless yielded rows have taken it.
+func (p *RowPool) needsRoom(n int64) bool {
+	class := p.classOf(n)
+	return class == nil || class != p.classes[0] && p.yielded.Load() > 0
+}
+
+// hasRoom reports whether the process can grow by n bytes, with a margin for writes and the smallest reads.
+func (p *RowPool) hasRoom(n int64) bool {
+	return p.opts.HasRoom == nil || p.opts.HasRoom(n+p.opts.Shared/2)
+}
+
+// awaitRoom waits until the process, which has just had no room, can grow by n bytes.
+func (p *RowPool) awaitRoom(ctx context.Context, n int64) error {
+	for contract.Pause(ctx, roomPause) {
+		if p.hasRoom(n) {
+			return nil
+		}
+	}
+	return ctx.Err()
 }
 
 func (p *RowPool) exhausted() error {

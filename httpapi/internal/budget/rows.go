@@ -3,6 +3,7 @@ package budget
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
@@ -23,13 +24,15 @@ type Rows struct {
 	reading bool // Read is running
 
 	mu sync.Mutex // guards all below
-	// used is the sum of the charges. It is at most freeRowBytes more than reserved.
-	used, reserved int64
+	// used is the sum of the charges. It is at most freeRowBytes more than reserved and yielded together.
+	used, reserved, yielded int64
 	// class has the reserved bytes. It is nil if there are none, or if they are from the overdraft.
 	class     *sizeClass
 	overdrawn bool
 	// refused is the reservation that the current attempt didn't get, or 0.
 	refused int64
+	// noRoom says that it was the process that lacked the memory, not the pool.
+	noRoom bool
 }
 
 type rowsKey struct{}
@@ -47,9 +50,9 @@ func RowsOf(ctx context.Context) *Rows {
 
 // Read calls read with the account of ctx as its snippet.Meter. The rows stay charged until Rewind or Release.
 //
-// If memory is short, the attempt ends, and Read waits its turn and calls read again, at most once for each size class
-// and once with the overdraft. Waiting in the middle of a read would be cheaper, but the read would keep its search
-// permit, for which the overdraft's holder may wait, and its rows, with which a few waiters would fill the pool.
+// If memory is short, the attempt ends, and Read waits its turn and calls read again. Waiting in the middle of a read
+// would be cheaper, but the read would keep its search permit, for which the overdraft's holder may wait, and its
+// rows, with which a few waiters would fill the pool.
 // If calls are nested, the outermost one repeats.
 func Read[T any](ctx context.Context, read func(context.Context) (T, error)) (result T, err error) {
 	r := RowsOf(ctx)
@@ -66,9 +69,18 @@ func Read[T any](ctx context.Context, read func(context.Context) (T, error)) (re
 	return result, err
 }
 
+// ChargeRows charges the account of ctx for a copy of rows that the caller is about to make. It waits like Read.
+func ChargeRows(ctx context.Context, bytes int) error {
+	_, err := Read(ctx, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, snippet.MeterOf(ctx).Charge(ctx, bytes)
+	})
+	return err
+}
+
 func (r *Rows) read(ctx context.Context, read func(context.Context) error) error {
 	metered := snippet.WithMeter(ctx, r)
 	before := r.Used()
+	deadline := time.Now().Add(r.pool.opts.MaxWait)
 	for {
 		r.reading = true
 		err := read(metered)
@@ -83,7 +95,7 @@ func (r *Rows) read(ctx context.Context, read func(context.Context) error) error
 		if refused == 0 {
 			return err
 		}
-		if r.await(ctx, refused) != nil {
+		if r.await(ctx, deadline, refused) != nil {
 			return r.pool.exhausted()
 		}
 	}
@@ -98,47 +110,56 @@ func (r *Rows) takeRefusal() int64 {
 }
 
 // Charge implements snippet.Meter.
-func (r *Rows) Charge(ctx context.Context, bytes int) error {
+func (r *Rows) Charge(_ context.Context, bytes int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.refused > 0 {
 		return errMustWait
 	}
-	needed := r.used + int64(bytes) - freeRowBytes
-	if needed > r.reserved {
-		if err := r.growLocked(ctx, needed); err != nil {
-			return err
-		}
+	needed := r.used + int64(bytes) - r.yielded - freeRowBytes
+	if needed > r.reserved && !r.growLocked(needed) {
+		r.refused = needed
+		return errMustWait
 	}
 	r.used += int64(bytes)
 	return nil
 }
 
-// growLocked raises the reservation to at least needed, without waiting for other accounts.
-func (r *Rows) growLocked(ctx context.Context, needed int64) error {
+// growLocked raises the reservation to at least needed, if that takes no wait.
+func (r *Rows) growLocked(needed int64) bool {
 	p := r.pool
-	wanted := needed + min(needed/4, maxSpareBytes)
+	wanted := withSpare(needed)
 	class := p.classOf(needed)
 	if class != nil {
 		wanted = min(wanted, class.maxBytes)
 	}
-	if !r.overdrawn {
-		if r.tryShareLocked(wanted) {
-			return nil
-		}
-		if !p.overdraft.TryAcquire(r.owner, 1) {
-			r.refused = needed
-			return errMustWait
-		}
-		r.overdrawLocked()
+	r.noRoom = false
+	if !r.overdrawn && class == nil && !r.tryOverdrawLocked() { // so that no cache shrinks for a read that must wait
+		return false
 	}
-	// Only the process's memory bounds the overdraft, so a node serves any read for which it has room.
-	growth := wanted - r.reserved + p.opts.Copies*wanted
-	if class == nil && awaitRoom(ctx, p.opts.HasRoom, growth) != nil {
-		return p.exhausted()
+	r.noRoom = p.needsRoom(needed) && !p.hasRoom(r.growthLocked(wanted))
+	if r.noRoom {
+		return false
+	}
+	if !r.overdrawn && !r.tryShareLocked(wanted) && !r.tryOverdrawLocked() {
+		return false
 	}
 	r.setReservedLocked(wanted)
-	return nil
+	return true
+}
+
+// withSpare adds what an account reserves ahead.
+func withSpare(needed int64) int64 { return needed + min(needed/4, maxSpareBytes) }
+
+// growthLocked returns by how much the process will grow if the reservation rises to n bytes.
+func (r *Rows) growthLocked(n int64) int64 { return n - r.reserved + r.pool.opts.Copies*n }
+
+func (r *Rows) tryOverdrawLocked() bool {
+	if !r.pool.overdraft.TryAcquire(r.owner, 1) {
+		return false
+	}
+	r.overdrawLocked()
+	return true
 }
 
 // tryShareLocked replaces the reservation by n bytes of the smallest class that has them free.
@@ -159,13 +180,17 @@ func (r *Rows) tryShareLocked(n int64) bool {
 	return false
 }
 
-// await waits for the overdraft, or for the most that a read may take in the class for needed bytes.
-func (r *Rows) await(ctx context.Context, needed int64) error {
+// await waits for what an attempt has lacked: room in the process, or else the overdraft or the most that a read may
+// take in the class for needed bytes.
+func (r *Rows) await(ctx context.Context, deadline time.Time, needed int64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.pool
-	ctx, cancel := context.WithTimeout(ctx, p.opts.MaxWait)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+	if r.noRoom {
+		return p.awaitRoom(ctx, r.growthLocked(withSpare(needed)))
+	}
 	awaitOverdraft := func(ctx context.Context) error { return p.overdraft.Acquire(ctx, r.owner, 1) }
 	class := p.classOf(needed)
 	if class == nil {
@@ -238,7 +263,10 @@ func (r *Rows) Rewind(used int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.used = min(r.used, used)
-	needed := r.used - freeRowBytes
+	if r.yielded > r.used {
+		r.setYieldedLocked(r.used)
+	}
+	needed := r.used - r.yielded - freeRowBytes
 	switch {
 	case r.reading: // an attempt keeps what it has waited for, or it might never finish
 	case needed <= 0:
@@ -254,9 +282,23 @@ func (r *Rows) Release() {
 	r.Rewind(0)
 }
 
-// Overdrawn reports whether the account has the overdraft.
-func (r *Rows) Overdrawn() bool {
+// Yield gives up the overdraft before the request waits for its client, who may be slow. The rows and their copies must
+// be allocated by now, so that the next read sees them when it checks the process's memory.
+func (r *Rows) Yield() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.overdrawn
+	if !r.overdrawn {
+		return
+	}
+	// A read that overdrew only because its class was full may not have checked yet, and such reads would pile up.
+	if r.pool.classOf(r.reserved) != nil && !r.pool.hasRoom(0) {
+		return
+	}
+	r.setYieldedLocked(r.used)
+	r.moveLocked(nil, 0)
+}
+
+func (r *Rows) setYieldedLocked(n int64) {
+	r.pool.yielded.Add(n - r.yielded)
+	r.yielded = n
 }

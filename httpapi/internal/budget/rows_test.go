@@ -29,6 +29,7 @@ func withRowPool(t *testing.T, test func(t *testing.T, p *RowPool)) {
 		})
 		test(t, p)
 		left, _ := p.overdraft.Load()
+		left += p.yielded.Load()
 		for _, class := range p.classes {
 			held, _ := class.Load()
 			left += held
@@ -119,5 +120,22 @@ func TestAServedReadKeepsItsRowsUntilItsContextEnds(t *testing.T) {
 		wantRead(t, p, overdraft, errExhausted)
 		cancel()
 		wantRead(t, p, overdraft, nil).Release()
+	})
+}
+
+func TestReadsWaitForTheRoomThatSlowClientsHaveTaken(t *testing.T) {
+	withRowPool(t, func(t *testing.T, p *RowPool) {
+		p.opts.HasRoom = func(n int64) bool { return p.yielded.Load()+n <= 2*overdraft+shared/2 }
+		first := wantRead(t, p, overdraft, nil)
+		first.Yield()
+		second := wantRead(t, p, overdraft, nil)
+		second.Yield()
+		defer second.Release()
+		wantRead(t, p, shared/4, errExhausted) // only the margin is left
+		if err := ChargeRows(WithRows(t.Context(), second), 2*freeRowBytes); err != nil {
+			t.Errorf("the next piece of a stream: %v", err)
+		}
+		time.AfterFunc(time.Minute, first.Release)
+		wantRead(t, p, shared, nil).Release()
 	})
 }

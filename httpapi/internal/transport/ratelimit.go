@@ -119,15 +119,23 @@ func (r *RateLimits) admit(rules []*command.RateLimit, w contract.Write, charge 
 	}
 }
 
-// Limited reports whether one of the rules applies to a write.
-func Limited(rules []*command.RateLimit, w contract.Write) bool {
-	return slices.ContainsFunc(rules, func(rule *command.RateLimit) bool {
-		name := w.Collection
-		if rule.GetScope() == ScopeToken {
-			name = w.Token
+// LowestRate returns the writes per second of the strictest rule that applies to a write, or infinity.
+func LowestRate(rules []*command.RateLimit, w contract.Write) float64 {
+	return min(rateOf(rules, limitKey{ScopeCollection, w.Collection}), rateOf(rules, limitKey{ScopeToken, w.Token}))
+}
+
+func rateOf(rules []*command.RateLimit, key limitKey) float64 {
+	byDefault := math.Inf(1)
+	for _, rule := range rules {
+		switch {
+		case key.name == "" || rule.GetScope() != key.scope:
+		case rule.GetName() == key.name:
+			return rule.GetWritesPerSecond()
+		case rule.GetName() == EachOne:
+			byDefault = rule.GetWritesPerSecond()
 		}
-		return name != "" && (rule.GetName() == name || rule.GetName() == EachOne)
-	})
+	}
+	return byDefault
 }
 
 // OverRate returns how long a write that was refused by a rate limit must wait, or 0 for any other error.

@@ -226,3 +226,20 @@ func TestImportNoticesNewLimits(t *testing.T) {
 		}
 	})
 }
+
+func TestLowestRatePrefersANamedRuleToTheDefault(t *testing.T) {
+	rules := []*command.RateLimit{
+		{Scope: ScopeCollection, Name: EachOne, WritesPerSecond: 1},
+		{Scope: ScopeCollection, Name: "fast", WritesPerSecond: 5000},
+		{Scope: ScopeToken, Name: EachOne, WritesPerSecond: 20},
+	}
+	for want, w := range map[float64]contract.Write{
+		1:    {Collection: "other", Token: "t"},
+		20:   {Collection: "fast", Token: "t"},
+		5000: {Collection: "fast"},
+	} {
+		if got := LowestRate(rules, w); got != want {
+			t.Errorf("%+v: got %v, want %v", w, got, want)
+		}
+	}
+}

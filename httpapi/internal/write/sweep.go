@@ -33,6 +33,7 @@ type sweepCursor struct {
 	sweep      sweepID
 	cursor     string
 	secondPass bool // the sweep is in its second pass
+	pageLimit  int  // how many documents to read next
 	at         time.Time
 }
 
@@ -43,6 +44,11 @@ const (
 	maxSweeps = 100
 	// sweepTTL is how long a cursor is kept. A later request counts as a new sweep.
 	sweepTTL = time.Minute
+	// A sweep reads pages of about sweepPageBytes, which even a node that is short of memory serves. Its first page has
+	// minSweepPage documents, and each further one at most sweepPageGrowth times as many as the one before.
+	sweepPageBytes  = 512 << 10
+	minSweepPage    = 8
+	sweepPageGrowth = 8
 )
 
 // take returns where a sweep resumes. The cursor is "" for a new sweep.
@@ -55,7 +61,7 @@ func (s *sweeps) take(sweep sweepID, now time.Time) sweepCursor {
 			return e
 		}
 	}
-	return sweepCursor{sweep: sweep}
+	return sweepCursor{sweep: sweep, pageLimit: minSweepPage}
 }
 
 // put stores where a sweep resumes, or forgets the sweep if the cursor is "".
@@ -107,7 +113,7 @@ func (o *Operation) findDocuments(
 	defer rows.Rewind(used)
 	for {
 		rows.Rewind(used)
-		q.Limit = snippet.MaxOwnerDelete - len(found.documents)
+		q.Limit = min(found.end.pageLimit, snippet.MaxOwnerDelete-len(found.documents))
 		page, err := query.Documents(ctx, v, coll, q)
 		if err != nil {
 			return nil, err
@@ -117,6 +123,7 @@ func (o *Operation) findDocuments(
 				found.documents = append(found.documents, command.Found(d))
 			}
 		}
+		found.end.pageLimit = nextPageLimit(page.Documents)
 		q.Cursor = page.NextCursor
 		atEnd := q.Cursor == ""
 		// The second pass begins only in a request that has found nothing. Documents that it had found would still be
@@ -133,6 +140,15 @@ func (o *Operation) findDocuments(
 			return found, nil
 		}
 	}
+}
+
+// nextPageLimit returns how many documents a sweep reads after a page.
+func nextPageLimit(page []snippet.Document) int {
+	bytes := 1
+	for i := range page {
+		bytes += page[i].MemoryBytes()
+	}
+	return max(minSweepPage, min(sweepPageGrowth*len(page), sweepPageBytes*len(page)/bytes))
 }
 
 // advanceSweep stores the sweep's cursor after the change. If the change skipped some of the documents, or its result
