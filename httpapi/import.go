@@ -270,7 +270,8 @@ func (im *importRun) windowShare(length int) int64 {
 // so low a limit, the first refusal would come too late: the reader can fill the window before the leader has answered.
 func (im *importRun) limited() bool {
 	s := im.x.s
-	return im.throttled.Load() || transport.LowestRate(s.backend.Limits(), im.x.origin(1)) < float64(s.opts.ImportWindow)
+	rate := transport.LowestRate(s.backend.Limits(), im.x.origin(1))
+	return im.throttled.Load() || rate < float64(s.opts.ImportWindow)
 }
 
 // build decodes a line and makes its command, as PUT does. These are the line's last charges. They must come before it

@@ -109,7 +109,8 @@ func TestAFullNodeSharesMetadataAmongHitsAndDeletesByFilter(t *testing.T) {
 	snippets := strings.Repeat(`{"content":"apple"},`, 9) + `{"content":"apple"}`
 	for i := range 60 {
 		n.want(t, 201, nil, "POST", c+"/docs",
-			fmt.Sprintf(`{"metadata":{"n":%d,"k":1,"pad":%q},"snippets":[%s]}`, i, strings.Repeat("-", 50<<10), snippets))
+			fmt.Sprintf(`{"metadata":{"n":%d,"k":1,"pad":%q},"snippets":[%s]}`,
+				i, strings.Repeat("-", 50<<10), snippets))
 	}
 	n.want(t, 200, nil, "POST", c+"/search", `{"text":"apple","limit":200,"filter":{"n":{"$lt":20}}}`)
 	n.want(t, 200, nil, "DELETE", c+"/docs?filter="+url.QueryEscape(`{"k":1}`), "")

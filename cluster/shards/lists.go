@@ -122,7 +122,7 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		q.Limit = max(1, in.Limit-len(out.Documents))
 		// The page must end after From, or the client's cursor would not advance.
 		advanced := follows(*out.End)
-		// Scan on to fill the page if this was only a part, or documents that were listed already have used up the limit.
+		// Scan on to fill the page if this was only a part, or if it had documents that were listed already.
 		shortened := (len(fresh) < read || inParts && read >= most) && len(out.Documents) < in.Limit
 		if advanced && (!shortened || room < 0) {
 			break
