@@ -81,3 +81,35 @@ func TestSmallOwnersFindTheSameWithTheirOwnIndex(t *testing.T) {
 		t.Errorf("%d owners were loaded %d times", len(owners), loads.Load())
 	}
 }
+
+// Statistics are those of the searched owners, so the snippets of others must change no score.
+func TestATinyOwnerOfALargeCollectionReadsOnlyItsOwnRows(t *testing.T) {
+	var results [2][]string
+	for i, others := range []int{0, 100} {
+		db := openDB(t, t.TempDir(), small())
+		db.limits.largeDocuments = 50
+		// Without a cache, each search that uses the segments loads the vocabulary of the collection.
+		reopenWords(t, db, wordsDB{db}, textindex.Options{})
+		commit(t, db, func(b *Batch) {
+			c := newCollection(t, b, "c")
+			put(t, b, c, "a", owner(1), 2, 0)
+			put(t, b, c, "b", owner(1), 1, 0)
+			for n := range others {
+				put(t, b, c, fmt.Sprint("other", n), owner(2), 200, 0)
+			}
+		})
+		filter := parseFilter(t, `{"missing": {"$exists": false}}`)
+		q := snippet.Search{Text: "titles snipept 1", Typos: true, Owners: []snippet.Owner{owner(1)}, Filter: filter}
+		for _, hit := range mustSearch(t, db, "c", q).Hits {
+			results[i] = append(results[i], fmt.Sprint(hit.Document.ID, hit.Score))
+		}
+		usedWords := db.words.Stats().VocabularyBytes > 0
+		usedFilters := db.filters.Stats().Misses > 0
+		if want := others == 0; usedWords != want || usedFilters != want {
+			t.Errorf("beside %d documents: used the text index: %v, the filter index: %v", others, usedWords, usedFilters)
+		}
+	}
+	if len(results[0]) != 3 || !reflect.DeepEqual(results[0], results[1]) {
+		t.Errorf("alone: %v; among others: %v", results[0], results[1])
+	}
+}

@@ -21,6 +21,10 @@ const (
 	fewDocuments = 1_000
 	// manyDocuments is the number of documents above which a scan is assumed to be quicker than reads by id.
 	manyDocuments = 20_000
+	// From largeDocuments in the database on, loading a filter index may take seconds. Owners with at most
+	// tinyOwnerDocuments don't start such a load, because reading all their documents costs next to nothing.
+	largeDocuments     = 100_000
+	tinyOwnerDocuments = 64
 )
 
 // matches evaluates a selector with the filter index. It returns nil if there is none for this view.
@@ -28,11 +32,27 @@ func (s session) matches(ctx context.Context, coll uint32, selector *snippet.Sel
 	if s.v.db.filters == nil { // the database is read-only
 		return nil, nil
 	}
+	if worth, err := s.worthAnIndex(ctx, coll, selector.Owners); !worth || err != nil {
+		return nil, err
+	}
 	index := s.v.db.filters.Snapshot(coll, s.v.position.Index)
 	if index == nil {
 		return nil, nil
 	}
 	return index.Select(ctx, selector)
+}
+
+// worthAnIndex reports whether a query among some owners should ask for the filter index, which may start its load.
+func (s session) worthAnIndex(ctx context.Context, coll uint32, owners []snippet.Owner) (bool, error) {
+	db := s.v.db
+	if len(owners) == 0 || len(owners) > tinyOwnerDocuments || db.filters.Has(coll) {
+		return true, nil
+	}
+	if db.familyProperty(cfDocs, "estimate-num-keys") < db.limits.largeDocuments {
+		return true, nil
+	}
+	ids, err := s.ownedIDs(ctx, coll, owners, tinyOwnerDocuments)
+	return ids == nil, err
 }
 
 // decide reads the documents on which the filter index is undecided.

@@ -135,7 +135,10 @@ type searchWords struct {
 	view *searchView
 }
 
-var _ textindex.CachingReader = searchWords{}
+var (
+	_ textindex.CachingReader = searchWords{}
+	_ textindex.OwnerReader   = searchWords{}
+)
 
 func (r searchWords) Index() uint64 { return r.view.Index() }
 
@@ -203,15 +206,29 @@ func (v wordsView) Texts(
 func (v wordsView) OwnedTexts(
 	ctx context.Context, coll uint32, o snippet.Owner, failed *error,
 ) iter.Seq[*textindex.Text] {
+	return v.ownedTexts(ctx, coll, o, v.get, failed)
+}
+
+// OwnedTexts reads through the row cache, where the search then finds the texts of its hits.
+func (r searchWords) OwnedTexts(
+	ctx context.Context, coll uint32, o snippet.Owner, failed *error,
+) iter.Seq[*textindex.Text] {
+	return r.ownedTexts(ctx, coll, o, r.view.cached, failed)
+}
+
+// ownedTexts yields the texts of an owner, whose rows it reads with get.
+func (s session) ownedTexts(
+	ctx context.Context, coll uint32, o snippet.Owner, get func(cf int, key []byte) ([]byte, error), failed *error,
+) iter.Seq[*textindex.Text] {
 	return func(yield func(*textindex.Text) bool) {
-		numbers, err := v.ownedNumbers(ctx, coll, o)
+		numbers, err := s.ownedNumbers(ctx, coll, o)
 		if err != nil {
 			*failed = err
 			return
 		}
 		var d *snippet.Document // kept, because texts of a document are usually adjacent
 		for _, number := range numbers {
-			row, err := v.get(cfText, appendTextKey(v.key(), coll, number))
+			row, err := get(cfText, appendTextKey(s.key(), coll, number))
 			if err != nil {
 				*failed = err
 				return
@@ -222,7 +239,7 @@ func (v wordsView) OwnedTexts(
 			}
 			t := cutText(row)
 			content := string(t.content) // the row is valid until the next one is read
-			d, err = v.documentOfText(coll, t, d)
+			d, err = s.documentOfText(coll, t, d)
 			if err != nil {
 				*failed = err
 				return

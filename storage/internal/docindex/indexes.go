@@ -108,6 +108,14 @@ func (w *Indexes) Snapshot(coll uint32, at uint64) *Snapshot {
 	return x.snapshot(at)
 }
 
+// Has reports whether the index of a collection is loaded. Unlike Snapshot, it starts no load.
+func (w *Indexes) Has(coll uint32) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c := w.collections[coll]
+	return c != nil && c.current != nil
+}
+
 func (w *Indexes) use(coll uint32, at uint64) *index {
 	now := w.o.Now()
 	w.mu.Lock()

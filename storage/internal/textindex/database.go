@@ -31,6 +31,7 @@
 //	limits.go       changing the memory limits
 //	ownerfilter.go  Bloom filters that say which owners have a term in a segment
 //	owners.go       the cached indexes of small owners
+//	tinyowners.go   indexes that a search within tiny owners builds for itself
 //	vocabulary.go   the words of an index, for word forms and typos
 //	signatures.go   the cache of phrase signatures
 //	singles.go      whether every document has only one snippet
@@ -91,13 +92,12 @@ type CachingReader interface {
 // View is one state of the database.
 type View interface {
 	Reader
+	OwnerReader
 	// Index is the Raft index of the view's last commit.
 	Index() uint64
 	Collections() ([]snippet.Collection, error)
 	// Texts yields the texts of a collection with numbers in [from, to), in order.
 	Texts(ctx context.Context, coll uint32, from, to uint64, failed *error) iter.Seq[*Text]
-	// OwnedTexts yields the texts of an owner, in order. It takes point reads, so it is only for a small owner.
-	OwnedTexts(ctx context.Context, coll uint32, o snippet.Owner, failed *error) iter.Seq[*Text]
 	// Contents yields the numbers and texts of snippets with numbers in [from, to), in order.
 	Contents(ctx context.Context, coll uint32, from, to uint64, failed *error) iter.Seq2[uint64, string]
 	// HasSeveralSnippets reports whether a document of a collection has more than one snippet.

@@ -55,10 +55,14 @@ func (c *Counts) searchesBeforeLoad() int { return int(3 + c.Snippets/128 + c.to
 // matchesTexts reports whether the index has the terms that its analyzer finds in the stored texts and titles.
 func (x *Index) matchesTexts() bool { return x.version == text.Version && !x.oldTitles.Load() }
 
+func (s *Search) mayUseOwnerIndexes() bool {
+	return s.owners != nil && len(s.Known) <= fewOwners && s.x.matchesTexts()
+}
+
 // ownerIndexes returns the indexes of the searched owners for the view with the Raft index at. ok is false if one of
 // them has none; the search then counts toward its admission if the owners are small.
 func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
-	if s.owners == nil || len(s.Known) > fewOwners || !s.x.matchesTexts() {
+	if !s.mayUseOwnerIndexes() {
 		return nil, false
 	}
 	now := time.Now()
@@ -95,6 +99,9 @@ func (w *Indexes) loadOwner(ctx context.Context, r ownerOfIndex) error {
 		return err
 	}
 	index, err := readOwnerIndex(ctx, v, r.x, r.o, w.smallOwners.maxIndexBytes())
+	if index != nil {
+		index.Compact()
+	}
 	w.smallOwners.finishLoad(e, index)
 	return err
 }
@@ -127,7 +134,9 @@ func (w *Indexes) beginOwnerLoad(r ownerOfIndex) (View, *ownerEntry, error) {
 }
 
 // readOwnerIndex indexes the texts of an owner. It returns nil if that takes more than maxBytes.
-func readOwnerIndex(ctx context.Context, v View, x *Index, o snippet.Owner, maxBytes int64) (*text.OwnerIndex, error) {
+func readOwnerIndex(
+	ctx context.Context, v OwnerReader, x *Index, o snippet.Owner, maxBytes int64,
+) (*text.OwnerIndex, error) {
 	analyzer, err := text.New(x.name)
 	if err != nil {
 		return nil, err
@@ -145,7 +154,6 @@ func readOwnerIndex(ctx context.Context, v View, x *Index, o snippet.Owner, maxB
 	if err != nil {
 		return nil, err
 	}
-	index.Compact()
 	return index, nil
 }
 

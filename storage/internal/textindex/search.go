@@ -127,7 +127,11 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		}
 		return vocabulary, err
 	}
-	if owned, ok := s.ownerIndexes(at); ok {
+	owned, ok := s.ownerIndexes(at)
+	if !ok {
+		owned, ok = s.indexTinyOwners(ctx)
+	}
+	if ok {
 		index.Parts = []text.Part{text.NewOwnersPart(owned, s.coll.NextSnippet, at)}
 		index.Tombstones = noTombstones
 		if len(owned) == 1 { // the owner's vocabulary is enough, so the collection's needn't be loaded
