@@ -482,11 +482,20 @@ func vectorMemory(node string, values map[string]float64) (checks []Check) {
 		}
 	}
 	const loadedShare = snippet.VectorLoadTenths / 10.0 // a node keeps the rest of the limit free for new vectors
+	const limitPerVectorByte = 2                        // the other indexes and caches of searches grow with the vectors
+	vectors := math.Ceil(needed / loadedShare / (1 << 20))
 	advice := fmt.Sprintf("Searches in it are slower, and exact if the approximate index doesn't fit. "+
-		"Raise the nodes' --vector-memory to at least %.0fMiB.", math.Ceil(needed/loadedShare/(1<<20)))
+		"Raise the nodes' --vector-memory to at least %.0fMiB", vectors)
+	if limit := values["snipdb_process_memory_limit_bytes"] / (1 << 20); limit > 0 {
+		others := math.Ceil(values["snipdb_process_memory_needed_bytes"] / (1 << 20))
+		if enough := others + limitPerVectorByte*vectors; enough > limit {
+			advice += fmt.Sprintf(", and --memory-limit to %.0fMiB", enough)
+		}
+	}
+	advice += "."
 	if share, ok := values["snipdb_process_cache_share_ratio"]; ok && share < 1 {
 		advice = "Searches in it are slower, because the node has shrunk its caches for lack of memory. " +
-			"If that lasts, raise --memory-limit and the container's limit."
+			"If that lasts, raise --memory-limit and the container's limit by half."
 	}
 	for _, text := range found {
 		checks = append(checks, newCheck("vectors", node, Warn, text, advice))
