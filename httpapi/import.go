@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"runtime/debug"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -73,9 +72,8 @@ type importRun struct {
 	// memory bounds the bytes of the lines in the window.
 	memory *semaphore.Weighted
 	// turn lets one line at a time wait for a rate limit: see transport.WaitTurn.
-	turn *semaphore.Weighted
-	// throttled is set once a rate limit has refused a line.
-	throttled atomic.Bool
+	turn   *semaphore.Weighted
+	permit *importPermit
 	// giveUp ends the waits of the lines that are not proposed yet. Its cause is the error that they would have got.
 	giveUp context.CancelCauseFunc
 	// reading lasts until end is called; no line is started after that. The first
@@ -104,7 +102,9 @@ func importDocuments(x *exchange) (*reply, error) {
 	if rep, err := x.redirect(); rep != nil || err != nil {
 		return rep, err
 	}
-	err := x.admitStream()
+	permit := &importPermit{x: x}
+	defer permit.release()
+	err := x.admitStream(permit)
 	if err == nil {
 		err = x.checkCollectionExists()
 	}
@@ -115,6 +115,7 @@ func importDocuments(x *exchange) (*reply, error) {
 	x.beginWrite()
 	im := &importRun{
 		x:        x,
+		permit:   permit,
 		queue:    make(chan *importLine, x.s.opts.ImportWindow),
 		slots:    make(chan struct{}, x.s.opts.ImportWindow),
 		memory:   semaphore.NewWeighted(x.s.opts.ImportWindowBytes),
@@ -139,14 +140,14 @@ func (x *exchange) importsPerOwner() bool {
 
 // admitStream refuses an import that would have to wait from its first line on. A later overload only slows the import
 // down (see submit), because by then the client has sent a part of its lines.
-func (x *exchange) admitStream() error {
+func (x *exchange) admitStream(permit *importPermit) error {
 	ctx, cancel := context.WithTimeout(x.ctx(), x.timeout)
 	defer cancel()
 	err := x.s.backend.CheckAdmission(ctx, x.origin(1))
 	if wait := transport.OverRate(err); wait > 0 && wait <= minRetryAfter {
 		// Imports into one collection share its rate limit by waiting for it one line at a time, so a short wait
 		// means only that another import is running.
-		return nil
+		return permit.throttle()
 	}
 	x.s.metrics.CountRate(err)
 	if err != nil {
@@ -271,7 +272,7 @@ func (im *importRun) windowShare(length int) int64 {
 func (im *importRun) limited() bool {
 	s := im.x.s
 	rate := transport.LowestRate(s.backend.Limits(), im.x.origin(1))
-	return im.throttled.Load() || rate < float64(s.opts.ImportWindow)
+	return im.permit.isThrottled() || rate < float64(s.opts.ImportWindow)
 }
 
 // build decodes a line and makes its command, as PUT does. These are the line's last charges. They must come before it
@@ -452,8 +453,7 @@ func (im *importRun) submit(ctx, waits context.Context, line *importLine) (*comm
 			}
 			result, err = im.propose(ctx, line.proposal)
 			if transport.OverRate(err) > 0 {
-				im.throttled.Store(true)
-				line.account.Park()
+				im.throttle(line)
 			}
 			return err
 		})
@@ -463,6 +463,15 @@ func (im *importRun) submit(ctx, waits context.Context, line *importLine) (*comm
 		return nil, gaveUp(waits)
 	}
 	return attempts.Result, attempts.Err
+}
+
+// throttle prepares a line's wait for a rate limit. It ends the import if too many others wait already.
+func (im *importRun) throttle(line *importLine) {
+	line.account.Park()
+	err := im.permit.throttle()
+	if err != nil {
+		im.giveUp(err)
+	}
 }
 
 // propose is one attempt. It gives back the line's permit in service.imported.

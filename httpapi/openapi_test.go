@@ -119,6 +119,9 @@ func codesOf(r *route) []wire.Code {
 	if r.Kind == onAnyNode {
 		codes = append(codes, wire.CodeBehind, wire.CodeTooStale, wire.CodeNoLeader, wire.CodeWrongCluster, wire.CodeDiverged)
 	}
+	if r.Kind == onAnyNode && r.Class != classAdmin { // a read that never fits into the node's memory
+		codes = append(codes, wire.CodeInvalidField)
+	}
 	if r.writes() {
 		codes = append(codes, wire.CodeNoLeader, wire.CodeNotLeader, wire.CodeOutcomeUnknown)
 	}

@@ -118,6 +118,7 @@ func (x *exchange) serve() (*reply, error) {
 	case byProposal, bySteps:
 		return x.serveWrite(leave)
 	case byStream:
+		x.leave = leave
 		return x.route.Stream(x)
 	}
 	if err := x.readInput(); err != nil {

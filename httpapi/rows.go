@@ -15,9 +15,10 @@ import (
 func MeterPeerReads(o Options) func(ctx context.Context, read func(context.Context) error) error {
 	s := newSettings(o)
 	return budget.NewRowPool(budget.RowOptions{
-		Shared:  s.requestMemory() / 2,
-		Copies:  2, // the response, and the connection's buffer
-		MaxWait: s.MaxTimeout,
-		HasRoom: s.HasMemory,
+		MemoryLimit: s.MemoryLimit,
+		Shared:      s.requestMemory() / 2,
+		Copies:      2, // the response, and the connection's buffer
+		MaxWait:     s.MaxTimeout,
+		HasRoom:     s.HasMemory,
 	}).Serve
 }

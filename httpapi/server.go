@@ -31,6 +31,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("httpapi: allowed origins: %w", err)
 	}
+	bulk := int64(o.BulkConcurrency)
 	s := &Server{service: service{
 		backend:   b,
 		admin:     a,
@@ -42,11 +43,12 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		gates:     newGates(o, m),
 		memory:    transport.NewMemory(o.BodyMemory, o.QueueWait, m.Metrics),
 		imported:  fair.NewSemaphore(fair.Limits{Capacity: int64(o.ImportWindow)}),
+		throttled: fair.NewSemaphore(fair.Limits{Capacity: bulk, Reserve: bulk / 2}),
 		consumers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.MaxConsumers), Reserve: int64(o.MaxConsumers / 4)}),
 		tries:     transport.NewRateLimits(o.Now),
 	}}
 	s.accounts = s.memory.NewPool(o.requestMemory(), o.MemoryLimit, o.HasMemory, o.MaxTimeout)
-	s.rowPool = s.memory.NewRowPool(o.requestMemory(), o.HasMemory, o.MaxTimeout)
+	s.rowPool = s.memory.NewRowPool(o.requestMemory(), o.MemoryLimit, o.HasMemory, o.MaxTimeout)
 	s.connectOperations()
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.router = s.newRouter()

@@ -36,6 +36,8 @@ type service struct {
 	tries    *transport.RateLimits // wrong tokens, by address
 	// imported bounds the lines of all imports that are proposed at the same time.
 	imported *fair.Semaphore
+	// throttled bounds the imports that have reached a rate limit: see importPermit.
+	throttled *fair.Semaphore
 
 	// consumers bounds the requests that wait for a change.
 	consumers *fair.Semaphore

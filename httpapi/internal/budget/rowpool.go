@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 type RowOptions struct {
 	// Shared is the capacity in bytes that all reads share. One read at a time may take any amount instead.
 	Shared int64
+	// MemoryLimit is how many bytes the process may use; 0 if that is unknown.
+	MemoryLimit int64
 	// Copies is how many further copies of its rows a read makes afterwards, to encode them.
 	Copies int64
 	// These are as in Options. Observe and Exhausted may be nil.
@@ -75,7 +78,11 @@ func (p *RowPool) Serve(ctx context.Context, read func(context.Context) error) e
 			rows.Release()
 		}
 	}()
-	return rows.read(ctx, read)
+	err := rows.read(ctx, read)
+	if errors.Is(err, errTooLarge) { // an RPC that can't carry the error of a field would report an internal error
+		return errors.Join(err, p.exhausted())
+	}
+	return err
 }
 
 // Waiting returns how many reads wait for a size class or the overdraft.

@@ -16,6 +16,12 @@ const freeRowBytes = 128 << 10
 // errMustWait ends an attempt of Read. As an overload, it doesn't count as the failure of a node.
 var errMustWait error = &contract.OverloadError{Reason: contract.MemoryLow, Detail: "the read must wait for memory"}
 
+// errTooLarge is the error of a read that no wait would help.
+var errTooLarge error = &snippet.FieldError{
+	Field:  "limit",
+	Reason: "asks for more than fits into the node's memory; lower it, or raise --memory-limit",
+}
+
 // Rows is the account for the rows that one request has read. One goroutine at a time may use it, except that the
 // goroutines of a read may all call Charge. A nil *Rows has no limit.
 type Rows struct {
@@ -33,6 +39,8 @@ type Rows struct {
 	refused int64
 	// noRoom says that it was the process that lacked the memory, not the pool.
 	noRoom bool
+	// alone says that no other account had yielded rows when the process was measured.
+	alone bool
 }
 
 type rowsKey struct{}
@@ -95,6 +103,9 @@ func (r *Rows) read(ctx context.Context, read func(context.Context) error) error
 		if refused == 0 {
 			return err
 		}
+		if r.neverFits(refused) {
+			return errTooLarge
+		}
 		if r.await(ctx, deadline, refused) != nil {
 			return r.pool.exhausted()
 		}
@@ -107,6 +118,15 @@ func (r *Rows) takeRefusal() int64 {
 	refused := r.refused
 	r.refused = 0
 	return refused
+}
+
+// neverFits reports whether a refused read has filled the process by itself: the caches have given way, no other large
+// read has rows, and it needs most of the limit. A fixed bound would either refuse reads that fit, or never be reached.
+func (r *Rows) neverFits(needed int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o := &r.pool.opts
+	return r.noRoom && r.alone && o.MemoryLimit > 0 && needed*(1+o.Copies) > o.MemoryLimit/2
 }
 
 // Charge implements snippet.Meter.
@@ -137,6 +157,7 @@ func (r *Rows) growLocked(needed int64) bool {
 	if !r.overdrawn && class == nil && !r.tryOverdrawLocked() { // so that no cache shrinks for a read that must wait
 		return false
 	}
+	r.alone = p.yielded.Load() == r.yielded
 	r.noRoom = p.needsRoom(needed) && !p.hasRoom(r.growthLocked(wanted))
 	if r.noRoom {
 		return false

@@ -139,3 +139,21 @@ func TestReadsWaitForTheRoomThatSlowClientsHaveTaken(t *testing.T) {
 		wantRead(t, p, shared, nil).Release()
 	})
 }
+
+func TestOnlyAReadThatFillsTheProcessAloneFailsAtOnce(t *testing.T) {
+	withRowPool(t, func(t *testing.T, p *RowPool) {
+		var reserved int64
+		p.opts.MemoryLimit = 4 * overdraft
+		p.opts.Observe = func(bytes float64) { reserved += int64(bytes) }
+		p.opts.HasRoom = func(n int64) bool { return reserved+p.yielded.Load()+n <= p.opts.MemoryLimit }
+		start := time.Now()
+		wantRead(t, p, 5*overdraft, errTooLarge)
+		if waited := time.Since(start); waited > 0 { // in virtual time
+			t.Errorf("the read has waited for %v", waited)
+		}
+		slow := wantRead(t, p, overdraft, nil)
+		slow.Yield()
+		time.AfterFunc(time.Minute, slow.Release)
+		wantRead(t, p, 3*overdraft, nil).Release()
+	})
+}

@@ -49,13 +49,14 @@ func (m *Memory) NewPool(shared, limit int64, hasRoom func(bytes int64) bool, ma
 }
 
 // NewRowPool is NewPool for the rows that requests read.
-func (m *Memory) NewRowPool(shared int64, hasRoom func(bytes int64) bool, maxWait time.Duration) *budget.RowPool {
+func (m *Memory) NewRowPool(shared, limit int64, hasRoom func(int64) bool, maxWait time.Duration) *budget.RowPool {
 	return budget.NewRowPool(budget.RowOptions{
-		Shared:    shared,
-		MaxWait:   maxWait,
-		HasRoom:   hasRoom,
-		Observe:   m.metrics.bodyBytes.Add,
-		Exhausted: m.Exhausted,
+		MemoryLimit: limit,
+		Shared:      shared,
+		MaxWait:     maxWait,
+		HasRoom:     hasRoom,
+		Observe:     m.metrics.bodyBytes.Add,
+		Exhausted:   m.Exhausted,
 	})
 }
 

@@ -35,6 +35,7 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		CheckModel:   s.checkModel,
 		MeterRead: httpapi.MeterPeerReads(httpapi.Options{
 			RequestMemory: s.budget().requests,
+			MemoryLimit:   int64(s.config.memoryLimit()),
 			HasMemory:     s.governor.MakeRoom,
 		}),
 	})
