@@ -138,7 +138,9 @@ class Node:
             before = self.process.usage().cpu_seconds
             time.sleep(seconds)
             used = self.process.usage().cpu_seconds - before
-            return used < QUIET_CPU * seconds and not self.metric("running_(?:compactions|flushes)")
+            # Work that waits for a slow disk takes little CPU time.
+            running = self.metric("(?:running_compactions|running_flushes|vector_loading_collections)")
+            return used < QUIET_CPU * seconds and not running
 
         wait_until("the node is quiet", is_quiet, 0.3)
         return self
