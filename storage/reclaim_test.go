@@ -199,15 +199,20 @@ func TestManySmallBlobFilesAreMerged(t *testing.T) {
 	st := openStore(t, t.TempDir(), small())
 	db, release := st.DB()
 	defer release()
-	db.limits.spareBlobFiles = 3
+	const spare = 6
+	db.limits.spareBlobFiles = spare
 	c := embed(t, db, "c", 1, 1, 256)
-	for i, want := range []uint64{1, 2, 3, 1, 2} {
+	var files uint64
+	for i := range 3 * spare {
 		commit(t, db, func(b *Batch) { put(t, b, c, fmt.Sprint("new", i), owner(0), 1, 256) })
 		must(t, db.Flush())
 		_, err := st.Reclaim(t.Context(), 0)
 		must(t, err)
-		if files := db.familyProperty(cfVectors, "num-blob-files"); files != want {
-			t.Errorf("%d flushes have left %d blob files, want %d", i+1, files, want)
+		before := files + 1
+		files = db.familyProperty(cfVectors, "num-blob-files")
+		// A merge leaves one file for level 0, and one for the last level.
+		if before <= spare && files != before || before > spare && files > 2 {
+			t.Errorf("after %d flushes, %d of %d blob files are left", i+1, files, before)
 		}
 	}
 }

@@ -87,17 +87,21 @@ func TestATinyOwnerOfALargeCollectionReadsOnlyItsOwnRows(t *testing.T) {
 	var results [2][]string
 	for i, others := range []int{0, 100} {
 		db := openDB(t, t.TempDir(), small())
-		db.limits.largeDocuments = 50
+		db.limits.largeDocumentBytes = 1
 		// Without a cache, each search that uses the segments loads the vocabulary of the collection.
 		reopenWords(t, db, wordsDB{db}, textindex.Options{})
 		commit(t, db, func(b *Batch) {
 			c := newCollection(t, b, "c")
+			c.Snippets = uint64(3 + 200*others)
 			put(t, b, c, "a", owner(1), 2, 0)
 			put(t, b, c, "b", owner(1), 1, 0)
 			for n := range others {
 				put(t, b, c, fmt.Sprint("other", n), owner(2), 200, 0)
 			}
 		})
+		if others > 0 {
+			must(t, db.Flush()) // only files count as large
+		}
 		filter := parseFilter(t, `{"missing": {"$exists": false}}`)
 		q := snippet.Search{Text: "titles snipept 1", Typos: true, Owners: []snippet.Owner{owner(1)}, Filter: filter}
 		for _, hit := range mustSearch(t, db, "c", q).Hits {

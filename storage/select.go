@@ -21,9 +21,9 @@ const (
 	fewDocuments = 1_000
 	// manyDocuments is the number of documents above which a scan is assumed to be quicker than reads by id.
 	manyDocuments = 20_000
-	// From largeDocuments in the database on, loading a filter index may take seconds. Owners with at most
-	// tinyOwnerDocuments don't start such a load, because reading all their documents costs next to nothing.
-	largeDocuments     = 100_000
+	// If the files of all documents have largeDocumentBytes, loading a filter index may take seconds. Owners with at
+	// most tinyOwnerDocuments don't start such a load, because reading their documents costs next to nothing.
+	largeDocumentBytes = 8 * mib
 	tinyOwnerDocuments = 64
 )
 
@@ -48,7 +48,7 @@ func (s session) worthAnIndex(ctx context.Context, coll uint32, owners []snippet
 	if len(owners) == 0 || len(owners) > tinyOwnerDocuments || db.filters.Has(coll) {
 		return true, nil
 	}
-	if db.familyProperty(cfDocs, "estimate-num-keys") < db.limits.largeDocuments {
+	if db.fileBytes(cfDocs) < db.limits.largeDocumentBytes {
 		return true, nil
 	}
 	ids, err := s.ownedIDs(ctx, coll, owners, tinyOwnerDocuments)

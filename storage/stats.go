@@ -77,8 +77,8 @@ type limits struct {
 	leastWaste   uint64 // as much as level 0 has when RocksDB compacts it anyway
 	// These are the thresholds of blobsAreFragmented.
 	smallBlobFile, spareBlobFiles uint64
-	// largeDocuments is the threshold of worthAnIndex.
-	largeDocuments uint64
+	// largeDocumentBytes is the threshold of worthAnIndex.
+	largeDocumentBytes uint64
 }
 
 func (r *resolved) limits() limits {
@@ -86,7 +86,7 @@ func (r *resolved) limits() limits {
 		r.value("write_buffer_size", cfText).num * r.value("level0_file_num_compaction_trigger", cfText).num)}
 	l.smallBlobFile = uint64(min(smallBlobFileBytes, r.value("blob_file_size", cfVectors).num/2))
 	l.spareBlobFiles = spareBlobFiles
-	l.largeDocuments = largeDocuments
+	l.largeDocumentBytes = largeDocumentBytes
 	for cf := range familyCount {
 		l.l0Compaction[cf] = r.value("level0_file_num_compaction_trigger", cf).num
 		l.l0Slowdown[cf] = r.value("level0_slowdown_writes_trigger", cf).num

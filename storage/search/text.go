@@ -40,6 +40,7 @@ func (x *searcher) parse(query string) error {
 	}
 	x.parsed = query
 	x.textQuery.MarkCorrections(x.index.Analyzer, x.q.Text, query)
+	x.textIndex.IndexTinyOwners(x.ctx, x.index)
 	return x.index.AddForms(x.textQuery)
 }
 
@@ -61,6 +62,7 @@ func (x *searcher) unknownWords() ([]text.UnknownWord, error) {
 			}
 		}
 	}
+	x.textIndex.IndexTinyOwners(x.ctx, x.index)
 	return x.index.UnknownWords(x.ctx, x.q.Text)
 }
 

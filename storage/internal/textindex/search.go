@@ -34,6 +34,8 @@ type Search struct {
 	numbers []uint32     // those of Known, in the same order
 	owners  *text.Owners // the same as a set; nil for all owners
 	key     []byte       // scratch space
+	// partsChosen says that IndexTinyOwners has nothing more to do.
+	partsChosen bool
 	// lastSignatures caches the last result of signatures.
 	lastSignatures *text.PhraseSignatures
 }
@@ -127,16 +129,8 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		}
 		return vocabulary, err
 	}
-	owned, ok := s.ownerIndexes(at)
-	if !ok {
-		owned, ok = s.indexTinyOwners(ctx)
-	}
-	if ok {
-		index.Parts = []text.Part{text.NewOwnersPart(owned, s.coll.NextSnippet, at)}
-		index.Tombstones = noTombstones
-		if len(owned) == 1 { // the owner's vocabulary is enough, so the collection's needn't be loaded
-			vocabulary = owned[0].Vocabulary()
-		}
+	if owned, ok := s.ownerIndexes(at); ok {
+		s.useOwnerIndexes(index, owned)
 		return index
 	}
 	s.x.searches.note()
@@ -155,6 +149,16 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		index.Parts = s.appendDelta(index.Parts, delta)
 	}
 	return index
+}
+
+// useOwnerIndexes makes the indexes of the searched owners the only part of a search's index.
+func (s *Search) useOwnerIndexes(index *text.Index, owned []*text.OwnerIndex) {
+	s.partsChosen = true
+	index.Parts = []text.Part{text.NewOwnersPart(owned, s.coll.NextSnippet, index.Position)}
+	index.Tombstones = noTombstones
+	if len(owned) == 1 { // the owner's vocabulary is enough, so the collection's needn't be loaded
+		index.Vocabulary = func() (*text.Vocabulary, error) { return owned[0].Vocabulary(), nil }
+	}
 }
 
 // noTombstones is for the indexes of small owners, which leave deleted snippets out themselves. It is never changed.

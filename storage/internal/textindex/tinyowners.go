@@ -27,21 +27,26 @@ type OwnerReader interface {
 	OwnedTexts(ctx context.Context, coll uint32, o snippet.Owner, failed *error) iter.Seq[*Text]
 }
 
-// indexTinyOwners returns new indexes of the searched owners, as the search's view has them. ok is false if the owners
-// aren't tiny.
-func (s *Search) indexTinyOwners(ctx context.Context) (indexes []*text.OwnerIndex, ok bool) {
+// IndexTinyOwners replaces the parts of what Text has returned, if the searched owners are tiny. It is apart from Text
+// so that a search that starts over, or looks up no word, doesn't pay for it. Only the first call does anything.
+func (s *Search) IndexTinyOwners(ctx context.Context, whole *text.Index) {
+	if s.partsChosen {
+		return
+	}
+	s.partsChosen = true
 	maxTokens := min(int64(s.coll.Snippets/snippetsPerTinyToken), tinyOwnerTokens)
 	tiny := s.tokens < maxTokens && s.Snippets <= tinyOwnerSnippets
 	r, readsTexts := s.r.(OwnerReader)
 	if !tiny || !readsTexts || !s.mayUseOwnerIndexes() {
-		return nil, false
+		return
 	}
+	var indexes []*text.OwnerIndex
 	for _, o := range s.Known {
 		index, err := readOwnerIndex(ctx, r, s.x, o, tinyIndexBytes)
 		if index == nil || err != nil { // the segments give the same result, and may not need the row that has failed
-			return nil, false
+			return
 		}
 		indexes = append(indexes, index)
 	}
-	return indexes, true
+	s.useOwnerIndexes(whole, indexes)
 }
