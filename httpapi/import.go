@@ -453,7 +453,8 @@ func (im *importRun) submit(ctx, waits context.Context, line *importLine) (*comm
 			}
 			result, err = im.propose(ctx, line.proposal)
 			if transport.OverRate(err) > 0 {
-				im.throttle(line)
+				line.account.Park()
+				_ = im.permit.throttle() // an import that has begun goes on with its permit of class bulk
 			}
 			return err
 		})
@@ -463,15 +464,6 @@ func (im *importRun) submit(ctx, waits context.Context, line *importLine) (*comm
 		return nil, gaveUp(waits)
 	}
 	return attempts.Result, attempts.Err
-}
-
-// throttle prepares a line's wait for a rate limit. It ends the import if too many others wait already.
-func (im *importRun) throttle(line *importLine) {
-	line.account.Park()
-	err := im.permit.throttle()
-	if err != nil {
-		im.giveUp(err)
-	}
 }
 
 // propose is one attempt. It gives back the line's permit in service.imported.

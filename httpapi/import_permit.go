@@ -16,7 +16,7 @@ type importPermit struct {
 	throttled bool
 }
 
-// throttle trades the permit, unless it has done so before. After an error, the import must end.
+// throttle trades the permit, unless it has done so before. After an error, it is still of class bulk.
 func (p *importPermit) throttle() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

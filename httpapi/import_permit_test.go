@@ -42,8 +42,10 @@ func TestImportsThatWaitForARateLimitHavePermitsOfTheirOwn(t *testing.T) {
 	limit()
 	_, _ = io.WriteString(oneTooMany, line)
 	_ = oneTooMany.Close()
-	if got := answersOf(t, response.Body)[0]; got.Code != string(wire.CodeOverloaded) {
-		t.Errorf("got %+v", got)
+	waitForPermits(1, len(imports))
+	lift()
+	if got := answersOf(t, response.Body)[0]; got.Code != "" {
+		t.Errorf("an import that had begun has failed: %+v", got)
 	}
 	for _, w := range imports {
 		_ = w.Close()

@@ -121,13 +121,18 @@ func (r *Rows) takeRefusal() int64 {
 }
 
 // neverFits reports whether a refused read has filled the process by itself: the caches have given way, no other large
-// read has rows, and it needs most of the limit. A fixed bound would either refuse reads that fit, or never be reached.
+// read has rows, and it needs more than an idle node has free. A smaller read may only be short of what other requests
+// hold, so it waits.
 func (r *Rows) neverFits(needed int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o := &r.pool.opts
-	return r.noRoom && r.alone && o.MemoryLimit > 0 && needed*(1+o.Copies) > o.MemoryLimit/2
+	const nodeBytes = 128 << 20 // about what the process itself and the margin for writes take
+	freeWhenIdle := max(o.MemoryLimit/8*7-nodeBytes, o.MemoryLimit/2)
+	return r.noRoom && r.alone && o.MemoryLimit > 0 && needed*(1+o.Copies) > freeWhenIdle
 }
+
+var _ snippet.Meter = (*Rows)(nil)
 
 // Charge implements snippet.Meter.
 func (r *Rows) Charge(_ context.Context, bytes int) error {
