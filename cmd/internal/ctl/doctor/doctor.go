@@ -467,11 +467,12 @@ func memoryLimit(node string, values map[string]float64, budget uint64) []Check 
 
 // vectorMemory warns of each collection whose vectors don't fit into --vector-memory.
 func vectorMemory(node string, values map[string]float64) (checks []Check) {
-	var needed float64
+	var needed, present float64
 	var found []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch metric, labels, _ := strings.Cut(name, "{"); metric {
 		case "snipdb_storage_vector_memory_limit_bytes":
+			present += values[name]
 			needed += values[name]
 		case "snipdb_storage_vector_unheld_bytes":
 			needed += values[name]
@@ -482,15 +483,14 @@ func vectorMemory(node string, values map[string]float64) (checks []Check) {
 		}
 	}
 	const loadedShare = snippet.VectorLoadTenths / 10.0 // a node keeps the rest of the limit free for new vectors
-	const limitPerVectorByte = 2                        // the other indexes and caches of searches grow with the vectors
 	vectors := math.Ceil(needed / loadedShare / (1 << 20))
 	advice := fmt.Sprintf("Searches in it are slower, and exact if the approximate index doesn't fit. "+
 		"Raise the nodes' --vector-memory to at least %.0fMiB", vectors)
-	if limit := values["snipdb_process_memory_limit_bytes"] / (1 << 20); limit > 0 {
-		others := math.Ceil(values["snipdb_process_memory_needed_bytes"] / (1 << 20))
-		if enough := others + limitPerVectorByte*vectors; enough > limit {
-			advice += fmt.Sprintf(", and --memory-limit to %.0fMiB", enough)
-		}
+	// The other indexes and caches of searches grow with the vectors, and together take up to as much again. What
+	// the node needs now may include the present setting.
+	enough := values["snipdb_process_memory_needed_bytes"] + 2*vectors*(1<<20) - present
+	if limit := values["snipdb_process_memory_limit_bytes"]; limit > 0 && enough > limit {
+		advice += fmt.Sprintf(", and --memory-limit and the container's limit to %.0fMiB", math.Ceil(enough/(1<<20)))
 	}
 	advice += "."
 	if share, ok := values["snipdb_process_cache_share_ratio"]; ok && share < 1 {

@@ -264,8 +264,8 @@ func TestMetrics(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 	values["snipdb_process_memory_limit_bytes"] = 16 << 30
-	values["snipdb_process_memory_needed_bytes"] = 1 << 30
-	if got := Metrics("n1", values, 1<<30)[3]; !strings.Contains(got.Advice, "and --memory-limit to 21504MiB") {
+	values["snipdb_process_memory_needed_bytes"] = 7 << 30
+	if got := Metrics("n1", values, 1<<30)[3]; !strings.Contains(got.Advice, "limit to 21504MiB") {
 		t.Errorf("with a limit that has no room for the advice: %+v", got)
 	}
 	values["snipdb_process_cache_share_ratio"] = 0.5

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"log/slog"
 	"reflect"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/storage"
 )
@@ -40,7 +42,9 @@ func TestMetricsOfTwoGroups(t *testing.T) {
 			t.Fatal(err)
 		}
 		if group == "a" {
-			registry.MustRegister(&processMetrics{shared: shared, dir: dir, clock: time.Now})
+			governor := memory.Start(0, stores[group], memory.Budget{}, slog.New(slog.DiscardHandler))
+			defer governor.Close()
+			registry.MustRegister(&processMetrics{shared: shared, dir: dir, governor: governor, clock: time.Now})
 		}
 		cluster.GroupRegisterer(registry, group).MustRegister(&groupMetrics{store: stores[group], snapshots: snapshots})
 	}
