@@ -181,6 +181,7 @@ func (g *Group) build() {
 		logger:   g.log,
 		limit:    g.o.SnapshotBytes,
 		trailing: g.o.TrailingBytes,
+		hold:     g.newLogHold(),
 
 		upkeepInterval: cmp.Or(g.o.tuning.upkeepInterval, upkeepInterval),
 	}

@@ -50,6 +50,8 @@ type identityRecord struct {
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`
 	// FormerMembers are the members of the cluster from which that recovery or restore has made this one.
 	FormerMembers []formerMember `json:"former_members,omitempty"`
+	// BackedUp is the index of the last backup that was made from this directory: see backupNode.
+	BackedUp uint64 `json:"backed_up,omitempty"`
 }
 
 // identity is the identity file. A directory belongs to one node id forever, and to one cluster id

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -28,7 +27,8 @@ type leaderLog struct {
 	*raftlog.Log
 	leads func() bool
 	alone func() bool // see replica.isAlone
-	sent  *sentSnapshots
+	// snapshots has the hold on the log.
+	snapshots *snapshots
 	// notices is told of new entries.
 	notices *notices
 }
@@ -44,20 +44,17 @@ func (l leaderLog) StoreLogs(entries []*raft.Log) error {
 	return l.StoreLogsAsync(entries)
 }
 
-// DeleteRange keeps the log since the snapshots in sent. A leader only deletes the beginning of its log.
+// DeleteRange leaves the truncation after a snapshot to the hold. Raft doesn't mind a longer log.
 func (l leaderLog) DeleteRange(first, last uint64) error {
-	if sent := l.sent.oldest(time.Now()); sent != nil && l.leads() {
-		newest, err := l.LastIndex()
-		if err != nil {
-			return err
-		}
-		// Sending another snapshot is faster than sending a log that is larger.
-		most := l.EntriesIn(uint64(sent.Size))
-		keepFrom := max(sent.Index, newest-most+1)
-		last = min(last, keepFrom-1)
-		if first > last {
-			return nil
-		}
+	newest, err := l.LastIndex()
+	if err != nil {
+		return err
 	}
-	return l.Log.DeleteRange(first, last)
+	// Only entries that conflict with a leader's are deleted up to the end. And a log that ends before an installed
+	// snapshot is of no use to any reader.
+	if last >= newest || newest < l.snapshots.index() {
+		return l.Log.DeleteRange(first, last)
+	}
+	l.snapshots.hold.Allow(last)
+	return nil
 }

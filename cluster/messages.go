@@ -4,7 +4,9 @@ import (
 	"net/http"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/loghold"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // The requests between the nodes of a group, in addition to Raft's own.
@@ -59,6 +61,11 @@ type verifyResponse struct {
 	LedMs int64 `json:"led_ms,omitempty"`
 }
 
+type statusResponse struct {
+	wire.NodeStatus
+	Backups backupStatus `json:"backups,omitzero"`
+}
+
 type progressRequest struct {
 	// Duplicate is the address of another node with the same id as the receiver, or "".
 	Duplicate string `json:"duplicate,omitempty"`
@@ -85,6 +92,8 @@ type progressResponse struct {
 	DiskFull bool `json:"disk_full,omitempty"`
 	// Level is the highest format level that the node knows.
 	Level uint32 `json:"level"`
+	// Readers says how much of the log the node's backups need.
+	Readers loghold.Positions `json:"readers,omitzero"`
 }
 
 // leadsBetter reports whether the node would be the better leader: its disk has space, or it has

@@ -53,6 +53,9 @@ type Options struct {
 	// TrailingBytes is how much log is kept after a snapshot, so that a follower that was down for
 	// a short time doesn't need a snapshot. Default 64 MiB.
 	TrailingBytes uint64
+	// HoldForMembers keeps more than that while a member is behind or silent. HoldForArchiver does so for the entries
+	// that are not archived yet. Package loghold has the limits.
+	HoldForMembers, HoldForArchiver bool
 
 	tuning tuning
 }
@@ -143,6 +146,8 @@ type Parts struct {
 
 	// Pressure says how close the storage is to slowing writes down, which it does at 1.
 	Pressure func() (pressure float64, detail string)
+	// LogDiskFree returns the free and total bytes of the log's disk. nil: it is the data disk.
+	LogDiskFree func() (free, total uint64, err error)
 	// Unflushed returns how many bytes the state machine must still write to disk.
 	Unflushed func() uint64
 	// Admit runs on the leader, and checks a client's write against its token and the rate limits. If propose is

@@ -8,7 +8,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
-// After a purge the log is short, and its first entries may not be archived yet.
+// After a purge the log is short, and a follower may still need its first entries.
 func TestASnapshotKeepsAShortLogThatGrowsMeanwhile(t *testing.T) {
 	files, err := raftlog.OpenFiles(t.TempDir(), raftlog.FilesOptions{NoSync: true})
 	if err != nil {

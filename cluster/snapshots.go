@@ -16,6 +16,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/loghold"
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
@@ -40,7 +41,7 @@ type snapshots struct {
 	logger   *slog.Logger
 	limit    uint64 // bytes of log at which a snapshot is taken
 	trailing uint64 // bytes of log that are kept after a snapshot
-	sent     sentSnapshots
+	hold     *loghold.Hold
 
 	upkeepInterval time.Duration
 }
@@ -82,7 +83,16 @@ func (s *snapshots) take(ctx context.Context) (index uint64, err error) {
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return 0, fmt.Errorf("cluster: take snapshot: %w", err)
 	}
-	return s.index(), nil
+	_, err = s.hold.Truncate(ctx)
+	return s.index(), err
+}
+
+// truncateHeld removes held entries as their readers advance, until the context ends. That includes those from before
+// the start.
+func (s *snapshots) truncateHeld(ctx context.Context) {
+	last, _ := s.log.LastIndex() // an error of the log ends the process
+	s.hold.Allow(min(s.index(), last-min(last, s.trailingEntries())))
+	s.hold.Run(ctx)
 }
 
 // trailingEntries returns how many entries are kept after a snapshot. The library wants a number of
@@ -90,7 +100,7 @@ func (s *snapshots) take(ctx context.Context) (index uint64, err error) {
 //
 // The library counts back from the end of the log as it is after the snapshot. So a log that is shorter than the limit,
 // as after a purge, gets room for more entries of its average size. Otherwise each entry that arrives during the
-// snapshot would push out one at the beginning, which may not be archived yet.
+// snapshot would push out one at the beginning, which a follower may still need.
 func (s *snapshots) trailingEntries() uint64 {
 	entries := s.log.EntriesIn(s.trailing)
 	if bytes := s.log.Bytes(); entries > 0 && bytes < s.trailing {
@@ -139,7 +149,7 @@ type guardedSnapshots struct {
 	raft.SnapshotStore
 	leads    func() bool
 	diverged func() error
-	sent     *sentSnapshots
+	hold     *loghold.Hold
 }
 
 func (g guardedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
@@ -153,7 +163,7 @@ func (g guardedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 	if err != nil {
 		return nil, nil, err
 	}
-	return meta, g.sent.add(meta, rc), nil
+	return meta, g.hold.Sending(meta.Index, rc), nil
 }
 
 // guardedState is the state machine for Raft. Its Restore refuses old snapshots.

@@ -178,18 +178,18 @@ func (g *Group) startRaft() error {
 	inbox.askCommit = g.askCommitIfWatched
 	inbox.installBegins = g.reads.installBegins
 	entries := leaderLog{
-		Log:     g.entries,
-		leads:   g.replica.leads,
-		alone:   g.replica.isAlone,
-		sent:    &g.snapshots.sent,
-		notices: notices,
+		Log:       g.entries,
+		leads:     g.replica.leads,
+		alone:     g.replica.isAlone,
+		snapshots: g.snapshots,
+		notices:   notices,
 	}
 	cache := &logCache{LogStore: entries}
 	state := &guardedState{StateMachine: g.state, store: g.parts.Snapshots, log: g.entries,
 		fatal: g.host.o.Fatal}
 	g.snapshots.delivered = &state.delivered
 	snapshots := guardedSnapshots{SnapshotStore: g.parts.Snapshots, leads: g.replica.leads,
-		diverged: g.check.Diverged, sent: &g.snapshots.sent}
+		diverged: g.check.Diverged, hold: g.snapshots.hold}
 	r, err := raft.NewRaft(g.raftConfig(), state, cache, g.votes, snapshots, inbox)
 	if err != nil {
 		return errors.Join(fmt.Errorf("cluster: start raft: %w", err), inbox.Close())
@@ -200,6 +200,7 @@ func (g *Group) startRaft() error {
 	g.tasks.run(g.leadership.run)
 	g.tasks.run(g.snapshots.run)
 	g.tasks.run(g.snapshots.upkeep)
+	g.tasks.run(g.snapshots.truncateHeld)
 	g.tasks.run(g.diskRole.run)
 	g.tasks.run(g.proposals.watchTransfer)
 	g.tasks.run(g.proposals.run)

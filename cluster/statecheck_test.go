@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/loghold"
 	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -159,7 +160,7 @@ func TestADivergedLeaderSendsNoSnapshot(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		for _, diverged := range []error{nil, contract.ErrDiverged} {
 			guarded := guardedSnapshots{d.parts.Snapshots, func() bool { return leads }, func() error { return diverged },
-				new(sentSnapshots)}
+				loghold.New(loghold.Options{})}
 			_, rc, err := guarded.Open(id)
 			if err == nil {
 				_ = rc.Close()

@@ -187,14 +187,16 @@ func (g *Group) Status(ctx context.Context) (*wire.Status, error) {
 	status.FormatLevel, _ = g.state.Level()
 	members := g.Members()
 	status.Nodes = make([]wire.NodeStatus, len(members))
+	backups := make([]backupStatus, len(members))
 	var wg sync.WaitGroup
 	member := false
 	for i, m := range members {
 		if m.ID == local.ID {
 			status.Nodes[i], member = local, true
+			backups[i] = g.backupStatus()
 			continue
 		}
-		wg.Go(func() { status.Nodes[i] = g.fetchStatus(ctx, m) })
+		wg.Go(func() { status.Nodes[i], backups[i] = g.fetchStatus(ctx, m) })
 	}
 	wg.Wait()
 	for i, m := range members { // a wiped node may not know yet that it has lost its vote
@@ -213,12 +215,12 @@ func (g *Group) Status(ctx context.Context) (*wire.Status, error) {
 		}
 	}
 	setLags(status)
-	status.BackupNode = backupNode(status.Nodes)
+	status.BackupNode = backupNode(status.Nodes[:len(members)], backups)
 	return status, nil
 }
 
-func (g *Group) fetchStatus(ctx context.Context, m contract.Member) wire.NodeStatus {
-	var s wire.NodeStatus
+func (g *Group) fetchStatus(ctx context.Context, m contract.Member) (wire.NodeStatus, backupStatus) {
+	var s statusResponse
 	if err := g.endpoint.Call(ctx, m.RaftAddr, m.ID, routeStatus, &empty{}, &s); err != nil {
 		return wire.NodeStatus{
 			ID:       m.ID,
@@ -226,10 +228,11 @@ func (g *Group) fetchStatus(ctx context.Context, m contract.Member) wire.NodeSta
 			HTTPAddr: m.HTTPAddr,
 			Voter:    m.Voter,
 			Errors:   []string{err.Error()},
-		}
+		}, backupStatus{}
 	}
 	s.Reachable = true
-	return s
+	g.LogHold().NoteArchived(s.Backups.Archived)
+	return s.NodeStatus, s.Backups
 }
 
 // setLags compares each node with the leader's commit index, or with the highest one if there is no
@@ -250,23 +253,8 @@ func setLags(status *wire.Status) {
 	}
 }
 
-// backupNode chooses the node that makes backups: a learner, else a follower, else the leader; "" if none can. The
-// choice is as stable as possible, because each node has its own data files, and a backup store deduplicates only
-// identical files.
-func backupNode(nodes []wire.NodeStatus) string {
-	best, id := 0, ""
-	for _, n := range nodes {
-		rank := map[contract.Role]int{contract.Learner: 3, contract.Follower: 2, contract.Leader: 1}[contract.Role(n.Role)]
-		usable := n.Reachable && !n.Restoring && n.State.Diverged == ""
-		if usable && (rank > best || rank == best && n.ID < id) {
-			best, id = rank, n.ID
-		}
-	}
-	return id
-}
-
-func (g *Group) onStatus(context.Context, *empty) (*wire.NodeStatus, error) {
-	return new(g.LocalStatus()), nil
+func (g *Group) onStatus(context.Context, *empty) (*statusResponse, error) {
+	return &statusResponse{NodeStatus: g.LocalStatus(), Backups: g.backupStatus()}, nil
 }
 
 func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressResponse, error) {
@@ -289,6 +277,7 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		DiskLow:   !g.gate.MayLead(),
 		DiskFull:  g.gate.Disk().Full || g.host.o.OutOfSpace(),
 		Level:     level,
+		Readers:   g.LogHold().Positions(),
 	}, nil
 }
 

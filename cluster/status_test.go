@@ -26,7 +26,7 @@ func TestBackupNode(t *testing.T) {
 		{"n1", []wire.NodeStatus{leader, dead}},
 		{"", []wire.NodeStatus{dead}},
 	} {
-		if got := backupNode(c.nodes); got != c.want {
+		if got := backupNode(c.nodes, make([]backupStatus, len(c.nodes))); got != c.want {
 			t.Errorf("got %q, want %q of %+v", got, c.want, c.nodes)
 		}
 	}

@@ -101,6 +101,7 @@ var mayImport = map[string][]string{
 	"cluster/raftlog":             {"storage/failpoint"},
 	"cluster/internal/peers":      {"cluster/fair", "cluster/contract", "cluster/certs"},
 	"cluster/admission":           {"cluster/fair", "cluster/contract"},
+	"cluster/internal/loghold":    {"cluster/contract", "cluster/raftlog"},
 	"cluster/internal/statecheck": {"cluster/contract", "httpapi/wire"},
 	"cluster/internal/bootstrap":  {"cluster/contract", "httpapi/wire"},
 	"cluster/internal/outbox":     {"cluster/fair", "cluster/contract", "cluster/internal/peers", "fsm/command"},
@@ -118,6 +119,7 @@ var mayImport = map[string][]string{
 	"cluster": {
 		"cluster/fair",
 		"cluster/contract", "cluster/raftlog", "cluster/internal/peers", "cluster/admission", "cluster/internal/statecheck", "cluster/internal/bootstrap",
+		"cluster/internal/loghold",
 		"cluster/internal/outbox",
 		"fsm/command", "storage/failpoint", "storage/atomicfile", "httpapi/wire",
 	},

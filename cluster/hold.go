@@ -1,0 +1,68 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/internal/loghold"
+)
+
+// This file connects package loghold to the group.
+
+// LogHold returns what keeps the log for its readers. It is for the node's own backups.
+func (g *Group) LogHold() *loghold.Hold { return g.snapshots.hold }
+
+func (g *Group) newLogHold() *loghold.Hold {
+	return loghold.New(loghold.Options{
+		Log:           g.entries,
+		ForArchiver:   g.o.HoldForArchiver,
+		ForMembers:    g.o.HoldForMembers,
+		Members:       g.logReaders,
+		DatabaseBytes: g.databaseBytes,
+		SpareBytes:    g.spareLogBytes,
+		Logger:        g.log,
+	})
+}
+
+// logReaders asks the other members how far they are.
+func (g *Group) logReaders(ctx context.Context) (members []loghold.Member) {
+	isSelf := func(s raft.Server) bool { return string(s.ID) == g.replica.id }
+	others := slices.DeleteFunc(slices.Clone(g.replica.servers()), isSelf)
+	responses := g.roster.progress(ctx, others)
+	for _, s := range others {
+		response := responses[s.ID]
+		members = append(members, loghold.Member{Positions: response.Readers, Applied: response.Applied})
+	}
+	return members
+}
+
+// databaseBytes returns 0 if the size is unknown.
+func (g *Group) databaseBytes() (bytes uint64) {
+	if g.parts.Storage != nil {
+		_, bytes, _ = g.parts.Storage()
+	}
+	return bytes
+}
+
+// spareLogBytes implements loghold.Options.SpareBytes.
+func (g *Group) spareLogBytes() int64 {
+	const unknown = 1 << 60
+	disk := g.host.o.Admission
+	if g.parts.LogDiskFree != nil {
+		disk.DiskFree = g.parts.LogDiskFree
+	}
+	if disk.DiskFree == nil {
+		return unknown
+	}
+	free, total, err := disk.DiskFree()
+	if err != nil {
+		return unknown
+	}
+	reserved := disk.Mark(total) / 4 * 5 // a leader hands over somewhat above the mark
+	if g.parts.Unflushed != nil {
+		reserved += g.parts.Unflushed()
+	}
+	return int64(free) - int64(reserved)
+}

@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func newHoldingCluster(t *testing.T, forMembers, forArchiver bool) *testCluster {
+	c := newShortLogCluster(t)
+	shortLog := c.opts
+	c.opts = func(id string, o *nodeOptions) {
+		shortLog(id, o)
+		o.HoldForMembers = forMembers
+		o.HoldForArchiver = forArchiver
+	}
+	return c
+}
+
+func TestTheLogIsHeldForAMemberAcrossARestart(t *testing.T) {
+	c := newHoldingCluster(t, true, false)
+	leader := c.start("n1", 0)
+	follower := c.start("n2", 0, "n1")
+	c.write("d", "x")
+	follower.waitTitle(t, "x")
+	c.stop("n2")
+	for i := range 5 {
+		c.write("d", fmt.Sprint(i))
+	}
+	snapshot, err := leader.Snapshot(t.Context())
+	must(t, err)
+	c.stop("n1")
+	leader = c.start("n1", 0)
+	_, err = leader.LogHold().Truncate(t.Context())
+	must(t, err)
+
+	follower = c.start("n2", 0)
+	follower.waitTitle(t, "4")
+	if follower.snapshots.index() != 0 {
+		t.Error("the follower got a snapshot")
+	}
+	waitFor(t, "truncation without another snapshot", func() bool { return leader.OldestEntry() >= snapshot })
+}
+
+func TestAllMembersHoldTheLogForTheArchiver(t *testing.T) {
+	c := newHoldingCluster(t, false, true)
+	archiver := c.start("n1", 0)
+	follower := c.start("n2", 0, "n1")
+	for i := range 5 {
+		c.write("d", fmt.Sprint(i))
+	}
+	follower.waitTitle(t, "4")
+	snapshot, err := follower.Snapshot(t.Context())
+	must(t, err)
+	if oldest := follower.OldestEntry(); oldest != 1 {
+		t.Fatalf("nothing is archived, and the log begins at %d", oldest)
+	}
+	archiver.LogHold().NoteArchived(snapshot - 3)
+	waitFor(t, "truncation up to the archiver", func() bool { return follower.OldestEntry() == snapshot-3 })
+}
+
+func TestTheBackupNodeKeepsItsTurnIfItHasTheLog(t *testing.T) {
+	nodes := []wire.NodeStatus{
+		{ID: "leader", Role: "leader", Reachable: true},
+		{ID: "follower", Role: "follower", Reachable: true},
+		{ID: "learner", Role: "learner", Reachable: true},
+	}
+	for _, c := range []struct {
+		what, want string
+		backups    []backupStatus
+	}{
+		{"it was elected", "leader", []backupStatus{{1, 50, 40}, {1, 50, 30}}},
+		{"it has installed a snapshot", "follower", []backupStatus{{52, 0, 40}, {1, 50, 0}}},
+		{"no log continues the archive", "leader", []backupStatus{{70, 50, 40}, {60, 50, 0}}},
+		{"a new learner lacks the log", "leader", []backupStatus{{1, 50, 40}, {1, 50, 0}, {60, 0, 0}}},
+		{"the archive has reached its log", "learner", []backupStatus{{1, 59, 40}, {1, 50, 0}, {60, 0, 0}}},
+	} {
+		if got := backupNode(nodes[:len(c.backups)], c.backups); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,235 @@
+// Package loghold truncates a node's Raft log, but only up to its slowest reader. The readers are:
+//
+//   - the archiver of a backup schedule, on whichever member it runs;
+//   - a running backup of several shards, which pins the log;
+//   - the other members;
+//   - a follower to which this node sends a snapshot.
+//
+// Every member holds its log, because any may be the next leader or archiver. Nothing is stored for that. A node asks
+// the others before it truncates, and a reader whose position it doesn't know holds the whole log.
+//
+// The hold has a limit, so that a dead reader never stops writes. Beyond it, the oldest entries go.
+package loghold
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/raftlog"
+)
+
+const (
+	// minLimit is the limit for a database that is smaller. Beyond the database's size, a copy costs less than the log.
+	minLimit = 1 << 30
+	// recheckInterval is how often the readers and the disk are checked while entries are held.
+	recheckInterval = time.Second
+	// warnInterval is how often the log says that the limit is reached.
+	warnInterval = 10 * time.Minute
+)
+
+// Positions are what a member tells the others about readers that they can't see.
+type Positions struct {
+	// Archived is the last entry that is known to be archived; 0: unknown.
+	Archived uint64 `json:"archived,omitempty"`
+	// Pinned is the lowest index that is pinned on the member; 0: none.
+	Pinned uint64 `json:"pinned,omitempty"`
+}
+
+// Member is the response of another member. It is zero for one that hasn't responded.
+type Member struct {
+	Positions
+	Applied uint64
+}
+
+// Options configure a Hold.
+type Options struct {
+	Log *raftlog.Log
+	// ForArchiver and ForMembers say whether these count as readers.
+	ForArchiver, ForMembers bool
+	// Members asks all other members.
+	Members func(context.Context) []Member
+	// DatabaseBytes returns the size of the state.
+	DatabaseBytes func() uint64
+	// SpareBytes returns how much can be written to the log's disk before it is low. That is negative if it is low.
+	SpareBytes func() int64
+	Logger     *slog.Logger
+}
+
+// Hold delays the truncation of a log. Its methods may be called from any goroutine.
+type Hold struct {
+	o    Options
+	wake chan struct{}
+
+	mu sync.Mutex // guards the fields below
+	// obsolete is the last entry that only readers may still need.
+	obsolete uint64
+	archived uint64
+	pins     map[*pin]bool
+	warned   time.Time
+}
+
+// pin keeps the log from an index on.
+type pin struct {
+	index uint64
+	// shared says that the other members keep their logs too.
+	shared bool
+	// until is when the pin expires; zero: when it is removed.
+	until time.Time
+}
+
+// New returns a Hold. Call Run.
+func New(o Options) *Hold {
+	return &Hold{o: o, wake: make(chan struct{}, 1), pins: map[*pin]bool{}}
+}
+
+// Allow lets the entries up to an index go once they are read. A snapshot must cover them. It doesn't block.
+func (h *Hold) Allow(last uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.obsolete = max(h.obsolete, last)
+	select {
+	case h.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Pin keeps the log from an index on, on all members, until unpin is called.
+func (h *Hold) Pin(index uint64) (unpin func()) {
+	p := &pin{index: max(1, index), shared: true}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.pins[p] = true
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		delete(h.pins, p)
+	}
+}
+
+// NoteArchived records that the archiver needs no entry up to an index.
+func (h *Hold) NoteArchived(index uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.o.ForArchiver {
+		h.archived = max(h.archived, index)
+	}
+}
+
+// Positions returns what the other members need to know.
+func (h *Hold) Positions() Positions {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	out := Positions{Archived: h.archived}
+	for p := range h.pins {
+		if p.shared && (out.Pinned == 0 || p.index < out.Pinned) {
+			out.Pinned = p.index
+		}
+	}
+	return out
+}
+
+// Run truncates the log as its readers advance, until the context ends.
+func (h *Hold) Run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-h.wake:
+		}
+		for held := true; held && contract.Pause(ctx, recheckInterval); {
+			held, _ = h.Truncate(ctx) // an error of the log ends the process
+		}
+	}
+}
+
+// Truncate removes the allowed entries that no reader needs or that exceed the limit. It reports whether any are left.
+func (h *Hold) Truncate(ctx context.Context) (held bool, err error) {
+	// This is read before the readers' positions, so a reader that begins in between needs only later entries.
+	h.mu.Lock()
+	obsolete := h.obsolete
+	h.mu.Unlock()
+	first, err := h.o.Log.FirstIndex()
+	if err != nil || first == 0 || first > obsolete {
+		return false, err
+	}
+	needed, reader := h.slowest(h.o.Members(ctx))
+	last, err := h.o.Log.LastIndex()
+	if err != nil {
+		return false, err
+	}
+	keepFrom := min(obsolete+1, last) // a follower's log may have lost its end since
+	if needed < keepFrom {
+		limit := h.limit()
+		withinLimit := last + 1 - min(last, h.o.Log.EntriesIn(limit))
+		keepFrom = min(keepFrom, max(needed, withinLimit))
+		if keepFrom > max(needed, first) {
+			h.warn(reader, limit)
+		}
+	}
+	if keepFrom > first {
+		err = h.o.Log.DeleteRange(first, keepFrom-1)
+	}
+	return keepFrom <= obsolete, err
+}
+
+// slowest returns the lowest position of a reader, and what kind of reader has it. The entry at that position stays
+// too, because Raft needs its term to send the next one.
+func (h *Hold) slowest(members []Member) (position uint64, reader string) {
+	position = math.MaxUint64
+	consider := func(index uint64, kind string) {
+		if index < position {
+			position = index
+			reader = kind
+		}
+	}
+	for _, m := range members {
+		h.NoteArchived(m.Archived)
+		if h.o.ForMembers {
+			consider(m.Applied, "a member")
+		}
+		if m.Pinned != 0 {
+			consider(m.Pinned, "a backup")
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.o.ForArchiver {
+		consider(h.archived, "the archiver")
+	}
+	h.removeExpiredPins()
+	for p := range h.pins {
+		consider(p.index, "a backup or a snapshot transfer")
+	}
+	return position, reader
+}
+
+// removeExpiredPins needs h.mu.
+func (h *Hold) removeExpiredPins() {
+	for p := range h.pins {
+		if !p.until.IsZero() && time.Now().After(p.until) {
+			delete(h.pins, p)
+		}
+	}
+}
+
+// limit returns the size up to which the log may grow for its readers. It leaves half of the disk's room for
+// compactions, and for the writes until the next check.
+func (h *Hold) limit() uint64 {
+	room := max(0, h.o.SpareBytes()+int64(h.o.Log.Bytes()))
+	return min(max(h.o.DatabaseBytes(), minLimit), uint64(room/2))
+}
+
+func (h *Hold) warn(reader string, limit uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(h.warned) < warnInterval {
+		return
+	}
+	h.warned = time.Now()
+	h.o.Logger.Warn("the log has reached its limit, and drops entries that a reader may still need: "+
+		"a member then gets a snapshot, and the archive a gap", "reader", reader, "limit_bytes", limit)
+}

@@ -1,0 +1,37 @@
+package loghold
+
+import (
+	"io"
+	"time"
+)
+
+// catchUpTime is how long the log is kept after an install, or as long as the install took if that is longer.
+const catchUpTime = time.Minute
+
+// sentSnapshot is a snapshot that is read to be sent. Raft closes it when the follower has installed it, or has failed
+// to.
+type sentSnapshot struct {
+	io.ReadCloser
+	hold  *Hold
+	pin   *pin
+	begun time.Time
+}
+
+// Sending wraps the reader of a snapshot, and keeps the log from the snapshot's index until some time after it is
+// closed. Otherwise, under load, the log would be gone when a large snapshot is installed, and the follower would get
+// snapshots for ever.
+func (h *Hold) Sending(index uint64, snapshot io.ReadCloser) io.ReadCloser {
+	sent := &sentSnapshot{ReadCloser: snapshot, hold: h, pin: &pin{index: index}, begun: time.Now()}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.removeExpiredPins() // a leader tries a dead follower again and again
+	h.pins[sent.pin] = true
+	return sent
+}
+
+func (s *sentSnapshot) Close() error {
+	s.hold.mu.Lock()
+	s.pin.until = time.Now().Add(max(catchUpTime, time.Since(s.begun)))
+	s.hold.mu.Unlock()
+	return s.ReadCloser.Close()
+}
