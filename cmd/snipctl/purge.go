@@ -139,7 +139,10 @@ func (a *app) printPurge(purge *wire.Purge) error {
 		fmt.Fprintf(a.stdout, "\nNot purged: the drained or removed shards %s. Delete their nodes' data directories.\n",
 			strings.Join(purge.FormerShards, ", "))
 	}
-	if len(purge.Stores) == 0 && purge.Status == wire.PurgeOK {
+	for _, warning := range purge.Warnings {
+		a.warn(warning + ". They may still have the deleted data")
+	}
+	if len(purge.Stores)+len(purge.Warnings) == 0 && purge.Status == wire.PurgeOK {
 		fmt.Fprintln(a.stdout,
 			"\nNo node has a backup schedule. To list what a store still has, name it with --backups.")
 	}

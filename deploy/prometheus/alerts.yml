@@ -753,8 +753,7 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbbackupold
       - alert: SnipdbBackupLogOld
         # `snipctl status -o json` names the node that makes backups (`backup_node`); its log says why it can't archive.
-        # A slow or unreachable store leaves a gap in the archive; `snipctl backup create` makes all later points in
-        # time restorable again.
+        # The nodes keep the log meanwhile, [up to a limit](reference/SETTINGS.md#the-raft-log).
         expr: >-
           time() - max by (cluster, group) (max_over_time(snipdb_backup_log_timestamp_seconds[7d]) != 0) > 900
         labels:
@@ -763,6 +762,16 @@ groups:
           summary: "{{ $labels.cluster }} can only be restored to {{ $value | humanizeDuration }} ago or earlier"
           description: "The archive of the log is behind or has a gap. A lost cluster would lose all writes since then."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackuplogold
+      - alert: SnipdbBackupLogGap
+        # Entries were dropped before they were archived, and `snipctl doctor` names them. Make the store reachable.
+        # The schedule then makes a backup at once, which ends this alert.
+        expr: snipdb_backup_log_gap_entries > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The archived log of {{ $labels.cluster }} has a gap of {{ $value }} entries"
+          description: "No write after the gap can be restored until there is a newer backup."
+          runbook_url: deploy/manual/ALERTS.md#snipdbbackuploggap
       - alert: SnipdbNoBackup
         # Set up backups as in [BACKUP.md](BACKUP.md#set-up). If there is a `backup` section already, the log of the
         # node that makes them (`backup_node` in `snipctl status -o json`) says why there is none. Silence this alert
@@ -778,7 +787,7 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbnobackup
       - alert: SnipdbBackupNotConfigured
         # Give this node the same `backup` section as the others, and the store's credentials, then restart it. Any node
-        # may have to make the backups: a learner if there is one, otherwise a follower.
+        # may have to make the backups.
         expr: >-
           snipdb_backup_scheduled == 0
           and on (cluster) max by (cluster) (snipdb_backup_scheduled) == 1

@@ -932,6 +932,18 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: []
+  - name: a gap in the archived log, until a backup repairs it
+    interval: 15s
+    input_series:
+      - {series: 'snipdb_backup_log_gap_entries{instance="a",job="snipdb",cluster="c"}', values: '0x20 7x20 0x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="SnipdbBackupLogGap"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples: []
   - name: a schedule that can no longer reach its store
     interval: 15s
     input_series:

@@ -20,7 +20,9 @@ type Purge struct {
 	Stores []PurgeStore `json:"stores,omitempty"`
 	// FormerShards are the shards that were drained or removed. A purge doesn't reach their data directories.
 	FormerShards []string `json:"former_shards,omitempty"`
-	Error        string   `json:"error,omitempty"`
+	// Warnings name the stores of schedules that couldn't be listed. They may still have the deleted data.
+	Warnings []string `json:"warnings,omitempty"`
+	Error    string   `json:"error,omitempty"`
 }
 
 // The values of Purge.Status and PurgeNode.Status.

@@ -18,6 +18,7 @@ const (
 	APIAddress   = "api address"
 	BackupStore  = "backup store"
 	BackupFiles  = "backup files"
+	BackupLog    = "backup log"
 	DataFiles    = "data files"
 	Folder       = "folder"
 	Authority    = "ca"

@@ -10,12 +10,13 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// How old the newest backup and the end of the archived log may be, as in the alerts. A slower schedule raises both.
 const (
+	// backupWarn is how old the newest backup may be if the schedule is unknown, as in the alert.
 	backupWarn = 26 * time.Hour
-	logFail    = 15 * time.Minute
-	// backupTime is how long a backup may be overdue.
-	backupTime = 2 * time.Hour
+	// logFail is how long ago the archived log may end, as in the alert. A slower schedule raises it.
+	logFail = 15 * time.Minute
+	// A backup may be overdue by two turns of the schedule, but by a time between these.
+	minOverdue, maxOverdue = time.Minute, 2 * time.Hour
 	// firstBackup is how long after its start a node may be without a backup.
 	firstBackup = time.Minute
 )
@@ -53,6 +54,15 @@ func (n BackupNode) interval(setting string) (d time.Duration) {
 		}
 	}
 	return d
+}
+
+// maxBackupAge returns how old the newest backup may be with the node's schedule.
+func (n BackupNode) maxBackupAge() time.Duration {
+	every := n.interval(probe.BackupEvery)
+	if every == 0 {
+		return backupWarn
+	}
+	return every + min(max(2*every, minOverdue), maxOverdue)
 }
 
 // newest returns the Unix times of the newest backup that the node knows, and of the end of its log; 0 without one.
@@ -130,7 +140,7 @@ func scheduleCheck(n BackupNode, all []BackupNode) Check {
 			"The first one may take a while. If this lasts, see the node's log.")
 	}
 	logIsOld := n.age(log) > max(logFail, 2*n.interval(probe.BackupLogEvery))
-	backupIsOld := n.age(newest) > max(backupWarn, n.interval(probe.BackupEvery)+backupTime)
+	backupIsOld := n.age(newest) > n.maxBackupAge()
 	return newCheck(name, where, judge(logIsOld, backupIsOld),
 		fmt.Sprintf("the newest is %v old, and the archived log ends %v ago", n.age(newest), n.age(log)), advice)
 }

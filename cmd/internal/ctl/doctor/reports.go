@@ -44,6 +44,12 @@ var rules = map[string]rule{
 		fine:    "none is known to be missing from the newest backup",
 		advice:  "It can't be restored. Run `snipctl backup create`, and stop whatever deletes files from the store.",
 	},
+	probe.BackupLog: {
+		verdict: Fail,
+		fine:    "it is known to lack nothing since the newest backup",
+		advice: "A new backup makes all later points in time restorable. The schedule makes one as soon as it reaches " +
+			"the store. If this lasts, run `snipctl backup create`.",
+	},
 	probe.DataFiles: {
 		verdict: Fail,
 		fine:    "the files that the nodes have open exist",

@@ -50,6 +50,7 @@ func TestBackupsAreJudgedByTheStoreAndTheSchedule(t *testing.T) {
 		"snipdb_backup_log_timestamp_seconds":    formerTurn,
 	}
 	weekly := []wire.Observation{{Name: probe.Setting, Subject: probe.BackupEvery, Value: "168h"}}
+	hourly := []wire.Observation{{Name: probe.Setting, Subject: probe.BackupEvery, Value: "1h"}}
 	emptied := []wire.Observation{{Name: probe.BackupStore, Value: probe.NoBackup}}
 	for name, c := range map[string]struct {
 		report wire.Report
@@ -59,6 +60,8 @@ func TestBackupsAreJudgedByTheStoreAndTheSchedule(t *testing.T) {
 		"its turn just began": {wire.Report{BackupTaken: ago(time.Hour), BackupUntil: ago(0)}, OK},
 		"an old backup":       {wire.Report{BackupTaken: ago(50 * time.Hour), BackupUntil: ago(0)}, Warn},
 		"a weekly backup":     {wire.Report{BackupTaken: ago(50 * time.Hour), BackupUntil: ago(0), Observations: weekly}, OK},
+		"a slow backup":       {wire.Report{BackupTaken: ago(2 * time.Hour), BackupUntil: ago(0), Observations: hourly}, OK},
+		"missed turns":        {wire.Report{BackupTaken: ago(4 * time.Hour), BackupUntil: ago(0), Observations: hourly}, Warn},
 		"an emptied store":    {wire.Report{Observations: emptied}, Warn},
 	} {
 		got := Backups([]BackupNode{{ID: "n1", Chosen: true, Now: now, Metrics: metrics, Report: c.report}})

@@ -18,7 +18,7 @@ import (
 // A backup of a cluster of several shards covers all of them, whichever node was asked. The backup node of the default
 // shard coordinates it:
 //
-//  1. The backup node of each shard makes a backup, all at the same time.
+//  1. The backup node of each shard pins its log and makes a backup, all at the same time.
 //  2. Each archives its log up to now, so that all shards can be restored to when the last backup was taken.
 //  3. The coordinator reads the store, and checks that they can.
 //
@@ -39,7 +39,7 @@ func (b *Runner) createAll(
 	ctx context.Context, store *backup.Store, in wire.BackupInput, scheduled bool,
 ) ([]wire.Backup, error) {
 	if !b.shards.Several() {
-		return render(b.create(ctx, store, b.progress))
+		return render(b.create(ctx, store, in.To, b.progress))
 	}
 	nodes, err := b.backupNodes(ctx)
 	// Only the coordinator is needed here. It looks for the other shards' nodes itself, and reports those that fail.
@@ -103,6 +103,8 @@ func (b *Runner) coordinate(
 	if err != nil && !scheduled {
 		return nil, err
 	}
+	unpin := b.pinLogs(ctx, j.id, nodes)
+	defer unpin()
 	made, createErr := b.createInEach(ctx, nodes, j.request.Input, progress)
 	err = errors.Join(err, createErr)
 	if err != nil && scheduled {

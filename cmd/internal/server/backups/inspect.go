@@ -32,22 +32,27 @@ func Summarize(ctx context.Context, url string) (string, error) {
 // Newest returns when a cluster's newest backup in a store was taken, and where its archived log ends. Both are zero if
 // there is none.
 func Newest(ctx context.Context, url, cluster string) (taken, until time.Time, err error) {
+	newest, _, err := readNewest(ctx, url, cluster)
+	until, _ = newest.Until()
+	return newest.Taken, until, err
+}
+
+// readNewest returns a cluster's newest backup without its files, or zero values if there is none.
+func readNewest(ctx context.Context, url, cluster string) (newest backup.Backup, c coverage, err error) {
 	store, err := backup.Open(ctx, url, 0, time.Now)
 	if err != nil || cluster == "" {
-		return taken, until, err
+		return newest, c, err
 	}
 	all, err := store.Names(ctx, cluster)
 	if err != nil || len(all) == 0 {
-		return taken, until, err
+		return newest, c, err
 	}
 	log, err := store.Log(ctx, cluster)
 	if err != nil {
-		return taken, until, err
+		return newest, c, err
 	}
-	newest := backup.Backup{Manifest: backup.Manifest{Taken: all[0].Taken, Index: all[0].Index}}
-	newest.Log, _ = backup.After(log, newest.Index)
-	until, _ = newest.Until()
-	return newest.Taken, until, nil
+	newest, c = withLog(all[0], log)
+	return newest, c, nil
 }
 
 // FindDamage returns an error only if a cluster's newest backup in a store lacks files. Summarize reports a store that

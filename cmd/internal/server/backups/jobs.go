@@ -24,6 +24,8 @@ const (
 	opCluster = "cluster" // start a job that backs up all shards, or join the running one
 	opCreate  = "create"  // start a job that backs up the receiver's shard
 	opLog     = "log"     // start a job that archives the shard's log up to now
+	opPin     = "pin"     // pin the shard's log for a job of the sender, or renew that pin
+	opUnpin   = "unpin"   // remove that pin
 	opPoll    = "poll"    // return the state of a job once it has ended, or after a short wait
 )
 
@@ -40,7 +42,7 @@ var jobLimits = jobs.Limits{MaxRunning: 16, Timeout: taskLimit, KeepFor: time.Mi
 
 type jobRequest struct {
 	Op    string           `json:"op"`
-	Job   string           `json:"job,omitempty"` // for opPoll
+	Job   string           `json:"job,omitempty"` // for opPoll, opPin and opUnpin
 	Input wire.BackupInput `json:"input,omitzero"`
 	// Scheduled makes opCluster back up the shards that respond, even if others don't.
 	Scheduled bool `json:"scheduled,omitempty"`
@@ -84,6 +86,12 @@ func (b *Runner) serveJobs(ctx context.Context, body json.RawMessage) (any, erro
 			return nil, err
 		}
 		return jobState{BackupNode: status.BackupNode}, nil
+	case opPin:
+		b.pin(in.Job)
+		return jobState{}, nil
+	case opUnpin:
+		b.unpin(in.Job)
+		return jobState{}, nil
 	case opPoll:
 		return b.pollJob(ctx, in.Job), nil
 	case opCluster, opCreate, opLog:
@@ -140,7 +148,7 @@ func (b *Runner) runJob(ctx context.Context, j *job, progress progressFunc) ([]w
 	case opCluster:
 		return b.coordinate(ctx, j, store, progress)
 	case opCreate:
-		return render(b.create(ctx, store, progress))
+		return render(b.create(ctx, store, j.request.Input.To, progress))
 	}
 	return render(b.archiveNow(ctx, store, j.request.Input.To, status))
 }

@@ -3,53 +3,71 @@ package backups
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"maps"
 	"math"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file has what a purge needs of backups: it must not erase log entries before they are archived, and it reports
+// This file has what a purge needs of backups: it lets the archiver catch up before it erases the log, and it reports
 // what the stores still have.
 
-// roundRequest asks the schedule to archive the log up to an index.
-type roundRequest struct {
-	index uint64
-	done  chan error // has room for the result
-}
+const (
+	// archiveStall is how long the archiver may make no progress before a purge takes the store to be away.
+	archiveStall = 30 * time.Second
+	// Meanwhile its progress is checked after each archivePoll, and a round is requested after each archiveRetry.
+	archivePoll, archiveRetry = 50 * time.Millisecond, 2 * time.Second
+)
 
-// ArchiveLog returns when the schedule has archived the log up to an index, which this node has applied. Call it on the
-// shard's backup node. Without a schedule it does nothing.
+// ArchiveLog returns when the schedule has archived the log up to an index, which this node has applied, or when the
+// store is away. Call it on the shard's backup node. Without a schedule it does nothing.
 func (b *Runner) ArchiveLog(ctx context.Context, index uint64) error {
 	if b.schedule == nil {
 		return nil
 	}
-	request := roundRequest{index, make(chan error, 1)}
-	select {
-	case b.rounds <- request:
-	case <-b.ctx.Done():
-		return contract.ErrShutdown
-	case <-ctx.Done():
-		return ctx.Err()
+	var requested time.Time
+	progressed := time.Now()
+	for time.Since(progressed) < archiveStall {
+		archived := b.archivedIndex()
+		if archived >= index {
+			return nil
+		}
+		if time.Since(requested) >= archiveRetry {
+			requested = time.Now()
+			b.requestRound()
+		}
+		if !contract.Pause(ctx, archivePoll) {
+			return ctx.Err()
+		}
+		if b.archivedIndex() > archived {
+			progressed = time.Now()
+		}
 	}
+	if b.coverage.Load() == nil {
+		return errors.New("another node makes the backups now")
+	}
+	b.log.Warn("the store is away, so a purge erases entries that are not archived; "+
+		"the archive has a gap until the next backup", "to", Redact(b.schedule.To), "after", b.archivedIndex())
+	return nil
+}
+
+// requestRound makes the schedule's next round begin as soon as possible.
+func (b *Runner) requestRound() {
 	select {
-	case err := <-request.done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
+	case b.rounds <- struct{}{}:
+	default:
 	}
 }
 
-// checkArchived fails unless the last round has archived the log up to an index.
-func (s *scheduler) checkArchived(index uint64) error {
-	if !slices.ContainsFunc(s.archived, func(p backup.Part) bool { return p.Last >= index }) {
-		return fmt.Errorf("entry %d is not archived, because another node makes the backups now", index)
-	}
-	return nil
+// isScheduled reports whether a URL is that of the store for scheduled backups.
+func (b *Runner) isScheduled(url string) bool {
+	return b.schedule != nil && strings.TrimRight(b.schedule.To, "/") == strings.TrimRight(url, "/")
 }
 
 // Scheduled returns the URL of the store for scheduled backups, or "".

@@ -2,8 +2,9 @@
 // store, and package offline restores from one.
 //
 //   - runner.go has the tasks that clients request and see: create, list, verify and prune.
-//   - schedule.go archives the log, and starts a backup when one is due.
+//   - schedule.go archives the log, and starts a backup when one is due. gap.go finds gaps in the archive.
 //   - coordinator.go backs up all shards together, through the jobs on other nodes that jobs.go starts and serves.
+//     pins.go keeps their logs meanwhile.
 //   - shards.go has what a shard's backup needs so that all shards can be restored to one point in time, and
 //     incomplete.go reports the backups for which there is no such point.
 //   - inspect.go says what this node sees in a store, for its report.
@@ -79,7 +80,9 @@ type Runner struct {
 	// creating has an element while this node backs up its shard, which a task and a job may both want to do.
 	creating chan struct{}
 	// rounds asks the schedule for a round at once: see ArchiveLog.
-	rounds chan roundRequest
+	rounds chan struct{}
+	// coverage is what the schedule has last seen in the store. It is nil unless this node is the archiver.
+	coverage atomic.Pointer[coverage]
 	// behind is how far this node's clock is behind the cluster's, as a time.Duration: see clockOffsets.
 	behind atomic.Int64
 	// free returns the free bytes of the data directory's disk, of which reserve must stay.
@@ -107,6 +110,7 @@ type Runner struct {
 	closed  bool
 	// clusterJob is the running backup of all shards that this node coordinates, while requests can join it, or nil.
 	clusterJob *job
+	pins       map[string]leasedPin // by the id of the coordinator's job
 }
 
 // task is guarded by Runner.mu.
@@ -131,7 +135,8 @@ func Start(o Options) *Runner {
 		log:       o.Logger.With("component", "backup"),
 		schedule:  o.Schedule,
 		creating:  make(chan struct{}, 1),
-		rounds:    make(chan roundRequest),
+		rounds:    make(chan struct{}, 1),
+		pins:      map[string]leasedPin{},
 		free:      o.DiskFree,
 		reserve:   o.DiskReserveBytes,
 		newestBackup: metrics.NewGauge(prometheus.GaugeOpts{
@@ -171,11 +176,15 @@ func Start(o Options) *Runner {
 		Name: "snipdb_backup_scheduled",
 		Help: "1 if this node has a schedule for backups in its configuration.",
 	}).Set(oneIf(o.Schedule != nil))
+	metrics.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "snipdb_backup_log_gap_entries",
+		Help: "Entries in the first gap of the archived log after the newest backup; 0 if this node doesn't archive.",
+	}, func() float64 { return float64(b.knownCoverage().missing()) })
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.jobs = jobs.NewTable[string, jobState](b.ctx, jobLimits)
 	o.Shards.ServeBackups(b.serveJobs)
 	if o.Schedule != nil {
-		s := &scheduler{Schedule: *o.Schedule, tasks: b, ahead: map[uint64]int64{}}
+		s := &scheduler{Schedule: *o.Schedule, tasks: b, ofSchedule: true, ahead: map[uint64]int64{}}
 		b.wait.Go(s.run)
 	}
 	return b
@@ -422,7 +431,7 @@ func renderBackup(b *backup.Backup) wire.Backup {
 // create makes a backup of this node's shard, with all writes that were acknowledged before. Entries are applied
 // meanwhile.
 func (b *Runner) create(
-	ctx context.Context, store *backup.Store, progress progressFunc,
+	ctx context.Context, store *backup.Store, url string, progress progressFunc,
 ) (made []backup.Backup, err error) {
 	select {
 	case b.creating <- struct{}{}:
@@ -459,6 +468,11 @@ func (b *Runner) create(
 		return nil, err
 	}
 	b.newestBackup.Set(float64(m.Taken.Unix()))
+	if b.schedule == nil || b.isScheduled(url) { // the schedule can't reuse the files in another store
+		if err := b.group.NoteBackup(m.Index); err != nil {
+			b.log.Warn("another node may make the next backup, and copy all files again", "error", err)
+		}
+	}
 	return []backup.Backup{{Manifest: m}}, nil
 }
 

@@ -61,6 +61,8 @@ const (
 	roundLimit = 5 * time.Minute
 	// backupRetry is how long the schedule waits before it retries a failed backup.
 	backupRetry = 5 * time.Minute
+	// repairRetry takes its place while the archive has a gap.
+	repairRetry = 30 * time.Second
 	// checkEvery is the longest time between two checks for backups that can't be restored with all shards.
 	checkEvery = 5 * time.Minute
 	// segmentBytes is how much of the log is stored at once.
@@ -72,7 +74,9 @@ const (
 type scheduler struct {
 	Schedule
 	tasks *Runner
-	store *backup.Store // nil: not open yet
+	// ofSchedule is false for the scheduler of archiveNow, whose progress doesn't release the log.
+	ofSchedule bool
+	store      *backup.Store // nil: not open yet
 	// archived caches the parts of the archived log, at least those since the newest backup. nil: read the store.
 	archived []backup.Part
 	// ahead maps each term of the log that isn't archived yet to how many milliseconds its leader's clock was ahead of
@@ -80,6 +84,8 @@ type scheduler struct {
 	ahead  map[uint64]int64
 	newest string    // id of the newest backup
 	tried  time.Time // when this node last started a backup
+	// repaired is the applied index at which it last started one for a new gap.
+	repaired uint64
 	// checked is when this node last looked for backups that can't be restored with all shards.
 	checked time.Time
 	// backupFailed is true if this node's last scheduled backup has failed, and its shard has no newer one.
@@ -93,24 +99,17 @@ func (s *scheduler) run() {
 	ticker := time.NewTicker(s.LogEvery)
 	defer ticker.Stop()
 	for {
-		var request roundRequest
 		select {
 		case <-s.tasks.ctx.Done():
 			return
 		case <-ticker.C:
-		case request = <-s.tasks.rounds:
+		case <-s.tasks.rounds:
 		}
 		err := s.round()
-		if request.done != nil { // a purge has asked for this round
-			if err != nil {
-				request.done <- err
-			} else {
-				request.done <- s.checkArchived(request.index)
-			}
-		}
 		s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
 		if err != nil && s.tasks.ctx.Err() == nil {
-			s.archived = nil // a write that has failed may still have reached the store
+			s.archived = nil      // a write that has failed may still have reached the store
+			s.tried = time.Time{} // a backup that has failed for the same reason is repeated once the store is back
 			// The alert on the age of the newest backup can't fire before there is one, so count a failure instead.
 			if s.newest == "" {
 				s.tasks.failures.Inc()
@@ -124,51 +123,34 @@ func (s *scheduler) run() {
 func (s *scheduler) round() error {
 	ctx, cancel := context.WithTimeout(s.tasks.ctx, roundLimit)
 	defer cancel()
-	status, err := s.tasks.group.Status(ctx)
-	if err != nil {
+	status, chosen, err := s.takeTurn(ctx)
+	if err != nil || !chosen {
 		return err
-	}
-	cluster := s.tasks.fsm.ClusterID()
-	if status.BackupNode != s.tasks.node || cluster == "" {
-		s.archived = nil // another node continues the archive, so the cache would be stale
-		s.tasks.idle.Set(0)
-		s.backupFailed.Store(false)
-		return nil
 	}
 	s.recordLeaderClock(status)
-	if s.store == nil {
-		s.store, err = backup.Open(ctx, s.To, int64(s.MiBPerSecond)<<20, s.tasks.now)
-		if err != nil {
-			return err
-		}
-	}
-	backups, err := s.store.Names(ctx, cluster)
+	cluster := s.tasks.fsm.ClusterID()
+	backups, err := s.readStore(ctx, cluster)
 	if err != nil {
 		return err
 	}
-	if len(backups) > 0 && backups[0].ID != s.newest {
-		s.archived = nil // reload the list, so that it doesn't grow for ever
-		s.newest = backups[0].ID
-		s.backupFailed.Store(false)
-	}
-	if s.archived == nil {
-		s.archived, err = s.store.Log(ctx, cluster)
-		if err != nil {
+	if s.tasks.group.OldestEntry() > s.lastPart().Last+1 {
+		// The members may only now have learned where the archive ends, and another may still have the entries.
+		if _, chosen, err := s.takeTurn(ctx); err != nil || !chosen {
 			return err
 		}
 	}
+	s.repairGap(backups) // first, because archiving a backlog takes long
 	if err := s.archive(ctx, cluster); err != nil {
 		return err
 	}
 	// The entries of earlier terms are archived, with their leaders' clock offsets.
 	maps.DeleteFunc(s.ahead, func(term uint64, _ int64) bool { return term < status.Term })
 	if len(backups) == 0 {
-		s.backUp()
+		s.backUp(backupRetry)
 		return nil
 	}
-	newest := backup.Backup{Manifest: backup.Manifest{Taken: backups[0].Taken, Index: backups[0].Index}}
-	var resumes uint64
-	newest.Log, resumes = backup.After(s.archived, newest.Index)
+	s.repairGap(backups)
+	newest, _ := withLog(backups[0], s.archived)
 	until, _ := newest.Until()
 	s.tasks.newestBackup.Set(float64(newest.Taken.Unix()))
 	s.tasks.newestLog.Set(float64(until.Unix()))
@@ -176,11 +158,8 @@ func (s *scheduler) round() error {
 	tooOld := age >= s.maxAge()
 	// A backup that is dated in the future was made by a node with a wrong clock, and would delay the next one.
 	misdated := age < -time.Hour
-	// After a gap in the log, only a new backup makes later points in time restorable.
-	logHasGap := resumes != 0
-	due := tooOld || misdated || logHasGap
-	if s.shardsChanged(ctx, cluster) || due {
-		s.backUp()
+	if s.shardsChanged(ctx, cluster) || tooOld || misdated {
+		s.backUp(backupRetry)
 	}
 	checksAllShards := s.coordinates() && s.tasks.shards.Several()
 	if checksAllShards && time.Since(s.checked) >= min(checkEvery, s.Every) {
@@ -188,6 +167,78 @@ func (s *scheduler) round() error {
 		s.tasks.checkRestorePoints(ctx, s.store)
 	}
 	return nil
+}
+
+// takeTurn finds out whether this node is its shard's backup node.
+func (s *scheduler) takeTurn(ctx context.Context) (status *wire.Status, chosen bool, err error) {
+	status, err = s.tasks.group.Status(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	if status.BackupNode == s.tasks.node && s.tasks.fsm.ClusterID() != "" {
+		s.tasks.coverage.CompareAndSwap(nil, new(coverage))
+		return status, true, nil
+	}
+	s.archived = nil // another node continues the archive, so the cache would be stale
+	s.tasks.coverage.Store(nil)
+	s.tasks.idle.Set(0)
+	s.backupFailed.Store(false)
+	return status, false, nil
+}
+
+// readStore returns the shard's backups, newest first, and brings s.archived up to date.
+func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []backup.Entry, err error) {
+	if s.store == nil {
+		s.store, err = backup.Open(ctx, s.To, int64(s.MiBPerSecond)<<20, s.tasks.now)
+		if err != nil {
+			return nil, err
+		}
+	}
+	backups, err = s.store.Names(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+	if len(backups) > 0 && backups[0].ID != s.newest {
+		s.archived = nil // reload the list, so that it doesn't grow for ever
+		s.newest = backups[0].ID
+		s.backupFailed.Store(false)
+	}
+	// Another node may have had a short turn, and the log may be truncated up to where that ended.
+	if s.archived == nil || s.tasks.archivedIndex() > s.lastPart().Last {
+		s.archived, err = s.store.Log(ctx, cluster)
+	}
+	s.tasks.group.LogHold().NoteArchived(s.lastPart().Last)
+	return backups, err
+}
+
+// repairGap starts a backup if the archive has a gap after the newest one, or is about to get one.
+func (s *scheduler) repairGap(backups []backup.Entry) {
+	if len(backups) == 0 {
+		return
+	}
+	_, c := withLog(backups[0], s.archived)
+	c = c.continuedFrom(s.tasks.group.OldestEntry())
+	s.tasks.coverage.Store(&c)
+	switch {
+	case c.missing() == 0:
+	case c.resumes > s.repaired: // a gap that no backup was started for
+		if s.backUp(0) {
+			s.repaired, _ = s.tasks.fsm.Applied()
+		}
+	default:
+		s.backUp(repairRetry)
+	}
+}
+
+// lastPart returns the part with which the archive ends.
+func (s *scheduler) lastPart() backup.Part {
+	last := backup.Part{Clock: time.UnixMilli(0)}
+	for _, p := range s.archived {
+		if p.Last > last.Last {
+			last = p
+		}
+	}
+	return last
 }
 
 // coordinates reports whether this node's schedule backs up the whole cluster. The schedules of the other shards
@@ -224,12 +275,7 @@ func (s *scheduler) appliedUntil(ctx context.Context) (time.Time, error) {
 
 // archive stores what was applied since the last archived entry.
 func (s *scheduler) archive(ctx context.Context, cluster string) error {
-	last := backup.Part{Clock: time.UnixMilli(0)}
-	for _, p := range s.archived {
-		if p.Last > last.Last {
-			last = p
-		}
-	}
+	last := s.lastPart()
 	clock, err := s.appliedUntil(ctx)
 	if err != nil {
 		// This node may lack acknowledged writes, for example without a leader. It archives the entries that it has,
@@ -266,25 +312,28 @@ func (s *scheduler) archive(ctx context.Context, cluster string) error {
 			return err
 		}
 		s.archived = append(s.archived, last)
+		if s.ofSchedule {
+			s.tasks.group.LogHold().NoteArchived(last.Last)
+		}
 	}
 	return nil
 }
 
-// backUp starts a backup, and prunes the store after it.
-func (s *scheduler) backUp() {
-	if s.tasks.now().Sub(s.tried) < min(backupRetry, s.Every) {
-		return
+// backUp starts a backup, and prunes the store after it. It does nothing within a pause after the last start.
+func (s *scheduler) backUp(pause time.Duration) (started bool) {
+	if s.tasks.now().Sub(s.tried) < min(pause, s.Every) {
+		return false
 	}
 	// This node is backing up its shard already, perhaps in a job for the coordinator, which is not a task.
 	if len(s.tasks.creating) > 0 {
-		return
+		return false
 	}
 	in := wire.BackupInput{Action: wire.BackupCreate, To: s.To, MiBPerSecond: s.MiBPerSecond}
-	_, started := s.tasks.start(in, false, func(ctx context.Context) (made []wire.Backup, err error) {
+	_, started = s.tasks.start(in, false, func(ctx context.Context) (made []wire.Backup, err error) {
 		if s.coordinates() {
 			made, err = s.tasks.createAll(ctx, s.store, in, true)
 		} else {
-			made, err = render(s.tasks.create(ctx, s.store, s.tasks.progress))
+			made, err = render(s.tasks.create(ctx, s.store, s.To, s.tasks.progress))
 		}
 		s.backupFailed.Store(len(made) == 0)
 		if len(made) == 0 {
@@ -295,6 +344,7 @@ func (s *scheduler) backUp() {
 	if started {
 		s.tried = s.tasks.now()
 	}
+	return started
 }
 
 // prune applies the retention policy to all shards of the cluster.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/fsm/backup"
@@ -95,8 +94,7 @@ func (b *Runner) archiveNow(
 		return nil, err
 	}
 	s.archived = newest.Log
-	isScheduledStore := b.schedule != nil && strings.TrimRight(b.schedule.To, "/") == strings.TrimRight(to, "/")
-	if isScheduledStore {
+	if b.isScheduled(to) {
 		// The schedule continues after the last archived entry, so it would never fill a gap before the backup.
 		s.archived, err = store.Log(ctx, cluster)
 		if err != nil {

@@ -135,9 +135,14 @@ func (d *Dir) Close() error {
 }
 
 // Free returns the free bytes for unprivileged users, and the total bytes, of the file system that has the state.
-func (d *Dir) Free() (free, total uint64, err error) {
+func (d *Dir) Free() (free, total uint64, err error) { return d.freeAt(d.State()) }
+
+// LogFree is like Free for the disk of the Raft log, which may be another.
+func (d *Dir) LogFree() (free, total uint64, err error) { return d.freeAt(d.Log()) }
+
+func (d *Dir) freeAt(folder string) (free, total uint64, err error) {
 	var stat unix.Statfs_t
-	err = unix.Statfs(d.State(), &stat)
+	err = unix.Statfs(folder, &stat)
 	if errors.Is(err, os.ErrNotExist) { // the first start creates it
 		err = unix.Statfs(d.path, &stat)
 	}

@@ -128,7 +128,7 @@ func (c *Config) Register(f *pflag.FlagSet) {
 		"how long a candidate waits for votes before it tries again")
 	c.TrailingLogBytes = settings.Bytes(defaults.TrailingBytes)
 	f.Var(&c.TrailingLogBytes, "trailing-log-bytes",
-		"how much log to keep after a snapshot, so that slow followers don't need a full copy")
+		"how much log to keep for followers after a snapshot; if not set, more is kept while one is behind")
 
 	f.StringVar(&c.Profile, "profile", "default",
 		"RocksDB options for the size of the machine: small, default or large")

@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/server/backups"
 	"github.com/snipdb/snipdb/cmd/internal/server/purge"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/httpapi"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage"
@@ -68,6 +69,8 @@ func (s *server) groupOptions() cluster.Options {
 	o.LogWriteLimit = s.config.LogWriteLimit
 	o.SnapshotBytes = uint64(s.config.SnapshotLogBytes)
 	o.TrailingBytes = uint64(s.config.TrailingLogBytes)
+	o.HoldForMembers = s.config.sources["trailing-log-bytes"] == settings.Default
+	o.HoldForArchiver = s.config.Backup != nil
 	return o
 }
 
@@ -83,6 +86,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		VerifyState:  s.verifyState,
 		Pressure:     s.writePressure,
 		Unflushed:    s.store.Unflushed,
+		LogDiskFree:  s.dir.LogFree,
 		Storage:      s.storageStatus,
 		Embedders:    s.describeEmbedders(),
 

@@ -116,13 +116,22 @@ func (r *reporter) storeProbes(store string) []probe.Probe {
 	}
 	run := func(ctx context.Context) (string, error) { return backups.Summarize(ctx, store) }
 	cluster := r.s.fsm.ClusterID()
-	files := check(probe.BackupFiles, "", func(ctx context.Context) error {
-		// A healthy store may take longer to list than a probe has, which must not become a finding.
+	findDamage := func(ctx context.Context) error { return backups.FindDamage(ctx, store, cluster) }
+	probes := []probe.Probe{{Name: probe.BackupStore, Run: run}, checkStore(probe.BackupFiles, findDamage)}
+	if r.s.backups.Scheduled() != "" {
+		probes = append(probes, checkStore(probe.BackupLog, r.s.backups.FindGap))
+	}
+	return probes
+}
+
+// checkStore returns a probe that ends early: a healthy store may take longer to list than a probe has, which must not
+// become a finding.
+func checkStore(name string, find func(context.Context) error) probe.Probe {
+	return check(name, "", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, probe.Timeout*2/3)
 		defer cancel()
-		return backups.FindDamage(ctx, store, cluster)
+		return find(ctx)
 	})
-	return []probe.Probe{{Name: probe.BackupStore, Run: run}, files}
 }
 
 // folderProbes check that the node has its files, and can create more. Open files keep working after they were deleted

@@ -162,14 +162,14 @@ func (c *coordinator) show(n shards.Node, state wire.PurgeNode) {
 
 // listBackups records what the backup stores still have.
 func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
-	urls := map[string]bool{}
+	urls := map[string]bool{}     // true if the request names it
 	purged := map[string]uint64{} // by cluster id, the last log index that may have deleted data
 	for _, url := range c.in.Backups {
 		urls[strings.TrimRight(url, "/")] = true
 	}
 	for _, r := range erased {
-		if r.Store != "" {
-			urls[strings.TrimRight(r.Store, "/")] = true
+		if url := strings.TrimRight(r.Store, "/"); url != "" && !urls[url] {
+			urls[url] = false
 		}
 		for i, cluster := range r.Clusters {
 			if i == 0 {
@@ -182,12 +182,16 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 	var errs []error
 	for _, url := range slices.Sorted(maps.Keys(urls)) {
 		store, err := c.o.Backups.Before(ctx, url, purged)
-		if err != nil {
-			errs = append(errs,
-				fmt.Errorf("all nodes are purged, but the backups in %s can't be listed: %w", store.URL, err))
+		if err == nil {
+			c.update(func(p *wire.Purge) { p.Stores = append(p.Stores, store) })
 			continue
 		}
-		c.update(func(p *wire.Purge) { p.Stores = append(p.Stores, store) })
+		err = fmt.Errorf("all nodes are purged, but the backups in %s can't be listed: %w", store.URL, err)
+		if urls[url] {
+			errs = append(errs, err)
+		} else { // a purge doesn't depend on the store of the schedule
+			c.update(func(p *wire.Purge) { p.Warnings = append(p.Warnings, err.Error()) })
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -234,6 +234,15 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 	if err := r.replaceSnapshot(ctx, index, doing); err != nil {
 		return 0, err
 	}
+	err = retry(ctx, checkpointTimeout, func() error {
+		if pinned := r.o.Group.LogHold().Positions().Pinned; pinned != 0 && pinned < sealed {
+			return errors.New("a backup of all shards still needs the log")
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
 	if err := r.o.Group.EraseLog(sealed); err != nil {
 		return 0, err
 	}
@@ -278,8 +287,8 @@ func (r *Runner) replaceSnapshot(ctx context.Context, index uint64, doing func(s
 	})
 }
 
-// awaitArchive has the shard's backup node archive the log up to an index. Any node may be the next to continue the
-// archive, so none may erase entries before that.
+// awaitArchive has the shard's backup node archive the log up to an index, unless the store is away. Any node may be
+// the next to continue the archive, so none may erase entries before that.
 func (r *Runner) awaitArchive(ctx context.Context, index uint64) error {
 	status, err := r.o.Group.Status(ctx)
 	if err != nil {

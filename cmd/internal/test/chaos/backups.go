@@ -71,15 +71,11 @@ func longShardFaults(o Options) []shardFault {
 	if o.isDefaultRound() {
 		return nil // they take too long for a short run, unless it names them
 	}
-	faults := []shardFault{
+	return []shardFault{
 		{"recover_shard", (*shardRun).recoverShard},
 		{"purge", (*shardRun).purge},
+		{"back_up", (*shardRun).backUp},
 	}
-	// A backup of several shards fails unless the log still has what was written while it ran.
-	if o.keepsLongLog() {
-		faults = append(faults, shardFault{"back_up", (*shardRun).backUp})
-	}
-	return faults
 }
 
 // command runs snipdb or snipctl, which must succeed, and returns its output.

@@ -110,7 +110,7 @@ type Run struct {
 // keepsLongLog reports whether the nodes keep megabytes of log. In a long run or with large documents, installing a
 // snapshot takes longer. With a short log, a node would then need one snapshot after another.
 func (o Options) keepsLongLog() bool {
-	return o.Duration > growing || o.large() || slices.Contains(o.Faults, "back_up")
+	return o.Duration > growing || o.large()
 }
 
 // smallLimits returns flags with which nodes take and install snapshots all the time. The seed decides how

@@ -1,0 +1,159 @@
+package e2e
+
+import (
+	"crypto/rand"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// share is a backup store that can be unmounted: a symbolic link to a folder or to a file.
+type share struct {
+	t            *testing.T
+	link, folder string
+}
+
+func (s share) pointTo(target string) {
+	s.t.Helper()
+	err := os.Symlink(target, s.link+".new")
+	if err == nil {
+		err = os.Rename(s.link+".new", s.link)
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s share) mount()   { s.pointTo(s.folder) }
+func (s share) unmount() { s.pointTo(os.DevNull) }
+
+// waitArchived writes a document, and returns the backups once the newest one's log has it.
+func (s share) waitArchived(c *proctest.Cluster, id string) (all []backup.Backup) {
+	s.t.Helper()
+	index := fill(s.t, []*proctest.Node{c.Leader()}, id, 1)[0].index
+	proctest.Eventually(s.t, "the write can be restored", func() error {
+		all = storedBackups(s.t, s.folder)
+		if len(all) == 0 {
+			return errNotYet
+		}
+		if _, last := all[0].Until(); last < index {
+			return fmt.Errorf("the archive ends at %d, before %d", last, index)
+		}
+		return nil
+	})
+	return all
+}
+
+// startWithShare starts nodes with a short log and a schedule.
+func startWithShare(t *testing.T, nodes int) (*proctest.Cluster, share) {
+	t.Helper()
+	store, config := scheduledBackups(t)
+	s := share{t: t, link: store, folder: t.TempDir()}
+	s.mount()
+	return proctest.Start(t, proctest.Options{Nodes: nodes, Args: append([]string{"--config", config}, smallLog...)}), s
+}
+
+func TestTheArchiveOutlastsItsStoreAndItsNode(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, store := startWithShare(t, 3)
+	first := store.waitArchived(c, "first")[0]
+	store.unmount()
+	for _, n := range c.Nodes {
+		fill(t, c.Nodes, n.ID, 40)
+		n.Kill()
+		n.Start()
+		c.WaitReady()
+	}
+	for _, n := range c.Nodes {
+		n.Must(http.StatusOK, http.MethodPost, "/v1/cluster/snapshot", nil, nil)
+	}
+	for _, n := range c.Nodes {
+		if n.ID == first.Node {
+			n.Kill()
+		}
+	}
+	store.mount()
+	all := store.waitArchived(c, "last")
+	_, want := all[0].Until()
+	if _, got := all[len(all)-1].Until(); got != want {
+		t.Errorf("the log after the first backup ends at %d, before %d", got, want)
+	}
+}
+
+func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, store := startWithShare(t, 1)
+	store.waitArchived(c, "first")
+	store.unmount()
+	fill(t, c.Nodes, "unarchived", 3)
+	code, out := snipctl(t, c.Nodes, "purge")
+	if code != 0 {
+		t.Fatalf("purge exits with %d: %s", code, out)
+	}
+	wantText(t, out, "can't be listed")
+	const metric = "snipdb_backup_log_gap_entries"
+	code, out = snipctl(t, c.Nodes, "doctor")
+	if missing := c.Nodes[0].Metric(metric); code != 1 || missing == 0 {
+		t.Errorf("doctor exits with %d, and the metric is %v", code, missing)
+	}
+	wantText(t, out, "the archived log has a gap")
+
+	store.mount()
+	store.waitArchived(c, "last")
+	proctest.Eventually(t, "the alert ends", func() error {
+		if c.Nodes[0].Metric(metric) != 0 {
+			return errNotYet
+		}
+		return nil
+	})
+	if _, out := snipctl(t, c.Nodes, "doctor"); strings.Contains(out, "has a gap") {
+		t.Errorf("after the repair:\n%s", out)
+	}
+}
+
+//test:shards
+func TestABackupOfShardsKeepsTheLogThatItNeeds(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	nodes := startBothShards(t, "--trailing-log-bytes", "1")
+	in := wire.BackupInput{To: "file://" + filepath.Join(t.TempDir(), "store"), MiBPerSecond: 1}
+	for i := range 40 { // random texts, which take the backup seconds
+		nodes[0].Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/large%d", docs, i), ownedBy(i, noise()), nil)
+	}
+	var task wire.BackupTask
+	nodes[0].Must(http.StatusAccepted, http.MethodPost, "/v1/cluster/backup", in, &task)
+	written := 0
+	proctest.Eventually(t, "the backup ends", func() error {
+		putOwned(nodes, written, written+10)
+		written += 10
+		for _, n := range nodes {
+			n.Must(http.StatusOK, http.MethodPost, "/v1/cluster/snapshot", nil, nil)
+		}
+		nodes[0].Must(http.StatusOK, http.MethodGet, "/v1/cluster/backup", nil, &task)
+		if task.Status == wire.BackupRunning {
+			return errNotYet
+		}
+		return nil
+	})
+	if task.Status != wire.BackupOK {
+		t.Errorf("%+v", task)
+	}
+}
+
+// noise returns about 50 kB of text that doesn't compress well.
+func noise() string {
+	words := make([]string, 2000)
+	for i := range words {
+		words[i] = rand.Text()
+	}
+	return strings.Join(words, " ")
+}
