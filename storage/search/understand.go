@@ -16,6 +16,9 @@ func (x *searcher) clues() (rank.Clues, error) {
 	if x.index == nil {
 		return rank.Clues{}, nil
 	}
+	if !x.q.OnlyUnderstand { // which looks up too few words to pay for an index
+		x.textIndex.IndexTinyOwners(x.ctx, x.index)
+	}
 	clues, err := rank.FindClues(x.q, x.keptWith, x.created)
 	if err != nil {
 		return clues, err
