@@ -107,19 +107,10 @@ type Run struct {
 	hashes     *Book[wire.HashPoint]
 }
 
-// keepsLongLog reports whether the nodes keep megabytes of log. In a long run or with large documents, installing a
-// snapshot takes longer. With a short log, a node would then need one snapshot after another.
-func (o Options) keepsLongLog() bool {
-	return o.Duration > growing || o.large()
-}
-
 // smallLimits returns flags with which nodes take and install snapshots all the time. The seed decides how
 // much log is kept.
 func smallLimits(o Options) []string {
 	trailing := []string{"16KiB", "64KiB", "256KiB"}[o.Seed%3]
-	if o.keepsLongLog() {
-		trailing = "8MiB"
-	}
 	return []string{
 		"--snapshot-log-bytes", "64KiB", "--trailing-log-bytes", trailing,
 		"--tick-interval", "1s", "--log-write-limit", writeLimit.String(),
