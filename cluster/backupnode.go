@@ -10,7 +10,7 @@ import (
 // backupStatus is what a member tells the others for the choice of the backup node. Nodes of format level 9 and below
 // don't send it. Meanwhile two nodes may choose themselves, which does no harm.
 type backupStatus struct {
-	// OldestEntry is the first entry that the member could archive.
+	// OldestEntry is the first entry that the member could archive; 0: it has no schedule.
 	OldestEntry uint64 `json:"oldest_entry"`
 	// Archived is the last entry that it knows to be archived; 0: unknown.
 	Archived uint64 `json:"archived"`
@@ -18,23 +18,22 @@ type backupStatus struct {
 	BackedUp uint64 `json:"backed_up"`
 }
 
-func (g *Group) backupStatus() backupStatus {
-	return backupStatus{
-		OldestEntry: g.OldestEntry(), // first, because it follows Archived
-		Archived:    g.LogHold().Positions().Archived,
-		BackedUp:    g.identity.record().BackedUp,
+func (g *Group) backupStatus() (s backupStatus) {
+	if g.o.HoldForArchiver {
+		s.OldestEntry = g.OldestEntry() // first, because it follows Archived
+		s.Archived = g.LogHold().Positions().Archived
 	}
+	s.BackedUp = g.identity.record().BackedUp
+	return s
 }
 
 // OldestEntry returns the index from which on this node's log has all entries.
 func (g *Group) OldestEntry() uint64 {
-	snapshot := g.snapshots.index()
-	first, _ := g.entries.FirstIndex() // an error of the log ends the process
-	last, _ := g.entries.LastIndex()
-	if first == 0 || last < snapshot { // it has just installed that snapshot
+	if snapshot, superseded := g.snapshots.supersedesLog(); superseded {
 		return snapshot + 1
 	}
-	return first
+	first, _ := g.entries.FirstIndex() // an error of the log ends the process
+	return max(1, first)
 }
 
 // NoteBackup records that this node has made a backup at an index, so that it also makes the next ones.
@@ -45,7 +44,7 @@ func (g *Group) NoteBackup(index uint64) error {
 // backupNode chooses the node that makes backups and archives the log; "" if none can. backups has an element for each
 // of nodes. In this order, it prefers:
 //
-//  1. a node whose log continues the archive without a gap;
+//  1. a node with a schedule whose log continues the archive without a gap;
 //  2. a learner;
 //  3. the node of the newest backup, because each node has its own data files, and a store reuses only identical ones;
 //  4. a follower.

@@ -392,12 +392,8 @@ func (g *Group) Commands(f func(*command.Command)) error {
 // committed and applied here. The first is not index+1 if this node has no entry of that index any
 // more. At most maxBytes are returned, but always one entry if there is one.
 func (g *Group) LogRecords(index uint64, maxBytes int) (first uint64, records [][]byte, err error) {
-	oldest, err := g.entries.FirstIndex()
-	if err != nil || oldest == 0 {
-		return 0, nil, err
-	}
-	applied, _ := g.state.Applied()
-	first = max(index+1, oldest)
+	applied, _ := g.state.Applied() // first, because an install may supersede the log
+	first = max(index+1, g.OldestEntry())
 	for next, bytes := first, 0; next <= applied && bytes < maxBytes; next++ {
 		record, err := g.entries.Record(next)
 		if errors.Is(err, raft.ErrLogNotFound) {

@@ -6,13 +6,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/internal/loghold"
 )
 
 // This file connects package loghold to the group.
 
 // LogHold returns what keeps the log for its readers. It is for the node's own backups.
-func (g *Group) LogHold() *loghold.Hold { return g.snapshots.hold }
+func (g *Group) LogHold() loghold.ForBackups { return g.snapshots.hold }
 
 func (g *Group) newLogHold() *loghold.Hold {
 	return loghold.New(loghold.Options{
@@ -50,8 +51,10 @@ func (g *Group) databaseBytes() (bytes uint64) {
 func (g *Group) spareLogBytes() int64 {
 	const unknown = 1 << 60
 	disk := g.host.o.Admission
-	if g.parts.LogDiskFree != nil {
-		disk.DiskFree = g.parts.LogDiskFree
+	unflushed := g.parts.Unflushed
+	if g.parts.LogDiskFree != nil { // the settings are for the data disk, and so is what the state has yet to write
+		disk = admission.Options{DiskFree: g.parts.LogDiskFree}
+		unflushed = nil
 	}
 	if disk.DiskFree == nil {
 		return unknown
@@ -61,8 +64,8 @@ func (g *Group) spareLogBytes() int64 {
 		return unknown
 	}
 	reserved := disk.Mark(total) / 4 * 5 // a leader hands over somewhat above the mark
-	if g.parts.Unflushed != nil {
-		reserved += g.parts.Unflushed()
+	if unflushed != nil {
+		reserved += unflushed()
 	}
 	return int64(free) - int64(reserved)
 }

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/internal/loghold"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -32,7 +35,7 @@ func TestTheLogIsHeldForAMemberAcrossARestart(t *testing.T) {
 	must(t, err)
 	c.stop("n1")
 	leader = c.start("n1", 0)
-	_, err = leader.LogHold().Truncate(t.Context())
+	_, err = leader.snapshots.hold.Truncate(t.Context())
 	must(t, err)
 
 	follower = c.start("n2", 0)
@@ -73,11 +76,36 @@ func TestTheBackupNodeKeepsItsTurnIfItHasTheLog(t *testing.T) {
 		{"it was elected", "leader", []backupStatus{{1, 50, 40}, {1, 50, 30}}},
 		{"it has installed a snapshot", "follower", []backupStatus{{52, 0, 40}, {1, 50, 0}}},
 		{"no log continues the archive", "leader", []backupStatus{{70, 50, 40}, {60, 50, 0}}},
+		{"it has no schedule", "follower", []backupStatus{{0, 0, 40}, {1, 50, 30}}},
 		{"a new learner lacks the log", "leader", []backupStatus{{1, 50, 40}, {1, 50, 0}, {60, 0, 0}}},
 		{"the archive has reached its log", "learner", []backupStatus{{1, 59, 40}, {1, 50, 0}, {60, 0, 0}}},
 	} {
 		if got := backupNode(nodes[:len(c.backups)], c.backups); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
+		}
+	}
+}
+
+func TestEntriesThatWereNeverCommittedAreNotHeld(t *testing.T) {
+	for what, c := range map[string]struct {
+		snapshotTerm  uint64
+		deleted, want [2]uint64
+	}{
+		"committed entries":          {1, [2]uint64{1, 8}, [2]uint64{1, 12}},
+		"a conflicting end":          {1, [2]uint64{10, 12}, [2]uint64{1, 9}},
+		"a conflict with a snapshot": {2, [2]uint64{1, 8}, [2]uint64{9, 12}},
+	} {
+		d := newDisk(t)
+		d.logs(1, 12, 1, raft.LogCommand)
+		d.snapshot(8, c.snapshotTerm, 8)
+		state, _ := d.guarded()
+		store := &recordingSnapshots{SnapshotStore: d.parts.Snapshots}
+		s := &snapshots{log: state.log, store: store, hold: loghold.New(loghold.Options{})}
+		must(t, leaderLog{Log: s.log, snapshots: s}.DeleteRange(c.deleted[0], c.deleted[1]))
+		first, _ := s.log.FirstIndex()
+		last, _ := s.log.LastIndex()
+		if got := [2]uint64{first, last}; got != c.want {
+			t.Errorf("%s: the log has %v, want %v", what, got, c.want)
 		}
 	}
 }

@@ -50,9 +50,8 @@ func (l leaderLog) DeleteRange(first, last uint64) error {
 	if err != nil {
 		return err
 	}
-	// Only entries that conflict with a leader's are deleted up to the end. And a log that ends before an installed
-	// snapshot is of no use to any reader.
-	if last >= newest || newest < l.snapshots.index() {
+	// Only entries that conflict with a leader's are deleted up to the end. And no reader can use a superseded log.
+	if _, superseded := l.snapshots.supersedesLog(); last >= newest || superseded {
 		return l.Log.DeleteRange(first, last)
 	}
 	l.snapshots.hold.Allow(last)

@@ -118,6 +118,23 @@ func (s *snapshots) index() uint64 {
 	return newest.Index
 }
 
+// supersedesLog returns the index of the newest snapshot, and whether the log doesn't lead up to it. That is so after an
+// install, when the log ends earlier or has entries that were never committed.
+func (s *snapshots) supersedesLog() (index uint64, superseded bool) {
+	newest, err := newestSnapshot(s.store)
+	if err != nil || newest == nil {
+		return 0, false
+	}
+	last, _ := s.log.LastIndex() // an error of the log ends the process
+	return newest.Index, last < newest.Index || conflicts(s.log, newest)
+}
+
+// conflicts reports whether a log has an entry of another term at a snapshot's index.
+func conflicts(log raft.LogStore, snapshot *raft.SnapshotMeta) bool {
+	var entry raft.Log
+	return log.GetLog(snapshot.Index, &entry) == nil && entry.Term != snapshot.Term
+}
+
 // newestSnapshot returns the newest snapshot, or nil if there is none.
 func newestSnapshot(store raft.SnapshotStore) (*raft.SnapshotMeta, error) {
 	list, err := store.List()
@@ -223,8 +240,7 @@ func (s *guardedState) countInstall() {
 	if err != nil || newest == nil {
 		return
 	}
-	var entry raft.Log
-	conflict := s.log.GetLog(newest.Index, &entry) == nil && entry.Term != newest.Term
+	conflict := conflicts(s.log, newest)
 	applied, _ := s.Applied()
 	s.mu.Lock()
 	defer s.mu.Unlock()

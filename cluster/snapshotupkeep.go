@@ -92,7 +92,7 @@ func (s *snapshots) takeWithoutRaft() (index uint64, err error) {
 // is missing.
 func (g *Group) truncateIfDiskLow() error {
 	disk := g.host.o.Admission
-	if disk.DiskFree == nil {
+	if disk.DiskFree == nil || g.parts.LogDiskFree != nil { // a log on another disk frees nothing
 		return nil
 	}
 	left, total, err := disk.DiskFree() // the gate may have no reading yet

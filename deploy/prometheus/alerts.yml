@@ -766,6 +766,7 @@ groups:
         # Entries were dropped before they were archived, and `snipctl doctor` names them. Make the store reachable.
         # The schedule then makes a backup at once, which ends this alert.
         expr: snipdb_backup_log_gap_entries > 0
+        for: 1m
         labels:
           severity: critical
         annotations:

@@ -938,7 +938,7 @@ tests:
       - {series: 'snipdb_backup_log_gap_entries{instance="a",job="snipdb",cluster="c"}', values: '0x20 7x20 0x40'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 7m
+        eval_time: 9m
         exp_samples:
           - {labels: '{alertname="SnipdbBackupLogGap"}', value: 1}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

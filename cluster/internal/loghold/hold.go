@@ -25,6 +25,10 @@ import (
 const (
 	// minLimit is the limit for a database that is smaller. Beyond the database's size, a copy costs less than the log.
 	minLimit = 1 << 30
+	// maxEntries limits the log too, because each entry takes 20 bytes of memory.
+	maxEntries = 4 << 20
+	// A log that exceeds its limit loses one of so many parts, because each truncation copies that memory.
+	parts = 16
 	// recheckInterval is how often the readers and the disk are checked while entries are held.
 	recheckInterval = time.Second
 	// warnInterval is how often the log says that the limit is reached.
@@ -70,6 +74,13 @@ type Hold struct {
 	archived uint64
 	pins     map[*pin]bool
 	warned   time.Time
+}
+
+// ForBackups is what backups need of a Hold.
+type ForBackups interface {
+	Pin(index uint64) (unpin func())
+	NoteArchived(index uint64)
+	Positions() Positions
 }
 
 // pin keeps the log from an index on.
@@ -161,14 +172,15 @@ func (h *Hold) Truncate(ctx context.Context) (held bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	needed = max(needed, first)
 	keepFrom := min(obsolete+1, last) // a follower's log may have lost its end since
 	if needed < keepFrom {
 		limit := h.limit()
-		withinLimit := last + 1 - min(last, h.o.Log.EntriesIn(limit))
-		keepFrom = min(keepFrom, max(needed, withinLimit))
-		if keepFrom > max(needed, first) {
+		if fit := min(h.o.Log.EntriesIn(limit), maxEntries); last+1-needed > fit {
 			h.warn(reader, limit)
+			needed = last + 1 - (fit - fit/parts)
 		}
+		keepFrom = min(keepFrom, needed)
 	}
 	if keepFrom > first {
 		err = h.o.Log.DeleteRange(first, keepFrom-1)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,11 +75,12 @@ func TestTheLogIsTruncatedUpToItsSlowestReader(t *testing.T) {
 func TestTheHoldGivesWayAtItsLimit(t *testing.T) {
 	h := newHold(t, Options{ForArchiver: true})
 	h.o.DatabaseBytes = func() uint64 { return 150 * entryBytes }
-	wantFirst(t, h, "the database's size", 51)
+	wantFirst(t, h, "the database's size", 60) // 150 entries less a sixteenth
+	wantFirst(t, h, "below the limit", 60)
 	h.o.DatabaseBytes = func() uint64 { return 0 }
-	wantFirst(t, h, "a small database", 73)
-	h.o.SpareBytes = func() int64 { return 12 * entryBytes }
-	wantFirst(t, h, "a disk with room for 140 entries", 131)
+	wantFirst(t, h, "a small database", 81)
+	h.o.SpareBytes = func() int64 { return 20 * entryBytes }
+	wantFirst(t, h, "a disk with room for 140 entries", 135)
 	h.o.SpareBytes = func() int64 { return -1 << 40 }
 	wantFirst(t, h, "a low disk", 191)
 }
@@ -87,7 +89,9 @@ func TestPinsEnd(t *testing.T) {
 	h := newHold(t, Options{})
 	synctest.Test(t, func(t *testing.T) {
 		unpin := h.Pin(20)
-		snapshot := h.Sending(40, io.NopCloser(nil))
+		_ = h.Sending(10, io.NopCloser(nil)).Close() // to a dead follower
+		snapshot := h.Sending(40, io.NopCloser(strings.NewReader("state")))
+		_, _ = io.ReadAll(snapshot)
 		wantFirst(t, h, "a backup", 20)
 		if got := h.Positions().Pinned; got != 20 {
 			t.Errorf("the other members keep their logs from %d", got)

@@ -2,6 +2,7 @@ package loghold
 
 import (
 	"io"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,6 +16,7 @@ type sentSnapshot struct {
 	hold  *Hold
 	pin   *pin
 	begun time.Time
+	read  atomic.Bool
 }
 
 // Sending wraps the reader of a snapshot, and keeps the log from the snapshot's index until some time after it is
@@ -24,14 +26,22 @@ func (h *Hold) Sending(index uint64, snapshot io.ReadCloser) io.ReadCloser {
 	sent := &sentSnapshot{ReadCloser: snapshot, hold: h, pin: &pin{index: index}, begun: time.Now()}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.removeExpiredPins() // a leader tries a dead follower again and again
+	h.removeExpiredPins() // transfers may fail again and again between two truncations
 	h.pins[sent.pin] = true
 	return sent
+}
+
+func (s *sentSnapshot) Read(p []byte) (int, error) {
+	s.read.Store(true)
+	return s.ReadCloser.Read(p)
 }
 
 func (s *sentSnapshot) Close() error {
 	s.hold.mu.Lock()
 	s.pin.until = time.Now().Add(max(catchUpTime, time.Since(s.begun)))
+	if !s.read.Load() { // the follower is down
+		delete(s.hold.pins, s.pin)
+	}
 	s.hold.mu.Unlock()
 	return s.ReadCloser.Close()
 }

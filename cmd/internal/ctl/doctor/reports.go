@@ -46,7 +46,7 @@ var rules = map[string]rule{
 	},
 	probe.BackupLog: {
 		verdict: Fail,
-		fine:    "it is known to lack nothing since the newest backup",
+		fine:    "no entry is known to be missing since the newest backup",
 		advice: "A new backup makes all later points in time restorable. The schedule makes one as soon as it reaches " +
 			"the store. If this lasts, run `snipctl backup create`.",
 	},

@@ -3,8 +3,11 @@ package backups
 import (
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // The archive has a gap if entries after the newest backup were dropped before they were archived: at the limit of the
@@ -57,10 +60,10 @@ func (b *Runner) archivedIndex() uint64 { return b.group.LogHold().Positions().A
 
 // FindGap returns an error only if this shard's archive in the store of the schedule has a gap. Only the archiver looks.
 func (b *Runner) FindGap(ctx context.Context) error {
-	if b.coverage.Load() == nil {
+	oldest := b.group.OldestEntry()
+	if status, err := b.group.Status(ctx); err != nil || status.BackupNode != b.node {
 		return nil
 	}
-	oldest := b.group.OldestEntry()
 	_, c, err := readNewest(ctx, b.schedule.To, b.fsm.ClusterID())
 	c = c.continuedFrom(oldest)
 	if err != nil {
@@ -71,4 +74,36 @@ func (b *Runner) FindGap(ctx context.Context) error {
 	}
 	return fmt.Errorf("the archived log has a gap: it lacks the entries %d to %d, so no later write can be restored",
 		c.last+1, c.resumes-1)
+}
+
+// repairGap starts a backup if the archive has a gap after the newest one, or is about to get one.
+func (s *scheduler) repairGap(backups []backup.Entry) {
+	if len(backups) == 0 {
+		return
+	}
+	_, c := withLog(backups[0], s.archived)
+	c = c.continuedFrom(s.tasks.group.OldestEntry())
+	s.tasks.coverage.Store(&c)
+	switch {
+	case c.missing() == 0:
+	case c.resumes > s.repaired: // a gap that no backup was started for
+		if s.backUp(0) {
+			s.repaired, _ = s.tasks.fsm.Applied()
+		}
+	default:
+		s.backUp(repairRetry)
+	}
+}
+
+// awaitsMember reports whether the archiver, if it would skip entries, should wait for a member that may have them.
+// Once they are skipped, all members drop them.
+func (s *scheduler) awaitsMember(status *wire.Status, skips bool) bool {
+	if !skips || !slices.ContainsFunc(status.Nodes, func(n wire.NodeStatus) bool { return !n.Reachable }) {
+		s.waitingSince = time.Time{}
+		return false
+	}
+	if s.waitingSince.IsZero() {
+		s.waitingSince = time.Now()
+	}
+	return time.Since(s.waitingSince) < memberWait
 }

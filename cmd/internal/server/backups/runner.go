@@ -2,7 +2,7 @@
 // store, and package offline restores from one.
 //
 //   - runner.go has the tasks that clients request and see: create, list, verify and prune.
-//   - schedule.go archives the log, and starts a backup when one is due. gap.go finds gaps in the archive.
+//   - schedule.go starts a backup when one is due, archive.go archives the log, and gap.go finds and repairs its gaps.
 //   - coordinator.go backs up all shards together, through the jobs on other nodes that jobs.go starts and serves.
 //     pins.go keeps their logs meanwhile.
 //   - shards.go has what a shard's backup needs so that all shards can be restored to one point in time, and

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync/atomic"
 	"time"
 
@@ -59,6 +58,10 @@ func (s *Schedule) Validate() error {
 const (
 	// roundLimit is how long one round of the schedule may take, not counting the backup that it starts.
 	roundLimit = 5 * time.Minute
+	// archiveLimit is how much of that time it may spend on a backlog of the log.
+	archiveLimit = roundLimit * 4 / 5
+	// memberWait is how long the archiver waits for a silent member before it skips entries.
+	memberWait = time.Minute
 	// backupRetry is how long the schedule waits before it retries a failed backup.
 	backupRetry = 5 * time.Minute
 	// repairRetry takes its place while the archive has a gap.
@@ -86,6 +89,8 @@ type scheduler struct {
 	tried  time.Time // when this node last started a backup
 	// repaired is the applied index at which it last started one for a new gap.
 	repaired uint64
+	// waitingSince is when awaitsMember began to wait; zero: it doesn't.
+	waitingSince time.Time
 	// checked is when this node last looked for backups that can't be restored with all shards.
 	checked time.Time
 	// backupFailed is true if this node's last scheduled backup has failed, and its shard has no newer one.
@@ -108,8 +113,7 @@ func (s *scheduler) run() {
 		err := s.round()
 		s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
 		if err != nil && s.tasks.ctx.Err() == nil {
-			s.archived = nil      // a write that has failed may still have reached the store
-			s.tried = time.Time{} // a backup that has failed for the same reason is repeated once the store is back
+			s.archived = nil // a write that has failed may still have reached the store
 			// The alert on the age of the newest backup can't fire before there is one, so count a failure instead.
 			if s.newest == "" {
 				s.tasks.failures.Inc()
@@ -131,20 +135,24 @@ func (s *scheduler) round() error {
 	cluster := s.tasks.fsm.ClusterID()
 	backups, err := s.readStore(ctx, cluster)
 	if err != nil {
+		s.tried = time.Time{} // a backup that has failed for the same reason is repeated once the store is back
 		return err
 	}
-	if s.tasks.group.OldestEntry() > s.lastPart().Last+1 {
+	skips := len(s.archived) > 0 && s.tasks.group.OldestEntry() > s.lastPart().Last+1
+	if skips {
 		// The members may only now have learned where the archive ends, and another may still have the entries.
-		if _, chosen, err := s.takeTurn(ctx); err != nil || !chosen {
+		status, chosen, err = s.takeTurn(ctx)
+		if err != nil || !chosen {
 			return err
 		}
 	}
 	s.repairGap(backups) // first, because archiving a backlog takes long
-	if err := s.archive(ctx, cluster); err != nil {
+	if s.awaitsMember(status, skips) {
+		return nil
+	}
+	if err := s.archiveForAWhile(ctx, cluster, status.Term); err != nil {
 		return err
 	}
-	// The entries of earlier terms are archived, with their leaders' clock offsets.
-	maps.DeleteFunc(s.ahead, func(term uint64, _ int64) bool { return term < status.Term })
 	if len(backups) == 0 {
 		s.backUp(backupRetry)
 		return nil
@@ -180,6 +188,7 @@ func (s *scheduler) takeTurn(ctx context.Context) (status *wire.Status, chosen b
 		return status, true, nil
 	}
 	s.archived = nil // another node continues the archive, so the cache would be stale
+	s.waitingSince = time.Time{}
 	s.tasks.coverage.Store(nil)
 	s.tasks.idle.Set(0)
 	s.backupFailed.Store(false)
@@ -211,36 +220,6 @@ func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []ba
 	return backups, err
 }
 
-// repairGap starts a backup if the archive has a gap after the newest one, or is about to get one.
-func (s *scheduler) repairGap(backups []backup.Entry) {
-	if len(backups) == 0 {
-		return
-	}
-	_, c := withLog(backups[0], s.archived)
-	c = c.continuedFrom(s.tasks.group.OldestEntry())
-	s.tasks.coverage.Store(&c)
-	switch {
-	case c.missing() == 0:
-	case c.resumes > s.repaired: // a gap that no backup was started for
-		if s.backUp(0) {
-			s.repaired, _ = s.tasks.fsm.Applied()
-		}
-	default:
-		s.backUp(repairRetry)
-	}
-}
-
-// lastPart returns the part with which the archive ends.
-func (s *scheduler) lastPart() backup.Part {
-	last := backup.Part{Clock: time.UnixMilli(0)}
-	for _, p := range s.archived {
-		if p.Last > last.Last {
-			last = p
-		}
-	}
-	return last
-}
-
 // coordinates reports whether this node's schedule backs up the whole cluster. The schedules of the other shards
 // archive their logs, and back up their own shard only if it can't wait: if it has no backup yet, if its log has a gap,
 // or if the default shard has missed a turn.
@@ -252,71 +231,6 @@ func (s *scheduler) maxAge() time.Duration {
 		return s.Every
 	}
 	return 2 * s.Every
-}
-
-// recordLeaderClock records how far the leader's clock, which dates the log entries, is ahead of the cluster's.
-func (s *scheduler) recordLeaderClock(status *wire.Status) {
-	ahead := s.tasks.compareClocks(status)
-	if s.tasks.shards.Several() && ahead.Abs() < shards.ClockSkew {
-		// The timestamps of all shards' logs are causally consistent. Correcting those of one shard would break that.
-		ahead = 0
-	}
-	s.ahead[status.Term] = ahead.Milliseconds()
-}
-
-// appliedUntil returns a point in time such that this node has applied every write that was acknowledged before it.
-func (s *scheduler) appliedUntil(ctx context.Context) (time.Time, error) {
-	if s.tasks.shards.Several() {
-		return s.tasks.appliedUntilInLog(ctx, s.ahead)
-	}
-	clock := s.tasks.now()
-	return clock, s.tasks.catchUp(ctx)
-}
-
-// archive stores what was applied since the last archived entry.
-func (s *scheduler) archive(ctx context.Context, cluster string) error {
-	last := s.lastPart()
-	clock, err := s.appliedUntil(ctx)
-	if err != nil {
-		// This node may lack acknowledged writes, for example without a leader. It archives the entries that it has,
-		// but doesn't claim that the archive is complete up to a later time.
-		clock = last.Clock
-	}
-	applied, _ := s.tasks.fsm.Applied()
-	for last.Last < applied {
-		first, records, err := s.tasks.group.LogRecords(last.Last, segmentBytes)
-		if err != nil || len(records) == 0 {
-			return err
-		}
-		segment := &backup.Segment{First: first, Records: records, Clock: clock, Ahead: s.ahead}
-		if segment.Last() < applied {
-			segment.Clock = last.Clock // only the last segment completes the archive up to clock
-		}
-		segment.Skipped = first - last.Last - 1
-		// A new archive begins wherever the node's log does, which is no reason for a warning.
-		if segment.Skipped > 0 && last.Last > 0 {
-			s.tasks.log.Warn("the archive of the log has a gap: entries were dropped before they were archived; "+
-				"no point in time can be restored from the gap until the next backup",
-				"after", last.Last, "before", first)
-		}
-		// The segment carries its last state hash, with which a restore checks its replay of the log.
-		_, points := s.tasks.fsm.StateHash()
-		for _, p := range points {
-			if p.Index >= first && p.Index <= segment.Last() {
-				segment.HashIndex = p.Index
-				segment.StateHash = p.Sum.String()
-			}
-		}
-		last, err = s.store.AppendLog(ctx, cluster, segment)
-		if err != nil {
-			return err
-		}
-		s.archived = append(s.archived, last)
-		if s.ofSchedule {
-			s.tasks.group.LogHold().NoteArchived(last.Last)
-		}
-	}
-	return nil
 }
 
 // backUp starts a backup, and prunes the store after it. It does nothing within a pause after the last start.

@@ -137,8 +137,14 @@ func (d *Dir) Close() error {
 // Free returns the free bytes for unprivileged users, and the total bytes, of the file system that has the state.
 func (d *Dir) Free() (free, total uint64, err error) { return d.freeAt(d.State()) }
 
-// LogFree is like Free for the disk of the Raft log, which may be another.
-func (d *Dir) LogFree() (free, total uint64, err error) { return d.freeAt(d.Log()) }
+// SeparateLogDisk returns a function like Free for the disk of the Raft log, or nil if that is the disk of the state.
+func (d *Dir) SeparateLogDisk() func() (free, total uint64, err error) {
+	var log, state unix.Stat_t
+	if unix.Stat(d.Log(), &log) != nil || unix.Stat(d.State(), &state) != nil || log.Dev == state.Dev {
+		return nil
+	}
+	return func() (free, total uint64, err error) { return d.freeAt(d.Log()) }
+}
 
 func (d *Dir) freeAt(folder string) (free, total uint64, err error) {
 	var stat unix.Statfs_t

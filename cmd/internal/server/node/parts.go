@@ -86,7 +86,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		VerifyState:  s.verifyState,
 		Pressure:     s.writePressure,
 		Unflushed:    s.store.Unflushed,
-		LogDiskFree:  s.dir.LogFree,
+		LogDiskFree:  s.dir.SeparateLogDisk(),
 		Storage:      s.storageStatus,
 		Embedders:    s.describeEmbedders(),
 

@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -187,7 +188,7 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 			continue
 		}
 		err = fmt.Errorf("all nodes are purged, but the backups in %s can't be listed: %w", store.URL, err)
-		if urls[url] {
+		if urls[url] || errors.Is(err, backup.ErrDamaged) {
 			errs = append(errs, err)
 		} else { // a purge doesn't depend on the store of the schedule
 			c.update(func(p *wire.Purge) { p.Warnings = append(p.Warnings, err.Error()) })
