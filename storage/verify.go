@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -226,69 +224,6 @@ func (r *verifier) listing() error {
 	})
 }
 
-// snippets reads the meta rows with their texts and vectors, and counts texts and vectors
-// that belong to no snippet.
-func (r *verifier) snippets() error {
-	var texts, vectors int64
-	err := r.each(cfSnippetMeta, func(key, value []byte) error {
-		sum := r.count(cfSnippetMeta, key, value)
-		owner, suffix, ok := snippet.CutOwner(key[min(len(key), 4):])
-		if !ok || len(suffix) != 12 {
-			r.problem("a snippet's key %x is no such key", key)
-			return nil
-		}
-		problem := func(format string, args ...any) {
-			where, _ := DescribeKey(familyName(cfSnippetMeta), key)
-			r.problem("%s: %s", where, fmt.Sprintf(format, args...))
-		}
-		coll := binary.BigEndian.Uint32(key)
-		c := r.collection(coll)
-		c.metas = c.metas.Add(sum)
-		m, err := decodeSnippetMeta(value)
-		if err != nil {
-			problem("%v", err)
-			return nil
-		}
-		row, err := r.past(cfText, appendTextKey(r.key(), coll, m.Number))
-		if err != nil {
-			return err
-		}
-		if text := cutText(row).content; text == nil || xxhash.Sum64(text) != m.TextDigest {
-			problem("the text (%d bytes, there %v) is not the one that was written", len(text), row != nil)
-		}
-		if row != nil {
-			texts++
-		}
-		if err := r.row(len(row)); err != nil || !m.Embedded {
-			return err
-		}
-		vector, err := r.past(cfVectors, appendVectorKey(r.key(), coll, owner, m.Number))
-		if err != nil {
-			return err
-		}
-		if vector == nil || xxhash.Sum64(vector) != m.VectorDigest {
-			problem("the vector (%d bytes, there %v) is not the one that was written", len(vector), vector != nil)
-		}
-		if vector != nil {
-			vectors++
-		}
-		return r.row(len(vector))
-	})
-	if err != nil {
-		return err
-	}
-	if n, err := r.countRows(cfText); err != nil {
-		return err
-	} else if n > texts {
-		r.problem("%d texts belong to no snippet", n-texts)
-	}
-	n, err := r.countRows(cfVectors)
-	if n > vectors {
-		r.problem("%d vectors belong to no snippet that has one", n-vectors)
-	}
-	return err
-}
-
 // words compares the text index of each collection with the texts. A damaged index is rebuilt,
 // unless the database is read-only.
 func (r *verifier) words() error {
@@ -318,14 +253,6 @@ func (r *verifier) past(cf int, key []byte) ([]byte, error) {
 		return nil, fmt.Errorf("storage: read %s: %w", familyName(cf), err)
 	}
 	return value, nil
-}
-
-// countRows counts the rows of a family.
-func (r *verifier) countRows(cf int) (n int64, err error) {
-	for range r.rows(r.ctx, cf, nil, nil, scanPast|scanKeysOnly, &err) {
-		n++
-	}
-	return n, err
 }
 
 func (r *verifier) compareSums() {

@@ -51,6 +51,16 @@ type damage struct {
 // cf returns RocksDB's number of a column family.
 func (w *damage) cf(cf int) uint32 { return w.db.n.families[cf].id }
 
+// swap exchanges the values of two rows.
+func (w *damage) swap(t *testing.T, cf int, keys ...[]byte) {
+	t.Helper()
+	for i, key := range keys {
+		row, err := w.db.n.get(cf, nil, key, nil)
+		must(t, err)
+		w.put(w.cf(cf), keys[1-i], row)
+	}
+}
+
 // TestVerifyFindsDamage changes rows without updating the hash.
 func TestVerifyFindsDamage(t *testing.T) {
 	for _, row := range []struct {
@@ -61,16 +71,34 @@ func TestVerifyFindsDamage(t *testing.T) {
 		{"nothing", func(*damage) {}, ""},
 		{"a text", func(w *damage) {
 			w.put(w.cf(cfText), appendTextKey(nil, w.c.ID, 1), appendText(nil, w.d.ID, 1, "d snippet 2"))
-		}, "the text"},
+		}, "the text ("},
 		{"a vector", func(w *damage) {
 			w.put(w.cf(cfVectors), appendVectorKey(nil, w.c.ID, w.d.Owner, 1), testVector(4, 7))
 		}, "the vector"},
 		{"a lost text", func(w *damage) {
 			w.delete(w.cf(cfText), appendTextKey(nil, w.c.ID, 0))
-		}, "the text"},
+		}, "the text ("},
 		{"a lost vector", func(w *damage) {
 			w.delete(w.cf(cfVectors), appendVectorKey(nil, w.c.ID, w.d.Owner, 2))
 		}, "the vector"},
+		{"two texts that have swapped places", func(w *damage) {
+			w.swap(t, cfText, appendTextKey(nil, w.c.ID, 0), appendTextKey(nil, w.c.ID, 1))
+		}, "the text ("},
+		{"two vectors that have swapped places", func(w *damage) {
+			w.swap(t, cfVectors, appendVectorKey(nil, w.c.ID, w.d.Owner, 0), appendVectorKey(nil, w.c.ID, w.d.Owner, 1))
+		}, "the vector ("},
+		{"a malformed text", func(w *damage) {
+			w.put(w.cf(cfText), appendTextKey(nil, w.c.ID, 1), []byte{0xff})
+		}, "the text (0 bytes, there true)"},
+		{"an empty vector", func(w *damage) {
+			w.put(w.cf(cfVectors), appendVectorKey(nil, w.c.ID, w.d.Owner, 1), nil)
+		}, "the vector (0 bytes"},
+		{"a vector of a snippet that has none", func(w *damage) {
+			w.put(w.cf(cfVectors), appendVectorKey(nil, w.c.ID+1, snippet.Owner{}, 0), testVector(4, 7))
+		}, "1 vectors belong to no snippet that has one"},
+		{"a malformed snippet", func(w *damage) {
+			w.put(w.cf(cfSnippetMeta), appendSnippetKey(nil, w.c.ID, w.d, 1), []byte{0xff})
+		}, ErrCorrupt.Error()},
 		{"a text of no snippet", func(w *damage) {
 			w.put(w.cf(cfText), appendTextKey(nil, w.c.ID, 9), []byte("x"))
 		}, "1 texts belong to no snippet"},
@@ -123,6 +151,34 @@ func TestVerifyFindsDamage(t *testing.T) {
 				t.Errorf("%+v; want %q", r, row.says)
 			}
 		})
+	}
+}
+
+// Looking up each snippet's rows is most of the cost of a check, so an intact family must do without it.
+func TestVerifyLooksUpRowsOnlyToNameDamage(t *testing.T) {
+	db, c, d := hashedDB(t)
+	for cf, key := range map[int][]byte{
+		cfText:    appendTextKey(nil, c.ID, 1),
+		cfVectors: appendVectorKey(nil, c.ID, d.Owner, 1),
+	} {
+		rowsRead := func() int64 {
+			v, err := db.View()
+			must(t, err)
+			defer v.Close()
+			s, err := v.begin()
+			must(t, err)
+			defer s.end()
+			r := &verifier{session: s, ctx: t.Context(), colls: map[uint32]*verifiedCollection{}}
+			must(t, r.snippets())
+			return r.out.Rows
+		}
+		intact := rowsRead()
+		w := &damage{rep: newRep(nil), db: db}
+		w.put(w.cf(cf), key, appendText(nil, d.ID, 1, "other content"))
+		must(t, db.n.writeRep(w.bytes()))
+		if damaged := rowsRead(); intact >= damaged {
+			t.Errorf("%s: %d rows were read while it was intact, and %d after damage", familyName(cf), intact, damaged)
+		}
 	}
 }
 

@@ -1,0 +1,153 @@
+package storage
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// contentFamily is a column family whose rows have their digests in the snippets' meta rows.
+type contentFamily struct {
+	cf   int
+	noun string
+	// strays describes the rows that no snippet refers to.
+	strays string
+	// locate appends the key of a snippet's row to buf. The key is nil if the snippet has no such row.
+	locate func(buf []byte, s *verifiedSnippet) (key []byte, digest uint64)
+	// content returns the part of a row that the digest covers, or nil if the row is missing or malformed.
+	content func(row []byte) []byte
+}
+
+var contentFamilies = [...]contentFamily{
+	{
+		cf:     cfText,
+		noun:   "text",
+		strays: "texts belong to no snippet",
+		locate: func(buf []byte, s *verifiedSnippet) ([]byte, uint64) {
+			return appendTextKey(buf, s.coll, s.meta.Number), s.meta.TextDigest
+		},
+		content: func(row []byte) []byte { return cutText(row).content },
+	},
+	{
+		cf:     cfVectors,
+		noun:   "vector",
+		strays: "vectors belong to no snippet that has one",
+		locate: func(buf []byte, s *verifiedSnippet) ([]byte, uint64) {
+			if !s.meta.Embedded {
+				return nil, 0
+			}
+			return appendVectorKey(buf, s.coll, s.owner, s.meta.Number), s.meta.VectorDigest
+		},
+		content: func(row []byte) []byte { return row },
+	},
+}
+
+// verifiedSnippet is a decoded meta row.
+type verifiedSnippet struct {
+	coll  uint32
+	owner snippet.Owner
+	meta  *SnippetMeta
+}
+
+func decodeVerifiedSnippet(key, value []byte) (*verifiedSnippet, error) {
+	owner, suffix, ok := snippet.CutOwner(key[min(len(key), 4):])
+	if !ok || len(suffix) != 12 {
+		return nil, fmt.Errorf("a snippet's key %x is no such key", key)
+	}
+	meta, err := decodeSnippetMeta(value)
+	if err != nil {
+		where, _ := DescribeKey(familyName(cfSnippetMeta), key)
+		return nil, fmt.Errorf("%s: %w", where, err)
+	}
+	return &verifiedSnippet{coll: binary.BigEndian.Uint32(key), owner: owner, meta: meta}, nil
+}
+
+// snippets compares the texts and vectors with their digests in the meta rows. The three families are sorted
+// differently, so it scans each once and compares sums. Looking rows up would decompress a block for every snippet.
+func (r *verifier) snippets() error {
+	var expected [len(contentFamilies)]snippet.Sum
+	err := r.each(cfSnippetMeta, func(key, value []byte) error {
+		sum := r.count(cfSnippetMeta, key, value)
+		s, err := decodeVerifiedSnippet(key, value)
+		if err != nil {
+			r.problem("%v", err)
+			return nil
+		}
+		c := r.collection(s.coll)
+		c.metas = c.metas.Add(sum)
+		for i, f := range contentFamilies {
+			if key, digest := f.locate(r.key(), s); key != nil {
+				expected[i] = expected[i].Add(r.digestSum(f.cf, key, digest))
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for i, f := range contentFamilies {
+		if err := r.contents(f, expected[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// digestSum hashes a digest together with its row's key, so that rows which have swapped places change the total.
+func (r *verifier) digestSum(cf int, key []byte, digest uint64) snippet.Sum {
+	var value [8]byte
+	binary.BigEndian.PutUint64(value[:], digest)
+	return rowSum(&r.hasher, cf, key, value[:])
+}
+
+// contents scans a family. Only if its sum isn't the expected one does it search for the rows that differ.
+func (r *verifier) contents(f contentFamily, expected snippet.Sum) error {
+	var found snippet.Sum
+	var rows int64
+	malformed := false // such a row would have the digest of an empty one
+	err := r.each(f.cf, func(key, row []byte) error {
+		rows++
+		content := f.content(row)
+		malformed = malformed || content == nil
+		found = found.Add(r.digestSum(f.cf, key, xxhash.Sum64(content)))
+		return nil
+	})
+	if err != nil || found == expected && !malformed {
+		return err
+	}
+	return r.nameDamage(f, rows)
+}
+
+// nameDamage looks up each snippet's row in a family of so many rows. It reports those that are wrong or left over.
+func (r *verifier) nameDamage(f contentFamily, rows int64) error {
+	err := r.each(cfSnippetMeta, func(metaKey, value []byte) error {
+		s, _ := decodeVerifiedSnippet(metaKey, value)
+		if s == nil { // the first scan has reported it
+			return nil
+		}
+		key, digest := f.locate(r.key(), s)
+		if key == nil {
+			return nil
+		}
+		row, err := r.past(f.cf, key)
+		if err != nil {
+			return err
+		}
+		if content := f.content(row); content == nil || xxhash.Sum64(content) != digest {
+			where, _ := DescribeKey(familyName(cfSnippetMeta), metaKey)
+			r.problem("%s: the %s (%d bytes, there %v) is not the one that was written",
+				where, f.noun, len(content), row != nil)
+		}
+		if row != nil {
+			rows--
+		}
+		return r.row(len(row))
+	})
+	if err == nil && rows > 0 {
+		r.problem("%d %s", rows, f.strays)
+	}
+	return err
+}
