@@ -15,6 +15,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
@@ -77,7 +78,7 @@ var azureDomains = map[string]bool{
 	"blob.core.cloudapi.de":       true,
 }
 
-func openAzure(_ context.Context, name string, query url.Values) (bucket, error) {
+func openAzure(_ context.Context, name string, query url.Values, stall time.Duration) (provider, error) {
 	a := azureAccount{
 		name:       os.Getenv("AZURE_STORAGE_ACCOUNT"),
 		key:        os.Getenv("AZURE_STORAGE_KEY"),
@@ -110,7 +111,7 @@ func openAzure(_ context.Context, name string, query url.Values) (bucket, error)
 	for parameter := range query { // take has removed the known ones
 		return nil, fmt.Errorf("unknown parameter %q", parameter)
 	}
-	client, err := a.open(account, name)
+	client, err := a.open(account, name, stall)
 	if err != nil {
 		return nil, err
 	}
@@ -119,9 +120,10 @@ func openAzure(_ context.Context, name string, query url.Values) (bucket, error)
 
 // open uses the first credentials that are set: shared key, SAS token, connection string, or the identity of the
 // machine or user.
-func (a azureAccount) open(account, name string) (*blockblob.Client, error) {
+func (a azureAccount) open(account, name string, stall time.Duration) (*blockblob.Client, error) {
 	options := &blockblob.ClientOptions{}
 	options.PerCallPolicies = []policy.Policy{azureRouter{}}
+	options.Transport = watchdog{http.DefaultClient.Do, stall}
 	hasSharedKey := a.name != "" && a.key != ""
 	if !hasSharedKey && a.sasToken == "" && a.connection != "" {
 		return blockblob.NewClientFromConnectionString(a.connection, name, "", options)
@@ -206,17 +208,24 @@ func (b azureBucket) list(ctx context.Context, prefix string) ([]object, error) 
 	}
 }
 
-// open returns a reader that resumes at its offset after an error.
-func (b azureBucket) open(ctx context.Context, key string) (io.ReadCloser, error) {
+func (b azureBucket) open(ctx context.Context, key string, offset int64) (io.ReadCloser, error) {
 	ctx = azureTarget{key: key}.in(ctx)
-	got, err := b.client.DownloadStream(ctx, nil)
+	got, err := b.client.DownloadStream(ctx, &blob.DownloadStreamOptions{Range: blob.HTTPRange{Offset: offset}})
 	if azureNotFound(err) {
 		return nil, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return got.NewRetryReader(ctx, nil), nil
+	if got.ContentRange == nil { // the whole object
+		return skip(got.Body, offset)
+	}
+	return got.Body, nil
+}
+
+func (b azureBucket) transient(err error) bool {
+	response, ok := errors.AsType[*azcore.ResponseError](err)
+	return ok && transientStatus(response.StatusCode)
 }
 
 // azureNotFound reports whether an error means that the object doesn't exist.
@@ -225,9 +234,9 @@ func azureNotFound(err error) bool {
 	return errors.As(err, &response) && response.StatusCode == http.StatusNotFound
 }
 
-func (b azureBucket) put(ctx context.Context, key string, r io.Reader) error {
+func (b azureBucket) put(ctx context.Context, key string, from source) error {
 	content := contentType
-	_, err := b.client.UploadStream(azureTarget{key: key}.in(ctx), r, &blockblob.UploadStreamOptions{
+	_, err := b.client.UploadStream(azureTarget{key: key}.in(ctx), from(), &blockblob.UploadStreamOptions{
 		BlockSize:   8 << 20, // at 50,000 blocks, enough for 400 GB
 		Concurrency: 2,
 		HTTPHeaders: &blob.HTTPHeaders{BlobContentType: &content},

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,16 +26,23 @@ const (
 type bucket interface {
 	// list returns all objects whose key begins with the prefix, which ends in a slash, sorted by key.
 	list(ctx context.Context, prefix string) ([]object, error)
-	// open returns fs.ErrNotExist if there is no such object.
-	open(ctx context.Context, key string) (io.ReadCloser, error)
+	// open reads an object from an offset on. It returns fs.ErrNotExist if there is no such object.
+	open(ctx context.Context, key string, offset int64) (io.ReadCloser, error)
 	// put creates or replaces an object as a whole. It is durable when put returns.
-	put(ctx context.Context, key string, r io.Reader) error
+	put(ctx context.Context, key string, from source) error
 	// remove ignores an object that isn't there.
 	remove(ctx context.Context, key string) error
 	// uploads returns the unfinished uploads, interrupted or still running, that list doesn't show.
 	uploads(ctx context.Context, prefix string) ([]upload, error)
 	// abort removes an upload. If it is running, put fails.
 	abort(ctx context.Context, u upload) error
+}
+
+// source returns the content of an object from its beginning, for each attempt to upload it.
+type source func() io.Reader
+
+func sourceOf(content []byte) source {
+	return func() io.Reader { return bytes.NewReader(content) }
 }
 
 type object struct {
@@ -49,8 +57,9 @@ type upload struct {
 	started time.Time
 }
 
-// providers maps a URL scheme to the function that opens a bucket, given its name and the URL's parameters.
-var providers = map[string]func(ctx context.Context, name string, query url.Values) (bucket, error){
+// providers maps a URL scheme to the function that opens a bucket, given its name, the URL's parameters and the limit
+// for its watchdog.
+var providers = map[string]func(context.Context, string, url.Values, time.Duration) (provider, error){
 	"s3":     openS3,
 	"gs":     openGoogle,
 	"azblob": openAzure,
@@ -85,7 +94,7 @@ func parse(location string) (*url.URL, error) {
 
 // openBucket opens a folder or a bucket. Credentials come from where the providers' own tools take
 // them: environment, files, or the machine's identity.
-func openBucket(ctx context.Context, location string) (bucket, error) {
+func openBucket(ctx context.Context, location string, stall time.Duration) (bucket, error) {
 	u, err := parse(location)
 	if err != nil {
 		return nil, err
@@ -93,10 +102,11 @@ func openBucket(ctx context.Context, location string) (bucket, error) {
 	if u.Scheme == "file" {
 		return folder{filepath.Clean(u.Path)}, nil
 	}
-	b, err := providers[u.Scheme](ctx, u.Host, u.Query())
+	p, err := providers[u.Scheme](ctx, u.Host, u.Query(), stall)
 	if err != nil {
 		return nil, fmt.Errorf("backup: open the store: %w", err)
 	}
+	b := &retrying{provider: p}
 	if prefix := strings.Trim(u.Path, "/"); prefix != "" {
 		return prefixed{b, prefix + "/"}, nil
 	}
@@ -117,12 +127,12 @@ func (p prefixed) list(ctx context.Context, prefix string) ([]object, error) {
 	return all, err
 }
 
-func (p prefixed) open(ctx context.Context, key string) (io.ReadCloser, error) {
-	return p.bucket.open(ctx, p.prefix+key)
+func (p prefixed) open(ctx context.Context, key string, offset int64) (io.ReadCloser, error) {
+	return p.bucket.open(ctx, p.prefix+key, offset)
 }
 
-func (p prefixed) put(ctx context.Context, key string, r io.Reader) error {
-	return p.bucket.put(ctx, p.prefix+key, r)
+func (p prefixed) put(ctx context.Context, key string, from source) error {
+	return p.bucket.put(ctx, p.prefix+key, from)
 }
 
 func (p prefixed) remove(ctx context.Context, key string) error {
@@ -178,17 +188,21 @@ func (f folder) list(ctx context.Context, prefix string) ([]object, error) {
 	return all, err
 }
 
-func (f folder) open(_ context.Context, key string) (io.ReadCloser, error) {
-	return os.Open(f.path(key))
+func (f folder) open(_ context.Context, key string, offset int64) (io.ReadCloser, error) {
+	file, err := os.Open(f.path(key))
+	if err != nil {
+		return nil, err
+	}
+	return skip(file, offset)
 }
 
-func (f folder) put(_ context.Context, key string, r io.Reader) error {
+func (f folder) put(_ context.Context, key string, from source) error {
 	path := f.path(key)
 	if err := makeDir(filepath.Dir(path)); err != nil {
 		return err
 	}
 	// Two nodes may write the same object.
-	return atomicfile.Write(path, r, atomicfile.Options{Mode: fileMode, Shared: true})
+	return atomicfile.Write(path, from(), atomicfile.Options{Mode: fileMode, Shared: true})
 }
 
 func (f folder) remove(_ context.Context, key string) error {

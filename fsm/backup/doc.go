@@ -14,6 +14,12 @@
 // what is new since the last one of the same node. The manifest is written last: what a killed
 // backup leaves is not a backup, and the next one uses the files that it finished.
 //
+// # Bad connections
+//
+// All providers send their requests through a watchdog, which ends those that make no progress. Above them, retrying
+// repeats failed operations and continues downloads at their offset. A folder has neither, because a system call can't
+// be interrupted: the options of the mount decide how long a network share may hang.
+//
 // # Without locks
 //
 // Any number of nodes may use a store at once, and buckets have no locks. What must never happen is

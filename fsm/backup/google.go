@@ -24,7 +24,7 @@ import (
 // googleBucket is a bucket of Google Cloud Storage, accessed through its JSON API. Google's client library would double
 // the size of the binary.
 type googleBucket struct {
-	client *http.Client
+	client watchdog
 	host   string // with the scheme
 	name   string
 	pause  time.Duration // the first retry delay; later ones grow exponentially
@@ -35,17 +35,12 @@ const (
 	// 256 KiB.
 	googleChunk = 16 << 20
 	googleTries = 6
-	// googleResponseTimeout is how long to wait for the response headers after a request is sent.
-	googleResponseTimeout = time.Minute
 )
 
-var googleTransport = func() *http.Transport {
-	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.ResponseHeaderTimeout = googleResponseTimeout
-	return t
-}()
+// googleBusyError is a response with a transient status.
+type googleBusyError struct{ error }
 
-func openGoogle(ctx context.Context, name string, query url.Values) (bucket, error) {
+func openGoogle(ctx context.Context, name string, query url.Values, stall time.Duration) (provider, error) {
 	anonymous, err := strconv.ParseBool(cmp.Or(take(query, "anonymous"), "false"))
 	if err != nil {
 		return nil, errors.New("anonymous must be true or false")
@@ -54,7 +49,7 @@ func openGoogle(ctx context.Context, name string, query url.Values) (bucket, err
 	if zonal, _ := strconv.ParseBool(take(query, "zonal")); zonal {
 		return nil, errors.New("a zonal bucket can't have backups; take one of another storage class")
 	}
-	b := &googleBucket{client: &http.Client{Transport: googleTransport}, name: name, pause: time.Second}
+	b := &googleBucket{client: watchdog{http.DefaultClient.Do, stall}, name: name, pause: time.Second}
 	if emulator := os.Getenv("STORAGE_EMULATOR_HOST"); emulator != "" {
 		if !strings.Contains(emulator, "://") {
 			emulator = "http://" + emulator
@@ -79,7 +74,8 @@ func openGoogle(ctx context.Context, name string, query url.Values) (bucket, err
 		return b, nil
 	}
 	// The context must outlive this call, because it refreshes the OAuth tokens.
-	ctx = context.WithoutCancel(ctx)
+	// A refresh ignores the context of the request that needs it, so it has a time limit of its own.
+	ctx = context.WithValue(context.WithoutCancel(ctx), oauth2.HTTPClient, &http.Client{Timeout: stall})
 	credentials, err := google.FindDefaultCredentials(ctx, "https://www.googleapis.com/auth/cloud-platform")
 	if err != nil {
 		return nil, err
@@ -93,7 +89,8 @@ func openGoogle(ctx context.Context, name string, query url.Values) (bucket, err
 		return nil, fmt.Errorf("universe_domain is %s, and the credentials are for %s", universe, domain)
 	}
 	b.host = "https://storage." + domain
-	b.client.Transport = &oauth2.Transport{Source: credentials.TokenSource, Base: googleTransport}
+	authorized := &http.Client{Transport: &oauth2.Transport{Source: credentials.TokenSource}}
+	b.client.send = authorized.Do
 	return b, nil
 }
 
@@ -130,10 +127,8 @@ func (b *googleBucket) call(
 			}
 		}
 		err = refusal(response)
-		switch response.StatusCode {
-		case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusInternalServerError,
-			http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-			return nil, err
+		if transientStatus(response.StatusCode) {
+			return nil, googleBusyError{err}
 		}
 		return nil, backoff.Permanent(err)
 	}, backoff.WithMaxTries(googleTries), backoff.WithBackOff(pauses))
@@ -183,54 +178,26 @@ func (b *googleBucket) list(ctx context.Context, prefix string) ([]object, error
 	}
 }
 
-func (b *googleBucket) open(ctx context.Context, key string) (io.ReadCloser, error) {
-	r := &googleReader{ctx: ctx, bucket: b, key: key}
-	return r, r.reopen()
-}
-
-// googleReader reads an object, and resumes at its offset after an error.
-type googleReader struct {
-	ctx    context.Context //nolint:containedctx // of open
-	bucket *googleBucket
-	key    string
-	offset int64
-	tries  int
-	io.ReadCloser
-}
-
-func (r *googleReader) reopen() error {
+func (b *googleBucket) open(ctx context.Context, key string, offset int64) (io.ReadCloser, error) {
 	header := http.Header{}
-	if r.offset > 0 {
-		header.Set("Range", fmt.Sprintf("bytes=%d-", r.offset))
+	if offset > 0 {
+		header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
-	response, err := r.bucket.call(r.ctx, http.MethodGet, r.bucket.object(r.key)+"?alt=media", header, nil)
+	response, err := b.call(ctx, http.MethodGet, b.object(key)+"?alt=media", header, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r.ReadCloser = response.Body
-	return nil
+	if response.StatusCode != http.StatusPartialContent { // the whole object
+		return skip(response.Body, offset)
+	}
+	return response.Body, nil
 }
 
-func (r *googleReader) Read(p []byte) (int, error) {
-	n, err := r.ReadCloser.Read(p)
-	r.offset += int64(n)
-	if n > 0 {
-		r.tries = 0
-	}
-	if err == nil || errors.Is(err, io.EOF) {
-		return n, err
-	}
-	if r.ctx.Err() != nil || r.tries == googleTries {
-		return n, err // cancelled, or too many attempts in a row have brought no data
-	}
-	r.tries++
-	_ = r.ReadCloser.Close()
-	return n, r.reopen()
-}
+func (b *googleBucket) transient(err error) bool { return errors.As(err, new(googleBusyError)) }
 
 // put sends the object in chunks, as a resumable upload. The object appears when the last chunk has arrived. Google
 // removes an unfinished upload after a week.
-func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
+func (b *googleBucket) put(ctx context.Context, key string, from source) error {
 	query := url.Values{"uploadType": {"resumable"}, "name": {key}}
 	header := http.Header{"X-Upload-Content-Type": {contentType}}
 	to := b.host + "/upload/storage/v1/b/" + url.PathEscape(b.name) + "/o?" + query.Encode()
@@ -241,6 +208,7 @@ func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
 	_ = response.Body.Close()
 	to = response.Header.Get("Location")
 
+	r := from()
 	chunk := new(bytes.Buffer)
 	var offset int64 // how many bytes the server has stored
 	stalled := 0     // how many requests have stored nothing

@@ -34,8 +34,8 @@ func TestGoogleDoesNotReuseRequestBodies(t *testing.T) {
 		object = append(object, bytes.Repeat([]byte{b}, googleChunk)...)
 	}
 	transport := &earlyResponder{}
-	b := &googleBucket{client: &http.Client{Transport: transport}, host: "http://storage.invalid", name: "b"}
-	if err := b.put(t.Context(), "key", bytes.NewReader(object)); err != nil {
+	b := &googleBucket{client: watchdog{transport.RoundTrip, stallLimit}, host: "http://storage.invalid", name: "b"}
+	if err := b.put(t.Context(), "key", sourceOf(object)); err != nil {
 		t.Fatal(err)
 	}
 	sent, err := io.ReadAll(io.MultiReader(transport.bodies...))

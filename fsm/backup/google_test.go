@@ -36,7 +36,7 @@ func openFakeGoogle(t *testing.T) (*fakeGoogle, *Store) {
 	t.Cleanup(server.Close)
 	t.Setenv("STORAGE_EMULATOR_HOST", server.URL+"/storage/v1/")
 	s := open(t, "gs://backups/some/folder")
-	s.bucket.(prefixed).bucket.(*googleBucket).pause = time.Millisecond
+	s.bucket.(prefixed).bucket.(*retrying).provider.(*googleBucket).pause = time.Millisecond
 	return fake, s
 }
 
@@ -133,10 +133,10 @@ func TestGoogle(t *testing.T) {
 	_, s := openFakeGoogle(t)
 	for _, size := range []int{0, 1, googleChunk - 1, googleChunk, googleChunk + googlePiece + 1} {
 		want := strings.Repeat("0123456789abcdef", size/16+1)[:size]
-		if err := s.bucket.put(t.Context(), "a b/ü?", strings.NewReader(want)); err != nil {
+		if err := s.bucket.put(t.Context(), "a b/ü?", sourceOf([]byte(want))); err != nil {
 			t.Fatalf("put %d bytes: %v", size, err)
 		}
-		r, err := s.bucket.open(t.Context(), "a b/ü?")
+		r, err := s.bucket.open(t.Context(), "a b/ü?", 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -145,7 +145,7 @@ func TestGoogle(t *testing.T) {
 		}
 		_ = r.Close()
 	}
-	if _, err := s.bucket.open(t.Context(), "none"); !errors.Is(err, fs.ErrNotExist) ||
+	if _, err := s.bucket.open(t.Context(), "none", 0); !errors.Is(err, fs.ErrNotExist) ||
 		!strings.Contains(err.Error(), "No such object") {
 		t.Errorf("an object that isn't there: %v", err)
 	}
@@ -169,15 +169,12 @@ func TestGoogleWithoutAResponse(t *testing.T) {
 	t.Cleanup(server.Close)
 	t.Cleanup(func() { close(release) }) // before the server waits for its handlers
 	t.Setenv("STORAGE_EMULATOR_HOST", strings.TrimPrefix(server.URL, "http://"))
-	b := open(t, "gs://backups").bucket.(*googleBucket)
+	b := open(t, "gs://backups").bucket.(*retrying).provider.(*googleBucket)
 	b.pause = time.Millisecond
-	transport := b.client.Transport.(*http.Transport).Clone()
-	t.Cleanup(transport.CloseIdleConnections)
-	if transport.ResponseHeaderTimeout != googleResponseTimeout {
-		t.Errorf("a response may take %s", transport.ResponseHeaderTimeout)
+	if b.client.limit != stallLimit {
+		t.Errorf("a response may take %s", b.client.limit)
 	}
-	transport.ResponseHeaderTimeout = 100 * time.Millisecond
-	b.client.Transport = transport
+	b.client.limit = 100 * time.Millisecond
 	if _, err := b.list(t.Context(), ""); err != nil || requests.Load() != 2 {
 		t.Errorf("after %d requests: %v", requests.Load(), err)
 	}
@@ -199,7 +196,7 @@ func TestCredentialsGoNowhereElse(t *testing.T) {
 		"s3://b?region=us-east-1&use_path_style=perhaps":      "must be true or false",
 		"azblob://c?protocol=http&domain=db.example.com:8001": "isn't one of Azure's",
 	} {
-		if _, err := openBucket(t.Context(), location); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := openBucket(t.Context(), location, stallLimit); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", location, err, want)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -156,7 +155,7 @@ func (s *Store) pruneTo(ctx context.Context, r retention, entries []Entry, now t
 			continue
 		}
 		e.pruned = now
-		if err := s.bucket.put(ctx, e.mark(), strings.NewReader("")); err != nil {
+		if err := s.bucket.put(ctx, e.mark(), sourceOf(nil)); err != nil {
 			return fmt.Errorf("backup: prune %s: %w", e.ID, err)
 		}
 	}
@@ -221,7 +220,7 @@ func (s *Store) pruneLog(ctx context.Context, cluster string, from uint64, kept 
 		}
 	}
 	if thinned > 0 {
-		if err := s.bucket.put(ctx, thinnedKey(cluster, thinned), strings.NewReader("")); err != nil {
+		if err := s.bucket.put(ctx, thinnedKey(cluster, thinned), sourceOf(nil)); err != nil {
 			return fmt.Errorf("backup: prune the log: %w", err)
 		}
 	}

@@ -24,7 +24,7 @@ func (m memoryBucket) list(_ context.Context, prefix string) (all []object, _ er
 	return all, nil
 }
 
-func (m memoryBucket) open(_ context.Context, key string) (io.ReadCloser, error) {
+func (m memoryBucket) open(_ context.Context, key string, _ int64) (io.ReadCloser, error) {
 	content, ok := m[key]
 	if !ok {
 		return nil, fs.ErrNotExist
@@ -32,8 +32,8 @@ func (m memoryBucket) open(_ context.Context, key string) (io.ReadCloser, error)
 	return io.NopCloser(strings.NewReader(content)), nil
 }
 
-func (m memoryBucket) put(_ context.Context, key string, r io.Reader) error {
-	content, err := io.ReadAll(r)
+func (m memoryBucket) put(_ context.Context, key string, from source) error {
+	content, err := io.ReadAll(from())
 	m[key] = string(content)
 	return err
 }

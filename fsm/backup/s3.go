@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
@@ -33,7 +34,7 @@ type s3Bucket struct {
 	kmsKey     *string
 }
 
-func openS3(ctx context.Context, name string, query url.Values) (bucket, error) {
+func openS3(ctx context.Context, name string, query url.Values, stall time.Duration) (provider, error) {
 	b := &s3Bucket{name: name}
 	if wanted := take(query, "ssetype"); wanted != "" {
 		known := types.ServerSideEncryption("").Values()
@@ -69,6 +70,7 @@ func openS3(ctx context.Context, name string, query url.Values) (bucket, error) 
 		return nil, err
 	}
 	b.client = s3.NewFromConfig(config, func(o *s3.Options) {
+		o.HTTPClient = watchdog{o.HTTPClient.Do, stall}
 		o.UseAccelerate = accelerate
 		o.EndpointOptions.DisableHTTPS = noTLS
 		o.UsePathStyle = pathStyle || pathStyleV1
@@ -103,15 +105,31 @@ func (b *s3Bucket) list(ctx context.Context, prefix string) ([]object, error) {
 	return all, nil
 }
 
-func (b *s3Bucket) open(ctx context.Context, key string) (io.ReadCloser, error) {
-	got, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.name, Key: &key})
+func (b *s3Bucket) open(ctx context.Context, key string, offset int64) (io.ReadCloser, error) {
+	in := &s3.GetObjectInput{Bucket: &b.name, Key: &key}
+	if offset > 0 {
+		in.Range = aws.String(fmt.Sprintf("bytes=%d-", offset))
+	}
+	got, err := b.client.GetObject(ctx, in)
 	if notFound(err) {
 		return nil, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
 	if err != nil {
 		return nil, err
 	}
+	if got.ContentRange == nil { // the whole object
+		return skip(got.Body, offset)
+	}
 	return got.Body, nil
+}
+
+func (b *s3Bucket) transient(err error) bool {
+	// If the response to the completion of an upload is lost, the SDK's next attempt finds that upload gone.
+	if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() == "NoSuchUpload" {
+		return true
+	}
+	response, ok := errors.AsType[*awshttp.ResponseError](err)
+	return ok && transientStatus(response.HTTPStatusCode())
 }
 
 // notFound reports whether there is no such object.
@@ -126,11 +144,11 @@ func notFound(err error) bool {
 	return errors.As(err, &response) && response.HTTPStatusCode() == http.StatusNotFound
 }
 
-func (b *s3Bucket) put(ctx context.Context, key string, r io.Reader) error {
+func (b *s3Bucket) put(ctx context.Context, key string, from source) error {
 	_, err := b.uploader.UploadObject(ctx, &transfermanager.UploadObjectInput{
 		Bucket:               &b.name,
 		Key:                  &key,
-		Body:                 r,
+		Body:                 from(),
 		ContentType:          aws.String(contentType),
 		ServerSideEncryption: b.encryption,
 		SSEKMSKeyID:          b.kmsKey,

@@ -118,7 +118,7 @@ func TestS3PrintsNothing(t *testing.T) {
 	defer func(before *os.File) { os.Stderr = before }(os.Stderr)
 	os.Stderr = printed
 	s := open(t, "s3://backups?region=us-east-1&use_path_style=true&endpoint="+server.URL)
-	r, err := s.bucket.open(t.Context(), "key")
+	r, err := s.bucket.open(t.Context(), "key", 0)
 	if err != nil {
 		t.Fatal(err)
 	}

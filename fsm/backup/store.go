@@ -122,7 +122,7 @@ type Store struct {
 // Open opens the store at a URL such as file:///mnt/backups or s3://bucket/folder. bytesPerSecond
 // limits how fast files are read; 0 means no limit.
 func Open(ctx context.Context, location string, bytesPerSecond int64, now func() time.Time) (*Store, error) {
-	b, err := openBucket(ctx, location)
+	b, err := openBucket(ctx, location, stallLimit)
 	if err != nil {
 		return nil, err
 	}
@@ -280,7 +280,7 @@ func (s *Store) readManifest(ctx context.Context, key string) (*Manifest, error)
 
 // readSealed reads an object that begins with a line with the checksum of the rest.
 func (s *Store) readSealed(ctx context.Context, key string) ([]byte, error) {
-	r, err := s.bucket.open(ctx, key)
+	r, err := s.bucket.open(ctx, key, 0)
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
@@ -297,7 +297,7 @@ func (s *Store) readSealed(ctx context.Context, key string) ([]byte, error) {
 }
 
 func (s *Store) writeSealed(ctx context.Context, key string, body []byte) error {
-	sealed := io.MultiReader(strings.NewReader(sumOf(body)+"\n"), bytes.NewReader(body))
+	sealed := sourceOf(append([]byte(sumOf(body)+"\n"), body...))
 	if err := s.bucket.put(ctx, key, sealed); err != nil {
 		return fmt.Errorf("backup: write %s: %w", key, err)
 	}
@@ -405,14 +405,16 @@ func (s *Store) add(ctx context.Context, path string, have *stored, start time.T
 	if same, there := have.files[f]; there {
 		return same, false, nil
 	}
+	// The key needs the hash, so a new file is read twice. Only its upload counts towards the rate limit.
 	content := s.reader(ctx, file, nil)
+	content.limit = rate.NewLimiter(rate.Inf, 0)
 	if _, err := io.Copy(io.Discard, content); err != nil {
 		return f, false, err
 	}
 	f.SHA256 = content.sum()
 	if same, there := have.sums[f.SHA256]; there && same.Size == f.Size {
 		f.Key = same.Key
-		return f, false, nil
+		return f, false, s.charge(ctx, f.Size)
 	}
 	for _, u := range have.uploads { // left by a killed backup
 		if strings.HasPrefix(u.key, dataPrefix+f.SHA256) {
@@ -422,32 +424,23 @@ func (s *Store) add(ctx context.Context, path string, have *stored, start time.T
 		}
 	}
 	f.Key = fmt.Sprintf("%s%s-%d", dataPrefix, f.SHA256, start.Unix())
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return f, false, err
-	}
-	return f, true, s.bucket.put(ctx, f.Key, s.reader(ctx, file, &f))
+	from := func() io.Reader { return s.reader(ctx, io.NewSectionReader(file, 0, f.Size), &f) }
+	return f, true, s.bucket.put(ctx, f.Key, from)
 }
 
-// Fetch copies the files of a backup into a directory, which it creates, and checks them.
-func (s *Store) Fetch(ctx context.Context, m *Manifest, to string, progress func(done int64)) error {
-	if err := os.Mkdir(to, dirMode); err != nil {
-		return fmt.Errorf("backup: %w", err)
-	}
-	var done int64
-	for _, f := range m.Files {
-		err := s.read(ctx, f, func(r io.Reader) error { return writeFile(filepath.Join(to, f.Name), r) })
-		if err != nil {
-			return fmt.Errorf("backup: fetch %s of %s: %w", f.Name, m.ID, err)
+// charge waits until the rate limit allows for bytes that were read without it.
+func (s *Store) charge(ctx context.Context, bytes int64) error {
+	for ; bytes > 0; bytes -= chunkBytes {
+		if err := s.limit.WaitN(ctx, int(min(bytes, chunkBytes))); err != nil {
+			return err
 		}
-		done += f.Size
-		progress(done)
 	}
-	return SyncDir(to)
+	return nil
 }
 
 // read opens a stored file for use, which gets ErrDamaged at its end if it isn't what was written.
 func (s *Store) read(ctx context.Context, f File, use func(io.Reader) error) error {
-	r, err := s.bucket.open(ctx, f.Key)
+	r, err := s.bucket.open(ctx, f.Key, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
@@ -485,7 +478,8 @@ func (s *Store) CheckNewest(ctx context.Context, cluster string) error {
 	return nil
 }
 
-// Verify reads all files and the archived log of all backups. progress is told how many bytes are read.
+// Verify reads all files and the archived log of all backups. progress is told how many bytes are read. Entries that
+// were never archived are no damage: see CheckGaps.
 func (s *Store) Verify(ctx context.Context, progress func(done int64)) error {
 	all, err := s.List(ctx)
 	if err != nil {
@@ -538,7 +532,8 @@ func (r *reader) Read(p []byte) (int, error) {
 	if err := r.limit.WaitN(r.ctx, n); err != nil {
 		return 0, err
 	}
-	if errors.Is(err, io.EOF) && r.want != nil && (r.size != r.want.Size || r.sum() != r.want.SHA256) {
+	ended := err == io.EOF //nolint:errorlint // a wrapped EOF is a lost connection, not a short file
+	if ended && r.want != nil && (r.size != r.want.Size || r.sum() != r.want.SHA256) {
 		return n, fmt.Errorf("%w: %s has other content than was written", ErrDamaged, r.want.Key)
 	}
 	return n, err

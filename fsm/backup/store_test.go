@@ -130,7 +130,8 @@ func useStore(t *testing.T, s *Store) {
 	wantBackup(t, s, kept.ID, two)
 
 	broken := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF))
-	if err := s.bucket.put(t.Context(), "x/half", broken); !errors.Is(err, io.ErrUnexpectedEOF) {
+	err = s.bucket.put(t.Context(), "x/half", func() io.Reader { return broken })
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("an upload without its end: %v", err)
 	}
 	if left, err := s.bucket.list(t.Context(), "x/"); err != nil || len(left) > 0 {
@@ -176,7 +177,7 @@ type dying struct {
 
 var errKilled = errors.New("killed")
 
-func (d *dying) put(ctx context.Context, key string, r io.Reader) error {
+func (d *dying) put(ctx context.Context, key string, from source) error {
 	if d.left == 0 {
 		if err := makeDir(filepath.Dir(d.path(key))); err != nil {
 			return err
@@ -184,7 +185,7 @@ func (d *dying) put(ctx context.Context, key string, r io.Reader) error {
 		return errors.Join(errKilled, os.WriteFile(d.path(key)+".1.tmp", []byte("half"), fileMode))
 	}
 	d.left--
-	return d.folder.put(ctx, key, r)
+	return d.folder.put(ctx, key, from)
 }
 
 func (d *dying) remove(ctx context.Context, key string) error {
@@ -255,7 +256,7 @@ func (m inMemory) list(_ context.Context, prefix string) ([]object, error) {
 	return all, nil
 }
 
-func (m inMemory) open(_ context.Context, key string) (io.ReadCloser, error) {
+func (m inMemory) open(_ context.Context, key string, _ int64) (io.ReadCloser, error) {
 	content, found := m[key]
 	if !found {
 		return nil, os.ErrNotExist
@@ -263,8 +264,8 @@ func (m inMemory) open(_ context.Context, key string) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader(content)), nil
 }
 
-func (m inMemory) put(_ context.Context, key string, r io.Reader) error {
-	content, err := io.ReadAll(r)
+func (m inMemory) put(_ context.Context, key string, from source) error {
+	content, err := io.ReadAll(from())
 	m[key] = string(content)
 	return err
 }
