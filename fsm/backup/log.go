@@ -98,38 +98,19 @@ func After(log []Part, index uint64) (chain []Part, resumes uint64) {
 	return chain, 0
 }
 
-// verifyLog reads the archived log of a cluster that has these backups, and checks it for gaps. Pruning removes the
-// beginning of the log, but never entries after the newest backup.
-//
-// The log of a shard has two more kinds of gaps: between the restore points that pruning has kept, and before each
-// backup that was made without a schedule.
+// verifyLog reads the archived log of a cluster that has these backups, and checks that no part of it is lost.
 func (s *Store) verifyLog(ctx context.Context, cluster string, backups []*Backup) error {
 	log, err := s.Log(ctx, cluster)
-	if err != nil || len(log) == 0 {
-		return err
-	}
-	thinned, err := s.thinned(ctx, cluster)
 	if err != nil {
 		return err
 	}
-	newest := slices.MaxFunc(backups, func(a, b *Backup) int { return cmp.Compare(a.Index, b.Index) }).Index
-	intended := func(p Part) bool { // the gap before p
-		return len(thinned) > 0 && p.First-1 <= slices.Max(thinned) ||
-			slices.ContainsFunc(backups, func(b *Backup) bool { return b.Shard != "" && b.Index+1 == p.First })
-	}
-	last := min(log[0].First-1, newest)
 	for _, p := range log {
-		segment, err := s.ReadSegment(ctx, p)
-		if err != nil {
+		if _, err := s.ReadSegment(ctx, p); err != nil {
 			return err
 		}
-		if p.First > last+1+segment.Skipped && !intended(p) {
-			return fmt.Errorf("backup: %w: the archived log of cluster %s lacks the entries %d to %d; "+
-				"the points in time between them can't be restored", ErrDamaged, cluster, last+1, p.First-1)
-		}
-		last = max(last, p.Last)
 	}
-	return nil
+	_, err = s.gaps(ctx, backups, log)
+	return err
 }
 
 // ReadSegment reads and checks a part of the log.

@@ -84,16 +84,20 @@ func newest(all []Backup, damaged damages) (*Backup, error) {
 	}
 	b := &all[0]
 	until, last := b.Until()
+	flags := fmt.Sprintf("--to-index %d", last)
+	if len(b.Shards) > 1 {
+		flags = fmt.Sprintf("--to-time %s for all shards, or --alone %s", until.UTC().Format(time.RFC3339Nano), flags)
+	}
 	for _, d := range damaged {
 		if d.Index > last {
-			return nil, fmt.Errorf("%w\nThe backup before it, %s, has the state of %s: restore it with --to-index %d",
-				d.cause, b.ID, until.UTC().Format(time.RFC3339), last)
+			return nil, fmt.Errorf("%w\nThe backup before it, %s, has the state of %s: restore it with %s",
+				d.cause, b.ID, until.UTC().Format(time.RFC3339), flags)
 		}
 	}
 	if b.resumes != 0 {
 		return nil, fmt.Errorf("backup: %w: the archived log lacks the entries %d to %d, so what was written after them "+
-			"can't be restored. To restore the state before them, of %s, use --to-index %d",
-			ErrDamaged, last+1, b.resumes-1, until.UTC().Format(time.RFC3339), last)
+			"can't be restored. To restore the state before them, of %s, use %s",
+			ErrDamaged, last+1, b.resumes-1, until.UTC().Format(time.RFC3339), flags)
 	}
 	return b, nil
 }
