@@ -1,5 +1,6 @@
 // Package offline has the commands that work on the data directory of a stopped node: inspect, inspect-log, recover
 // and restore. Each has a file of its name. restore_shards.go picks the point in time to which all shards are restored,
+// restore_archive.go reads the archived log and says what a restore leaves out, restore_progress.go shows its steps,
 // and replay.go has `inspect --replay`, which rebuilds the state from snapshot and log to compare it with the node's.
 package offline
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -111,14 +110,7 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 	if err != nil {
 		return err
 	}
-	found, err := store.Find(ctx, f.target)
-	if err != nil {
-		return err
-	}
-	if err := f.checkShard(found); err != nil {
-		return err
-	}
-	found, err = f.alignWithShards(ctx, store, found)
+	found, err := f.find(ctx, store)
 	if err != nil {
 		return err
 	}
@@ -129,7 +121,7 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	fmt.Fprintf(output, "restoring backup %s of cluster %s, %d bytes\n", found.ID, found.ClusterID, found.Bytes())
 	var report strings.Builder // says "done", so it is printed only if the last step succeeds too
-	if err := f.writeNode(ctx, store, found, &report, quiet(warnings)); err != nil {
+	if err := f.writeNode(ctx, store, found, &report, warnings); err != nil {
 		return errors.Join(err, dir.AbortRestore())
 	}
 	if err := dir.FinishRestore(); err != nil {
@@ -143,13 +135,36 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 	return nil
 }
 
+// find returns the backup to restore, with its log up to the target.
+func (f *restoreFlags) find(ctx context.Context, store *backup.Store) (found *backup.Backup, err error) {
+	if wantsLatest := f.target == (backup.Target{Cluster: f.target.Cluster}); wantsLatest && !f.alone {
+		found, err = store.LastComplete(ctx, f.target.Cluster)
+	} else {
+		found, err = store.Find(ctx, f.target)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := f.checkShard(found); err != nil {
+		return nil, err
+	}
+	return f.alignWithShards(ctx, store, found)
+}
+
 // writeNode fills the data directory, which the caller has locked, with the first node of a new cluster. It writes
-// the operator's next steps to report.
+// the operator's next steps to report, and its progress to warnings.
 func (f *restoreFlags) writeNode(
-	ctx context.Context, store *backup.Store, found *backup.Backup, report io.Writer, logger *slog.Logger,
+	ctx context.Context, store *backup.Store, found *backup.Backup, report, warnings io.Writer,
 ) (err error) {
+	ends, err := archiveEnds(ctx, store, found)
+	if err != nil {
+		return err
+	}
+	logger := quiet(warnings)
+	shown := &progress{to: warnings}
 	dir := datadir.At(f.dataDir)
-	hashes, err := fetchLog(ctx, dir, store, found, f.target)
+	shown.step("fetching the archived log")
+	hashes, err := fetchLog(ctx, dir, store, found, f.target, shown)
 	if err != nil {
 		return err
 	}
@@ -158,12 +173,13 @@ func (f *restoreFlags) writeNode(
 		return err
 	}
 	defer func() { err = errors.Join(err, node.close()) }()
-	if err := node.restore(ctx, store, &found.Manifest); err != nil {
+	if err := node.restore(ctx, store, &found.Manifest, shown); err != nil {
 		if errors.Is(err, backup.ErrDamaged) {
 			return fmt.Errorf("%w\n%s", err, found.Instead(f.target))
 		}
 		return err
 	}
+	shown.step("applying the archived log")
 	last, err := node.replayArchive(hashes)
 	if err != nil {
 		return err
@@ -179,6 +195,7 @@ func (f *restoreFlags) writeNode(
 	if err := cluster.Recover(options, parts); err != nil {
 		return err
 	}
+	f.printLeftOut(warnings, ends, found.ClusterID, last, others)
 	fmt.Fprintf(report, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: "+
 		"start it, and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
 	// The name is that of the restored state, not of the manifest, because shards may have joined after the backup.
@@ -207,7 +224,7 @@ func (f *restoreFlags) printPruneStep(output io.Writer, clusterID string) {
 // fetchLog writes the archived log that follows a backup into the node's log, up to the target. It returns the
 // state hashes that the archive has recorded, by index.
 func fetchLog(
-	ctx context.Context, dir *datadir.Dir, store *backup.Store, found *backup.Backup, to backup.Target,
+	ctx context.Context, dir *datadir.Dir, store *backup.Store, found *backup.Backup, to backup.Target, shown *progress,
 ) (hashes map[uint64]string, err error) {
 	log, err := raftlog.OpenFiles(dir.Log(), raftlog.FilesOptions{})
 	if err != nil {
@@ -217,8 +234,7 @@ func fetchLog(
 	hashes = map[uint64]string{}
 	last := found.Index
 	inTime := last // the last entry that was proposed at or before the target time
-	for _, part := range found.Log {
-		segment, err := store.ReadSegment(ctx, part)
+	for segment, err := range readSegments(ctx, store, found.Log, shown) {
 		if errors.Is(err, backup.ErrDamaged) {
 			return nil, fmt.Errorf("%w\nThe log before it is good: restore it with --to-index %d", err, last)
 		}
@@ -278,11 +294,14 @@ func (n *stoppedNode) replayArchive(hashes map[uint64]string) (last uint64, err 
 
 // restore makes a backup the node's only snapshot, installs it, and compares the state with
 // the original.
-func (n *stoppedNode) restore(ctx context.Context, store *backup.Store, m *backup.Manifest) error {
+func (n *stoppedNode) restore(ctx context.Context, store *backup.Store, m *backup.Manifest, shown *progress) error {
 	scratch := n.snapshots.Scratch()
-	if err := store.Fetch(ctx, m, scratch, func(int64) {}); err != nil {
+	shown.step("fetching the files")
+	total := m.Bytes()
+	if err := store.Fetch(ctx, m, scratch, func(done int64) { shown.count(done, total, "bytes") }); err != nil {
 		return err
 	}
+	shown.step("checking the restored state")
 	source, err := n.snapshots.Import(scratch, m.ClusterID, m.Index, m.Term)
 	if err != nil {
 		return err

@@ -64,7 +64,8 @@ func TestPointInTimeBetweenTwoLeaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := fetchLog(t.Context(), dir, store, found, backup.Target{Time: at(second)}); err != nil {
+		_, err = fetchLog(t.Context(), dir, store, found, backup.Target{Time: at(second)}, &progress{to: t.Output()})
+		if err != nil {
 			t.Fatal(err)
 		}
 		restored, err := raftlog.OpenFiles(dir.Log(), raftlog.FilesOptions{})

@@ -1,0 +1,31 @@
+package offline
+
+import (
+	"fmt"
+	"io"
+	"time"
+)
+
+// progressEvery is the shortest time between two lines about the same step.
+const progressEvery = 5 * time.Second
+
+// progress shows how far a restore has got. It prints whole lines, because restores often run as jobs with a log.
+type progress struct {
+	to      io.Writer
+	printed time.Time
+}
+
+// step announces the next step.
+func (p *progress) step(what string) {
+	fmt.Fprintln(p.to, what)
+	p.printed = time.Now()
+}
+
+// count says how much of the step is done, now and then and at its end.
+func (p *progress) count(done, total int64, unit string) {
+	if done != total && time.Since(p.printed) < progressEvery {
+		return
+	}
+	fmt.Fprintf(p.to, "  %d of %d %s (%d%%)\n", done, total, unit, 100*done/max(total, 1))
+	p.printed = time.Now()
+}
