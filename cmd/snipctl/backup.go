@@ -70,6 +70,11 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 		if err != nil {
 			return explainMissingStore(err, in.To)
 		}
+		if a.output == "table" { // the other formats print the whole task
+			for _, warning := range task.Warnings {
+				a.warn(warning)
+			}
+		}
 		failed := task.Status == wire.BackupFailed
 		if failed {
 			err = fmt.Errorf("%s on node %s failed: %s", use, task.Node, task.Error)

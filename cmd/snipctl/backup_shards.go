@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,12 +153,17 @@ func (a *app) verifyShards(
 	return joinTasks(tasks), nil
 }
 
-// newestOf returns the id of a cluster's newest backup, which a listing has first; "" if there is none.
-func newestOf(backups []wire.Backup, cluster string) string {
+// newestOf returns the id of a cluster's newest complete backup, or else of its newest; "" if there is none. A listing
+// has the newest first.
+func newestOf(backups []wire.Backup, cluster string) (id string) {
 	for _, b := range backups {
-		if b.ClusterID == cluster {
+		if b.ClusterID != cluster {
+			continue
+		}
+		if b.Incomplete == "" {
 			return b.ID
 		}
+		id = cmp.Or(id, b.ID)
 	}
-	return ""
+	return id
 }

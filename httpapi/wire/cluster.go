@@ -217,6 +217,7 @@ type BackupTask struct {
 	CopiedBytes int64    `json:"copied_bytes"`      // create: those that the store didn't have
 	Backups     []Backup `json:"backups,omitempty"` // those concerned, newest first
 	Error       string   `json:"error,omitempty"`
+	Warnings    []string `json:"warnings,omitempty"` // verify: repaired gaps in the log, and backups that have failed
 }
 
 // The values of BackupTask.Status.

@@ -486,7 +486,7 @@ func (b *Runner) catchUp(ctx context.Context) error {
 
 // verify checks every file in the store. It then restores this cluster's newest backup into a temporary directory, and
 // compares the restored state with the manifest. If this cluster has no backup, it restores another cluster's. Given an
-// id, it checks only that backup. With several shards, each backup must also be restorable with all of them.
+// id, it checks only that backup. verifyCoverage says which gaps and incomplete backups fail the check.
 func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (found []backup.Backup, err error) {
 	all, err := b.list(ctx, store)
 	// With ErrDamaged, the list has the intact backups. Damage to the others doesn't fail the check of a single one.
@@ -501,20 +501,24 @@ func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (fo
 		return nil, errors.Join(errors.New("there is no such backup in the store"), err)
 	}
 	// Each cluster's backups are listed newest first.
-	newestOwn := slices.IndexFunc(all, func(m backup.Backup) bool { return m.ClusterID == b.fsm.ClusterID() })
-	m := &all[max(0, newestOwn)]
+	usable, _ := splitFailed(all)
+	newestOwn := slices.IndexFunc(usable, func(m backup.Backup) bool { return m.ClusterID == b.fsm.ClusterID() })
+	m := &usable[max(0, newestOwn)]
 	found = []backup.Backup{*m}
 	var read int64
 	if id == "" {
-		err := store.Verify(ctx, func(done int64) {
+		err = store.Verify(ctx, func(done int64) {
 			read = done
 			b.progress(done, 0)
 		})
 		if err != nil {
 			return found, err
 		}
+		err = b.verifyCoverage(ctx, store, all)
+	} else {
+		err = b.verifyRestorePoints(all)
 	}
-	if err := b.verifyRestorePoints(all); err != nil {
+	if err != nil {
 		return found, err
 	}
 	free, _, err := b.free()

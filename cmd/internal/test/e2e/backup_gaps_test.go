@@ -1,0 +1,79 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/fsm/backup"
+)
+
+func TestVerifyFailsUntilAGapIsRepaired(t *testing.T) {
+	t.Parallel()
+	base, stop := nodetest.StartIn(t, t.TempDir())
+	nodes := []*proctest.Node{{URL: base}}
+	dir := t.TempDir()
+	made := backupTask(t, nodes, dir, "create").Backups[0]
+	store, err := backup.Open(t.Context(), "file://"+dir, 0, time.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, segment := range []*backup.Segment{{First: made.Index}, {First: made.Index + 2, Skipped: 1}} {
+		segment.Records = [][]byte{nil}
+		segment.Clock = time.Now()
+		if _, err := store.AppendLog(t.Context(), made.ClusterID, segment); err != nil {
+			t.Fatal(err)
+		}
+	}
+	verify := func(want int) {
+		t.Helper()
+		code, out := snipctl(t, nodes, "backup", "verify", "--to", "file://"+dir)
+		if code != want {
+			t.Errorf("verify exits with %d, want %d", code, want)
+		}
+		wantText(t, out, fmt.Sprintf("lacks the entries %d to %[1]d", made.Index+1))
+	}
+	verify(1)
+	nodetest.Send(t, "PUT", base+docs+"/later", `{"content":"x"}`)
+	backupTask(t, nodes, dir, "create")
+	verify(0)
+	if err := stop(); err != nil {
+		t.Error(err)
+	}
+}
+
+// The second backup lacks the log of one shard, as if that shard's node had died just before the end.
+//
+//test:shards
+func TestRestoreAndVerifyPassOverAFailedBackup(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	nodes := startBothShards(t)
+	store := t.TempDir()
+	good := backupTask(t, nodes, store, "create").Backups
+	putOwned(nodes, 0, 10)
+	failed := backupTask(t, nodes, store, "create").Backups
+	log, _ := filepath.Glob(filepath.Join(store, "log", failed[1].ClusterID, "*"))
+	for _, path := range log {
+		if filepath.Base(path) > fmt.Sprintf("%020d", failed[1].Index+1) {
+			if err := os.Remove(path); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	task := backupTask(t, nodes, store, "verify")
+	if task.Backups[0].ID != good[0].ID || task.Backups[1].ID != good[1].ID {
+		t.Errorf("verified %+v", task.Backups)
+	}
+	wantText(t, strings.Join(task.Warnings, "\n"), failed[0].ID, failed[1].ID)
+	out, err := runSnipdb(t, "restore", "--from", "file://"+store, "--node-id", "r1", "--data-dir", t.TempDir())
+	if err != nil {
+		t.Error(err)
+	}
+	wantText(t, out, "restoring backup "+good[0].ID, "bytes (100%)", "not the newest state in the store")
+}
