@@ -136,7 +136,8 @@ func (d *download) connect() error {
 func (d *download) Read(p []byte) (n int, err error) {
 	var end error
 	err = d.bucket.do(d.ctx, func() error {
-		if err := d.connect(); err != nil {
+		err := d.connect()
+		if err != nil {
 			return err
 		}
 		n, err = d.body.Read(p)

@@ -61,23 +61,41 @@ func (m *Manifest) BelongsTo(cluster string) bool {
 // LastComplete is Find for the latest state of a cluster, or with "" of the store's only one. But it passes over the
 // backups that can't be restored with all shards, which a failed backup leaves behind.
 func (s *Store) LastComplete(ctx context.Context, cluster string) (*Backup, error) {
-	all, err := s.List(ctx)
-	if err != nil && !errors.Is(err, ErrDamaged) {
+	newest, findErr := s.Find(ctx, Target{Cluster: cluster})
+	if findErr == nil && len(newest.Shards) < 2 { // the store's other clusters don't matter then
+		return newest, nil
+	}
+	if findErr != nil && !errors.Is(findErr, ErrDamaged) {
+		return nil, findErr
+	}
+	entries, err := s.Names(ctx, "")
+	if err != nil {
 		return nil, err
 	}
-	return s.lastComplete(ctx, all, cluster)
-}
-
-func (s *Store) lastComplete(ctx context.Context, all []Backup, cluster string) (*Backup, error) {
+	all, damaged, err := s.load(ctx, entries)
+	if err != nil {
+		return nil, err
+	}
+	setRestorePoints(all)
 	id := cmp.Or(cluster, onlySet(all))
 	own := slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return b.ClusterID != id })
-	if at := slices.IndexFunc(own, func(b Backup) bool { return b.Incomplete == nil }); at > 0 {
-		// If its log leads past the newest backup, both give the same state, and the newest knows the shards better.
-		if _, last := own[at].Until(); last <= own[0].Index {
-			return &own[at], nil
-		}
+	at := slices.IndexFunc(own, func(b Backup) bool { return b.Incomplete == nil })
+	if at <= 0 {
+		return newest, findErr
 	}
-	return s.Find(ctx, Target{Cluster: cluster})
+	complete := &own[at]
+	_, last := complete.Until()
+	// If its log leads past the newest backup, both give the same state, and the newest knows the shards better.
+	sameState := last > own[0].Index
+	// Damage is no failed backup. It must be named, because the operator may have another copy.
+	isNewer := func(d damage) bool {
+		ofShard := func(shard Shard) bool { return shard.Cluster == d.ClusterID }
+		return slices.ContainsFunc(own[0].Shards, ofShard) && !d.Taken.Before(complete.Taken.Truncate(time.Second))
+	}
+	if sameState || slices.ContainsFunc(damaged, isNewer) {
+		return newest, findErr
+	}
+	return complete, nil
 }
 
 // Together returns the latest point in time to which all of these shards can be restored. It fails if a shard's newest
@@ -88,7 +106,7 @@ func (s *Store) Together(ctx context.Context, shards []Shard) (at time.Time, err
 		return at, err
 	}
 	for _, one := range shards {
-		b, err := s.lastComplete(ctx, all, one.Cluster)
+		b, err := s.LastComplete(ctx, one.Cluster)
 		if err != nil {
 			return at, fmt.Errorf("shard %s: %w", one.Name, err)
 		}

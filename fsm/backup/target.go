@@ -86,7 +86,8 @@ func newest(all []Backup, damaged damages) (*Backup, error) {
 	until, last := b.Until()
 	flags := fmt.Sprintf("--to-index %d", last)
 	if len(b.Shards) > 1 {
-		flags = fmt.Sprintf("--to-time %s for all shards, or --alone %s", until.UTC().Format(time.RFC3339Nano), flags)
+		flags = fmt.Sprintf("--to-time %s or an earlier time for all shards, or --alone %s",
+			until.UTC().Format(time.RFC3339Nano), flags)
 	}
 	for _, d := range damaged {
 		if d.Index > last {

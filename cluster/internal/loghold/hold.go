@@ -28,7 +28,7 @@ const (
 	// maxEntries limits the log too, because each entry takes 20 bytes of memory.
 	maxEntries = 4 << 20
 	// A log that exceeds its limit loses one of so many parts, because each truncation copies that memory.
-	parts = 16
+	limitParts = 16
 	// recheckInterval is how often the readers and the disk are checked while entries are held.
 	recheckInterval = time.Second
 	// warnInterval is how often the log says that the limit is reached.
@@ -178,7 +178,7 @@ func (h *Hold) Truncate(ctx context.Context) (held bool, err error) {
 		limit := h.limit()
 		if fit := min(h.o.Log.EntriesIn(limit), maxEntries); last+1-needed > fit {
 			h.warn(reader, limit)
-			needed = last + 1 - (fit - fit/parts)
+			needed = last + 1 - (fit - fit/limitParts)
 		}
 		keepFrom = min(keepFrom, needed)
 	}

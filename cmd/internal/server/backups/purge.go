@@ -19,8 +19,9 @@ import (
 // what the stores still have.
 
 const (
-	// archiveStall is how long the archiver may make no progress before a purge takes the store to be away.
-	archiveStall = 30 * time.Second
+	// archiveStall is how long the archiver may make no progress before a purge takes the store to be away. That is
+	// enough to repeat a stalled upload. failedStall takes its place once the archiver has failed.
+	archiveStall, failedStall = 100 * time.Second, 10 * time.Second
 	// Meanwhile its progress is checked after each archivePoll, and a round is requested after each archiveRetry.
 	archivePoll, archiveRetry = 50 * time.Millisecond, 2 * time.Second
 )
@@ -33,7 +34,7 @@ func (b *Runner) ArchiveLog(ctx context.Context, index uint64) error {
 	}
 	var requested time.Time
 	progressed := time.Now()
-	for time.Since(progressed) < archiveStall {
+	for time.Since(progressed) < b.stallLimit() {
 		archived := b.archivedIndex()
 		if archived >= index {
 			return nil
@@ -55,6 +56,13 @@ func (b *Runner) ArchiveLog(ctx context.Context, index uint64) error {
 	b.log.Warn("the store is away, so a purge erases entries that are not archived; "+
 		"the archive has a gap until the next backup", "to", Redact(b.schedule.To), "after", b.archivedIndex())
 	return nil
+}
+
+func (b *Runner) stallLimit() time.Duration {
+	if isArchiver := b.coverage.Load() != nil; isArchiver && !b.storeFailed.Load() {
+		return archiveStall
+	}
+	return failedStall
 }
 
 // requestRound makes the schedule's next round begin as soon as possible.

@@ -1,7 +1,7 @@
 // Package backups runs a node's backup tasks and its backup schedule. Package fsm/backup has the format of a backup
 // store, and package offline restores from one.
 //
-//   - runner.go has the tasks that clients request and see: create, list, verify and prune.
+//   - runner.go has the tasks that clients request and see: create, list, verify and prune. verify.go judges gaps.
 //   - schedule.go starts a backup when one is due, archive.go archives the log, and gap.go finds and repairs its gaps.
 //   - coordinator.go backs up all shards together, through the jobs on other nodes that jobs.go starts and serves.
 //     pins.go keeps their logs meanwhile.
@@ -83,6 +83,8 @@ type Runner struct {
 	rounds chan struct{}
 	// coverage is what the schedule has last seen in the store. It is nil unless this node is the archiver.
 	coverage atomic.Pointer[coverage]
+	// storeFailed says that the schedule's last use of the store has failed.
+	storeFailed atomic.Bool
 	// behind is how far this node's clock is behind the cluster's, as a time.Duration: see clockOffsets.
 	behind atomic.Int64
 	// free returns the free bytes of the data directory's disk, of which reserve must stay.
@@ -362,6 +364,12 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) ([]wire.Backup, er
 	case wire.BackupCreate:
 		return b.createAll(ctx, store, in, false)
 	case wire.BackupVerify:
+		// The store may not show a gap yet, and a long check would hold up its repair.
+		if in.Backup == "" && b.isScheduled(in.To) {
+			if err := b.FindGap(ctx); err != nil {
+				return nil, err
+			}
+		}
 		return render(b.verify(ctx, store, in.Backup))
 	case wire.BackupPrune:
 		return render(b.prune(ctx, store, in))
@@ -514,7 +522,7 @@ func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (fo
 		if err != nil {
 			return found, err
 		}
-		err = b.verifyCoverage(ctx, store, all)
+		err = b.verifyCoverage(ctx, store)
 	} else {
 		err = b.verifyRestorePoints(all)
 	}

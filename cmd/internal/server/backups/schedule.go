@@ -103,6 +103,7 @@ type scheduler struct {
 func (s *scheduler) run() {
 	ticker := time.NewTicker(s.LogEvery)
 	defer ticker.Stop()
+	failed := false
 	for {
 		select {
 		case <-s.tasks.ctx.Done():
@@ -111,6 +112,11 @@ func (s *scheduler) run() {
 		case <-s.tasks.rounds:
 		}
 		err := s.round()
+		if failed && err == nil { // the store is back, so a backup that has failed meanwhile needn't wait
+			s.tried = time.Time{}
+		}
+		failed = err != nil
+		s.tasks.storeFailed.Store(failed)
 		s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
 		if err != nil && s.tasks.ctx.Err() == nil {
 			s.archived = nil // a write that has failed may still have reached the store
@@ -135,9 +141,9 @@ func (s *scheduler) round() error {
 	cluster := s.tasks.fsm.ClusterID()
 	backups, err := s.readStore(ctx, cluster)
 	if err != nil {
-		s.tried = time.Time{} // a backup that has failed for the same reason is repeated once the store is back
 		return err
 	}
+	s.tasks.storeFailed.Store(false)
 	skips := len(s.archived) > 0 && s.tasks.group.OldestEntry() > s.lastPart().Last+1
 	if skips {
 		// The members may only now have learned where the archive ends, and another may still have the entries.
@@ -146,10 +152,10 @@ func (s *scheduler) round() error {
 			return err
 		}
 	}
-	s.repairGap(backups) // first, because archiving a backlog takes long
 	if s.awaitsMember(status, skips) {
 		return nil
 	}
+	s.repairGap(backups) // first, because archiving a backlog takes long
 	if err := s.archiveForAWhile(ctx, cluster, status.Term); err != nil {
 		return err
 	}

@@ -5,14 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/fsm/backup"
 )
 
+// partsApart is how far apart the shards' checkpoints of one backup may be dated.
+const partsApart = time.Minute
+
 // verifyCoverage returns an error if this cluster's archived log has a gap that no backup has repaired, or if a backup
 // has lost its restore point. Repaired gaps and failed backups become warnings of the task. If the store has no backups
 // of this cluster, it checks those of the others.
-func (b *Runner) verifyCoverage(ctx context.Context, store *backup.Store, all []backup.Backup) error {
+func (b *Runner) verifyCoverage(ctx context.Context, store *backup.Store) error {
+	all, err := b.list(ctx, store) // again, because reading the store may have taken hours
+	if err != nil {
+		return err
+	}
 	if own := b.ofThisCluster(all); len(own) > 0 {
 		all = own
 	}
@@ -33,18 +41,14 @@ func splitFailed(all []backup.Backup) (others, failed []backup.Backup) {
 	if !slices.ContainsFunc(all, func(b backup.Backup) bool { return b.Incomplete == nil }) {
 		return all, nil
 	}
-	superseded := map[string]bool{} // by cluster id; a list has the newest backups first
 	for _, b := range all {
-		switch {
-		case b.Incomplete == nil:
-			superseded[b.ClusterID] = true
-			others = append(others, b)
-		case len(b.Log) == 0:
+		lacksLog := func(part backup.Backup) bool { // b itself, or another shard's backup that was made with it
+			together := part.Set() == b.Set() && part.Taken.Sub(b.Taken).Abs() < partsApart
+			return together && part.Incomplete != nil && len(part.Log) == 0
+		}
+		if b.Incomplete != nil && slices.ContainsFunc(all, lacksLog) {
 			failed = append(failed, b)
-		// The log was archived for this backup, not by a schedule, and another shard hasn't got that far.
-		case b.Log[0].First == b.Index+1 && !superseded[b.ClusterID]:
-			failed = append(failed, b)
-		default:
+		} else {
 			others = append(others, b)
 		}
 	}

@@ -76,4 +76,23 @@ func TestRestoreAndVerifyPassOverAFailedBackup(t *testing.T) {
 		t.Error(err)
 	}
 	wantText(t, out, "restoring backup "+good[0].ID, "bytes (100%)", "not the newest state in the store")
+
+	// The remains don't fail later checks. But a damaged or lost manifest is no failed backup.
+	newest := backupTask(t, nodes, store, "create").Backups[1]
+	backupTask(t, nodes, store, "verify")
+	backupTask(t, nodes, store, "prune", "--keep", "1")
+	putOwned(nodes, 10, 20)
+	manifest := filepath.Join(store, "backups", newest.ClusterID, backupTask(t, nodes, store, "create").Backups[1].ID)
+	flipByte(t, manifest)
+	out, err = runSnipdb(t, "restore", "--from", "file://"+store, "--node-id", "r1", "--data-dir", t.TempDir())
+	if err == nil {
+		t.Error("an older state was restored")
+	}
+	wantText(t, out, "wrong checksum")
+	if err := os.Remove(manifest); err != nil {
+		t.Fatal(err)
+	}
+	if code, out := snipctl(t, nodes, "backup", "verify", "--to", "file://"+store); code != 1 {
+		t.Errorf("without a manifest, verify exits with %d: %s", code, out)
+	}
 }
