@@ -197,7 +197,7 @@ def shard_backup(run: Run) -> None:
     node = run.start_loaded()
     _add_shard(run, node)
     # At this rate, the backup lasts about two minutes. Long vectors let even a slow machine import 330 MB in that time.
-    rate = max(1, int(2 * node.stored_bytes() / 2**20 / 120))
+    rate = max(1, int(node.stored_bytes() / 2**20 / 120))
     snippets = json.dumps([{"content": "A note.", "vector_base64": run.data.vector(0, parts=24)}])
     with Row(run, "back up two shards, and import 330 MB", node):
         task = run.back_up(node, f"--mib-per-second={rate}")
