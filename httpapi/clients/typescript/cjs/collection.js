@@ -647,10 +647,11 @@ class Collection {
             ...(0, documents_js_1.toJSON)(options),
         };
         const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
-        const { hits, exact = true, warning, corrections = [], missing_shards: missingShards = [] } = reply.body;
+        const { hits, exact = true, warning, unembedded = 0 } = reply.body;
+        const { corrections = [], missing_shards: missingShards = [] } = reply.body;
         const { speakers = [], around } = reply.body.understood ?? {};
         const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
-        const about = Object.entries({ exact, warning, corrections, understood, missingShards });
+        const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
         return Object.defineProperties(hits.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
     }
     async remember(text, { wait = "embedded", timeout, signal, ...options } = {}) {

@@ -29,7 +29,7 @@ function recallBody({ where, tags, ids, recency, ...others }) {
         ...(0, documents_js_1.toJSON)(others),
     };
 }
-function factsOf({ facts, more, next_cursor: nextCursor, warning, corrections = [] }) {
-    const about = Object.entries({ more, nextCursor, warning, corrections });
+function factsOf({ facts, more, next_cursor: nextCursor, warning, unembedded = 0, corrections = [] }) {
+    const about = Object.entries({ more, nextCursor, warning, unembedded, corrections });
     return Object.defineProperties(facts.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
 }

@@ -404,6 +404,8 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
   exact: boolean;
   /** Why only words were searched, or that no document has a field of the filter. */
   warning?: string;
+  /** How many of the searched snippets have no vector, so that a search by meaning misses them. Always set. */
+  unembedded?: number;
   /** The words of the query that no text has, and those that were searched instead. */
   corrections: { from: string; to: string }[];
   /** The speakers and the period that the query names. The period was preferred, and a single speaker's turns. */
@@ -488,7 +490,7 @@ export interface Fact<Meta extends object = Record<string, unknown>> {
 
 export interface Facts<Meta extends object = Record<string, unknown>>
   extends Array<Fact<Meta>>,
-    Pick<Hits<Meta>, "warning" | "corrections"> {
+    Pick<Hits<Meta>, "warning" | "unembedded" | "corrections"> {
   /** The result was cut. Continue a list with `nextCursor`. For a question, raise the limit. */
   readonly more: boolean;
   readonly nextCursor?: string;

@@ -908,11 +908,12 @@ export class Collection {
       ...toJSON(options),
     };
     const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
-    const { hits, exact = true, warning, corrections = [], missing_shards: missingShards = [] } = reply.body;
+    const { hits, exact = true, warning, unembedded = 0 } = reply.body;
+    const { corrections = [], missing_shards: missingShards = [] } = reply.body;
     const { speakers = [], around } = reply.body.understood ?? {};
     const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
     // Not enumerable, because the result is compared and copied as a list.
-    const about = Object.entries({ exact, warning, corrections, understood, missingShards });
+    const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
     return Object.defineProperties(hits.map(fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
   }
 

@@ -42,8 +42,8 @@ export function recallBody({ where, tags, ids, recency, ...others }) {
  * @param {Record<string, any>} json
  * @returns {Facts<any>}
  */
-export function factsOf({ facts, more, next_cursor: nextCursor, warning, corrections = [] }) {
+export function factsOf({ facts, more, next_cursor: nextCursor, warning, unembedded = 0, corrections = [] }) {
   // Not enumerable, because the result is compared and copied as a list.
-  const about = Object.entries({ more, nextCursor, warning, corrections });
+  const about = Object.entries({ more, nextCursor, warning, unembedded, corrections });
   return Object.defineProperties(facts.map(fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
 }

@@ -114,6 +114,8 @@ class Hits(list[Hit]):
     """Why only words were searched, or that no document has a field of the filter."""
     exact: bool = True
     """No better hit was missed."""
+    unembedded: int = 0
+    """How many of the searched snippets have no vector, so that a search by meaning misses them."""
     corrections: Sequence[Correction] = ()
     speakers: Sequence[str] = ()
     """The speakers that the text names. A single one's turns were preferred, unless the text has "I" or "my"."""
@@ -422,6 +424,7 @@ def hit(raw: Mapping[str, Any]) -> Hit:
 def hits(raw: Mapping[str, Any]) -> Hits:
     found = Hits(map(hit, raw["hits"]))
     found.warning = raw.get("warning", "")
+    found.unembedded = raw.get("unembedded", 0)
     found.exact = raw.get("exact", True)
     found.corrections = [Correction(one["from"], one["to"]) for one in raw.get("corrections", ())]
     understood = raw.get("understood", {})

@@ -47,6 +47,8 @@ class Facts(list[Fact]):
     """The result was cut. Continue a list with `next_cursor`. For a question, raise the limit."""
     next_cursor: str | None = None
     warning: str = ""
+    unembedded: int = 0
+    """How many of the searched snippets have no vector, so that a search by meaning misses them."""
     corrections: Sequence[Correction] = ()
 
 
@@ -187,6 +189,7 @@ class FactCalls:
         found.more = raw["more"]
         found.next_cursor = raw.get("next_cursor")
         found.warning = raw.get("warning", "")
+        found.unembedded = raw.get("unembedded", 0)
         found.corrections = [Correction(one["from"], one["to"]) for one in raw.get("corrections", ())]
         if found.warning:
             log.warning("recall in %s: %s", self._settings.name, found.warning)
