@@ -109,20 +109,6 @@ func reindexCollection(c *call) (*reply, error) {
 	return c.proposeRebuild(m)
 }
 
-// reembedCollection replaces all vectors of a collection by new ones of its embedder.
-func reembedCollection(c *call) (*reply, error) {
-	var in wire.ReembedInput
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
-	m, err := c.write.Build.PutCollection(&wire.CollectionInput{Embedder: in.Embedder})
-	if err != nil {
-		return nil, err
-	}
-	m.GetPutCollection().Reembed = true
-	return c.proposeRebuild(m)
-}
-
 // proposeRebuild proposes a change that the nodes carry out in the background.
 func (c *call) proposeRebuild(m *command.Mutation) (*reply, error) {
 	result, err := c.propose(m, nil)

@@ -164,24 +164,6 @@ func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
 	return nil
 }
 
-// drop removes the vectors of a collection that is to be embedded again.
-func (t *term) drop(m *model, c *snippet.Collection) {
-	some := &command.DropVectors{CollectionId: c.ID, Dimension: uint32(m.Dimensions)}
-	mutation := &command.Mutation{Collection: c.Name, Op: &command.Mutation_DropVectors{DropVectors: some}}
-	for {
-		r, err := t.propose(mutation)
-		switch {
-		case err != nil:
-			return // the term has ended
-		case !r.GetOutcome().Applied() && r.GetOutcome() != command.Outcome_COLLECTION_NOT_FOUND:
-			t.end(fmt.Errorf("%w: %s", errStale, r.GetDetail()))
-			return
-		case !r.GetMore():
-			return
-		}
-	}
-}
-
 // propose retries a mutation until it is applied or the term ends. That is safe
 // after an unknown outcome, because a repeated SetVectors changes nothing.
 func (t *term) propose(mutation *command.Mutation) (*command.Result, error) {

@@ -334,7 +334,7 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 			t.cursors[c.ID] = cur
 			t.progress[c.ID] = &progress{}
 			if stale {
-				t.batches.Go(func() { t.drop(m, c) })
+				t.batches.Go(func() { t.drop(m, c, cur) })
 			}
 		}
 		cur.lastPoll, cur.coll, cur.model = t.polls, nil, cmp.Or(chosen, cur.model)

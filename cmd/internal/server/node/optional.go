@@ -33,6 +33,11 @@ var _ interface {
 	Report(ctx context.Context, only, store string) (*wire.Report, error)
 } = (*admin)(nil)
 
+// What httpapi looks for in the Embedders.
+var _ interface {
+	CheckWorks(ctx context.Context, name string) error
+} = (*embedder.Embedders)(nil)
+
 // What httpapi/internal/query looks for in the Embedders.
 var _ interface {
 	Warning(ctx context.Context, c *snippet.Collection) string

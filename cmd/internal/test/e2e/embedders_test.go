@@ -330,6 +330,12 @@ func TestEmbedder(t *testing.T) {
 	nodetest.Request(t, "PUT", coll+"/docs/down", `{"content":"written while the model is down"}`)
 	nodetest.Request(t, "POST", coll+"/reembed", `{"embedder":"longer"}`)
 	c = waitEmbedded(t, coll, 1) // all but the text without words
+	longer.mu.Lock()
+	if probes := longer.embedded["text"]; probes != 2 {
+		t.Errorf("the model was tried %d times, want once for the request and once by the leader", probes)
+	}
+	delete(longer.embedded, "text")
+	longer.mu.Unlock()
 	if texts, again := longer.times(); c.Dimension != longer.dimensions || texts != int(c.Embedded) || again != 0 {
 		t.Errorf("%d texts were embedded again, %d more than once: %+v", texts, again, c)
 	}
