@@ -42,6 +42,10 @@ var (
 	ErrDiverged = notApplied("this node's state differs from the cluster's")
 )
 
+// ErrOtherModel means that stored vectors are of another model than the one that embeds a search's text. An error that
+// wraps it is written for clients.
+var ErrOtherModel = errors.New("the query can't be compared with the stored vectors")
+
 func notApplied(text string) error { return &NotAppliedError{Cause: errors.New(text)} }
 
 // ShardError says that a request needs a shard that can't serve it. It is an ErrNoLeader.

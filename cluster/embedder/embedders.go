@@ -109,22 +109,27 @@ func (e *Embedders) Serves(c *snippet.Collection) bool {
 }
 
 // Query embeds the text of a search with the collection's embedder, within two
-// seconds. Its errors are meant to be shown to clients.
+// seconds. Its errors are meant to be shown to clients, and may wrap contract.ErrOtherModel.
 func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error) {
 	if e.models[c.Embedder] == nil {
 		return nil, e.unknown(c.Embedder)
 	}
 	m, err := e.forCollection(ctx, c)
-	if err == nil {
-		err = m.matches(c)
+	if err != nil {
+		return nil, noVector(c, err)
 	}
-	if err == nil {
-		var v snippet.Vector
-		if v, err = e.query(ctx, m, text); err == nil {
-			return v, nil
-		}
+	if err := m.matches(c); err != nil {
+		return nil, fmt.Errorf("%w: %w", contract.ErrOtherModel, noVector(c, err))
 	}
-	return nil, fmt.Errorf("the embedder %q made no vector: %w", c.Embedder, err)
+	v, err := e.query(ctx, m, text)
+	if err != nil {
+		return nil, noVector(c, err)
+	}
+	return v, nil
+}
+
+func noVector(c *snippet.Collection, cause error) error {
+	return fmt.Errorf("the embedder %q made no vector: %w", c.Embedder, cause)
 }
 
 func (e *Embedders) unknown(name string) error {

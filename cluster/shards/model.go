@@ -61,33 +61,44 @@ func (cr *clusterReader) inOtherShards(ctx context.Context, collection string) i
 	}
 }
 
+// replacedModel stands for the model of vectors that are about to be dropped, whose name the state no longer has. It is
+// sent as a name, so that a coordinator of an older release takes it for another model, and warns.
+const replacedModel = "a model that is being replaced"
+
 // recordedModel returns the model that has made a collection's vectors in one shard; "" if there are none.
 func recordedModel(v View, collection string) (string, error) {
 	c, err := v.Collection(collection)
 	if err != nil || c == nil || c.Embedded == 0 {
 		return "", err
 	}
+	if c.StaleBelow > 0 {
+		return replacedModel, nil
+	}
 	return c.Model, nil
 }
 
-// warnOfOtherModels adds a warning to a result if the embedder's vector of a query was compared with those of another
-// model. The embedder knows only the record of this node's shard. A client's own vector may be of any model.
-func (cr *clusterReader) warnOfOtherModels(
-	ctx context.Context, collection string, q *snippet.Search, searches []*shardSearch, result *snippet.SearchResult,
-) {
+// checkModels returns a wrapped contract.ErrOtherModel if the embedder has made the vector of a query, and another
+// shard has pinned vectors of another model. The embedder knows only the record of this node's shard. A client's own
+// vector may be of any model.
+func (cr *clusterReader) checkModels(
+	ctx context.Context, collection string, q *snippet.Search, searches []*shardSearch,
+) error {
 	embedded := len(q.Vector) > 0 && q.VectorByEmbedder
-	if result == nil || !embedded || cr.o.CheckModel == nil {
-		return
+	if !embedded || cr.o.CheckModel == nil {
+		return nil
 	}
 	fits := map[string]bool{"": true} // the models that need no further check; "" is a shard without a recorded model
 	for _, search := range searches {
 		if search.shard == cr.o.Name || fits[search.model] {
 			continue
 		}
+		if search.model == replacedModel {
+			return fmt.Errorf("%w in shard %s, which are being replaced", contract.ErrOtherModel, search.shard)
+		}
 		if err := cr.o.CheckModel(ctx, collection, search.model); err != nil {
-			result.Warn(fmt.Sprintf("the similarities in shard %s are wrong: %v", search.shard, err))
-			return
+			return fmt.Errorf("%w in shard %s: %w", contract.ErrOtherModel, search.shard, err)
 		}
 		fits[search.model] = true
 	}
+	return nil
 }

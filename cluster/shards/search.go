@@ -92,7 +92,7 @@ func (cr *clusterReader) searchOnce(
 		defer searches[i].close()
 	}
 	// validate compares the states that the first step has pinned, and resets the searches whose state lacks a
-	// cross-shard transaction that another state has.
+	// cross-shard transaction that another state has. Once they agree, it checks their models.
 	validate := func() (retry bool, err error) {
 		positions := make(map[string]readPosition, len(searches))
 		for _, search := range searches {
@@ -104,11 +104,13 @@ func (cr *clusterReader) searchOnce(
 				search.reset(minIndex)
 			}
 		}
-		return len(behind) > 0, err
+		if len(behind) > 0 || err != nil {
+			return len(behind) > 0, err
+		}
+		return false, cr.checkModels(ctx, collection, q, searches)
 	}
 	if len(searches) == 1 {
 		result, err = searches[0].searchAlone(ctx, validate)
-		cr.warnOfOtherModels(ctx, collection, q, searches, result)
 		index, term = cr.o.State.Applied()
 		return result, index, term, err
 	}
@@ -138,7 +140,6 @@ func (cr *clusterReader) searchOnce(
 		}
 	}
 	result, err = rank.ScatterGather(ctx, q, coll.Metric, all, validate)
-	cr.warnOfOtherModels(ctx, collection, q, searches, result)
 	return result, index, term, err
 }
 

@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,7 +10,6 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -88,16 +88,27 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 		return Result{}, err
 	}
 	q.Understand = q.Understand && q.Mode != snippet.ByVector
-	first := q
-	if reranked {
-		first = firstStage(q)
+	first := func() *snippet.Search {
+		if reranked {
+			return firstStage(q)
+		}
+		return q
 	}
 	embedded := !ownVector && len(q.Vector) > 0
 	var result Result
 	if embedded && warning == "" { // with a warning, the model can't read the query itself
-		result, err = s.findReadable(ctx, r, coll, first)
+		result, err = s.findReadable(ctx, r, coll, first())
 	} else {
-		result, err = s.find(ctx, r, first)
+		result, err = s.find(ctx, r, first())
+	}
+	if embedded {
+		err = s.confirmModel(ctx, coll, err)
+	}
+	if errors.Is(err, contract.ErrOtherModel) {
+		warning, err = fallBackOnWords(coll, q, err)
+		if err == nil {
+			result, err = s.find(ctx, r, first())
+		}
 	}
 	if err != nil || result.Found == nil {
 		return result, err
@@ -189,9 +200,12 @@ func (s *Searcher) embedText(
 		}
 		q.Mode = snippet.ByVector
 	}
-	if s.Embedders == nil {
+	switch {
+	case s.Embedders == nil:
 		err = MissingEmbedder(coll.Embedder)
-	} else {
+	case hasOldVectors(coll):
+		err = errBeingReplaced
+	default:
 		var named snippet.Understood
 		if named, err = s.findSpeakers(ctx, r, q); err != nil {
 			return "", err
@@ -204,12 +218,7 @@ func (s *Searcher) embedText(
 	if err == nil {
 		return "", nil
 	}
-	// The embedder has failed. A hybrid search can fall back on its words, but a search by vector can't.
-	if q.Mode == snippet.ByVector {
-		return "", &apierr.Error{Code: wire.CodeEmbedderFailed, Detail: err.Error()}
-	}
-	q.Mode = snippet.ByText
-	return "only the text was searched: " + err.Error(), nil
+	return fallBackOnWords(coll, q, err)
 }
 
 // MissingEmbedder is the error of a node without embedders for a collection that has one.

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // axisModel is a model server that gives all texts the unit vector along one axis. If status is set, it fails.
@@ -71,4 +73,46 @@ func TestReembedIsRefusedIfTheModelMakesNoVector(t *testing.T) {
 	// A collection without vectors has nothing to lose.
 	nodetest.Request(t, "PUT", base+"/v1/collections/bare/docs/a", `{"content":"crane"}`)
 	nodetest.Request(t, "POST", base+"/v1/collections/bare/reembed", `{}`)
+}
+
+func TestAShardKeepsItsOldVectorsUnsearchedUntilItsLeaderHasANewOne(t *testing.T) {
+	t.Parallel()
+	first, _, _ := startWithTwoModels(t, "n1")
+	second, _, next := startWithTwoModels(t, "n2", "--shard", "b", "--bootstrap-expect", "1", "--join", first)
+	waitForTwoShards(t, first)
+	_, inSecond := idsByShard("notes")
+	nodetest.Request(t, "PUT", second+notes+"/docs/"+inSecond+"?wait=embedded", `{"content":"crane"}`)
+	next.status.Store(401)
+	nodetest.Request(t, "POST", first+notes+"/reembed", `{"embedder":"next"}`)
+	const linearizable = "?consistency=linearizable"
+	request[wire.Collection](t, "GET", second+notes+linearizable, "") // waits until the shard has the change
+	wantNoVector(t, second, "check the key")
+	for _, base := range []string{first, second} {
+		c := request[wire.Collection](t, "GET", base+notes+linearizable, "")
+		if c.Embedded != 1 || c.Embedding.Pending != 1 {
+			t.Errorf("%d vectors are left, and %+v", c.Embedded, c.Embedding)
+		}
+		for _, mode := range []string{"hybrid", "vector"} {
+			body := fmt.Sprintf(`{"text":"crane","mode":%q}`, mode)
+			found := request[wire.SearchResult](t, "POST", base+notes+"/search"+linearizable, body)
+			if len(found.Hits) != 1 || found.Hits[0].Similarity != nil || !strings.Contains(found.Warning, "replaced") {
+				t.Errorf("mode %s finds %+v", mode, found)
+			}
+		}
+		recalled := request[wire.RecallResult](t, "POST", base+notes+"/recall", `{"text":"crane"}`)
+		if len(recalled.Facts) != 1 || !strings.Contains(recalled.Warning, "replaced") {
+			t.Errorf("recall finds %+v", recalled)
+		}
+		if found := request[searchResult](t, "POST", base+notes+"/search", `{"vector":[1,0]}`); len(found.Hits) != 1 {
+			t.Errorf("a client's vector finds %+v", found)
+		}
+	}
+	next.status.Store(0)
+	proctest.Eventually(t, "the new vector is searched", func() error {
+		found := request[searchResult](t, "POST", first+notes+"/search", `{"text":"ship"}`)
+		if len(found.Hits) != 1 || found.Hits[0].Similarity < 0.99 || found.Warning != "" {
+			return fmt.Errorf("%+v", found)
+		}
+		return nil
+	})
 }

@@ -84,6 +84,9 @@ func TestALeaderAddsNoVectorsToThoseOfAnotherModelInAnotherShard(t *testing.T) {
 		if strings.Contains(found.Warning, "shard b") != warns || strings.Contains(found.Warning, "reembed") != warns {
 			t.Errorf("a search with %s has the warning %q", query, found.Warning)
 		}
+		if warns && (len(found.Hits) != 2 || found.Hits[0].Similarity != 0 || found.Hits[1].Similarity != 0) {
+			t.Errorf("a search with %s finds %+v, want both texts by their words", query, found.Hits)
+		}
 	}
 
 	nodetest.Request(t, "DELETE", first+notes+"/docs/"+inSecond, "")

@@ -1,0 +1,58 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Vectors of two models rank by chance. Whoever notices that a search would compare them returns
+// contract.ErrOtherModel: the embedder, the coordinator of the shards, or this file. The search then uses its words.
+
+var errBeingReplaced = fmt.Errorf("%w, which are being replaced", contract.ErrOtherModel)
+
+// hasOldVectors reports whether a collection that is being embedded again still has vectors to drop in this shard.
+func hasOldVectors(c *snippet.Collection) bool { return c.StaleBelow > 0 && c.Embedded > 0 }
+
+// confirmModel takes the error, or nil, of a search whose text was embedded for coll. It returns a wrapped
+// contract.ErrOtherModel instead if the search may have met other vectors: it has read a later state than coll's.
+func (s *Searcher) confirmModel(ctx context.Context, coll *snippet.Collection, searchErr error) error {
+	if errors.As(searchErr, new(*snippet.DimensionError)) { // the vector has the dimension of coll
+		return fmt.Errorf("%w, which have another dimension", contract.ErrOtherModel)
+	}
+	if searchErr != nil {
+		return searchErr
+	}
+	now, err := CollectionAt(ctx, s.Backend, coll.Name, contract.Local)
+	if err != nil || now == nil {
+		return err
+	}
+	otherModel := coll.Model != "" && now.Model != coll.Model
+	if otherModel || now.Embedder != coll.Embedder || hasOldVectors(now) {
+		return errBeingReplaced
+	}
+	return nil
+}
+
+// fallBackOnWords changes a search whose text has no usable vector, and returns the warning. A search by vector fails
+// instead if its embedder has, because a retry may succeed, or if there are no words to search.
+func fallBackOnWords(coll *snippet.Collection, q *snippet.Search, cause error) (warning string, err error) {
+	if q.Mode == snippet.ByVector {
+		if !errors.Is(cause, contract.ErrOtherModel) || coll.Analyzer == snippet.AnalyzerNone {
+			return "", &apierr.Error{Code: wire.CodeEmbedderFailed, Detail: cause.Error()}
+		}
+		// The client expects no operators, and no preference for speakers or dates.
+		q.Syntax = snippet.Plain
+		q.Understand = false
+	}
+	q.Mode = snippet.ByText
+	q.Vector = nil
+	q.WholeVector = nil
+	q.VectorWithoutNames = false
+	return "only the text was searched: " + cause.Error(), nil
+}
