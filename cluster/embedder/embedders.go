@@ -121,6 +121,7 @@ func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text strin
 	if err := m.matches(c); err != nil {
 		return nil, fmt.Errorf("%w: %w", contract.ErrOtherModel, noVector(c, err))
 	}
+	m.expireCache(c)
 	v, err := e.query(ctx, m, text)
 	if err != nil {
 		return nil, noVector(c, err)

@@ -7,6 +7,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
+// sameModelCosine leaves room for quantization. Models that share an ancestor stay below it.
+const sameModelCosine = 0.95
+
 // Similarities embeds texts with a collection's embedder, and returns the cosine of each to the vector that a client
 // has sent for it. The client may or may not have embedded the title and the prefix too, so the higher of both counts.
 // The error is meant to be shown to clients.
@@ -43,4 +46,16 @@ func (e *Embedders) Similarities(
 		}
 	}
 	return cosines, nil
+}
+
+// Reproduces reports whether a collection's embedder makes these vectors of these texts. See Similarities.
+func (e *Embedders) Reproduces(
+	ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector,
+) (bool, error) {
+	cosines, err := e.Similarities(ctx, c, texts, vectors)
+	if err != nil {
+		return false, err
+	}
+	differing := slices.DeleteFunc(cosines, func(cosine float64) bool { return cosine >= sameModelCosine })
+	return 3*len(differing) <= len(texts), nil // one text may have been edited after it was embedded
 }

@@ -38,6 +38,8 @@ type model struct {
 
 	mu    sync.Mutex
 	cache map[string]snippet.Vector // by the text of a search
+	// cacheRevision is the highest revision of a collection that was searched.
+	cacheRevision uint64
 }
 
 // calls limits and counts the calls of an embedder, with whichever options they are made.

@@ -67,6 +67,17 @@ func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.V
 	return v, err
 }
 
+// expireCache empties the cache of queries at the first search after a change of a collection. That may have been
+// embedded again because the server has other weights now, and the cached vectors would be those of the old ones.
+func (m *model) expireCache(c *snippet.Collection) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if c.Revision > m.cacheRevision {
+		m.cacheRevision = c.Revision
+		clear(m.cache)
+	}
+}
+
 // callForQuery calls the model, and waits for it until ctx ends.
 //
 // A call that takes longer is not cancelled: Ollama loads a model at the first call after some idle minutes, and gives

@@ -26,6 +26,7 @@ const (
 	SettingsFile = "settings file"
 	NextStart    = "next start"
 	ModelServer  = "model server"
+	Vectors      = "stored vectors"
 )
 
 // NoBackup is the value of BackupStore for an empty store.

@@ -22,8 +22,6 @@ import (
 const (
 	// sampleTexts is how many texts are embedded for one request.
 	sampleTexts = 5
-	// sameModelCosine leaves room for quantization. Models that share an ancestor stay below it.
-	sameModelCosine = 0.95
 	// compareTimeout bounds how long the comparison delays the response to a write that has been applied.
 	compareTimeout = 3 * time.Second
 	// comparePause is how long imports skip the comparison after a timeout, or each of their requests would wait.
@@ -32,8 +30,8 @@ const (
 
 // comparer is implemented by Embedders that can compare a client's vectors with their own.
 type comparer interface {
-	Similarities(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
-		[]float64, error)
+	Reproduces(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
+		bool, error)
 }
 
 // Sample has the shortest texts among some with a client's vector. They cost least, and no model has truncated them.
@@ -142,15 +140,14 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	if isSlow && !sample.stored && time.Since(timedOut.(time.Time)) < comparePause {
 		return unavailable
 	}
-	cosines, err := embedders.Similarities(ctx, coll, texts, vectors)
+	same, err := embedders.Reproduces(ctx, coll, texts, vectors)
 	if err != nil {
 		if timeout == compareTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			o.w.slowEmbedders.Store(coll.Embedder, time.Now())
 		}
 		return unavailable
 	}
-	differing := slices.DeleteFunc(cosines, func(cosine float64) bool { return cosine >= sameModelCosine })
-	if 3*len(differing) <= len(texts) { // one text may have been edited after it was embedded
+	if same {
 		return ""
 	}
 	return fmt.Sprintf("the vectors that came with the texts of %q differ from those of its embedder %+q. They are "+

@@ -91,6 +91,13 @@ var rules = map[string]rule{
 		fine:    "the nodes get responses",
 		advice:  "Check that the server runs, and the node's URL, model and key for it.",
 	},
+	probe.Vectors: {
+		verdict: Fail,
+		fine:    "none is known to differ from what its model server makes now",
+		advice: "Searches by meaning rank wrongly: the server's weights or the embedder's document_prefix have " +
+			"changed. Undo that and restart the nodes, or run `snipctl collection reembed` for each collection of " +
+			"this embedder.",
+	},
 }
 
 // laterRule is for the probes of a later release.

@@ -116,3 +116,33 @@ func TestAShardKeepsItsOldVectorsUnsearchedUntilItsLeaderHasANewOne(t *testing.T
 		return nil
 	})
 }
+
+func TestTheReportNoticesOtherWeightsUnderTheSameName(t *testing.T) {
+	t.Parallel()
+	base, model, _ := startWithTwoModels(t, "n1")
+	wantFinding := func(when string, want bool) {
+		t.Helper()
+		finding := ""
+		for _, o := range request[wire.Report](t, "GET", base+"/v1/cluster/report", "").Observations {
+			if o.Name == "stored vectors" {
+				finding += o.Error
+			}
+		}
+		if (finding != "") != want || strings.Contains(finding, "notes") != want {
+			t.Errorf("%s, the finding is %q", when, finding)
+		}
+	}
+	nodetest.Request(t, "PUT", base+notes+"/docs/a?wait=embedded", `{"content":"crane"}`)
+	nodetest.Request(t, "PUT", base+notes+"/docs/own", `{"snippets":[{"content":"ship","vector":[0,1]}]}`)
+	wantFinding("with a client's vector", false)
+	nodetest.Request(t, "DELETE", base+notes+"/docs/own", "")
+	wantSameVector(t, base+notes, "a cached query")
+	model.status.Store(404)
+	wantFinding("while the model fails", false)
+	model.status.Store(0)
+	model.axis.Store(1)
+	wantFinding("with other weights", true)
+	reembed(t, base+notes)
+	wantFinding("with new vectors", false)
+	wantSameVector(t, base+notes, "a cached query")
+}

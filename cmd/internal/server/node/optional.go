@@ -49,8 +49,8 @@ var _ interface {
 	FormerDimensions(name string) int
 	KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error)
 	ModelFor(ctx context.Context, c *snippet.Collection) (dimensions int, check func(stored string) error, err error)
-	Similarities(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
-		[]float64, error)
+	Reproduces(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
+		bool, error)
 } = (*embedder.Embedders)(nil)
 
 // What cluster/embedder looks for in its Node.

@@ -167,7 +167,7 @@ func nearestExisting(path string) string {
 	return path
 }
 
-// modelProbes send one short text to each model server. A follower's wrong key would otherwise show when it leads.
+// modelProbes send short texts to each model server. A follower's wrong key would otherwise show when it leads.
 func (r *reporter) modelProbes() (probes []probe.Probe) {
 	config := r.s.config
 	for _, name := range slices.Sorted(maps.Keys(config.Embedders)) {
@@ -175,6 +175,7 @@ func (r *reporter) modelProbes() (probes []probe.Probe) {
 			probes = append(probes, check(probe.ModelServer, "embedder "+name, func(ctx context.Context) error {
 				return r.s.embedders.Probe(ctx, name)
 			}))
+			probes = append(probes, r.vectorsProbe(name))
 		}
 	}
 	if config.Reranker.isRemote() {
