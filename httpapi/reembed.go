@@ -14,7 +14,7 @@ import (
 
 // modelChecker is implemented by Embedders that can try a model. The error is written for clients.
 type modelChecker interface {
-	CheckWorks(ctx context.Context, name string) error
+	CheckWorks(ctx context.Context, name string) (transient bool, err error)
 }
 
 // reembedCollection replaces all vectors of a collection by new ones of its embedder.
@@ -34,8 +34,8 @@ func reembedCollection(c *call) (*reply, error) {
 	return c.proposeRebuild(m)
 }
 
-// checkNewModel refuses to give up vectors for a model that makes none. If there are none to lose, it only warns.
-// requested is nil for the collection's own embedder.
+// checkNewModel refuses to give up vectors for a model that makes none. It only warns if there are none to lose, or if
+// the model may work later. requested is nil for the collection's own embedder.
 func (c *call) checkNewModel(requested *string) error {
 	checker, ok := c.s.opts.Embedders.(modelChecker)
 	if !ok {
@@ -51,15 +51,16 @@ func (c *call) checkNewModel(requested *string) error {
 	}
 	ctx, cancel := context.WithDeadline(c.ctx(), query.HalfTime(c.ctx())) // the write needs time too
 	defer cancel()
-	err = checker.CheckWorks(ctx, name)
+	transient, err := checker.CheckWorks(ctx, name)
 	if err == nil {
 		return nil
 	}
 	cause := fmt.Sprintf("the embedder %q made no vector: %v", name, err)
-	if coll.Embedded > 0 {
+	begun := coll.StaleBelow > 0 && coll.Embedder == name // perhaps by an earlier attempt of this request
+	if coll.Embedded > 0 && !transient && !begun {
 		return apierr.New(wire.CodeEmbedderFailed, "", "the collection is unchanged, because %s", cause)
 	}
-	c.g.Writer.Header().Set(wire.HeaderWarning, cause)
+	c.g.Writer.Header().Set(wire.HeaderWarning, cause+". Until it makes one, searches use only words")
 	return nil
 }
 

@@ -43,6 +43,8 @@ type callError struct {
 	refused bool
 	// wantsTexts means that the server has refused the request for lack of the field "texts", as TEI does.
 	wantsTexts bool
+	// unavailable means that the server can't be reached, or has a fault of its own.
+	unavailable bool
 	// slow means that the call timed out.
 	slow bool
 	// limited means that the server has rate-limited the call. after is how long the server asks to be left alone; 0
@@ -132,7 +134,7 @@ func unreachable(ctx context.Context, timeout time.Duration, err error) error {
 	if errors.As(err, &outer) {
 		err = outer.Err // without the URL
 	}
-	return &callError{text: "it can't be reached: " + err.Error()}
+	return &callError{text: "it can't be reached: " + err.Error(), unavailable: true}
 }
 
 var (
@@ -146,6 +148,7 @@ var (
 // failure explains a response with another status than 200.
 func (p endpoint) failure(response *http.Response, content []byte) error {
 	e := &callError{text: fmt.Sprintf("it answers with status %d", response.StatusCode)}
+	e.unavailable = response.StatusCode >= 500 || response.StatusCode == http.StatusRequestTimeout
 	message := explanation(response.Header.Get("Content-Type"), content)
 	switch response.StatusCode {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:

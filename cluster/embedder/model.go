@@ -62,8 +62,6 @@ type calls struct {
 	slow atomic.Bool
 	// successes counts the calls for batches that returned vectors, and answered those for queries.
 	successes, answered atomic.Uint64
-	// lastVector is when a call of any kind last succeeded; nil if none has.
-	lastVector atomic.Pointer[time.Time]
 	// warmingUp is true while the call for a query goes on although its search has stopped waiting.
 	warmingUp atomic.Bool
 }
@@ -121,12 +119,7 @@ func (m *model) call(ctx context.Context, priority bert.Priority, timeout time.D
 	if priority == bert.Interactive {
 		kind = kindQuery
 	}
-	defer func() {
-		m.met.call(m.name, kind, err, time.Since(start))
-		if err == nil {
-			m.lastVector.Store(new(time.Now()))
-		}
-	}()
+	defer func() { m.met.call(m.name, kind, err, time.Since(start)) }()
 	if m.local != nil {
 		return m.embedLocally(ctx, priority, timeout, texts)
 	}

@@ -2,43 +2,27 @@ package embedder
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// No vector is dropped before the new model has made one. The node that gets the request checks that, so that it can
-// refuse. Each leader checks it again, because its configuration may differ.
+// No vector is dropped before the new model has made one. The node that gets the request tries the model, so that it
+// can refuse a wrong one. Each leader then waits for a vector, because the server may be away or its settings differ.
 
-// proofValidity is how long a vector proves that a model works, while its server is too busy to make another. A script
-// that embeds all collections again may use up the rate limit with the first one.
-const proofValidity = 5 * time.Minute
-
-// CheckWorks returns nil if an embedder makes a vector of the right dimension before ctx ends. Unlike with Probe, a
-// busy server passes only if it has made one lately. The error is meant to be shown to clients.
-func (e *Embedders) CheckWorks(ctx context.Context, name string) error {
+// CheckWorks returns nil if an embedder makes a vector of the right dimension before ctx ends. transient says that the
+// server is only away or busy. The error is meant to be shown to clients.
+func (e *Embedders) CheckWorks(ctx context.Context, name string) (transient bool, err error) {
 	m := e.forNewCollections(name)
 	if m == nil {
-		return e.unknown(name)
+		return false, e.unknown(name)
 	}
-	for {
-		// This call outlives ctx, so a model that has to be loaded is ready when the client retries.
-		_, err := e.callForQuery(ctx, m, probeText)
-		if !isLimited(err) && err != errRequestDeadline {
-			return err
-		}
-		if last := m.lastVector.Load(); last != nil && time.Since(*last) < proofValidity {
-			return nil
-		}
-		pause := max(time.Until(m.queries.opens()), firstPause)
-		deadline, _ := ctx.Deadline()
-		if pause >= time.Until(deadline) || !contract.Pause(ctx, pause) {
-			return err
-		}
-	}
+	_, err = e.callForQuery(ctx, m, probeText)
+	failure, ok := errors.AsType[*callError](err)
+	return ok && (failure.unavailable || failure.limited || failure.slow || failure == errRequestDeadline), err
 }
 
 // awaitVector calls a model until it makes a vector. It returns false if the term ends first, or the cursor's
@@ -64,7 +48,7 @@ func (t *term) awaitVector(m *model, cur *scanCursor) bool {
 
 // drop removes the vectors of a collection that is to be embedded again.
 func (t *term) drop(m *model, c *snippet.Collection, cur *scanCursor) {
-	if !t.awaitVector(m, cur) {
+	if c.Embedded > 0 && !t.awaitVector(m, cur) {
 		return
 	}
 	some := &command.DropVectors{CollectionId: c.ID, Dimension: uint32(m.Dimensions)}

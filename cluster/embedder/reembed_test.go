@@ -1,32 +1,21 @@
 package embedder
 
 import (
-	"context"
 	"net/http"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
-func TestARateLimitDoesNotProveThatAModelWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var limitedUntil time.Time
-		m := &fakeModel{fault: func(_ []string, w http.ResponseWriter) bool {
-			return time.Now().Before(limitedUntil) && status(w, 429, "slow down")
-		}}
-		e, _ := embedding(t, &memory{}, m, Options{})
-		check := func(when string, limited time.Duration, works bool) {
-			t.Helper()
-			limitedUntil = time.Now().Add(limited)
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			defer cancel()
-			if err := e.CheckWorks(ctx, "e"); (err == nil) != works {
-				t.Errorf("%s: %v", when, err)
+func TestOnlyAVectorProvesThatAModelWorks(t *testing.T) {
+	for code, want := range map[int]bool{200: false, 401: false, 404: false, 408: true, 429: true, 503: true} {
+		synctest.Test(t, func(t *testing.T) {
+			m := &fakeModel{fault: func(_ []string, w http.ResponseWriter) bool {
+				return code != 200 && status(w, code, "no")
+			}}
+			e, _ := embedding(t, &memory{}, m, Options{})
+			if transient, err := e.CheckWorks(t.Context(), "e"); transient != want || (err == nil) != (code == 200) {
+				t.Errorf("status %d: %v, transient: %v", code, err, transient)
 			}
-		}
-		check("a limit that ends in time", time.Second, true)
-		check("a limit soon after a vector", time.Hour, true)
-		time.Sleep(proofValidity)
-		check("a limit long after a vector", time.Hour, false)
-	})
+		})
+	}
 }

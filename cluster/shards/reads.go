@@ -319,7 +319,9 @@ func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []str
 		all.Snippets += part.Snippets
 		all.Embedded += part.Embedded
 		all.Expiring += part.Expiring
-		all.StaleBelow = max(all.StaleBelow, part.StaleBelow) // so that no shard's old vectors count as done
+		if part.Embedded > 0 { // no shard's old vectors may count as done
+			all.StaleBelow = max(all.StaleBelow, part.StaleBelow)
+		}
 		if name == Default {
 			all.Revision = part.Revision
 			all.CreatedMs = part.CreatedMs

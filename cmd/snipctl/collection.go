@@ -220,7 +220,7 @@ func (a *app) collectionReembed() *cobra.Command {
 		Use:   "reembed " + argCollection,
 		Short: "Replace all vectors of a collection, after a change of model",
 		Long: `Removes all vectors of a collection and lets its embedder make new ones, of any dimension.
-If the embedder fails on a first text, the command shows its error, and the vectors stay.
+The vectors stay until the embedder has made one. If it fails, the command shows its error.
 Reads and writes go on. Until a snippet has its new vector, searches find it by its words only.
 
   snipctl collection reembed notes --embedder new --watch`,

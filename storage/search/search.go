@@ -231,6 +231,9 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	result := &snippet.SearchResult{Exact: x.isExact()}
 	if len(x.q.Vector) > 0 {
 		result.Unembedded = uint64(x.counts.Snippets - x.counts.Embedded)
+		if x.coll.StaleBelow > 0 { // the vectors are about to be dropped
+			result.Unembedded = uint64(x.counts.Snippets)
+		}
 	}
 	if found, err := x.mayFind(); err != nil || !found {
 		return result, err

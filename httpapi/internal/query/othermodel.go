@@ -40,10 +40,11 @@ func (s *Searcher) confirmModel(ctx context.Context, coll *snippet.Collection, s
 }
 
 // fallBackOnWords changes a search whose text has no usable vector, and returns the warning. A search by vector fails
-// instead if its embedder has, because a retry may succeed, or if there are no words to search.
+// instead if its embedder has, because a retry may succeed, or if words can't answer it.
 func fallBackOnWords(coll *snippet.Collection, q *snippet.Search, cause error) (warning string, err error) {
 	if q.Mode == snippet.ByVector {
-		if !errors.Is(cause, contract.ErrOtherModel) || coll.Analyzer == snippet.AnalyzerNone {
+		wordsWillDo := coll.Analyzer != snippet.AnalyzerNone && q.MinSimilarity == nil
+		if !errors.Is(cause, contract.ErrOtherModel) || !wordsWillDo {
 			return "", &apierr.Error{Code: wire.CodeEmbedderFailed, Detail: cause.Error()}
 		}
 		// The client expects no operators, and no preference for speakers or dates.

@@ -63,7 +63,7 @@ func TestReembedIsRefusedIfTheModelMakesNoVector(t *testing.T) {
 		wantSameVector(t, base+notes, "ship")
 	}
 	next.extraDimensions.Store(1)
-	for status, cause := range map[int32]string{0: "3 dimensions", 401: "check the key", 404: "own words", 429: "429"} {
+	for status, cause := range map[int32]string{0: "3 dimensions", 401: "check the key", 404: "own words"} {
 		next.status.Store(status)
 		wantRefusal(`{"embedder":"next"}`, cause)
 	}
@@ -73,6 +73,32 @@ func TestReembedIsRefusedIfTheModelMakesNoVector(t *testing.T) {
 	// A collection without vectors has nothing to lose.
 	nodetest.Request(t, "PUT", base+"/v1/collections/bare/docs/a", `{"content":"crane"}`)
 	nodetest.Request(t, "POST", base+"/v1/collections/bare/reembed", `{}`)
+}
+
+func TestAReembedWaitsForAServerThatIsAwayAndCanBeCancelled(t *testing.T) {
+	t.Parallel()
+	base, _, next := startWithTwoModels(t, "n1")
+	nodetest.Request(t, "PUT", base+notes+"/docs/own?wait=embedded", `{"content":"crane"}`)
+	nodetest.Request(t, "PUT", base+notes+"/docs/own", `{"snippets":[{"content":"ship","vector":[0,1]}]}`)
+	next.status.Store(503)
+	nodetest.Request(t, "POST", base+notes+"/reembed", `{"embedder":"next"}`)
+	wantNoVector(t, base, "own words")
+	wantVector := func(unembedded uint64) {
+		t.Helper()
+		found := request[wire.SearchResult](t, "POST", base+notes+"/search", `{"vector":[0,1],"min_similarity":0.9}`)
+		if len(found.Hits) != 1 || found.Unembedded != unembedded {
+			t.Errorf("found %+v", found)
+		}
+	}
+	wantVector(1)
+	const similar = `{"text":"ship","mode":"vector","min_similarity":0.9}`
+	if status, text := nodetest.Send(t, "POST", base+notes+"/search", similar); status != 503 {
+		t.Errorf("words have passed for a similarity: %d %s", status, text)
+	}
+	nodetest.Request(t, "PUT", base+notes, `{"embedder":""}`)
+	nodetest.Request(t, "PUT", base+notes, `{"embedder":"old"}`)
+	nodetest.Request(t, "PUT", base+notes+"/docs/later?wait=embedded", `{"content":"crane"}`)
+	wantVector(0)
 }
 
 func TestAShardKeepsItsOldVectorsUnsearchedUntilItsLeaderHasANewOne(t *testing.T) {

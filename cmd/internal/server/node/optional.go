@@ -35,7 +35,7 @@ var _ interface {
 
 // What httpapi looks for in the Embedders.
 var _ interface {
-	CheckWorks(ctx context.Context, name string) error
+	CheckWorks(ctx context.Context, name string) (transient bool, err error)
 } = (*embedder.Embedders)(nil)
 
 // What httpapi/internal/query looks for in the Embedders.
