@@ -64,6 +64,8 @@ type Counters struct {
 	RateLimiterDrains uint64
 	// FileOpens counts opened data files.
 	FileOpens uint64
+	// postponedCompactions counts the attempts for which the disk had no room.
+	postponedCompactions uint64
 }
 
 // Detail reads the statistics of levels and files. It takes less than a

@@ -28,6 +28,8 @@ type DB struct {
 	opts   Options
 	log    *slog.Logger
 	limits limits
+	// postponedCompactions counts those of this database.
+	postponedCompactions func() uint64
 	// effective are the options that apply now.
 	effective atomic.Pointer[map[string]OptionValue]
 	n         *native
@@ -84,6 +86,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		}
 		vectorcache.MakeRoom(dir, func() (int64, error) { return o.spareBytes(dir) })
 	}
+	postponedBefore := s.Stats().Counters.postponedCompactions
 	n, err := openNative(dir, o.ReadOnly, dbOpts, familyNames[:], families)
 	if err != nil {
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
@@ -95,6 +98,9 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		limits: r.limits(),
 		n:      n,
 		pins:   newPins(),
+	}
+	db.postponedCompactions = func() uint64 {
+		return max(s.Stats().Counters.postponedCompactions, postponedBefore) - postponedBefore
 	}
 	db.effective.Store(new(o.Effective()))
 	if err := db.load(); err != nil {

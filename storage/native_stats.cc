@@ -38,6 +38,7 @@ const uint32_t kTickers[] = {
     ROCKSDB_NAMESPACE::STALL_MICROS,
     ROCKSDB_NAMESPACE::NUMBER_RATE_LIMITER_DRAINS,
     ROCKSDB_NAMESPACE::NO_FILE_OPENS,
+    ROCKSDB_NAMESPACE::COMPACTION_CANCELLED,
 };
 constexpr size_t kTickerCount = sizeof(kTickers) / sizeof(kTickers[0]);
 

@@ -174,6 +174,11 @@ func TestCompactionIsPostponedWithoutRoom(t *testing.T) {
 	}
 	shared.SetRoom(1 << 30)
 	eventually(t, "the compaction is done", func() bool { return files() < 2 })
+	stats, err := db.Stats()
+	must(t, err)
+	if counted := db.property("background-errors"); counted == 0 || stats.BackgroundErrors != 0 {
+		t.Errorf("%d of %d postponed compactions count as errors", stats.BackgroundErrors, counted)
+	}
 }
 
 // logLines is the output of a log.

@@ -115,6 +115,9 @@ func (db *DB) Stats() (Stats, error) {
 		Families:            make(map[string]FamilyStats, familyCount),
 		Options:             maps.Clone(*db.effective.Load()),
 	}
+	if s.BackgroundErrors > 0 { // RocksDB counts a compaction that only waits for room too
+		s.BackgroundErrors -= min(s.BackgroundErrors, db.postponedCompactions())
+	}
 	if db.damaged.Load() { // so that the alert and the doctor report a node that goes on with damaged data
 		s.BackgroundErrors++
 	}

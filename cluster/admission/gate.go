@@ -240,7 +240,8 @@ func (g *Gate) refuses(
 		}
 		if !deletes && g.lowFor(size) { // deletions free space
 			return all("the data disk has %d MiB left, of which %d are needed for what is in memory: "+
-				"free space, or delete data", d.free>>20, (d.free-d.Left)>>20)
+				"free space, or delete data, until it has more than %.0f MiB beside these",
+				d.free>>20, (d.free-d.Left)>>20, lowEnds*float64(d.Mark>>20))
 		}
 	case contract.MemoryLow:
 		if g.memoryLow && !deletes {
