@@ -16,7 +16,7 @@ import (
 func (g *Group) LogHold() loghold.ForBackups { return g.snapshots.hold }
 
 func (g *Group) newLogHold() *loghold.Hold {
-	return loghold.New(loghold.Options{
+	hold := loghold.New(loghold.Options{
 		Log:           g.entries,
 		ForArchiver:   g.o.HoldForArchiver,
 		ForMembers:    g.o.HoldForMembers,
@@ -25,6 +25,22 @@ func (g *Group) newLogHold() *loghold.Hold {
 		SpareBytes:    g.spareLogBytes,
 		Logger:        g.log,
 	})
+	hold.NoteArchived(g.identity.record().ArchiveStalledAt)
+	return hold
+}
+
+// NoteArchiving records whether this node has failed to archive the log. Until the archive goes on, the node then
+// remembers its end across a restart, so that it can name a gap without the store.
+func (g *Group) NoteArchiving(failed bool) error {
+	stalledAt := g.LogHold().Positions().Archived
+	recorded := g.identity.record().ArchiveStalledAt
+	if !failed && stalledAt > recorded {
+		stalledAt = 0
+	}
+	if stalledAt == recorded {
+		return nil
+	}
+	return g.identity.update(func(r *identityRecord) { r.ArchiveStalledAt = stalledAt })
 }
 
 // logReaders asks the other members how far they are.

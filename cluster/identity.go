@@ -52,6 +52,8 @@ type identityRecord struct {
 	FormerMembers []formerMember `json:"former_members,omitempty"`
 	// BackedUp is the index of the last backup that was made from this directory: see backupNode.
 	BackedUp uint64 `json:"backed_up,omitempty"`
+	// ArchiveStalledAt is where the archive ends while this node can't continue it; otherwise 0.
+	ArchiveStalledAt uint64 `json:"archive_stalled_at,omitempty"`
 }
 
 // identity is the identity file. A directory belongs to one node id forever, and to one cluster id

@@ -167,7 +167,8 @@ func (a *app) backUp(
 	if endpoint == "" {
 		return nil, &exitError{exitUnavailable, errors.New("no node can make or read backups now")}
 	}
-	if len(status.Shards) > 1 && in.Cluster == "" {
+	// All shards share the store, so any node can list it, also while another shard is down.
+	if len(status.Shards) > 1 && in.Cluster == "" && in.Action != wire.BackupList {
 		return a.backUpShards(ctx, cl, status, in)
 	}
 	return a.runBackupTask(ctx, cl, endpoint, in)

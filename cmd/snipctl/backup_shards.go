@@ -20,8 +20,6 @@ func (a *app) backUpShards(
 		return nil, err
 	}
 	switch in.Action {
-	case wire.BackupList: // all shards share the store, so any node can list it
-		return a.runBackupTask(ctx, cl, endpoints[0], in)
 	case wire.BackupVerify:
 		return a.verifyShards(ctx, cl, endpoints, in)
 	case wire.BackupCreate:

@@ -140,7 +140,8 @@ func (a *app) printPurge(purge *wire.Purge) error {
 			strings.Join(purge.FormerShards, ", "))
 	}
 	for _, warning := range purge.Warnings {
-		a.warn(warning + ". They may still have the deleted data")
+		a.warn(warning + ". They may still have the deleted data. If the store is away, the archived log has a gap " +
+			"until the next backup")
 	}
 	if len(purge.Stores)+len(purge.Warnings) == 0 && purge.Status == wire.PurgeOK {
 		fmt.Fprintln(a.stdout,

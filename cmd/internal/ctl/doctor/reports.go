@@ -36,8 +36,8 @@ var rules = map[string]rule{
 		verdict: Fail,
 		fine:    "the nodes see the same backups",
 		differ:  "the nodes don't see the same store",
-		advice: "A restore may find an old state, or none. Give all nodes access to one bucket, or mount one shared " +
-			"folder on all of them. Then run `snipctl backup create`.",
+		advice: "A restore may find an old state, or none. Check that the store is up. Give all nodes access to one " +
+			"bucket, or mount one shared folder on all of them. Then run `snipctl backup create`.",
 	},
 	probe.BackupFiles: {
 		verdict: Fail,

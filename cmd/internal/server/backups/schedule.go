@@ -115,10 +115,13 @@ func (s *scheduler) run() {
 		if failed && err == nil { // the store is back, so a backup that has failed meanwhile needn't wait
 			s.tried = time.Time{}
 		}
-		failed = err != nil
+		failed = err != nil && s.tasks.ctx.Err() == nil
+		if err := s.tasks.group.NoteArchiving(failed); err != nil {
+			s.tasks.log.Warn("could not record where the archive ends", "error", err)
+		}
 		s.tasks.storeFailed.Store(failed)
 		s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
-		if err != nil && s.tasks.ctx.Err() == nil {
+		if failed {
 			s.archived = nil // a write that has failed may still have reached the store
 			// The alert on the age of the newest backup can't fire before there is one, so count a failure instead.
 			if s.newest == "" {

@@ -81,6 +81,8 @@ func (f *restoreFlags) printLeftOut(
 	if end := ends[cluster]; end.index > last {
 		fmt.Fprintf(warnings, "warning: this is not the newest state in the store. Any writes in the later "+
 			"entries %d to %d, up to %s, are not restored\n", last+1, end.index, end.at.UTC().Format(time.RFC3339Nano))
+	} else {
+		fmt.Fprintf(warnings, "the store ends here, at %s\n", end.at.UTC().Format(time.RFC3339))
 	}
 	for name, id := range others {
 		if later := ends[id].at.Sub(f.target.Time); later > 0 {

@@ -100,21 +100,29 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 		t.Fatalf("purge exits with %d: %s", code, out)
 	}
 	wantText(t, out, "can't be listed")
-	const metric = "snipdb_backup_log_gap_entries"
+	waitAlert := func(fires bool) {
+		t.Helper()
+		proctest.Eventually(t, fmt.Sprint("the alert fires: ", fires), func() error {
+			if missing := c.Nodes[0].Metric("snipdb_backup_log_gap_entries"); (missing > 0) != fires {
+				return errNotYet
+			}
+			return nil
+		})
+	}
+	waitAlert(true)
+	c.Nodes[0].Kill()
+	c.Nodes[0].Start()
+	c.WaitReady()
+	waitAlert(true)
 	code, out = snipctl(t, c.Nodes, "doctor")
-	if missing := c.Nodes[0].Metric(metric); code != 1 || missing == 0 {
-		t.Errorf("doctor exits with %d, and the metric is %v", code, missing)
+	if code != 1 {
+		t.Errorf("doctor exits with %d", code)
 	}
 	wantText(t, out, "the archived log has a gap")
 
 	store.mount()
 	store.waitArchived(c, "last")
-	proctest.Eventually(t, "the alert ends", func() error {
-		if c.Nodes[0].Metric(metric) != 0 {
-			return errNotYet
-		}
-		return nil
-	})
+	waitAlert(false)
 	if _, out := snipctl(t, c.Nodes, "doctor"); strings.Contains(out, "has a gap") {
 		t.Errorf("after the repair:\n%s", out)
 	}

@@ -80,7 +80,7 @@ func TestOneRequestBacksUpAllShards(t *testing.T) {
 	if task := requestBackups(t, store, nodes[0])[0]; task.Status != wire.BackupFailed {
 		t.Errorf("without shard b: %+v", task)
 	}
-	if all := storedBackups(t, store); len(all) != 2 {
+	if all := backupTask(t, nodes[:1], store, "list").Backups; len(all) != 2 {
 		t.Errorf("the store has %d backups after a failed one", len(all))
 	}
 }
