@@ -60,7 +60,8 @@ func (c *call) checkNewModel(requested *string) error {
 	if coll.Embedded > 0 && !transient && !begun {
 		return apierr.New(wire.CodeEmbedderFailed, "", "the collection is unchanged, because %s", cause)
 	}
-	c.g.Writer.Header().Set(wire.HeaderWarning, cause+". Until it makes one, searches use only words")
+	c.g.Writer.Header().Set(wire.HeaderWarning, cause+". Until it makes one, searches use only words. "+
+		`To give up and keep the vectors, first set the embedder to ""`)
 	return nil
 }
 

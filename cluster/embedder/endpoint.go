@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -134,7 +135,8 @@ func unreachable(ctx context.Context, timeout time.Duration, err error) error {
 	if errors.As(err, &outer) {
 		err = outer.Err // without the URL
 	}
-	return &callError{text: "it can't be reached: " + err.Error(), unavailable: true}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err) // waiting doesn't mend that
+	return &callError{text: "it can't be reached: " + err.Error(), unavailable: !untrusted}
 }
 
 var (

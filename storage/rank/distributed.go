@@ -56,7 +56,7 @@ type Candidates struct {
 	Match, Near []Candidate
 	// Whole is Near for the search's WholeVector, if it has two vectors. A list within a period has none.
 	Whole []Candidate
-	// Snippets and Embedded are as in Counts.
+	// Snippets and Embedded are as in Counts, but without vectors that are about to be dropped.
 	Snippets, Embedded int64
 	// Highest is as in Facts.
 	Highest float64

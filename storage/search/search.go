@@ -222,6 +222,14 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 	return result, nil
 }
 
+// lastingVectors counts the searched snippets with a vector, unless these are about to be dropped.
+func (x *searcher) lastingVectors() int64 {
+	if x.coll != nil && x.coll.StaleBelow > 0 {
+		return 0
+	}
+	return x.counts.Embedded
+}
+
 // run ranks the snippets and reads what the hits of the page show.
 func (x *searcher) run() (*snippet.SearchResult, error) {
 	if err := x.acquirePermit(); err != nil {
@@ -230,10 +238,7 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	defer x.permit.release()
 	result := &snippet.SearchResult{Exact: x.isExact()}
 	if len(x.q.Vector) > 0 {
-		result.Unembedded = uint64(x.counts.Snippets - x.counts.Embedded)
-		if x.coll.StaleBelow > 0 { // the vectors are about to be dropped
-			result.Unembedded = uint64(x.counts.Snippets)
-		}
+		result.Unembedded = uint64(x.counts.Snippets - x.lastingVectors())
 	}
 	if found, err := x.mayFind(); err != nil || !found {
 		return result, err

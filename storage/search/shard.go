@@ -132,7 +132,7 @@ func (p *ShardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.
 func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near int, twoVectors bool) error {
 	*lists = rank.Candidates{
 		Snippets: x.counts.Snippets,
-		Embedded: x.counts.Embedded,
+		Embedded: x.lastingVectors(),
 		Outdated: x.outdated,
 		Exact:    x.isExact(),
 	}

@@ -129,7 +129,8 @@ func TestAShardKeepsItsOldVectorsUnsearchedUntilItsLeaderHasANewOne(t *testing.T
 		if len(recalled.Facts) != 1 || !strings.Contains(recalled.Warning, "replaced") {
 			t.Errorf("recall finds %+v", recalled)
 		}
-		if found := request[searchResult](t, "POST", base+notes+"/search", `{"vector":[1,0]}`); len(found.Hits) != 1 {
+		found := request[wire.SearchResult](t, "POST", base+notes+"/search", `{"vector":[1,0]}`)
+		if len(found.Hits) != 1 || found.Unembedded != 1 {
 			t.Errorf("a client's vector finds %+v", found)
 		}
 	}
