@@ -24,6 +24,8 @@ const (
 	archiveStall, failedStall = 100 * time.Second, 10 * time.Second
 	// Meanwhile its progress is checked after each archivePoll, and a round is requested after each archiveRetry.
 	archivePoll, archiveRetry = 50 * time.Millisecond, 2 * time.Second
+	// reachLimit is how long a purge waits for the first response of a store. It allows for one stalled request.
+	reachLimit = 40 * time.Second
 )
 
 // ArchiveLog returns when the schedule has archived the log up to an index, which this node has applied, or when the
@@ -94,6 +96,12 @@ func (b *Runner) Before(ctx context.Context, url string, purged map[string]uint6
 	out := wire.PurgeStore{URL: Redact(url)}
 	store, err := backup.Open(ctx, url, 0, b.now)
 	if err != nil {
+		return out, err
+	}
+	// A cheap request first, because reading a large store may take as long as giving up on one that is away.
+	reach, cancel := context.WithTimeout(ctx, reachLimit)
+	defer cancel()
+	if _, err := store.Names(reach, b.fsm.ClusterID()); err != nil {
 		return out, err
 	}
 	all, err := store.List(ctx)

@@ -182,13 +182,7 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 	}
 	var errs []error
 	for _, url := range slices.Sorted(maps.Keys(urls)) {
-		limit := scheduledListTimeout
-		if urls[url] {
-			limit = checkpointTimeout
-		}
-		ctx, cancel := context.WithTimeout(ctx, limit)
 		store, err := c.o.Backups.Before(ctx, url, purged)
-		cancel()
 		if err == nil {
 			c.update(func(p *wire.Purge) { p.Stores = append(p.Stores, store) })
 			continue

@@ -20,8 +20,6 @@ const (
 	retryTimeout = time.Minute
 	// checkpointTimeout is how long a node waits for a backup, or the transfer of a snapshot, that has old files.
 	checkpointTimeout = time.Hour
-	// scheduledListTimeout bounds the listing of a schedule's store, which may be away.
-	scheduledListTimeout = 30 * time.Second
 	// attemptTimeout bounds one attempt that reads or proposes.
 	attemptTimeout = 10 * time.Second
 	retryPause     = 100 * time.Millisecond
