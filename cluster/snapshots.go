@@ -118,8 +118,8 @@ func (s *snapshots) index() uint64 {
 	return newest.Index
 }
 
-// supersedesLog returns the index of the newest snapshot, and whether the log doesn't lead up to it. That is so after an
-// install, when the log ends earlier or has entries that were never committed.
+// supersedesLog returns the index of the newest snapshot, and whether the log doesn't lead up to it. That is so after
+// an install, when the log ends earlier or has entries that were never committed.
 func (s *snapshots) supersedesLog() (index uint64, superseded bool) {
 	newest, err := newestSnapshot(s.store)
 	if err != nil || newest == nil {

@@ -2,7 +2,7 @@ package backups
 
 import (
 	"context"
-	"maps"
+	"slices"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/shards"
@@ -10,20 +10,38 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// archiveForAWhile archives the log in a term. It leaves the rest of a long backlog to the next round.
-func (s *scheduler) archiveForAWhile(ctx context.Context, cluster string, term uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, archiveLimit)
-	defer cancel()
-	before := s.lastPart().Last
-	err := s.archive(ctx, cluster)
-	switch {
-	case err == nil: // the entries of earlier terms are archived, with their leaders' clock offsets
-		maps.DeleteFunc(s.ahead, func(earlier uint64, _ int64) bool { return earlier < term })
-	case ctx.Err() != nil && s.lastPart().Last > before:
-		s.tasks.requestRound()
-		return nil
+// maxMarks is about a day of rounds.
+const maxMarks = 10_000
+
+// mark says that the log up to an index has every write that was acknowledged before a time.
+type mark struct {
+	index uint64
+	clock time.Time
+}
+
+// addMark marks the applied index, and returns it. Marks are also made while the store is away, so that a backlog can
+// be restored to a point in time before all of it is archived.
+func (s *scheduler) addMark(ctx context.Context) (applied uint64) {
+	clock, err := s.appliedUntil(ctx)
+	applied, _ = s.tasks.fsm.Applied()
+	// After an error, this node may lack acknowledged writes, for example without a leader. It archives the entries
+	// that it has, but doesn't claim that the archive is complete up to a later time.
+	if err == nil {
+		s.marks = append(s.marks[:min(len(s.marks), maxMarks)], mark{applied, clock})
 	}
-	return err
+	return applied
+}
+
+// completeUntil returns the time up to which the archive is complete once it continues from a part up to an index.
+func (s *scheduler) completeUntil(last backup.Part, index uint64) time.Time {
+	s.marks = slices.DeleteFunc(s.marks, func(m mark) bool { return m.index <= last.Last })
+	clock := last.Clock
+	for _, m := range s.marks {
+		if m.index <= index {
+			clock = m.clock
+		}
+	}
+	return clock
 }
 
 // lastPart returns the part with which the archive ends.
@@ -56,25 +74,32 @@ func (s *scheduler) appliedUntil(ctx context.Context) (time.Time, error) {
 	return clock, s.tasks.catchUp(ctx)
 }
 
-// archive stores what was applied since the last archived entry.
-func (s *scheduler) archive(ctx context.Context, cluster string) error {
-	last := s.lastPart()
-	clock, err := s.appliedUntil(ctx)
-	if err != nil {
-		// This node may lack acknowledged writes, for example without a leader. It archives the entries that it has,
-		// but doesn't claim that the archive is complete up to a later time.
-		clock = last.Clock
-	}
-	applied, _ := s.tasks.fsm.Applied()
-	for last.Last < applied {
+// archive continues the archive up to an applied index. The schedule leaves the rest of a long backlog to its next
+// round, because a backup may be due, or the turn may have passed to another node.
+func (s *scheduler) archive(ctx context.Context, cluster string, applied uint64) error {
+	begun := time.Now()
+	for last := s.lastPart(); last.Last < applied; {
+		if s.ofSchedule && time.Since(begun) > archiveLimit {
+			s.tasks.requestRound()
+			return nil
+		}
 		first, records, err := s.tasks.group.LogRecords(last.Last, segmentBytes)
 		if err != nil || len(records) == 0 {
 			return err
 		}
-		segment := &backup.Segment{First: first, Records: records, Clock: clock, Ahead: s.ahead}
-		if segment.Last() < applied {
-			segment.Clock = last.Clock // only the last segment completes the archive up to clock
+		if first > last.Last+1 { // the entries may be gone because another node has archived them meanwhile
+			stored, err := s.store.Log(ctx, cluster)
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc(stored, func(p backup.Part) bool { return p.Last > last.Last }) {
+				s.archived = stored
+				last = s.lastPart()
+				continue
+			}
 		}
+		segment := &backup.Segment{First: first, Records: records, Ahead: s.ahead}
+		segment.Clock = s.completeUntil(last, segment.Last())
 		segment.Skipped = first - last.Last - 1
 		// A new archive begins wherever the node's log does, which is no reason for a warning.
 		if segment.Skipped > 0 && last.Last > 0 {

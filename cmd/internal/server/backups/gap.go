@@ -58,7 +58,7 @@ func (b *Runner) knownCoverage() coverage {
 // archivedIndex returns the last entry that any member is known to have archived; 0: unknown.
 func (b *Runner) archivedIndex() uint64 { return b.group.LogHold().Positions().Archived }
 
-// FindGap returns an error only if this shard's archive in the store of the schedule has a gap. Only the archiver looks.
+// FindGap returns an error only if this shard's archive in the schedule's store has a gap. Only the archiver looks.
 func (b *Runner) FindGap(ctx context.Context) error {
 	oldest := b.group.OldestEntry()
 	if status, err := b.group.Status(ctx); err != nil || status.BackupNode != b.node {

@@ -31,26 +31,8 @@ const (
 // ArchiveLog returns when the schedule has archived the log up to an index, which this node has applied, or when the
 // store is away. Call it on the shard's backup node. Without a schedule it does nothing.
 func (b *Runner) ArchiveLog(ctx context.Context, index uint64) error {
-	if b.schedule == nil {
-		return nil
-	}
-	var requested time.Time
-	progressed := time.Now()
-	for time.Since(progressed) < b.stallLimit() {
-		archived := b.archivedIndex()
-		if archived >= index {
-			return nil
-		}
-		if time.Since(requested) >= archiveRetry {
-			requested = time.Now()
-			b.requestRound()
-		}
-		if !contract.Pause(ctx, archivePoll) {
-			return ctx.Err()
-		}
-		if b.archivedIndex() > archived {
-			progressed = time.Now()
-		}
+	if b.schedule == nil || b.awaitArchiver(ctx, index) || ctx.Err() != nil {
+		return ctx.Err()
 	}
 	if b.coverage.Load() == nil {
 		return errors.New("another node makes the backups now")
@@ -58,6 +40,29 @@ func (b *Runner) ArchiveLog(ctx context.Context, index uint64) error {
 	b.log.Warn("the store is away, so a purge erases entries that are not archived; "+
 		"the archive has a gap until the next backup", "to", Redact(b.schedule.To), "after", b.archivedIndex())
 	return nil
+}
+
+// awaitArchiver waits until the log is archived up to an index, for as long as the schedule makes progress.
+func (b *Runner) awaitArchiver(ctx context.Context, index uint64) (done bool) {
+	var requested time.Time
+	progressed := time.Now()
+	for time.Since(progressed) < b.stallLimit() {
+		archived := b.archivedIndex()
+		if archived >= index {
+			return true
+		}
+		if time.Since(requested) >= archiveRetry {
+			requested = time.Now()
+			b.requestRound()
+		}
+		if !contract.Pause(ctx, archivePoll) {
+			break
+		}
+		if b.archivedIndex() > archived {
+			progressed = time.Now()
+		}
+	}
+	return false
 }
 
 func (b *Runner) stallLimit() time.Duration {

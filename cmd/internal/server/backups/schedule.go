@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -59,7 +60,7 @@ const (
 	// roundLimit is how long one round of the schedule may take, not counting the backup that it starts.
 	roundLimit = 5 * time.Minute
 	// archiveLimit is how much of that time it may spend on a backlog of the log.
-	archiveLimit = roundLimit * 4 / 5
+	archiveLimit = 20 * time.Second
 	// memberWait is how long the archiver waits for a silent member before it skips entries.
 	memberWait = time.Minute
 	// backupRetry is how long the schedule waits before it retries a failed backup.
@@ -82,6 +83,8 @@ type scheduler struct {
 	store      *backup.Store // nil: not open yet
 	// archived caches the parts of the archived log, at least those since the newest backup. nil: read the store.
 	archived []backup.Part
+	// marks are those of the log that isn't archived yet, oldest first.
+	marks []mark
 	// ahead maps each term of the log that isn't archived yet to how many milliseconds its leader's clock was ahead of
 	// the cluster's.
 	ahead  map[uint64]int64
@@ -141,6 +144,7 @@ func (s *scheduler) round() error {
 		return err
 	}
 	s.recordLeaderClock(status)
+	applied := s.addMark(ctx)
 	cluster := s.tasks.fsm.ClusterID()
 	backups, err := s.readStore(ctx, cluster)
 	if err != nil {
@@ -159,8 +163,11 @@ func (s *scheduler) round() error {
 		return nil
 	}
 	s.repairGap(backups) // first, because archiving a backlog takes long
-	if err := s.archiveForAWhile(ctx, cluster, status.Term); err != nil {
+	if err := s.archive(ctx, cluster, applied); err != nil {
 		return err
+	}
+	if s.lastPart().Last >= applied { // the entries of earlier terms are archived, with their leaders' clock offsets
+		maps.DeleteFunc(s.ahead, func(term uint64, _ int64) bool { return term < status.Term })
 	}
 	if len(backups) == 0 {
 		s.backUp(backupRetry)

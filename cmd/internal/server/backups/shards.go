@@ -95,6 +95,9 @@ func (b *Runner) archiveNow(
 	}
 	s.archived = newest.Log
 	if b.isScheduled(to) {
+		if isArchiver := b.coverage.Load() != nil; isArchiver { // or both would upload a backlog
+			b.awaitArchiver(ctx, newest.Index)
+		}
 		// The schedule continues after the last archived entry, so it would never fill a gap before the backup.
 		s.archived, err = store.Log(ctx, cluster)
 		if err != nil {
@@ -104,7 +107,7 @@ func (b *Runner) archiveNow(
 	if len(s.archived) == 0 { // start with the entry after the backup's last
 		s.archived = []backup.Part{{Last: newest.Index, Clock: newest.Taken}}
 	}
-	if err := s.archive(ctx, cluster); err != nil {
+	if err := s.archive(ctx, cluster, s.addMark(ctx)); err != nil {
 		return nil, err
 	}
 	newest, err = store.Find(ctx, backup.Target{Cluster: cluster})
