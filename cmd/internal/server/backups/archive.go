@@ -20,7 +20,7 @@ type mark struct {
 }
 
 // addMark marks the applied index, and returns it. Marks are also made while the store is away, so that a backlog can
-// be restored to a point in time before all of it is archived.
+// be restored to a point in time before all of it is archived. A restart loses them, which only delays that.
 func (s *scheduler) addMark(ctx context.Context) (applied uint64) {
 	clock, err := s.appliedUntil(ctx)
 	applied, _ = s.tasks.fsm.Applied()

@@ -118,7 +118,7 @@ func (b *Runner) coordinate(
 	}
 	// Steps 2 and 3 are repeated if a request has joined meanwhile, and while a shard's log ends before the restore
 	// point. A shard whose clock is behind reaches that point late, by at most the permitted clock skew.
-	deadline := time.Now().Add(shards.ClockSkew + clockNoise)
+	var deadline time.Time
 	for {
 		b.mu.Lock()
 		joins := j.joins
@@ -130,6 +130,9 @@ func (b *Runner) coordinate(
 		})
 		if err != nil {
 			return made, fmt.Errorf("archive the log: %w", err)
+		}
+		if deadline.IsZero() { // only now, because archiving a backlog may have taken long
+			deadline = time.Now().Add(shards.ClockSkew + clockNoise)
 		}
 		stored, err := readBack(ctx, store, made)
 		if err != nil {

@@ -365,8 +365,7 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) ([]wire.Backup, er
 		return b.createAll(ctx, store, in, false)
 	case wire.BackupVerify:
 		// The store may not show a gap yet, and a long check would hold up its repair.
-		whole := in.Backup == "" || b.shards.Name() != shards.Default // snipctl names the other shards' backups
-		if whole && b.isScheduled(in.To) {
+		if in.Backup == "" && b.isScheduled(in.To) {
 			if err := b.FindGap(ctx); err != nil {
 				return nil, err
 			}
