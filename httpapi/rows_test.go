@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
@@ -84,19 +85,25 @@ func TestAClientThatStopsReadingGivesUpTheOverdraft(t *testing.T) {
 		o.DefaultTimeout = time.Minute
 	})
 	// Each of these characters takes six bytes in JSON, so the response doesn't fit into the sockets' buffers.
-	document := `{"content":"apple ` + strings.Repeat(`\u0001`, 200_000) + `"}`
-	for range 30 {
+	const documents, characters = 30, 200_000
+	document := `{"content":"apple ` + strings.Repeat(`\u0001`, characters) + `"}`
+	for range documents {
 		n.want(t, 201, nil, "POST", "/v1/collections/c/docs", document)
 	}
-	search := strings.NewReader(`{"text":"apple","limit":100}`)
-	stalled, err := n.client.Post(n.url+"/v1/collections/c/search", wire.TypeJSON, search)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = stalled.Body.Close() }()
-	n.holdOverdraft(t)()
-	if _, err := io.Copy(io.Discard, stalled.Body); err != nil {
-		t.Errorf("the stalled response ended with %v", err)
+	n.client.Transport.(*http.Transport).DisableCompression = true // with gzip, it would fit
+	// The first response is streamed, and the second is encoded whole.
+	for _, route := range []string{"search", "recall"} {
+		body := strings.NewReader(`{"text":"apple","limit":100}`)
+		stalled, err := n.client.Post(n.url+"/v1/collections/c/"+route, wire.TypeJSON, body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.holdOverdraft(t)()
+		size, err := io.Copy(io.Discard, stalled.Body)
+		_ = stalled.Body.Close()
+		if err != nil || size < documents*6*characters {
+			t.Errorf("the stalled %s ended with %v after %d bytes", route, err, size)
+		}
 	}
 }
 
