@@ -17,6 +17,10 @@ import (
 // location in memory. Without it, a log of many tiny entries would look free.
 const entryOverhead = 64
 
+// deleteBytes is how much of the beginning of the log is deleted at once. Removing files can take a second for each
+// GiB. Appends wait meanwhile, and a deletion that exceeds Options.WriteLimit ends the process.
+const deleteBytes = 256 << 20
+
 // Log is a fail-stop raft.LogStore that knows how many bytes are behind each
 // index. snipdb bounds its log in bytes, while raft counts entries, which may
 // have 20 bytes or 2 MiB.
@@ -225,6 +229,25 @@ func (l *Log) checkOrder(entries []*raft.Log) error {
 
 // DeleteRange removes min to max, both included: the beginning or the end of the log.
 func (l *Log) DeleteRange(min, max uint64) error {
+	for {
+		through := l.deletionStep(min, max)
+		if err := l.deleteAtOnce(min, through); err != nil || through == max {
+			return err
+		}
+	}
+}
+
+// deletionStep returns the last entry of a range that is deleted next.
+func (l *Log) deletionStep(from, to uint64) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if to >= l.sizes.last() { // the end of the log conflicts with a leader's, so a crash must leave no part of it
+		return to
+	}
+	return min(to, l.sizes.first+max(1, l.sizes.leading(deleteBytes))-1)
+}
+
+func (l *Log) deleteAtOnce(min, max uint64) error {
 	start := time.Now()
 	operation := fmt.Sprintf("delete entries %d to %d", min, max)
 	failpoint.Hit(failpoint.LogDeleteBefore)

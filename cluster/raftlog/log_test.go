@@ -207,6 +207,43 @@ func TestBytesAreCountedAfterDeletionsAndARestart(t *testing.T) {
 }
 
 // The leader continues after a snapshot above the end of the log.
+// largeEntries reports entries of a quarter of deleteBytes, and records the last index of each deletion.
+type largeEntries struct {
+	Store
+	deleted []uint64
+}
+
+func (*largeEntries) EntryBytes(uint64) uint64 { return deleteBytes/4 - entryOverhead }
+
+func (s *largeEntries) DeleteRange(from, to uint64) error {
+	s.deleted = append(s.deleted, to)
+	return s.Store.DeleteRange(from, to)
+}
+
+func TestALongLogIsTruncatedInSteps(t *testing.T) {
+	for what, c := range map[string]struct {
+		from, to, left uint64
+		steps          []uint64
+	}{
+		"its beginning":     {1, 10, 2, []uint64{4, 8, 10}},
+		"the sealed part":   {0, 8, 4, []uint64{4, 8}},
+		"a conflicting end": {2, 12, 1, []uint64{12}},
+		"all of it":         {1, 12, 0, []uint64{12}},
+	} {
+		store := &largeEntries{Store: openFiles(t, t.TempDir())}
+		for index := range uint64(12) {
+			must(t, store.StoreLog(testEntry(index+1, 0)))
+		}
+		l, err := Open(store, Options{Fatal: failNow(t)})
+		must(t, err)
+		must(t, l.DeleteRange(c.from, c.to))
+		if left := l.Bytes() / (deleteBytes / 4); left != c.left || !slices.Equal(store.deleted, c.steps) {
+			t.Errorf("%s: deletions up to %v have left %d entries", what, store.deleted, left)
+		}
+		must(t, l.Close())
+	}
+}
+
 func TestEntriesBeforeAGapAreDropped(t *testing.T) {
 	store := openFiles(t, t.TempDir())
 	s, err := Open(store, Options{Fatal: failNow(t)})
