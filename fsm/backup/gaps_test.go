@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -66,6 +67,35 @@ func TestAFailedBackupLeavesTheLastGoodOneUsable(t *testing.T) {
 		if repaired, err := checkGaps(t, c.Store); err != nil || len(repaired) > 0 {
 			t.Errorf("%s: %q, %v", name, repaired, err)
 		}
+	}
+}
+
+// countedLists counts the listings of a bucket by their prefix.
+type countedLists struct {
+	bucket
+	count map[string]int
+}
+
+func (c countedLists) list(ctx context.Context, prefix string) ([]object, error) {
+	c.count[prefix]++
+	return c.bucket.list(ctx, prefix)
+}
+
+// A log has thousands of objects for each day, so it must not be listed again for each of the other shards.
+func TestTheCostOfAligningShardsIsLinear(t *testing.T) {
+	listings := func(more ...Shard) int {
+		c := simulate(t)
+		c.shards = append(c.shards, more...)
+		c.backUpOnRequest(c.shards...)
+		counted := countedLists{c.bucket, map[string]int{}}
+		c.Store.bucket = counted
+		if _, err := c.Together(t.Context(), c.shards); err != nil {
+			t.Fatal(err)
+		}
+		return counted.count[logPrefix+"b/"]
+	}
+	if two, four := listings(), listings(Shard{"e", "e"}, Shard{"f", "f"}); two == 0 || four != two {
+		t.Errorf("a log is listed %d times with two shards, and %d times with four", two, four)
 	}
 }
 

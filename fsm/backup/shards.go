@@ -68,20 +68,22 @@ func (s *Store) LastComplete(ctx context.Context, cluster string) (*Backup, erro
 	if findErr != nil && !errors.Is(findErr, ErrDamaged) {
 		return nil, findErr
 	}
-	entries, err := s.Names(ctx, "")
+	all, damaged, err := s.loadAll(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all, damaged, err := s.load(ctx, entries)
-	if err != nil {
-		return nil, err
+	if complete := beforeFailed(all, damaged, cmp.Or(cluster, onlySet(all))); complete != nil {
+		return complete, nil
 	}
-	setRestorePoints(all)
-	id := cmp.Or(cluster, onlySet(all))
-	own := slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return b.ClusterID != id })
+	return newest, findErr
+}
+
+// beforeFailed returns a cluster's last complete backup if the newer ones have failed, or nil if the newest counts.
+func beforeFailed(all []Backup, damaged damages, cluster string) *Backup {
+	own := slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return b.ClusterID != cluster })
 	at := slices.IndexFunc(own, func(b Backup) bool { return b.Incomplete == nil })
 	if at <= 0 {
-		return newest, findErr
+		return nil
 	}
 	complete := &own[at]
 	_, last := complete.Until()
@@ -93,20 +95,23 @@ func (s *Store) LastComplete(ctx context.Context, cluster string) (*Backup, erro
 		return slices.ContainsFunc(own[0].Shards, ofShard) && !d.Taken.Before(complete.Taken.Truncate(time.Second))
 	}
 	if sameState || slices.ContainsFunc(damaged, isNewer) {
-		return newest, findErr
+		return nil
 	}
-	return complete, nil
+	return complete
 }
 
 // Together returns the latest point in time to which all of these shards can be restored. It fails if a shard's newest
 // data is damaged.
 func (s *Store) Together(ctx context.Context, shards []Shard) (at time.Time, err error) {
-	all, err := s.List(ctx)
-	if err != nil && !errors.Is(err, ErrDamaged) {
+	all, damaged, err := s.loadAll(ctx)
+	if err != nil {
 		return at, err
 	}
 	for _, one := range shards {
-		b, err := s.LastComplete(ctx, one.Cluster)
+		b := beforeFailed(all, damaged, one.Cluster)
+		if b == nil {
+			b, err = s.Find(ctx, Target{Cluster: one.Cluster})
+		}
 		if err != nil {
 			return at, fmt.Errorf("shard %s: %w", one.Name, err)
 		}

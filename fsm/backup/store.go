@@ -202,13 +202,19 @@ func unixTime(digits string) time.Time {
 // List returns all backups, cluster by cluster, newest first. If some are damaged, it returns the others with
 // ErrDamaged.
 func (s *Store) List(ctx context.Context) ([]Backup, error) {
+	all, damaged, err := s.loadAll(ctx)
+	return all, errors.Join(err, damaged.err())
+}
+
+// loadAll is load for the whole store, with the restore points.
+func (s *Store) loadAll(ctx context.Context) (all []Backup, damaged damages, err error) {
 	entries, err := s.Names(ctx, "")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	all, damaged, err := s.load(ctx, entries)
+	all, damaged, err = s.load(ctx, entries)
 	setRestorePoints(all)
-	return all, errors.Join(err, damaged.err())
+	return all, damaged, err
 }
 
 // damage is a backup whose manifest can't be read.
