@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -74,6 +75,32 @@ func (b *Runner) FindGap(ctx context.Context) error {
 	}
 	return fmt.Errorf("the archived log has a gap: it lacks the entries %d to %d, so no later write can be restored",
 		c.last+1, c.resumes-1)
+}
+
+// askForGaps returns an error only if the archiver of a shard knows of a gap in a store. It ignores shards that are
+// down or of an older release: what the store shows of them is checked anyway.
+func (b *Runner) askForGaps(ctx context.Context, url string) error {
+	nodes, _ := b.backupNodes(ctx)
+	return inEach(nodes, func(shard string) error {
+		state, _ := b.call(ctx, shard, nodes[shard], jobRequest{Op: opGap, Input: wire.BackupInput{To: url}})
+		if state.Error == "" {
+			return nil
+		}
+		return errors.New(state.Error)
+	})
+}
+
+// serveGap is the archiver's side of askForGaps.
+func (b *Runner) serveGap(ctx context.Context, url string) (state jobState) {
+	if !b.isScheduled(url) {
+		return state
+	}
+	ctx, cancel := context.WithTimeout(ctx, callLimit/2) // to respond in time even if the store doesn't
+	defer cancel()
+	if err := b.FindGap(ctx); err != nil {
+		state.Error = err.Error()
+	}
+	return state
 }
 
 // repairGap starts a backup if the archive has a gap after the newest one, or is about to get one.

@@ -26,6 +26,7 @@ const (
 	opLog     = "log"     // start a job that archives the shard's log up to now
 	opPin     = "pin"     // pin the shard's log for a job of the sender, or renew that pin
 	opUnpin   = "unpin"   // remove that pin
+	opGap     = "gap"     // return the gap in the shard's archive in a store, as the error of the state
 	opPoll    = "poll"    // return the state of a job once it has ended, or after a short wait
 )
 
@@ -92,6 +93,8 @@ func (b *Runner) serveJobs(ctx context.Context, body json.RawMessage) (any, erro
 	case opUnpin:
 		b.unpin(in.Job)
 		return jobState{}, nil
+	case opGap:
+		return b.serveGap(ctx, in.Input.To), nil
 	case opPoll:
 		return b.pollJob(ctx, in.Job), nil
 	case opCluster, opCreate, opLog:

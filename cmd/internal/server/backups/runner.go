@@ -365,8 +365,8 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) ([]wire.Backup, er
 		return b.createAll(ctx, store, in, false)
 	case wire.BackupVerify:
 		// The store may not show a gap yet, and a long check would hold up its repair.
-		if in.Backup == "" && b.isScheduled(in.To) {
-			if err := b.FindGap(ctx); err != nil {
+		if in.Backup == "" {
+			if err := b.askForGaps(ctx, in.To); err != nil {
 				return nil, err
 			}
 		}

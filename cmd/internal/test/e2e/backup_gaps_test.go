@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -45,6 +46,34 @@ func TestVerifyFailsUntilAGapIsRepaired(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
+}
+
+// Shard b drops entries before it gets a schedule, whose first round is an hour away. So only its node knows the gap.
+//
+//test:shards
+func TestVerifyNamesAGapThatTheStoreDoesNotShowYet(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	nodes := startBothShards(t, "--trailing-log-bytes", "1")
+	store := t.TempDir()
+	backupTask(t, nodes, store, "create")
+	putOwned(nodes, 0, 40)
+	b := nodes[1]
+	b.Must(http.StatusOK, http.MethodPost, "/v1/cluster/snapshot", nil, nil)
+	config := filepath.Join(t.TempDir(), "config.yaml")
+	schedule := fmt.Sprintf("backup: {to: 'file://%s', log_every: 1h}\n", store)
+	if err := os.WriteFile(config, []byte(schedule), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b.Stop()
+	b.Start("--config", config)
+	b.WaitReady()
+	waitSlots(t, nodes)
+	code, out := snipctl(t, nodes, "backup", "verify", "--to", "file://"+store)
+	if code != 1 {
+		t.Errorf("verify exits with %d", code)
+	}
+	wantText(t, out, "shard b: the archived log has a gap")
 }
 
 // The second backup lacks the log of one shard, as if that shard's node had died just before the end.
