@@ -48,6 +48,20 @@ func TestWorkflows(t *testing.T) {
 	}
 }
 
+func TestWorkflowsInACollectionWithIDsPerOwner(t *testing.T) {
+	n := newNode(t)
+	n.collection = &wire.Collection{Name: "memory", IDs: wire.IDsPerOwner}
+	w := workflows()
+	w.Collection = "memory"
+	result, err := w.Run(t.Context(), n.env(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !result.OK() || len(result.Nodes) != 1 || result.Nodes[0].Documents != 40 {
+		t.Errorf("%d workflows failed, verification %+v", result.Workflow.Failed, result.Nodes)
+	}
+}
+
 func TestFailedWorkflows(t *testing.T) {
 	n := newNode(t)
 	n.refuse = func(id string, _ int) int {

@@ -225,6 +225,18 @@ func (n *node) batch(w http.ResponseWriter, r *http.Request) {
 	n.answer(w, 200, wire.BatchResult{Index: n.index})
 }
 
+// find returns the document that a request names, or nil. With ids per owner, the request must name the owner too.
+func (n *node) find(r *http.Request) *wire.Document {
+	d := n.docs[r.PathValue("id")]
+	if d == nil || d.Owner == nil || n.collection.IDs != wire.IDsPerOwner {
+		return d
+	}
+	if d.Owner.ID != r.URL.Query().Get("owner_id") {
+		return nil
+	}
+	return d
+}
+
 func (n *node) embed(w http.ResponseWriter, r *http.Request) {
 	in := wire.EmbeddingsInput{Model: r.URL.Query().Get(wire.ParamModel)}
 	if in.Model == "" {
@@ -239,7 +251,11 @@ func (n *node) embed(w http.ResponseWriter, r *http.Request) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	d := n.docs[r.PathValue("id")]
+	d := n.find(r)
+	if d == nil {
+		n.problem(w, wire.CodeNotFound)
+		return
+	}
 	if n.refused(w, d.ID) {
 		return
 	}
@@ -258,7 +274,7 @@ func (n *node) get(w http.ResponseWriter, r *http.Request) {
 	if n.slowGet != nil {
 		n.slowGet()
 	}
-	d := n.docs[r.PathValue("id")]
+	d := n.find(r)
 	if d == nil {
 		n.problem(w, wire.CodeNotFound)
 		return

@@ -47,6 +47,7 @@ type run struct {
 	failures   *failureLog
 	collection string
 	created    bool // by this run
+	perOwner   bool // the collection has ids per owner
 }
 
 // Node is a node of the cluster.
@@ -95,6 +96,7 @@ func (r *run) open(ctx context.Context, t *Target, in wire.CollectionInput, reus
 			in.Dimension != nil && have.Dimension != 0 && have.Dimension != *in.Dimension) {
 			err = fmt.Errorf("it exists, with dimension %d and embedder %q", have.Dimension, have.Embedder)
 		}
+		r.perOwner = err == nil && have.IDs == wire.IDsPerOwner
 	}
 	if err != nil {
 		return fmt.Errorf("bench: create collection %s: %w", t.Collection, err)

@@ -86,7 +86,7 @@ func (c *nodeCheck) reach(ctx context.Context) (err error) {
 }
 
 func (c *nodeCheck) document(ctx context.Context, n int64) {
-	opts := append([]client.ReadOption{client.WithEmbeddings(client.AsBase64)}, c.opts...)
+	opts := append([]client.ReadOption{client.WithEmbeddings(client.AsBase64), c.owned()}, c.opts...)
 	doc, _, err := c.cl.GetDocument(ctx, c.collection, c.id(n), opts...)
 	switch {
 	case client.IsNotFound(err):

@@ -140,6 +140,15 @@ func (r *workflowRun) id(n int64) string { return fmt.Sprintf("%s-%07d", r.name,
 
 func (r *workflowRun) owner() *wire.Owner { return &wire.Owner{Type: "bench", ID: r.name} }
 
+// owned returns the option of a call by id. It names the owner only where that is needed, because nodes of releases
+// without ids per owner refuse it.
+func (r *workflowRun) owned() client.CallOption {
+	if !r.perOwner {
+		return client.OwnedBy(nil)
+	}
+	return client.OwnedBy(r.owner())
+}
+
 // job is one workflow.
 func (r *workflowRun) job(ctx context.Context, _ int, n int64, due time.Time) {
 	revision, err := r.do(ctx, n, due)
@@ -182,7 +191,7 @@ func (r *workflowRun) do(ctx context.Context, n int64, due time.Time) (revision 
 		return 0, err
 	}
 	begin := time.Now()
-	out, meta, err := r.session.PutVectors(ctx, r.collection, r.id(n), modelName, vectors)
+	out, meta, err := r.session.PutVectors(ctx, r.collection, r.id(n), modelName, vectors, r.owned())
 	if err == nil && out.Updated != r.Snippets {
 		err = fmt.Errorf("%d of %d were set", out.Updated, r.Snippets)
 	}
