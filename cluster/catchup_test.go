@@ -60,3 +60,16 @@ func TestANodeHasCaughtUpOnlyWithARecentCommitIndex(t *testing.T) {
 		check("after that replay", true)
 	})
 }
+
+func TestProgressNamesOnlyACommitIndexOfTheLeader(t *testing.T) {
+	state := newMachine()
+	state.s.Index = 20
+	g := (&Group{o: DefaultOptions(), state: state, replica: &replica{}}).newReads()
+	if got := g.progress(); got != "entry 20 is applied, and it waits for the leader's commit index" {
+		t.Errorf("before the first round: %s", got)
+	}
+	g.record(&round{sent: time.Now(), answered: time.Now(), stamp: contract.ReadStamp{Index: 35}})
+	if got := g.progress(); got != "entry 20 of 35 is applied" {
+		t.Errorf("after it: %s", got)
+	}
+}

@@ -315,15 +315,19 @@ func (g *reads) freshest() *round {
 	return g.newest
 }
 
-// progress returns this node's applied index, and the newest commit index that it has from the leader.
-func (g *reads) progress() (applied, commit uint64) {
-	applied, _ = g.state.Applied()
+// progress says how far this node is from the newest commit index that it has from the leader.
+func (g *reads) progress() string {
+	applied, _ := g.state.Applied()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	var commit uint64
 	if len(g.ended) > 0 {
 		commit = g.ended[len(g.ended)-1].stamp.Index
 	}
-	return applied, max(applied, commit)
+	if commit <= applied { // no round is pending, so the leader may be any distance ahead
+		return fmt.Sprintf("entry %d is applied, and it waits for the leader's commit index", applied)
+	}
+	return fmt.Sprintf("entry %d of %d is applied", applied, commit)
 }
 
 // within returns the stamp of a state that is at most that old, if this node has one.

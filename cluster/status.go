@@ -84,9 +84,7 @@ func (g *Group) Ready() error {
 		if err := g.reads.port.failingFor(0); err != nil {
 			return fmt.Errorf("%w: it can't catch up: %v", contract.ErrNotReady, err)
 		}
-		applied, commit := g.reads.progress()
-		return fmt.Errorf("%w: it catches up with the leader: entry %d of %d is applied", contract.ErrNotReady,
-			applied, commit)
+		return fmt.Errorf("%w: it catches up with the leader: %s", contract.ErrNotReady, g.reads.progress())
 	case !g.replica.isVoter() && !g.roster.ownRow().Learner:
 		// Kubernetes stops the next node once this one is ready. This check comes last because an emptied node that is
 		// still replaying the log may find its old vote there.
