@@ -104,7 +104,7 @@ withDocuments("a deep copy whose owner was changed goes to that owner", 1, async
   const warn = t.mock.method(console, "warn", () => {});
   const guest = new Snipdb({ endpoints }).collection(name, { owner });
   const ben = { type: "user", id: "ben" };
-  const doc = await guest.get(0);
+  const doc = await guest.get(0, { consistency: "linearizable" }); // another client has written it
   const changed = structuredClone(doc);
   changed.owner.id = "ben";
   const ownerless = await guest.forOwner(undefined).put({ id: 0, content: "template" });
