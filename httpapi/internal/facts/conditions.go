@@ -16,6 +16,9 @@ var (
 	withoutLink = json.RawMessage(`{"` + replacedByField + `":{"$exists":false}}`)
 )
 
+// withoutHash is the filter for documents that remember has never written.
+var withoutHash = json.RawMessage(`{"` + hashField + `":{"$exists":false}}`)
+
 // conditions select the documents that a recall may return.
 type conditions struct {
 	// source is the request's filter together with its tags, or nil. filter is the same, parsed.

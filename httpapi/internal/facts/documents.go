@@ -19,6 +19,8 @@ type document struct {
 	hash       string
 	remembered bool
 	former     bool
+	// needsSuccessor is set for a note that remember has replaced. See mark.go.
+	needsSuccessor bool
 }
 
 func (d *document) key() snippet.Key { return keyOf(d.ID, d.Owner) }
@@ -48,9 +50,13 @@ type memory struct {
 	loaded map[snippet.Key]*document
 	// followed counts the documents that were read because a link led to them.
 	followed int
+	// maxLinks and maxFollowed are the constants of these names, unless the call is content with less.
+	maxLinks, maxFollowed int
 }
 
-func newMemory(s Store) *memory { return &memory{store: s, loaded: map[snippet.Key]*document{}} }
+func newMemory(s Store) *memory {
+	return &memory{store: s, loaded: map[snippet.Key]*document{}, maxLinks: maxLinks, maxFollowed: maxFollowed}
+}
 
 // page returns a page of a listing, and the cursor of the next.
 func (m *memory) page(ctx context.Context, q Query) (docs []document, cursor string, err error) {
@@ -66,6 +72,9 @@ func (m *memory) page(ctx context.Context, q Query) (docs []document, cursor str
 			}
 		}
 		docs = append(docs, doc)
+	}
+	if err := m.releaseNotes(ctx, docs); err != nil {
+		return nil, "", err
 	}
 	return docs, page.NextCursor, nil
 }

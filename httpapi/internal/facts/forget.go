@@ -86,7 +86,7 @@ type deletion struct {
 // planDeletion returns the deletion of the named documents, and of the history of those that are current.
 func (m *memory) planDeletion(ctx context.Context, named []document) (d deletion, _ error) {
 	current := slices.DeleteFunc(slices.Clone(named), func(d document) bool { return d.former })
-	history, foreign, err := m.formerVersions(ctx, current)
+	history, foreign, err := m.formerVersions(ctx, current, func(*document) bool { return true })
 	if err != nil {
 		return d, err
 	}

@@ -12,10 +12,11 @@ import (
 )
 
 // A memory that another one has replaced stays as a former version: its metadata has the id of its successor. The
-// versions of a memory form a tree, whose root is the current one. The calls keep three invariants:
+// versions of a memory form a tree, whose root is the current one. The calls keep four invariants:
 //
 //   - All versions have the same owner.
 //   - No remembered version outlives its successor, so history expires with its memory.
+//   - A note's successor lives as long as the current version, because the note is current again without it.
 //   - The write that adds a link also removes that of its target, so concurrent calls form no cycle.
 //
 // Other programs can write and delete the same documents, so a link may lead nowhere, or form a cycle.
@@ -30,11 +31,11 @@ const (
 // current follows the links from a document within its owner, and returns its current version, or nil if there is none.
 func (m *memory) current(ctx context.Context, doc *document) (*document, error) {
 	for links := 0; doc != nil && doc.former; links++ {
-		if links == maxLinks || snippet.ValidateID("id", doc.link) != nil {
+		if links == m.maxLinks || snippet.ValidateID("id", doc.link) != nil {
 			return nil, nil
 		}
 		next := keyOf(doc.link, doc.Owner)
-		if _, known := m.loaded[next]; !known && m.followed < maxFollowed {
+		if _, known := m.loaded[next]; !known && m.followed < m.maxFollowed {
 			m.followed++
 			if err := m.load(ctx, next); err != nil {
 				return nil, err
@@ -76,10 +77,12 @@ func (m *memory) predecessors(ctx context.Context, docs []document) ([]document,
 	return found, nil
 }
 
-// formerVersions returns the whole history of some memories, without themselves. own has the versions that end with
-// their successors, and foreign those whose text another program has written or changed. The search is breadth-first,
-// so each version comes after its successor.
-func (m *memory) formerVersions(ctx context.Context, docs []document) (own, foreign []document, err error) {
+// formerVersions returns the history of some memories, without themselves. own has the versions that end with their
+// successors, and foreign those whose text another program has written or changed. The search is breadth-first, so
+// each version comes after its successor. It goes on behind a former version only if descend says so.
+func (m *memory) formerVersions(
+	ctx context.Context, docs []document, descend func(*document) bool,
+) (own, foreign []document, err error) {
 	visited := map[snippet.Key]bool{}
 	for _, doc := range docs {
 		visited[doc.key()] = true
@@ -95,7 +98,7 @@ func (m *memory) formerVersions(ctx context.Context, docs []document) (own, fore
 				continue
 			}
 			visited[doc.key()] = true
-			if doc.former { // otherwise it is current, and what it has replaced is its own history
+			if doc.former && descend(&doc) { // what a current one has replaced is its own history
 				docs = append(docs, doc)
 			}
 			if doc.former && doc.remembered {
@@ -196,6 +199,9 @@ func (r *rememberCall) link(
 			op = linkUntil(v.id, &linked[i], v.expires)
 			shortened = true
 		}
+		if !linked[i].remembered && outlives(linked[i].ExpiresAt, v.expires) {
+			r.notes.add("remember didn't write %q, so that is current again when this memory expires", linked[i].ID)
+		}
 		ops = append(ops, op)
 	}
 	older, err := r.expireHistory(ctx, v, linked)
@@ -205,8 +211,16 @@ func (r *rememberCall) link(
 	if shortened || len(older) > 0 {
 		r.notes.add("its former versions will expire with it")
 	}
+	relinked, err := r.relinkNotes(ctx, v, linked)
+	if err != nil {
+		return nil, err
+	}
+	unlinked, err := r.unlinkNotes(ctx, v, linked)
+	if err != nil {
+		return nil, err
+	}
 	extended, err := r.restoreHistory(ctx, v, linked)
-	return slices.Concat(ops, older, extended), err
+	return slices.Concat(ops, relinked, unlinked, older, extended), err
 }
 
 // copyToHistory returns the operation that keeps the text which v overwrites as a former version, under a new id. It is
@@ -255,11 +269,9 @@ func (r *rememberCall) expireHistory(
 	if v.expires == nil || onlySaidAgain {
 		return nil, nil
 	}
-	roots := slices.Clone(linked)
-	if v.stored != nil {
-		roots = append(roots, *v.stored)
-	}
-	history, _, err := r.m.formerVersions(ctx, roots)
+	// The versions behind one that expires early enough do so too. A note limits no lifetime.
+	mayHideLonger := func(doc *document) bool { return !doc.remembered || outlives(doc.ExpiresAt, v.expires) }
+	history, _, err := r.m.formerVersions(ctx, v.roots(linked), mayHideLonger)
 	if err != nil {
 		return nil, err
 	}
@@ -272,13 +284,86 @@ func (r *rememberCall) expireHistory(
 	return ops, nil
 }
 
+// roots returns the memories whose former versions become those of v.
+func (v *version) roots(linked []document) []document {
+	if v.stored == nil {
+		return linked
+	}
+	return append(slices.Clip(linked), *v.stored)
+}
+
+// relinkNotes returns the operations that link the notes in v's history to v, if their successors expire before it.
+func (r *rememberCall) relinkNotes(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
+	roots := v.roots(linked)
+	earliest := v.expires
+	for _, root := range roots {
+		if outlives(earliest, root.ExpiresAt) {
+			earliest = root.ExpiresAt
+		}
+	}
+	if !outlives(v.expires, earliest) {
+		return nil, nil
+	}
+	// Most owners have no replaced notes, and that is cheaper to find out than to read a history.
+	anyNote, err := r.m.store.List(ctx, Query{Owner: v.owner, Filter: allOf(withLink, withoutHash), Limit: 1})
+	if err != nil {
+		return nil, err
+	}
+	hasNotes := len(anyNote.Items) > 0 || anyNote.NextCursor != ""
+	// Notes are linked only to versions that have so far lived as long as their current one.
+	mayHaveNotes := func(doc *document) bool { return hasNotes && !outlives(earliest, doc.ExpiresAt) }
+	own, foreign, err := r.m.formerVersions(ctx, roots, mayHaveNotes)
+	if err != nil {
+		return nil, err
+	}
+	expiries := map[string]*wire.Time{}
+	for _, doc := range slices.Concat(roots, own, foreign) {
+		expiries[doc.ID] = doc.ExpiresAt
+	}
+	var ops []wire.Operation
+	for _, doc := range foreign {
+		if doc.former && doc.link != v.id && outlives(v.expires, expiries[doc.link]) {
+			ops = append(ops, linkTo(v.id, &doc))
+		}
+	}
+	return ops, nil
+}
+
+// unlinkNotes returns the operations that keep a new memory from hiding the notes that an earlier one with its id has
+// replaced. A text that is remembered again after it has expired gets the same id.
+func (r *rememberCall) unlinkNotes(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
+	if v.stored != nil {
+		return nil, nil
+	}
+	older, err := r.m.list(ctx, Query{Owner: v.owner, Filter: encode(fields{replacedByField: v.id})})
+	if err != nil {
+		return nil, err
+	}
+	access, err := r.m.store.Access(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !access.OneOwner { // a listing without an owner has the memories of all owners
+		older = ownedBy(v.owner, older)
+	}
+	var ops []wire.Operation
+	for _, doc := range older {
+		if doc.needsSuccessor && !doc.former && doc.link == v.id && withID(linked, doc.ID) == nil {
+			ops = append(ops, unlink(&doc, nil))
+		}
+	}
+	return ops, nil
+}
+
 // restoreHistory returns the operations that give the former versions of a restored memory the lifetimes back that its
 // replacement has shortened. None gets a longer one than its successor.
 func (r *rememberCall) restoreHistory(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
 	if v.stored == nil || !v.stored.former {
 		return nil, nil
 	}
-	history, _, err := r.m.formerVersions(ctx, []document{*v.stored})
+	// A replacement that has spared a remembered version has also spared those behind it, which expire no later.
+	mayHideShortened := func(doc *document) bool { return !doc.remembered || outlives(ownExpiry(doc), doc.ExpiresAt) }
+	history, _, err := r.m.formerVersions(ctx, []document{*v.stored}, mayHideShortened)
 	if err != nil {
 		return nil, err
 	}

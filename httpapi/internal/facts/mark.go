@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Metadata stays on a document when its text is edited or appended to. So what the metadata says about a text counts
@@ -16,6 +17,9 @@ import (
 //   - A document is remembered while it has the text that remember wrote. No other is deleted, or given a shorter
 //     life, as part of a history.
 //   - That shorter life ends with the text too. The state machine sees to that, in fsm/formerversion.go.
+//
+// A note is a document that isn't remembered. It can outlive its successor, and is a former version only as long as
+// that exists. No write marks an expiry, so each read looks for the successor.
 
 // inspect reads a document's text, and sets the fields that depend on it.
 func (m *memory) inspect(ctx context.Context, doc *document) error {
@@ -40,10 +44,42 @@ func (m *memory) inspect(ctx context.Context, doc *document) error {
 	case doc.link == "":
 	case replaced["by"] == doc.link:
 		doc.former = replaced["sha256"] == doc.hash
+		doc.needsSuccessor = doc.former && !doc.remembered && snippet.ValidateID("id", doc.link) == nil
 	case hasHash: // an earlier release or another program has written the link, and not said which text it replaced
 		doc.former = doc.remembered
 	default:
 		doc.former = true
+	}
+	return nil
+}
+
+// releaseNotes makes those of some inspected documents current that are notes whose successor is gone.
+func (m *memory) releaseNotes(ctx context.Context, docs []document) error {
+	var keys []snippet.Key
+	for _, doc := range docs {
+		if doc.needsSuccessor {
+			keys = append(keys, keyOf(doc.link, doc.Owner))
+		}
+	}
+	slices.Sort(keys)
+	exists := map[snippet.Key]bool{}
+	for _, q := range byOwner(slices.Compact(keys)) {
+		// memory.list would go on to the successors' successors, and links may form a cycle.
+		for more := true; more; more = q.Cursor != "" {
+			page, err := m.store.List(ctx, q)
+			if err != nil {
+				return err
+			}
+			for _, successor := range page.Items {
+				exists[keyOf(successor.ID, successor.Owner)] = true
+			}
+			q.Cursor = page.NextCursor
+		}
+	}
+	for i, doc := range docs {
+		if doc.needsSuccessor {
+			docs[i].former = exists[keyOf(doc.link, doc.Owner)]
+		}
 	}
 	return nil
 }

@@ -23,12 +23,19 @@ const (
 	// similarHits is how many hits the neighbours are chosen from. A search can leave out neither chats and
 	// files nor the documents that have an owner.
 	similarHits = 100
+	// similarLinks and similarFollowed replace maxLinks and maxFollowed. A fact's own former versions are usually its
+	// nearest hits, and following them all would read its whole history with each replacement.
+	similarLinks    = 8
+	similarFollowed = 32
 )
 
 // AddSimilar completes the result of Remember with the owner's current facts that are nearest to its text. The fact is
 // stored, so a failure is only a note, in the words of explain.
 func AddSimilar(ctx context.Context, s Store, text string, out *wire.RememberResult, explain func(error) string) {
-	if err := newMemory(s).similar(ctx, text, out); err != nil {
+	m := newMemory(s)
+	m.maxLinks = similarLinks
+	m.maxFollowed = similarFollowed
+	if err := m.similar(ctx, text, out); err != nil {
 		out.Notes = append(out.Notes, "it is stored, but the search for similar memories has failed: "+explain(err))
 	}
 }

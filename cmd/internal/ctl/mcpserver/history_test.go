@@ -126,6 +126,7 @@ func TestFactsChange(t *testing.T) {
 		{"successors", factsSuccessors},
 		{"later-text", factsLaterText},
 		{"own-expiry", factsOwnExpiry},
+		{"notes", factsNotes},
 		{"undo", factsUndo},
 		{"undo-with-owner", factsUndoWithOwner},
 		{"unknown-arguments", factsUnknownArguments},

@@ -1,0 +1,84 @@
+package mcpserver_test
+
+import (
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// expire lets ownerless memories expire now.
+func (m memoryTest) expire(ids ...string) {
+	m.t.Helper()
+	for _, id := range ids {
+		past := toolInput{"expires_at": time.Now().Add(-time.Hour)}
+		m.request(http.StatusOK, http.MethodPatch, m.path("/docs/"+id), past, nil)
+	}
+}
+
+// A case of TestFactsChange: a note is hidden exactly as long as a fact that has replaced it is current.
+func factsNotes(m memoryTest) {
+	a := m.agent()
+	m.putForeign("note", "nine", nil)
+	week := a.stores(toolInput{"text": "ten", "replaces": "note", "days": 7}, "current again when")
+	a.has("nine>ten", "ten")
+	m.expire(week)
+	a.finds(toolInput{"query": "nine"}, "nine")
+
+	// The same text has the same id, but replaces nothing this time.
+	a.stores(toolInput{"text": "ten", "days": 7}, week)
+	a.has("nine", "ten")
+
+	// The last version outlives the note's successor, which is two links away.
+	a.replace("ten", "note")
+	inherits := a.replace("eleven", week)
+	month := a.stores(toolInput{"text": "twelve", "replaces": inherits, "days": 30})
+	m.expire(week, inherits)
+	a.has("nine>twelve", "twelve")
+
+	// So it does if it is said again.
+	last := a.replace("one", month)
+	a.remember("one")
+	m.expire(month)
+	a.has("nine>one", "one")
+
+	// A wrong replacement for a day is undone.
+	wrong := a.stores(toolInput{"text": "two", "replaces": last, "days": 1})
+	a.remember("one")
+	m.expire(wrong)
+	a.has("nine>one", "one")
+}
+
+// The rules run in the MCP server here, so that each of their reads is a request.
+func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	const versions = 400
+	var operations []toolInput
+	for i := range versions {
+		text := fmt.Sprint("The status is ", i)
+		metadata := toolInput{"text_sha256": textHash(text)}
+		if i < versions-1 {
+			metadata[replacedBy] = fmt.Sprint("v", i+1)
+		}
+		doc := toolInput{"content": text, "metadata": metadata, "expires_at": time.Now().Add(24 * time.Hour)}
+		operations = append(operations, toolInput{"op": wire.OpPutDoc, "id": fmt.Sprint("v", i), "doc": doc})
+	}
+	m.request(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
+	var requests atomic.Int64
+	a := m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		requests.Add(1)
+		withoutFactRoutes(w, r, node)
+	})
+	id := fmt.Sprint("v", versions-1)
+	for _, text := range []string{"The status is new", fmt.Sprint("The status is ", versions-2)} { // the second restores
+		requests.Store(0)
+		id = a.stores(toolInput{"text": text, "replaces": id, "days": 30})
+		if got := requests.Load(); got > versions/2 {
+			t.Errorf("replacing by %q takes %d requests", text, got)
+		}
+	}
+}
