@@ -61,6 +61,37 @@ func readFacts(
 	return facts, nil
 }
 
+// successors has the ids of the successors of former versions, by document key.
+type successors map[string]string
+
+// successorsOf finds out which hits are former versions. A link alone doesn't tell, because it may no longer count.
+func successorsOf(
+	ctx context.Context, cl *client.Client, coll string, hits []wire.Hit, opts []client.ReadOption,
+) (successors, error) {
+	var linked []wire.Document
+	for _, hit := range hits {
+		d := wire.Document{ID: hit.ID, Owner: hit.Owner, Metadata: hit.Metadata}
+		if listedMetadataOf(&d).Link != nil {
+			linked = append(linked, d)
+		}
+	}
+	facts, err := readFacts(ctx, cl, coll, linked, opts)
+	found := successors{}
+	for key, f := range facts {
+		found[key] = f.ReplacedBy
+	}
+	return found, err
+}
+
+// mark returns the words that mark a hit as a former version, or "".
+func (s successors) mark(hit *wire.Hit) string {
+	successor := s[remote.DocumentKey(hit.ID, hit.Owner)]
+	if successor == "" {
+		return ""
+	}
+	return fmt.Sprintf("former (replaced by %s):", display.Clean(clip(successor, 40)))
+}
+
 // documentTable returns a row for each document. A former version stands below its successor, or else below its current
 // version. If neither is listed, it keeps its place and names its successor.
 func documentTable(docs []wire.Document, facts map[string]wire.Fact) *table {

@@ -90,7 +90,7 @@ func TestWhatPeopleCopyStaysWhole(t *testing.T) {
 			[]string{id, "user/" + owner.ID, chinese, ">" + cluster},
 		},
 		"table of hits": {
-			func(w io.Writer) error { return appOf(w).hitTable(hits, true) },
+			func(w io.Writer) error { return appOf(w).hitTable(hits, nil, true) },
 			[]string{id, "user/" + owner.ID, chinese},
 		},
 		"page of hits": {

@@ -105,14 +105,19 @@ it may be unrelated, or the answer in other words.`,
 		if a.output == "json" {
 			return a.printJSON(found)
 		}
+		former, factsErr := successorsOf(ctx, cl, args[0], found.Hits, opts)
+		if factsErr != nil { // the hits are still of use, as when a shard is down
+			fmt.Fprintf(a.stderr, "former versions may not be marked: %s\n", remote.Message(factsErr))
+		}
 		switch {
 		case len(found.Hits) == 0:
 			fmt.Fprintln(a.stderr, "no hits")
 		case terminal(a.stdout) && !cmd.Flags().Changed("output"):
 			page := hitPage{columns: terminalWidth(a.stdout), colors: a.colors(), owners: len(in.Owners) != 1}
+			page.former = former
 			err = page.render(a.stdout, found.Hits)
 		default:
-			err = a.hitTable(found.Hits, needsOwners(ctx, cl, args[0], &in, found, opts))
+			err = a.hitTable(found.Hits, former, needsOwners(ctx, cl, args[0], &in, found, opts))
 		}
 		if err != nil {
 			return err
@@ -301,7 +306,7 @@ func needsOwners(
 	return perOwner || err != nil
 }
 
-func (a *app) hitTable(hits []wire.Hit, withOwners bool) error {
+func (a *app) hitTable(hits []wire.Hit, former successors, withOwners bool) error {
 	t := newTable(">SCORE", "DOCUMENT", ">INDEX", ">RELEVANCE", "TEXT")
 	const ownerColumn = 2
 	if withOwners {
@@ -309,10 +314,11 @@ func (a *app) hitTable(hits []wire.Hit, withOwners bool) error {
 	}
 	bold := terminal(a.stdout) && a.colors()
 	for _, hit := range hits {
-		row := []any{
-			fmt.Sprintf("%.4f", hit.Score), whole(hit.ID), hit.Index, fmt.Sprintf("%.2f", hit.Relevance),
-			hitText(&hit, bold),
+		text := hitText(&hit, bold)
+		if mark := former.mark(&hit); mark != "" {
+			text = styled(mark+" ") + text
 		}
+		row := []any{fmt.Sprintf("%.4f", hit.Score), whole(hit.ID), hit.Index, fmt.Sprintf("%.2f", hit.Relevance), text}
 		if withOwners {
 			row = slices.Insert(row, ownerColumn, any(whole(orDash(display.Owner(hit.Owner)))))
 		}
