@@ -13,7 +13,9 @@ import (
 
 // In one request or in parts, a large document's vectors are reported. In parts, stored vectors keep their embedded_by.
 func TestImportOfALargeDocumentReportsItsVectors(t *testing.T) {
-	stored := wire.Snippet{Content: "last", Model: "m", VectorBase64: "AACAPw==", EmbeddedBy: wire.EmbeddedByEmbedder}
+	stored := wire.SnippetInput{
+		Content: "last", Model: "m", VectorBase64: "AACAPw==", EmbeddedBy: wire.EmbeddedByEmbedder,
+	}
 	for _, inParts := range []bool{false, true} {
 		var sentBack atomic.Bool
 		mux := http.NewServeMux()
@@ -24,8 +26,8 @@ func TestImportOfALargeDocumentReportsItsVectors(t *testing.T) {
 		}
 		answer("GET /v1/collections/c", wire.Collection{Name: "c"})
 		answer("POST /v1/collections/c/import", wire.ImportResult{Done: true})
-		answer("GET /v1/collections/c/docs", wire.DocumentList{Items: []wire.Document{{ID: "a"}}})
-		answer("GET /v1/collections/c/docs/a/snippets", wire.SnippetList{Items: []wire.Snippet{stored}})
+		answer("GET /v1/collections/c/docs", wire.DocumentList{Items: []wire.Document{{ID: "a", Revision: 2}}})
+		answer("GET /v1/collections/c/export", wire.DocumentInput{ID: "a", Snippets: []wire.SnippetInput{stored}})
 		mux.HandleFunc("PUT /v1/collections/c/docs/a", func(w http.ResponseWriter, r *http.Request) {
 			var doc wire.DocumentInput
 			_ = json.NewDecoder(r.Body).Decode(&doc)

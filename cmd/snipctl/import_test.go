@@ -50,6 +50,10 @@ func importServer(t *testing.T, status func(id string) int) (url string, docs ma
 		docs["the embedder"] = []string{*in.Embedder}
 		_ = json.NewEncoder(w).Encode(wire.Collection{Name: "c"})
 	})
+	mux.HandleFunc("GET /v1/collections/c/docs", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", wire.TypeJSON)
+		_ = json.NewEncoder(w).Encode(wire.DocumentList{})
+	})
 	// Like a cluster below format level 7, it refuses more than a log entry.
 	mux.HandleFunc("PUT /v1/collections/c/docs/{id}", func(w http.ResponseWriter, r *http.Request) {
 		var doc wire.DocumentInput

@@ -13,9 +13,6 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// vectorPage is how many snippets are read with their vectors at a time.
-const vectorPage = 200
-
 // sendLarge writes r.sent, which is a document that is too large for a line of an import, and its continuations. An
 // error ends the import.
 func (r *importRun) sendLarge(ctx context.Context) error {
@@ -66,7 +63,7 @@ func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created ui
 	if isTooLarge(err) {
 		r.note("it is written in parts and not atomically, because it is too large for one write to this cluster " +
 			"or its proxy (in nginx, raise client_max_body_size)")
-		err = r.putAndAppend(ctx, *doc)
+		created, err = r.putInParts(ctx, doc)
 	} else if err == nil {
 		r.countVectors(meta.Vectors)
 		if meta.Status == http.StatusCreated {
@@ -111,87 +108,4 @@ func asRefusal(ctx context.Context, err error) (*wire.Problem, error) {
 		return nil, err
 	}
 	return &wire.Problem{Status: refused.Status, Code: refused.Problem.Code, Detail: remote.Message(err)}, nil
-}
-
-// putAndAppend writes a document in several requests. A cluster below format level 7 needs that for more than 2 MiB,
-// and any cluster for more than a node's limit for one request, which a document can exceed by appends.
-func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) error {
-	doc, err := r.keepVectors(ctx, doc)
-	if err != nil {
-		return err
-	}
-	_, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.First)
-	if err != nil {
-		return err
-	}
-	r.countVectors(meta.Vectors)
-	owner := remote.KeyOwner(r.keyOf(&doc.First))
-	index := len(doc.First.Snippets)
-	for _, group := range doc.Rest {
-		operations := make([]wire.Operation, len(group))
-		for i := range group {
-			at := index + i
-			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
-		}
-		_, meta, err = r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner))
-		if err != nil {
-			return fmt.Errorf("only the first %d snippets are stored: %w", index, err)
-		}
-		r.countVectors(meta.Vectors)
-		index += len(group)
-	}
-	return nil
-}
-
-// keepVectors returns a document with the vectors that its texts have in the collection. The first request replaces
-// the stored document, and keeps only the vectors of its own snippets.
-func (r *importRun) keepVectors(ctx context.Context, doc importer.Document) (importer.Document, error) {
-	stored, err := r.readVectors(ctx, &doc.First)
-	if remote.IsUnavailable(err) {
-		return doc, fmt.Errorf("read the vectors of %s: %w", doc.First.ID, err)
-	}
-	// After any other error there is no such document, or the write will report what is wrong.
-	if len(stored) == 0 {
-		return doc, nil
-	}
-	whole := doc.Whole()
-	for i := len(doc.First.Snippets); i < len(whole.Snippets); i++ {
-		s := &whole.Snippets[i]
-		hasVector := s.Vector != nil || s.VectorBase64 != ""
-		if old := stored[s.Content]; !hasVector && old.VectorBase64 != "" {
-			s.VectorBase64 = old.VectorBase64
-			s.Model = old.Model
-			s.EmbeddedBy = old.EmbeddedBy
-		}
-	}
-	return importer.Item{Doc: whole}.Divide() // the vectors have made the groups too large
-}
-
-// readVectors returns the snippets of a document's stored version with their vectors, by text. After an error, it has
-// those that were read until then.
-func (r *importRun) readVectors(ctx context.Context, doc *wire.DocumentInput) (map[string]wire.Snippet, error) {
-	owner := remote.KeyOwner(r.keyOf(doc))
-	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.ID}, Owner: owner}}
-	found, _, err := r.cl.ListDocuments(ctx, r.name, byID, remote.Linearizable)
-	if err != nil || len(found.Items) == 0 {
-		return nil, err
-	}
-	if found.Items[0].Title != doc.Title { // a model reads the title too, so the vectors are outdated
-		return nil, nil
-	}
-	stored := map[string]wire.Snippet{}
-	for cursor := ""; ; {
-		page, _, err := r.cl.ListSnippets(ctx, r.name, doc.ID, vectorPage, cursor,
-			remote.Linearizable, client.OwnedBy(owner), client.WithEmbeddings(client.AsBase64))
-		if err != nil {
-			return stored, err
-		}
-		for _, s := range page.Items {
-			stored[s.Content] = s
-		}
-		if page.NextCursor == "" {
-			return stored, nil
-		}
-		cursor = page.NextCursor
-	}
 }

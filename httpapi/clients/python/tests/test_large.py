@@ -109,15 +109,59 @@ def test_in_parts(mine: Any, proxy: Proxy, write: Write) -> None:
     assert mine.get("n1").texts == TEXTS
 
 
+def exported(notes: Any, endpoints: list[str]) -> bytes:
+    url = f"{endpoints[0]}/v1/collections/{notes.info().name}/export?consistency=linearizable"
+    return httpx.get(url, trust_env=False).raise_for_status().content
+
+
 @each_write
+@pytest.mark.parametrize("old", [OLD, ["o" * 700_000] * 2], ids=["short", "long"])
 @pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_a_refused_part(mine: Any, proxy: Proxy, write: Write) -> None:
+def test_a_refused_part(mine: Any, proxy: Proxy, endpoints: list[str], write: Write, old: list[str]) -> None:
+    mine.put("n1", old, title="Old", metadata={"n": 2**64 - 1}, vectors=[[1, 0], [0, 1]])
+    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    before = exported(mine, endpoints)
+    proxy.limit = 1 << 20
+    with pytest.raises(snipdb.Error, match="the earlier parts were undone") as caught:
+        write(mine, TEXTS)
+    assert (caught.value.code, caught.value.outcome) == ("quota_exceeded", "not_applied")
+    assert exported(mine, endpoints) == before
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_a_refused_part_of_a_new_document(mine: Any, proxy: Proxy) -> None:
     proxy.limit = 2 << 20
     mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
-    with pytest.raises(snipdb.Error, match=r"only the beginning .* 2 of 4 texts") as caught:
-        write(mine, TEXTS)
-    assert (caught.value.code, caught.value.outcome) == ("quota_exceeded", "unknown")
-    assert mine.get("n1").texts == TEXTS[:2]
+    with pytest.raises(snipdb.Error, match="undone"):
+        mine.put("n2", TEXTS)
+    assert mine.get("n2") is None
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_no_parts_above_the_quota(mine: Any, proxy: Proxy) -> None:
+    mine.put("n1", TEXTS)
+    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    proxy.limit = 1 << 20
+    with pytest.raises(snipdb.QuotaError, match="above its quota"):
+        mine.put("n1", TEXTS[1:])
+    assert mine.get("n1").texts == TEXTS
+    mine.put("n1", TEXTS[2:])
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_a_write_before_the_first_part_is_put_back(mine: Any, proxy: Proxy, endpoints: list[str]) -> None:
+    def interfere(request: httpx.Request) -> None:
+        if request.method == "PUT" and "if-match" in request.headers:
+            proxy.before = lambda _: None
+            with snipdb.Client(endpoints) as other:
+                other.collection(name, owner=OWNER).put("n1", "theirs")
+
+    name = mine.info().name
+    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    proxy.limit, proxy.before = 2 << 20, interfere
+    with pytest.raises(snipdb.Error, match="undone"):
+        mine.put("n1", TEXTS)
+    assert mine.get("n1").texts == ["theirs"]
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")

@@ -22,8 +22,11 @@ const mostOfPage = 1000;
 const vectorPollInterval = 50;
 const maxPause = 100;
 const maxTimeoutFactor = 6;
-const partsWarning = "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and if " +
-    "a part fails, only the beginning is stored. Upgrade the cluster, raise a proxy's limit, or write less at once";
+const maxPartAttempts = 5;
+const maxBatch = 1000;
+const snippetsField = ',"snippets":';
+const partsWarning = "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and it " +
+    "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write less at once";
 function warnOfVectors(reembedded, otherModel) {
     if (reembedded) {
         console.warn(`snipdb: ${reembedded} vectors of an embedder were left out, for the collection's to make`);
@@ -109,9 +112,11 @@ class Collection {
         }
     }
     #putInput({ id, fields, parts }, options) {
-        return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, parts);
+        return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, id, parts);
     }
-    async #storeTexts(request, parts, check) {
+    async #storeTexts(request, id, parts) {
+        const isAppend = request.method === "POST";
+        const check = isAppend ? id : undefined;
         const { body, wait, signal, timeout = this.#transport.timeout } = request;
         const shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false };
         const factor = Math.min(parts.length, maxTimeoutFactor);
@@ -124,31 +129,144 @@ class Collection {
         }
         this.#transport.warnOnce(partsWarning);
         const [first = [], ...more] = parts;
-        let stored = await this.#store({ ...request, shared, body: { ...body, snippets: first } }, check);
+        const scope = this.forOwner(body.owner ?? this.#owner);
+        const firstPart = { ...request, shared, body: { ...body, snippets: first } };
+        const begun = await scope.#storeFirstPart(firstPart, id, body.snippets);
+        let { stored } = begun;
         let count = first.length;
         const ofOwner = this.forOwner(stored.owner);
-        const append = { path: `/docs/${inPath(stored.id)}/snippets`, wait, signal, timeout };
+        const append = { path: `/docs/${inPath(id)}/snippets`, wait, signal, timeout };
         for (const snippets of more) {
             const { revision } = stored;
             try {
                 stored = await ofOwner.#store({ ...append, method: "POST", body: { snippets, split: body.split }, revision });
             }
             catch (error) {
+                const { old } = begun;
+                const undo = isAppend && old
+                    ? ofOwner.#truncate(stored, old.snippetCount, timeout)
+                    : ofOwner.#putBack(stored, old?.line, maxTimeoutFactor * timeout);
+                const failure = await undo.catch((reason) => reason);
                 if (!(error instanceof errors_js_1.SnipdbError))
                     throw error;
                 const partly = `only the beginning was stored, at least ${count} of ${body.snippets.length} texts`;
-                throw (0, errors_js_1.amended)(error, { detail: `${error.detail}; ${partly}`, outcome: "unknown", id: stored.id });
+                const state = failure
+                    ? `${partly}, and undoing that has failed: ${failure.detail}`
+                    : "the earlier parts were undone";
+                throw (0, errors_js_1.amended)(error, { detail: `${error.detail}; ${state}`, outcome: failure ? "unknown" : "not_applied", id });
             }
             count += snippets.length;
         }
         return stored;
+    }
+    async #storeFirstPart(request, id, texts) {
+        const { method, shared, signal, timeout = this.#transport.timeout } = request;
+        const ownCondition = Boolean(request.revision || request.absent);
+        for (let attempt = 1;; attempt++) {
+            const call = { signal, timeout: maxTimeoutFactor * timeout };
+            const old = await this.#storedVersion(id, method === "PUT" ? texts : undefined, call).catch((error) => {
+                const outcome = shared.mayBeApplied ? "unknown" : "not_applied";
+                throw error instanceof errors_js_1.SnipdbError ? (0, errors_js_1.amended)(error, { outcome }) : error;
+            });
+            if (!old && method === "POST")
+                throw (0, errors_js_1.amended)(missing(id), { outcome: "not_applied" });
+            const condition = old ? { revision: old.revision } : { absent: true };
+            try {
+                return { old, stored: await this.#store(ownCondition ? request : { ...request, ...condition }) };
+            }
+            catch (error) {
+                if (ownCondition || !(0, errors_js_1.hasCode)(error, "revision_mismatch", "already_exists"))
+                    throw error;
+                if (attempt === maxPartAttempts) {
+                    if (old || !this.#owner)
+                        throw error;
+                    throw (0, errors_js_1.amended)((error), { code: "owner_conflict", status: 409 });
+                }
+            }
+            shared.key = (0, ids_js_1.newID)();
+        }
+    }
+    async #storedVersion(id, texts, options) {
+        for (let attempt = 0; attempt < maxPartAttempts; attempt++) {
+            const found = await this.#get(id, { ...options, consistency: "linearizable" });
+            if (!found)
+                return null;
+            const version = { revision: found.revision, snippetCount: found.snippets.length };
+            if (!texts)
+                return version;
+            const { owner, updatedAt } = found;
+            const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
+            const read = { path: "/export", query, consistency: "linearizable", asText: true, ...options };
+            const { body } = await this.#call({ method: "GET", ...read });
+            for (const line of body.split("\n").slice(0, -1)) {
+                const exported = JSON.parse(line);
+                if (exported.id !== id || (exported.owner && !owner))
+                    continue;
+                if (owner)
+                    await this.forOwner(owner).#checkQuota((0, documents_js_1.quotaBytes)(texts) - (0, documents_js_1.quotaBytes)(exported.snippets), options);
+                return { ...version, line };
+            }
+        }
+        throw new errors_js_1.SnipdbError("others keep changing the document; try again", { code: "write_conflict", status: 409 });
+    }
+    async #checkQuota(growth, options) {
+        const { body } = await this.#call({ method: "GET", path: "", ...options }).catch((error) => {
+            if (!(0, errors_js_1.hasCode)(error, "forbidden"))
+                throw error;
+            return this.#call({ method: "PUT", path: "", body: {}, write: true, ...options });
+        });
+        const limit = body.quota?.bytes;
+        if (!limit)
+            return;
+        const used = (await this.usage({ ...options, consistency: "linearizable" })).bytes;
+        if (Math.min(used, used + growth) <= limit)
+            return;
+        const detail = `the owner has ${used} bytes, which is above its quota of ${limit}; delete documents first`;
+        const quota = { resource: "bytes", limit, used, requested: Math.max(growth, 0) };
+        throw (0, errors_js_1.errorOf)({ code: "quota_exceeded", quota }, detail, { status: 403 });
+    }
+    async #putBack({ id, revision }, line, timeout) {
+        const path = `/docs/${inPath(id)}`;
+        if (!line) {
+            await this.#byID({ method: "DELETE", path, revision, timeout, write: true });
+            return;
+        }
+        const head = line.slice(0, line.lastIndexOf(snippetsField));
+        const { snippets } = JSON.parse(line);
+        for (let done = 0, count = snippets.length;;) {
+            const part = snippets.slice(done, done + count);
+            const request = done > 0
+                ? { method: "POST", path: `${path}/snippets`, body: { snippets: part } }
+                : { method: "PUT", path, body: `${head}${snippetsField}${JSON.stringify(part)}}` };
+            try {
+                revision = (await this.#byID({ ...request, revision, timeout, write: true })).body.revision;
+            }
+            catch (error) {
+                if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || part.length <= 1)
+                    throw error;
+                count = Math.floor(part.length / 2);
+                continue;
+            }
+            done += part.length;
+            if (done === snippets.length)
+                return;
+        }
+    }
+    async #truncate({ id, revision, snippetCount }, length, timeout) {
+        for (let end = snippetCount; end > length; end -= maxBatch) {
+            const operations = Array.from({ length: Math.min(end - length, maxBatch) }, (_, i) => ({
+                op: "delete_snippet", id, owner: this.#owner, index: end - 1 - i, if_revision: i === 0 ? revision : undefined,
+            }));
+            const { body } = await this.#call({ method: "POST", path: "/batch", body: { operations }, timeout, write: true });
+            revision = body.results.at(-1).revision;
+        }
     }
     async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);
         const { fields, parts } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
         const body = { snippets: fields.snippets, split };
         const path = `/docs/${inPath(id)}/snippets`;
-        return await this.#storeTexts({ method: "POST", path, body, ...options }, parts, id);
+        return await this.#storeTexts({ method: "POST", path, body, ...options }, id, parts);
     }
     async #store({ wait, ...given }, check) {
         const request = { ...given, write: true, wait: wait === "embedded" };

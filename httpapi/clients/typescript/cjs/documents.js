@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.filterOf = exports.omitsVectors = void 0;
 exports.inputOf = inputOf;
+exports.quotaBytes = quotaBytes;
 exports.fromJSON = fromJSON;
 exports.documentOf = documentOf;
 exports.toJSON = toJSON;
@@ -53,6 +54,13 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
         size += length;
     }
     return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
+}
+function quotaBytes(snippets) {
+    let bytes = 0;
+    for (const { content, vector_base64: vector = "", embedded_by: by } of snippets) {
+        bytes += encoder.encode(content).length + (by === "embedder" ? 0 : Math.floor((3 * vector.length) / 4));
+    }
+    return bytes;
 }
 const omitsVectors = ({ snippets = [], vector, vectors }) => !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
 exports.omitsVectors = omitsVectors;

@@ -167,7 +167,7 @@ class Transport {
         }
         return { method, path, query, headers, body };
     }
-    async #attempt(node, { wait, slow, signal, timeout = this.#options.timeout }, init, left, maxWait = 0) {
+    async #attempt(node, { wait, slow, asText, signal, timeout = this.#options.timeout }, init, left, maxWait = 0) {
         const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
         init.query.set("timeout", `${Math.max(Math.floor(maxWait + time - Math.min(time / 10, 250)), 1)}ms`);
         if (maxWait)
@@ -187,6 +187,9 @@ class Transport {
                 signal: abort.signal,
                 redirect: "manual",
             });
+            const { status, headers } = response;
+            if (asText && response.ok)
+                return { status, headers, body: await response.text(), index: 0 };
             return await read(response);
         }
         catch (error) {

@@ -1,6 +1,8 @@
 import { operationsOf } from "./batch.js";
 import { callOptionsOf, conditionsOf, refuseMisplaced, selects, withoutUnrelated } from "./conditions.js";
-import { documentOf, filterOf, fromJSON, inputOf, merge, omitsVectors, ownerOf, toJSON } from "./documents.js";
+import {
+  documentOf, filterOf, fromJSON, inputOf, merge, omitsVectors, ownerOf, quotaBytes, toJSON,
+} from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
 import { changesOf } from "./feed.js";
@@ -20,8 +22,10 @@ import { encodeVector } from "./vectors.js";
  *   Page, SearchOptions, Stored, UpdateManyOptions, Vector
  * } from "./index.js"
  * @import { Facts, Forgotten, RecallOptions, RememberOptions, Remembered } from "./index.js"
- * @import { Reply, Request, Transport } from "./transport.js"
+ * @import { Reply, Request, Transport, Write } from "./transport.js"
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
+ * @typedef {{ snippets: object[], split?: boolean, owner?: Owner }} Texts the body of a put or an append
+ * @typedef {{ revision: number, snippetCount: number, line?: string }} Version line is that of an export
  * @typedef {{ owner?: OwnerInput, ids: string[] }} OwnerIDs documents of a file that have the same owner
  */
 
@@ -37,9 +41,13 @@ const maxPause = 100; // milliseconds between two attempts to update a document
 // A write gets its timeout once for each of its parts, up to this factor. By default an attempt then has a minute,
 // which is the most that nodes allow.
 const maxTimeoutFactor = 6;
+const maxPartAttempts = 5; // how often the stored version is read, if others keep changing it before the first part
+const maxBatch = 1000; // operations
+// A line of an export ends with its snippets. What is before them is put back unparsed, so numbers keep their digits.
+const snippetsField = ',"snippets":';
 const partsWarning =
-  "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and if " +
-  "a part fails, only the beginning is stored. Upgrade the cluster, raise a proxy's limit, or write less at once";
+  "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and it " +
+  "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write less at once";
 
 /**
  * Warns of the vectors of a write that the collection could not simply take.
@@ -193,18 +201,20 @@ export class Collection {
    * @param {PutOptions & Pick<Request, "revision" | "absent">} options
    */
   #putInput({ id, fields, parts }, options) {
-    return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, parts);
+    return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, id, parts);
   }
 
   /**
    * Sends a put or an append as one atomic write. If the nodes refuse it as too large, it is repeated with its first
-   * part only, and the others are appended.
+   * part only, and the others are appended. If one fails, those before it are undone.
    *
-   * @param {Omit<Request, "body" | "wait"> & PutOptions & { body: { snippets: object[], split?: boolean } }} request
+   * @param {Omit<Request, "body" | "wait"> & PutOptions & { body: Texts }} request
+   * @param {string} id
    * @param {object[][]} parts the snippets of the body
-   * @param {string} [check] see #byID
    */
-  async #storeTexts(request, parts, check) {
+  async #storeTexts(request, id, parts) {
+    const isAppend = request.method === "POST";
+    const check = isAppend ? id : undefined; // see #byID
     const { body, wait, signal, timeout = this.#transport.timeout } = request;
     // The first part keeps the idempotency key: an earlier attempt may have stored the whole at another node.
     const shared = { key: newID(), mayBeApplied: false };
@@ -216,23 +226,171 @@ export class Collection {
     }
     this.#transport.warnOnce(partsWarning);
     const [first = [], ...more] = parts;
-    let stored = await this.#store({ ...request, shared, body: { ...body, snippets: first } }, check);
+    const scope = this.forOwner(body.owner ?? this.#owner);
+    const firstPart = { ...request, shared, body: { ...body, snippets: first } };
+    const begun = await scope.#storeFirstPart(firstPart, id, body.snippets);
+    let { stored } = begun;
     let count = first.length;
     const ofOwner = this.forOwner(stored.owner);
-    const append = { path: `/docs/${inPath(stored.id)}/snippets`, wait, signal, timeout };
+    const append = { path: `/docs/${inPath(id)}/snippets`, wait, signal, timeout };
     for (const snippets of more) {
       const { revision } = stored; // so that two writers' texts can't be mixed
       try {
         stored = await ofOwner.#store({ ...append, method: "POST", body: { snippets, split: body.split }, revision });
       } catch (error) {
+        // If the part was applied after all, or somebody else has written since, the condition fails. The undo takes
+        // no signal, because an abort must not cost the text.
+        const { old } = begun;
+        const undo = isAppend && old
+          ? ofOwner.#truncate(stored, old.snippetCount, timeout)
+          : ofOwner.#putBack(stored, old?.line, maxTimeoutFactor * timeout);
+        const failure = await undo.catch((/** @type {SnipdbError} */ reason) => reason);
         if (!(error instanceof SnipdbError)) throw error;
         const partly = `only the beginning was stored, at least ${count} of ${body.snippets.length} texts`;
-        // "not_applied" would promise that the old version is still there.
-        throw amended(error, { detail: `${error.detail}; ${partly}`, outcome: "unknown", id: stored.id });
+        const state = failure
+          ? `${partly}, and undoing that has failed: ${failure.detail}`
+          : "the earlier parts were undone";
+        // "not_applied" promises that the old version is there.
+        throw amended(error, { detail: `${error.detail}; ${state}`, outcome: failure ? "unknown" : "not_applied", id });
       }
       count += snippets.length;
     }
     return stored;
+  }
+
+  /**
+   * Sends a put or an append, and also returns the version that it has changed.
+   *
+   * @param {Omit<Request, "body" | "wait"> & PutOptions & { body: Texts, shared: Write }} request
+   * @param {string} id
+   * @param {object[]} texts the snippets of all parts
+   */
+  async #storeFirstPart(request, id, texts) {
+    const { method, shared, signal, timeout = this.#transport.timeout } = request;
+    const ownCondition = Boolean(request.revision || request.absent);
+    for (let attempt = 1; ; attempt++) {
+      const call = { signal, timeout: maxTimeoutFactor * timeout };
+      const old = await this.#storedVersion(id, method === "PUT" ? texts : undefined, call).catch((error) => {
+        const outcome = shared.mayBeApplied ? "unknown" : "not_applied";
+        throw error instanceof SnipdbError ? amended(error, { outcome }) : error;
+      });
+      if (!old && method === "POST") throw amended(missing(id), { outcome: "not_applied" });
+      // Without a condition, an undo could lose what another writer stores in between.
+      const condition = old ? { revision: old.revision } : { absent: true };
+      try {
+        return { old, stored: await this.#store(ownCondition ? request : { ...request, ...condition }) };
+      } catch (error) {
+        if (ownCondition || !hasCode(error, "revision_mismatch", "already_exists")) throw error;
+        if (attempt === maxPartAttempts) {
+          if (old || !this.#owner) throw error;
+          // The id is taken, but this owner can't read the document.
+          throw amended(/** @type {SnipdbError} */ (error), { code: "owner_conflict", status: 409 });
+        }
+      }
+      shared.key = newID(); // the nodes have stored their refusal under the old key
+    }
+  }
+
+  /**
+   * Reads what an undo needs of a document. Only an export has all that a put needs, but it has no revision. It is read
+   * second, so a write on condition of that revision proves that both belong together.
+   *
+   * @param {string} id
+   * @param {object[] | undefined} texts the snippets that are to replace its own; none for an append
+   * @param {CallOptions} options
+   * @returns {Promise<Version | null>}
+   */
+  async #storedVersion(id, texts, options) {
+    for (let attempt = 0; attempt < maxPartAttempts; attempt++) {
+      const found = await this.#get(id, { ...options, consistency: "linearizable" });
+      if (!found) return null;
+      const version = { revision: found.revision, snippetCount: found.snippets.length };
+      if (!texts) return version;
+      // An export can't select by id, so it selects by the millisecond of the last change.
+      const { owner, updatedAt } = found;
+      const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
+      const read = { path: "/export", query, consistency: "linearizable", asText: true, ...options };
+      const { body } = await this.#call({ method: "GET", ...read });
+      for (const line of body.split("\n").slice(0, -1)) {
+        const exported = JSON.parse(line);
+        if (exported.id !== id || (exported.owner && !owner)) continue;
+        if (owner) await this.forOwner(owner).#checkQuota(quotaBytes(texts) - quotaBytes(exported.snippets), options);
+        return { ...version, line };
+      }
+    }
+    throw new SnipdbError("others keep changing the document; try again", { code: "write_conflict", status: 409 });
+  }
+
+  /**
+   * Refuses to replace a document of an owner that is above its quota and would stay so. The first part would pass if
+   * it is smaller. But the last wouldn't, and neither would the stored version.
+   *
+   * @param {number} growth bytes
+   * @param {CallOptions} options
+   */
+  async #checkQuota(growth, options) {
+    const { body } = await this.#call({ method: "GET", path: "", ...options }).catch((error) => {
+      if (!hasCode(error, "forbidden")) throw error;
+      // A token for one owner gets the settings only as the response to a put that changes nothing.
+      return this.#call({ method: "PUT", path: "", body: {}, write: true, ...options });
+    });
+    const limit = body.quota?.bytes;
+    if (!limit) return;
+    const used = (await this.usage({ ...options, consistency: "linearizable" })).bytes;
+    if (Math.min(used, used + growth) <= limit) return;
+    const detail = `the owner has ${used} bytes, which is above its quota of ${limit}; delete documents first`;
+    const quota = { resource: "bytes", limit, used, requested: Math.max(growth, 0) };
+    throw errorOf({ code: "quota_exceeded", quota }, detail, { status: 403 });
+  }
+
+  /**
+   * Replaces a revision by a line of an export, in as few writes as pass. Without a line, it deletes the document.
+   *
+   * @param {{ id: string, revision: number }} stored
+   * @param {string | undefined} line
+   * @param {number} timeout
+   */
+  async #putBack({ id, revision }, line, timeout) {
+    const path = `/docs/${inPath(id)}`;
+    if (!line) {
+      await this.#byID({ method: "DELETE", path, revision, timeout, write: true });
+      return;
+    }
+    const head = line.slice(0, line.lastIndexOf(snippetsField));
+    const { snippets } = JSON.parse(line);
+    for (let done = 0, count = snippets.length; ; ) {
+      const part = snippets.slice(done, done + count);
+      /** @type {Relative} */
+      const request = done > 0
+        ? { method: "POST", path: `${path}/snippets`, body: { snippets: part } }
+        : { method: "PUT", path, body: `${head}${snippetsField}${JSON.stringify(part)}}` };
+      try {
+        revision = (await this.#byID({ ...request, revision, timeout, write: true })).body.revision;
+      } catch (error) {
+        if (!(error instanceof SnipdbError) || error.status !== 413 || part.length <= 1) throw error;
+        count = Math.floor(part.length / 2);
+        continue;
+      }
+      done += part.length;
+      if (done === snippets.length) return;
+    }
+  }
+
+  /**
+   * Deletes the snippets of a revision that come after the first ones.
+   *
+   * @param {{ id: string, revision: number, snippetCount: number }} stored
+   * @param {number} length how many stay
+   * @param {number} timeout
+   */
+  async #truncate({ id, revision, snippetCount }, length, timeout) {
+    for (let end = snippetCount; end > length; end -= maxBatch) {
+      const operations = Array.from({ length: Math.min(end - length, maxBatch) }, (_, i) => ({
+        op: "delete_snippet", id, owner: this.#owner, index: end - 1 - i, if_revision: i === 0 ? revision : undefined,
+      }));
+      const { body } = await this.#call({ method: "POST", path: "/batch", body: { operations }, timeout, write: true });
+      revision = body.results.at(-1).revision;
+    }
   }
 
   /**
@@ -245,7 +403,7 @@ export class Collection {
     const { fields, parts } = inputOf({ id, content, vector, vectors, model, split }, undefined);
     const body = { snippets: fields.snippets, split };
     const path = `/docs/${inPath(id)}/snippets`;
-    return await this.#storeTexts({ method: "POST", path, body, ...options }, parts, id);
+    return await this.#storeTexts({ method: "POST", path, body, ...options }, id, parts);
   }
 
   /**

@@ -67,6 +67,19 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
 }
 
 /**
+ * Returns about how much snippets count toward a quota. An embedder's vectors are free.
+ *
+ * @param {{ content?: string, vector_base64?: string, embedded_by?: string }[]} snippets
+ */
+export function quotaBytes(snippets) {
+  let bytes = 0;
+  for (const { content, vector_base64: vector = "", embedded_by: by } of snippets) {
+    bytes += encoder.encode(content).length + (by === "embedder" ? 0 : Math.floor((3 * vector.length) / 4));
+  }
+  return bytes;
+}
+
+/**
  * Reports whether a document was read without the vectors that it has, and wasn't given others.
  *
  * @param {{ content?: unknown, snippets?: Snippet[], vector?: unknown, vectors?: unknown }} doc

@@ -22,6 +22,7 @@ import { revisionOf } from "./values.js";
  * @property {boolean} [absent] it must not exist
  * @property {boolean} [advancesSession] later reads must include the log index of the response, as after a write
  * @property {boolean} [wait] the texts that it writes are to have their vectors
+ * @property {boolean} [asText] the body of a successful response isn't parsed
  * @property {boolean} [slow] one attempt may take all the time of the call
  * @property {number} [maxWait] for a long poll: how many milliseconds the node may hold it, in addition to `timeout`
  * @property {Write} [shared] with other forms of the same write
@@ -255,7 +256,7 @@ export class Transport {
    * @param {number} [maxWait] further milliseconds, for which the node may hold a long poll
    * @returns {Promise<Reply>}
    */
-  async #attempt(node, { wait, slow, signal, timeout = this.#options.timeout }, init, left, maxWait = 0) {
+  async #attempt(node, { wait, slow, asText, signal, timeout = this.#options.timeout }, init, left, maxWait = 0) {
     const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
     // The node gets a slightly shorter timeout, so that it can report the timeout itself.
     init.query.set("timeout", `${Math.max(Math.floor(maxWait + time - Math.min(time / 10, 250)), 1)}ms`);
@@ -274,6 +275,8 @@ export class Transport {
         signal: abort.signal,
         redirect: "manual", // following one could give the token away
       });
+      const { status, headers } = response;
+      if (asText && response.ok) return { status, headers, body: await response.text(), index: 0 };
       return await read(response);
     } catch (error) {
       return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late: abort.signal.aborted };

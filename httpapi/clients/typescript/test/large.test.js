@@ -71,21 +71,58 @@ for (const [name, write] of Object.entries(writes)) {
     assert.match(warnings.calls[0].arguments[0], /written in parts/);
   });
 
-  withDocument(`${name} says what is stored after a refused part`, async ({ all, mine, proxy }) => {
-    proxy.limit = 2 << 20;
+  withDocument(`${name} puts the stored version back after a refused part`, async ({ all, mine, proxy }) => {
+    const url = `${endpoints[0]}/v1/collections/${all.name}`;
+    const exported = async () => await (await fetch(`${url}/export?consistency=linearizable`)).text();
     await all.configure(roomForTwo);
-    const message = /only the beginning .* 2 of 4 texts/;
-    await assert.rejects(write(mine, texts), { code: "quota_exceeded", outcome: "unknown", message });
-    await assertTexts(mine, texts.slice(0, 2));
+    for (const content of ["short", "o".repeat(950_000)]) {
+      const snippets = JSON.stringify([{ content, vector: [1, 0] }, { content }]);
+      const body = `{"title":"Old","metadata":{"n":18446744073709551615},"snippets":${snippets}}`;
+      const put = { method: "PUT", headers: { "Content-Type": "application/json" }, body };
+      assert.ok((await fetch(`${url}/docs/n1?owner_type=agent&owner_id=a1`, put)).ok);
+      const before = await exported();
+      proxy.limit = 1_850_000;
+      const message = /the earlier parts were undone/;
+      await assert.rejects(write(mine, texts), { code: "quota_exceeded", outcome: "not_applied", message });
+      assert.ok((await exported()) === before);
+    }
   });
 }
+
+withDocument("a refused part leaves nothing of a new document", async ({ all, mine, proxy }) => {
+  proxy.limit = 2 << 20;
+  await all.configure(roomForTwo);
+  await assert.rejects(mine.put({ id: "n2", content: texts }), /undone/);
+  assert.equal(await mine.get("n2"), null);
+});
+
+withDocument("no parts are written for an owner that stays above its quota", async ({ all, mine, proxy }) => {
+  await mine.put({ id: "n1", content: texts });
+  await all.configure(roomForTwo);
+  proxy.limit = 2 << 20;
+  await assert.rejects(mine.put({ id: "n1", content: texts.slice(1) }), { name: "QuotaError", outcome: "not_applied" });
+  await assertTexts(mine, texts);
+});
+
+withDocument("a write before the first part is put back", async ({ all, mine, proxy }) => {
+  proxy.limit = 2 << 20;
+  await all.configure(roomForTwo);
+  proxy.before = async (_, { headers }) => {
+    if (!headers["If-Match"]) return;
+    proxy.before = undefined;
+    await mine.put({ id: "n1", content: "theirs" });
+  };
+  await assert.rejects(mine.put({ id: "n1", content: texts }), /undone/);
+  await assertTexts(mine, ["theirs"]);
+});
 
 withDocument("a large append is written in parts", async ({ all, mine, warnings }) => {
   await mine.append("n1", texts);
   await assertTexts(mine, [...old, ...texts]);
   assert.equal(warnings.callCount(), 1);
   await all.configure({ quota: { bytes: 6_000_000 } });
-  await assert.rejects(mine.append("n1", texts), { name: "QuotaError", limit: 6_000_000, message: /2 of 4 texts/ });
+  await assert.rejects(mine.append("n1", texts), { name: "QuotaError", limit: 6_000_000, message: /undone/ });
+  await assertTexts(mine, [...old, ...texts]);
 });
 
 withDocument("a large put keeps its condition, and gets more time", async ({ mine, proxy }) => {

@@ -92,9 +92,13 @@ MAX_TIMEOUT_FACTOR = 6
 PART_BYTES = 1 << 20
 # It names no document, so that Python shows it once.
 PARTS_WARNING = (
-    "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and if a "
-    "part fails, only the beginning is stored. Upgrade the cluster, raise a proxy's limit, or write smaller documents"
+    "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and it "
+    "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write smaller documents"
 )
+# How often the stored version is read, if others keep changing it before the first part.
+MAX_PART_ATTEMPTS = 5
+# A line of an export ends with its snippets. What is before them is put back unparsed, so numbers keep their digits.
+SNIPPETS_FIELD = b',"snippets":'
 
 LOST_VECTORS_WARNING = (
     'documents that had vectors are stored in "{}" without them, and it has no embedder. Before you delete the '
@@ -212,7 +216,7 @@ class Calls(FactCalls):
         With split=True, the node splits each text into snippets that fit the collection's model.
 
         The write is atomic, and above 2 MiB it gets up to six times the client's timeout. If the nodes refuse it as too
-        large, the document is written in parts, with a RuntimeWarning.
+        large, the document is written in parts, with a RuntimeWarning. If a part fails, the stored version is put back.
         """
         body = self._input(
             text, title=title, metadata=metadata, vectors=vectors, model=model, owner=owner,
@@ -919,7 +923,7 @@ class Calls(FactCalls):
         except Error as error:
             if error.status != 413 or len(parts := [*_parts(texts)]) == 1:
                 raise
-            reply = yield from self._put_parts(request, body, parts, query)
+            reply = yield from self._put_parts(id, request, body, parts, query)
         counts = (int(reply.headers.get(f"x-snipdb-{name}", 0)) for name in ("reembedded", "other-model"))
         warn_of_vectors(request.path, *counts)
         stored = document(json.loads(reply.body))
@@ -928,26 +932,144 @@ class Calls(FactCalls):
         return stored
 
     def _put_parts(
-        self, whole: Request, body: dict[str, Any], parts: Sequence[Sequence[object]], query: dict[str, Any] | None
+        self,
+        id: str,
+        whole: Request,
+        body: dict[str, Any],
+        parts: Sequence[Sequence[object]],
+        query: dict[str, Any] | None,
     ) -> Steps[Reply]:
-        """Repeat a put with its first part only, and append the others."""
+        """Repeat a put with its first part only, and append the others. If one fails, undo those before it."""
         warnings.warn(PARTS_WARNING, RuntimeWarning, stacklevel=1)
         # The idempotency key stays the same: an earlier attempt may have stored the whole document at another node.
         whole.body, whole.timeout_factor = to_json(body | {"snippets": parts[0]}), 1
-        reply = yield from self._settings.write(whole)
-        of_owner, path = self.for_owner(body.get("owner")), whole.path.removeprefix(self._path) + "/snippets"
+        of_owner = self.for_owner(body.get("owner"))
+        reply, old = yield from of_owner._put_first_part(id, whole, body["snippets"])
         stored = len(parts[0])
         for part in parts[1:]:
             last = json.loads(reply.body)["revision"]  # so that two writers' texts can't be mixed
             rest = given({"snippets": part, "split": body.get("split")})
+            append = self._request("POST", f"{_doc(id)}/snippets", rest, query=query, revision=last)
             try:
-                reply = yield from of_owner._by_id(self._request("POST", path, rest, query=query, revision=last))
+                reply = yield from of_owner._by_id(append)
             except Error as error:
-                error.detail += f"; only the beginning was stored, at least {stored} of {len(body['snippets'])} texts"
-                error.outcome = "unknown"  # "not_applied" would promise that the old version is still there
+                # If the part was applied after all, or somebody else has written since, the condition fails.
+                try:
+                    yield from of_owner._put_back(id, old, last)
+                except Error as failure:
+                    error.detail += (
+                        f"; only the beginning was stored, at least {stored} of {len(body['snippets'])} texts, "
+                        f"and undoing that has failed: {failure.detail}"
+                    )
+                    error.outcome = "unknown"  # "not_applied" would promise that the old version is still there
+                else:
+                    error.detail += "; the earlier parts were undone"
+                    error.outcome = "not_applied"
                 raise
             stored += len(part)
         return reply
+
+    def _put_first_part(self, id: str, request: Request, texts: Sequence[Any]) -> Steps[tuple[Reply, bytes | None]]:
+        """Send the first part of some texts, and also return the version that it replaces, as a line of an export."""
+        own_condition = "If-Match" in request.headers or "If-None-Match" in request.headers
+        headers = request.headers
+        attempts = 0
+        while True:
+            attempts += 1
+            try:
+                revision, old = yield from self._stored_version(id)
+                if old:
+                    yield from self._check_quota(json.loads(old), texts)
+            except Error as error:
+                error.outcome = "unknown" if request.in_doubt else "not_applied"
+                raise
+            if not own_condition:  # otherwise an undo could lose what another writer stores in between
+                request.headers = headers | ({"If-Match": f'"{revision}"'} if revision else {"If-None-Match": "*"})
+            try:
+                return (yield from self._settings.write(request)), old
+            except Error as error:
+                if own_condition or error.code not in ("revision_mismatch", "already_exists"):
+                    raise
+                if attempts == MAX_PART_ATTEMPTS:
+                    if not revision and self.owner:  # the id is taken, but this owner can't read the document
+                        error.code, error.status = "owner_conflict", 409
+                    raise
+            headers = headers | {"Idempotency-Key": new_id()}  # the nodes have stored their refusal under the old one
+
+    def _stored_version(self, id: str) -> Steps[tuple[int, bytes | None]]:
+        """Return the revision of a document and its line of an export, or 0 and None.
+
+        Only an export has all that a put needs, but it has no revision. It is read second, so a write on condition of
+        that revision proves that both belong together.
+        """
+        for _ in range(MAX_PART_ATTEMPTS):
+            found = yield from self.get(id, consistency="linearizable")
+            if found is None:
+                return 0, None
+            # An export can't select by id, so it selects by the millisecond of the last change.
+            times = _times(None, None, found.updated_at, found.updated_at + timedelta(milliseconds=1))
+            query = times | _owner_query(found.owner) | _level("linearizable")
+            export = Request("GET", self._path + "/export", query=query)
+            export.timeout_factor = MAX_TIMEOUT_FACTOR
+            for line in (yield from self._cluster.call(export)).body.splitlines():
+                exported = json.loads(line)
+                if (exported["id"], owner_of(exported)) == (id, found.owner):
+                    return found.revision, line
+        raise Error("others keep changing the document; try again", code="write_conflict", status=409)
+
+    def _check_quota(self, old: dict[str, Any], texts: Sequence[Any]) -> Steps[None]:
+        """Refuse to replace a document of an owner that is above its quota and would stay so.
+
+        The first part would pass if it is smaller. But the last wouldn't, and neither would the stored version.
+        """
+        owner = owner_of(old)
+        if owner is None:
+            return
+        try:
+            settings = yield from self._read("", {})
+        except Error as error:
+            if error.status != 403:
+                raise
+            # A token for one owner gets the settings only as the response to a put that changes nothing.
+            settings = json.loads((yield from self._cluster.call(self._request("PUT", "", {}))).body)
+        limit = settings.get("quota", {}).get("bytes")
+        if not limit:
+            return
+        used = (yield from self.for_owner(owner).usage(consistency="linearizable")).bytes
+        requested = _quota_bytes(texts) - _quota_bytes(old["snippets"])
+        if min(used, used + requested) > limit:
+            quota = {"resource": "bytes", "limit": limit, "used": used, "requested": max(requested, 0)}
+            detail = f"the owner has {used} bytes, which is above its quota of {limit}; delete documents first"
+            raise error_of({"code": "quota_exceeded", "quota": quota}, detail, status=403)
+
+    def _put_back(self, id: str, line: bytes | None, revision: int) -> Steps[None]:
+        """Replace a revision by a line of an export, in as few writes as pass. Without a line, delete the document."""
+        if line is None:
+            yield from self._by_id(self._request("DELETE", _doc(id), revision=revision))
+            return
+        head = line.rpartition(SNIPPETS_FIELD)[0]
+        texts = json.loads(line)["snippets"]
+        done = 0
+        count = len(texts)
+        while True:
+            part = texts[done : done + count]
+            if done:
+                request = self._request("POST", f"{_doc(id)}/snippets", {"snippets": part}, revision=revision)
+            else:
+                request = self._request("PUT", _doc(id), {}, revision=revision)
+                request.body = head + SNIPPETS_FIELD + to_json(part) + b"}"
+            request.timeout_factor = MAX_TIMEOUT_FACTOR
+            try:
+                reply = yield from self._by_id(request)
+            except Error as error:
+                if error.status != 413 or len(part) <= 1:
+                    raise
+                count = len(part) // 2
+                continue
+            revision = json.loads(reply.body)["revision"]
+            done += len(part)
+            if done == len(texts):
+                return
 
     def _send(self, request: Import, embedder: str | None) -> Steps[None]:
         """Send the lines of an import."""
@@ -1257,6 +1379,12 @@ def _parts(texts: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
         part.append(text)
         size += length
     yield part
+
+
+def _quota_bytes(texts: Sequence[Any]) -> int:
+    """Return about how much snippets count toward a quota. An embedder's vectors are free."""
+    vectors = (text.get("vector_base64", "") for text in texts if text.get("embedded_by") != "embedder")
+    return sum(len(text["content"].encode()) for text in texts) + sum(map(len, vectors)) * 3 // 4
 
 
 def _merged(old: Any, patch: Any) -> Any:

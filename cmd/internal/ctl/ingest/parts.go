@@ -1,0 +1,212 @@
+package ingest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// A document is written in parts if it is refused as too large: by a proxy, by a cluster below format level 7, or by a
+// node's limit for one request. The first part replaces the stored version, so that is read before, and put back if a
+// later part fails. The clients for Python and TypeScript follow the same rules: see httpapi/clients/CASES.md.
+
+// maxPartAttempts is how often the stored version is read, if others keep changing it before the first part.
+const maxPartAttempts = 5
+
+// storedVersion is a document as an export has it. The revision is 0 if there is none.
+type storedVersion struct {
+	revision uint64
+	doc      wire.DocumentInput
+}
+
+// putInParts writes a document in several requests. created is its revision if it is new.
+func (r *importRun) putInParts(ctx context.Context, doc *importer.Document) (created uint64, _ error) {
+	for attempt := 1; ; attempt++ {
+		old, err := r.readStored(ctx, &doc.First)
+		if err != nil {
+			return 0, fmt.Errorf("read the stored version of %s: %w", doc.First.ID, err)
+		}
+		if err := r.checkQuota(ctx, doc, &old.doc); err != nil {
+			return 0, err
+		}
+		parts, err := keepVectors(doc, &old.doc)
+		if err != nil {
+			return 0, err
+		}
+		last, err := r.putAndAppend(ctx, &parts, old.revision, r.countVectors)
+		switch code := client.CodeOf(err); {
+		case err == nil && old.revision == 0:
+			return last, nil
+		case err == nil:
+			return 0, nil
+		case last != 0:
+			return 0, r.undo(ctx, &doc.First, old, last, err)
+		case attempt == maxPartAttempts, code != wire.CodeRevisionMismatch && code != wire.CodeAlreadyExists:
+			return 0, err
+		}
+	}
+}
+
+// checkQuota refuses to replace a document of an owner that is above its quota and would stay so. The first part would
+// pass if it is smaller. But the last wouldn't, and neither would the stored version.
+func (r *importRun) checkQuota(ctx context.Context, doc *importer.Document, old *wire.DocumentInput) error {
+	if old.Owner == nil {
+		return nil
+	}
+	quota, _, err := r.Quota(ctx)
+	if err != nil || quota.Bytes == 0 {
+		return err
+	}
+	used, err := r.Usage(ctx, old.Owner)
+	if err != nil {
+		return err
+	}
+	growth := quotaBytes(doc.Whole().Snippets) - quotaBytes(old.Snippets)
+	if int64(used.Bytes)+min(growth, 0) <= int64(quota.Bytes) {
+		return nil
+	}
+	detail := fmt.Sprintf("the owner has %d bytes, which is above its quota of %d; delete documents first",
+		used.Bytes, quota.Bytes)
+	return &client.Error{Status: http.StatusForbidden, Problem: wire.Problem{
+		Code: wire.CodeQuotaExceeded, Detail: detail, Outcome: client.OutcomeNotApplied,
+	}}
+}
+
+// quotaBytes returns about how much snippets count toward a quota. An embedder's vectors are free.
+func quotaBytes(snippets []wire.SnippetInput) (n int64) {
+	for _, s := range snippets {
+		n += int64(len(s.Content))
+		if s.EmbeddedBy != wire.EmbeddedByEmbedder {
+			n += int64(4*len(s.Vector) + len(s.VectorBase64)*3/4)
+		}
+	}
+	return n
+}
+
+// putAndAppend replaces a revision, or creates the document if that is 0. It returns the last revision that it has
+// written, also with an error.
+func (r *importRun) putAndAppend(
+	ctx context.Context, doc *importer.Document, revision uint64, count func(wire.VectorReport),
+) (last uint64, _ error) {
+	condition := client.IfAbsent()
+	if revision != 0 {
+		condition = client.IfMatch(revision)
+	}
+	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.First, condition)
+	if err != nil {
+		return 0, err
+	}
+	count(meta.Vectors)
+	last = stored.Revision
+	owner := remote.KeyOwner(r.keyOf(&doc.First))
+	index := len(doc.First.Snippets)
+	for _, group := range doc.Rest {
+		operations := make([]wire.Operation, len(group))
+		for i := range group {
+			at := index + i
+			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
+		}
+		operations[0].IfRevision = last // so that two writers' texts can't be mixed
+		batch, meta, err := r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner))
+		if err != nil {
+			return last, err
+		}
+		count(meta.Vectors)
+		for _, result := range batch.Results {
+			last = max(last, result.Revision)
+		}
+		index += len(group)
+	}
+	return last, nil
+}
+
+// undo takes back the parts of a document up to the revision last. It returns the failure of the next part, with what
+// is stored now. If that part was applied after all, or somebody else has written since, the condition fails.
+func (r *importRun) undo(
+	ctx context.Context, doc *wire.DocumentInput, old storedVersion, last uint64, failure error,
+) error {
+	ctx = context.WithoutCancel(ctx) // an interrupt must not cost the text; each request has its timeout
+	var err error
+	if old.revision == 0 {
+		owner := remote.KeyOwner(r.keyOf(doc))
+		_, err = r.cl.DeleteDocument(ctx, r.name, doc.ID, client.IfMatch(last), client.OwnedBy(owner))
+	} else {
+		err = r.putBack(ctx, old.doc, last)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; only the beginning of %s may be stored, because its parts couldn't be undone: %s",
+			failure, doc.ID, remote.Message(err))
+	}
+	return fmt.Errorf("%w; the earlier parts were undone", failure)
+}
+
+// putBack writes a stored version again, in one write if possible.
+func (r *importRun) putBack(ctx context.Context, old wire.DocumentInput, last uint64) error {
+	_, _, err := r.cl.PutDocument(ctx, r.name, old.ID, old, client.IfMatch(last))
+	if !isTooLarge(err) {
+		return err
+	}
+	parts, err := importer.Item{Doc: old}.Divide()
+	if err != nil {
+		return err
+	}
+	_, err = r.putAndAppend(ctx, &parts, last, func(wire.VectorReport) {})
+	return err
+}
+
+// readStored returns the version that a put of doc would replace. Only an export has all that a put needs, but it has
+// no revision. It is read second, so a write on condition of that revision proves that both belong together.
+func (r *importRun) readStored(ctx context.Context, doc *wire.DocumentInput) (old storedVersion, _ error) {
+	var found wire.Document
+	err := r.Read(ctx, []string{r.keyOf(doc)}, false, func(_ string, stored *wire.Document) { found = *stored })
+	if err != nil || found.Revision == 0 {
+		return old, err
+	}
+	// An export can't select by id, so it selects by the millisecond of the last change.
+	query := client.ExportQuery{Filter: client.Filter{
+		Owner: found.Owner, UpdatedSince: found.UpdatedAt.Time, UpdatedBefore: found.UpdatedAt.Add(time.Millisecond),
+	}}
+	var lines bytes.Buffer
+	if _, err := r.cl.Export(ctx, r.name, &lines, query, remote.Linearizable); err != nil {
+		return old, err
+	}
+	for line := range bytes.Lines(lines.Bytes()) {
+		var exported wire.DocumentInput
+		if err := json.Unmarshal(line, &exported); err != nil {
+			return old, err
+		}
+		if exported.ID == found.ID && remote.SameOwner(exported.Owner, found.Owner) {
+			return storedVersion{revision: found.Revision, doc: exported}, nil
+		}
+	}
+	return old, nil // it has changed between the two reads; if it still exists, the first part is refused
+}
+
+// keepVectors returns a document with the vectors that its texts have in the stored version. The first request replaces
+// that version, and keeps only the vectors of its own snippets.
+func keepVectors(doc *importer.Document, old *wire.DocumentInput) (importer.Document, error) {
+	if len(old.Snippets) == 0 || old.Title != doc.First.Title { // a model reads the title too
+		return *doc, nil
+	}
+	stored := map[string]wire.SnippetInput{}
+	for _, s := range old.Snippets {
+		stored[s.Content] = s
+	}
+	whole := doc.Whole()
+	for i := len(doc.First.Snippets); i < len(whole.Snippets); i++ {
+		s := &whole.Snippets[i]
+		hasVector := s.Vector != nil || s.VectorBase64 != ""
+		if known := stored[s.Content]; !hasVector && known.VectorBase64 != "" {
+			*s = known
+		}
+	}
+	return importer.Item{Doc: whole}.Divide() // the vectors have made the groups too large
+}
