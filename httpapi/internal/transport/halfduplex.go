@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // A half-duplex proxy, such as nginx, stops sending a request as soon as the response begins. A full-duplex client may
@@ -18,8 +20,7 @@ type Hold int
 const (
 	// HoldNothing begins it at once.
 	HoldNothing Hold = iota
-	// HoldBriefly begins it when the waits for the peer add up to a delay, or after maxDelays of them. A proxy that
-	// doesn't identify itself still sends a buffered body as fast as the node reads.
+	// HoldBriefly begins it when the waits for the peer add up to a delay, or after maxDelays of them.
 	HoldBriefly
 	// HoldUntilPause begins it when nothing has arrived for that delay.
 	HoldUntilPause
@@ -35,16 +36,20 @@ var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Real-Ip"}
 // HoldFor chooses the Hold for a request. summaryOnly says that the client expects no results while it sends.
 func HoldFor(r *http.Request, summaryOnly bool) Hold {
 	has := func(name string) bool { return r.Header.Get(name) != "" }
-	proxied := r.Close || slices.ContainsFunc(proxyHeaders, has) // nginx sends "Connection: close" by default
-	complete := r.ContentLength >= 0                             // the sender has the whole body already
+	proxied := r.Close || slices.ContainsFunc(proxyHeaders, has)
+	complete := r.ContentLength >= 0 // the sender has the whole body already
+	// A client that names a timeout, as the Go client does, gives up without results. It resumes if a proxy stalls.
+	patient := !has(wire.HeaderTimeout)
 	switch {
 	case r.ProtoMajor > 1: // always full duplex
 		return HoldNothing
-	case r.ProtoMinor == 0: // nginx's default
+	case r.ProtoMinor == 0: // nginx's default before 1.29.7
 		return HoldUntilEnd
 	case !proxied && !complete:
 		return HoldNothing
 	case summaryOnly, proxied && complete:
+		return HoldUntilPause
+	case complete && patient: // nginx's default since 1.29.7, which no header tells from a client
 		return HoldUntilPause
 	}
 	return HoldBriefly

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,8 +19,8 @@ func (s slowSource) Read(p []byte) (int, error) {
 func TestABriefHoldCountsOnlyTheWaitsForThePeer(t *testing.T) {
 	const delay, step = 2 * time.Second, 300 * time.Millisecond
 	for name, c := range map[string]struct{ peer, node, want time.Duration }{
-		"a slow client":                  {peer: step, want: delay},
-		"a proxy that outpaces the node": {node: step, want: maxDelays * delay},
+		"a slow client":                   {peer: step, want: delay},
+		"a client that outpaces the node": {node: step, want: maxDelays * delay},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			due, release := context.WithCancel(t.Context())
@@ -34,5 +35,24 @@ func TestABriefHoldCountsOnlyTheWaitsForThePeer(t *testing.T) {
 				t.Errorf("%s: held for %v, want %v", name, held, c.want)
 			}
 		})
+	}
+}
+
+func TestHoldFor(t *testing.T) {
+	timeout := http.Header{"X-Snipdb-Timeout": {"2m"}}
+	for name, c := range map[string]struct {
+		request *http.Request
+		want    Hold
+	}{
+		"nginx before 1.29.7":           {&http.Request{ProtoMajor: 1, ContentLength: 9}, HoldUntilEnd},
+		"nginx since 1.29.7":            {&http.Request{ProtoMajor: 1, ProtoMinor: 1, ContentLength: 9}, HoldUntilPause},
+		"a stream":                      {&http.Request{ProtoMajor: 1, ProtoMinor: 1, ContentLength: -1}, HoldNothing},
+		"HTTP/2":                        {&http.Request{ProtoMajor: 2, ContentLength: 9}, HoldNothing},
+		"the Go client":                 {&http.Request{ProtoMajor: 1, ProtoMinor: 1, Header: timeout}, HoldBriefly},
+		"the Go client through a proxy": {&http.Request{ProtoMajor: 1, ProtoMinor: 1, Header: timeout, Close: true}, HoldUntilPause},
+	} {
+		if got := HoldFor(c.request, false); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
 	}
 }

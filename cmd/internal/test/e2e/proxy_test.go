@@ -72,7 +72,8 @@ func startProxy(t *testing.T, program, settings string) string {
 	return addr
 }
 
-// startDefaultNginx starts a node behind a plain proxy_pass, and returns the proxy's URL.
+// startDefaultNginx starts a node behind a plain proxy_pass, and returns the proxy's URL. The defaults differ from
+// 1.29.7 on, and Debian's nginx is older: put a current one, such as conda-forge's, first in PATH to test those.
 func startDefaultNginx(t *testing.T) string {
 	t.Helper()
 	node := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
