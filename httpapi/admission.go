@@ -52,10 +52,7 @@ func (x *exchange) checkConnection() error {
 // that the path or the query names, or else the token. So an owner gains nothing by having several tokens, and the
 // users of an application that has one token for all of them don't starve each other.
 func (x *exchange) queuedFor() fair.Owner {
-	owner := x.scope
-	if owner.IsZero() {
-		owner, _ = x.owner() // the handler reports wrong parameters
-	}
+	owner := x.namedOwner()
 	return cmp.Or(fair.DocumentOwner(owner.Type, owner.ID), fair.Token(x.who.name))
 }
 

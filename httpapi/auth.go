@@ -127,7 +127,10 @@ func (s *service) identify(text string) (principal, error) {
 	if t == nil || subtle.ConstantTimeCompare(hash[:], t.GetHash()) != 1 {
 		return nobody, apierr.New(wire.CodeUnauthorized, "", "the token is wrong, or was revoked")
 	}
-	if transport.Expired(t, s.opts.Now()) {
+	now := s.opts.Now()
+	s.recorder.TokenUsed(t, now)
+	if transport.Expired(t, now) {
+		nobody.name = t.GetId() // for the audit log
 		return nobody, apierr.New(wire.CodeUnauthorized, "", "the token has expired")
 	}
 	role, known := tokenRoles[t.GetRole()]

@@ -148,6 +148,7 @@ var foreignRequests = map[string]struct {
 	"GET /v1/cluster/id-index":               {"", "", 403},
 	"POST /v1/cluster/id-index":              {"", "", 403},
 	"GET /v1/cluster/report":                 {"", "", 403},
+	"GET /v1/cluster/activity":               {"", "", 403},
 	"GET /v1/cluster/purge":                  {"", "", 403},
 	"POST /v1/cluster/purge":                 {"", "", 403},
 	"GET /v1/cluster/backup":                 {"", "", 403},

@@ -10,6 +10,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/activity"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
@@ -43,6 +44,8 @@ type call struct {
 	// account is charged for what the body becomes, and rows for what the request reads.
 	account budget.Account
 	rows    budget.Rows
+	// activity is what the operator will see of the request.
+	activity activity.Request
 
 	// documentOwner is the owner whose documents a request by id or ids means, from the query or else the token. Zero
 	// means any owner, or with ids per owner the ownerless document.

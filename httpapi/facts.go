@@ -125,6 +125,7 @@ func (c *call) ownerOfFacts(given *wire.Owner) (*wire.Owner, error) {
 	if err := snippet.ValidateOwner("owner", owner); err != nil {
 		return nil, err
 	}
+	c.activity.For(owner)
 	return given, c.allowOwner(owner)
 }
 

@@ -111,6 +111,9 @@ func (c *call) deleteByIDs() (*command.Mutation, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.documentOwner.IsZero() {
+		c.write.FindOwners(c.ctx(), ids)
+	}
 	return &command.Mutation{Collection: c.collection, Op: &command.Mutation_DeleteDocuments{
 		DeleteDocuments: &command.DeleteDocuments{Ids: ids},
 	}}, nil

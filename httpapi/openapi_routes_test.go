@@ -64,6 +64,7 @@ var operations = map[string]operation{
 	"GET /v1/cluster/id-index":                                       {status: []int{200}, out: wire.IDIndexCheck{}},
 	"POST /v1/cluster/id-index":                                      {status: []int{202, 200}, in: wire.IDIndexInput{}, out: wire.IDIndexCheck{}},
 	"GET /v1/cluster/report":                                         {status: []int{200}, out: wire.Report{}},
+	"GET /v1/cluster/activity":                                       {status: []int{200}, out: wire.Activity{}},
 	"GET /v1/cluster/purge":                                          {status: []int{200}, out: wire.Purge{}},
 	"POST /v1/cluster/purge":                                         {status: []int{202, 200}, in: wire.PurgeInput{}, out: wire.Purge{}, codes: "invalid_field"},
 	"GET /v1/cluster/backup":                                         {status: []int{200}, out: wire.BackupTask{}},

@@ -69,6 +69,7 @@ func (s *service) connectOperations() {
 func (c *call) beginWrite() {
 	c.write = c.s.writer.Begin(c.ctx(), write.Request{
 		ID:                 c.requestID,
+		Activity:           &c.activity,
 		Collection:         c.collection,
 		Scope:              c.scope,
 		Client:             c.origin(0),

@@ -39,6 +39,8 @@ const (
 type Options struct {
 	// Logger gets the few lines that the server logs; nil discards them.
 	Logger *slog.Logger
+	// SlowRequest is the time above which a request is logged. The default is a second; negative: none is.
+	SlowRequest time.Duration
 	// Registerer registers the metrics; may be nil.
 	Registerer prometheus.Registerer
 	// Gatherer collects the metrics for /metrics. With nil, /metrics answers 404.
@@ -141,6 +143,7 @@ func newSettings(o Options) settings {
 	if o.Parser == nil {
 		o.Parser = parser.NewPool(parser.Options{})
 	}
+	o.SlowRequest = cmp.Or(o.SlowRequest, time.Second)
 	o.WriteConcurrency = cmp.Or(o.WriteConcurrency, 1024)
 	o.BodyMemory = cmp.Or(o.BodyMemory, 256<<20)
 	o.MemoryLimit = cmp.Or(o.MemoryLimit, 4<<30)

@@ -93,7 +93,7 @@ func (x *exchange) serve() (*reply, error) {
 		}
 		defer leave()
 	}
-	ctx := x.openAccount(fair.WithOwner(x.ctx(), owner), owner)
+	ctx := x.openAccount(fair.WithOwner(x.beginActivity(x.ctx()), owner), owner)
 	bounded := x.route.Kind != byStream && !x.route.Endless
 	if bounded {
 		var cancel context.CancelFunc

@@ -182,6 +182,8 @@ func (x *exchange) finish() {
 		}
 	}
 	x.audit()
+	took := x.s.opts.Now().Sub(x.start)
+	x.activity.End(x.g.Writer.Status(), took, x.index)
 	m := x.s.metrics
 	class := string(x.route.Class)
 	if x.received > 0 {
@@ -195,7 +197,7 @@ func (x *exchange) finish() {
 		method = "other" // no route: the client may have made the method up
 	}
 	status := strconv.Itoa(x.g.Writer.Status()/100) + "xx"
-	m.duration.WithLabelValues(x.route.Path, method, status).Observe(x.s.opts.Now().Sub(x.start).Seconds())
+	m.duration.WithLabelValues(x.route.Path, method, status).Observe(took.Seconds())
 	if cause != nil {
 		panic(http.ErrAbortHandler) // net/http closes the connection without a log line
 	}

@@ -85,6 +85,7 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/cluster/consistency", Kind: onThisNode, Class: classAdmin, Serve: compareStates},
 	{Method: "GET", Path: "/v1/cluster/report", Kind: onThisNode, Class: classAdmin, Serve: getReport,
 		Params: []string{wire.ParamOnly, wire.ParamStore}},
+	{Method: "GET", Path: "/v1/cluster/activity", Kind: onThisNode, Class: classAdmin, Serve: getActivity},
 	{Method: "GET", Path: "/v1/cluster/verification", Kind: onThisNode, Class: classAdmin, Serve: getVerification},
 	{Method: "POST", Path: "/v1/cluster/verification", Kind: onThisNode, Class: classAdmin, Serve: startVerification, Params: []string{wire.ParamRate}},
 	{Method: "DELETE", Path: "/v1/cluster/verification", Kind: onThisNode, Class: classAdmin, Serve: stopVerification},

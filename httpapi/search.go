@@ -20,6 +20,7 @@ func searchSnippets(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.activity.For(q.Owners...)
 	r, err := c.searchRequest()
 	if err != nil {
 		return nil, err

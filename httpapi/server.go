@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/console"
+	"github.com/snipdb/snipdb/httpapi/internal/activity"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 )
 
@@ -49,6 +50,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	}}
 	s.accounts = s.memory.NewPool(o.requestMemory(), o.MemoryLimit, o.HasMemory, o.MaxTimeout)
 	s.rowPool = s.memory.NewRowPool(o.requestMemory(), o.MemoryLimit, o.HasMemory, o.MaxTimeout)
+	s.recorder = activity.New(activity.Options{Audit: s.auditLog, Log: s.log, Slow: o.SlowRequest, Now: o.Now})
 	s.connectOperations()
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.router = s.newRouter()
@@ -116,6 +118,7 @@ func (s *Server) Serve(l net.Listener) error { return s.transport.Serve(l) }
 // for the requests in progress until ctx ends. Then it cuts them off.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
+	defer s.recorder.Close()
 	return s.transport.Shutdown(ctx)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/httpapi/internal/activity"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
@@ -20,6 +21,7 @@ type service struct {
 	log     *slog.Logger
 	// auditLog gets denied requests and administrators' changes.
 	auditLog *slog.Logger
+	recorder *activity.Recorder
 	metrics  *metrics
 
 	node     operationsNode

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/activity"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -28,13 +29,18 @@ func getReport(c *call) (*reply, error) {
 	if store != "" && !strings.HasPrefix(store, "file:///") {
 		return nil, apierr.Param(wire.ParamStore, "must be the URL of a folder, such as file:///mnt/backups")
 	}
-	node, ok := c.s.admin.(reporter)
-	if !ok {
-		empty := wire.Report{Node: c.s.backend.NodeID(), Observations: []wire.Observation{}}
-		return &reply{status: http.StatusOK, body: empty}, nil
+	only := c.params.Get(wire.ParamOnly)
+	report := &wire.Report{Node: c.s.backend.NodeID(), Observations: []wire.Observation{}}
+	if node, ok := c.s.admin.(reporter); ok {
+		var err error
+		if report, err = node.Report(c.ctx(), only, store); err != nil {
+			return nil, err
+		}
 	}
-	report, err := node.Report(c.ctx(), c.params.Get(wire.ParamOnly), store)
-	return &reply{status: http.StatusOK, body: report}, err
+	if only == "" || only == activity.TokenProbe {
+		report.Observations = append(report.Observations, c.s.recorder.ExpiringTokens(c.s.backend.Tokens())...)
+	}
+	return &reply{status: http.StatusOK, body: report}, nil
 }
 
 // takeSnapshot takes a snapshot of this node. The other nodes have their own.

@@ -111,6 +111,10 @@ func (s *Semaphore) Acquire(ctx context.Context, o Owner, n int64) error {
 	}
 	w := s.enqueueLocked(o, n)
 	s.mu.Unlock()
+	if waits, ok := ctx.Value(waitsKey{}).(*Waits); ok {
+		waits.begin()
+		defer waits.end()
+	}
 
 	select {
 	case <-w.done:

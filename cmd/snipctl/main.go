@@ -97,7 +97,7 @@ environment, which wins over the file.
 	root.AddCommand(
 		a.docCommand(), a.collectionCommand(),
 		a.searchCommand(), a.importCommand(), a.exportCommand(), a.changesCommand(),
-		a.statusCommand(), a.waitCommand(), a.checkCommand(), a.doctorCommand(),
+		a.statusCommand(), a.waitCommand(), a.checkCommand(), a.doctorCommand(), a.topCommand(),
 		a.membersCommand(), a.transferCommand(), a.snapshotCommand(), a.backupCommand(), a.limitsCommand(), a.tokenCommand(),
 		a.purgeCommand(), a.mcpCommand(), a.benchCommand(), a.shardsCommand(), a.versionCommand(),
 	)

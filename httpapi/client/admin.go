@@ -129,6 +129,12 @@ func (c *Client) Report(ctx context.Context, endpoint, only, store string) (*wir
 	return call[wire.Report](ctx, c, r)
 }
 
+// Activity returns the owners whose requests have kept one node busy in the last minutes.
+func (c *Client) Activity(ctx context.Context, endpoint string) (*wire.Activity, Meta, error) {
+	r := &request{method: http.MethodGet, path: path("cluster", "activity"), kind: kindNode, pin: endpoint}
+	return call[wire.Activity](ctx, c, r)
+}
+
 // Verification returns the latest full scan of one node's state.
 func (c *Client) Verification(ctx context.Context, endpoint string) (*wire.Verification, Meta, error) {
 	r := &request{method: http.MethodGet, path: path("cluster", "verification"), kind: kindNode, pin: endpoint}

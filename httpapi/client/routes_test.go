@@ -157,6 +157,7 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 			return metaOnly(cl.StartIDIndexCheck(ctx, node, wire.IDIndexInput{Repair: true}))
 		}},
 		{`GET /v1/cluster/report?only=ca `, false, func() (Meta, error) { return metaOnly(cl.Report(ctx, node, "ca", "")) }},
+		{`GET /v1/cluster/activity `, false, func() (Meta, error) { return metaOnly(cl.Activity(ctx, node)) }},
 		{`GET /v1/cluster/purge `, false, func() (Meta, error) { return metaOnly(cl.Purge(ctx, node)) }},
 		{`POST /v1/cluster/purge {"backups":["file:///b"]}`, false, func() (Meta, error) {
 			return metaOnly(cl.StartPurge(ctx, node, wire.PurgeInput{Backups: []string{"file:///b"}}))

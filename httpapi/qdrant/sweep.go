@@ -43,6 +43,7 @@ type edit struct {
 // page is the points of one command.
 type page struct {
 	found      []*command.FoundDocument
+	owners     write.OwnerCounts // of found
 	operations []write.OperationBody
 	bytes      int
 	// blind says that the page is written whatever its points have become since they were read.
@@ -73,6 +74,7 @@ func (r *Request) change(ctx context.Context, which selector, c change) (missing
 		return nil, err
 	}
 	s := &sweep{Request: r, change: c, byIDs: which.Points != nil, missing: map[string]bool{}}
+	r.Write.ByFilter = !s.byIDs
 	s.selection, err = f.selection(ctx, true) // once, because it may be long
 	if err != nil {
 		return nil, err
@@ -162,7 +164,7 @@ func (s *sweep) readPage(ctx context.Context, rd *reader, from pointID, size int
 	if err := checkWritable(rd.coll); err != nil {
 		return nil, err
 	}
-	out := &page{blind: s.byIDs}
+	out := &page{blind: s.byIDs, owners: write.OwnerCounts{}}
 	for p, err := range rd.selected(ctx, s.selection, from, size+1) {
 		if err != nil {
 			return nil, err
@@ -183,6 +185,7 @@ func (s *sweep) readPage(ctx context.Context, rd *reader, from pointID, size int
 		e.operations[0].IfRevision = p.document.Revision // the first operation changes the revision
 		out.blind = out.blind && e.blind
 		out.found = append(out.found, command.Found(p.document))
+		out.owners[p.document.Owner]++
 		out.operations = append(out.operations, e.operations...)
 		out.bytes += e.bytes
 	}
@@ -234,6 +237,7 @@ func (s *sweep) commitBatch(ctx context.Context, p *page) (done bool, err error)
 
 func (s *sweep) commitBulk(ctx context.Context, p *page) (done bool, err error) {
 	changedBefore := s.changed
+	s.Write.Found = p.owners
 	var written uint32
 	err = s.apply(ctx, func() (*command.Result, error) {
 		m := s.bulk(p.found)

@@ -27,6 +27,7 @@ const (
 	NextStart    = "next start"
 	ModelServer  = "model server"
 	Vectors      = "stored vectors"
+	Token        = "token" // observed by package httpapi, which sees the requests
 )
 
 // NoBackup is the value of BackupStore for an empty store.

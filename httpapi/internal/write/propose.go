@@ -49,6 +49,9 @@ func (o *Operation) Propose(ctx context.Context, m *command.Mutation, owner snip
 	if m.GetPutDocument() == nil { // a put has the owner in its document
 		p.limitTo(owner)
 	}
+	if o.Activity != nil {
+		o.Activity.For(m.NamedOwner(owner))
+	}
 	return o.propose(ctx, p)
 }
 
@@ -122,6 +125,7 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 		result, err := o.proposeUntilCounted(ctx, p.command)
 		w.noteWritten(result.GetIndex())
 		restorePurged(result, p.command)
+		o.record(p.command, result, err)
 		w.opts.Metrics.Proposed(err)
 		if err != nil {
 			return result, err

@@ -97,6 +97,8 @@ func (o *Operation) findDocuments(
 	}
 	defer v.Close()
 	found := &sweepPage{}
+	o.ByFilter = true
+	o.Found = OwnerCounts{}
 	coll, err := v.Collection(o.Collection)
 	if err != nil || coll == nil { // the state machine refuses the write, or replays an earlier result
 		return found, err
@@ -121,6 +123,7 @@ func (o *Operation) findDocuments(
 		for i := range page.Documents {
 			if d := &page.Documents[i]; needs == nil || needs(d) {
 				found.documents = append(found.documents, command.Found(d))
+				o.Found[d.Owner]++
 			}
 		}
 		found.end.pageLimit = nextPageLimit(page.Documents)

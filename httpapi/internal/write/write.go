@@ -10,7 +10,7 @@
 //   - propose.go: Submit completes the command with what depends on the collection, and proposes it. The steps are in
 //     defaultembedder.go, embedderchange.go, documentkey.go, embeddedby.go, vectors.go and quota.go.
 //   - purged.go completes a replayed result, and await.go waits for the vectors of the written texts. foreign.go
-//     compares a client's vectors with the embedder's.
+//     compares a client's vectors with the embedder's. record.go reports deletions for the log output.
 //
 // Two kinds of writes take several commands: changes by filter (sweep.go) and uploaded files (upload*.go). retry.go has
 // the retry loop of uploads, imports and Qdrant's API, and locks.go the locks with which that API's writes take turns.
@@ -32,6 +32,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/activity"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -126,7 +127,9 @@ func New(node Backend, o Options) *Writer { return &Writer{node: node, opts: o} 
 // Request says who writes where, and how.
 type Request struct {
 	// ID is the request's id in the log.
-	ID         string
+	ID string
+	// Activity is told of the changes that an operator may ask about; may be nil.
+	Activity   *activity.Request
 	Collection string
 	// Scope is the owner to whose documents the request is limited, or zero.
 	Scope snippet.Owner
@@ -165,6 +168,10 @@ type Operation struct {
 	Receipt
 	// Build makes the mutation for Propose.
 	Build *Builder
+	// ByFilter says that a filter has selected the documents of the commands, so the request gets a line in the log.
+	ByFilter bool
+	// Found counts the documents of the next DeleteDocuments or PatchDocuments, whose result names no owners.
+	Found OwnerCounts
 
 	w *Writer
 	// texts are those for which AwaitVectors waits.

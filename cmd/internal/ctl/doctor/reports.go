@@ -69,6 +69,12 @@ var rules = map[string]rule{
 		advice: "Certificates of every CA in a node's ca.crt work there. Finish \"Replace the CA\" in the manual's " +
 			"SECURITY.md, and copy the files of each step to all nodes.",
 	},
+	probe.Token: {
+		verdict: Warn,
+		fine:    "none in use is about to expire",
+		advice: "Give the application a new token from `snipctl token create`; `snipctl token list` shows the role and " +
+			"scope. Then revoke the old one, which ends this warning.",
+	},
 	probe.Setting: {
 		verdict: Warn,
 		fine:    "the nodes agree where they must",

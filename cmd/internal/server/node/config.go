@@ -56,6 +56,8 @@ type Config struct {
 
 	LogFormat string
 	LogLevel  string
+	// SlowRequest is the time above which a request is logged; 0: none is.
+	SlowRequest time.Duration
 
 	// For tests; see registerHidden.
 	TickInterval        time.Duration
@@ -153,6 +155,7 @@ func (c *Config) Register(f *pflag.FlagSet) {
 
 	f.StringVar(&c.LogFormat, "log-format", "text", "text or json")
 	f.StringVar(&c.LogLevel, "log-level", "info", "debug, info, warn or error")
+	f.DurationVar(&c.SlowRequest, "slow-request", time.Second, "log requests that take longer than this; 0 logs none")
 	c.registerHidden(f)
 }
 
@@ -220,6 +223,9 @@ func (c *Config) Validate() error {
 	fail := func(format string, a ...any) { errs = append(errs, fmt.Errorf(format, a...)) }
 	if err := settings.CheckNodeID(c.NodeID); err != nil {
 		fail("--node-id: %w", err)
+	}
+	if c.SlowRequest < 0 {
+		fail("--slow-request is %s; it must be 0 or more", c.SlowRequest)
 	}
 	if c.DataDir == "" {
 		fail("--data-dir is empty")

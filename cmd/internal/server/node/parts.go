@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -140,6 +141,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 	rootToken, err := s.config.rootToken()
 	o := httpapi.Options{
 		Logger:           s.log,
+		SlowRequest:      cmp.Or(s.config.SlowRequest, -1), // in the options, 0 means the default
 		Registerer:       s.registry,
 		Gatherer:         s.registry,
 		Now:              s.now,

@@ -109,6 +109,7 @@ func TestRunbookPage(t *testing.T) {
 	o.follow(commandsIn(strings.Split(readRepositoryFile(t, runbookPage), "\n## ")[0]))
 	o.server = o.at("10.0.0.3")
 	o.followSections(runbookPage, "Replace disks, or add nodes")
+	o.follow(commandsUnder(t, runbookPage, "Searches are slow")[:1])
 	slow := commandsUnder(t, runbookPage, "The leader is slow")
 	o.follow(slow[:1])
 	// The exit code depends on the speed of this disk.

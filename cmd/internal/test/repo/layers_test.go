@@ -134,8 +134,9 @@ var mayImport = map[string][]string{
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
 		"storage/snippet", "storage/feed", "httpapi/internal/apierr", "httpapi/internal/query", "httpapi/internal/write",
 		"httpapi/internal/transport", "httpapi/internal/jsonbody", "httpapi/internal/julep", "httpapi/qdrant",
-		"httpapi/internal/facts", "httpapi/internal/budget",
+		"httpapi/internal/facts", "httpapi/internal/budget", "httpapi/internal/activity",
 	},
+	"httpapi/internal/activity": {"cluster/fair", "fsm/command", "httpapi/wire", "storage/snippet"},
 	"httpapi/internal/transport": {
 		"cluster/fair", "httpapi/internal/apierr", "httpapi/internal/budget", "httpapi/wire", "cluster/contract",
 		"fsm/command",
@@ -162,6 +163,7 @@ var mayImport = map[string][]string{
 	"httpapi/internal/write": {
 		"httpapi/internal/apierr", "httpapi/internal/query", "httpapi/importer", "httpapi/parser", "httpapi/wire",
 		"httpapi/internal/budget", "httpapi/loader", "cluster/contract", "fsm/command", "storage/snippet",
+		"httpapi/internal/activity",
 	},
 
 	// The rules of facts, which snipctl also runs if a node lacks them.
