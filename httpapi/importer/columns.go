@@ -111,6 +111,8 @@ const (
 type columnRoles struct {
 	roles     map[string][]string
 	truncated bool
+	// guessed is set if the file is a CSV file, which has no types.
+	guessed bool
 }
 
 func (c *columnRoles) add(name, role string) {
@@ -179,6 +181,10 @@ func (in *input) noteColumns() {
 		parts = append(parts, "further metadata")
 	}
 	in.Note("the columns became: " + strings.Join(parts, "; "))
+	if c.guessed {
+		in.Note(`CSV has no types, so these are guessed; JSON lines keep them. From Postgres: ` +
+			`psql -At -c "select to_jsonb(t.*) from TABLE t"`)
+	}
 	if in.mayBeEscaped {
 		in.Note(`all backslashes are doubled, and \\n is not read as a line break; ` + escapedAdvice)
 	}

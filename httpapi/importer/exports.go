@@ -446,6 +446,7 @@ func (f fields) lift(names []string) (lifted []string) {
 		for _, key := range slices.Sorted(maps.Keys(members)) {
 			member := members[key]
 			member.inner = true
+			member.key = key
 			f.keep(key, member)
 		}
 	}

@@ -62,6 +62,7 @@ func describe(source Source) string {
 
 func TestKindsOfFiles(t *testing.T) {
 	const two = "a|A|x|{\"n\":1}\nb||y|"
+	const titleInMetadata = "a|A|x|{\"n\":1,\"title\":\"A\"}\nb||y|"
 	for _, c := range []struct{ name, file, content, want string }{
 		{"a document per line", "f.ndjson",
 			`{"id":"a","title":"A","text":"x","n":1}` + "\n" + `{"id":"b","text":"y"}`, two},
@@ -115,7 +116,7 @@ func TestKindsOfFiles(t *testing.T) {
 		{"Qdrant", "f.json", `{"result":{"points":[{"id":"a","payload":{"title":"A","text":"x","n":1},"vector":null},
 			{"id":"b","payload":{"page_content":"y","metadata":{}},"vector":[0.5,1]}],
 			"next_page_offset":null},"status":"ok"}`,
-			"a|A|x|{\"n\":1}\nb||y[0.5 1]|"},
+			"a|A|x|{\"n\":1,\"title\":\"A\"}\nb||y[0.5 1]|"},
 		{"Qdrant, with a sparse vector", "f.json",
 			`[{"id":"a","payload":{"text":"x"},"vector":{"":[1,2],"sparse":{"indices":[7],"values":[1]}}}]`,
 			"a||x[1 2]|"},
@@ -127,10 +128,10 @@ func TestKindsOfFiles(t *testing.T) {
 			`a|A|x|{"tags":["t"]}`},
 		{"Chroma", "f.json",
 			`{"ids":["a","b"],"documents":["x","y"],"metadatas":[{"title":"A","n":1},null],
-			"embeddings":null,"uris":null}`, two},
+			"embeddings":null,"uris":null}`, titleInMetadata},
 		{"Chroma, an answer", "f.json",
 			`{"ids":[["a","b"]],"documents":[["x","y"]],"metadatas":[[{"title":"A","n":1},null]],"distances":[[0,1]]}`,
-			two},
+			titleInMetadata},
 		{"LangChain", "f.json",
 			`[{"id":null,"page_content":"x","metadata":{"source":"s","id":"of the source"},"type":"Document"}]`,
 			`f.json:1||x|{"id":"of the source","source":"s","type":"Document"}`},

@@ -50,7 +50,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 			`{"id":"a","title":"T","snippets":[]}` + "\n" + `{"id":"b","snippets":[{"content":"` + three + `"}]}`,
 			"a|T||\nb||" + strings.ReplaceAll(three, `\n`, "⏎") + "[]|"},
 		{"the same name in the metadata", "f.json", `[{"id":"a","text":"x","n":1,"metadata":{"n":2,"text":"y"}}]`,
-			`a||x|{"n":1,"n_2":2,"text_2":"y"}`},
+			`a||x|{"n":1,"n_2":2,"text":"y","text_2":"y"}`},
 
 		{"numbers and empty values in JSON", "f.json",
 			`[{"id":"a","text":"x","f":1.0,"o":{"p":0.12345678901234567890,"q":1e999},"e":"","z":null,"values":[1,2]}]`,
@@ -69,7 +69,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 
 		{"Chroma with fields named like its own", "f.json",
 			`{"ids":["a"],"documents":["x"],"metadatas":[{"content":"report","id":"b"}]}`,
-			`a||x|{"content":"report","id_2":"b"}`},
+			`a||x|{"content":"report","id":"b","id_2":"b"}`},
 		{"LlamaIndex in Qdrant", "f.json",
 			`[{"id":0,"vector":[1,2],"payload":{"_node_content":"{\"text\":\"x\"}","doc_id":"d"}}]`,
 			`0||x[1 2]|{"doc_id":"d"}`},

@@ -79,6 +79,9 @@ type record struct {
 	lifted  []string
 	// unlifted has the fields as they were before that, if Options.OwnerField is set.
 	unlifted fields
+	// taken has the members of the metadata that choose has removed, because they became the id or the title or repeat
+	// another field. They return to the metadata, where filters expect them.
+	taken fields
 	// jsonText has the cells with JSON as they are written. It is the text of a row that has no other.
 	jsonText []string
 	// hidden marks a row that Excel doesn't show.
@@ -111,6 +114,8 @@ type value struct {
 	isText bool
 	// inner marks a member of an object such as "metadata" that was moved to the top level.
 	inner bool
+	// key is the name of that member. keep also gives it to a field that the member merely repeats.
+	key string
 }
 
 func textValue(text string) value { return value{text: norm.NFC.String(text)} }
@@ -471,6 +476,12 @@ func (in *input) choose(rec *record) error {
 	for _, name := range append(texts, id, title) {
 		stays := name == title && isForFilters(f[name])
 		if name != "" && !stays {
+			v := f[name]
+			isOnlyText := slices.Contains(texts, name) && (v.inner || len(v.text) > shortText)
+			isPayloadTitle := name == title && slices.Contains(rec.lifted, "payload")
+			if !isOnlyText && (v.key != "" || isPayloadTitle) {
+				rec.take(name, v)
+			}
 			delete(f, name)
 		}
 	}
@@ -478,9 +489,13 @@ func (in *input) choose(rec *record) error {
 		texts = in.guessText(rec)
 	} else {
 		// Some exports repeat the text in a second field.
-		maps.DeleteFunc(f, func(_ string, v value) bool {
+		maps.DeleteFunc(f, func(name string, v value) bool {
 			stays := isForFilters(v) && len(v.text) <= shortText
-			return v.text != "" && v.text == rec.text && !stays
+			repeats := v.text != "" && v.text == rec.text && !stays
+			if repeats && v.key != "" && len(v.text) <= shortText {
+				rec.take(name, v)
+			}
+			return repeats
 		})
 	}
 	if rec.typed {
@@ -573,6 +588,10 @@ func (f fields) keep(name string, v value) {
 			return
 		}
 		isSame := old.text == v.text && bytes.Equal(old.json, v.json)
+		if isSame {
+			old.key = cmp.Or(old.key, v.key)
+			f[free] = old
+		}
 		if v.empty || isSame {
 			return
 		}
@@ -623,6 +642,7 @@ func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 			metadata[name] = v.text
 		}
 	}
+	in.restoreKeys(rec, metadata)
 	if len(metadata) == 0 {
 		return nil
 	}

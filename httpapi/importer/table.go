@@ -453,6 +453,7 @@ func spansRows(cell string) bool {
 func (in *input) rowRecord(l *layout, row []string, line int, formats []columnFormat) record {
 	rec := record{fields: make(fields, min(len(row), len(l.names))), line: line, row: true}
 	rec.columns = l.columns[:min(len(row), len(l.columns))]
+	in.columns.guessed = true
 	for i, cell := range row {
 		if cell == "" {
 			continue

@@ -1,0 +1,30 @@
+package importer
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestKeysOfTheMetadataKeepTheirNames(t *testing.T) {
+	const chroma = `{"ids":["a"],"documents":["x"],"metadatas":[%s]}`
+	for _, c := range []struct{ name, file, content, want, note string }{
+		{"another id", "f.json", fmt.Sprintf(chroma, `{"id":"b"}`), `{"id":"b","id_2":"b"}`, `also as "id_2"`},
+		{"the same id", "f.json", fmt.Sprintf(chroma, `{"id":"a"}`), `{"id":"a"}`, ""},
+		{"a title", "f.json", fmt.Sprintf(chroma, `{"title":"T"}`), `a|T|x|{"title":"T"}`, ""},
+		{"a payload's title", "f.json", `[{"id":1,"payload":{"text":"x","name":"T"}}]`, `1|T|x|{"name":"T"}`, ""},
+		{"a clash", "f.json", `[{"id":"a","text":"x","n":1,"metadata":{"n":2}}]`, `{"n":1,"n_2":2}`, `as "n_2"`},
+		{"a column", "f.csv", "id,title,content,metadata\n1,T,x,\"{\"\"title\"\":\"\"U\"\"}\"\n",
+			`{"title":"U","title_2":"U"}`, "to_jsonb"},
+	} {
+		source, err := Open(filepath.Join(writeFiles(t, t.TempDir(), c.file, c.content), c.file), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := describe(source)
+		if notes := fmt.Sprint(source.Notes); !strings.Contains(got, c.want) || !strings.Contains(notes, c.note) {
+			t.Errorf("%s: got %s, want %s; the notes are %s", c.name, got, c.want, notes)
+		}
+	}
+}
