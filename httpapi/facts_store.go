@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -113,6 +114,12 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	return out, nil
 }
 
+// What package facts looks for in its Store.
+var _ interface{ SavedAt(i int) wire.Time } = (*factStore)(nil)
+
+// SavedAt returns when the text of item i of the last List was saved.
+func (s *factStore) SavedAt(i int) wire.Time { return jsonbody.Time(s.page[i].WrittenMs()) }
+
 // read returns a page of the documents that the query selects and the token may see (H10).
 func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPage, err error) {
 	list := snippet.ListQuery{
@@ -132,6 +139,12 @@ func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPag
 	list.IDs = slices.Sorted(slices.Values(q.IDs))
 	if q.Newest {
 		list.Order = snippet.ByUpdatedDesc
+	}
+	if q.BySaved {
+		list.Order = snippet.ByWrittenDesc
+	}
+	if q.CreatedBefore != nil {
+		list.CreatedBefore = new(query.DocumentTime(q.CreatedBefore.Time))
 	}
 	if q.UpdatedSince != nil {
 		list.UpdatedSince = new(query.DocumentTime(q.UpdatedSince.Time))

@@ -5,6 +5,7 @@
 package fallback
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -39,12 +40,32 @@ func Recall(
 	ctx context.Context, cl *client.Client, collection string, in wire.RecallInput, opts ...client.ReadOption,
 ) (out *wire.RecallResult, warning string, err error) {
 	out, meta, err := cl.Recall(ctx, collection, in, opts...)
+	if in.BySaved && lacksSavedTime(err) {
+		out, meta, err = cl.Recall(ctx, collection, byLastChange(in), opts...)
+	}
 	if !lacksRoute(err) {
 		return out, meta.Warning, err
 	}
 	s := &store{cl: cl, collection: collection, reads: opts}
-	out, err = facts.Recall(ctx, s, in)
+	out, err = facts.Recall(ctx, s, byLastChange(in))
 	return out, s.warning, asResponse(err)
+}
+
+// lacksSavedTime reports whether a recall by the time of saving has met an older release. Its node refuses the fields,
+// and its shard the order.
+func lacksSavedTime(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && (refusesField(err) || e.Problem.Field == "order")
+}
+
+// byLastChange returns a recall for older releases, in which the last change stands in for the time of saving.
+func byLastChange(in wire.RecallInput) wire.RecallInput {
+	in.UpdatedSince = cmp.Or(in.UpdatedSince, in.SavedSince)
+	in.UpdatedBefore = cmp.Or(in.UpdatedBefore, in.SavedBefore)
+	in.SavedSince = nil
+	in.SavedBefore = nil
+	in.BySaved = false
+	return in
 }
 
 // Forget is Client.Forget.

@@ -67,6 +67,11 @@ type RecallInput struct {
 	UpdatedBefore *Time `json:"updated_before,omitempty"`
 	CreatedSince  *Time `json:"created_since,omitempty"`
 	CreatedBefore *Time `json:"created_before,omitempty"`
+	// SavedSince and SavedBefore bound a fact's saved_at, which an export and import keep.
+	SavedSince  *Time `json:"saved_since,omitempty"`
+	SavedBefore *Time `json:"saved_before,omitempty"`
+	// BySaved lists the last saved first, instead of the last changed. It has no effect with a text or ids.
+	BySaved bool `json:"by_saved,omitempty"`
 	// History returns former versions themselves, instead of counting their matches for the current ones.
 	History bool `json:"history,omitempty"`
 	// Limit is 1 to 1000, by default 10.
@@ -113,7 +118,9 @@ type Fact struct {
 	Metadata  json.RawMessage `json:"metadata"`
 	CreatedAt Time            `json:"created_at"`
 	UpdatedAt Time            `json:"updated_at"`
-	ExpiresAt *Time           `json:"expires_at,omitempty"`
+	// SavedAt is when the text was stored, replaced or said again. Appending and patching don't change it.
+	SavedAt   Time  `json:"saved_at,omitzero"`
+	ExpiresAt *Time `json:"expires_at,omitempty"`
 	// Relevance is that of the match, as in a search. It is absent in a list.
 	Relevance *float64 `json:"relevance,omitempty"`
 	// MatchedID is the id of the former version whose match has counted for this fact, if any.

@@ -1,6 +1,7 @@
 package facts
 
 import (
+	"cmp"
 	"encoding/json"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -19,14 +20,15 @@ var (
 // conditions select the documents that a recall may return.
 type conditions struct {
 	// source is the request's filter together with its tags, or nil. filter is the same, parsed.
-	source           json.RawMessage
-	filter           *snippet.Filter
-	created, updated wire.Period
+	source                  json.RawMessage
+	filter                  *snippet.Filter
+	created, updated, saved wire.Period
 }
 
 func conditionsOf(in *wire.RecallInput) (c conditions, err error) {
 	c.created = wire.Period{From: in.CreatedSince, To: in.CreatedBefore}
 	c.updated = wire.Period{From: in.UpdatedSince, To: in.UpdatedBefore}
+	c.saved = wire.Period{From: in.SavedSince, To: in.SavedBefore}
 	if len(in.Tags) > MaxTags {
 		return c, invalid("tags", "may have %d items, it has %d", MaxTags, len(in.Tags))
 	}
@@ -41,12 +43,18 @@ func conditionsOf(in *wire.RecallInput) (c conditions, err error) {
 
 // keepAll reports whether there is no condition.
 func (c *conditions) keepAll() bool {
-	return c.source == nil && c.created == wire.Period{} && c.updated == wire.Period{}
+	return c.source == nil && c.created == wire.Period{} && c.updated == wire.Period{} && c.saved == wire.Period{}
 }
 
 func (c *conditions) keep(doc *document) bool {
-	return within(c.created, doc.CreatedAt) && within(c.updated, doc.UpdatedAt) && c.filter.Matches(doc.Metadata)
+	inTime := within(c.created, doc.CreatedAt) && within(c.updated, doc.UpdatedAt) && within(c.saved, doc.saved)
+	return inTime && c.filter.Matches(doc.Metadata)
 }
+
+// updatedSince and createdBefore are bounds for a store, which has none on the time of saving. They keep all that
+// c.saved keeps, because a text is saved between its document's creation and its last change.
+func (c *conditions) updatedSince() *wire.Time  { return cmp.Or(c.updated.From, c.saved.From) }
+func (c *conditions) createdBefore() *wire.Time { return cmp.Or(c.created.To, c.saved.To) }
 
 func within(p wire.Period, t wire.Time) bool {
 	tooEarly := p.From != nil && t.Before(p.From.Time)

@@ -13,7 +13,8 @@ import (
 type document struct {
 	wire.Document
 	// link is the value of replacedByField, whether it still counts or not.
-	link string
+	link  string
+	saved wire.Time
 
 	// memory.inspect sets these. A document with a link is inspected when it is read, so former is always valid.
 	hash       string
@@ -33,7 +34,7 @@ func (d *document) fact(index int, text string) wire.Fact {
 	f := wire.Fact{
 		ID: d.ID, Owner: d.Owner, Title: d.Title, Text: text, Index: index, SnippetCount: d.SnippetCount,
 		Metadata: encode(metadata), CreatedAt: d.CreatedAt, UpdatedAt: d.UpdatedAt, ExpiresAt: d.ExpiresAt,
-		Verbatim: verbatim,
+		SavedAt: d.saved, Verbatim: verbatim,
 	}
 	if d.former {
 		f.ReplacedBy = d.link
@@ -58,14 +59,20 @@ func (m *memory) page(ctx context.Context, q Query) (docs []document, cursor str
 	if err != nil {
 		return nil, "", err
 	}
-	for _, item := range page.Items {
-		doc := document{Document: item, link: linkIn(item.Metadata)}
-		if doc.link != "" {
-			if err := m.inspect(ctx, &doc); err != nil {
+	times, hasTimes := m.store.(savedTimer)
+	for i, item := range page.Items {
+		doc := document{Document: item, link: linkIn(item.Metadata), saved: item.UpdatedAt}
+		if hasTimes {
+			doc.saved = times.SavedAt(i)
+		}
+		docs = append(docs, doc)
+	}
+	for i := range docs { // only now, because inspect may make the store list other documents
+		if docs[i].link != "" {
+			if err := m.inspect(ctx, &docs[i]); err != nil {
 				return nil, "", err
 			}
 		}
-		docs = append(docs, doc)
 	}
 	return docs, page.NextCursor, nil
 }

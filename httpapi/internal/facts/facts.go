@@ -39,6 +39,12 @@ type Store interface {
 	Write(ctx context.Context, ops []wire.Operation, commit bool) (Written, error)
 }
 
+// savedTimer is a Store that knows when texts were saved. For any other, that is the time of the last change.
+type savedTimer interface {
+	// SavedAt returns the time of item i of the last List.
+	SavedAt(i int) wire.Time
+}
+
 // Access describes the caller, and what an id means to it.
 type Access struct {
 	IDsPerOwner bool
@@ -56,7 +62,9 @@ type Query struct {
 	IDs                         []string
 	Filter                      json.RawMessage
 	UpdatedSince, UpdatedBefore *wire.Time
+	CreatedBefore               *wire.Time
 	Newest                      bool // the last changed first
+	BySaved                     bool // with Newest: the last saved first
 	Limit                       int
 	Cursor                      string
 }

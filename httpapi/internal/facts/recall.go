@@ -120,12 +120,13 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 	return nil
 }
 
-// listNewest lists the most recently changed facts. Once it has enough, it reads on until it meets another, so that a
-// complete list has no cursor.
+// listNewest lists the most recently changed or saved facts. Once it has enough, it reads on until it meets another, so
+// that a complete list has no cursor.
 func (r *recallCall) listNewest(ctx context.Context) error {
 	q := Query{
 		Owner: r.in.Owner, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
-		UpdatedSince: r.in.UpdatedSince, UpdatedBefore: r.in.UpdatedBefore,
+		UpdatedSince: r.conditions.updatedSince(), UpdatedBefore: r.in.UpdatedBefore,
+		CreatedBefore: r.in.SavedBefore, BySaved: r.in.BySaved,
 	}
 	for listed := 0; listed < maxListed; {
 		q.Limit = pageDocuments
@@ -137,6 +138,9 @@ func (r *recallCall) listNewest(ctx context.Context) error {
 			return err
 		}
 		listed += len(docs)
+		if r.in.BySaved && len(docs) > 0 && !within(wire.Period{From: r.in.SavedSince}, docs[len(docs)-1].saved) {
+			cursor = "" // all further documents are older still
+		}
 		docs = slices.DeleteFunc(docs, r.excludes)
 		if r.isFull() && len(docs) > 0 {
 			break

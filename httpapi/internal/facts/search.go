@@ -74,6 +74,12 @@ func (r *recallCall) search(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if r.in.SavedSince != nil && r.in.CreatedSince == nil {
+		// An import has changed all of its documents, so old texts may use up the hits of the other searches.
+		created := plan[len(plan)-1]
+		created.CreatedSince = r.in.SavedSince
+		plan = append(plan, created)
+	}
 	for _, request := range plan {
 		hits, err := r.collect(ctx, request)
 		if err != nil || r.out.More {
@@ -107,8 +113,8 @@ func (r *recallCall) plan(ctx context.Context) ([]wire.SearchInput, error) {
 	}
 	asked := wide
 	asked.Filter = r.conditions.source
-	asked.CreatedSince, asked.CreatedBefore = in.CreatedSince, in.CreatedBefore
-	asked.UpdatedSince, asked.UpdatedBefore = in.UpdatedSince, in.UpdatedBefore
+	asked.CreatedSince, asked.CreatedBefore = in.CreatedSince, r.conditions.createdBefore()
+	asked.UpdatedSince, asked.UpdatedBefore = r.conditions.updatedSince(), in.UpdatedBefore
 	if in.History {
 		return []wire.SearchInput{asked}, nil
 	}

@@ -31,8 +31,8 @@ type searchInput struct {
 	Query        string                     `json:"query,omitempty" jsonschema:"a question, or words that the memory would contain"`
 	Tags         []string                   `json:"tags,omitempty" jsonschema:"only memories that have all these tags"`
 	Filter       map[string]json.RawMessage `json:"filter,omitempty" jsonschema:"only memories with this metadata, such as {\"person\": \"Ada\", \"year\": {\"$gte\": 2020}}"`
-	Since        string                     `json:"since,omitempty" jsonschema:"only memories that were saved or changed since this day or time, such as 2026-01-31, 2026-01-31T18:00:00Z or 7d (ago)"`
-	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved or changed up to this day (inclusive) or time"`
+	Since        string                     `json:"since,omitempty" jsonschema:"only memories that were saved since this day or time, such as 2026-01-31, 2026-01-31T18:00:00Z or 7d (ago)"`
+	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved up to this day (inclusive) or time"`
 	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others; use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
 	Recency      string                     `json:"recency,omitempty" jsonschema:"prefer new memories, with this half-life, such as 30d; use it to ask for the current state of something"`
 	History      bool                       `json:"history,omitempty" jsonschema:"also find former versions, which have replaced_by; use it to ask what was true earlier"`
@@ -57,11 +57,11 @@ type foundMemory struct {
 	Relevance *float64                   `json:"relevance,omitempty"` // absent without a query
 	Weak      bool                       `json:"weak,omitempty"`
 	Metadata  map[string]json.RawMessage `json:"metadata,omitempty"`
-	Saved     string                     `json:"saved"` // or last changed
+	Saved     string                     `json:"saved"`
 	Expires   string                     `json:"expires,omitempty"`
 	// MatchedFormer explains a result whose text has nothing of the query, as after a wrong replacement.
 	MatchedFormer bool `json:"matched_former_version,omitempty"`
-	// Only a former version has these two. Its Saved is usually the time at which it was replaced.
+	// Only a former version has these two.
 	Created    string `json:"created,omitempty"`
 	ReplacedBy string `json:"replaced_by,omitempty"`
 }
@@ -136,6 +136,7 @@ func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
 	}
 	r := &wire.RecallInput{
 		Text: in.Query, Tags: splitCommas(in.Tags), History: in.History, Limit: new(min(limit, snippet.MaxHits)),
+		BySaved: true,
 	}
 	if in.MinRelevance != nil {
 		r.MinRelevance = *in.MinRelevance
@@ -144,8 +145,8 @@ func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
 		name, text string
 		set        func(period.Period)
 	}{
-		{"since", in.Since, func(p period.Period) { r.UpdatedSince = &wire.Time{Time: p.Start} }},
-		{"until", in.Until, func(p period.Period) { r.UpdatedBefore = &wire.Time{Time: p.End} }},
+		{"since", in.Since, func(p period.Period) { r.SavedSince = &wire.Time{Time: p.Start} }},
+		{"until", in.Until, func(p period.Period) { r.SavedBefore = &wire.Time{Time: p.End} }},
 		{"around", in.Around, func(p period.Period) { r.Around = p.Around() }},
 	} {
 		if argument.text == "" {
@@ -167,8 +168,8 @@ func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
 	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
 		r.Text = ""
 		if r.Around != nil { // a list has no ranking that could prefer that period, so it is used as a filter
-			r.UpdatedSince = cmp.Or(r.UpdatedSince, r.Around.From)
-			r.UpdatedBefore = cmp.Or(r.UpdatedBefore, r.Around.To)
+			r.SavedSince = cmp.Or(r.SavedSince, r.Around.From)
+			r.SavedBefore = cmp.Or(r.SavedBefore, r.Around.To)
 		}
 	}
 	var err error
@@ -188,9 +189,10 @@ func (m *memories) shown(f *wire.Fact) foundMemory {
 		delete(origin, "lines")
 		metadata["_import"], _ = json.Marshal(origin) // it was valid JSON
 	}
+	saved := cmp.Or(f.SavedAt, f.UpdatedAt) // an older node has only the last change
 	memory := foundMemory{
 		ID: f.ID, Title: f.Title, Text: f.Text, Partial: f.SnippetCount > 1, Metadata: metadata,
-		Owner: m.shownOwner(f.Owner), Saved: f.UpdatedAt.Format(time.RFC3339),
+		Owner: m.shownOwner(f.Owner), Saved: saved.Format(time.RFC3339),
 		Expires: shownExpiry(f.ExpiresAt), ReplacedBy: f.ReplacedBy, MatchedFormer: f.MatchedID != "",
 	}
 	if f.ReplacedBy != "" {

@@ -1,0 +1,50 @@
+package mcpserver_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+)
+
+// An import writes all memories at once, in the order of their ids.
+func TestImportedMemoriesKeepTheirTime(t *testing.T) {
+	m := newMemoryTest(t)
+	for id, times := range map[string]toolInput{
+		"a": {"created_at": "2021-01-01T00:00:00Z"},
+		"b": {"created_at": "2019-01-01T00:00:00Z", "renewed_at": "2023-01-01T00:00:00Z"},
+		"c": {"created_at": "2020-01-01T00:00:00Z"},
+		"d": {"created_at": "2022-01-01T00:00:00Z"},
+	} {
+		times["content"] = "tea " + id
+		m.request(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), times, nil)
+	}
+	a := m.agent()
+	list := func(arguments toolInput, want string) {
+		t.Helper()
+		type page struct {
+			Memories []struct{ ID string }
+			Next     string
+		}
+		got := ""
+		for more := true; more; {
+			p := decoded[page](a, "search", arguments)
+			got += fmt.Sprint(p.Memories)
+			arguments["next"] = p.Next
+			more = p.Next != ""
+		}
+		if got != want {
+			t.Errorf("%v: got %s, want %s", arguments, got, want)
+		}
+	}
+	check := func() {
+		list(toolInput{"limit": 3}, "[{b} {d} {a}][{c}]")
+		list(toolInput{"since": "2022"}, "[{b} {d}]")
+		list(toolInput{"until": "2021"}, "[{a} {c}]")
+		list(toolInput{"query": "tea", "since": "2023"}, "[{b}]")
+		list(toolInput{"query": "tea", "until": "2020"}, "[{c}]")
+		a.must("search", toolInput{"limit": 1}, `"saved":"2023-01-01T00:00:00Z"`)
+	}
+	check()
+	m.addShard()
+	check()
+}
