@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/internal/ctl/ingest"
+	"github.com/snipdb/snipdb/cmd/internal/exportfile"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -87,10 +87,9 @@ func (a *app) exportCommand() *cobra.Command {
 		Use:   "export COLLECTION [FILE|-]",
 		Short: "Export documents as NDJSON",
 		Long: `Writes documents with their snippets and vectors, one JSON object per line, to FILE or
-standard output. "snipctl import" reads them back. The export is a consistent snapshot. It doesn't
-have the collection's settings, so the command prints how to create one with the same. If the
-collection has ids per owner, a quota or points, they go to FILE` + ingest.SettingsSuffix + ` instead,
-from which "snipctl import" creates the collection.
+standard output. "snipctl import" reads them back. The export is a consistent snapshot. The
+collection's settings go to FILE` + exportfile.SettingsSuffix + `, from which "snipctl import" creates the
+collection. With standard output, the command prints how to create one with the same settings.
 
   snipctl export notes notes.ndjson
 
@@ -145,18 +144,19 @@ func (a *app) exportToFile(
 ) (sum client.ExportSummary, err error) {
 	var kept resumePoint
 	if query.After != "" {
-		kept, err = findResumePoint(file+partialSuffix, query.After)
+		kept, err = findResumePoint(file+exportfile.PartialSuffix, query.After)
 		if err != nil {
 			return sum, err
 		}
 		if kept.documents > 0 {
 			query.AfterOwner = kept.Owner
-			fmt.Fprintf(a.stderr, "continuing %s after its first %d documents\n", file+partialSuffix, kept.documents)
+			fmt.Fprintf(a.stderr, "continuing %s after its first %d documents\n",
+				file+exportfile.PartialSuffix, kept.documents)
 		} else {
 			fmt.Fprintf(a.stderr, "%s gets only the documents after %q\n", file, query.After)
 		}
 	}
-	err = writeFile(file, kept.bytes, func(w io.Writer) (err error) {
+	err = exportfile.Write(file, kept.bytes, func(w io.Writer) (err error) {
 		sum, err = export(w, query)
 		return err
 	})

@@ -28,6 +28,7 @@ type importFlags struct {
 	ids          string
 	dryRun       bool
 	sync, watch  bool
+	onlyMissing  bool
 	force        bool
 	hasWindow    bool
 	internal     bool
@@ -84,6 +85,10 @@ Documents that came from elsewhere are never touched. If a file may not be gone,
 isn't mounted or in an incomplete copy, its documents are held back until --force is given.
 --watch synchronises whenever the folder changes.
 
+With --only-missing, documents that exist stay as they are, even if they are written meanwhile.
+Those that are stored, and those that exist but differ, are listed with their line or number.
+It also brings back documents that were deleted on purpose: look at --dry-run first.
+
 Importing again replaces the documents. A document that can't be imported is reported, the others
 are imported, and the exit code is 1. The import waits through restarts and elections; if it stops
 early, it prints how to continue.
@@ -107,6 +112,8 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 		"most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
 	f.BoolVar(&fl.sync, "sync", false, "skip unchanged files, and delete the documents of files that are gone")
 	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
+	f.BoolVar(&fl.onlyMissing, "only-missing", false,
+		"store only documents that are missing, and list those that exist but differ")
 	f.BoolVar(&fl.force, "force", false, "also delete what --sync, or the first run of --watch, holds back")
 	f.BoolVar(&fl.ConfigFiles, "config-files", false, "also import the YAML and TOML files of a folder")
 	f.BoolVar(&fl.NoIgnore, "no-ignore", false,
@@ -122,7 +129,8 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 		"embedder from the nodes' configuration that creates the collection's vectors (default: unchanged)")
 	f.Var(oneOf(&fl.ids, "", wire.IDsGlobal, wire.IDsPerOwner), "ids",
 		"global or per_owner: create the collection with these ids, or fail if it has others")
-	f.BoolVar(&fl.dryRun, "dry-run", false, "show the first documents, or what --sync would do, and change nothing")
+	f.BoolVar(&fl.dryRun, "dry-run", false,
+		"show the first documents, or what --sync or --only-missing would do, and change nothing")
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
 	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document")
 	f.Var(&fl.owner, "owner", "owner of documents that don't name one, as TYPE/ID")
@@ -146,7 +154,7 @@ func (a *app) importDocuments(
 	j := &ingest.Job{
 		Client: cl, Collection: collection, Godoc: fl.godoc, Internal: fl.internal, HasWindow: fl.hasWindow,
 		Embedder: fl.embedder, IDs: fl.ids, DryRun: fl.dryRun, Force: fl.force, ContinueFrom: fl.continueFrom,
-		Stdin: a.standardInput, Stderr: a.stderr, LastRefusal: a.retries.lastRefusal,
+		Stdin: a.standardInput, Stderr: a.stderr, LastRefusal: a.retries.lastRefusal, OnlyMissing: fl.onlyMissing,
 	}
 	if !fl.quiet {
 		j.Progress = a.live
@@ -154,7 +162,7 @@ func (a *app) importDocuments(
 	if err := fl.check(j, args); err != nil {
 		return err
 	}
-	if fl.dryRun && !fl.sync {
+	if fl.dryRun && !fl.sync && !fl.onlyMissing {
 		source, err := j.Open(j.Options)
 		if err != nil {
 			return err
@@ -214,6 +222,8 @@ func (fl *importFlags) check(j *ingest.Job, args []string) (err error) {
 		return usagef("--sync and --watch need a folder or a file")
 	case fl.sync && fl.continueFrom != 1:
 		return usagef("--sync continues by itself; leave out --continue-from")
+	case fl.sync && fl.onlyMissing:
+		return usagef("--sync and --watch replace and delete documents; leave them out, or --only-missing")
 	case fl.force && !fl.sync:
 		return usagef("--force needs --sync")
 	case fl.watch && fl.dryRun:
@@ -254,8 +264,11 @@ func reportFields(report *ingest.Report) *table {
 		"failed", report.Failed,
 		"seconds", fmt.Sprintf("%.1f", report.Seconds),
 	)
-	if report.Synced {
+	if report.Synced || report.Comparison != nil {
 		t.add("unchanged", report.Unchanged)
+	}
+	if report.Comparison != nil {
+		t.add("different", report.Different)
 	}
 	if report.Synced || report.Deleted > 0 {
 		t.add("deleted", report.Deleted)
@@ -295,7 +308,11 @@ func (a *app) importResult(report *ingest.Report, err error) error {
 	a.explainPackages(report.PassedOver)
 	a.printNotes(report.Notes)
 	a.explainVectors(report.VectorReport)
-	if err == nil && report.Documents+report.Failed+report.Skipped+report.Unchanged+report.HeldBack == 0 {
+	counted := report.Documents + report.Failed + report.Skipped + report.Unchanged + report.HeldBack
+	if report.Comparison != nil {
+		counted += report.Different
+	}
+	if err == nil && counted == 0 {
 		fmt.Fprintln(a.stderr, noDocuments)
 	}
 	if client.OutcomeUnknown(err) {

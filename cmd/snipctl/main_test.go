@@ -373,10 +373,15 @@ func TestExportRenamesACompleteFile(t *testing.T) {
 	broken = false
 	got = snipctl(t, s.URL, "", "export", "c", file)
 	if text, err := os.ReadFile(file); got.code != exitOK || err != nil || strings.Count(string(text), "\n") != 2 ||
-		!strings.Contains(got.errOut, "snipctl collection create NAME --analyzer english --approximate\n") {
+		!strings.Contains(got.errOut, file+".snipdb-settings") {
 		t.Errorf("got %+v; %q, %v", got, text, err)
 	}
-	if got = snipctl(t, s.URL, "", "export", "c", "-"); strings.Count(got.out, "\n") != 2 {
+	if text, err := os.ReadFile(file + ".snipdb-settings"); !strings.Contains(string(text), `"analyzer":"english"`) {
+		t.Errorf("the settings are %q, %v", text, err)
+	}
+	const create = `snipctl collection create NAME --analyzer english --embedder "" --approximate` + "\n"
+	got = snipctl(t, s.URL, "", "export", "c", "-")
+	if strings.Count(got.out, "\n") != 2 || !strings.Contains(got.errOut, create) {
 		t.Errorf("export to standard output: %+v", got)
 	}
 }

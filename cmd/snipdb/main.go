@@ -84,6 +84,7 @@ func rootCommand(config *node.Config) *cobra.Command {
 		certCommand(),
 		offline.RecoverCommand(),
 		offline.RestoreCommand(),
+		offline.ExportCommand(),
 		offline.InspectCommand(),
 		offline.InspectLogCommand(),
 		versionCommand(),

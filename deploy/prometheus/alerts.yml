@@ -77,7 +77,7 @@ groups:
         # `snipctl status` names the node. It was started with an empty data directory and without `--join`, so it
         # bootstrapped a cluster of its own; or a backup was restored there. Stop it, move its data directory away, and
         # start it with the `--join` of the others. If clients have written to it,
-        # [copy that](RUNBOOK.md#somebody-deleted-or-changed-the-wrong-data) from the old directory.
+        # [copy that](reference/UNDO.md#copy-from-an-old-data-directory) from the old directory.
         expr: snipdb_cluster_stray_members > 0
         for: 30s
         labels:

@@ -22,6 +22,8 @@ type collection struct {
 	cl          *client.Client
 	name        string
 	idsPerOwner bool
+	// withVectors makes the snippets that are read have their vectors.
+	withVectors bool
 }
 
 // key returns the key of a stored document, to which --owner doesn't apply.
@@ -34,8 +36,12 @@ func (c collection) key(doc *wire.Document) string {
 
 // list calls use for each document of a query. A collection that doesn't exist has none.
 func (c collection) list(ctx context.Context, query client.ListQuery, use func(*wire.Document)) error {
+	options := []client.ReadOption{remote.Linearizable}
+	if c.withVectors && query.WithSnippets {
+		options = append(options, client.WithEmbeddings(client.AsBase64))
+	}
 	for {
-		page, _, err := c.cl.ListDocuments(ctx, c.name, query, remote.Linearizable)
+		page, _, err := c.cl.ListDocuments(ctx, c.name, query, options...)
 		if remote.IsMissing(err) {
 			return nil
 		}

@@ -50,6 +50,7 @@ func newJob(f *foldertest.Folder, messages io.Writer, args []string) (j *ingest.
 	o := &j.Options
 	flags := pflag.NewFlagSet("import", pflag.ContinueOnError)
 	flags.BoolVar(&isSync, "sync", false, "")
+	flags.BoolVar(&j.OnlyMissing, "only-missing", false, "")
 	flags.BoolVar(&j.Force, "force", false, "")
 	flags.BoolVar(&j.DryRun, "dry-run", false, "")
 	flags.StringVar(&j.Embedder, "embedder", "", "")

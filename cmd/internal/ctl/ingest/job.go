@@ -29,6 +29,7 @@ type Job struct {
 	// Embedder and IDs are settings for the collection; "" leaves one as it is.
 	Embedder, IDs string
 	DryRun        bool
+	OnlyMissing   bool // store only the documents that the collection lacks
 	Force         bool // a sync holds nothing back
 	ContinueFrom  int  // the number of the first document
 
@@ -100,6 +101,9 @@ func (j *Job) Import(ctx context.Context) (*Report, error) {
 		source.Items = from.mark(source.Items)
 	}
 	r := j.newRun(source, o)
+	if j.OnlyMissing {
+		return &r.report, j.writeMissing(ctx, r)
+	}
 	err = j.write(ctx, r)
 	if err == nil {
 		err = r.deleteContinuations(ctx, true)
@@ -168,7 +172,7 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 }
 
 func (j *Job) collection(o importer.Options) collection {
-	return collection{j.Client, j.Collection, o.IDsPerOwner}
+	return collection{cl: j.Client, name: j.Collection, idsPerOwner: o.IDsPerOwner}
 }
 
 func (j *Job) newRun(source importer.Source, o importer.Options) *importRun {

@@ -67,6 +67,8 @@ type Report struct {
 	// there is none.
 	ContinueFrom int `json:"continue_from,omitempty"`
 	wire.VectorReport
+	// Comparison is set with --only-missing, for which Unchanged counts the documents that are stored as they are.
+	*Comparison
 
 	Synced bool `json:"-"`
 
@@ -98,6 +100,8 @@ type importRun struct {
 	options importer.Options // of the source
 	dryRun  bool             // count the documents instead of sending them
 	begin   time.Time
+	// missing, if set, writes the documents instead of send.
+	missing *missingWriter
 	// onRefusal, if set, is told of each document that was read but not stored. With true, it takes over the report.
 	onRefusal func(sentDocument, Failure) bool
 	// loader has the rules that snipctl shares with a node's uploads.
@@ -125,7 +129,11 @@ func (r *importRun) run(ctx context.Context, from int) error {
 	r.report.failedFiles = map[string]bool{}
 	r.report.LeftOut = r.source.LeftOut
 	defer maps.Copy(r.report.Notes, r.source.Notes) // deferred, because reading the source adds notes
-	err := r.send(ctx, from)
+	send := r.send
+	if r.missing != nil {
+		send = r.missing.send
+	}
+	err := send(ctx, from)
 	if err == nil {
 		err = r.broken
 	}
@@ -332,6 +340,9 @@ func (r *importRun) setSent(sent []sentDocument) {
 // shareDone returns how much of the input is done, 0 to 1; 0 if that is not known. r.mu must be held.
 func (r *importRun) shareDone() float64 {
 	done := r.report.Documents + r.report.Failed + r.report.Skipped + r.report.Unchanged
+	if r.report.Comparison != nil {
+		done += r.report.Different
+	}
 	if done == 0 {
 		return 0
 	}

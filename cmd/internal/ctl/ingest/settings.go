@@ -5,20 +5,14 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/cmd/internal/exportfile"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
-
-// SettingsSuffix ends the name of the file with the settings of an export.
-//
-// An export has only documents. A collection that an import creates with the default settings would refuse two owners'
-// documents with one id, and would have no quota. So if a collection has ids per owner, a quota or points, its settings
-// go into a file beside the export, as the body of a PUT. Other collections get no such file, because their exports
-// must stay importable into a cluster that lacks their embedder.
-const SettingsSuffix = ".snipdb-settings"
 
 // sharedID explains an owner_conflict. The usual cause is an export that has come without its settings, as on standard
 // input.
@@ -32,7 +26,7 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	if info, err := os.Stat(j.Name); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	name := j.Name + SettingsSuffix
+	name := j.Name + exportfile.SettingsSuffix
 	if _, err := os.Stat(name); err != nil {
 		return nil
 	}
@@ -52,19 +46,98 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 		return fmt.Errorf("%s is not the settings of a collection: %w", name, err)
 	}
 	in.IDs = cmp.Or(flags.IDs, in.IDs)
-	in.Embedder = cmp.Or(flags.Embedder, in.Embedder)
+	if flags.Embedder != nil {
+		in.Embedder = flags.Embedder
+		in.Dimension = nil // it is that embedder's
+	}
 	quota := in.Quota
 	in.Quota = nil
-	_, _, err = j.Client.PutCollection(ctx, j.Collection, in, client.IfAbsent())
+	err = j.createLike(ctx, in, flags.Embedder == nil)
+	// Without these settings, documents would be refused, have no limit or be other points.
+	isEssential := in.IDs != nil && *in.IDs == wire.IDsPerOwner || quota != nil || in.PointVector != nil
 	switch {
 	case err == nil:
 		j.quota = quota
 		fmt.Fprintf(j.Stderr, "created the collection with the settings in %s\n", name)
-	case !client.IsAlreadyExists(err): // if another client has just created it, it keeps its settings
+	case client.IsAlreadyExists(err): // another client has just created it, so it keeps its settings
+	case refusesSettings(err) && !isEssential:
+		fmt.Fprintf(j.Stderr, "warning: the settings in %s are not applied: %s\n", name, remote.Message(err))
+	default:
 		return fmt.Errorf("create the collection with the settings in %s: %w; to choose others, create it first",
 			name, err)
 	}
 	return nil
+}
+
+// createLike creates the collection with an export's settings. If this cluster lacks the models that they name, it
+// leaves out as few of them as it can, and warns.
+func (j *Job) createLike(ctx context.Context, in wire.CollectionInput, mayChangeEmbedder bool) error {
+	create := func(in wire.CollectionInput) error {
+		_, _, err := j.Client.PutCollection(ctx, j.Collection, in, client.IfAbsent())
+		return err
+	}
+	first := create(in)
+	if !refusesSettings(first) {
+		return first
+	}
+	type attempt struct {
+		in      wire.CollectionInput
+		leftOut string
+	}
+	attempts := []attempt{{in: in}}
+	if mayChangeEmbedder && in.Embedder != nil && *in.Embedder != "" {
+		other := in
+		other.Embedder = nil // the default embedder, if there is one, makes the vectors again
+		other.Dimension = nil
+		if j.hasClientVectors() { // they may not fit that embedder
+			other.Embedder = new("")
+		}
+		attempts = append(attempts, attempt{other, fmt.Sprintf(" the embedder %q", *in.Embedder)})
+	}
+	if in.Rerank != nil && *in.Rerank {
+		for i, a := range slices.Clone(attempts) {
+			a.in.Rerank = nil
+			if i > 0 {
+				a.leftOut += " and"
+			}
+			attempts = append(attempts, attempt{a.in, a.leftOut + " reranking"})
+		}
+	}
+	for _, a := range attempts[1:] {
+		err := create(a.in)
+		if err == nil {
+			fmt.Fprintf(j.Stderr, "warning: unlike the original, the collection lacks%s: %s\n",
+				a.leftOut, remote.Message(first))
+		}
+		if !refusesSettings(err) {
+			return err
+		}
+	}
+	return first
+}
+
+// refusesSettings reports whether a cluster has refused to create a collection because of its settings or the token.
+func refusesSettings(err error) bool {
+	return err != nil && client.CodeOf(err) != "" && !remote.IsUnavailable(err) && !client.IsAlreadyExists(err)
+}
+
+// hasClientVectors reports whether the export has a vector that no embedder has made. The import itself reports errors.
+func (j *Job) hasClientVectors() bool {
+	source, err := j.Open(j.Options)
+	if err != nil {
+		return false
+	}
+	for item := range source.Items {
+		if slices.ContainsFunc(item.Doc.Snippets, hasClientVector) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasClientVector reports whether a snippet of an export has a vector that no embedder has made.
+func hasClientVector(s wire.SnippetInput) bool {
+	return s.VectorBase64 != "" && s.EmbeddedBy != wire.EmbeddedByEmbedder
 }
 
 // importQuota sets the quota of a collection that importSettings has created. It comes after the documents, because an

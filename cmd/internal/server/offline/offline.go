@@ -2,6 +2,8 @@
 // and restore. Each has a file of its name. restore_shards.go picks the point in time to which all shards are restored,
 // restore_archive.go reads the archived log and says what a restore leaves out, restore_progress.go shows its steps,
 // and replay.go has `inspect --replay`, which rebuilds the state from snapshot and log to compare it with the node's.
+//
+// export.go restores the backups into a temporary cluster (export_cluster.go), and exports a collection from it.
 package offline
 
 import (

@@ -170,18 +170,8 @@ func TestShardsPage(t *testing.T) {
 
 	// A trial restore prints the restore point and the id of shard b.
 	o.run(o.desk, "snipdb restore --from file:///mnt/backups --data-dir trial --node-id trial")
-	secondCopy := commandsUnder(t, runbookPage, "Somebody deleted or changed the wrong data")
-	withShards := commandsUnder(t, runbookPage, "With shards")
 	o.expect("snipctl doc delete notes $(seq -f d%g 20)")
-	o.follow(secondCopy[:2])
-	o.follow([]string{
-		"snipdb restore --from file:///mnt/backups --cluster ID --to-time 2026-12-18T10:15:00Z " +
-			"--data-dir past-b --node-id past-b",
-		withShards[0],
-		"snipctl --certs-dir= --endpoints http://127.0.0.1:9001 --token TOKEN wait --nodes 2 --timeout 80s",
-		secondCopy[2] + " --token TOKEN",
-	})
-	o.follow(secondCopy[3:])
+	o.followSections(runbookPage, "Somebody deleted or changed the wrong data")
 	o.expect(countDocuments, "21")
 	o.run(o.desk, "snipctl backup create")
 
@@ -194,7 +184,7 @@ func TestShardsPage(t *testing.T) {
 		o.nodes[addr] = o.at(addr).start(o.nodes[addr].script)
 	}
 	o.expect("snipctl wait --nodes 6 --timeout 80s")
-	o.follow(withShards[1:])
+	o.follow(commandsUnder(t, runbookPage, "With shards"))
 
 	o.followSections(shardsPage, "Remove a shard")
 	o.desk.eventually(o.exports+"snipctl shards", "drained")

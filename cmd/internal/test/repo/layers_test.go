@@ -247,16 +247,17 @@ var mayImport = map[string][]string{
 		"storage/snippet",
 	},
 	"cmd/internal/ctl/display": {"httpapi/wire"},
+	"cmd/internal/exportfile":  {"httpapi/wire", "storage/atomicfile"},
 	"cmd/internal/ctl/ingest": {
 		"cmd/internal/ctl/display", "cmd/internal/ctl/remote", "httpapi/importer", "httpapi/client", "httpapi/wire",
-		"httpapi/loader", "storage/snippet",
+		"httpapi/loader", "storage/snippet", "cmd/internal/exportfile",
 	},
 	"httpapi/loader": {"httpapi/importer", "httpapi/wire", "storage/snippet"},
 	"cmd/snipctl": {
 		"cmd/internal/ctl/display", "cmd/internal/ctl/ingest", "httpapi/fallback", "cmd/internal/ctl/mcpserver",
 		"cmd/internal/ctl/period", "cmd/internal/ctl/remote", "cluster/certs", "cmd/internal/probe",
 		"cmd/internal/settings", "cmd/internal/ctl/bench", "cmd/internal/ctl/doctor", "httpapi/importer",
-		"httpapi/client", "httpapi/wire", "storage/snippet", "storage/atomicfile",
+		"httpapi/client", "httpapi/wire", "storage/snippet", "storage/atomicfile", "cmd/internal/exportfile",
 	},
 	"cmd/internal/server/datadir": {"cluster/raftlog", "storage/atomicfile"},
 	"cmd/internal/server/jobs":    {"cluster/contract"},
@@ -274,6 +275,7 @@ var mayImport = map[string][]string{
 		"storage", "storage/failpoint", "fsm", "fsm/backup", "fsm/snapshot", "fsm/command", "cluster",
 		"cluster/shards", "cluster/raftlog", "httpapi/wire", "cmd/internal/server/backups",
 		"cmd/internal/server/datadir", "cmd/internal/server/node", "cmd/internal/settings",
+		"cmd/internal/exportfile", "cmd/internal/ctl/remote", "httpapi/client", "storage/snippet",
 	},
 	"cmd/internal/server/memory": {"cluster/contract", "cmd/internal/cgroup", "storage"},
 	"cmd/internal/server/node": {

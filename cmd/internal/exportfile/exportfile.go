@@ -1,0 +1,95 @@
+// Package exportfile writes the two files of an export: the documents, and the collection's settings beside them.
+// snipctl exports from a cluster, and snipdb from the backups.
+package exportfile
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/atomicfile"
+)
+
+const (
+	// PartialSuffix ends the name of an export until it is complete.
+	PartialSuffix = ".partial"
+	// SettingsSuffix ends the name of the file with the settings, which are the body of a PUT of the collection.
+	SettingsSuffix = ".snipdb-settings"
+)
+
+// Write writes to a temporary file, after its first keep bytes, and renames it when it is complete. Unlike
+// atomicfile.Write, it keeps what a failed export has written. It has no buffer, so that every line that an export has
+// counted is in the file.
+func Write(name string, keep int64, write func(io.Writer) error) error {
+	partial := name + PartialSuffix
+	file, err := os.OpenFile(partial, os.O_WRONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return err
+	}
+	out := &tailWriter{file: file, offset: keep}
+	err = write(out)
+	if err == nil {
+		err = file.Truncate(out.offset) // there may have been nothing to write
+	}
+	err = cmp.Or(err, file.Sync(), file.Close())
+	if err != nil {
+		return fmt.Errorf("%s is not complete: %w", partial, err)
+	}
+	if err := os.Rename(partial, name); err != nil {
+		return err
+	}
+	// A directory that may be written but not read can't be synced. The export is complete all the same.
+	if err := atomicfile.SyncDir(filepath.Dir(name)); !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return nil
+}
+
+// tailWriter replaces the end of a file. It truncates the file only at the first write, so that an export that reaches
+// no node leaves an earlier one as it is.
+type tailWriter struct {
+	file      *os.File
+	offset    int64
+	truncated bool
+}
+
+func (w *tailWriter) Write(p []byte) (int, error) {
+	if !w.truncated {
+		if err := w.file.Truncate(w.offset); err != nil {
+			return 0, err
+		}
+		w.truncated = true
+	}
+	n, err := w.file.WriteAt(p, w.offset)
+	w.offset += int64(n)
+	return n, err
+}
+
+// WriteSettings saves a collection's settings beside the export in file, and says so.
+func WriteSettings(file string, c *wire.Collection, messages io.Writer) error {
+	name := file + SettingsSuffix
+	err := Write(name, 0, func(w io.Writer) error { return json.NewEncoder(w).Encode(Settings(c)) })
+	if err == nil {
+		fmt.Fprintf(messages, "the collection's settings are in %s; keep it beside the export\n", name)
+	}
+	return err
+}
+
+// Settings returns the input that creates a collection like c.
+func Settings(c *wire.Collection) wire.CollectionInput {
+	in := wire.CollectionInput{
+		IDs: &c.IDs, Quota: c.Quota, Analyzer: &c.Analyzer, Metric: &c.Metric, Embedder: &c.Embedder,
+		Approximate: &c.Approximate, Alpha: &c.Alpha, Rerank: &c.Rerank, PointVector: c.PointVector,
+		PointIndexes: c.PointIndexes,
+	}
+	if c.Dimension > 0 {
+		in.Dimension = &c.Dimension
+	}
+	return in
+}

@@ -1,0 +1,189 @@
+package offline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/cmd/internal/exportfile"
+	"github.com/snipdb/snipdb/cmd/internal/server/node"
+	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const (
+	// readyTimeout is how long the restored shards may take to serve. They first finish the transactions that were open
+	// at the point in time.
+	readyTimeout = 10 * time.Minute
+	readyPoll    = 100 * time.Millisecond
+)
+
+type exportFlags struct {
+	config, from, tempDir string
+	owner, filter         string
+	target                backup.Target
+}
+
+// ExportCommand returns the command `snipdb export`.
+func ExportCommand() *cobra.Command {
+	var f exportFlags
+	cmd := &cobra.Command{
+		Use:   "export COLLECTION FILE {--config FILE | --from URL}",
+		Short: "Export a collection from the backups, as it was at a time",
+		Long: `Writes what "snipctl export" would have written at a point in time, without touching the cluster.
+To bring back what was deleted since, import the documents that are missing:
+
+  snipdb export notes past.ndjson --from file:///mnt/backups --to-time 2026-12-18T10:15:00Z --owner user/ana
+  snipctl import notes past.ndjson --only-missing
+
+All shards are restored into a temporary folder, which needs room for all data and is deleted
+at the end. Documents that have expired by now are left out.`,
+		Args: cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			query, err := f.query(cmd.Flags().Changed)
+			if err != nil {
+				return err
+			}
+			return f.export(cmd.Context(), args[0], args[1], query, cmd.ErrOrStderr())
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.config, "config", "", "a node's settings, as for serve: they set --from")
+	flags.StringVar(&f.from, "from", "", "URL of the backup store, such as file:///mnt/backups or s3://bucket/folder")
+	flags.StringVar(&f.target.Cluster, "cluster", "", "id of the cluster, if the store has backups of several")
+	flags.StringVar(&f.target.ID, "backup", "", "export the state of this backup (default: the newest state)")
+	flags.TimeVar(&f.target.Time, "to-time", time.Time{}, []string{time.RFC3339Nano},
+		"leave out what was written after this time, such as 2026-12-18T10:15:00Z")
+	flags.Uint64Var(&f.target.Index, "to-index", 0, "leave out the log entries after this one; not with shards")
+	flags.StringVar(&f.owner, "owner", "", "only documents of this owner, as TYPE/ID")
+	flags.StringVar(&f.filter, "filter", "", `only documents whose metadata matches this JSON: '{"lang":"en"}'`)
+	flags.StringVar(&f.tempDir, "temp-dir", "", "where the temporary folder is created (default: beside FILE)")
+	cmd.MarkFlagsOneRequired("config", "from")
+	cmd.MarkFlagsMutuallyExclusive("to-time", "to-index")
+	return cmd
+}
+
+// query checks the flags that select documents, so that a mistake doesn't show only after the restore. An empty one may
+// be an unset variable, and would export too much.
+func (f *exportFlags) query(given func(flag string) bool) (query client.ExportQuery, err error) {
+	if given("to-index") && f.target.Index == 0 {
+		return query, errors.New("--to-index must be above 0")
+	}
+	if given("owner") {
+		kind, id, _ := strings.Cut(f.owner, "/")
+		if kind == "" || id == "" {
+			return query, errors.New("--owner must be TYPE/ID, for example user/ana")
+		}
+		query.Owner = &wire.Owner{Type: kind, ID: id}
+		if err := snippet.ValidateOwner("--owner", snippet.Owner{Type: kind, ID: id}); err != nil {
+			return query, err
+		}
+	}
+	if given("filter") && f.filter == "" {
+		return query, errors.New("--filter is empty: give it a value, or leave it out")
+	}
+	query.Match = f.filter
+	_, err = snippet.ParseFilter("--filter", []byte(f.filter))
+	return query, err
+}
+
+// store returns the URL of the backup store.
+func (f *exportFlags) store() (string, error) {
+	if f.from != "" || f.config == "" {
+		return f.from, nil
+	}
+	config, err := node.ReadFile(f.config, os.Environ())
+	if err != nil {
+		return "", err
+	}
+	if config.Backup == nil {
+		return "", fmt.Errorf("%s has no backup section: name the store with --from", f.config)
+	}
+	return config.Backup.To, nil
+}
+
+func (f *exportFlags) export(
+	ctx context.Context, collection, file string, query client.ExportQuery, messages io.Writer,
+) (err error) {
+	if info, err := os.Stat(file); file == "-" || err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file: name one for the export", file)
+	}
+	if _, err := os.Stat(filepath.Dir(file)); err != nil {
+		return err
+	}
+	from, err := f.store()
+	if err != nil {
+		return err
+	}
+	if !signal.Ignored(syscall.SIGHUP) { // a closed terminal must not leave a copy of all data behind
+		var stop func()
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
+	dir, err := os.MkdirTemp(cmp.Or(f.tempDir, filepath.Dir(file)), "snipdb-export-")
+	if err != nil {
+		return fmt.Errorf("create the temporary folder, which --temp-dir can place elsewhere: %w", err)
+	}
+	past := &pastCluster{dir: dir, messages: messages}
+	defer func() { err = errors.Join(err, past.close()) }()
+	fmt.Fprintf(messages, "restoring into the temporary folder %s\n", dir)
+	if err := past.restore(ctx, from, f.target); err != nil {
+		return err
+	}
+	cl, err := past.start(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	for deadline := time.Now().Add(readyTimeout); ; {
+		err := exportCollection(ctx, cl, collection, file, query, messages)
+		if !remote.IsUnavailable(err) || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-past.running.Done():
+			return fmt.Errorf("the export is not complete: %w", context.Cause(past.running))
+		case <-time.After(readyPoll):
+		}
+	}
+}
+
+// exportCollection writes the documents and the settings of a collection.
+func exportCollection(
+	ctx context.Context, cl *client.Client, collection, file string, query client.ExportQuery, messages io.Writer,
+) error {
+	settings, _, err := cl.GetCollection(ctx, collection, remote.Linearizable)
+	if client.IsNotFound(err) {
+		return fmt.Errorf("there was no collection %q at that point: check its name, or choose another time", collection)
+	}
+	if err != nil {
+		return err
+	}
+	var sum client.ExportSummary
+	err = exportfile.Write(file, 0, func(w io.Writer) (err error) {
+		sum, err = cl.Export(ctx, collection, w, query, remote.Linearizable)
+		return err
+	})
+	if err != nil {
+		_ = os.Remove(file + exportfile.PartialSuffix) // nothing can continue it
+		return err
+	}
+	fmt.Fprintf(messages, "%d documents\n", sum.Documents)
+	if sum.Documents == 0 {
+		fmt.Fprintln(messages, "warning: if they were deleted by then, choose an earlier time")
+	}
+	return exportfile.WriteSettings(file, settings, messages)
+}
