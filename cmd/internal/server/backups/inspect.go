@@ -37,7 +37,8 @@ func Newest(ctx context.Context, url, cluster string) (taken, until time.Time, e
 	return newest.Taken, until, err
 }
 
-// readNewest returns a cluster's newest backup without its files, or zero values if there is none.
+// readNewest returns a cluster's newest backup without its files, or zero values if there is none. c says how far the
+// cluster can be restored.
 func readNewest(ctx context.Context, url, cluster string) (newest backup.Backup, c coverage, err error) {
 	store, err := backup.Open(ctx, url, 0, time.Now)
 	if err != nil || cluster == "" {
@@ -51,8 +52,29 @@ func readNewest(ctx context.Context, url, cluster string) (newest backup.Backup,
 	if err != nil {
 		return newest, c, err
 	}
-	newest, c = withLog(all[0], log)
+	newest, _ = withLog(all[0], log)
+	_, c = withLog(newestUsable(ctx, store, all, log), log)
 	return newest, c, nil
+}
+
+// newestUsable returns the newest of a cluster's backups, given newest first, from which it can be restored. A shard's
+// backup counts only once the archive has reached it, because all shards need their logs for a common point in time.
+// After an outage of the store, that takes as long as archiving the backlog.
+func newestUsable(ctx context.Context, store *backup.Store, all []backup.Entry, log []backup.Part) backup.Entry {
+	var archived uint64
+	for _, p := range log {
+		archived = max(archived, p.Last)
+	}
+	reached := slices.IndexFunc(all, func(e backup.Entry) bool { return e.Index <= archived })
+	if reached <= 0 {
+		return all[0]
+	}
+	// Only the manifest says whether the cluster has shards. FindDamage reports one that can't be read.
+	newest, err := store.Find(ctx, backup.Target{Cluster: all[0].ClusterID, ID: all[0].ID})
+	if err != nil || newest.Shard == "" {
+		return all[0]
+	}
+	return all[reached]
 }
 
 // FindDamage returns an error only if a cluster's newest backup in a store lacks files. Summarize reports a store that
