@@ -192,7 +192,8 @@ func (a *app) runBackupTask(
 		return nil, err
 	}
 	if meta.Status != http.StatusAccepted {
-		return nil, fmt.Errorf("node %s is busy with another backup task (%s); try again later", task.Node, task.Action)
+		err := fmt.Errorf("node %s is busy with another backup task (%s); try again later", task.Node, task.Action)
+		return nil, &exitError{exitUnavailable, err}
 	}
 	started := task.Started
 	ticker := time.NewTicker(backupPoll)

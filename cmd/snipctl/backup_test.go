@@ -51,3 +51,22 @@ func TestListingBackupsWarnsOfAFailingSchedule(t *testing.T) {
 		}
 	}
 }
+
+// A weekly check may meet the hourly backup, and must not look as if it had found damage.
+func TestABusyBackupNodeIsUnavailable(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", wire.TypeJSON)
+		if r.Method == http.MethodPost {
+			task := wire.BackupTask{Node: "n1", Status: wire.BackupRunning, Action: wire.BackupCreate}
+			_ = json.NewEncoder(w).Encode(task)
+			return
+		}
+		nodes := []wire.NodeStatus{{ID: "n1", HTTPAddr: "http://" + r.Host}}
+		_ = json.NewEncoder(w).Encode(wire.Status{BackupNode: "n1", Nodes: nodes})
+	}))
+	t.Cleanup(node.Close)
+	got := snipctl(t, node.URL, "", "backup", "verify")
+	if got.code != exitUnavailable || !strings.Contains(got.errOut, "busy with another backup task") {
+		t.Errorf("%+v", got)
+	}
+}
