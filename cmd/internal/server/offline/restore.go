@@ -180,7 +180,7 @@ func (f *restoreFlags) writeNode(
 		return err
 	}
 	shown.step("applying the archived log")
-	last, err := node.replayArchive(hashes)
+	last, err := node.replayArchive(hashes, shown)
 	if err != nil {
 		return err
 	}
@@ -278,8 +278,13 @@ func fetchLog(
 
 // replayArchive applies the archived log, and compares the state with the hashes that were recorded on the way.
 // It returns the last index.
-func (n *stoppedNode) replayArchive(hashes map[uint64]string) (last uint64, err error) {
-	if last, err = n.fsm.Replay(n.log); err != nil {
+func (n *stoppedNode) replayArchive(hashes map[uint64]string, shown *progress) (last uint64, err error) {
+	applied, _ := n.fsm.Applied()
+	end, err := n.log.LastIndex()
+	if err != nil {
+		return 0, err
+	}
+	if last, err = n.fsm.Replay(&countedLog{LogStore: n.log, shown: shown, after: applied, last: end}); err != nil {
 		return last, err
 	}
 	_, points := n.fsm.StateHash()

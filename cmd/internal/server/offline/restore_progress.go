@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // progressEvery is the shortest time between two lines about the same step.
@@ -28,4 +30,17 @@ func (p *progress) count(done, total int64, unit string) {
 	}
 	fmt.Fprintf(p.to, "  %d of %d %s (%d%%)\n", done, total, unit, 100*done/max(total, 1))
 	p.printed = time.Now()
+}
+
+// countedLog shows the progress of a replay, which reads the entries in order.
+type countedLog struct {
+	raft.LogStore
+	shown       *progress
+	after, last uint64 // the entries that are replayed
+}
+
+// GetLog reads an entry, and counts it as done.
+func (l *countedLog) GetLog(index uint64, entry *raft.Log) error {
+	l.shown.count(int64(index-l.after), int64(l.last-l.after), "entries")
+	return l.LogStore.GetLog(index, entry)
 }

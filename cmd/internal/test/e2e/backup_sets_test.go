@@ -142,6 +142,7 @@ func TestRestoringOneShardHidesNoDocuments(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	wantText(t, out, "entries (100%)")
 	restart(t, b, nodes)
 	listed := allDocuments(t, nodes[0])
 	if len(listed) <= 10 {
