@@ -93,7 +93,10 @@ func Backups(nodes []BackupNode) (checks []Check) {
 		}
 		switch {
 		case scheduled && n.Chosen:
-			checks = append(checks, scheduleCheck(n, nodes))
+			// While the turn passes to another node, both may think that it is theirs.
+			if check := scheduleCheck(n, nodes); !slices.Contains(checks, check) {
+				checks = append(checks, check)
+			}
 		case scheduled && n.metric("scheduled") == 0:
 			checks = append(checks, newCheck("backups", n.ID, Warn,
 				"it has no backup section: when it is its turn to make the backups, there are none", configureAdvice))

@@ -68,3 +68,16 @@ func TestIDIndex(t *testing.T) {
 		}
 	}
 }
+
+func TestTwoBackupNodesOfAShardGiveOneFinding(t *testing.T) {
+	n := BackupNode{ID: "n1", Chosen: true, Now: time.Unix(2, 0), Metrics: map[string]float64{
+		"snipdb_backup_scheduled":                1,
+		"snipdb_backup_newest_timestamp_seconds": 1,
+		"snipdb_backup_log_timestamp_seconds":    1,
+	}}
+	other := n
+	other.ID = "n2"
+	if checks := Backups([]BackupNode{n, other}); len(checks) != 1 {
+		t.Errorf("%+v", checks)
+	}
+}
