@@ -50,10 +50,14 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	if outOfScope != nil && c.sys.level >= command.QuotaLevel {
 		return nil, outOfScope // before the claim, whose failure would reserve the collection
 	}
+	// A switch is checked before the claim too, because a reservation would keep the missing vectors out.
+	if err := c.checkSwitch(in.GetModelChange()); err != nil {
+		return nil, err
+	}
 	if err := cmp.Or(outOfScope, c.claimCollection(c.name)); err != nil {
 		return nil, err
 	}
-	if in.GetReindex() || in.GetReembed() {
+	if needsCollection(in) {
 		if c.lacksCollection() {
 			return done(), nil
 		}
@@ -81,7 +85,16 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	if err := c.configureIDs(in, outcome == command.Outcome_CREATED); err != nil {
 		return nil, err
 	}
+	before := *c.coll
 	if err := c.configure(in); err != nil {
+		return nil, err
+	}
+	if step := in.GetModelChange(); step != nil {
+		if err := c.changeModel(step); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.b.MoveSpaces(&before, c.coll); err != nil {
 		return nil, err
 	}
 	if outcome == command.Outcome_CREATED {
@@ -97,17 +110,25 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	return &command.Result{Outcome: outcome, Collection: collectionResult(c.coll)}, c.b.PutCollection(c.coll)
 }
 
+// needsCollection reports whether a PutCollection does something with the contents of a collection, and so creates none.
+func needsCollection(in *command.PutCollection) bool {
+	step := in.GetModelChange()
+	return in.GetReindex() || in.GetReembed() || step != nil && step.GetStep() != command.ModelChange_COPY
+}
+
 // changesNothing reports whether a PutCollection that the router sends to all shards would change nothing in this one.
 // Such a command skips the lock on the collection, which it might never get under constant writes.
 func (c *change) changesNothing(in *command.PutCollection) bool {
 	fromRouter := c.hint != nil
-	rebuilds := in.GetReindex() || in.GetReembed()
-	if !fromRouter || c.coll == nil || rebuilds {
+	if !fromRouter || c.coll == nil || needsCollection(in) || c.lacksChange(in.GetModelChange()) {
 		return false
 	}
 	// Try the change, and undo it.
 	before := *c.coll
 	err := cmp.Or(c.configureIDs(in, false), c.configure(in))
+	if step := in.GetModelChange(); step != nil {
+		err = cmp.Or(err, c.changeModel(step)) // a COPY that begins nothing, and so writes no row
+	}
 	same := *c.coll == before
 	*c.coll = before
 	return err == nil && same
@@ -121,12 +142,19 @@ func (c *change) lacksCollection() bool { return c.sharding.participant && c.col
 // stored. A new analyzer means that all texts are indexed again, so the command must ask for
 // that.
 func (c *change) configure(op *command.PutCollection) error {
+	if op.GetReembed() && c.coll.Changing() { // the client would rather drop the old vectors after all
+		c.coll.Embedder = c.coll.Next.Embedder
+		if err := c.cancelChange(); err != nil {
+			return err
+		}
+	}
 	if op.Dimension != nil {
 		d := int(op.GetDimension())
 		if err := snippet.ValidateDimension("dimension", d); err != nil {
 			return invalid(err)
 		}
 		switch {
+		case c.coll.Changing() && d == c.coll.Next.Dimension: // the switch sets it
 		case d == c.coll.Dimension || c.coll.Embedded == 0:
 			c.coll.Dimension = d
 		case op.GetReembed(): // DropVectors sets it
@@ -146,9 +174,9 @@ func (c *change) configure(op *command.PutCollection) error {
 		if err := snippet.ValidateMetric("metric", m); err != nil {
 			return invalid(err)
 		}
-		if m != c.coll.Metric && c.coll.Embedded > 0 {
+		if stored := c.coll.Embedded + c.coll.Next.Embedded; m != c.coll.Metric && stored > 0 {
 			return refuse(command.Outcome_COLLECTION_CONFLICT,
-				"the metric is %s and can't become %s while %d vectors are stored", c.coll.Metric, m, c.coll.Embedded)
+				"the metric is %s and can't become %s while %d vectors are stored", c.coll.Metric, m, stored)
 		}
 		c.coll.Metric = m
 	}
@@ -171,7 +199,9 @@ func (c *change) configure(op *command.PutCollection) error {
 				return invalid(err)
 			}
 		}
-		c.coll.Embedder = op.GetEmbedder()
+		if err := c.setEmbedder(op.GetEmbedder()); err != nil {
+			return err
+		}
 	}
 	if op.Approximate != nil {
 		c.coll.Approximate = op.GetApproximate()
@@ -444,7 +474,7 @@ func collectionResult(c *snippet.Collection) *command.ResultCollection {
 		Documents:   c.Documents,
 		Snippets:    c.Snippets,
 		Embedded:    c.Embedded,
-		Embedder:    c.Embedder,
+		Embedder:    c.LatestEmbedder(),
 		Approximate: c.Approximate,
 		Alpha:       c.Alpha,
 		Rerank:      c.Rerank,

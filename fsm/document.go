@@ -283,15 +283,18 @@ func (c *change) renumber(d *snippet.Document, index int, m *storage.SnippetMeta
 	if !c.retitled(d) {
 		return false
 	}
-	embedderReplacesIt := m.ByEmbedder && c.coll.Embedder != ""
-	stale := m.Number < c.coll.StaleBelow // with a new number, DropVectors would miss it
-	if m.Embedded && (embedderReplacesIt || stale) {
-		c.countEmbedding(d, true, false)
-		c.snippetBytes -= m.ClientVectorBytes(c.coll.Dimension)
-		c.b.DropVector(c.coll.ID, d, m)
-	}
 	c.work.visited += RenumberVisits
-	c.b.RenewText(c.coll.ID, d, index, m, c.coll.NextSnippet)
+	c.snippetBytes += c.editVectors(d, m, func() {
+		embedderReplacesIt := m.ByEmbedder && c.coll.Embedder != ""
+		stale := m.Number < c.coll.StaleBelow // with a new number, DropVectors would miss it
+		if m.Embedded && (embedderReplacesIt || stale) {
+			c.b.DropVector(c.coll.ID, d, m)
+		}
+		if m.Second.ByEmbedder || m.Second.Refused {
+			c.b.DropSecondVector(d, m)
+		}
+		c.b.RenewText(c.coll.ID, d, index, m, c.coll.NextSnippet)
+	})
 	c.coll.NextSnippet++
 	return true
 }
@@ -384,7 +387,9 @@ func (c *change) remove(d *snippet.Document) error {
 func (c *change) removeRows(d *snippet.Document) error {
 	c.coll.Documents--
 	c.coll.Snippets -= uint64(d.SnippetCount)
-	c.coll.Embedded -= uint64(d.EmbeddedCount)
+	if err := c.uncountDocument(d); err != nil {
+		return err
+	}
 	if d.ExpiresMs != 0 {
 		c.coll.Expiring--
 	}

@@ -249,7 +249,7 @@ func TestTheFeedOfALeavingSlot(t *testing.T) {
 	slots(&command.SetSlots{Version: 2, Move: 2, Leaving: every})
 	d, _ := m.document("c", "moves")
 	prepare(&command.Mutation{Op: &command.Mutation_MoveAway{
-		MoveAway: &command.MoveAway{Ids: []*command.MovedID{movedID(d)}},
+		MoveAway: &command.MoveAway{Ids: []*command.MovedID{movedID(&snippet.Collection{}, d)}},
 	}})
 	b, err := c.next(10)
 	must(t, err)

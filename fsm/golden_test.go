@@ -125,6 +125,8 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 
 		"golden-v7-staging.txt": stagingEntries(),
 		"golden-v7-quota.txt":   defaultQuotaEntries(),
+
+		"golden-v10-model.txt": modelChangeEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

@@ -87,8 +87,8 @@ func (c *change) isStillMovable(d *snippet.Document, m *command.MovedID) bool {
 	if d == nil || d.Revision != m.GetRevision() {
 		return false
 	}
-	// An embedder's vectors change the snippets without changing the revision.
-	if string(d.SnippetsSum.Append(nil)) != string(m.GetSnippets()) {
+	// An embedder's vectors change the snippets without changing the revision, and a switch changes neither (G5).
+	if string(d.SnippetsSum.Append(nil)) != string(m.GetSnippets()) || m.GetGeneration() != c.coll.Generation {
 		return false
 	}
 	// Prepare has checked the rest, and the slots may have changed since (invariant X3).
@@ -208,7 +208,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	if d.ExpiresMs != 0 {
 		c.coll.Expiring++
 	}
-	if err := c.moveSnippets(d, m.GetSnippets()); err != nil {
+	if err := c.moveSnippets(d, m, m.GetSnippets()); err != nil {
 		return false, err
 	}
 	// A large document has its snippets in chunks. One may be missing because another copy has begun, which deletes
@@ -224,7 +224,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 			return false, refuse(command.Outcome_WRITE_CONFLICT,
 				"part %d of document %s is missing: send all again", n, d.Key())
 		}
-		if err := c.moveSnippets(d, chunk.GetSnippets()); err != nil {
+		if err := c.moveSnippets(d, m, chunk.GetSnippets()); err != nil {
 			return false, err
 		}
 	}
@@ -237,7 +237,10 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 }
 
 // moveSnippets adds snippets that come from another shard to the end of a new document.
-func (c *change) moveSnippets(d *snippet.Document, list []*command.MovedSnippet) error {
+func (c *change) moveSnippets(d *snippet.Document, from *command.MovedDocument, list []*command.MovedSnippet) error {
+	// The generations differ only if one of the shards was recovered. The embedder then makes the vectors again (G5).
+	sameServing := from.GetServingGeneration() == c.coll.Generation
+	sameWaiting := c.coll.Changing() && from.GetWaitingGeneration() == c.coll.Next.Generation
 	for _, m := range list {
 		in := m.GetSnippet()
 		if err := c.validateSnippet(in); err != nil {
@@ -251,7 +254,7 @@ func (c *change) moveSnippets(d *snippet.Document, list []*command.MovedSnippet)
 			ContentHash: [32]byte(in.GetContentHash()),
 		}
 		c.coll.NextSnippet++
-		if v := snippet.Vector(in.GetVector()); len(v) > 0 {
+		if v := snippet.Vector(in.GetVector()); len(v) > 0 && sameServing {
 			if c.coll.Dimension == 0 {
 				c.needCollection(v.Dimension())
 				return c.collectionNeeded()
@@ -265,11 +268,17 @@ func (c *change) moveSnippets(d *snippet.Document, list []*command.MovedSnippet)
 				if s.ByEmbedder && c.sys.level >= command.ModelSettingsLevel {
 					c.recordFirstModel(s.Model)
 				}
-				c.countEmbedding(d, false, true)
 			}
 		}
-		if err := c.b.PutSnippet(c.coll.ID, d, s, true); err != nil {
+		if err := c.putNewSnippet(d, s, true); err != nil {
 			return err
+		}
+		w := m.GetWaiting()
+		if w != nil && sameWaiting && snippet.Vector(w.GetVector()).Dimension() == c.coll.Next.Dimension {
+			second := storage.SecondVector{Model: w.GetModel(), ByEmbedder: w.GetByEmbedder(), Composed: w.GetComposed()}
+			if _, err := c.addWaiting(d, s.Index, second, w.GetVector()); err != nil {
+				return err
+			}
 		}
 		c.resize(d, d.SnippetCount+1)
 	}

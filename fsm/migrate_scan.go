@@ -326,7 +326,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 			step := stepTo(&p.documentSteps, c, p.to(docSlot))
 			here := step.Here.GetMoveHere()
 			here.Documents = append(here.Documents, moved)
-			away := movedID(d)
+			away := movedID(c, d)
 			away.LeaveIdEntry = idSlot != docSlot && p.shard.owns(idSlot)
 			step.add(away)
 			step.Documents++
@@ -341,7 +341,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 		if p.shard.leaving(idSlot) && !leavesWithIDSlot {
 			step := stepTo(&p.entrySteps, c, p.to(idSlot))
 			step.addIDEntry(d.ID, &storage.IDEntry{Owner: d.Owner})
-			away := movedID(d)
+			away := movedID(c, d)
 			away.DocumentStays = true // at least for this step, which runs before documentSteps
 			step.add(away)
 		}
@@ -355,8 +355,10 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 }
 
 // movedID names a document in the state in which the scan has read it, so that moveAway can notice a later change.
-func movedID(d *snippet.Document) *command.MovedID {
-	return &command.MovedID{Id: d.ID, Revision: d.Revision, Snippets: d.SnippetsSum.Append(nil)}
+func movedID(c *snippet.Collection, d *snippet.Document) *command.MovedID {
+	return &command.MovedID{
+		Id: d.ID, Revision: d.Revision, Snippets: d.SnippetsSum.Append(nil), Generation: c.Generation,
+	}
 }
 
 // document returns a document in the form that moves. A document with more than maxBytes of snippets is large, and is
@@ -369,6 +371,9 @@ func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.
 		},
 		UpdatedMs: d.UpdatedMs,
 		Revision:  d.Revision,
+
+		ServingGeneration: c.Generation,
+		WaitingGeneration: c.Next.Generation,
 	}
 	if p.level >= command.OriginLevel {
 		m.OriginShard = cmp.Or(d.Origin.Shard, p.shard.row.GetShard()) // without an origin, it was created here
@@ -413,12 +418,30 @@ func (p *pass) snippets(c *snippet.Collection, d *snippet.Document) iter.Seq2[*c
 					m.Snippet.Model = s.Model
 					m.ByEmbedder = s.ByEmbedder
 				}
+				if m.Waiting, err = p.waitingVector(c, d, s.Index); err != nil {
+					yield(nil, err)
+					return
+				}
 				if !yield(m, nil) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// waitingVector returns a snippet's vector of the waiting generation, or nil.
+func (p *pass) waitingVector(c *snippet.Collection, d *snippet.Document, index int) (*command.WaitingVector, error) {
+	if !c.Changing() {
+		return nil, nil
+	}
+	v, about, err := p.WaitingVector(c, d, index)
+	if v == nil || err != nil {
+		return nil, err
+	}
+	return &command.WaitingVector{
+		Vector: v, Model: about.Model, ByEmbedder: about.ByEmbedder, Composed: about.Composed,
+	}, nil
 }
 
 // stage yields the chunks of a large document, and counts them in m. The chunks share a random copy id, because a

@@ -53,6 +53,9 @@ func (c *change) checkVector(vector []byte, metric string) error {
 			"the vectors were prepared for metric %q, the collection's is now %q: retry", metric, c.coll.Metric)
 	}
 	dimension := snippet.Vector(vector).Dimension()
+	if c.coll.Changing() && dimension == c.coll.Next.Dimension {
+		return nil
+	}
 	if c.coll.Dimension == 0 {
 		if err := snippet.ValidateDimension("vector dimension", dimension); err != nil {
 			return invalid(err)
@@ -111,15 +114,25 @@ func (c *change) addSnippet(d *snippet.Document, index int, in *command.SnippetI
 	}
 	c.coll.NextSnippet++
 	c.textChanged = true
-	if len(in.GetVector()) > 0 {
+	c.snippetBytes += len(s.Content)
+	hasVector := len(in.GetVector()) > 0
+	waiting := hasVector && c.isWaitingVector(in, nil)
+	if hasVector && !waiting {
 		s.Model = in.GetModel()
 		s.Vector = in.GetVector()
 		s.ByEmbedder = in.GetByEmbedder()
-		c.accountVector(in)
-		c.countEmbedding(d, false, true)
+		if s.ByEmbedder { // it is free, and the proposer has checked that its model fits
+			c.recordFirstModel(s.Model)
+		} else {
+			c.snippetBytes += len(s.Vector)
+		}
 	}
-	c.snippetBytes += len(s.Content)
-	return c.b.PutSnippet(c.coll.ID, d, s, index >= d.SnippetCount)
+	if err := c.putNewSnippet(d, s, index >= d.SnippetCount); err != nil || !waiting {
+		return err
+	}
+	grown, err := c.addWaiting(d, index, secondOf(in), in.GetVector())
+	c.snippetBytes += grown
+	return err
 }
 
 // keepSnippet moves a snippet whose text is unchanged, and stores a new embedding if the
@@ -144,29 +157,25 @@ func (c *change) keepSnippet(
 
 // putEmbedding stores the embedding of a snippet.
 func (c *change) putEmbedding(d *snippet.Document, index int, in *command.SnippetInput, m *storage.SnippetMeta) error {
-	c.accountVector(in)
-	c.countEmbedding(d, m.Embedded, true)
-	c.snippetBytes -= m.ClientVectorBytes(c.coll.Dimension)
-	c.b.PutVector(c.coll.ID, d, m, in.GetModel(), in.GetVector())
-	m.ByEmbedder = in.GetByEmbedder()
-	if m.ByEmbedder { // it may be an earlier release's, so the next leader must check it
+	waiting := c.isWaitingVector(in, m)
+	if in.GetByEmbedder() && !waiting {
+		c.recordFirstModel(in.GetModel())
+		// It may be an earlier release's, so the next leader must check it.
 		c.coll.CheckedBelow = min(c.coll.CheckedBelow, m.Number)
 	}
+	c.snippetBytes += c.editVectors(d, m, func() {
+		if waiting {
+			c.putWaiting(d, m, secondOf(in), in.GetVector())
+			return
+		}
+		c.b.PutVector(c.coll.ID, d, m, in.GetModel(), in.GetVector())
+		m.ByEmbedder = in.GetByEmbedder()
+	})
 	return c.putMeta(d, index, m)
 }
 
-// accountVector charges a client's vector to the quota. An embedder's vector is free, and the proposer has checked that
-// its model fits. Call it before countEmbedding.
-func (c *change) accountVector(in *command.SnippetInput) {
-	if in.GetByEmbedder() {
-		c.recordFirstModel(in.GetModel())
-	} else {
-		c.snippetBytes += len(in.GetVector())
-	}
-}
-
 // recordFirstModel records the model of an embedder's vector as SetVectors does, so that a change of the model is
-// noticed later. It keeps a model that is recorded for the stored vectors. Call it before countEmbedding.
+// noticed later. It keeps a model that is recorded for the stored vectors. Call it before the vector is counted.
 func (c *change) recordFirstModel(model string) {
 	reembedding := c.coll.StaleBelow != 0
 	recorded := c.coll.Model != "" && c.coll.Embedded != 0
@@ -178,6 +187,7 @@ func (c *change) recordFirstModel(model string) {
 // isEmbeddersVector reports whether a write only brings back the vector that an embedder has made for a snippet, as
 // after a read with vectors. The stored one stays then, so a collision of the digests gains a client nothing.
 func (c *change) isEmbeddersVector(in *command.SnippetInput, m *storage.SnippetMeta) bool {
+	m = m.AsServed(c.coll)
 	if c.sys.level < command.ByEmbedderLevel || !m.ByEmbedder {
 		return false
 	}
@@ -199,8 +209,8 @@ func (c *change) putMeta(d *snippet.Document, index int, m *storage.SnippetMeta)
 
 // dropContent deletes text and embedding of a snippet that is replaced or deleted.
 func (c *change) dropContent(d *snippet.Document, m *storage.SnippetMeta) {
-	c.countEmbedding(d, m.Embedded, false)
-	c.snippetBytes -= m.UsedBytes(c.coll.Dimension)
+	c.countVectors(d, m, -1)
+	c.snippetBytes -= m.ContentLength + m.ChargedVectorBytes(c.coll)
 	c.b.DeleteContent(c.coll.ID, d, m)
 	c.textChanged = true
 }
@@ -209,18 +219,6 @@ func (c *change) dropContent(d *snippet.Document, m *storage.SnippetMeta) {
 func (c *change) resize(d *snippet.Document, count int) {
 	c.coll.Snippets = c.coll.Snippets - uint64(d.SnippetCount) + uint64(count)
 	d.SnippetCount = count
-}
-
-// countEmbedding updates the counters of embedded snippets.
-func (c *change) countEmbedding(d *snippet.Document, before, after bool) {
-	switch {
-	case after && !before:
-		d.EmbeddedCount++
-		c.coll.Embedded++
-	case before && !after:
-		d.EmbeddedCount--
-		c.coll.Embedded--
-	}
 }
 
 // putSnippet replaces a snippet, or appends one.
@@ -301,7 +299,17 @@ func (c *change) patchSnippet(in *command.PatchSnippet) (*command.Result, error)
 	if err := c.checkVector(in.GetVector(), in.GetMetric()); err != nil {
 		return nil, err
 	}
+	if c.coll.Retiring() { // the patch is of the vector that the client sees
+		c.snippetBytes += c.editVectors(d, old, func() {})
+		if err := c.b.PutSnippetMeta(c.coll.ID, d, index, old, false); err != nil {
+			return nil, err
+		}
+	}
 	model := old.Model
+	mayBeWaiting, _ := c.coll.Identify(snippet.Vector(in.GetVector()).Dimension(), "")
+	if mayBeWaiting && len(in.GetVector()) > 0 {
+		model = "" // the old name says nothing about the generation of the new vector
+	}
 	if in.Model != nil {
 		model = in.GetModel()
 	}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,8 +20,15 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 	if err := snippet.ValidateModel("model", in.GetModel()); err != nil {
 		return nil, invalid(err)
 	}
-	docs := embeddedDocuments{}
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
+	switch cmp.Or(in.GetSpace(), c.coll.ID) {
+	case c.coll.VectorSpace():
+	case c.coll.Next.Space:
+		return c.setWaitingVectors(in)
+	default:
+		return r, nil // their generation was retired meanwhile (G3)
+	}
+	docs := embeddedDocuments{}
 	for _, v := range in.GetVectors() {
 		d, index, m, err := c.numbered(docs, v.GetNumber())
 		if err != nil {
@@ -28,6 +36,9 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 		}
 		if d == nil {
 			continue // the text was deleted
+		}
+		if err := c.rewriteVectors(d, index, m, func() {}); err != nil { // removes a retired vector
+			return nil, err
 		}
 		replacesOutdated := v.GetComposed() && m.ByEmbedder && !m.Composed
 		if m.Embedded && !replacesOutdated {
@@ -39,11 +50,12 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 		if err := c.checkVector(v.GetVector(), in.GetMetric()); err != nil {
 			return nil, err
 		}
-		c.countEmbedding(&d.Document, m.Embedded, true)
-		c.b.PutVector(c.coll.ID, &d.Document, m, in.GetModel(), v.GetVector())
-		m.ByEmbedder = c.sys.level >= storage.TitlesLevel
-		m.Composed = v.GetComposed()
-		if err := c.b.PutSnippetMeta(c.coll.ID, &d.Document, index, m, false); err != nil {
+		err = c.rewriteVectors(d, index, m, func() {
+			c.b.PutVector(c.coll.ID, &d.Document, m, in.GetModel(), v.GetVector())
+			m.ByEmbedder = c.sys.level >= storage.TitlesLevel
+			m.Composed = v.GetComposed()
+		})
+		if err != nil {
 			return nil, err
 		}
 		r.Updated++
@@ -54,21 +66,23 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 			return nil, err
 		}
 	}
-	if r.Updated == 0 {
+	if r.Updated == 0 && !c.coll.Retiring() {
 		return r, nil
 	}
 	// While the old vectors are being dropped, a late batch may still come from the old model.
-	if c.sys.level >= storage.ModelsLevel && c.coll.StaleBelow == 0 {
+	if r.Updated > 0 && c.sys.level >= storage.ModelsLevel && c.coll.StaleBelow == 0 {
 		c.coll.Model = in.GetModel()
 	}
 	return r, c.storeEmbedded(docs)
 }
 
-// dropVectors removes the vectors of a collection that is to be embedded again, from the newest
-// text down. One command looks at MaxDropVectors texts, and at fewer if they are hard to find.
+// dropVectors removes vectors of a collection that is to be embedded again, from the newest text down.
 func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 	if err := c.requireEmbedded(in.GetCollectionId()); err != nil {
 		return nil, err
+	}
+	if in.GetRetired() {
+		return c.dropRetired()
 	}
 	if err := snippet.ValidateDimension("dimension", int(in.GetDimension())); err != nil {
 		return nil, invalid(err)
@@ -83,25 +97,16 @@ func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 		return r, nil // a retry of the last command
 	}
 	docs := embeddedDocuments{}
-	visitable := c.work.visited + c.f.rules.maxVisited/4
-	for n := 0; n < MaxDropVectors && c.coll.StaleBelow > 0 && c.work.visited <= visitable; n++ {
-		c.coll.StaleBelow--
-		d, index, m, err := c.numbered(docs, c.coll.StaleBelow)
-		if err != nil {
-			return nil, err
-		}
-		if d == nil || !m.Embedded {
-			continue
-		}
-		c.countEmbedding(&d.Document, true, false)
-		if err := c.meter(&d.Document, 0, -m.ClientVectorBytes(c.coll.Dimension)); err != nil {
-			return nil, err
-		}
-		c.b.DropVector(c.coll.ID, &d.Document, m)
-		if err := c.b.PutSnippetMeta(c.coll.ID, &d.Document, index, m, false); err != nil {
-			return nil, err
-		}
-		r.Updated++
+	err := c.walkDown(docs, &c.coll.StaleBelow, func(d *embeddedDocument, index int, m *storage.SnippetMeta) error {
+		return c.rewriteVectors(d, index, m, func() {
+			if m.Embedded {
+				c.b.DropVector(c.coll.ID, &d.Document, m)
+				r.Updated++
+			}
+		})
+	})
+	if err != nil {
+		return nil, err
 	}
 	if c.coll.StaleBelow == 0 && c.coll.Dimension != int(in.GetDimension()) {
 		if c.coll.Embedded > 0 {
@@ -112,6 +117,25 @@ func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 	}
 	r.More = c.coll.StaleBelow > 0
 	return r, c.storeEmbedded(docs)
+}
+
+// walkDown visits the snippets whose numbers are just below a cursor, and lowers that. One command looks at
+// MaxDropVectors numbers, and at fewer if their snippets are hard to find.
+func (c *change) walkDown(
+	docs embeddedDocuments, below *uint64, visit func(d *embeddedDocument, index int, m *storage.SnippetMeta) error,
+) error {
+	visitable := c.work.visited + c.f.rules.maxVisited/4
+	for n := 0; n < MaxDropVectors && *below > 0 && c.work.visited <= visitable; n++ {
+		*below--
+		d, index, m, err := c.numbered(docs, *below)
+		if err == nil && d != nil {
+			err = visit(d, index, m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // requireEmbedded refuses a command for another collection than the one that its sender saw, or

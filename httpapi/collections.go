@@ -64,8 +64,11 @@ func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 	}
 	out := c.s.renderCollection(v, coll)
 	out.Documents, out.Snippets, out.Embedded, out.Embedding, out.SuggestApproximate = 0, 0, 0, nil, false
-	same := isOrAbsent(in.Dimension, out.Dimension) && isOrAbsent(in.Metric, out.Metric) &&
-		isOrAbsent(in.Analyzer, out.Analyzer) && isOrAbsent(in.Embedder, out.Embedder) &&
+	hasModel := func(c *snippet.Collection) bool {
+		return isOrAbsent(in.Embedder, c.Embedder) && isOrAbsent(in.Dimension, c.Dimension)
+	}
+	same := (hasModel(coll) || coll.Changing() && hasModel(coll.Waiting())) &&
+		isOrAbsent(in.Metric, out.Metric) && isOrAbsent(in.Analyzer, out.Analyzer) &&
 		isOrAbsent(in.Approximate, out.Approximate) && isOrAbsent(in.Alpha, out.Alpha) &&
 		isOrAbsent(in.Rerank, out.Rerank) && isOrAbsent(in.IDs, out.IDs) &&
 		isOrAbsent(in.Quota, wire.Quota(coll.Quota)) &&

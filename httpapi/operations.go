@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -89,8 +91,9 @@ func (c *call) takeReceipt() {
 	if r.Replayed {
 		c.g.Writer.Header().Set(wire.HeaderReplayed, "true")
 	}
-	if r.Warning != "" {
-		c.g.Writer.Header().Set(wire.HeaderWarning, r.Warning)
+	unidentified := wire.VectorReport{Unidentified: r.Vectors.Unidentified}.Explain()
+	if warning := cmp.Or(r.Warning, strings.Join(unidentified, "")); warning != "" {
+		c.g.Writer.Header().Set(wire.HeaderWarning, warning)
 	}
 	if n := r.Vectors.Reembedded; n > 0 {
 		c.g.Writer.Header().Set(wire.HeaderReembedded, strconv.Itoa(n))

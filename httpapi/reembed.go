@@ -3,78 +3,158 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// modelChecker is implemented by Embedders that can try a model. The error is written for clients.
+// modelChecker is implemented by Embedders that can try a model. The errors are written for clients.
 type modelChecker interface {
 	CheckWorks(ctx context.Context, name string) (transient bool, err error)
+	// ModelOf returns the name with which an embedder's vectors are stored, or "" if there is no such embedder.
+	ModelOf(name string) string
+	VectorsDiffer(ctx context.Context, view snippet.Reader, c *snippet.Collection) (bool, error)
 }
 
-// reembedCollection replaces all vectors of a collection by new ones of its embedder.
+// reembedCollection replaces all vectors of a collection by new ones of its embedder, or steers such a change.
 func reembedCollection(c *call) (*reply, error) {
 	var in wire.ReembedInput
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	m, err := c.write.Build.PutCollection(&wire.CollectionInput{Embedder: in.Embedder})
+	switch in {
+	case wire.ReembedInput{Cancel: true}:
+		return c.proposeStep(&command.ModelChange{Step: command.ModelChange_CANCEL})
+	case wire.ReembedInput{Confirm: true}:
+		return c.proposeStep(&command.ModelChange{Step: command.ModelChange_CONFIRM})
+	}
+	if in.Cancel || in.Confirm {
+		return nil, apierr.New(wire.CodeInvalidField, "", "cancel and confirm can't be combined with other fields")
+	}
+	dropping, err := c.write.Build.PutCollection(&wire.CollectionInput{Embedder: in.Embedder})
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkNewModel(in.Embedder); err != nil {
+	dropping.GetPutCollection().Reembed = true
+	begin, err := c.planChange(&in)
+	if err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
-	m.GetPutCollection().Reembed = true
+	if begin == nil {
+		return c.proposeRebuild(dropping)
+	}
+	rep, err := c.proposeStep(begin)
+	if errors.Is(err, command.ErrLevel) {
+		c.g.Writer.Header().Add(wire.HeaderWarning, "the old vectors are dropped first, because an upgrade isn't "+
+			"finished. Until a snippet has its new vector, searches find it only by its words")
+		return c.proposeRebuild(dropping)
+	}
+	return rep, err
+}
+
+func (c *call) proposeStep(step *command.ModelChange) (*reply, error) {
+	m, err := c.write.Build.PutCollection(&wire.CollectionInput{})
+	if err != nil {
+		return nil, err
+	}
+	m.GetPutCollection().ModelChange = step
 	return c.proposeRebuild(m)
 }
 
-// checkNewModel refuses to give up vectors for a model that makes none. It only warns if there are none to lose, or if
-// the model may work later. requested is nil for the collection's own embedder.
-func (c *call) checkNewModel(requested *string) error {
-	checker, ok := c.s.opts.Embedders.(modelChecker)
-	if !ok {
-		return nil
-	}
-	coll, err := c.newestCollection()
-	if err != nil || coll == nil { // the state machine refuses a missing collection
-		return err
-	}
-	name := *cmp.Or(requested, &coll.Embedder)
-	if c.s.opts.Embedders.Dimensions(name) == 0 {
-		return nil // this node lacks the embedder, so only the leaders can try it
-	}
-	ctx, cancel := context.WithDeadline(c.ctx(), query.HalfTime(c.ctx())) // the write needs time too
-	defer cancel()
-	transient, err := checker.CheckWorks(ctx, name)
-	if err == nil {
-		return nil
-	}
-	cause := fmt.Sprintf("the embedder %q made no vector: %v", name, err)
-	begun := coll.StaleBelow > 0 && coll.Embedder == name // perhaps by an earlier attempt of this request
-	if coll.Embedded > 0 && !transient && !begun {
-		return apierr.New(wire.CodeEmbedderFailed, "", "the collection is unchanged, because %s", cause)
-	}
-	c.g.Writer.Header().Set(wire.HeaderWarning, cause+". Until it makes one, searches use only words. "+
-		`To give up and keep the vectors, first set the embedder to ""`)
-	return nil
-}
-
-// newestCollection returns the request's collection with the counts of all shards, or nil if there is none.
-func (c *call) newestCollection() (*snippet.Collection, error) {
+// planChange tries the new model, and returns the step that begins a change with two generations of vectors. It is nil
+// if the old vectors are to be dropped first, or there are none to keep.
+func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
 	coll, err := v.Collection(c.collection)
-	if err != nil || coll == nil {
+	if err == nil && coll != nil {
+		coll, err = withShardTotals(v, coll)
+	}
+	if err != nil || coll == nil { // the state machine refuses a missing collection
 		return nil, err
 	}
-	return withShardTotals(v, coll)
+	name := *cmp.Or(in.Embedder, new(coll.LatestEmbedder()))
+	hasVectorsToKeep := coll.Embedded > 0 && coll.StaleBelow == 0
+	var begin *command.ModelChange
+	if hasVectorsToKeep && !in.DropFirst && name != "" {
+		begin = &command.ModelChange{
+			Step:       command.ModelChange_BEGIN,
+			Generation: max(c.s.opts.Now().UnixMilli(), coll.Generation+1, coll.Next.Generation+1),
+			Embedder:   name,
+			Dimension:  uint32(coll.Dimension),
+		}
+	}
+	checker, ok := c.s.opts.Embedders.(modelChecker)
+	if !ok || c.s.opts.Embedders.Dimensions(name) == 0 {
+		return begin, nil // this node lacks the embedder, so only the leaders can try it
+	}
+	ctx, cancel := context.WithDeadline(c.ctx(), query.HalfTime(c.ctx())) // the write needs time too
+	defer cancel()
+	if err := c.checkNewModel(ctx, checker, coll, name, begin != nil); err != nil || begin == nil {
+		return nil, err
+	}
+	begin.Model = checker.ModelOf(name)
+	begin.Dimension = uint32(c.s.opts.Embedders.Dimensions(name))
+	// An old model that fails can't be compared. It embeds no queries either, so no search is misled.
+	differ, _ := checker.VectorsDiffer(ctx, v, coll)
+	begin.OldModelGone = differ
+	return begin, nil
+}
+
+// checkNewModel refuses to give up vectors for a model that makes none. It only warns if there are none to lose, or if
+// the model may work later.
+func (c *call) checkNewModel(
+	ctx context.Context, checker modelChecker, coll *snippet.Collection, name string, keepsServing bool,
+) error {
+	transient, err := checker.CheckWorks(ctx, name)
+	if err == nil {
+		return nil
+	}
+	cause := fmt.Sprintf("the embedder %q made no vector: %v", name, err)
+	// An earlier attempt of this request may have been applied.
+	begun := (coll.StaleBelow > 0 || coll.Changing()) && coll.LatestEmbedder() == name
+	if coll.Embedded > 0 && !transient && !begun {
+		return apierr.New(wire.CodeEmbedderFailed, "", "the collection is unchanged, because %s", cause)
+	}
+	meanwhile := `searches use only words. To give up and keep the vectors, first set the embedder to ""`
+	if keepsServing {
+		meanwhile = "the old vectors stay. To give up: snipctl collection reembed --cancel"
+	}
+	c.g.Writer.Header().Set(wire.HeaderWarning, cause+". Until it makes one, "+meanwhile)
+	return nil
+}
+
+// renderChange describes a collection whose model is changing. progress is what the embedders know.
+func (s *service) renderChange(c *snippet.Collection, progress *wire.Embedding) {
+	next := &c.Next
+	change := &wire.ModelChange{From: c.Embedder, Embedded: next.Embedded, Refused: next.Refused}
+	progress.Change = change
+	// Programs wait until pending is at most refused, which must not happen before the switch.
+	progress.Pending = max(c.Snippets-next.Embedded, 1)
+	progress.Refused = 0
+	// The estimate comes from the state, so that it is the same on every node, and covers all shards.
+	elapsedMs := s.opts.Now().UnixMilli() - next.Generation
+	if done := next.Embedded + next.Refused; done > 0 && elapsedMs > 0 {
+		left := c.Missing() + next.Late
+		change.SecondsLeft = new(uint64(float64(elapsedMs) / 1000 * float64(left) / float64(done)))
+	}
+	if c.NeedsConfirmation() {
+		change.NeedsConfirmation = true
+		var cause string
+		if progress.Error != "" {
+			cause = " (" + progress.Error + ")"
+		}
+		progress.Error = fmt.Sprintf("the switch waits, because the new model has refused the texts of %d of the %d "+
+			"vectors. To go on without them: snipctl collection reembed %s --confirm; to keep the old model: --cancel",
+			next.Lost, c.Embedded, c.Name) + cause
+	}
 }

@@ -141,7 +141,7 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 		Documents:   c.Documents,
 		Snippets:    c.Snippets,
 		Embedded:    c.Embedded,
-		Embedder:    c.Embedder,
+		Embedder:    c.LatestEmbedder(),
 		Normalized:  c.Metric == snippet.Cosine,
 		Quota:       renderQuota(c.Quota.Documents, c.Quota.Bytes),
 	}
@@ -152,10 +152,13 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 	if now := v.Indexing(c); now != nil {
 		out.Indexing = &wire.Indexing{Analyzer: string(now.Analyzer), Done: now.Done}
 	}
-	if c.Embedder != "" && s.opts.Embedders != nil {
+	if out.Embedder != "" && s.opts.Embedders != nil {
 		out.Embedding = s.opts.Embedders.Progress(c)
-	} else if c.Embedder != "" {
-		out.Embedding = &wire.Embedding{Pending: c.Unembedded(), Error: query.MissingEmbedder(c.Embedder).Error()}
+	} else if out.Embedder != "" {
+		out.Embedding = &wire.Embedding{Pending: c.Unembedded(), Error: query.MissingEmbedder(out.Embedder).Error()}
+	}
+	if c.Changing() {
+		s.renderChange(c, out.Embedding)
 	}
 	return out
 }

@@ -19,7 +19,7 @@ func (c *call) warnIfNoEmbedder(waited bool) {
 	}
 	defer v.Close()
 	coll, err := v.Collection(c.collection)
-	if err != nil || coll == nil || coll.Embedder != "" {
+	if err != nil || coll == nil || coll.LatestEmbedder() != "" {
 		return
 	}
 	hasClientVectors := coll.Dimension != 0

@@ -52,6 +52,7 @@ type buffers struct {
 	// usually reads the same, and needn't decode it.
 	collection    snippet.Collection
 	collectionRow []byte
+	serving       servingSpace
 
 	collectionRecord CollectionRecord
 	documentRecord   DocumentRecord
@@ -117,6 +118,7 @@ func (b *Batch) Destroy() {
 	in.accounts.reset()
 	in.indexed.reset()
 	in.seq = 0
+	in.serving = servingSpace{}
 	clear(in.undo)
 	in.undo = in.undo[:0]
 	in.saves = in.saves[:0]
@@ -184,6 +186,7 @@ func (b *Batch) Rollback(savepoint int) {
 	b.accounts.total = s.total
 	b.accounts.rollBack(s.journal)
 	b.indexed.cut(s.indexed)
+	b.serving = servingSpace{}
 	b.saves = b.saves[:savepoint+1]
 }
 
@@ -455,11 +458,14 @@ func (b *Batch) Collection(name string) (*snippet.Collection, error) {
 	if err != nil || row == nil {
 		return nil, err
 	}
+	var c *snippet.Collection
 	if name == b.collection.Name && bytes.Equal(row, b.collectionRow) {
-		c := b.collection
-		return &c, nil
+		c = new(b.collection)
+	} else if c, err = decodeCollection(name, row); err != nil {
+		return nil, err
 	}
-	return decodeCollection(name, row)
+	b.serving = servingSpace{c.ID, c.VectorSpace()}
+	return c, nil
 }
 
 // PutCollection inserts or updates a collection.
@@ -502,9 +508,14 @@ func (b *Batch) DeleteCollection(c *snippet.Collection) error {
 	b.delete(cfMeta, appendCollectionKey(b.key(), c.Name))
 	// deleteRange keeps the slices, so b.key() can't be used.
 	lo, hi := appendCollectionPrefix(nil, c.ID), appendCollectionPrefix(nil, c.ID+1)
-	for _, cf := range [...]int{cfDocs, cfListing, cfSnippetMeta, cfText, cfVectors} {
+	for _, cf := range [...]int{cfDocs, cfListing, cfSnippetMeta, cfText} {
 		b.deleteRange(cf, lo, hi)
 	}
+	for _, space := range spacesOf(c) {
+		b.deleteRange(cfVectors, appendCollectionPrefix(nil, space), appendCollectionPrefix(nil, space+1))
+		b.dropSpace(space)
+	}
+	b.deleteMapping(metaServing, c.ID)
 	b.indexed.Dropped = append(b.indexed.Dropped, c.ID)
 	if !b.accounts.off {
 		sum := b.collectionSum(c.ID)

@@ -179,24 +179,25 @@ func (b *Batch) PutSnippet(coll uint32, d *snippet.Document, s *snippet.Snippet,
 	if err := b.usable(); err != nil {
 		return err
 	}
-	b.putContent(coll, d, s.Number, s.Index, s.Content, s.Vector)
-	return b.PutSnippetMeta(coll, d, s.Index, metaOf(s), created)
+	m := metaOf(s)
+	b.putText(coll, d, s.Number, s.Index, s.Content)
+	if s.Vector != nil {
+		b.putFirstVector(coll, d, m, s.Vector)
+		b.indexed.countsEmbedded(coll, d.Owner, 1)
+	}
+	return b.PutSnippetMeta(coll, d, s.Index, m, created)
 }
 
-// putContent writes a text and, unless it is nil, its vector under a new number.
-func (b *Batch) putContent(coll uint32, d *snippet.Document, number uint64, index int, content string, v snippet.Vector) {
+// putText writes a text under a new number.
+func (b *Batch) putText(coll uint32, d *snippet.Document, number uint64, index int, content string) {
 	b.rowBuf = appendText(b.rowBuf[:0], d.ID, index, content)
 	putNew(b, cfText, appendTextKey(b.key(), coll, number), b.rowBuf)
 	b.indexed.Added = append(b.indexed.Added, textindex.Text{Collection: coll, Owner: d.Owner, Number: number,
 		Title: d.Title, Content: content})
 	b.indexed.documents.AddSnippet(coll, d, number)
-	if v != nil {
-		putNew(b, cfVectors, appendVectorKey(b.key(), coll, d.Owner, number), []byte(v))
-		b.setsVector(coll, d.Owner, number, v, 1)
-	}
 }
 
-// RenewText moves the text and the vector of a snippet to a new number, because its document has a new title, which is
+// RenewText moves the text and the vectors of a snippet to a new number, because its document has a new title, which is
 // indexed and embedded with them. It updates m, which the caller writes at index.
 func (b *Batch) RenewText(coll uint32, d *snippet.Document, index int, m *SnippetMeta, number uint64) {
 	row, err := b.get(cfText, appendTextKey(b.key(), coll, m.Number))
@@ -205,18 +206,26 @@ func (b *Batch) RenewText(coll uint32, d *snippet.Document, index int, m *Snippe
 		err = fmt.Errorf("storage: text %d of document %s is missing: %w",
 			m.Number, d.Key(), ErrCorrupt)
 	}
-	content := string(t.content)
-	var v snippet.Vector
-	if err == nil && m.Embedded {
-		row, err = b.get(cfVectors, appendVectorKey(b.key(), coll, d.Owner, m.Number))
-		v = append(snippet.Vector{}, row...)
-	}
 	if err != nil {
 		b.fail(err)
 		return
 	}
+	content := string(t.content)
+	copyVector := func(space uint32) {
+		// A failed read fails the batch.
+		if v, err := b.get(cfVectors, appendVectorKey(b.key(), space, d.Owner, m.Number)); err == nil {
+			b.writeVector(space, d.Owner, number, v)
+		}
+	}
+	if m.Embedded {
+		copyVector(m.firstSpace(coll))
+		b.indexed.countsEmbedded(coll, d.Owner, 1)
+	}
+	if m.Second.isStored() {
+		copyVector(m.Second.Space)
+	}
 	b.DeleteContent(coll, d, m)
-	b.putContent(coll, d, number, index, content, v)
+	b.putText(coll, d, number, index, content)
 	m.Number = number
 }
 
@@ -231,23 +240,38 @@ func (b *Batch) TextPlace(coll uint32, number uint64) (id string, index int, err
 	return string(t.id), t.index, nil
 }
 
-// PutVector writes the vector of a stored text and updates m, which the caller writes.
+// PutVector writes the serving vector of a stored text and updates m, which the caller writes. The snippet must have no
+// retired vector.
 func (b *Batch) PutVector(coll uint32, d *snippet.Document, m *SnippetMeta, model string, v snippet.Vector) {
 	if b.usable() != nil {
 		return // writing m returns the error
 	}
-	b.put(cfVectors, appendVectorKey(b.key(), coll, d.Owner, m.Number), v)
-	if m.Embedded {
-		b.setsVector(coll, d.Owner, m.Number, v, 0)
-	} else {
-		b.setsVector(coll, d.Owner, m.Number, v, 1)
+	b.putFirstVector(coll, d, m, v)
+	if !m.Embedded {
+		b.indexed.countsEmbedded(coll, d.Owner, 1)
 	}
 	m.setVector(model, v)
 }
 
-// setsVector records the vector that was just written, for the search index.
-func (b *Batch) setsVector(coll uint32, o snippet.Owner, number uint64, v snippet.Vector, embedded int64) {
-	b.indexed.setsVector(vectorChange{coll, o, number, len(b.values) - len(v), len(v)}, embedded)
+// putFirstVector writes a snippet's vector into the serving space, and notes that in m.
+func (b *Batch) putFirstVector(coll uint32, d *snippet.Document, m *SnippetMeta, v snippet.Vector) {
+	space := b.servingSpace(coll)
+	if space != coll {
+		m.Space = space
+	}
+	b.writeVector(space, d.Owner, m.Number, v)
+}
+
+// writeVector writes the row of a vector, and records it for the vector cache.
+func (b *Batch) writeVector(space uint32, o snippet.Owner, number uint64, v snippet.Vector) {
+	putNew(b, cfVectors, appendVectorKey(b.key(), space, o, number), []byte(v)) // no old row is in the state hash
+	b.indexed.vectors = append(b.indexed.vectors, vectorChange{space, o, number, len(b.values) - len(v), len(v)})
+}
+
+// eraseVector undoes writeVector.
+func (b *Batch) eraseVector(space uint32, o snippet.Owner, number uint64) {
+	b.deleteCounted(cfVectors, appendVectorKey(b.key(), space, o, number))
+	b.indexed.vectors = append(b.indexed.vectors, vectorChange{space: space, owner: o, number: number})
 }
 
 // PutSnippetMeta makes the text and vector stored under m.Number the snippet at index. created
@@ -286,7 +310,7 @@ func (b *Batch) DeleteSnippetMeta(coll uint32, d *snippet.Document, index int) e
 	return b.usable()
 }
 
-// DeleteContent deletes the text and the vector of a deleted snippet.
+// DeleteContent deletes the text and the vectors of a deleted snippet.
 func (b *Batch) DeleteContent(coll uint32, d *snippet.Document, m *SnippetMeta) {
 	if b.failed != nil {
 		return
@@ -297,17 +321,20 @@ func (b *Batch) DeleteContent(coll uint32, d *snippet.Document, m *SnippetMeta) 
 	if m.Embedded {
 		b.deleteVector(coll, d, m)
 	}
+	if m.Second.isStored() {
+		b.eraseVector(m.Second.Space, d.Owner, m.Number)
+	}
 }
 
-// DropVector deletes the vector of a snippet and updates m, which the caller writes.
+// DropVector deletes the first vector of a snippet and updates m, which the caller writes.
 func (b *Batch) DropVector(coll uint32, d *snippet.Document, m *SnippetMeta) {
 	b.deleteVector(coll, d, m)
 	m.clearVector()
 }
 
 func (b *Batch) deleteVector(coll uint32, d *snippet.Document, m *SnippetMeta) {
-	b.deleteCounted(cfVectors, appendVectorKey(b.key(), coll, d.Owner, m.Number))
-	b.indexed.setsVector(vectorChange{coll: coll, owner: d.Owner, number: m.Number}, -1)
+	b.eraseVector(m.firstSpace(coll), d.Owner, m.Number)
+	b.indexed.countsEmbedded(coll, d.Owner, -1)
 }
 
 // OwnerDocuments returns the ids of up to limit documents of an owner, sorted, and whether

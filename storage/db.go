@@ -417,6 +417,10 @@ func readSnippet(r reader, coll uint32, d *snippet.Document, index int, withVect
 func readContent(
 	r reader, coll uint32, d *snippet.Document, index int, meta *SnippetMeta, withVector bool,
 ) (*snippet.Snippet, error) {
+	meta, err := readAsServed(r, coll, meta)
+	if err != nil {
+		return nil, err
+	}
 	text, err := r.get(cfText, appendTextKey(r.key(), coll, meta.Number))
 	if err != nil {
 		return nil, err
@@ -425,7 +429,7 @@ func readContent(
 	if err != nil || !withVector || !meta.Embedded {
 		return s, err
 	}
-	vector, err := r.get(cfVectors, appendVectorKey(r.key(), coll, d.Owner, meta.Number))
+	vector, err := r.get(cfVectors, appendVectorKey(r.key(), meta.firstSpace(coll), d.Owner, meta.Number))
 	if err != nil {
 		return nil, err
 	}

@@ -70,7 +70,7 @@ func (v filterView) SnippetNumbers(ctx context.Context, coll uint32, failed *err
 		}
 		prefix := appendCollectionPrefix(nil, coll)
 		for key, row := range v.rows(ctx, cfSnippetMeta, prefix, prefixEnd(prefix), scanPast, failed) {
-			number, _, _, err := vectorOf(row)
+			m, err := vectorsOf(row)
 			if err == nil && len(key) < len(prefix)+12 {
 				err = fmt.Errorf("storage: read a snippet: key %x: %w", key, ErrCorrupt)
 			}
@@ -85,7 +85,7 @@ func (v filterView) SnippetNumbers(ctx context.Context, coll uint32, failed *err
 				ordinal = next
 				numbers = numbers[:0]
 			}
-			numbers = append(numbers, number)
+			numbers = append(numbers, m.Number)
 		}
 		flush()
 	}

@@ -92,7 +92,11 @@ func (s *searchView) prefetchTexts(ctx context.Context, coll uint32, owner snipp
 
 // prefetchVectors reads the vectors of an owner into the row cache.
 func (s *searchView) prefetchVectors(ctx context.Context, coll uint32, owner snippet.Owner) (err error) {
-	r := vectorRange(coll, &owner)
+	space, err := readServingSpace(s, coll)
+	if err != nil {
+		return err
+	}
+	r := vectorRange(space, &owner)
 	for key, row := range s.rows(ctx, cfVectors, r.lo, r.hi, scanPast, &err) {
 		s.v.db.hitRows.Put(cfVectors, key, row, s.Index())
 	}

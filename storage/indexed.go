@@ -12,17 +12,20 @@ type indexed struct {
 	textindex.Changes
 	vectors   []vectorChange
 	documents docindex.Changes
+	// The vector cache needs no more vectors of these spaces. Those of a retired one are still being deleted.
+	retiredSpaces, droppedSpaces []uint32
 }
 
 // indexedLen is the length of each list, for a savepoint.
 type indexedLen struct {
 	colls, added, removed, embedded, retitled, several, dropped, vectors int
 	documents                                                            docindex.Mark
+	retiredSpaces, droppedSpaces                                         int
 }
 
 // vectorChange is a vector that was set, with its offset in the batch, or removed if len is 0.
 type vectorChange struct {
-	coll     uint32
+	space    uint32
 	owner    snippet.Owner
 	number   uint64
 	off, len int
@@ -30,7 +33,8 @@ type vectorChange struct {
 
 func (i *indexed) mark() indexedLen {
 	return indexedLen{len(i.Collections), len(i.Added), len(i.Removed), len(i.Embedded), len(i.Retitled),
-		len(i.SeveralSnippets), len(i.Dropped), len(i.vectors), i.documents.Mark()}
+		len(i.SeveralSnippets), len(i.Dropped), len(i.vectors), i.documents.Mark(), len(i.retiredSpaces),
+		len(i.droppedSpaces)}
 }
 
 func (i *indexed) cut(n indexedLen) {
@@ -43,6 +47,8 @@ func (i *indexed) cut(n indexedLen) {
 	i.Dropped = i.Dropped[:n.dropped]
 	i.vectors = i.vectors[:n.vectors]
 	i.documents.Truncate(n.documents)
+	i.retiredSpaces = i.retiredSpaces[:n.retiredSpaces]
+	i.droppedSpaces = i.droppedSpaces[:n.droppedSpaces]
 }
 
 // reset empties the lists for the next batch. It clears those with strings, which would otherwise stay in memory.
@@ -65,10 +71,7 @@ func (i *indexed) sees(c *snippet.Collection) {
 	}
 }
 
-// setsVector records a vector. embedded is the change of the number of embedded snippets.
-func (i *indexed) setsVector(change vectorChange, embedded int64) {
-	i.vectors = append(i.vectors, change)
-	if embedded != 0 {
-		i.Embedded = append(i.Embedded, textindex.Embedded{Collection: change.coll, Owner: change.owner, By: embedded})
-	}
+// countsEmbedded records a change of the number of an owner's snippets that have a first vector.
+func (i *indexed) countsEmbedded(coll uint32, o snippet.Owner, by int64) {
+	i.Embedded = append(i.Embedded, textindex.Embedded{Collection: coll, Owner: o, By: by})
 }

@@ -59,6 +59,8 @@ const (
 	metaSystem     = 's'
 	metaHash       = 'h' // alone: the state hash; with a collection's id: its sum
 	metaPoints     = 't' // the newest points of the state hash
+	metaServing    = 'v' // the space of a collection's serving vectors, unless that is its id
+	metaSpace      = 'w' // the collection to which a space belongs, unless the space is its id
 
 	idemRow   = 'k'
 	idemQueue = 'q'
@@ -177,8 +179,8 @@ func appendTextKey(dst []byte, coll uint32, number uint64) []byte {
 }
 
 // appendVectorKey appends the key of a snippet's vector. All vectors of an owner are one range.
-func appendVectorKey(dst []byte, coll uint32, o snippet.Owner, number uint64) []byte {
-	return binary.BigEndian.AppendUint64(snippet.AppendOwner(appendCollectionPrefix(dst, coll), o), number)
+func appendVectorKey(dst []byte, space uint32, o snippet.Owner, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(snippet.AppendOwner(appendCollectionPrefix(dst, space), o), number)
 }
 
 func appendIdempotencyKey(dst []byte, hash [32]byte) []byte {
@@ -227,6 +229,7 @@ var keyForms = [familyCount][]string{
 	cfMeta: {
 		"[f]format level", "[p]position", "[n]next collection id", "[k]number of collections", "[c]collection %q",
 		"[s]system %q", "[h]state hash", "[h]collection %i sum", "[t]points of the state hash",
+		"[v]space of collection %i", "[w]collection of space %i",
 	},
 	cfDocs: {"collection %i document %d"},
 	cfListing: {

@@ -115,7 +115,7 @@ func (db *DB) waste() (share float64, err error) {
 	for _, c := range colls {
 		alive[cfDocs] += c.Documents
 		alive[cfText] += c.Snippets
-		alive[cfVectors] += c.Embedded
+		alive[cfVectors] += c.Embedded + c.Next.Embedded + min(c.Retired.Below, c.Snippets)
 	}
 	var waste, total uint64
 	for cf, alive := range alive {

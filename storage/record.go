@@ -95,6 +95,10 @@ func (r *CollectionRecord) set(c *snippet.Collection) {
 	r.Metered = c.Metered
 	r.CreatorType = c.Creator.Type
 	r.CreatorId = c.Creator.ID
+	r.Generation = c.Generation
+	r.Space = c.Space
+	r.Next = nextRecord(c)
+	r.Retired = retiredRecord(c)
 }
 
 func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
@@ -135,6 +139,11 @@ func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
 		FeedSinceCreation: r.FeedSinceCreation,
 		Tombstones:        r.Tombstones,
 		FeedHorizon:       r.FeedHorizon,
+
+		Generation: r.Generation,
+		Space:      r.Space,
+		Next:       r.Next.decode(),
+		Retired:    r.Retired.decode(),
 	}, nil
 }
 
@@ -211,6 +220,10 @@ type SnippetMeta struct {
 	// TextDigest and VectorDigest are digests of the text and the vector. VectorDigest is 0
 	// without a vector.
 	TextDigest, VectorDigest uint64
+	// Space is that of the vector; 0 stands for the collection's id.
+	Space uint32
+	// Second is a further vector while the collection has two generations. The fields above describe the first.
+	Second SecondVector
 }
 
 func (r *SnippetRecord) set(m *SnippetMeta) {
@@ -224,6 +237,8 @@ func (r *SnippetRecord) set(m *SnippetMeta) {
 	r.TextDigest = m.TextDigest
 	r.VectorDigest = m.VectorDigest
 	r.Number = m.Number
+	r.Space = m.Space
+	r.Second = m.Second.record()
 }
 
 func decodeSnippetMeta(b []byte) (*SnippetMeta, error) {
@@ -241,6 +256,8 @@ func decodeSnippetMeta(b []byte) (*SnippetMeta, error) {
 		TextDigest:    r.TextDigest,
 		VectorDigest:  r.VectorDigest,
 		Number:        r.Number,
+		Space:         r.Space,
+		Second:        r.Second.decode(),
 	}
 	if len(r.ContentHash) != len(m.ContentHash) {
 		return nil, fmt.Errorf("storage: decode snippet: hash of %d bytes: %w", len(r.ContentHash), ErrCorrupt)
@@ -280,6 +297,7 @@ func (m *SnippetMeta) clearVector() {
 	m.Composed = false
 	m.Model = ""
 	m.VectorDigest = 0
+	m.Space = 0
 }
 
 // storedText is the row of a text. The document's id leads from the text's number to its
@@ -327,6 +345,7 @@ func joinSnippet(index int, m *SnippetMeta, text, vector []byte, withVector bool
 		Content:     string(content),
 		ContentHash: m.ContentHash,
 		Embedded:    m.Embedded,
+		Waiting:     m.Second.isStored(),
 		ByEmbedder:  m.ByEmbedder,
 		Composed:    m.Composed,
 		Model:       m.Model,

@@ -60,9 +60,14 @@ type CollectionRecord struct {
 	Tombstones        uint64 `protobuf:"varint,56,opt,name=tombstones,proto3" json:"tombstones,omitempty"`
 	FeedHorizon       uint64 `protobuf:"varint,57,opt,name=feed_horizon,json=feedHorizon,proto3" json:"feed_horizon,omitempty"` // the log index of the newest tombstone that was removed
 	// From format level 7 on: it is a collection of points, whose vector has this name.
-	PointVector   *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
-	PointIndexes  string  `protobuf:"bytes,81,opt,name=point_indexes,json=pointIndexes,proto3" json:"point_indexes,omitempty"`  // from format level 8 on: a canonical JSON object, or empty
-	CheckedBelow  uint64  `protobuf:"varint,20,opt,name=checked_below,json=checkedBelow,proto3" json:"checked_below,omitempty"` // from format level 8 on: snippets with lower numbers have no outdated vector
+	PointVector  *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
+	PointIndexes string  `protobuf:"bytes,81,opt,name=point_indexes,json=pointIndexes,proto3" json:"point_indexes,omitempty"`  // from format level 8 on: a canonical JSON object, or empty
+	CheckedBelow uint64  `protobuf:"varint,20,opt,name=checked_below,json=checkedBelow,proto3" json:"checked_below,omitempty"` // from format level 8 on: snippets with lower numbers have no outdated vector
+	// From format level 10 on: the generations of vectors. snippet/generation.go describes the fields.
+	Space         uint32                   `protobuf:"varint,90,opt,name=space,proto3" json:"space,omitempty"`
+	Next          *NextGenerationRecord    `protobuf:"bytes,91,opt,name=next,proto3" json:"next,omitempty"`
+	Retired       *RetiredGenerationRecord `protobuf:"bytes,92,opt,name=retired,proto3" json:"retired,omitempty"`
+	Generation    int64                    `protobuf:"varint,93,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -314,6 +319,242 @@ func (x *CollectionRecord) GetCheckedBelow() uint64 {
 	return 0
 }
 
+func (x *CollectionRecord) GetSpace() uint32 {
+	if x != nil {
+		return x.Space
+	}
+	return 0
+}
+
+func (x *CollectionRecord) GetNext() *NextGenerationRecord {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *CollectionRecord) GetRetired() *RetiredGenerationRecord {
+	if x != nil {
+		return x.Retired
+	}
+	return nil
+}
+
+func (x *CollectionRecord) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+type NextGenerationRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Space         uint32                 `protobuf:"varint,1,opt,name=space,proto3" json:"space,omitempty"`
+	Embedder      string                 `protobuf:"bytes,2,opt,name=embedder,proto3" json:"embedder,omitempty"`
+	Model         string                 `protobuf:"bytes,3,opt,name=model,proto3" json:"model,omitempty"`
+	Dimension     uint32                 `protobuf:"varint,4,opt,name=dimension,proto3" json:"dimension,omitempty"`
+	Generation    int64                  `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
+	Embedded      uint64                 `protobuf:"varint,6,opt,name=embedded,proto3" json:"embedded,omitempty"`
+	Refused       uint64                 `protobuf:"varint,7,opt,name=refused,proto3" json:"refused,omitempty"`
+	Paired        uint64                 `protobuf:"varint,8,opt,name=paired,proto3" json:"paired,omitempty"`
+	Lost          uint64                 `protobuf:"varint,9,opt,name=lost,proto3" json:"lost,omitempty"`
+	Closings      uint64                 `protobuf:"varint,10,opt,name=closings,proto3" json:"closings,omitempty"`
+	LateFrom      uint64                 `protobuf:"varint,11,opt,name=late_from,json=lateFrom,proto3" json:"late_from,omitempty"`
+	Late          uint64                 `protobuf:"varint,12,opt,name=late,proto3" json:"late,omitempty"`
+	Confirmed     bool                   `protobuf:"varint,13,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	OldModelGone  bool                   `protobuf:"varint,14,opt,name=old_model_gone,json=oldModelGone,proto3" json:"old_model_gone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NextGenerationRecord) Reset() {
+	*x = NextGenerationRecord{}
+	mi := &file_storage_record_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NextGenerationRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NextGenerationRecord) ProtoMessage() {}
+
+func (x *NextGenerationRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_record_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NextGenerationRecord.ProtoReflect.Descriptor instead.
+func (*NextGenerationRecord) Descriptor() ([]byte, []int) {
+	return file_storage_record_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NextGenerationRecord) GetSpace() uint32 {
+	if x != nil {
+		return x.Space
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetEmbedder() string {
+	if x != nil {
+		return x.Embedder
+	}
+	return ""
+}
+
+func (x *NextGenerationRecord) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+func (x *NextGenerationRecord) GetDimension() uint32 {
+	if x != nil {
+		return x.Dimension
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetEmbedded() uint64 {
+	if x != nil {
+		return x.Embedded
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetPaired() uint64 {
+	if x != nil {
+		return x.Paired
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetLost() uint64 {
+	if x != nil {
+		return x.Lost
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetClosings() uint64 {
+	if x != nil {
+		return x.Closings
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetLateFrom() uint64 {
+	if x != nil {
+		return x.LateFrom
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetLate() uint64 {
+	if x != nil {
+		return x.Late
+	}
+	return 0
+}
+
+func (x *NextGenerationRecord) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
+}
+
+func (x *NextGenerationRecord) GetOldModelGone() bool {
+	if x != nil {
+		return x.OldModelGone
+	}
+	return false
+}
+
+type RetiredGenerationRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Space         uint32                 `protobuf:"varint,1,opt,name=space,proto3" json:"space,omitempty"`
+	Dimension     uint32                 `protobuf:"varint,2,opt,name=dimension,proto3" json:"dimension,omitempty"`
+	Below         uint64                 `protobuf:"varint,3,opt,name=below,proto3" json:"below,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetiredGenerationRecord) Reset() {
+	*x = RetiredGenerationRecord{}
+	mi := &file_storage_record_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetiredGenerationRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetiredGenerationRecord) ProtoMessage() {}
+
+func (x *RetiredGenerationRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_record_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetiredGenerationRecord.ProtoReflect.Descriptor instead.
+func (*RetiredGenerationRecord) Descriptor() ([]byte, []int) {
+	return file_storage_record_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RetiredGenerationRecord) GetSpace() uint32 {
+	if x != nil {
+		return x.Space
+	}
+	return 0
+}
+
+func (x *RetiredGenerationRecord) GetDimension() uint32 {
+	if x != nil {
+		return x.Dimension
+	}
+	return 0
+}
+
+func (x *RetiredGenerationRecord) GetBelow() uint64 {
+	if x != nil {
+		return x.Below
+	}
+	return 0
+}
+
 // DocumentRecord is the value of a row of docs; the key has the id.
 type DocumentRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -343,7 +584,7 @@ type DocumentRecord struct {
 
 func (x *DocumentRecord) Reset() {
 	*x = DocumentRecord{}
-	mi := &file_storage_record_proto_msgTypes[1]
+	mi := &file_storage_record_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -355,7 +596,7 @@ func (x *DocumentRecord) String() string {
 func (*DocumentRecord) ProtoMessage() {}
 
 func (x *DocumentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_record_proto_msgTypes[1]
+	mi := &file_storage_record_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -368,7 +609,7 @@ func (x *DocumentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentRecord.ProtoReflect.Descriptor instead.
 func (*DocumentRecord) Descriptor() ([]byte, []int) {
-	return file_storage_record_proto_rawDescGZIP(), []int{1}
+	return file_storage_record_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DocumentRecord) GetOwnerType() string {
@@ -509,18 +750,21 @@ type SnippetRecord struct {
 	Revision      uint64                 `protobuf:"varint,5,opt,name=revision,proto3" json:"revision,omitempty"`
 	// XXH64 of the row in snippet_text and of that in embeddings, so that the
 	// state hash covers both without reading them. 0 without a vector.
-	TextDigest    uint64 `protobuf:"fixed64,6,opt,name=text_digest,json=textDigest,proto3" json:"text_digest,omitempty"`
-	VectorDigest  uint64 `protobuf:"fixed64,7,opt,name=vector_digest,json=vectorDigest,proto3" json:"vector_digest,omitempty"`
-	Number        uint64 `protobuf:"varint,8,opt,name=number,proto3" json:"number,omitempty"`
-	ByEmbedder    bool   `protobuf:"varint,9,opt,name=by_embedder,json=byEmbedder,proto3" json:"by_embedder,omitempty"` // the vector is the collection's embedder's, not a client's
-	Composed      bool   `protobuf:"varint,10,opt,name=composed,proto3" json:"composed,omitempty"`                      // from format level 8 on: the embedder had to compose the title or the text (Unicode NFC)
+	TextDigest   uint64 `protobuf:"fixed64,6,opt,name=text_digest,json=textDigest,proto3" json:"text_digest,omitempty"`
+	VectorDigest uint64 `protobuf:"fixed64,7,opt,name=vector_digest,json=vectorDigest,proto3" json:"vector_digest,omitempty"`
+	Number       uint64 `protobuf:"varint,8,opt,name=number,proto3" json:"number,omitempty"`
+	ByEmbedder   bool   `protobuf:"varint,9,opt,name=by_embedder,json=byEmbedder,proto3" json:"by_embedder,omitempty"` // the vector is the collection's embedder's, not a client's
+	Composed     bool   `protobuf:"varint,10,opt,name=composed,proto3" json:"composed,omitempty"`                      // from format level 8 on: the embedder had to compose the title or the text (Unicode NFC)
+	// From format level 10 on.
+	Space         uint32              `protobuf:"varint,11,opt,name=space,proto3" json:"space,omitempty"`  // of the vector; 0: the collection's id
+	Second        *SecondVectorRecord `protobuf:"bytes,12,opt,name=second,proto3" json:"second,omitempty"` // only while the collection has two generations
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnippetRecord) Reset() {
 	*x = SnippetRecord{}
-	mi := &file_storage_record_proto_msgTypes[2]
+	mi := &file_storage_record_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +776,7 @@ func (x *SnippetRecord) String() string {
 func (*SnippetRecord) ProtoMessage() {}
 
 func (x *SnippetRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_record_proto_msgTypes[2]
+	mi := &file_storage_record_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +789,7 @@ func (x *SnippetRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnippetRecord.ProtoReflect.Descriptor instead.
 func (*SnippetRecord) Descriptor() ([]byte, []int) {
-	return file_storage_record_proto_rawDescGZIP(), []int{2}
+	return file_storage_record_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SnippetRecord) GetContentHash() []byte {
@@ -618,11 +862,109 @@ func (x *SnippetRecord) GetComposed() bool {
 	return false
 }
 
+func (x *SnippetRecord) GetSpace() uint32 {
+	if x != nil {
+		return x.Space
+	}
+	return 0
+}
+
+func (x *SnippetRecord) GetSecond() *SecondVectorRecord {
+	if x != nil {
+		return x.Second
+	}
+	return nil
+}
+
+type SecondVectorRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Space         uint32                 `protobuf:"varint,1,opt,name=space,proto3" json:"space,omitempty"`
+	Refused       bool                   `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
+	Model         string                 `protobuf:"bytes,3,opt,name=model,proto3" json:"model,omitempty"`
+	ByEmbedder    bool                   `protobuf:"varint,4,opt,name=by_embedder,json=byEmbedder,proto3" json:"by_embedder,omitempty"`
+	Composed      bool                   `protobuf:"varint,5,opt,name=composed,proto3" json:"composed,omitempty"`
+	Digest        uint64                 `protobuf:"fixed64,6,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SecondVectorRecord) Reset() {
+	*x = SecondVectorRecord{}
+	mi := &file_storage_record_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SecondVectorRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SecondVectorRecord) ProtoMessage() {}
+
+func (x *SecondVectorRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_record_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SecondVectorRecord.ProtoReflect.Descriptor instead.
+func (*SecondVectorRecord) Descriptor() ([]byte, []int) {
+	return file_storage_record_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SecondVectorRecord) GetSpace() uint32 {
+	if x != nil {
+		return x.Space
+	}
+	return 0
+}
+
+func (x *SecondVectorRecord) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+func (x *SecondVectorRecord) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+func (x *SecondVectorRecord) GetByEmbedder() bool {
+	if x != nil {
+		return x.ByEmbedder
+	}
+	return false
+}
+
+func (x *SecondVectorRecord) GetComposed() bool {
+	if x != nil {
+		return x.Composed
+	}
+	return false
+}
+
+func (x *SecondVectorRecord) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
 var File_storage_record_proto protoreflect.FileDescriptor
 
 const file_storage_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xe9\a\n" +
+	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xa2\t\n" +
 	"\x10CollectionRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -662,8 +1004,36 @@ const file_storage_record_proto_rawDesc = "" +
 	"\ffeed_horizon\x189 \x01(\x04R\vfeedHorizon\x12&\n" +
 	"\fpoint_vector\x18P \x01(\tH\x00R\vpointVector\x88\x01\x01\x12#\n" +
 	"\rpoint_indexes\x18Q \x01(\tR\fpointIndexes\x12#\n" +
-	"\rchecked_below\x18\x14 \x01(\x04R\fcheckedBelowB\x0f\n" +
-	"\r_point_vector\"\xc9\x04\n" +
+	"\rchecked_below\x18\x14 \x01(\x04R\fcheckedBelow\x12\x14\n" +
+	"\x05space\x18Z \x01(\rR\x05space\x12;\n" +
+	"\x04next\x18[ \x01(\v2'.snipdb.storage.v1.NextGenerationRecordR\x04next\x12D\n" +
+	"\aretired\x18\\ \x01(\v2*.snipdb.storage.v1.RetiredGenerationRecordR\aretired\x12\x1e\n" +
+	"\n" +
+	"generation\x18] \x01(\x03R\n" +
+	"generationB\x0f\n" +
+	"\r_point_vector\"\x8f\x03\n" +
+	"\x14NextGenerationRecord\x12\x14\n" +
+	"\x05space\x18\x01 \x01(\rR\x05space\x12\x1a\n" +
+	"\bembedder\x18\x02 \x01(\tR\bembedder\x12\x14\n" +
+	"\x05model\x18\x03 \x01(\tR\x05model\x12\x1c\n" +
+	"\tdimension\x18\x04 \x01(\rR\tdimension\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x05 \x01(\x03R\n" +
+	"generation\x12\x1a\n" +
+	"\bembedded\x18\x06 \x01(\x04R\bembedded\x12\x18\n" +
+	"\arefused\x18\a \x01(\x04R\arefused\x12\x16\n" +
+	"\x06paired\x18\b \x01(\x04R\x06paired\x12\x12\n" +
+	"\x04lost\x18\t \x01(\x04R\x04lost\x12\x1a\n" +
+	"\bclosings\x18\n" +
+	" \x01(\x04R\bclosings\x12\x1b\n" +
+	"\tlate_from\x18\v \x01(\x04R\blateFrom\x12\x12\n" +
+	"\x04late\x18\f \x01(\x04R\x04late\x12\x1c\n" +
+	"\tconfirmed\x18\r \x01(\bR\tconfirmed\x12$\n" +
+	"\x0eold_model_gone\x18\x0e \x01(\bR\foldModelGone\"c\n" +
+	"\x17RetiredGenerationRecord\x12\x14\n" +
+	"\x05space\x18\x01 \x01(\rR\x05space\x12\x1c\n" +
+	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x14\n" +
+	"\x05below\x18\x03 \x01(\x04R\x05below\"\xc9\x04\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
 	"owner_type\x18\x01 \x01(\tR\townerType\x12\x19\n" +
@@ -688,7 +1058,7 @@ const file_storage_record_proto_rawDesc = "" +
 	"\fchange_index\x187 \x01(\x04R\vchangeIndex\x12'\n" +
 	"\x0fchange_sequence\x188 \x01(\rR\x0echangeSequence\x12\x1d\n" +
 	"\n" +
-	"renewed_ms\x18\x10 \x01(\x03R\trenewedMs\"\xc2\x02\n" +
+	"renewed_ms\x18\x10 \x01(\x03R\trenewedMs\"\x97\x03\n" +
 	"\rSnippetRecord\x12!\n" +
 	"\fcontent_hash\x18\x01 \x01(\fR\vcontentHash\x12%\n" +
 	"\x0econtent_length\x18\x02 \x01(\rR\rcontentLength\x12\x14\n" +
@@ -702,7 +1072,17 @@ const file_storage_record_proto_rawDesc = "" +
 	"\vby_embedder\x18\t \x01(\bR\n" +
 	"byEmbedder\x12\x1a\n" +
 	"\bcomposed\x18\n" +
-	" \x01(\bR\bcomposedB\"Z github.com/snipdb/snipdb/storageb\x06proto3"
+	" \x01(\bR\bcomposed\x12\x14\n" +
+	"\x05space\x18\v \x01(\rR\x05space\x12=\n" +
+	"\x06second\x18\f \x01(\v2%.snipdb.storage.v1.SecondVectorRecordR\x06second\"\xaf\x01\n" +
+	"\x12SecondVectorRecord\x12\x14\n" +
+	"\x05space\x18\x01 \x01(\rR\x05space\x12\x18\n" +
+	"\arefused\x18\x02 \x01(\bR\arefused\x12\x14\n" +
+	"\x05model\x18\x03 \x01(\tR\x05model\x12\x1f\n" +
+	"\vby_embedder\x18\x04 \x01(\bR\n" +
+	"byEmbedder\x12\x1a\n" +
+	"\bcomposed\x18\x05 \x01(\bR\bcomposed\x12\x16\n" +
+	"\x06digest\x18\x06 \x01(\x06R\x06digestB\"Z github.com/snipdb/snipdb/storageb\x06proto3"
 
 var (
 	file_storage_record_proto_rawDescOnce sync.Once
@@ -716,18 +1096,24 @@ func file_storage_record_proto_rawDescGZIP() []byte {
 	return file_storage_record_proto_rawDescData
 }
 
-var file_storage_record_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_storage_record_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_storage_record_proto_goTypes = []any{
-	(*CollectionRecord)(nil), // 0: snipdb.storage.v1.CollectionRecord
-	(*DocumentRecord)(nil),   // 1: snipdb.storage.v1.DocumentRecord
-	(*SnippetRecord)(nil),    // 2: snipdb.storage.v1.SnippetRecord
+	(*CollectionRecord)(nil),        // 0: snipdb.storage.v1.CollectionRecord
+	(*NextGenerationRecord)(nil),    // 1: snipdb.storage.v1.NextGenerationRecord
+	(*RetiredGenerationRecord)(nil), // 2: snipdb.storage.v1.RetiredGenerationRecord
+	(*DocumentRecord)(nil),          // 3: snipdb.storage.v1.DocumentRecord
+	(*SnippetRecord)(nil),           // 4: snipdb.storage.v1.SnippetRecord
+	(*SecondVectorRecord)(nil),      // 5: snipdb.storage.v1.SecondVectorRecord
 }
 var file_storage_record_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	1, // 0: snipdb.storage.v1.CollectionRecord.next:type_name -> snipdb.storage.v1.NextGenerationRecord
+	2, // 1: snipdb.storage.v1.CollectionRecord.retired:type_name -> snipdb.storage.v1.RetiredGenerationRecord
+	5, // 2: snipdb.storage.v1.SnippetRecord.second:type_name -> snipdb.storage.v1.SecondVectorRecord
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_storage_record_proto_init() }
@@ -742,7 +1128,7 @@ func file_storage_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_storage_record_proto_rawDesc), len(file_storage_record_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -139,14 +139,14 @@ func (s *searchView) SnippetNumbers(
 	return s.appendSnippetNumbers(ctx, nil, coll, d, from, to)
 }
 
-func (s *searchView) Vector(coll uint32, owner snippet.Owner, number uint64) (snippet.Vector, error) {
-	return s.cached(cfVectors, appendVectorKey(s.key(), coll, owner, number))
+func (s *searchView) Vector(space uint32, owner snippet.Owner, number uint64) (snippet.Vector, error) {
+	return s.cached(cfVectors, appendVectorKey(s.key(), space, owner, number))
 }
 
 func (s *searchView) Vectors(
-	ctx context.Context, coll uint32, owner *snippet.Owner, failed *error,
+	ctx context.Context, space uint32, owner *snippet.Owner, failed *error,
 ) iter.Seq2[vectorcache.Key, snippet.Vector] {
-	return s.vectors(ctx, vectorRange(coll, owner), failed)
+	return s.vectors(ctx, vectorRange(space, owner), failed)
 }
 
 func (s *searchView) TextIndexRows() textindex.Reader { return searchWords{wordsReader{s.session}, s} }

@@ -255,11 +255,11 @@ func (s session) ownedTexts(
 func (s session) ownedNumbers(ctx context.Context, coll uint32, o snippet.Owner) (numbers []uint64, err error) {
 	prefix := snippet.AppendOwner(appendCollectionPrefix(nil, coll), o)
 	for _, row := range s.rows(ctx, cfSnippetMeta, prefix, prefixEnd(prefix), scanPast, &err) {
-		number, _, _, err := vectorOf(row)
+		m, err := vectorsOf(row)
 		if err != nil {
 			return nil, err
 		}
-		numbers = append(numbers, number)
+		numbers = append(numbers, m.Number)
 	}
 	slices.Sort(numbers)
 	return numbers, err
@@ -292,8 +292,13 @@ func (v wordsView) HasSeveralSnippets(ctx context.Context, coll uint32) (_ bool,
 func (v wordsView) VectorOwners(ctx context.Context, coll uint32, failed *error) iter.Seq[snippet.Owner] {
 	return func(yield func(snippet.Owner) bool) {
 		lo, hi := appendCollectionPrefix(nil, coll), appendCollectionPrefix(nil, coll+1)
-		for key := range v.rows(ctx, cfVectors, lo, hi, scanPast|scanKeysOnly, failed) {
-			if o, _, _ := snippet.CutOwner(key[4:]); !yield(o) {
+		for key, row := range v.rows(ctx, cfSnippetMeta, lo, hi, scanPast, failed) {
+			m, err := vectorsOf(row)
+			if err != nil {
+				*failed = err
+				return
+			}
+			if o, _, _ := snippet.CutOwner(key[4:]); m.Embedded && !yield(o) {
 				return
 			}
 		}

@@ -12,18 +12,25 @@ import (
 // collections whose clients send the vectors. The collection's counters tell whether there are
 // any. Numbers grow with time, so search the newest first.
 func (v *View) Unembedded(ctx context.Context, coll uint32, from, to uint64) ([]snippet.NumberedText, error) {
-	s, err := v.begin()
-	if err != nil {
-		return nil, err
-	}
-	defer s.end()
-	var list []snippet.NumberedText
+	return read(v, func(s session) ([]snippet.NumberedText, error) {
+		space, err := readServingSpace(s, coll)
+		if err != nil {
+			return nil, err
+		}
+		return s.unembedded(ctx, coll, space, false, from, to)
+	})
+}
+
+// unembedded returns the texts without a vector in a space. Unless countsLag, a document's counts usually tell.
+func (s session) unembedded(
+	ctx context.Context, coll, space uint32, countsLag bool, from, to uint64,
+) (list []snippet.NumberedText, err error) {
 	for d, t := range s.texts(ctx, coll, from, to, 0, &err) {
-		if d.EmbeddedCount == d.SnippetCount {
+		if !countsLag && d.EmbeddedCount == d.SnippetCount {
 			continue
 		}
-		if d.EmbeddedCount > 0 {
-			vector, err := s.get(cfVectors, appendVectorKey(s.key(), coll, d.Owner, t.number))
+		if countsLag || d.EmbeddedCount > 0 {
+			vector, err := s.get(cfVectors, appendVectorKey(s.key(), space, d.Owner, t.number))
 			if err != nil {
 				return nil, err
 			}

@@ -35,7 +35,8 @@ func (r *UsageRow) covers(id string) bool { return r.CountedTo == "" || id <= r.
 // complete reports whether the row exists and covers all documents of its owner.
 func (r *UsageRow) complete() bool { return r != nil && r.CountedTo == "" }
 
-// UsedBytes returns how much a snippet counts in snippet.Usage. dimension is that of its collection.
+// UsedBytes returns how much a snippet counts in snippet.Usage. dimension is that of its collection, which has one
+// generation of vectors.
 func (m *SnippetMeta) UsedBytes(dimension int) int {
 	return m.ContentLength + m.ClientVectorBytes(dimension)
 }
@@ -115,7 +116,7 @@ func (b *Batch) DocumentBytes(c *snippet.Collection, d *snippet.Document) (int, 
 		if m == nil {
 			return 0, missingSnippet(d, i)
 		}
-		bytes += m.UsedBytes(c.Dimension)
+		bytes += m.ContentLength + m.ChargedVectorBytes(c)
 	}
 	return bytes, nil
 }
@@ -257,7 +258,7 @@ func (s session) sumUsage(
 		r.Documents++
 		r.Bytes += uint64(d.HeaderBytes())
 		for _, m := range metas {
-			r.Bytes += uint64(m.UsedBytes(c.Dimension))
+			r.Bytes += uint64(m.ContentLength + m.ChargedVectorBytes(c))
 		}
 		if err := progress(1 + len(metas)); err != nil {
 			return err

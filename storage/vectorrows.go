@@ -15,7 +15,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// What the vector cache gets of the database: the stored vectors, and their digests.
+// What the vector cache gets of the database: the stored vectors, and their digests. The cache knows a collection by
+// the space of its vectors.
 
 // vectorOptions returns the options of the vector cache.
 func (db *DB) vectorOptions() vectorcache.Options {
@@ -31,12 +32,13 @@ func (db *DB) vectorOptions() vectorcache.Options {
 
 // commitVectors passes the vectors of a batch to the cache.
 func (db *DB) commitVectors(b *Batch, at Position) error {
-	if len(b.indexed.vectors) == 0 && len(b.indexed.Dropped) == 0 {
+	if len(b.indexed.vectors) == 0 && len(b.indexed.retiredSpaces) == 0 && len(b.indexed.droppedSpaces) == 0 {
 		return nil
 	}
+	db.vectors.Retire(b.indexed.retiredSpaces)
 	return db.vectors.Commit(at.Index, func(yield func(vectorcache.Change) bool) {
 		for _, c := range b.indexed.vectors {
-			change := vectorcache.Change{Collection: c.coll, Key: vectorcache.Key{Owner: c.owner, Number: c.number}}
+			change := vectorcache.Change{Collection: c.space, Key: vectorcache.Key{Owner: c.owner, Number: c.number}}
 			if c.len > 0 {
 				change.Vector = b.values[c.off : c.off+c.len]
 			}
@@ -44,7 +46,7 @@ func (db *DB) commitVectors(b *Batch, at Position) error {
 				return
 			}
 		}
-	}, b.indexed.Dropped)
+	}, b.indexed.droppedSpaces)
 }
 
 // warm loads the vectors of all collections in the background, and then what the text index keeps in memory.
@@ -59,6 +61,11 @@ func (db *DB) warm() {
 		db.log.Error("can't load the vectors after the start; the first searches will", "component", "storage",
 			"err", err)
 		return
+	}
+	for _, c := range colls { // so that the first searches after a switch needn't wait
+		if c.Changing() {
+			colls = append(colls, *c.Waiting())
+		}
 	}
 	words := db.words // tests replace the field meanwhile
 	db.vectors.Warm(colls, func() {
@@ -167,11 +174,18 @@ func (v vectorView) VectorsFrom(coll uint32, from vectorcache.Key) vectorcache.S
 	return scanOf(v.View, r, session.vectors)
 }
 
-func (v vectorView) Digests(coll uint32) (scans []vectorcache.Scan[uint64], err error) {
+func (v vectorView) Digests(space uint32) (scans []vectorcache.Scan[uint64], err error) {
+	coll, err := read(v.View, func(s session) (uint32, error) { return readCollectionOfSpace(s, space) })
+	if err != nil {
+		return nil, err
+	}
+	digests := func(s session, ctx context.Context, r keyRange, failed *error) iter.Seq2[vectorcache.Key, uint64] {
+		return s.vectorDigests(ctx, coll, space, r, failed)
+	}
 	lo := appendCollectionPrefix(nil, coll)
 	ranges, err := v.split(cfSnippetMeta, keyRange{lo, prefixEnd(lo)}, vectorcache.Splits)
 	for _, r := range ranges {
-		scans = append(scans, scanOf(v.View, r, session.vectorDigests))
+		scans = append(scans, scanOf(v.View, r, digests))
 	}
 	return scans, err
 }
@@ -241,55 +255,66 @@ func (s session) vectors(ctx context.Context, r keyRange, failed *error) iter.Se
 	}
 }
 
-// vectorDigests yields the vector digests in a range of the snippets' meta rows, as rows does.
-func (s session) vectorDigests(ctx context.Context, r keyRange, failed *error) iter.Seq2[vectorcache.Key, uint64] {
+// vectorDigests yields the digests of a space's vectors in a range of the snippets' meta rows, as rows does.
+func (s session) vectorDigests(
+	ctx context.Context, coll, space uint32, r keyRange, failed *error,
+) iter.Seq2[vectorcache.Key, uint64] {
 	return func(yield func(vectorcache.Key, uint64) bool) {
 		var owners ownerDecoder
 		for key, row := range s.rows(ctx, cfSnippetMeta, r.lo, r.hi, scanPast, failed) {
-			number, digest, embedded, err := vectorOf(row)
+			m, err := vectorsOf(row)
 			if err != nil {
 				*failed = err
 				return
 			}
-			if embedded && !yield(vectorcache.Key{Owner: owners.decode(key[4 : len(key)-12]), Number: number}, digest) {
+			digest, ok := m.vectorIn(coll, space)
+			if ok && !yield(vectorcache.Key{Owner: owners.decode(key[4 : len(key)-12]), Number: m.Number}, digest) {
 				return
 			}
 		}
 	}
 }
 
-// vectorOf returns a snippet's number, the digest of its vector, and whether it has one. It picks these fields from the
-// meta row, because decoding all rows in full would take most of a node's startup time.
-func vectorOf(row []byte) (number, sum uint64, embedded bool, err error) {
-	for len(row) > 0 {
-		field, kind, n := protowire.ConsumeTag(row)
+// vectorsOf returns the fields of a meta row that locate its vectors and have their digests. It picks them, because
+// decoding all rows in full would take most of a node's startup time.
+func vectorsOf(row []byte) (m SnippetMeta, err error) {
+	for rest := row; len(rest) > 0; {
+		field, kind, n := protowire.ConsumeTag(rest)
 		if n < 0 {
-			return 0, 0, false, fmt.Errorf("storage: decode snippet: %w: %v", ErrCorrupt, protowire.ParseError(n))
+			return m, fmt.Errorf("storage: decode snippet: %w: %v", ErrCorrupt, protowire.ParseError(n))
 		}
-		row = row[n:]
+		rest = rest[n:]
 		var value uint64
 		switch kind {
 		case protowire.VarintType:
-			value, n = protowire.ConsumeVarint(row)
+			value, n = protowire.ConsumeVarint(rest)
 		case protowire.Fixed64Type:
-			value, n = protowire.ConsumeFixed64(row)
+			value, n = protowire.ConsumeFixed64(rest)
 		default:
-			n = protowire.ConsumeFieldValue(field, kind, row)
+			n = protowire.ConsumeFieldValue(field, kind, rest)
 		}
 		if n < 0 {
-			return 0, 0, false, fmt.Errorf("storage: decode snippet: %w: %v", ErrCorrupt, protowire.ParseError(n))
+			return m, fmt.Errorf("storage: decode snippet: %w: %v", ErrCorrupt, protowire.ParseError(n))
 		}
-		row = row[n:]
+		rest = rest[n:]
 		switch field { // as in record.proto
 		case 4:
-			embedded = value != 0
+			m.Embedded = value != 0
 		case 7:
-			sum = value
+			m.VectorDigest = value
 		case 8:
-			number = value
+			m.Number = value
+		case 11:
+			m.Space = uint32(value)
+		case 12: // a second vector is rare
+			whole, err := decodeSnippetMeta(row)
+			if err != nil {
+				return m, err
+			}
+			return *whole, nil
 		}
 	}
-	return number, sum, embedded, nil
+	return m, nil
 }
 
 // keyRange is the keys from lo to hi, without hi.

@@ -3,6 +3,7 @@ package storage
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -15,8 +16,8 @@ type contentFamily struct {
 	noun string
 	// strays describes the rows that no snippet refers to.
 	strays string
-	// locate appends the key of a snippet's row to buf. The key is nil if the snippet has no such row.
-	locate func(buf []byte, s *verifiedSnippet) (key []byte, digest uint64)
+	// rows yields the key and the digest of each row of a snippet. A key is built in buf, and valid until the next one.
+	rows func(buf []byte, s *verifiedSnippet) iter.Seq2[[]byte, uint64]
 	// content returns the part of a row that the digest covers, or nil if the row is missing or malformed.
 	content func(row []byte) []byte
 }
@@ -26,8 +27,10 @@ var contentFamilies = [...]contentFamily{
 		cf:     cfText,
 		noun:   "text",
 		strays: "texts belong to no snippet",
-		locate: func(buf []byte, s *verifiedSnippet) ([]byte, uint64) {
-			return appendTextKey(buf, s.coll, s.meta.Number), s.meta.TextDigest
+		rows: func(buf []byte, s *verifiedSnippet) iter.Seq2[[]byte, uint64] {
+			return func(yield func([]byte, uint64) bool) {
+				yield(appendTextKey(buf, s.coll, s.meta.Number), s.meta.TextDigest)
+			}
 		},
 		content: func(row []byte) []byte { return cutText(row).content },
 	},
@@ -35,11 +38,16 @@ var contentFamilies = [...]contentFamily{
 		cf:     cfVectors,
 		noun:   "vector",
 		strays: "vectors belong to no snippet that has one",
-		locate: func(buf []byte, s *verifiedSnippet) ([]byte, uint64) {
-			if !s.meta.Embedded {
-				return nil, 0
+		rows: func(buf []byte, s *verifiedSnippet) iter.Seq2[[]byte, uint64] {
+			return func(yield func([]byte, uint64) bool) {
+				m := s.meta
+				if m.Embedded && !yield(appendVectorKey(buf, m.firstSpace(s.coll), s.owner, m.Number), m.VectorDigest) {
+					return
+				}
+				if m.Second.isStored() {
+					yield(appendVectorKey(buf, m.Second.Space, s.owner, m.Number), m.Second.Digest)
+				}
 			}
-			return appendVectorKey(buf, s.coll, s.owner, s.meta.Number), s.meta.VectorDigest
 		},
 		content: func(row []byte) []byte { return row },
 	},
@@ -79,7 +87,7 @@ func (r *verifier) snippets() error {
 		c := r.collection(s.coll)
 		c.metas = c.metas.Add(sum)
 		for i, f := range contentFamilies {
-			if key, digest := f.locate(r.key(), s); key != nil {
+			for key, digest := range f.rows(r.key(), s) {
 				expected[i] = expected[i].Add(r.digestSum(f.cf, key, digest))
 			}
 		}
@@ -128,23 +136,24 @@ func (r *verifier) nameDamage(f contentFamily, rows int64) error {
 		if s == nil { // the first scan has reported it
 			return nil
 		}
-		key, digest := f.locate(r.key(), s)
-		if key == nil {
-			return nil
+		for key, digest := range f.rows(r.key(), s) {
+			row, err := r.past(f.cf, key)
+			if err != nil {
+				return err
+			}
+			if content := f.content(row); content == nil || xxhash.Sum64(content) != digest {
+				where, _ := DescribeKey(familyName(cfSnippetMeta), metaKey)
+				r.problem("%s: the %s (%d bytes, there %v) is not the one that was written",
+					where, f.noun, len(content), row != nil)
+			}
+			if row != nil {
+				rows--
+			}
+			if err := r.row(len(row)); err != nil {
+				return err
+			}
 		}
-		row, err := r.past(f.cf, key)
-		if err != nil {
-			return err
-		}
-		if content := f.content(row); content == nil || xxhash.Sum64(content) != digest {
-			where, _ := DescribeKey(familyName(cfSnippetMeta), metaKey)
-			r.problem("%s: the %s (%d bytes, there %v) is not the one that was written",
-				where, f.noun, len(content), row != nil)
-		}
-		if row != nil {
-			rows--
-		}
-		return r.row(len(row))
+		return nil
 	})
 	if err == nil && rows > 0 {
 		r.problem("%d %s", rows, f.strays)

@@ -385,7 +385,8 @@ func (s session) contents(
 	ctx context.Context, coll uint32, d *snippet.Document,
 	list []snippet.Snippet, from int, metas []*SnippetMeta, withVectors bool,
 ) ([]snippet.Snippet, error) {
-	if len(metas) <= fewSnippets {
+	space, oneGeneration := sharedSpace(coll, metas)
+	if len(metas) <= fewSnippets || !oneGeneration {
 		for i, m := range metas {
 			sn, err := readContent(s, coll, d, from+i, m, withVectors)
 			if err != nil {
@@ -400,8 +401,8 @@ func (s session) contents(
 	defer texts.close()
 	var vectors *scan
 	if withVectors && d.EmbeddedCount > 0 {
-		vectors = s.scan(cfVectors, appendVectorKey(nil, coll, d.Owner, first),
-			appendVectorKey(nil, coll, d.Owner, end), 0)
+		vectors = s.scan(cfVectors, appendVectorKey(nil, space, d.Owner, first),
+			appendVectorKey(nil, space, d.Owner, end), 0)
 		defer vectors.close()
 	}
 	for i, m := range metas {
@@ -416,7 +417,7 @@ func (s session) contents(
 		}
 		var vector []byte
 		if vectors != nil && m.Embedded {
-			if vector, ok = vectors.at(appendVectorKey(s.key(), coll, d.Owner, m.Number)); !ok && vectors.err != nil {
+			if vector, ok = vectors.at(appendVectorKey(s.key(), space, d.Owner, m.Number)); !ok && vectors.err != nil {
 				return nil, scanError(cfVectors, vectors)
 			}
 		}

@@ -126,7 +126,7 @@ func (t *term) embed(b *batch) []*command.NumberedVector {
 	}
 	t.met.text(b.name, "embedded", len(vectors))
 	t.met.text(b.name, "cut", wasCut)
-	t.note(b.coll.ID, func(p *progress) { p.Cut += uint64(wasCut) })
+	t.note(b.coll.VectorSpace(), func(p *progress) { p.Cut += uint64(wasCut) })
 	return vectors
 }
 
@@ -134,7 +134,9 @@ func (t *term) embed(b *batch) []*command.NumberedVector {
 func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
 	c := b.coll
 	model := t.storedName(b.model)
-	set := &command.SetVectors{CollectionId: c.ID, Model: model, Metric: string(c.Metric), Vectors: vectors}
+	set := &command.SetVectors{
+		CollectionId: c.ID, Space: c.Space, Model: model, Metric: string(c.Metric), Vectors: vectors,
+	}
 	r, err := t.propose(&command.Mutation{Collection: c.Name, Op: &command.Mutation_SetVectors{SetVectors: set}})
 	switch {
 	case err != nil:
@@ -157,7 +159,7 @@ func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
 	}
 	stored := r.GetUpdated()
 	t.met.text(b.name, "stored", int(stored))
-	t.note(c.ID, func(p *progress) {
+	t.note(c.VectorSpace(), func(p *progress) {
 		p.Stored += uint64(stored)
 		p.rate.add(float64(stored))
 	})

@@ -69,8 +69,8 @@ func (t *term) scanOutdated(ctx context.Context, state State, all []snippet.Coll
 	left := uint64(maxOutdatedScan)
 	for i := range all {
 		c := &all[i]
-		cur := t.cursors[c.ID]
-		if cur == nil || cur.dropping {
+		cur := t.cursors[c.VectorSpace()]
+		if cur == nil || cur.dropping || cur.waiting {
 			continue
 		}
 		if c.Embedded == 0 {
@@ -116,7 +116,7 @@ func (t *term) recordChecked(cur *scanCursor, c *snippet.Collection) {
 		return
 	}
 	cur.recorded = below
-	set := &command.SetVectors{CollectionId: c.ID, CheckedBelow: below}
+	set := &command.SetVectors{CollectionId: c.ID, Space: c.Space, CheckedBelow: below}
 	mutation := &command.Mutation{Collection: c.Name, Op: &command.Mutation_SetVectors{SetVectors: set}}
 	t.batches.Go(func() {
 		_, _ = t.propose(mutation) // fails only when the term has ended

@@ -50,7 +50,7 @@ type Embedders struct {
 	calls sync.WaitGroup
 
 	mu sync.Mutex
-	// progress maps a collection's id to what was done in the current term as leader.
+	// progress maps the space of a collection's vectors to what was done in the current term as leader.
 	progress map[uint32]*progress
 }
 
@@ -111,6 +111,10 @@ func (e *Embedders) Serves(c *snippet.Collection) bool {
 // Query embeds the text of a search with the collection's embedder, within two
 // seconds. Its errors are meant to be shown to clients, and may wrap contract.ErrOtherModel.
 func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error) {
+	if c.Changing() && !e.Serves(c) {
+		return nil, fmt.Errorf("%w, which are being replaced by those of the embedder %q",
+			contract.ErrOtherModel, c.Next.Embedder)
+	}
 	if e.models[c.Embedder] == nil {
 		return nil, e.unknown(c.Embedder)
 	}
@@ -190,6 +194,12 @@ func (m *model) fits(c *snippet.Collection) error {
 // matches returns an error if the collection has vectors that can't be compared with the model's. That happens when the
 // configuration gives an embedder another model.
 func (m *model) matches(c *snippet.Collection) error {
+	switch {
+	case c.IsWaiting() && c.Embedded == 0:
+		return nil // the first vector decides
+	case c.Next.OldModelGone && !c.IsWaiting():
+		return errors.New("its model now makes other vectors than the stored ones, which are being replaced")
+	}
 	if c.Dimension != 0 && c.Dimension != m.Dimensions {
 		return fmt.Errorf("its vectors have %d dimensions, and those of the collection have %d", m.Dimensions, c.Dimension)
 	}

@@ -112,7 +112,7 @@ func (e *Embedders) forNewCollections(name string) *model {
 // such embedder. It asks other shards only if the model has former settings and this shard has recorded none.
 func (e *Embedders) forCollection(ctx context.Context, c *snippet.Collection) (*model, error) {
 	m := e.forNewCollections(c.Embedder)
-	if m == nil || m.former == nil {
+	if m == nil || m.former == nil || c.IsWaiting() {
 		return m, nil
 	}
 	// The recorded model counts even if this shard has no vectors: they may have moved to a shard that has no record.

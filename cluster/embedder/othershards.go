@@ -36,8 +36,8 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 	cluster, ok := t.node.(Cluster)
 	// If this shard has vectors and their model's name, matches has compared the model with that, which is enough.
 	hasOwnRecord := c.Embedded > 0 && c.Model != ""
-	others.wanted = ok && err == nil && !hasOwnRecord
-	t.progress[c.ID].refusal = err
+	others.wanted = ok && err == nil && !hasOwnRecord && !cur.waiting // switchOf compares the waiting generations
+	t.progress[c.VectorSpace()].refusal = err
 	if !others.wanted {
 		return err == nil
 	}
@@ -53,7 +53,7 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 			}
 		})
 	}
-	t.progress[c.ID].refusal = others.err
+	t.progress[c.VectorSpace()].refusal = others.err
 	return fit
 }
 

@@ -16,11 +16,16 @@ type progress struct {
 	rate rate
 	// refusal is why the last poll didn't embed the collection's texts, or nil.
 	refusal error
+	// switchError is why the last attempt to advance a change of the model has failed, or nil.
+	switchError error
 }
 
 // Progress returns what was done for a collection since this node became leader.
-// Other nodes only know how many snippets have no vector.
+// Other nodes only know how many snippets have no vector. During a change of the model, it is about the new one.
 func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
+	if c.Changing() {
+		c = c.Waiting()
+	}
 	maxTokens, _ := e.TokenLimit(c.Embedder)
 	out := wire.Embedding{Pending: c.Unembedded(), MaxTokens: maxTokens}
 	if !e.node.Leader().Self {
@@ -28,9 +33,12 @@ func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
 	}
 	var refusal error
 	e.mu.Lock()
-	if p := e.progress[c.ID]; p != nil {
+	if p := e.progress[c.VectorSpace()]; p != nil {
 		out, refusal = p.Embedding, p.refusal
 		out.Pending, out.MaxTokens = c.Unembedded(), maxTokens
+		if p.switchError != nil {
+			out.Error = "the switch to the new model waits: " + p.switchError.Error()
+		}
 		out.PerSecond = math.Round(p.rate.perSecond()*10) / 10
 	}
 	e.mu.Unlock()
@@ -49,11 +57,11 @@ func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
 	return &out
 }
 
-// note updates a collection's progress.
-func (e *Embedders) note(id uint32, change func(p *progress)) {
+// note updates the progress of a generation of vectors.
+func (e *Embedders) note(space uint32, change func(p *progress)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if p := e.progress[id]; p != nil {
+	if p := e.progress[space]; p != nil {
 		change(p)
 	}
 }

@@ -25,6 +25,14 @@ func (e *Embedders) CheckWorks(ctx context.Context, name string) (transient bool
 	return ok && (failure.unavailable || failure.limited || failure.slow || failure == errRequestDeadline), err
 }
 
+// ModelOf returns the name with which an embedder's vectors are stored, or "" if there is no such embedder.
+func (e *Embedders) ModelOf(name string) string {
+	if m := e.forNewCollections(name); m != nil {
+		return e.storedName(m)
+	}
+	return ""
+}
+
 // awaitVector calls a model until it makes a vector. It returns false if the term ends first, or the cursor's
 // collection is deleted. Meanwhile, Progress has the model's error.
 func (t *term) awaitVector(m *model, cur *scanCursor) bool {
@@ -51,7 +59,11 @@ func (t *term) drop(m *model, c *snippet.Collection, cur *scanCursor) {
 	if c.Embedded > 0 && !t.awaitVector(m, cur) {
 		return
 	}
-	some := &command.DropVectors{CollectionId: c.ID, Dimension: uint32(m.Dimensions)}
+	t.dropAll(c, &command.DropVectors{CollectionId: c.ID, Dimension: uint32(m.Dimensions)})
+}
+
+// dropAll repeats a command until no vectors are left for it.
+func (t *term) dropAll(c *snippet.Collection, some *command.DropVectors) {
 	mutation := &command.Mutation{Collection: c.Name, Op: &command.Mutation_DropVectors{DropVectors: some}}
 	for {
 		r, err := t.propose(mutation)

@@ -157,12 +157,15 @@ func (t *term) giveUp(b *batch, err error) {
 	document := b.texts[0].Document
 	var first bool
 	t.met.text(b.name, "refused", 1)
-	t.note(b.coll.ID, func(p *progress) {
+	t.note(b.coll.VectorSpace(), func(p *progress) {
 		first = p.Error == ""
 		p.Refused++
 		p.Error = fmt.Sprintf("the embedder %q can't embed a snippet of document %s: %v",
 			b.name, snippet.QuoteDocument(document), err)
 	})
+	if b.coll.IsWaiting() {
+		t.recordRefused(b.coll, numbersOf(b.texts))
+	}
 	if first {
 		outcome := "gets no vector, because the model fails for its text"
 		if b.group.cursor.replaces {

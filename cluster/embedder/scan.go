@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -35,8 +36,13 @@ type scanCursor struct {
 	lastPoll uint64 // the last poll that saw the collection
 	// dropping means that old vectors are being removed. The scan begins after that.
 	dropping bool
-	// deleted means that the collection is gone.
+	// deleted means that the collection, or this generation of its vectors, is gone.
 	deleted bool
+	// waiting means that the cursor is for a generation that doesn't serve yet.
+	waiting bool
+	// closings is the last NextGeneration.Closings that was seen, and pausedUntil the end of the pause that it causes.
+	closings    uint64
+	pausedUntil time.Time
 
 	others otherShards
 
@@ -56,12 +62,33 @@ func (cur *scanCursor) read(ctx context.Context, state State, s span) ([]snippet
 	if cur.replaces {
 		return readOutdated(ctx, state, cur.coll.ID, s)
 	}
+	if state, ok := state.(generationsState); ok {
+		return state.WithoutVector(ctx, cur.coll, s.from, s.to)
+	}
 	return state.Unembedded(ctx, cur.coll.ID, s.from, s.to)
+}
+
+// generationsState is implemented by a State that may have two generations of vectors, such as *storage.View.
+type generationsState interface {
+	WithoutVector(ctx context.Context, c *snippet.Collection, from, to uint64) ([]snippet.NumberedText, error)
+}
+
+// forget makes the backlog drop the cursor's texts.
+func (cur *scanCursor) forget() {
+	cur.deleted = true
+	cur.coll = nil
+	if cur.outdated != nil {
+		cur.outdated.forget()
+	}
 }
 
 func newScanCursor(c *snippet.Collection) *scanCursor {
 	start := c.NextSnippet - min(recent, c.NextSnippet)
+	if c.IsWaiting() {
+		start = c.NextSnippet // nobody waits for these texts, and new ones must not queue behind them
+	}
 	return &scanCursor{
+		waiting: c.IsWaiting(), closings: c.Next.Closings,
 		next: start, old: start, first: c.NextSnippet, unfound: c.Unembedded(),
 		embedder: c.Embedder, dropping: c.StaleBelow > 0,
 		checked: c.CheckedBelow, recorded: c.CheckedBelow,
@@ -116,12 +143,20 @@ func (t *term) find(ctx context.Context, state State, cur *scanCursor, s span) (
 			cur.unfound--
 		}
 	}
+	var blank []uint64
 	texts := slices.DeleteFunc(found, func(text snippet.NumberedText) bool {
-		return strings.TrimSpace(text.Content) == "" // servers reject empty texts
+		isBlank := strings.TrimSpace(text.Content) == "" // servers reject empty texts
+		if isBlank {
+			blank = append(blank, text.Number)
+		}
+		return isBlank
 	})
-	if blank := len(found) - len(texts); blank > 0 {
-		t.met.text(cur.embedder, "refused", blank)
-		t.note(cur.coll.ID, func(p *progress) { p.Refused += uint64(blank) })
+	if c := cur.coll; len(blank) > 0 {
+		t.met.text(cur.embedder, "refused", len(blank))
+		t.note(c.VectorSpace(), func(p *progress) { p.Refused += uint64(len(blank)) })
+		if cur.waiting {
+			t.batches.Go(func() { t.recordRefused(c, blank) })
+		}
 	}
 	return texts, err
 }

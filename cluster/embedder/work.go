@@ -34,10 +34,13 @@ const (
 // them. So a leader takes over without knowing what its predecessor did.
 type term struct {
 	*Embedders
-	ctx     context.Context // ends with the term
-	end     context.CancelCauseFunc
-	began   time.Time
+	ctx   context.Context // ends with the term
+	end   context.CancelCauseFunc
+	began time.Time
+	// cursors, chosen and Embedders.progress are by the space of a generation of vectors.
 	cursors map[uint32]*scanCursor
+	// tasks has the means to end each goroutine of superviseChanges.
+	tasks map[generationTask]context.CancelFunc
 	// backlogs are by the name of the embedder.
 	backlogs map[string]*backlog
 	// chosen says for each collection with work to do whether it gets its embedder's present or former settings. It has
@@ -60,6 +63,7 @@ type term struct {
 func newTerm(e *Embedders) *term {
 	t := &term{
 		Embedders: e, cursors: map[uint32]*scanCursor{}, backlogs: map[string]*backlog{},
+		tasks:    map[generationTask]context.CancelFunc{},
 		finished: make(chan struct{}, 1),
 		began:    time.Now(),
 	}
@@ -187,6 +191,8 @@ func (t *term) poll(applied uint64) (more bool) {
 		return false
 	}
 	t.seen, t.wake, t.collections = applied, time.Time{}, len(all)
+	t.superviseChanges(all)
+	all = withWaiting(all)
 	t.chooseSettings(ctx, all)
 	cursors := t.withWork(all)
 	if t.ctx.Err() != nil {
@@ -268,12 +274,12 @@ func (t *term) chooseSettings(ctx context.Context, all []snippet.Collection) {
 		}
 		levelMayRise := !t.recordsSettings() && time.Since(t.began) < levelGrace
 		if levelMayRise && c.Embedded == 0 {
-			t.chosen[c.ID] = nil
+			t.chosen[c.VectorSpace()] = nil
 			t.wake = t.began.Add(levelGrace)
 			continue
 		}
 		var err error
-		t.chosen[c.ID], err = t.forCollection(ctx, c)
+		t.chosen[c.VectorSpace()], err = t.forCollection(ctx, c)
 		if err != nil {
 			t.wake = time.Now().Add(otherShardsTimeout)
 		}
@@ -282,7 +288,7 @@ func (t *term) chooseSettings(ctx context.Context, all []snippet.Collection) {
 
 // mayHaveWork reports whether texts of a collection lack a vector, or some were found with an outdated one.
 func (t *term) mayHaveWork(c *snippet.Collection) bool {
-	cur := t.cursors[c.ID]
+	cur := t.cursors[c.VectorSpace()]
 	return c.Snippets != c.Embedded || c.StaleBelow > 0 || cur != nil && cur.outdated != nil
 }
 
@@ -299,9 +305,13 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 	t.polls++
 	for i := range all {
 		c := &all[i]
-		cur := t.cursors[c.ID]
+		cur := t.cursors[c.VectorSpace()]
+		if cur != nil && cur.waiting != c.IsWaiting() { // it has switched, so the texts that were refused count again
+			cur.forget()
+			cur = nil
+		}
 		stale := c.StaleBelow > 0
-		chosen, hasChoice := t.chosen[c.ID]
+		chosen, hasChoice := t.chosen[c.VectorSpace()]
 		if cur != nil && (cur.embedder != c.Embedder || stale && !cur.dropping ||
 			chosen != nil && cur.model != nil && chosen != cur.model) {
 			t.end(errSettings) // the batches in flight would store vectors of the old model
@@ -331,20 +341,20 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 		}
 		if cur == nil || cur.dropping && !stale {
 			cur = newScanCursor(c)
-			t.cursors[c.ID] = cur
-			t.progress[c.ID] = &progress{}
+			t.cursors[c.VectorSpace()] = cur
+			t.progress[c.VectorSpace()] = &progress{}
 			if stale {
 				t.batches.Go(func() { t.drop(m, c, cur) })
 			}
 		}
 		cur.lastPoll, cur.coll, cur.model = t.polls, nil, cmp.Or(chosen, cur.model)
-		if stale {
+		if stale || t.pausesServing(cur, c) {
 			continue
 		}
 		if c.Snippets == c.Embedded {
 			cur.next, cur.old = c.NextSnippet, 0
 			cur.coll = c // so that the batcher reads, and thereby drops, its stale numbers in the backlog
-			cur.others.wanted, t.progress[c.ID].refusal = false, nil
+			cur.others.wanted, t.progress[c.VectorSpace()].refusal = false, nil
 		} else if t.mayEmbed(m, c, cur) {
 			cur.coll = c
 			list = append(list, cur)
@@ -352,12 +362,8 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 	}
 	maps.DeleteFunc(t.cursors, func(id uint32, cur *scanCursor) bool {
 		if cur.lastPoll != t.polls {
-			cur.deleted, cur.coll = true, nil
+			cur.forget()
 			delete(t.progress, id)
-			if cur.outdated != nil {
-				cur.outdated.deleted = true
-				cur.outdated.coll = nil
-			}
 		}
 		return cur.deleted
 	})

@@ -390,7 +390,7 @@ func settingsOf(c *snippet.Collection) *command.PutCollection {
 	put := &command.PutCollection{
 		Metric: (*string)(&c.Metric), Analyzer: (*string)(&c.Analyzer), Embedder: &c.Embedder,
 		Approximate: &c.Approximate, CreatedMs: c.CreatedMs, PointVector: c.PointVector(),
-		PointIndexes: c.PointIndexes,
+		PointIndexes: c.PointIndexes, ModelChange: command.CopyOfChange(c),
 	}
 	// Settings that are unset are left out, because a shard below their format level would refuse the fields.
 	if c.Alpha != 0 || c.Rerank {

@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -61,20 +62,69 @@ func (cr *clusterReader) inOtherShards(ctx context.Context, collection string) i
 	}
 }
 
-// replacedModel stands for the model of vectors that are about to be dropped, whose name the state no longer has. It is
+// CollectionInShards returns a collection as each shard has it, beginning with the default shard. It is empty if that
+// one doesn't have it.
+func (s *Shards) CollectionInShards(ctx context.Context, name string) (all []*snippet.Collection, err error) {
+	names := []string{Default}
+	if s.catalog.several() {
+		names = liveShards(s.catalog.current())
+	}
+	v, err := s.reads.openView(ctx, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	for _, shard := range names {
+		var c *snippet.Collection
+		switch sharded, ok := v.(*view); {
+		case !ok:
+			c, err = v.Collection(name)
+		case shard == s.o.Name:
+			c, err = sharded.View.Collection(name)
+		default:
+			c, err = sharded.remote(shard).collection(ctx, name)
+		}
+		if err != nil || c == nil && shard == Default {
+			return nil, err
+		}
+		if c != nil { // a joining shard may not have it yet
+			all = append(all, c)
+		}
+	}
+	return all, nil
+}
+
+// replacedModel stands for the model of vectors that are about to be dropped, and that no embedder has any more. It is
 // sent as a name, so that a coordinator of an older release takes it for another model, and warns.
 const replacedModel = "a model that is being replaced"
 
-// recordedModel returns the model that has made a collection's vectors in one shard; "" if there are none.
-func recordedModel(v View, collection string) (string, error) {
+// recordedModel returns the model that has made a collection's vectors in one shard, and their generation. Both are
+// zero if there are none.
+func recordedModel(v View, collection string) (model string, generation *int64, err error) {
 	c, err := v.Collection(collection)
 	if err != nil || c == nil || c.Embedded == 0 {
-		return "", err
+		return "", nil, err
 	}
-	if c.StaleBelow > 0 {
-		return replacedModel, nil
+	if c.StaleBelow > 0 || c.Next.OldModelGone {
+		return replacedModel, &c.Generation, nil
 	}
-	return c.Model, nil
+	return c.Model, &c.Generation, nil
+}
+
+// checkGenerations returns a wrapped contract.ErrOtherModel if some shards were pinned before a switch of the model, and
+// some after it. Only reads with the consistency local, which form no consistent cut, can meet that.
+func checkGenerations(searches []*shardSearch) error {
+	var first *shardSearch
+	for _, search := range searches {
+		if search.generation == nil {
+			continue
+		}
+		first = cmp.Or(first, search)
+		if *search.generation != *first.generation {
+			return fmt.Errorf("%w in shard %s than in shard %s", contract.ErrOtherModel, search.shard, first.shard)
+		}
+	}
+	return nil
 }
 
 // checkModels returns a wrapped contract.ErrOtherModel if the embedder has made the vector of a query, and another
@@ -83,9 +133,11 @@ func recordedModel(v View, collection string) (string, error) {
 func (cr *clusterReader) checkModels(
 	ctx context.Context, collection string, q *snippet.Search, searches []*shardSearch,
 ) error {
-	embedded := len(q.Vector) > 0 && q.VectorByEmbedder
-	if !embedded || cr.o.CheckModel == nil {
+	if len(q.Vector) == 0 {
 		return nil
+	}
+	if err := checkGenerations(searches); err != nil || !q.VectorByEmbedder || cr.o.CheckModel == nil {
+		return err
 	}
 	fits := map[string]bool{"": true} // the models that need no further check; "" is a shard without a recorded model
 	for _, search := range searches {

@@ -319,6 +319,7 @@ func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []str
 		all.Snippets += part.Snippets
 		all.Embedded += part.Embedded
 		all.Expiring += part.Expiring
+		all.Next.Add(part.Next)
 		if part.Embedded > 0 { // no shard's old vectors may count as done
 			all.StaleBelow = max(all.StaleBelow, part.StaleBelow)
 		}

@@ -154,6 +154,8 @@ type shardSearch struct {
 	position *readPosition
 	// model has made the vectors of that state; empty if it is unknown.
 	model string
+	// generation is that of the vectors; nil if there are none, or if the shard doesn't tell.
+	generation *int64
 
 	// own is the open search if the shard is this node's.
 	own LocalSearch
@@ -184,6 +186,7 @@ func (ss *shardSearch) run(ctx context.Context, request *searchrpc.Request) (res
 	}
 	ss.position = new(readPositionFromRPC(response.Position))
 	ss.model = response.Position.Model
+	ss.generation = response.Position.Generation
 	ss.reads.client.observeIndex(ss.shard, ss.position.Index)
 	return response, nil
 }

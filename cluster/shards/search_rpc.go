@@ -26,7 +26,8 @@ func runStep(
 	response = &searchrpc.Response{}
 	if request.Query != nil { // the first step also tells the coordinator which state it has pinned
 		response.Position = readPositionOf(search.View(), request.Query.Collection).toRPC()
-		response.Position.Model, err = recordedModel(search.View(), request.Query.Collection)
+		position := response.Position
+		position.Model, position.Generation, err = recordedModel(search.View(), request.Query.Collection)
 		if err != nil {
 			return nil, err
 		}

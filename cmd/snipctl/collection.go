@@ -125,6 +125,9 @@ func collectionFields(c *wire.Collection) *table {
 	if now := c.Embedding; now != nil {
 		t.add("embedder", c.Embedder)
 		t.add("pending", now.Pending)
+		if now.Change != nil {
+			t.add("change", describeChange(now.Change, c.Snippets))
+		}
 		if now.PerSecond > 0 {
 			t.add("vectors/s", dec(now.PerSecond))
 		}
@@ -209,47 +212,6 @@ func (a *app) waitIndexed(ctx context.Context, cl *client.Client, collection str
 		}
 	}
 	return nil
-}
-
-func (a *app) collectionReembed() *cobra.Command {
-	var (
-		embedder string
-		watch    bool
-	)
-	cmd := &cobra.Command{
-		Use:   "reembed " + argCollection,
-		Short: "Replace all vectors of a collection, after a change of model",
-		Long: `Removes all vectors of a collection and lets its embedder make new ones, of any dimension.
-The vectors stay until the embedder has made one. If it fails, the command shows its error.
-Reads and writes go on. Until a snippet has its new vector, searches find it by its words only.
-
-  snipctl collection reembed notes --embedder new --watch`,
-	}
-	cmd.Flags().StringVar(&embedder, "embedder", "", "switch to this embedder of the nodes' configuration")
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show the progress every second until all snippets have a vector")
-	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
-		var in wire.ReembedInput
-		if embedder != "" {
-			in.Embedder = &embedder
-		}
-		c, _, err := cl.Reembed(ctx, args[0], in)
-		if err != nil {
-			return err
-		}
-		if watch {
-			ctx, stop := context.WithCancel(ctx)
-			defer stop()
-			return a.watch(ctx, func() error {
-				c, err := a.showCollection(ctx, cl, args[0])
-				if err == nil && (c.Embedding == nil || c.Embedding.Pending <= c.Embedding.Refused) {
-					stop()
-				}
-				return err
-			})
-		}
-		return a.print(c, collectionFields(c))
-	})
-	return cmd
 }
 
 func (a *app) collectionGet() *cobra.Command {

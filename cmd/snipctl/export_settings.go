@@ -44,7 +44,7 @@ func settingsFlags(c *wire.Collection) (flags string) {
 	for _, one := range []struct{ name, value, usual string }{
 		{"analyzer", c.Analyzer, string(snippet.AnalyzerStandard)},
 		{"metric", c.Metric, string(snippet.Cosine)},
-		{"embedder", cmp.Or(c.Embedder, `""`), ""},
+		{"embedder", cmp.Or(exportfile.ServingEmbedder(c), `""`), ""},
 		{"dimension", fmt.Sprint(c.Dimension), "0"},
 		{"alpha", fmt.Sprint(c.Alpha), "0"},
 		{"ids", cmp.Or(c.IDs, wire.IDsGlobal), wire.IDsGlobal},

@@ -179,6 +179,27 @@ func level8Commands() []*Command {
 	}
 }
 
+// level10Commands has what came with format level 10.
+func level10Commands() []*Command {
+	step := &ModelChange{
+		Step: ModelChange_COPY, Generation: 7, Embedder: "e", Model: "m", Dimension: 3, OldModelGone: true, Serving: 5,
+	}
+	waiting := &WaitingVector{Vector: []byte{0, 0, 0x80, 0x3f}, Model: "m", ByEmbedder: true, Composed: true}
+	moved := &MovedDocument{ServingGeneration: 5, WaitingGeneration: 7, Snippets: []*MovedSnippet{{Waiting: waiting}}}
+	var out []*Command
+	for _, m := range []*Mutation{
+		{Op: &Mutation_PutCollection{PutCollection: &PutCollection{ModelChange: step}}},
+		{Op: &Mutation_SetVectors{SetVectors: &SetVectors{CollectionId: 3, Space: 4}}},
+		{Op: &Mutation_DropVectors{DropVectors: &DropVectors{CollectionId: 3, Retired: true}}},
+		{Op: &Mutation_MoveAway{MoveAway: &MoveAway{Ids: []*MovedID{{Id: "d", Generation: 5}}}}},
+		{Op: &Mutation_MoveHere{MoveHere: &MoveHere{Documents: []*MovedDocument{moved}}}},
+	} {
+		m.Collection = "c"
+		out = append(out, &Command{Op: &Command_Mutation{Mutation: m}})
+	}
+	return out
+}
+
 // newCommands has what came with format level 2.
 func newCommands() []*Command {
 	hash := bytes.Repeat([]byte{0xab}, 32)
@@ -213,6 +234,7 @@ func TestEntriesHaveTheBytesOfTheGoldenFiles(t *testing.T) {
 	checkGolden(t, "entry-v6.bin", level6Commands())
 	checkGolden(t, "entry-v7.bin", level7Commands())
 	checkGolden(t, "entry-v8.bin", level8Commands())
+	checkGolden(t, "entry-v10.bin", level10Commands())
 }
 
 func checkGolden(t *testing.T, name string, commands []*Command) {
@@ -239,7 +261,7 @@ func checkGolden(t *testing.T, name string, commands []*Command) {
 func TestNewFieldsHaveAFormatLevel(t *testing.T) {
 	e := &Entry{Commands: slices.Concat(
 		goldenCommands(), newCommands(), settingCommands(), shardCommands(), reassignmentCommands(), level6Commands(),
-		level7Commands(), level8Commands(),
+		level7Commands(), level8Commands(), level10Commands(),
 	)}
 	seen := map[protoreflect.FullName]bool{}
 	collectFields(e.ProtoReflect(), seen)

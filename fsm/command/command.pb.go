@@ -215,6 +215,67 @@ func (ShardState) EnumDescriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{1}
 }
 
+type ModelChange_Step int32
+
+const (
+	ModelChange_UNSPECIFIED ModelChange_Step = 0
+	ModelChange_BEGIN       ModelChange_Step = 1 // adds a waiting generation, in place of any other
+	ModelChange_COPY        ModelChange_Step = 2 // BEGIN in the shards that lack the generation
+	ModelChange_CLOSE       ModelChange_Step = 3 // makes the leaders pause the serving generation
+	ModelChange_CONFIRM     ModelChange_Step = 4 // allows a switch that loses many vectors
+	ModelChange_CANCEL      ModelChange_Step = 5 // retires the waiting generation
+	ModelChange_SWITCH      ModelChange_Step = 6 // makes it serve, and retires the other
+)
+
+// Enum value maps for ModelChange_Step.
+var (
+	ModelChange_Step_name = map[int32]string{
+		0: "UNSPECIFIED",
+		1: "BEGIN",
+		2: "COPY",
+		3: "CLOSE",
+		4: "CONFIRM",
+		5: "CANCEL",
+		6: "SWITCH",
+	}
+	ModelChange_Step_value = map[string]int32{
+		"UNSPECIFIED": 0,
+		"BEGIN":       1,
+		"COPY":        2,
+		"CLOSE":       3,
+		"CONFIRM":     4,
+		"CANCEL":      5,
+		"SWITCH":      6,
+	}
+)
+
+func (x ModelChange_Step) Enum() *ModelChange_Step {
+	p := new(ModelChange_Step)
+	*p = x
+	return p
+}
+
+func (x ModelChange_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ModelChange_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_fsm_command_command_proto_enumTypes[2].Descriptor()
+}
+
+func (ModelChange_Step) Type() protoreflect.EnumType {
+	return &file_fsm_command_command_proto_enumTypes[2]
+}
+
+func (x ModelChange_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ModelChange_Step.Descriptor instead.
+func (ModelChange_Step) EnumDescriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{7, 0}
+}
+
 // Entry is the payload of one Raft log entry: the commands that waited when
 // it was formed (group commit), applied in order, each with a result of its own.
 type Entry struct {
@@ -1332,7 +1393,9 @@ type PutCollection struct {
 	// Makes it a collection of points, whose vector has this name, which may be empty. Absent: unchanged.
 	PointVector *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
 	// A merge patch for the indexes that Qdrant's API lists: a canonical JSON object. Empty: unchanged.
-	PointIndexes  string `protobuf:"bytes,81,opt,name=point_indexes,json=pointIndexes,proto3" json:"point_indexes,omitempty"`
+	PointIndexes string `protobuf:"bytes,81,opt,name=point_indexes,json=pointIndexes,proto3" json:"point_indexes,omitempty"`
+	// The collection must exist, unless the step is COPY.
+	ModelChange   *ModelChange `protobuf:"bytes,90,opt,name=model_change,json=modelChange,proto3" json:"model_change,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1472,6 +1535,109 @@ func (x *PutCollection) GetPointIndexes() string {
 	return ""
 }
 
+func (x *PutCollection) GetModelChange() *ModelChange {
+	if x != nil {
+		return x.ModelChange
+	}
+	return nil
+}
+
+// ModelChange is a step of a change of the model that keeps the old vectors until the new ones are complete.
+// cluster/embedder/DESIGN.md has the states.
+type ModelChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Step  ModelChange_Step       `protobuf:"varint,1,opt,name=step,proto3,enum=snipdb.command.v1.ModelChange_Step" json:"step,omitempty"`
+	// The waiting generation: see snippet.NextGeneration. It is 0 in a client's CANCEL and CONFIRM, which mean any, and in
+	// the COPY of a collection that isn't changing.
+	Generation    int64  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Embedder      string `protobuf:"bytes,3,opt,name=embedder,proto3" json:"embedder,omitempty"` // for BEGIN and COPY; empty: the one that was set last
+	Model         string `protobuf:"bytes,4,opt,name=model,proto3" json:"model,omitempty"`       // for BEGIN, COPY and SWITCH; empty: unknown
+	Dimension     uint32 `protobuf:"varint,5,opt,name=dimension,proto3" json:"dimension,omitempty"`
+	OldModelGone  bool   `protobuf:"varint,6,opt,name=old_model_gone,json=oldModelGone,proto3" json:"old_model_gone,omitempty"`
+	Serving       int64  `protobuf:"varint,7,opt,name=serving,proto3" json:"serving,omitempty"` // for COPY: the serving generation, which a shard without vectors adopts
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ModelChange) Reset() {
+	*x = ModelChange{}
+	mi := &file_fsm_command_command_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ModelChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ModelChange) ProtoMessage() {}
+
+func (x *ModelChange) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ModelChange.ProtoReflect.Descriptor instead.
+func (*ModelChange) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ModelChange) GetStep() ModelChange_Step {
+	if x != nil {
+		return x.Step
+	}
+	return ModelChange_UNSPECIFIED
+}
+
+func (x *ModelChange) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *ModelChange) GetEmbedder() string {
+	if x != nil {
+		return x.Embedder
+	}
+	return ""
+}
+
+func (x *ModelChange) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+func (x *ModelChange) GetDimension() uint32 {
+	if x != nil {
+		return x.Dimension
+	}
+	return 0
+}
+
+func (x *ModelChange) GetOldModelGone() bool {
+	if x != nil {
+		return x.OldModelGone
+	}
+	return false
+}
+
+func (x *ModelChange) GetServing() int64 {
+	if x != nil {
+		return x.Serving
+	}
+	return 0
+}
+
 // Quota limits what each owner may store in a collection. A limit of 0 is no limit.
 type Quota struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1483,7 +1649,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_fsm_command_command_proto_msgTypes[7]
+	mi := &file_fsm_command_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1495,7 +1661,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[7]
+	mi := &file_fsm_command_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1508,7 +1674,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{7}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Quota) GetDocuments() uint64 {
@@ -1533,7 +1699,7 @@ type DeleteCollection struct {
 
 func (x *DeleteCollection) Reset() {
 	*x = DeleteCollection{}
-	mi := &file_fsm_command_command_proto_msgTypes[8]
+	mi := &file_fsm_command_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1545,7 +1711,7 @@ func (x *DeleteCollection) String() string {
 func (*DeleteCollection) ProtoMessage() {}
 
 func (x *DeleteCollection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[8]
+	mi := &file_fsm_command_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1558,7 +1724,7 @@ func (x *DeleteCollection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCollection.ProtoReflect.Descriptor instead.
 func (*DeleteCollection) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{8}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{9}
 }
 
 type Owner struct {
@@ -1571,7 +1737,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_fsm_command_command_proto_msgTypes[9]
+	mi := &file_fsm_command_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1749,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[9]
+	mi := &file_fsm_command_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1762,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{9}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Owner) GetType() string {
@@ -1628,7 +1794,7 @@ type SnippetInput struct {
 
 func (x *SnippetInput) Reset() {
 	*x = SnippetInput{}
-	mi := &file_fsm_command_command_proto_msgTypes[10]
+	mi := &file_fsm_command_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1806,7 @@ func (x *SnippetInput) String() string {
 func (*SnippetInput) ProtoMessage() {}
 
 func (x *SnippetInput) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[10]
+	mi := &file_fsm_command_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1819,7 @@ func (x *SnippetInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnippetInput.ProtoReflect.Descriptor instead.
 func (*SnippetInput) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{10}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SnippetInput) GetContent() string {
@@ -1712,7 +1878,7 @@ type PutDocument struct {
 
 func (x *PutDocument) Reset() {
 	*x = PutDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[11]
+	mi := &file_fsm_command_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1890,7 @@ func (x *PutDocument) String() string {
 func (*PutDocument) ProtoMessage() {}
 
 func (x *PutDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[11]
+	mi := &file_fsm_command_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1903,7 @@ func (x *PutDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDocument.ProtoReflect.Descriptor instead.
 func (*PutDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{11}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PutDocument) GetId() string {
@@ -1823,7 +1989,7 @@ type StagedChunks struct {
 
 func (x *StagedChunks) Reset() {
 	*x = StagedChunks{}
-	mi := &file_fsm_command_command_proto_msgTypes[12]
+	mi := &file_fsm_command_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +2001,7 @@ func (x *StagedChunks) String() string {
 func (*StagedChunks) ProtoMessage() {}
 
 func (x *StagedChunks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[12]
+	mi := &file_fsm_command_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +2014,7 @@ func (x *StagedChunks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StagedChunks.ProtoReflect.Descriptor instead.
 func (*StagedChunks) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{12}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StagedChunks) GetId() uint64 {
@@ -1886,7 +2052,7 @@ type StageChunk struct {
 
 func (x *StageChunk) Reset() {
 	*x = StageChunk{}
-	mi := &file_fsm_command_command_proto_msgTypes[13]
+	mi := &file_fsm_command_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +2064,7 @@ func (x *StageChunk) String() string {
 func (*StageChunk) ProtoMessage() {}
 
 func (x *StageChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[13]
+	mi := &file_fsm_command_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2077,7 @@ func (x *StageChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageChunk.ProtoReflect.Descriptor instead.
 func (*StageChunk) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{13}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StageChunk) GetId() uint64 {
@@ -1954,7 +2120,7 @@ type DiscardChunks struct {
 
 func (x *DiscardChunks) Reset() {
 	*x = DiscardChunks{}
-	mi := &file_fsm_command_command_proto_msgTypes[14]
+	mi := &file_fsm_command_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1966,7 +2132,7 @@ func (x *DiscardChunks) String() string {
 func (*DiscardChunks) ProtoMessage() {}
 
 func (x *DiscardChunks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[14]
+	mi := &file_fsm_command_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1979,7 +2145,7 @@ func (x *DiscardChunks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardChunks.ProtoReflect.Descriptor instead.
 func (*DiscardChunks) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{14}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DiscardChunks) GetId() uint64 {
@@ -2006,7 +2172,7 @@ type StagingArea struct {
 
 func (x *StagingArea) Reset() {
 	*x = StagingArea{}
-	mi := &file_fsm_command_command_proto_msgTypes[15]
+	mi := &file_fsm_command_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2184,7 @@ func (x *StagingArea) String() string {
 func (*StagingArea) ProtoMessage() {}
 
 func (x *StagingArea) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[15]
+	mi := &file_fsm_command_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2197,7 @@ func (x *StagingArea) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StagingArea.ProtoReflect.Descriptor instead.
 func (*StagingArea) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{15}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StagingArea) GetDocuments() []*StagedDocument {
@@ -2056,7 +2222,7 @@ type StagedDocument struct {
 
 func (x *StagedDocument) Reset() {
 	*x = StagedDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[16]
+	mi := &file_fsm_command_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2234,7 @@ func (x *StagedDocument) String() string {
 func (*StagedDocument) ProtoMessage() {}
 
 func (x *StagedDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[16]
+	mi := &file_fsm_command_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2247,7 @@ func (x *StagedDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StagedDocument.ProtoReflect.Descriptor instead.
 func (*StagedDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{16}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StagedDocument) GetId() uint64 {
@@ -2145,7 +2311,7 @@ type PatchDocument struct {
 
 func (x *PatchDocument) Reset() {
 	*x = PatchDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[17]
+	mi := &file_fsm_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2323,7 @@ func (x *PatchDocument) String() string {
 func (*PatchDocument) ProtoMessage() {}
 
 func (x *PatchDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[17]
+	mi := &file_fsm_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2336,7 @@ func (x *PatchDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchDocument.ProtoReflect.Descriptor instead.
 func (*PatchDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{17}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PatchDocument) GetId() string {
@@ -2211,7 +2377,7 @@ type DeleteDocument struct {
 
 func (x *DeleteDocument) Reset() {
 	*x = DeleteDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[18]
+	mi := &file_fsm_command_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2389,7 @@ func (x *DeleteDocument) String() string {
 func (*DeleteDocument) ProtoMessage() {}
 
 func (x *DeleteDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[18]
+	mi := &file_fsm_command_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2402,7 @@ func (x *DeleteDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDocument.ProtoReflect.Descriptor instead.
 func (*DeleteDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{18}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteDocument) GetId() string {
@@ -2265,7 +2431,7 @@ type AppendSnippets struct {
 
 func (x *AppendSnippets) Reset() {
 	*x = AppendSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[19]
+	mi := &file_fsm_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2443,7 @@ func (x *AppendSnippets) String() string {
 func (*AppendSnippets) ProtoMessage() {}
 
 func (x *AppendSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[19]
+	mi := &file_fsm_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2456,7 @@ func (x *AppendSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendSnippets.ProtoReflect.Descriptor instead.
 func (*AppendSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{19}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AppendSnippets) GetId() string {
@@ -2328,7 +2494,7 @@ type PutSnippet struct {
 
 func (x *PutSnippet) Reset() {
 	*x = PutSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[20]
+	mi := &file_fsm_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2506,7 @@ func (x *PutSnippet) String() string {
 func (*PutSnippet) ProtoMessage() {}
 
 func (x *PutSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[20]
+	mi := &file_fsm_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2519,7 @@ func (x *PutSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSnippet.ProtoReflect.Descriptor instead.
 func (*PutSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{20}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PutSnippet) GetId() string {
@@ -2399,7 +2565,7 @@ type PatchSnippet struct {
 
 func (x *PatchSnippet) Reset() {
 	*x = PatchSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[21]
+	mi := &file_fsm_command_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2411,7 +2577,7 @@ func (x *PatchSnippet) String() string {
 func (*PatchSnippet) ProtoMessage() {}
 
 func (x *PatchSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[21]
+	mi := &file_fsm_command_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2424,7 +2590,7 @@ func (x *PatchSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchSnippet.ProtoReflect.Descriptor instead.
 func (*PatchSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{21}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PatchSnippet) GetId() string {
@@ -2487,7 +2653,7 @@ type DeleteSnippet struct {
 
 func (x *DeleteSnippet) Reset() {
 	*x = DeleteSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[22]
+	mi := &file_fsm_command_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2665,7 @@ func (x *DeleteSnippet) String() string {
 func (*DeleteSnippet) ProtoMessage() {}
 
 func (x *DeleteSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[22]
+	mi := &file_fsm_command_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2678,7 @@ func (x *DeleteSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnippet.ProtoReflect.Descriptor instead.
 func (*DeleteSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{22}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteSnippet) GetId() string {
@@ -2539,7 +2705,7 @@ type EmbeddingInput struct {
 
 func (x *EmbeddingInput) Reset() {
 	*x = EmbeddingInput{}
-	mi := &file_fsm_command_command_proto_msgTypes[23]
+	mi := &file_fsm_command_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2717,7 @@ func (x *EmbeddingInput) String() string {
 func (*EmbeddingInput) ProtoMessage() {}
 
 func (x *EmbeddingInput) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[23]
+	mi := &file_fsm_command_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2730,7 @@ func (x *EmbeddingInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbeddingInput.ProtoReflect.Descriptor instead.
 func (*EmbeddingInput) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{23}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EmbeddingInput) GetIndex() uint32 {
@@ -2597,7 +2763,7 @@ type PutEmbeddings struct {
 
 func (x *PutEmbeddings) Reset() {
 	*x = PutEmbeddings{}
-	mi := &file_fsm_command_command_proto_msgTypes[24]
+	mi := &file_fsm_command_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2609,7 +2775,7 @@ func (x *PutEmbeddings) String() string {
 func (*PutEmbeddings) ProtoMessage() {}
 
 func (x *PutEmbeddings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[24]
+	mi := &file_fsm_command_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2622,7 +2788,7 @@ func (x *PutEmbeddings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEmbeddings.ProtoReflect.Descriptor instead.
 func (*PutEmbeddings) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{24}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PutEmbeddings) GetId() string {
@@ -2670,7 +2836,7 @@ type DeleteOwner struct {
 
 func (x *DeleteOwner) Reset() {
 	*x = DeleteOwner{}
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2848,7 @@ func (x *DeleteOwner) String() string {
 func (*DeleteOwner) ProtoMessage() {}
 
 func (x *DeleteOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2861,7 @@ func (x *DeleteOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOwner.ProtoReflect.Descriptor instead.
 func (*DeleteOwner) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteOwner) GetOwner() *Owner {
@@ -2719,7 +2885,7 @@ type DeleteDocuments struct {
 
 func (x *DeleteDocuments) Reset() {
 	*x = DeleteDocuments{}
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2897,7 @@ func (x *DeleteDocuments) String() string {
 func (*DeleteDocuments) ProtoMessage() {}
 
 func (x *DeleteDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2910,7 @@ func (x *DeleteDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDocuments.ProtoReflect.Descriptor instead.
 func (*DeleteDocuments) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteDocuments) GetDocuments() []*FoundDocument {
@@ -2778,7 +2944,7 @@ type FoundDocument struct {
 
 func (x *FoundDocument) Reset() {
 	*x = FoundDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +2956,7 @@ func (x *FoundDocument) String() string {
 func (*FoundDocument) ProtoMessage() {}
 
 func (x *FoundDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +2969,7 @@ func (x *FoundDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundDocument.ProtoReflect.Descriptor instead.
 func (*FoundDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FoundDocument) GetId() string {
@@ -2833,7 +2999,7 @@ type PatchDocuments struct {
 
 func (x *PatchDocuments) Reset() {
 	*x = PatchDocuments{}
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +3011,7 @@ func (x *PatchDocuments) String() string {
 func (*PatchDocuments) ProtoMessage() {}
 
 func (x *PatchDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +3024,7 @@ func (x *PatchDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchDocuments.ProtoReflect.Descriptor instead.
 func (*PatchDocuments) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PatchDocuments) GetDocuments() []*FoundDocument {
@@ -2893,14 +3059,17 @@ type SetVectors struct {
 	Metric       string                 `protobuf:"bytes,3,opt,name=metric,proto3" json:"metric,omitempty"`
 	Vectors      []*NumberedVector      `protobuf:"bytes,4,rep,name=vectors,proto3" json:"vectors,omitempty"`
 	// The leader has found no outdated vector below this number: see snippet.Collection.CheckedBelow. 0: unchanged.
-	CheckedBelow  uint64 `protobuf:"varint,5,opt,name=checked_below,json=checkedBelow,proto3" json:"checked_below,omitempty"`
+	CheckedBelow uint64 `protobuf:"varint,5,opt,name=checked_below,json=checkedBelow,proto3" json:"checked_below,omitempty"`
+	// The space of the generation for which the vectors were made; 0: the collection's id. If it is the waiting one, an
+	// empty vector says that the model refuses the text. If it is retired, the command changes nothing.
+	Space         uint32 `protobuf:"varint,6,opt,name=space,proto3" json:"space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetVectors) Reset() {
 	*x = SetVectors{}
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3081,7 @@ func (x *SetVectors) String() string {
 func (*SetVectors) ProtoMessage() {}
 
 func (x *SetVectors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3094,7 @@ func (x *SetVectors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVectors.ProtoReflect.Descriptor instead.
 func (*SetVectors) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetVectors) GetCollectionId() uint32 {
@@ -2963,19 +3132,27 @@ func (x *SetVectors) GetCheckedBelow() uint64 {
 	return 0
 }
 
+func (x *SetVectors) GetSpace() uint32 {
+	if x != nil {
+		return x.Space
+	}
+	return 0
+}
+
 // DropVectors removes some of the vectors of a collection that is to be embedded
 // again. The result says whether there are more.
 type DropVectors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CollectionId  uint32                 `protobuf:"varint,1,opt,name=collection_id,json=collectionId,proto3" json:"collection_id,omitempty"`
 	Dimension     uint32                 `protobuf:"varint,2,opt,name=dimension,proto3" json:"dimension,omitempty"` // of the new vectors: the collection gets it with the last removal
+	Retired       bool                   `protobuf:"varint,3,opt,name=retired,proto3" json:"retired,omitempty"`     // removes those of the retired generation instead
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DropVectors) Reset() {
 	*x = DropVectors{}
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2987,7 +3164,7 @@ func (x *DropVectors) String() string {
 func (*DropVectors) ProtoMessage() {}
 
 func (x *DropVectors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3000,7 +3177,7 @@ func (x *DropVectors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropVectors.ProtoReflect.Descriptor instead.
 func (*DropVectors) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DropVectors) GetCollectionId() uint32 {
@@ -3017,6 +3194,13 @@ func (x *DropVectors) GetDimension() uint32 {
 	return 0
 }
 
+func (x *DropVectors) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
 type NumberedVector struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // the snippet's
@@ -3030,7 +3214,7 @@ type NumberedVector struct {
 
 func (x *NumberedVector) Reset() {
 	*x = NumberedVector{}
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3042,7 +3226,7 @@ func (x *NumberedVector) String() string {
 func (*NumberedVector) ProtoMessage() {}
 
 func (x *NumberedVector) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3055,7 +3239,7 @@ func (x *NumberedVector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberedVector.ProtoReflect.Descriptor instead.
 func (*NumberedVector) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *NumberedVector) GetNumber() uint64 {
@@ -3094,7 +3278,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3290,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3303,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Tick) GetNodeId() string {
@@ -3153,7 +3337,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3165,7 +3349,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3178,7 +3362,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -3220,7 +3404,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3232,7 +3416,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3245,7 +3429,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -3264,7 +3448,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3460,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3473,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemoveMember) GetNodeId() string {
@@ -3312,7 +3496,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3508,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3521,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Member) GetNodeId() string {
@@ -3387,7 +3571,7 @@ type SetLimits struct {
 
 func (x *SetLimits) Reset() {
 	*x = SetLimits{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3583,7 @@ func (x *SetLimits) String() string {
 func (*SetLimits) ProtoMessage() {}
 
 func (x *SetLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3596,7 @@ func (x *SetLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimits.ProtoReflect.Descriptor instead.
 func (*SetLimits) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetLimits) GetRateLimits() []*RateLimit {
@@ -3449,7 +3633,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3645,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3658,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RateLimit) GetScope() string {
@@ -3514,7 +3698,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3710,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3723,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -3558,7 +3742,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3754,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3767,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -3605,7 +3789,7 @@ type SetLevel struct {
 
 func (x *SetLevel) Reset() {
 	*x = SetLevel{}
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3801,7 @@ func (x *SetLevel) String() string {
 func (*SetLevel) ProtoMessage() {}
 
 func (x *SetLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3814,7 @@ func (x *SetLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLevel.ProtoReflect.Descriptor instead.
 func (*SetLevel) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetLevel) GetLevel() uint32 {
@@ -3659,7 +3843,7 @@ type RemoveTombstones struct {
 
 func (x *RemoveTombstones) Reset() {
 	*x = RemoveTombstones{}
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3671,7 +3855,7 @@ func (x *RemoveTombstones) String() string {
 func (*RemoveTombstones) ProtoMessage() {}
 
 func (x *RemoveTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3684,7 +3868,7 @@ func (x *RemoveTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTombstones.ProtoReflect.Descriptor instead.
 func (*RemoveTombstones) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemoveTombstones) GetUpToIndex() uint64 {
@@ -3715,7 +3899,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3911,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3924,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Purge) GetResults() []*PurgedResult {
@@ -3779,7 +3963,7 @@ type PurgedResult struct {
 
 func (x *PurgedResult) Reset() {
 	*x = PurgedResult{}
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3791,7 +3975,7 @@ func (x *PurgedResult) String() string {
 func (*PurgedResult) ProtoMessage() {}
 
 func (x *PurgedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3804,7 +3988,7 @@ func (x *PurgedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgedResult.ProtoReflect.Descriptor instead.
 func (*PurgedResult) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PurgedResult) GetKeyHash() []byte {
@@ -3852,7 +4036,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +4048,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +4061,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Token) GetId() string {
@@ -3958,7 +4142,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3970,7 +4154,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3983,7 +4167,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Result) GetOutcome() Outcome {
@@ -4132,7 +4316,7 @@ type QuotaViolation struct {
 
 func (x *QuotaViolation) Reset() {
 	*x = QuotaViolation{}
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4144,7 +4328,7 @@ func (x *QuotaViolation) String() string {
 func (*QuotaViolation) ProtoMessage() {}
 
 func (x *QuotaViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4157,7 +4341,7 @@ func (x *QuotaViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaViolation.ProtoReflect.Descriptor instead.
 func (*QuotaViolation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *QuotaViolation) GetResource() string {
@@ -4206,7 +4390,7 @@ type ResultDocument struct {
 
 func (x *ResultDocument) Reset() {
 	*x = ResultDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4218,7 +4402,7 @@ func (x *ResultDocument) String() string {
 func (*ResultDocument) ProtoMessage() {}
 
 func (x *ResultDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4231,7 +4415,7 @@ func (x *ResultDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultDocument.ProtoReflect.Descriptor instead.
 func (*ResultDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ResultDocument) GetCollection() string {
@@ -4329,7 +4513,7 @@ type ResultCollection struct {
 
 func (x *ResultCollection) Reset() {
 	*x = ResultCollection{}
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4341,7 +4525,7 @@ func (x *ResultCollection) String() string {
 func (*ResultCollection) ProtoMessage() {}
 
 func (x *ResultCollection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4354,7 +4538,7 @@ func (x *ResultCollection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultCollection.ProtoReflect.Descriptor instead.
 func (*ResultCollection) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ResultCollection) GetName() string {
@@ -4490,7 +4674,7 @@ type ResultSnippet struct {
 
 func (x *ResultSnippet) Reset() {
 	*x = ResultSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4686,7 @@ func (x *ResultSnippet) String() string {
 func (*ResultSnippet) ProtoMessage() {}
 
 func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4699,7 @@ func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultSnippet.ProtoReflect.Descriptor instead.
 func (*ResultSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ResultSnippet) GetIndex() uint32 {
@@ -4581,7 +4765,7 @@ type SetSlots struct {
 
 func (x *SetSlots) Reset() {
 	*x = SetSlots{}
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4593,7 +4777,7 @@ func (x *SetSlots) String() string {
 func (*SetSlots) ProtoMessage() {}
 
 func (x *SetSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4606,7 +4790,7 @@ func (x *SetSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSlots.ProtoReflect.Descriptor instead.
 func (*SetSlots) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetSlots) GetShard() string {
@@ -4697,7 +4881,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4709,7 +4893,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4722,7 +4906,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Place) GetSlot() uint32 {
@@ -4780,7 +4964,7 @@ type ReleaseID struct {
 
 func (x *ReleaseID) Reset() {
 	*x = ReleaseID{}
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4792,7 +4976,7 @@ func (x *ReleaseID) String() string {
 func (*ReleaseID) ProtoMessage() {}
 
 func (x *ReleaseID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4805,7 +4989,7 @@ func (x *ReleaseID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseID.ProtoReflect.Descriptor instead.
 func (*ReleaseID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReleaseID) GetId() string {
@@ -4842,7 +5026,7 @@ type IDEntries struct {
 
 func (x *IDEntries) Reset() {
 	*x = IDEntries{}
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4854,7 +5038,7 @@ func (x *IDEntries) String() string {
 func (*IDEntries) ProtoMessage() {}
 
 func (x *IDEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4867,7 +5051,7 @@ func (x *IDEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntries.ProtoReflect.Descriptor instead.
 func (*IDEntries) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *IDEntries) GetCollection() string {
@@ -4907,7 +5091,7 @@ type IDEntry struct {
 
 func (x *IDEntry) Reset() {
 	*x = IDEntry{}
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4919,7 +5103,7 @@ func (x *IDEntry) String() string {
 func (*IDEntry) ProtoMessage() {}
 
 func (x *IDEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4932,7 +5116,7 @@ func (x *IDEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntry.ProtoReflect.Descriptor instead.
 func (*IDEntry) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *IDEntry) GetId() string {
@@ -4979,7 +5163,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4991,7 +5175,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5004,7 +5188,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Prepare) GetId() string {
@@ -5052,7 +5236,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5064,7 +5248,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5077,7 +5261,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Commit) GetId() string {
@@ -5126,7 +5310,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5138,7 +5322,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5151,7 +5335,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Position) GetShard() string {
@@ -5181,7 +5365,7 @@ type TxnOperation struct {
 
 func (x *TxnOperation) Reset() {
 	*x = TxnOperation{}
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5193,7 +5377,7 @@ func (x *TxnOperation) String() string {
 func (*TxnOperation) ProtoMessage() {}
 
 func (x *TxnOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5206,7 +5390,7 @@ func (x *TxnOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOperation.ProtoReflect.Descriptor instead.
 func (*TxnOperation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TxnOperation) GetMutation() *Mutation {
@@ -5241,7 +5425,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5253,7 +5437,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5266,7 +5450,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Resolve) GetId() string {
@@ -5289,7 +5473,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5301,7 +5485,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5314,7 +5498,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Finish) GetId() string {
@@ -5350,7 +5534,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5362,7 +5546,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5375,7 +5559,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Forget) GetIds() []string {
@@ -5408,7 +5592,7 @@ type TxnState struct {
 
 func (x *TxnState) Reset() {
 	*x = TxnState{}
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5420,7 +5604,7 @@ func (x *TxnState) String() string {
 func (*TxnState) ProtoMessage() {}
 
 func (x *TxnState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5433,7 +5617,7 @@ func (x *TxnState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnState.ProtoReflect.Descriptor instead.
 func (*TxnState) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *TxnState) GetSettled() uint64 {
@@ -5483,7 +5667,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5495,7 +5679,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5508,7 +5692,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Reservation) GetCollection() string {
@@ -5536,7 +5720,7 @@ type MoveAway struct {
 
 func (x *MoveAway) Reset() {
 	*x = MoveAway{}
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5548,7 +5732,7 @@ func (x *MoveAway) String() string {
 func (*MoveAway) ProtoMessage() {}
 
 func (x *MoveAway) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5561,7 +5745,7 @@ func (x *MoveAway) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAway.ProtoReflect.Descriptor instead.
 func (*MoveAway) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *MoveAway) GetIds() []*MovedID {
@@ -5580,13 +5764,14 @@ type MovedID struct {
 	Snippets       []byte                 `protobuf:"bytes,4,opt,name=snippets,proto3" json:"snippets,omitempty"`                                 // the checksum of the snippets, because an embedder's vectors don't change the revision
 	DocumentStays  bool                   `protobuf:"varint,5,opt,name=document_stays,json=documentStays,proto3" json:"document_stays,omitempty"` // only the id's slot leaves, so its new shard gets an id index entry
 	LeaveIdEntry   bool                   `protobuf:"varint,6,opt,name=leave_id_entry,json=leaveIdEntry,proto3" json:"leave_id_entry,omitempty"`  // only the document leaves, so this shard writes an id index entry for it
+	Generation     int64                  `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`                            // of the collection's serving vectors, because a switch doesn't change the checksum
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *MovedID) Reset() {
 	*x = MovedID{}
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5598,7 +5783,7 @@ func (x *MovedID) String() string {
 func (*MovedID) ProtoMessage() {}
 
 func (x *MovedID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5611,7 +5796,7 @@ func (x *MovedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedID.ProtoReflect.Descriptor instead.
 func (*MovedID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *MovedID) GetId() string {
@@ -5656,6 +5841,13 @@ func (x *MovedID) GetLeaveIdEntry() bool {
 	return false
 }
 
+func (x *MovedID) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
 // MoveHere stores documents and id index entries in the new shard of a slot migration.
 type MoveHere struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5667,7 +5859,7 @@ type MoveHere struct {
 
 func (x *MoveHere) Reset() {
 	*x = MoveHere{}
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5679,7 +5871,7 @@ func (x *MoveHere) String() string {
 func (*MoveHere) ProtoMessage() {}
 
 func (x *MoveHere) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5692,7 +5884,7 @@ func (x *MoveHere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveHere.ProtoReflect.Descriptor instead.
 func (*MoveHere) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *MoveHere) GetDocuments() []*MovedDocument {
@@ -5721,13 +5913,16 @@ type MovedDocument struct {
 	// The shard in which the document was created, and its ordinal there. They keep its place in listings by time.
 	OriginShard   string `protobuf:"bytes,7,opt,name=origin_shard,json=originShard,proto3" json:"origin_shard,omitempty"`
 	OriginOrdinal uint64 `protobuf:"varint,8,opt,name=origin_ordinal,json=originOrdinal,proto3" json:"origin_ordinal,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The generations of the snippets' vectors. The target leaves out those of a generation that it doesn't have.
+	ServingGeneration int64 `protobuf:"varint,9,opt,name=serving_generation,json=servingGeneration,proto3" json:"serving_generation,omitempty"`
+	WaitingGeneration int64 `protobuf:"varint,10,opt,name=waiting_generation,json=waitingGeneration,proto3" json:"waiting_generation,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *MovedDocument) Reset() {
 	*x = MovedDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[68]
+	mi := &file_fsm_command_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5739,7 +5934,7 @@ func (x *MovedDocument) String() string {
 func (*MovedDocument) ProtoMessage() {}
 
 func (x *MovedDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[68]
+	mi := &file_fsm_command_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5752,7 +5947,7 @@ func (x *MovedDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedDocument.ProtoReflect.Descriptor instead.
 func (*MovedDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *MovedDocument) GetDocument() *PutDocument {
@@ -5811,18 +6006,33 @@ func (x *MovedDocument) GetOriginOrdinal() uint64 {
 	return 0
 }
 
+func (x *MovedDocument) GetServingGeneration() int64 {
+	if x != nil {
+		return x.ServingGeneration
+	}
+	return 0
+}
+
+func (x *MovedDocument) GetWaitingGeneration() int64 {
+	if x != nil {
+		return x.WaitingGeneration
+	}
+	return 0
+}
+
 type MovedSnippet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Snippet       *SnippetInput          `protobuf:"bytes,1,opt,name=snippet,proto3" json:"snippet,omitempty"`
 	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	ByEmbedder    bool                   `protobuf:"varint,3,opt,name=by_embedder,json=byEmbedder,proto3" json:"by_embedder,omitempty"` // the vector is the embedder's
+	Waiting       *WaitingVector         `protobuf:"bytes,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MovedSnippet) Reset() {
 	*x = MovedSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[69]
+	mi := &file_fsm_command_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5834,7 +6044,7 @@ func (x *MovedSnippet) String() string {
 func (*MovedSnippet) ProtoMessage() {}
 
 func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[69]
+	mi := &file_fsm_command_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5847,7 +6057,7 @@ func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedSnippet.ProtoReflect.Descriptor instead.
 func (*MovedSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{69}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *MovedSnippet) GetSnippet() *SnippetInput {
@@ -5871,6 +6081,82 @@ func (x *MovedSnippet) GetByEmbedder() bool {
 	return false
 }
 
+func (x *MovedSnippet) GetWaiting() *WaitingVector {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+// WaitingVector is a snippet's vector of the generation that waits for a switch.
+type WaitingVector struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Vector        []byte                 `protobuf:"bytes,1,opt,name=vector,proto3" json:"vector,omitempty"`
+	Model         string                 `protobuf:"bytes,2,opt,name=model,proto3" json:"model,omitempty"`
+	ByEmbedder    bool                   `protobuf:"varint,3,opt,name=by_embedder,json=byEmbedder,proto3" json:"by_embedder,omitempty"`
+	Composed      bool                   `protobuf:"varint,4,opt,name=composed,proto3" json:"composed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingVector) Reset() {
+	*x = WaitingVector{}
+	mi := &file_fsm_command_command_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingVector) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingVector) ProtoMessage() {}
+
+func (x *WaitingVector) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingVector.ProtoReflect.Descriptor instead.
+func (*WaitingVector) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *WaitingVector) GetVector() []byte {
+	if x != nil {
+		return x.Vector
+	}
+	return nil
+}
+
+func (x *WaitingVector) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+func (x *WaitingVector) GetByEmbedder() bool {
+	if x != nil {
+		return x.ByEmbedder
+	}
+	return false
+}
+
+func (x *WaitingVector) GetComposed() bool {
+	if x != nil {
+		return x.Composed
+	}
+	return false
+}
+
 // StageSnippets carries one chunk of the snippets of a document that is too large for one command. The chunks are
 // invisible until MoveHere assembles the document.
 type StageSnippets struct {
@@ -5886,7 +6172,7 @@ type StageSnippets struct {
 
 func (x *StageSnippets) Reset() {
 	*x = StageSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[70]
+	mi := &file_fsm_command_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5898,7 +6184,7 @@ func (x *StageSnippets) String() string {
 func (*StageSnippets) ProtoMessage() {}
 
 func (x *StageSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[70]
+	mi := &file_fsm_command_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5911,7 +6197,7 @@ func (x *StageSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageSnippets.ProtoReflect.Descriptor instead.
 func (*StageSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{70}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StageSnippets) GetCollection() string {
@@ -5959,7 +6245,7 @@ type MoveKeys struct {
 
 func (x *MoveKeys) Reset() {
 	*x = MoveKeys{}
-	mi := &file_fsm_command_command_proto_msgTypes[71]
+	mi := &file_fsm_command_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5971,7 +6257,7 @@ func (x *MoveKeys) String() string {
 func (*MoveKeys) ProtoMessage() {}
 
 func (x *MoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[71]
+	mi := &file_fsm_command_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5984,7 +6270,7 @@ func (x *MoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveKeys.ProtoReflect.Descriptor instead.
 func (*MoveKeys) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{71}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *MoveKeys) GetKeys() []*MovedKey {
@@ -6005,7 +6291,7 @@ type MovedKey struct {
 
 func (x *MovedKey) Reset() {
 	*x = MovedKey{}
-	mi := &file_fsm_command_command_proto_msgTypes[72]
+	mi := &file_fsm_command_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6017,7 +6303,7 @@ func (x *MovedKey) String() string {
 func (*MovedKey) ProtoMessage() {}
 
 func (x *MovedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[72]
+	mi := &file_fsm_command_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6030,7 +6316,7 @@ func (x *MovedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedKey.ProtoReflect.Descriptor instead.
 func (*MovedKey) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{72}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *MovedKey) GetHash() []byte {
@@ -6064,7 +6350,7 @@ type SetCatalog struct {
 
 func (x *SetCatalog) Reset() {
 	*x = SetCatalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[73]
+	mi := &file_fsm_command_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6076,7 +6362,7 @@ func (x *SetCatalog) String() string {
 func (*SetCatalog) ProtoMessage() {}
 
 func (x *SetCatalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[73]
+	mi := &file_fsm_command_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6089,7 +6375,7 @@ func (x *SetCatalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalog.ProtoReflect.Descriptor instead.
 func (*SetCatalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{73}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SetCatalog) GetCatalog() *Catalog {
@@ -6118,7 +6404,7 @@ type Catalog struct {
 
 func (x *Catalog) Reset() {
 	*x = Catalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[74]
+	mi := &file_fsm_command_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6130,7 +6416,7 @@ func (x *Catalog) String() string {
 func (*Catalog) ProtoMessage() {}
 
 func (x *Catalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[74]
+	mi := &file_fsm_command_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6143,7 +6429,7 @@ func (x *Catalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Catalog.ProtoReflect.Descriptor instead.
 func (*Catalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{74}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Catalog) GetVersion() uint64 {
@@ -6226,7 +6512,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_fsm_command_command_proto_msgTypes[75]
+	mi := &file_fsm_command_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6238,7 +6524,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[75]
+	mi := &file_fsm_command_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6251,7 +6537,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{75}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Shard) GetName() string {
@@ -6310,7 +6596,7 @@ type PreparedPart struct {
 
 func (x *PreparedPart) Reset() {
 	*x = PreparedPart{}
-	mi := &file_fsm_command_command_proto_msgTypes[76]
+	mi := &file_fsm_command_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6322,7 +6608,7 @@ func (x *PreparedPart) String() string {
 func (*PreparedPart) ProtoMessage() {}
 
 func (x *PreparedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[76]
+	mi := &file_fsm_command_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6335,7 +6621,7 @@ func (x *PreparedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreparedPart.ProtoReflect.Descriptor instead.
 func (*PreparedPart) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{76}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *PreparedPart) GetCommand() *Command {
@@ -6379,7 +6665,7 @@ type QuotaReservation struct {
 
 func (x *QuotaReservation) Reset() {
 	*x = QuotaReservation{}
-	mi := &file_fsm_command_command_proto_msgTypes[77]
+	mi := &file_fsm_command_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6391,7 +6677,7 @@ func (x *QuotaReservation) String() string {
 func (*QuotaReservation) ProtoMessage() {}
 
 func (x *QuotaReservation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[77]
+	mi := &file_fsm_command_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6404,7 +6690,7 @@ func (x *QuotaReservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaReservation.ProtoReflect.Descriptor instead.
 func (*QuotaReservation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{77}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *QuotaReservation) GetCollection() string {
@@ -6450,7 +6736,7 @@ type CommitRecord struct {
 
 func (x *CommitRecord) Reset() {
 	*x = CommitRecord{}
-	mi := &file_fsm_command_command_proto_msgTypes[78]
+	mi := &file_fsm_command_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6462,7 +6748,7 @@ func (x *CommitRecord) String() string {
 func (*CommitRecord) ProtoMessage() {}
 
 func (x *CommitRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[78]
+	mi := &file_fsm_command_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6475,7 +6761,7 @@ func (x *CommitRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRecord.ProtoReflect.Descriptor instead.
 func (*CommitRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{78}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *CommitRecord) GetMs() int64 {
@@ -6600,7 +6886,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"ifRevision\x123\n" +
 	"\bif_owner\x18( \x01(\v2\x18.snipdb.command.v1.OwnerR\aifOwner\"B\n" +
 	"\x05Batch\x129\n" +
-	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xa3\x05\n" +
+	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xe6\x05\n" +
 	"\rPutCollection\x12!\n" +
 	"\tdimension\x18\x01 \x01(\rH\x00R\tdimension\x88\x01\x01\x12\x1b\n" +
 	"\x06metric\x18\x02 \x01(\tH\x01R\x06metric\x88\x01\x01\x12\x1f\n" +
@@ -6618,7 +6904,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quota\x12=\n" +
 	"\rdefault_quota\x18F \x01(\v2\x18.snipdb.command.v1.QuotaR\fdefaultQuota\x12&\n" +
 	"\fpoint_vector\x18P \x01(\tH\bR\vpointVector\x88\x01\x01\x12#\n" +
-	"\rpoint_indexes\x18Q \x01(\tR\fpointIndexesB\f\n" +
+	"\rpoint_indexes\x18Q \x01(\tR\fpointIndexes\x12A\n" +
+	"\fmodel_change\x18Z \x01(\v2\x1e.snipdb.command.v1.ModelChangeR\vmodelChangeB\f\n" +
 	"\n" +
 	"_dimensionB\t\n" +
 	"\a_metricB\v\n" +
@@ -6628,7 +6915,27 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x06_alphaB\t\n" +
 	"\a_rerankB\x10\n" +
 	"\x0e_ids_per_ownerB\x0f\n" +
-	"\r_point_vector\";\n" +
+	"\r_point_vector\"\xd4\x02\n" +
+	"\vModelChange\x127\n" +
+	"\x04step\x18\x01 \x01(\x0e2#.snipdb.command.v1.ModelChange.StepR\x04step\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x03R\n" +
+	"generation\x12\x1a\n" +
+	"\bembedder\x18\x03 \x01(\tR\bembedder\x12\x14\n" +
+	"\x05model\x18\x04 \x01(\tR\x05model\x12\x1c\n" +
+	"\tdimension\x18\x05 \x01(\rR\tdimension\x12$\n" +
+	"\x0eold_model_gone\x18\x06 \x01(\bR\foldModelGone\x12\x18\n" +
+	"\aserving\x18\a \x01(\x03R\aserving\"\\\n" +
+	"\x04Step\x12\x0f\n" +
+	"\vUNSPECIFIED\x10\x00\x12\t\n" +
+	"\x05BEGIN\x10\x01\x12\b\n" +
+	"\x04COPY\x10\x02\x12\t\n" +
+	"\x05CLOSE\x10\x03\x12\v\n" +
+	"\aCONFIRM\x10\x04\x12\n" +
+	"\n" +
+	"\x06CANCEL\x10\x05\x12\n" +
+	"\n" +
+	"\x06SWITCH\x10\x06\";\n" +
 	"\x05Quota\x12\x1c\n" +
 	"\tdocuments\x18\x01 \x01(\x04R\tdocuments\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x12\n" +
@@ -6745,17 +7052,19 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0ePatchDocuments\x12>\n" +
 	"\tdocuments\x18\x01 \x03(\v2 .snipdb.command.v1.FoundDocumentR\tdocuments\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12%\n" +
-	"\x0emetadata_patch\x18\x03 \x01(\fR\rmetadataPatch\"\xc1\x01\n" +
+	"\x0emetadata_patch\x18\x03 \x01(\fR\rmetadataPatch\"\xd7\x01\n" +
 	"\n" +
 	"SetVectors\x12#\n" +
 	"\rcollection_id\x18\x01 \x01(\rR\fcollectionId\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x12\x16\n" +
 	"\x06metric\x18\x03 \x01(\tR\x06metric\x12;\n" +
 	"\avectors\x18\x04 \x03(\v2!.snipdb.command.v1.NumberedVectorR\avectors\x12#\n" +
-	"\rchecked_below\x18\x05 \x01(\x04R\fcheckedBelow\"P\n" +
+	"\rchecked_below\x18\x05 \x01(\x04R\fcheckedBelow\x12\x14\n" +
+	"\x05space\x18\x06 \x01(\rR\x05space\"j\n" +
 	"\vDropVectors\x12#\n" +
 	"\rcollection_id\x18\x01 \x01(\rR\fcollectionId\x12\x1c\n" +
-	"\tdimension\x18\x02 \x01(\rR\tdimension\"\\\n" +
+	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x18\n" +
+	"\aretired\x18\x03 \x01(\bR\aretired\"\\\n" +
 	"\x0eNumberedVector\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06vector\x18\x02 \x01(\fR\x06vector\x12\x1a\n" +
@@ -6979,18 +7288,21 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"collection\x12\x19\n" +
 	"\buntil_ms\x18\x02 \x01(\x03R\auntilMs\"8\n" +
 	"\bMoveAway\x12,\n" +
-	"\x03ids\x18\x01 \x03(\v2\x1a.snipdb.command.v1.MovedIDR\x03ids\"\xc8\x01\n" +
+	"\x03ids\x18\x01 \x03(\v2\x1a.snipdb.command.v1.MovedIDR\x03ids\"\xe8\x01\n" +
 	"\aMovedID\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x10id_entry_version\x18\x02 \x01(\x04R\x0eidEntryVersion\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x1a\n" +
 	"\bsnippets\x18\x04 \x01(\fR\bsnippets\x12%\n" +
 	"\x0edocument_stays\x18\x05 \x01(\bR\rdocumentStays\x12$\n" +
-	"\x0eleave_id_entry\x18\x06 \x01(\bR\fleaveIdEntry\"\x85\x01\n" +
+	"\x0eleave_id_entry\x18\x06 \x01(\bR\fleaveIdEntry\x12\x1e\n" +
+	"\n" +
+	"generation\x18\a \x01(\x03R\n" +
+	"generation\"\x85\x01\n" +
 	"\bMoveHere\x12>\n" +
 	"\tdocuments\x18\x01 \x03(\v2 .snipdb.command.v1.MovedDocumentR\tdocuments\x129\n" +
 	"\n" +
-	"id_entries\x18\x02 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\"\xb9\x02\n" +
+	"id_entries\x18\x02 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\"\x97\x03\n" +
 	"\rMovedDocument\x12:\n" +
 	"\bdocument\x18\x01 \x01(\v2\x1e.snipdb.command.v1.PutDocumentR\bdocument\x12\x1d\n" +
 	"\n" +
@@ -7000,12 +7312,22 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x06staged\x18\x05 \x01(\rR\x06staged\x12\x12\n" +
 	"\x04copy\x18\x06 \x01(\x04R\x04copy\x12!\n" +
 	"\forigin_shard\x18\a \x01(\tR\voriginShard\x12%\n" +
-	"\x0eorigin_ordinal\x18\b \x01(\x04R\roriginOrdinal\"\x86\x01\n" +
+	"\x0eorigin_ordinal\x18\b \x01(\x04R\roriginOrdinal\x12-\n" +
+	"\x12serving_generation\x18\t \x01(\x03R\x11servingGeneration\x12-\n" +
+	"\x12waiting_generation\x18\n" +
+	" \x01(\x03R\x11waitingGeneration\"\xc2\x01\n" +
 	"\fMovedSnippet\x129\n" +
 	"\asnippet\x18\x01 \x01(\v2\x1f.snipdb.command.v1.SnippetInputR\asnippet\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1f\n" +
 	"\vby_embedder\x18\x03 \x01(\bR\n" +
-	"byEmbedder\"\xa8\x01\n" +
+	"byEmbedder\x12:\n" +
+	"\awaiting\x18\x04 \x01(\v2 .snipdb.command.v1.WaitingVectorR\awaiting\"z\n" +
+	"\rWaitingVector\x12\x16\n" +
+	"\x06vector\x18\x01 \x01(\fR\x06vector\x12\x14\n" +
+	"\x05model\x18\x02 \x01(\tR\x05model\x12\x1f\n" +
+	"\vby_embedder\x18\x03 \x01(\bR\n" +
+	"byEmbedder\x12\x1a\n" +
+	"\bcomposed\x18\x04 \x01(\bR\bcomposed\"\xa8\x01\n" +
 	"\rStageSnippets\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -7118,207 +7440,213 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 	return file_fsm_command_command_proto_rawDescData
 }
 
-var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
 var file_fsm_command_command_proto_goTypes = []any{
 	(Outcome)(0),             // 0: snipdb.command.v1.Outcome
 	(ShardState)(0),          // 1: snipdb.command.v1.ShardState
-	(*Entry)(nil),            // 2: snipdb.command.v1.Entry
-	(*Command)(nil),          // 3: snipdb.command.v1.Command
-	(*Idempotency)(nil),      // 4: snipdb.command.v1.Idempotency
-	(*Mutation)(nil),         // 5: snipdb.command.v1.Mutation
-	(*Condition)(nil),        // 6: snipdb.command.v1.Condition
-	(*Batch)(nil),            // 7: snipdb.command.v1.Batch
-	(*PutCollection)(nil),    // 8: snipdb.command.v1.PutCollection
-	(*Quota)(nil),            // 9: snipdb.command.v1.Quota
-	(*DeleteCollection)(nil), // 10: snipdb.command.v1.DeleteCollection
-	(*Owner)(nil),            // 11: snipdb.command.v1.Owner
-	(*SnippetInput)(nil),     // 12: snipdb.command.v1.SnippetInput
-	(*PutDocument)(nil),      // 13: snipdb.command.v1.PutDocument
-	(*StagedChunks)(nil),     // 14: snipdb.command.v1.StagedChunks
-	(*StageChunk)(nil),       // 15: snipdb.command.v1.StageChunk
-	(*DiscardChunks)(nil),    // 16: snipdb.command.v1.DiscardChunks
-	(*StagingArea)(nil),      // 17: snipdb.command.v1.StagingArea
-	(*StagedDocument)(nil),   // 18: snipdb.command.v1.StagedDocument
-	(*PatchDocument)(nil),    // 19: snipdb.command.v1.PatchDocument
-	(*DeleteDocument)(nil),   // 20: snipdb.command.v1.DeleteDocument
-	(*AppendSnippets)(nil),   // 21: snipdb.command.v1.AppendSnippets
-	(*PutSnippet)(nil),       // 22: snipdb.command.v1.PutSnippet
-	(*PatchSnippet)(nil),     // 23: snipdb.command.v1.PatchSnippet
-	(*DeleteSnippet)(nil),    // 24: snipdb.command.v1.DeleteSnippet
-	(*EmbeddingInput)(nil),   // 25: snipdb.command.v1.EmbeddingInput
-	(*PutEmbeddings)(nil),    // 26: snipdb.command.v1.PutEmbeddings
-	(*DeleteOwner)(nil),      // 27: snipdb.command.v1.DeleteOwner
-	(*DeleteDocuments)(nil),  // 28: snipdb.command.v1.DeleteDocuments
-	(*FoundDocument)(nil),    // 29: snipdb.command.v1.FoundDocument
-	(*PatchDocuments)(nil),   // 30: snipdb.command.v1.PatchDocuments
-	(*SetVectors)(nil),       // 31: snipdb.command.v1.SetVectors
-	(*DropVectors)(nil),      // 32: snipdb.command.v1.DropVectors
-	(*NumberedVector)(nil),   // 33: snipdb.command.v1.NumberedVector
-	(*Tick)(nil),             // 34: snipdb.command.v1.Tick
-	(*InitCluster)(nil),      // 35: snipdb.command.v1.InitCluster
-	(*SetMember)(nil),        // 36: snipdb.command.v1.SetMember
-	(*RemoveMember)(nil),     // 37: snipdb.command.v1.RemoveMember
-	(*Member)(nil),           // 38: snipdb.command.v1.Member
-	(*SetLimits)(nil),        // 39: snipdb.command.v1.SetLimits
-	(*RateLimit)(nil),        // 40: snipdb.command.v1.RateLimit
-	(*CreateToken)(nil),      // 41: snipdb.command.v1.CreateToken
-	(*RevokeToken)(nil),      // 42: snipdb.command.v1.RevokeToken
-	(*SetLevel)(nil),         // 43: snipdb.command.v1.SetLevel
-	(*RemoveTombstones)(nil), // 44: snipdb.command.v1.RemoveTombstones
-	(*Purge)(nil),            // 45: snipdb.command.v1.Purge
-	(*PurgedResult)(nil),     // 46: snipdb.command.v1.PurgedResult
-	(*Token)(nil),            // 47: snipdb.command.v1.Token
-	(*Result)(nil),           // 48: snipdb.command.v1.Result
-	(*QuotaViolation)(nil),   // 49: snipdb.command.v1.QuotaViolation
-	(*ResultDocument)(nil),   // 50: snipdb.command.v1.ResultDocument
-	(*ResultCollection)(nil), // 51: snipdb.command.v1.ResultCollection
-	(*ResultSnippet)(nil),    // 52: snipdb.command.v1.ResultSnippet
-	(*SetSlots)(nil),         // 53: snipdb.command.v1.SetSlots
-	(*Place)(nil),            // 54: snipdb.command.v1.Place
-	(*ReleaseID)(nil),        // 55: snipdb.command.v1.ReleaseID
-	(*IDEntries)(nil),        // 56: snipdb.command.v1.IDEntries
-	(*IDEntry)(nil),          // 57: snipdb.command.v1.IDEntry
-	(*Prepare)(nil),          // 58: snipdb.command.v1.Prepare
-	(*Commit)(nil),           // 59: snipdb.command.v1.Commit
-	(*Position)(nil),         // 60: snipdb.command.v1.Position
-	(*TxnOperation)(nil),     // 61: snipdb.command.v1.TxnOperation
-	(*Resolve)(nil),          // 62: snipdb.command.v1.Resolve
-	(*Finish)(nil),           // 63: snipdb.command.v1.Finish
-	(*Forget)(nil),           // 64: snipdb.command.v1.Forget
-	(*TxnState)(nil),         // 65: snipdb.command.v1.TxnState
-	(*Reservation)(nil),      // 66: snipdb.command.v1.Reservation
-	(*MoveAway)(nil),         // 67: snipdb.command.v1.MoveAway
-	(*MovedID)(nil),          // 68: snipdb.command.v1.MovedID
-	(*MoveHere)(nil),         // 69: snipdb.command.v1.MoveHere
-	(*MovedDocument)(nil),    // 70: snipdb.command.v1.MovedDocument
-	(*MovedSnippet)(nil),     // 71: snipdb.command.v1.MovedSnippet
-	(*StageSnippets)(nil),    // 72: snipdb.command.v1.StageSnippets
-	(*MoveKeys)(nil),         // 73: snipdb.command.v1.MoveKeys
-	(*MovedKey)(nil),         // 74: snipdb.command.v1.MovedKey
-	(*SetCatalog)(nil),       // 75: snipdb.command.v1.SetCatalog
-	(*Catalog)(nil),          // 76: snipdb.command.v1.Catalog
-	(*Shard)(nil),            // 77: snipdb.command.v1.Shard
-	(*PreparedPart)(nil),     // 78: snipdb.command.v1.PreparedPart
-	(*QuotaReservation)(nil), // 79: snipdb.command.v1.QuotaReservation
-	(*CommitRecord)(nil),     // 80: snipdb.command.v1.CommitRecord
+	(ModelChange_Step)(0),    // 2: snipdb.command.v1.ModelChange.Step
+	(*Entry)(nil),            // 3: snipdb.command.v1.Entry
+	(*Command)(nil),          // 4: snipdb.command.v1.Command
+	(*Idempotency)(nil),      // 5: snipdb.command.v1.Idempotency
+	(*Mutation)(nil),         // 6: snipdb.command.v1.Mutation
+	(*Condition)(nil),        // 7: snipdb.command.v1.Condition
+	(*Batch)(nil),            // 8: snipdb.command.v1.Batch
+	(*PutCollection)(nil),    // 9: snipdb.command.v1.PutCollection
+	(*ModelChange)(nil),      // 10: snipdb.command.v1.ModelChange
+	(*Quota)(nil),            // 11: snipdb.command.v1.Quota
+	(*DeleteCollection)(nil), // 12: snipdb.command.v1.DeleteCollection
+	(*Owner)(nil),            // 13: snipdb.command.v1.Owner
+	(*SnippetInput)(nil),     // 14: snipdb.command.v1.SnippetInput
+	(*PutDocument)(nil),      // 15: snipdb.command.v1.PutDocument
+	(*StagedChunks)(nil),     // 16: snipdb.command.v1.StagedChunks
+	(*StageChunk)(nil),       // 17: snipdb.command.v1.StageChunk
+	(*DiscardChunks)(nil),    // 18: snipdb.command.v1.DiscardChunks
+	(*StagingArea)(nil),      // 19: snipdb.command.v1.StagingArea
+	(*StagedDocument)(nil),   // 20: snipdb.command.v1.StagedDocument
+	(*PatchDocument)(nil),    // 21: snipdb.command.v1.PatchDocument
+	(*DeleteDocument)(nil),   // 22: snipdb.command.v1.DeleteDocument
+	(*AppendSnippets)(nil),   // 23: snipdb.command.v1.AppendSnippets
+	(*PutSnippet)(nil),       // 24: snipdb.command.v1.PutSnippet
+	(*PatchSnippet)(nil),     // 25: snipdb.command.v1.PatchSnippet
+	(*DeleteSnippet)(nil),    // 26: snipdb.command.v1.DeleteSnippet
+	(*EmbeddingInput)(nil),   // 27: snipdb.command.v1.EmbeddingInput
+	(*PutEmbeddings)(nil),    // 28: snipdb.command.v1.PutEmbeddings
+	(*DeleteOwner)(nil),      // 29: snipdb.command.v1.DeleteOwner
+	(*DeleteDocuments)(nil),  // 30: snipdb.command.v1.DeleteDocuments
+	(*FoundDocument)(nil),    // 31: snipdb.command.v1.FoundDocument
+	(*PatchDocuments)(nil),   // 32: snipdb.command.v1.PatchDocuments
+	(*SetVectors)(nil),       // 33: snipdb.command.v1.SetVectors
+	(*DropVectors)(nil),      // 34: snipdb.command.v1.DropVectors
+	(*NumberedVector)(nil),   // 35: snipdb.command.v1.NumberedVector
+	(*Tick)(nil),             // 36: snipdb.command.v1.Tick
+	(*InitCluster)(nil),      // 37: snipdb.command.v1.InitCluster
+	(*SetMember)(nil),        // 38: snipdb.command.v1.SetMember
+	(*RemoveMember)(nil),     // 39: snipdb.command.v1.RemoveMember
+	(*Member)(nil),           // 40: snipdb.command.v1.Member
+	(*SetLimits)(nil),        // 41: snipdb.command.v1.SetLimits
+	(*RateLimit)(nil),        // 42: snipdb.command.v1.RateLimit
+	(*CreateToken)(nil),      // 43: snipdb.command.v1.CreateToken
+	(*RevokeToken)(nil),      // 44: snipdb.command.v1.RevokeToken
+	(*SetLevel)(nil),         // 45: snipdb.command.v1.SetLevel
+	(*RemoveTombstones)(nil), // 46: snipdb.command.v1.RemoveTombstones
+	(*Purge)(nil),            // 47: snipdb.command.v1.Purge
+	(*PurgedResult)(nil),     // 48: snipdb.command.v1.PurgedResult
+	(*Token)(nil),            // 49: snipdb.command.v1.Token
+	(*Result)(nil),           // 50: snipdb.command.v1.Result
+	(*QuotaViolation)(nil),   // 51: snipdb.command.v1.QuotaViolation
+	(*ResultDocument)(nil),   // 52: snipdb.command.v1.ResultDocument
+	(*ResultCollection)(nil), // 53: snipdb.command.v1.ResultCollection
+	(*ResultSnippet)(nil),    // 54: snipdb.command.v1.ResultSnippet
+	(*SetSlots)(nil),         // 55: snipdb.command.v1.SetSlots
+	(*Place)(nil),            // 56: snipdb.command.v1.Place
+	(*ReleaseID)(nil),        // 57: snipdb.command.v1.ReleaseID
+	(*IDEntries)(nil),        // 58: snipdb.command.v1.IDEntries
+	(*IDEntry)(nil),          // 59: snipdb.command.v1.IDEntry
+	(*Prepare)(nil),          // 60: snipdb.command.v1.Prepare
+	(*Commit)(nil),           // 61: snipdb.command.v1.Commit
+	(*Position)(nil),         // 62: snipdb.command.v1.Position
+	(*TxnOperation)(nil),     // 63: snipdb.command.v1.TxnOperation
+	(*Resolve)(nil),          // 64: snipdb.command.v1.Resolve
+	(*Finish)(nil),           // 65: snipdb.command.v1.Finish
+	(*Forget)(nil),           // 66: snipdb.command.v1.Forget
+	(*TxnState)(nil),         // 67: snipdb.command.v1.TxnState
+	(*Reservation)(nil),      // 68: snipdb.command.v1.Reservation
+	(*MoveAway)(nil),         // 69: snipdb.command.v1.MoveAway
+	(*MovedID)(nil),          // 70: snipdb.command.v1.MovedID
+	(*MoveHere)(nil),         // 71: snipdb.command.v1.MoveHere
+	(*MovedDocument)(nil),    // 72: snipdb.command.v1.MovedDocument
+	(*MovedSnippet)(nil),     // 73: snipdb.command.v1.MovedSnippet
+	(*WaitingVector)(nil),    // 74: snipdb.command.v1.WaitingVector
+	(*StageSnippets)(nil),    // 75: snipdb.command.v1.StageSnippets
+	(*MoveKeys)(nil),         // 76: snipdb.command.v1.MoveKeys
+	(*MovedKey)(nil),         // 77: snipdb.command.v1.MovedKey
+	(*SetCatalog)(nil),       // 78: snipdb.command.v1.SetCatalog
+	(*Catalog)(nil),          // 79: snipdb.command.v1.Catalog
+	(*Shard)(nil),            // 80: snipdb.command.v1.Shard
+	(*PreparedPart)(nil),     // 81: snipdb.command.v1.PreparedPart
+	(*QuotaReservation)(nil), // 82: snipdb.command.v1.QuotaReservation
+	(*CommitRecord)(nil),     // 83: snipdb.command.v1.CommitRecord
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
-	3,   // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
-	4,   // 1: snipdb.command.v1.Command.idempotency:type_name -> snipdb.command.v1.Idempotency
-	11,  // 2: snipdb.command.v1.Command.scope:type_name -> snipdb.command.v1.Owner
-	5,   // 3: snipdb.command.v1.Command.mutation:type_name -> snipdb.command.v1.Mutation
-	7,   // 4: snipdb.command.v1.Command.batch:type_name -> snipdb.command.v1.Batch
-	34,  // 5: snipdb.command.v1.Command.tick:type_name -> snipdb.command.v1.Tick
-	35,  // 6: snipdb.command.v1.Command.init_cluster:type_name -> snipdb.command.v1.InitCluster
-	36,  // 7: snipdb.command.v1.Command.set_member:type_name -> snipdb.command.v1.SetMember
-	37,  // 8: snipdb.command.v1.Command.remove_member:type_name -> snipdb.command.v1.RemoveMember
-	39,  // 9: snipdb.command.v1.Command.set_limits:type_name -> snipdb.command.v1.SetLimits
-	41,  // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
-	42,  // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
-	43,  // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
-	44,  // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
-	53,  // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
-	56,  // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
-	56,  // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
-	58,  // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
-	59,  // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
-	62,  // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
-	63,  // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
-	64,  // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
-	75,  // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
-	72,  // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
-	73,  // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
-	45,  // 25: snipdb.command.v1.Command.purge:type_name -> snipdb.command.v1.Purge
-	15,  // 26: snipdb.command.v1.Command.stage_chunk:type_name -> snipdb.command.v1.StageChunk
-	16,  // 27: snipdb.command.v1.Command.discard_chunks:type_name -> snipdb.command.v1.DiscardChunks
-	6,   // 28: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
-	54,  // 29: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
-	8,   // 30: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
-	10,  // 31: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
-	13,  // 32: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
-	19,  // 33: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
-	20,  // 34: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
-	22,  // 35: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
-	23,  // 36: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
-	24,  // 37: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
-	26,  // 38: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
-	27,  // 39: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
-	28,  // 40: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
-	31,  // 41: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
-	32,  // 42: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
-	21,  // 43: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
-	30,  // 44: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
-	67,  // 45: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
-	69,  // 46: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
-	55,  // 47: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
-	57,  // 48: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
-	11,  // 49: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
-	5,   // 50: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
-	9,   // 51: snipdb.command.v1.PutCollection.quota:type_name -> snipdb.command.v1.Quota
-	9,   // 52: snipdb.command.v1.PutCollection.default_quota:type_name -> snipdb.command.v1.Quota
-	11,  // 53: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
-	12,  // 54: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
-	14,  // 55: snipdb.command.v1.PutDocument.staged:type_name -> snipdb.command.v1.StagedChunks
-	12,  // 56: snipdb.command.v1.StageChunk.snippets:type_name -> snipdb.command.v1.SnippetInput
-	18,  // 57: snipdb.command.v1.StagingArea.documents:type_name -> snipdb.command.v1.StagedDocument
-	11,  // 58: snipdb.command.v1.StagedDocument.owner:type_name -> snipdb.command.v1.Owner
-	12,  // 59: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
-	12,  // 60: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	25,  // 61: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
-	11,  // 62: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
-	29,  // 63: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	29,  // 64: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	33,  // 65: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
-	38,  // 66: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
-	40,  // 67: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	9,   // 68: snipdb.command.v1.SetLimits.default_quota:type_name -> snipdb.command.v1.Quota
-	47,  // 69: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
-	46,  // 70: snipdb.command.v1.Purge.results:type_name -> snipdb.command.v1.PurgedResult
-	57,  // 71: snipdb.command.v1.Purge.id_entries:type_name -> snipdb.command.v1.IDEntry
-	11,  // 72: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
-	0,   // 73: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
-	50,  // 74: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
-	51,  // 75: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
-	52,  // 76: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
-	48,  // 77: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	57,  // 78: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
-	49,  // 79: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
-	11,  // 80: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	9,   // 81: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
-	57,  // 82: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
-	11,  // 83: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
-	5,   // 84: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	61,  // 85: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
-	60,  // 86: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
-	5,   // 87: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	48,  // 88: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
-	60,  // 89: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	60,  // 90: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
-	68,  // 91: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	70,  // 92: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	57,  // 93: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
-	13,  // 94: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	71,  // 95: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	12,  // 96: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	71,  // 97: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	74,  // 98: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	76,  // 99: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	77,  // 100: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	47,  // 101: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	40,  // 102: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	9,   // 103: snipdb.command.v1.Catalog.default_quota:type_name -> snipdb.command.v1.Quota
-	38,  // 104: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,   // 105: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,   // 106: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
-	5,   // 107: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
-	79,  // 108: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
-	11,  // 109: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
-	110, // [110:110] is the sub-list for method output_type
-	110, // [110:110] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	4,   // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
+	5,   // 1: snipdb.command.v1.Command.idempotency:type_name -> snipdb.command.v1.Idempotency
+	13,  // 2: snipdb.command.v1.Command.scope:type_name -> snipdb.command.v1.Owner
+	6,   // 3: snipdb.command.v1.Command.mutation:type_name -> snipdb.command.v1.Mutation
+	8,   // 4: snipdb.command.v1.Command.batch:type_name -> snipdb.command.v1.Batch
+	36,  // 5: snipdb.command.v1.Command.tick:type_name -> snipdb.command.v1.Tick
+	37,  // 6: snipdb.command.v1.Command.init_cluster:type_name -> snipdb.command.v1.InitCluster
+	38,  // 7: snipdb.command.v1.Command.set_member:type_name -> snipdb.command.v1.SetMember
+	39,  // 8: snipdb.command.v1.Command.remove_member:type_name -> snipdb.command.v1.RemoveMember
+	41,  // 9: snipdb.command.v1.Command.set_limits:type_name -> snipdb.command.v1.SetLimits
+	43,  // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
+	44,  // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
+	45,  // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
+	46,  // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
+	55,  // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
+	58,  // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
+	58,  // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
+	60,  // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
+	61,  // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
+	64,  // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
+	65,  // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
+	66,  // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
+	78,  // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
+	75,  // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
+	76,  // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
+	47,  // 25: snipdb.command.v1.Command.purge:type_name -> snipdb.command.v1.Purge
+	17,  // 26: snipdb.command.v1.Command.stage_chunk:type_name -> snipdb.command.v1.StageChunk
+	18,  // 27: snipdb.command.v1.Command.discard_chunks:type_name -> snipdb.command.v1.DiscardChunks
+	7,   // 28: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
+	56,  // 29: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
+	9,   // 30: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
+	12,  // 31: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
+	15,  // 32: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
+	21,  // 33: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
+	22,  // 34: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
+	24,  // 35: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
+	25,  // 36: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
+	26,  // 37: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
+	28,  // 38: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
+	29,  // 39: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
+	30,  // 40: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
+	33,  // 41: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
+	34,  // 42: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
+	23,  // 43: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
+	32,  // 44: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
+	69,  // 45: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
+	71,  // 46: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
+	57,  // 47: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
+	59,  // 48: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
+	13,  // 49: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
+	6,   // 50: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
+	11,  // 51: snipdb.command.v1.PutCollection.quota:type_name -> snipdb.command.v1.Quota
+	11,  // 52: snipdb.command.v1.PutCollection.default_quota:type_name -> snipdb.command.v1.Quota
+	10,  // 53: snipdb.command.v1.PutCollection.model_change:type_name -> snipdb.command.v1.ModelChange
+	2,   // 54: snipdb.command.v1.ModelChange.step:type_name -> snipdb.command.v1.ModelChange.Step
+	13,  // 55: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
+	14,  // 56: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
+	16,  // 57: snipdb.command.v1.PutDocument.staged:type_name -> snipdb.command.v1.StagedChunks
+	14,  // 58: snipdb.command.v1.StageChunk.snippets:type_name -> snipdb.command.v1.SnippetInput
+	20,  // 59: snipdb.command.v1.StagingArea.documents:type_name -> snipdb.command.v1.StagedDocument
+	13,  // 60: snipdb.command.v1.StagedDocument.owner:type_name -> snipdb.command.v1.Owner
+	14,  // 61: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
+	14,  // 62: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	27,  // 63: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
+	13,  // 64: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
+	31,  // 65: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	31,  // 66: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	35,  // 67: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
+	40,  // 68: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
+	42,  // 69: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	11,  // 70: snipdb.command.v1.SetLimits.default_quota:type_name -> snipdb.command.v1.Quota
+	49,  // 71: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
+	48,  // 72: snipdb.command.v1.Purge.results:type_name -> snipdb.command.v1.PurgedResult
+	59,  // 73: snipdb.command.v1.Purge.id_entries:type_name -> snipdb.command.v1.IDEntry
+	13,  // 74: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
+	0,   // 75: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
+	52,  // 76: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
+	53,  // 77: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
+	54,  // 78: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
+	50,  // 79: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
+	59,  // 80: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
+	51,  // 81: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
+	13,  // 82: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
+	11,  // 83: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
+	59,  // 84: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	13,  // 85: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
+	6,   // 86: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	63,  // 87: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	62,  // 88: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	6,   // 89: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	50,  // 90: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
+	62,  // 91: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	62,  // 92: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
+	70,  // 93: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	72,  // 94: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	59,  // 95: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
+	15,  // 96: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	73,  // 97: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	14,  // 98: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	74,  // 99: snipdb.command.v1.MovedSnippet.waiting:type_name -> snipdb.command.v1.WaitingVector
+	73,  // 100: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	77,  // 101: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	79,  // 102: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	80,  // 103: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	49,  // 104: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	42,  // 105: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	11,  // 106: snipdb.command.v1.Catalog.default_quota:type_name -> snipdb.command.v1.Quota
+	40,  // 107: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,   // 108: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	4,   // 109: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	6,   // 110: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
+	82,  // 111: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
+	13,  // 112: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
+	113, // [113:113] is the sub-list for method output_type
+	113, // [113:113] is the sub-list for method input_type
+	113, // [113:113] is the sub-list for extension type_name
+	113, // [113:113] is the sub-list for extension extendee
+	0,   // [0:113] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -7375,18 +7703,18 @@ func file_fsm_command_command_proto_init() {
 		(*Mutation_AssignId)(nil),
 	}
 	file_fsm_command_command_proto_msgTypes[6].OneofWrappers = []any{}
-	file_fsm_command_command_proto_msgTypes[10].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[11].OneofWrappers = []any{}
-	file_fsm_command_command_proto_msgTypes[17].OneofWrappers = []any{}
-	file_fsm_command_command_proto_msgTypes[21].OneofWrappers = []any{}
-	file_fsm_command_command_proto_msgTypes[49].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[12].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[18].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[22].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[50].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   79,
+			NumEnums:      3,
+			NumMessages:   81,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

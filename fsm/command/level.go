@@ -85,6 +85,14 @@ var newFields = map[protoreflect.FullName]uint32{
 
 	"snipdb.command.v1.NumberedVector.composed":  ComposedLevel,
 	"snipdb.command.v1.SetVectors.checked_below": ComposedLevel,
+
+	"snipdb.command.v1.PutCollection.model_change":       GenerationsLevel,
+	"snipdb.command.v1.SetVectors.space":                 GenerationsLevel,
+	"snipdb.command.v1.DropVectors.retired":              GenerationsLevel,
+	"snipdb.command.v1.MovedID.generation":               GenerationsLevel,
+	"snipdb.command.v1.MovedDocument.serving_generation": GenerationsLevel,
+	"snipdb.command.v1.MovedDocument.waiting_generation": GenerationsLevel,
+	"snipdb.command.v1.MovedSnippet.waiting":             GenerationsLevel,
 }
 
 // These repeat storage.ShardsLevel and storage.IDReassignmentLevel.
@@ -134,6 +142,9 @@ const PointIndexesLevel = 8
 // ComposedLevel is the format level from which a snippet records that its text was composed (Unicode NFC) for the
 // embedder, and the vectors of decomposed text are replaced.
 const ComposedLevel = 8
+
+// GenerationsLevel is the format level from which a collection keeps its vectors while it gets those of a new model.
+const GenerationsLevel = 10
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

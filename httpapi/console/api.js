@@ -29,7 +29,8 @@
  *   name: string, dimension: number, metric: string, analyzer: string, updated_at: string, documents: number,
  *   snippets: number, embedded: number, embedder?: string, approximate?: boolean, ids?: string, quota?: Quota,
  *   suggest_approximate?: boolean, indexing?: { analyzer: string, done: number },
- *   embedding?: { pending: number, per_second?: number, refused?: number, error?: string },
+ *   embedding?: { pending: number, per_second?: number, refused?: number, error?: string,
+ *     change?: { embedded: number, seconds_left?: number, needs_confirmation?: boolean } },
  * }} Collection
  */
 /**

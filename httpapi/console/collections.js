@@ -83,6 +83,8 @@ async function refresh(shown) {
 
 /** How long the embedder still takes, in seconds; undefined: nobody knows. @param {Collection} one */
 function left(one) {
+  const change = one.embedding?.change;
+  if (change) return change.needs_confirmation ? undefined : change.seconds_left;
   const pending = one.embedding?.pending ?? 0;
   const first = before.get(one.name);
   let speed = one.embedding?.per_second ?? 0;
@@ -97,12 +99,13 @@ export function vectors(one) {
   const pending = embedding?.pending ?? 0;
   if (embedding && pending > 0) {
     const seconds = left(one);
-    const share = Math.floor((100 * embedded) / snippets);
+    const done = embedding.change?.embedded ?? embedded;
+    const share = Math.floor((100 * done) / snippets);
     return h(
       "div.progress",
       null,
-      h("progress", { max: snippets, value: String(embedded), "aria-label": `Embedding of ${one.name}` }),
-      h("small", null, `${share} %`, seconds !== undefined && `, ${span(seconds)} left`),
+      h("progress", { max: snippets, value: String(done), "aria-label": `Embedding of ${one.name}` }),
+      h("small", null, embedding.change && "New model: ", `${share} %`, seconds !== undefined && `, ${span(seconds)} left`),
       embedding.error && h("small.problem", null, embedding.error),
     );
   }

@@ -267,7 +267,7 @@ func parseDense(raw jsontext.Value, into *wire.Floats) error {
 
 // checkDimension has Qdrant's words, because applications look for them.
 func checkDimension(field string, v wire.Floats, coll *snippet.Collection) error {
-	if len(v) == coll.Dimension {
+	if len(v) == coll.Dimension || coll.Changing() && len(v) == coll.Next.Dimension {
 		return nil
 	}
 	if coll.Dimension == 0 { // a collection of snipdb's own that has no vector yet

@@ -15,12 +15,15 @@ type VectorReport struct {
 	// OtherModel is how many vectors of an export were stored as a client's although they name another model than the
 	// embedder's. An export without embedded_by doesn't say whether they can be made again.
 	OtherModel int `json:"other_model,omitempty"`
+	// Unidentified is how many vectors came during a change of the model, with nothing that tells which one made them.
+	Unidentified int `json:"unidentified,omitempty"`
 }
 
 // Add adds the counts of another write.
 func (r *VectorReport) Add(more VectorReport) {
 	r.Reembedded += more.Reembedded
 	r.OtherModel += more.OtherModel
+	r.Unidentified += more.Unidentified
 }
 
 // Explain returns a sentence for each count that is not 0.
@@ -34,6 +37,10 @@ func (r VectorReport) Explain() (notes []string) {
 		notes = append(notes, fmt.Sprintf("%d vectors name another model than the collection's embedder has, so "+
 			"searches by text can't compare them; they are kept, because they may be a client's own. To replace all "+
 			"vectors: snipctl collection reembed", r.OtherModel))
+	}
+	if r.Unidentified > 0 {
+		notes = append(notes, fmt.Sprintf("the collection is changing its model, and %d vectors name neither the old "+
+			"one nor the new one. Unless they are stored already, they count as the new one's", r.Unidentified))
 	}
 	return notes
 }

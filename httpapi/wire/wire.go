@@ -153,12 +153,32 @@ type ReindexInput struct {
 type ReembedInput struct {
 	// Embedder replaces the collection's embedder; absent: it stays.
 	Embedder *string `json:"embedder,omitempty"`
+	// DropFirst removes the old vectors before the new ones are made, which needs less disk. Until a snippet has its
+	// new vector, searches then find it only by its words.
+	DropFirst bool `json:"drop_first,omitempty"`
+	// Cancel ends a change before its switch, and keeps the old model. It must be the only field.
+	Cancel bool `json:"cancel,omitempty"`
+	// Confirm allows a switch although the new model has refused many texts. It must be the only field.
+	Confirm bool `json:"confirm,omitempty"`
+}
+
+// ModelChange is the progress of a collection that gets the vectors of a new model, while the old ones serve.
+type ModelChange struct {
+	// From is the embedder of the vectors that serve; absent if clients have sent them.
+	From string `json:"from,omitempty"`
+	// Embedded is how many snippets have a new vector, and Refused how many texts the new model has refused.
+	Embedded uint64 `json:"embedded"`
+	Refused  uint64 `json:"refused,omitempty"`
+	// SecondsLeft estimates the time until the switch; absent before the first new vector.
+	SecondsLeft *uint64 `json:"seconds_left,omitempty"`
+	// NeedsConfirmation means that the switch would cost over 1 % of the vectors, and waits for ReembedInput.Confirm.
+	NeedsConfirmation bool `json:"needs_confirmation,omitempty"`
 }
 
 // Embedding is the progress of a collection's embedder. Only the leader knows more than
 // Pending and MaxTokens, and it counts since its election.
 type Embedding struct {
-	// Pending is how many snippets have no vector.
+	// Pending is how many snippets have no vector. During a change, it counts the new ones, and is at least 1.
 	Pending uint64 `json:"pending"`
 	// MaxTokens is how many tokens of a snippet, with its title, the model reads; absent if that is unknown.
 	MaxTokens int `json:"max_tokens,omitempty"`
@@ -172,6 +192,8 @@ type Embedding struct {
 	Refused uint64 `json:"refused,omitempty"`
 	// Error is why there is no progress, or why the last text was refused.
 	Error string `json:"error,omitempty"`
+	// Change is present until a new model serves.
+	Change *ModelChange `json:"change,omitempty"`
 }
 
 // CollectionList is a page of collections.

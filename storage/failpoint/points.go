@@ -137,6 +137,14 @@ const (
 	ChunksAssemble Name = "chunks.assemble"
 )
 
+// A change of a collection's model (package fsm). Nothing of the entry is written yet, so it is applied again.
+const (
+	// The waiting vectors serve in the write batch, and the old ones are retired.
+	ModelSwitch Name = "model.switch"
+	// Some retired vectors are deleted in the write batch.
+	ModelRetire Name = "model.retire"
+)
+
 // The snapshot store (package fsm/snapshot). Directories ending in .tmp are deleted at startup.
 const (
 	// The checkpoint is synced, under its own name.
@@ -257,6 +265,7 @@ var points = map[Name]kind{
 	TxnPrepared: plain, TxnCommitted: plain, TxnFinished: plain,
 	PartPrepare: plain, PartCommit: plain, PartFinish: plain,
 	ChunkStage: plain, ChunksStaged: plain, ChunksAssemble: plain,
+	ModelSwitch: plain, ModelRetire: plain,
 	CommitBefore: fallible, CommitAfter: plain, ApplyTick: plain, ExpireRows: plain,
 	CheckpointBefore: fallible, CheckpointAfter: plain,
 	RestoreBefore: plain, RestoreCopied: plain, RestoreInstalled: plain, RestoreAfter: plain,

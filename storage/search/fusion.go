@@ -156,7 +156,8 @@ func (x *searcher) fusionScore(number uint64) (score float64, ok bool, err error
 // hasVector reports whether a snippet of the view has a vector.
 func (x *searcher) hasVector(number uint64) (bool, error) {
 	// Reading the vector is the last resort. The counts, the cache or the document nearly always know.
-	if x.counts.Embedded >= x.counts.Snippets {
+	countsHold := !x.coll.CountsLag()
+	if countsHold && x.counts.Embedded >= x.counts.Snippets {
 		return true, nil
 	}
 	if x.cached != nil {
@@ -167,7 +168,7 @@ func (x *searcher) hasVector(number uint64) (bool, error) {
 	if err != nil || d == nil {
 		return false, err
 	}
-	if d.EmbeddedCount == d.SnippetCount {
+	if countsHold && d.EmbeddedCount == d.SnippetCount {
 		return true, nil
 	}
 	v, err := x.vectorOf(number)

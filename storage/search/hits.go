@@ -139,7 +139,7 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	}
 	*shown = snippet.Hit{Document: *whole, Index: index, Content: content, Score: hit.Score}
 	if x.q.WithEmbeddings {
-		v, err := x.view.Vector(x.coll.ID, d.Owner, hit.Number)
+		v, err := x.view.Vector(x.coll.VectorSpace(), d.Owner, hit.Number)
 		if err != nil {
 			return err
 		}

@@ -52,7 +52,7 @@ func (r ranked) Vector(hit rank.Scored) (snippet.Vector, error) {
 	if err != nil {
 		return nil, err
 	}
-	row, err := r.x.view.Vector(r.x.coll.ID, d.Owner, hit.Number)
+	row, err := r.x.view.Vector(r.x.coll.VectorSpace(), d.Owner, hit.Number)
 	if err == nil {
 		err = r.x.meter.Charge(r.x.ctx, len(row))
 	}

@@ -181,6 +181,7 @@ func (x *searcher) prepare() error {
 		}
 	}
 	if len(x.q.Vector) > 0 {
+		x.chooseGeneration()
 		return x.prepareVectors()
 	}
 	return nil

@@ -39,11 +39,11 @@ type View interface {
 	Text(coll uint32, number uint64) (t Text, ok bool, err error)
 	// SnippetNumbers returns the numbers of a document's snippets with indexes in [from, to), which must exist.
 	SnippetNumbers(ctx context.Context, coll uint32, d *snippet.Document, from, to int) ([]uint64, error)
-	// Vector returns the stored vector of a snippet, or nil.
-	Vector(coll uint32, owner snippet.Owner, number uint64) (snippet.Vector, error)
+	// Vector returns the stored vector of a snippet, or nil. space is Collection.VectorSpace.
+	Vector(space uint32, owner snippet.Owner, number uint64) (snippet.Vector, error)
 	// Vectors yields the stored vectors of an owner, or of the whole collection if owner is nil. If the loop ends
 	// without all of them, failed is set.
-	Vectors(ctx context.Context, coll uint32, owner *snippet.Owner,
+	Vectors(ctx context.Context, space uint32, owner *snippet.Owner,
 		failed *error) iter.Seq2[vectorcache.Key, snippet.Vector]
 	// TextIndexRows returns the rows of the text index.
 	TextIndexRows() textindex.Reader

@@ -39,6 +39,15 @@ const maxStoredBytes = 4 << 30
 // pointReadCost is how many stored vectors a scan reads in the time that it takes to find one by its snippet number.
 const pointReadCost = 8
 
+// chooseGeneration makes the search use the waiting generation, if the query has only that one's dimension.
+func (x *searcher) chooseGeneration() {
+	waiting, known := x.coll.Identify(x.q.Vector.Dimension(), "")
+	if waiting && known {
+		x.coll = x.coll.Waiting()
+		x.counts.Embedded = min(x.counts.Snippets, int64(x.coll.Embedded)) // among owners, only an upper bound
+	}
+}
+
 // prepareVectors takes the cached vectors of the searched owners. If they are not in the cache and there is room, it
 // loads them first.
 func (x *searcher) prepareVectors() error {
@@ -318,7 +327,7 @@ func (x *searcher) scanStored(top *rank.Top) error {
 		}
 	}
 	for _, owner := range owners {
-		for key, v := range x.view.Vectors(x.ctx, x.coll.ID, owner, &err) {
+		for key, v := range x.view.Vectors(x.ctx, x.coll.VectorSpace(), owner, &err) {
 			if err := x.offerStored(top, key.Number, v); err != nil {
 				return err
 			}
@@ -353,16 +362,16 @@ func (x *searcher) vectorOf(number uint64) (snippet.Vector, error) {
 		if !ok {
 			return nil, nil
 		}
-		return x.view.Vector(x.coll.ID, x.owners[owner], number)
+		return x.view.Vector(x.coll.VectorSpace(), x.owners[owner], number)
 	}
 	if len(x.knownOwners) == 1 {
-		return x.view.Vector(x.coll.ID, x.knownOwners[0], number)
+		return x.view.Vector(x.coll.VectorSpace(), x.knownOwners[0], number)
 	}
 	d, err := x.document(number)
 	if err != nil || d == nil {
 		return nil, err
 	}
-	return x.view.Vector(x.coll.ID, d.Owner, number)
+	return x.view.Vector(x.coll.VectorSpace(), d.Owner, number)
 }
 
 // similarity returns the exact score of a snippet's vector; ok is false if the snippet or the query has none.

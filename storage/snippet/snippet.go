@@ -90,6 +90,12 @@ type Collection struct {
 	// StaleBelow is 0, unless the collection is being embedded again. Then snippets with lower
 	// numbers still have to lose their vectors.
 	StaleBelow uint64
+	// Generation and Space are those of the vectors that serve, as in NextGeneration. They are 0 until the model has
+	// been changed. Next and Retired are the other generation during such a change.
+	Generation int64             `json:",omitzero"`
+	Space      uint32            `json:",omitzero"`
+	Next       NextGeneration    `json:",omitzero"`
+	Retired    RetiredGeneration `json:",omitzero"`
 	// CheckedBelow is where a new leader starts to look for outdated vectors: those that an embedder has made of a title
 	// or a text that wasn't in composed form (Unicode NFC). Snippets with lower numbers have none.
 	CheckedBelow uint64 `json:",omitzero"`
@@ -221,6 +227,8 @@ type Snippet struct {
 	ContentHash [32]byte
 	// Embedded is true if the snippet has a vector. Changing the content removes it.
 	Embedded bool
+	// Waiting means that the snippet has a vector of a generation that doesn't serve. No other field describes that.
+	Waiting bool `json:",omitzero"`
 	// ByEmbedder means that the collection's embedder made the vector, and not a client.
 	ByEmbedder bool
 	// Composed means that the title or the text isn't in composed form (Unicode NFC), and that this shard's embedder

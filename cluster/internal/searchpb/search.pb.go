@@ -1263,6 +1263,7 @@ type ReadPosition struct {
 	Arriving      []byte                 `protobuf:"bytes,4,opt,name=arriving,proto3" json:"arriving,omitempty"`
 	Txns          *command.TxnState      `protobuf:"bytes,5,opt,name=txns,proto3" json:"txns,omitempty"`
 	Model         []byte                 `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
+	Generation    *int64                 `protobuf:"varint,7,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1337,6 +1338,13 @@ func (x *ReadPosition) GetModel() []byte {
 		return x.Model
 	}
 	return nil
+}
+
+func (x *ReadPosition) GetGeneration() int64 {
+	if x != nil && x.Generation != nil {
+		return *x.Generation
+	}
+	return 0
 }
 
 // Candidates is a rank.Candidates.
@@ -2157,14 +2165,18 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"only_turns\x18\x05 \x01(\bR\tonlyTurnsB\x12\n" +
 	"\x10_around_since_msB\x13\n" +
-	"\x11_around_before_ms\"\xb7\x01\n" +
+	"\x11_around_before_ms\"\xeb\x01\n" +
 	"\fReadPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05slots\x18\x02 \x01(\fR\x05slots\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\fR\aleaving\x12\x1a\n" +
 	"\barriving\x18\x04 \x01(\fR\barriving\x12/\n" +
 	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\x12\x14\n" +
-	"\x05model\x18\x06 \x01(\fR\x05model\"\xe7\x02\n" +
+	"\x05model\x18\x06 \x01(\fR\x05model\x12#\n" +
+	"\n" +
+	"generation\x18\a \x01(\x03H\x00R\n" +
+	"generation\x88\x01\x01B\r\n" +
+	"\v_generation\"\xe7\x02\n" +
 	"\n" +
 	"Candidates\x123\n" +
 	"\x04near\x18\x01 \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x04near\x125\n" +
@@ -2339,6 +2351,7 @@ func file_cluster_internal_searchpb_search_proto_init() {
 	file_cluster_internal_searchpb_search_proto_msgTypes[2].OneofWrappers = []any{}
 	file_cluster_internal_searchpb_search_proto_msgTypes[4].OneofWrappers = []any{}
 	file_cluster_internal_searchpb_search_proto_msgTypes[11].OneofWrappers = []any{}
+	file_cluster_internal_searchpb_search_proto_msgTypes[12].OneofWrappers = []any{}
 	file_cluster_internal_searchpb_search_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -79,6 +79,8 @@ type Position struct {
 	Slots, Leaving, Arriving []byte
 	// Model has made the collection's vectors in that view. It is empty if there are none, or if it is unknown.
 	Model string
+	// Generation is snippet.Collection.Generation. It is nil if there are no vectors.
+	Generation *int64 `json:",omitempty"`
 }
 
 // Error is an error of package snippet on its way to the client. The RPC layer itself preserves only the errors

@@ -308,7 +308,7 @@ func responseToProto(r *Response) *searchpb.Response {
 	if p := r.Position; p != nil {
 		m.Position = &searchpb.ReadPosition{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
-			Model: []byte(p.Model),
+			Model: []byte(p.Model), Generation: p.Generation,
 		}
 	}
 	return m
@@ -333,7 +333,7 @@ func responseFromProto(m *searchpb.Response) *Response {
 	if p := m.Position; p != nil {
 		r.Position = &Position{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
-			Model: string(p.Model),
+			Model: string(p.Model), Generation: p.Generation,
 		}
 	}
 	return r

@@ -84,7 +84,7 @@ func WriteSettings(file string, c *wire.Collection, messages io.Writer) error {
 // Settings returns the input that creates a collection like c.
 func Settings(c *wire.Collection) wire.CollectionInput {
 	in := wire.CollectionInput{
-		IDs: &c.IDs, Quota: c.Quota, Analyzer: &c.Analyzer, Metric: &c.Metric, Embedder: &c.Embedder,
+		IDs: &c.IDs, Quota: c.Quota, Analyzer: &c.Analyzer, Metric: &c.Metric, Embedder: new(ServingEmbedder(c)),
 		Approximate: &c.Approximate, Alpha: &c.Alpha, Rerank: &c.Rerank, PointVector: c.PointVector,
 		PointIndexes: c.PointIndexes,
 	}
@@ -92,4 +92,12 @@ func Settings(c *wire.Collection) wire.CollectionInput {
 		in.Dimension = &c.Dimension
 	}
 	return in
+}
+
+// ServingEmbedder returns the embedder whose vectors an export has. During a change of the model, that is the old one.
+func ServingEmbedder(c *wire.Collection) string {
+	if c.Embedding != nil && c.Embedding.Change != nil {
+		return c.Embedding.Change.From
+	}
+	return c.Embedder
 }

@@ -16,6 +16,27 @@ import (
 
 var errBeingReplaced = fmt.Errorf("%w, which are being replaced", contract.ErrOtherModel)
 
+// errSwitched makes a search start over in a linearizable state, because a switch to a new model has overtaken it or
+// one of its nodes.
+var errSwitched = errors.New("the collection has switched to another model")
+
+// maySwitch reports whether other nodes may be on another side of a switch than c, which is nil if it wasn't read.
+func maySwitch(c *snippet.Collection) bool { return c == nil || c.Changing() || c.Generation != 0 }
+
+// generationWarning tells a client that has sent a vector during a change of the model what that was compared with.
+func generationWarning(c *snippet.Collection, v snippet.Vector) string {
+	if c == nil {
+		return ""
+	}
+	switch waiting, known := c.Identify(v.Dimension(), ""); {
+	case !known:
+		return "the collection is changing its model, and the vector was compared with those of the old one"
+	case waiting:
+		return "the vector was compared with those of the collection's new model, which some snippets don't have yet"
+	}
+	return ""
+}
+
 // hasOldVectors reports whether a collection that is being embedded again still has vectors to drop in this shard.
 func hasOldVectors(c *snippet.Collection) bool { return c.StaleBelow > 0 && c.Embedded > 0 }
 
@@ -33,7 +54,7 @@ func (s *Searcher) confirmModel(ctx context.Context, coll *snippet.Collection, s
 		return err
 	}
 	otherModel := coll.Model != "" && now.Model != coll.Model
-	if otherModel || now.Embedder != coll.Embedder || hasOldVectors(now) {
+	if otherModel || now.Generation != coll.Generation || now.Embedder != coll.Embedder || hasOldVectors(now) {
 		return errBeingReplaced
 	}
 	return nil

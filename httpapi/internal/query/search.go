@@ -71,6 +71,23 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 		return Result{}, err
 	}
 	q.NowMs = s.Now().UnixMilli()
+	asked := *q
+	result, err := s.attempt(ctx, r, q, true)
+	if err == errSwitched {
+		*q = asked
+		r.Consistency = contract.Consistency{Level: contract.Linearizable}
+		result, err = s.attempt(ctx, r, q, false)
+	}
+	if err != nil || result.Found == nil {
+		return result, err
+	}
+	result.Took = time.Since(start)
+	s.Observe(q.Mode, result.Took)
+	return result, nil
+}
+
+// attempt embeds the text of a valid search, and runs it. If it may be repeated, the error may be errSwitched.
+func (s *Searcher) attempt(ctx context.Context, r Request, q *snippet.Search, mayRepeat bool) (Result, error) {
 	coll, err := s.settings(ctx, &r, q)
 	if err != nil {
 		return Result{}, err
@@ -104,7 +121,10 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	if embedded {
 		err = s.confirmModel(ctx, coll, err)
 	}
-	if errors.Is(err, contract.ErrOtherModel) {
+	if errors.Is(err, contract.ErrOtherModel) && mayRepeat && maySwitch(coll) {
+		return Result{}, errSwitched
+	}
+	if errors.Is(err, contract.ErrOtherModel) && embedded {
 		warning, err = fallBackOnWords(coll, q, err)
 		if err == nil {
 			result, err = s.find(ctx, r, first())
@@ -114,14 +134,15 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 		return result, err
 	}
 	result.Found.Warn(warning)
+	if ownVector {
+		result.Found.Warn(generationWarning(coll, q.Vector))
+	}
 	if w, ok := s.Embedders.(warner); ok && embedded {
 		result.Found.Warn(w.Warning(ctx, coll))
 	}
 	if reranked {
 		s.rerank(ctx, r, q, result.Found)
 	}
-	result.Took = time.Since(start)
-	s.Observe(q.Mode, result.Took)
 	return result, nil
 }
 
@@ -159,7 +180,7 @@ func validate(scope snippet.Owner, q *snippet.Search) error {
 // and the baseline of its model. The result is nil if there is no such collection, or if no setting can apply.
 // It notes in r which state it has read, so that the search itself doesn't wait for the consistency again.
 func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) (*snippet.Collection, error) {
-	if q.Text == "" && len(s.BaselineCosines) == 0 {
+	if q.Text == "" && len(s.BaselineCosines) == 0 && s.Embedders == nil {
 		return nil, nil
 	}
 	v, err := Open(ctx, s.Backend, r.Consistency)
@@ -189,7 +210,7 @@ type warner interface {
 func (s *Searcher) embedText(
 	ctx context.Context, r Request, coll *snippet.Collection, q *snippet.Search,
 ) (warning string, err error) {
-	hasEmbedder := coll != nil && coll.Embedder != ""
+	hasEmbedder := coll != nil && coll.LatestEmbedder() != ""
 	lacksVector := len(q.Vector) == 0 && q.Mode != snippet.ByText
 	if !hasEmbedder || !lacksVector || q.Text == "" {
 		return "", nil
@@ -202,7 +223,7 @@ func (s *Searcher) embedText(
 	}
 	switch {
 	case s.Embedders == nil:
-		err = MissingEmbedder(coll.Embedder)
+		err = MissingEmbedder(coll.LatestEmbedder())
 	case hasOldVectors(coll):
 		err = errBeingReplaced
 	default:

@@ -61,8 +61,9 @@ func (o *Operation) unembedded(
 	if err != nil || coll == nil { // the texts of a deleted collection are gone, so none is left to wait for
 		return nil, false, err
 	}
+	waitingWillDo := o.w.lacksOldModel(coll)
 	for _, texts := range all {
-		embedded, err := texts.embedded(ctx, v, coll.ID)
+		embedded, err := texts.embedded(ctx, v, coll.ID, waitingWillDo)
 		if err != nil {
 			return all, false, err
 		}
@@ -73,7 +74,18 @@ func (o *Operation) unembedded(
 	if len(waiting) == 0 {
 		o.Index, o.Term = v.AppliedPosition()
 	}
-	return waiting, coll.Embedder != "", nil
+	return waiting, coll.LatestEmbedder() != "", nil
+}
+
+// lacksOldModel reports whether a collection is changing its model, and new texts get only the new one's vectors.
+func (w *Writer) lacksOldModel(coll *snippet.Collection) bool {
+	if !coll.Changing() {
+		return false
+	}
+	e, ok := w.opts.Embedders.(interface {
+		Serves(c *snippet.Collection) bool
+	})
+	return coll.Embedder == "" || ok && !e.Serves(coll)
 }
 
 // writtenTexts are the texts that one mutation has written to a document.
@@ -86,8 +98,9 @@ type writtenTexts struct {
 	retitled bool
 }
 
-// embedded reports whether each of the texts has its vector or is gone.
-func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32) (bool, error) {
+// embedded reports whether each of the texts has its vector or is gone. With waitingWillDo, that may be the vector of
+// a model that doesn't serve yet.
+func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32, waitingWillDo bool) (bool, error) {
 	doc, err := query.Document(v, coll, w.key)
 	if err != nil {
 		return false, err
@@ -97,20 +110,23 @@ func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32) (
 		return true, nil
 	}
 	allPending := doc.EmbeddedCount == 0 && len(w.hashes) == doc.SnippetCount
-	if w.retitled || allPending {
+	if (w.retitled || allPending) && !waitingWillDo {
 		return false, nil
 	}
 	snippets, err := v.Snippets(ctx, coll, doc, min(w.from, doc.SnippetCount), len(w.hashes), false)
 	same := func(s snippet.Snippet, hash []byte) bool { return bytes.Equal(s.ContentHash[:], hash) }
-	if err == nil && !slices.EqualFunc(snippets, w.hashes, same) {
-		// Later writes have moved or replaced some of them.
+	moved := !slices.EqualFunc(snippets, w.hashes, same) // later writes may have moved or replaced some of them
+	if err == nil && (moved || w.retitled) {
 		snippets, err = v.Snippets(ctx, coll, doc, 0, doc.SnippetCount, false)
 	}
 	written := map[string]bool{}
 	for _, hash := range w.hashes {
 		written[string(hash)] = true
 	}
-	pending := func(s snippet.Snippet) bool { return !s.Embedded && written[string(s.ContentHash[:])] }
+	pending := func(s snippet.Snippet) bool {
+		hasVector := s.Embedded || s.Waiting && waitingWillDo
+		return !hasVector && (w.retitled || written[string(s.ContentHash[:])])
+	}
 	return !slices.ContainsFunc(snippets, pending), err
 }
 

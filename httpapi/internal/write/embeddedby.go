@@ -57,8 +57,7 @@ func (b *Builder) noteProvenance(path string, in *wire.SnippetInput, s *command.
 	case in.EmbeddedBy == wire.EmbeddedByEmbedder && in.Model == "":
 		return b.wrong(field, "is embedder, so the vector needs the model with which it was read")
 	case hasVector:
-		last := &b.vectors.slots[len(b.vectors.slots)-1]
-		last.provenance = provenance{
+		b.vectors.last().provenance = provenance{
 			snippet: s, model: in.Model, embeddedBy: in.EmbeddedBy, embeddedFrom: in.EmbeddedFrom,
 		}
 	}
@@ -88,7 +87,7 @@ func (w *Writer) hasModel(coll *snippet.Collection, v *vectorSlot) bool {
 // mayJoin reports whether an embedder's vector may be stored in a collection that has an embedder. The embedder's model
 // isn't enough: the configuration may have changed since the stored vectors were made, or they are being replaced.
 func (w *Writer) mayJoin(coll *snippet.Collection, v *vectorSlot) bool {
-	if !w.hasModel(coll, v) || coll.StaleBelow > 0 {
+	if !w.hasModel(coll, v) || coll.StaleBelow > 0 || coll.Changing() {
 		return false
 	}
 	if coll.Embedded == 0 || coll.Model == v.model {
@@ -151,7 +150,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 			}
 		}
 		coll := &states[v.changes]
-		hasEmbedder := coll.Embedder != ""
+		hasEmbedder := coll.LatestEmbedder() != ""
 		if !o.w.isEmbedders(v, coll) {
 			// An unmarked export names another model than the embedder's. It may be a client's own, so the vector stays.
 			if hasEmbedder {

@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -50,6 +51,17 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	}
 	if coll == nil || coll.StaleBelow > 0 {
 		// A new collection has no vectors, and those that are being replaced don't count.
+		return nil
+	}
+	if coll.Changing() && put.GetEmbedder() == coll.Next.Embedder {
+		return nil // a program repeats the setting
+	}
+	if coll.Changing() && put.GetEmbedder() == coll.Embedder {
+		o.Warning = fmt.Sprintf("the collection goes on changing to the embedder %+q. "+
+			"To keep this one: snipctl collection reembed --cancel", coll.Next.Embedder)
+		if p.vectors.infersDimension(put) {
+			put.Dimension = nil
+		}
 		return nil
 	}
 

@@ -120,7 +120,13 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	defer cancel()
 	// This node may not have applied the write yet.
 	coll, err := query.CollectionAt(ctx, o.w.node, o.Collection, contract.Linearizable)
-	if err != nil || coll == nil || coll.Embedder == "" {
+	if err != nil || coll == nil {
+		return ""
+	}
+	if waiting, _ := coll.Identify(sample.texts[0].vector.Dimension(), sample.texts[0].model); waiting && !sample.stored {
+		coll = coll.Waiting()
+	}
+	if coll.Embedder == "" {
 		return ""
 	}
 	var texts []snippet.NumberedText

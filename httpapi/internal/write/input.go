@@ -398,6 +398,9 @@ func (b *Builder) PatchSnippet(id string, index int, in *wire.SnippetPatch) (*co
 	if err != nil {
 		return nil, err
 	}
+	if has {
+		b.vectors.last().model = patch.GetModel()
+	}
 	if !has && in.Content == nil && in.Model == nil {
 		return nil, b.wrong("content", "or a vector or model is needed: the patch changes nothing")
 	}
@@ -451,6 +454,7 @@ func (b *Builder) PutEmbeddings(id, model string, in []EmbeddingBody) (*command.
 		if !has {
 			return nil, b.wrongVector(path+"vector", errors.New("it is missing"))
 		}
+		b.vectors.last().model = put.GetModel()
 	}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutEmbeddings{PutEmbeddings: put}}, nil
 }

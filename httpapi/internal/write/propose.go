@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,7 +81,7 @@ func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, 
 		return nil, err
 	}
 	o.Vectors = p.Vectors
-	o.Warning = o.CompareVectors(ctx, p.stored)
+	o.Warning = cmp.Or(o.CompareVectors(ctx, p.stored), o.Warning)
 	return result, nil
 }
 
@@ -177,6 +178,7 @@ func (w *Writer) prepareAt(ctx context.Context, p *Proposal, state contract.Cons
 	// A write with a key may be a replay, whose response doesn't depend on what the
 	// collection is now. Only the state machine can tell, so only it may refuse.
 	mayRefuse := p.command.GetIdempotency() == nil
+	p.Vectors.Unidentified = p.vectors.unidentified(coll)
 	return p.vectors.prepare(coll, mayRefuse)
 }
 

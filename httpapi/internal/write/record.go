@@ -70,8 +70,12 @@ func (o *Operation) actionOf(m *command.Mutation, r *command.Result) (action str
 	case *command.Mutation_DeleteCollection:
 		return "delete_collection", false
 	case *command.Mutation_PutCollection:
-		switch {
-		case op.PutCollection.GetReembed():
+		switch step := op.PutCollection.GetModelChange().GetStep(); {
+		case step == command.ModelChange_CANCEL:
+			return "cancel_reembed", false
+		case step == command.ModelChange_CONFIRM:
+			return "confirm_reembed", false
+		case step == command.ModelChange_BEGIN, op.PutCollection.GetReembed():
 			return "reembed", false
 		case op.PutCollection.GetReindex():
 			return "reindex", false

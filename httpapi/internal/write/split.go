@@ -35,7 +35,7 @@ func (w *Writer) destination(ctx context.Context, collection string) (*snippet.C
 	}
 	name := w.opts.DefaultEmbedder
 	if coll != nil {
-		name = coll.Embedder
+		name = coll.LatestEmbedder()
 	}
 	if w.opts.Embedders != nil {
 		window.tokens, window.count = w.opts.Embedders.TokenLimit(name)

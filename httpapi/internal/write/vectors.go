@@ -43,6 +43,9 @@ type collectionChange struct {
 	inferred *command.PutCollection
 }
 
+// last returns the vector that was added last.
+func (v *vectors) last() *vectorSlot { return &v.slots[len(v.slots)-1] }
+
 // infersDimension reports whether the Builder has taken a put's dimension from its embedder, because the client has
 // sent none.
 func (v *vectors) infersDimension(put *command.PutCollection) bool {
@@ -81,7 +84,8 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 			dimension = got
 		}
 		// After a batch has changed or deleted its collection, the stored dimension may not apply any more.
-		if mayRefuse && slot.changes == 0 && got != dimension {
+		isOfNewModel := coll != nil && coll.Changing() && got == coll.Next.Dimension
+		if mayRefuse && slot.changes == 0 && got != dimension && !isOfNewModel {
 			return &apierr.Error{
 				Code:      wire.CodeDimensionMismatch,
 				Field:     slot.field,
@@ -97,6 +101,19 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 		}
 	}
 	return nil
+}
+
+// unidentified counts the vectors of which it isn't known whether they are of a changing collection's old or new model.
+func (v *vectors) unidentified(coll *snippet.Collection) (n int) {
+	if coll == nil || !coll.Changing() {
+		return 0
+	}
+	for _, slot := range v.slots {
+		if _, known := coll.Identify(slot.raw.Dimension(), slot.model); !known && !slot.dropped {
+			n++
+		}
+	}
+	return n
 }
 
 // metricsFrom returns the collection's metric before each change, and after the last.

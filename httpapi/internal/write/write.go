@@ -158,7 +158,7 @@ type Receipt struct {
 	Replayed bool
 	// Vectors is the Proposal.Vectors of a command that was applied.
 	Vectors wire.VectorReport
-	// Warning is set by CompareVectors.
+	// Warning is what the client should know about its vectors or its embedder.
 	Warning string
 }
 

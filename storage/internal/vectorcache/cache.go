@@ -40,6 +40,8 @@ type Cache struct {
 	lru *list.List
 	// seen are the existing collections whose vectors a commit has changed since the start.
 	seen map[uint32]bool
+	// retired are the spaces whose vectors are being deleted, and which no new view searches.
+	retired map[uint32]bool
 	// used is the memory of the sets, and that reserved for running loads and index builds.
 	used int64
 	// residentShare is that of SetLimit.
@@ -68,7 +70,8 @@ type Cache struct {
 	fileWork chan struct{}
 }
 
-// setKey names a set: that of an owner in a collection or, with all, that of the whole collection.
+// setKey names a set: that of an owner in a collection or, with all, that of the whole collection. Throughout this
+// package, a collection's number is the space of its vectors, so two generations are two collections.
 type setKey struct {
 	coll  uint32
 	owner snippet.Owner
@@ -104,6 +107,7 @@ func New(db Database, o Options) *Cache {
 		loads:         map[setKey]*load{},
 		lru:           list.New(),
 		seen:          map[uint32]bool{},
+		retired:       map[uint32]bool{},
 		unstored:      map[uint32]*unstoredChanges{},
 		files:         map[string]int64{},
 		databaseScan:  searchqueue.DatabaseScans.New(o.NewQueue),
@@ -137,6 +141,9 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 	defer c.mu.Unlock()
 	var indexed []*cachedSet
 	for change := range changes {
+		if c.retired[change.Collection] {
+			continue
+		}
 		c.noteChange(change.Collection)
 		if err := c.createIfFirst(change.Collection, change.Vector); err != nil {
 			return err
@@ -162,6 +169,7 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 	c.dropped = append(c.dropped, dropped...)
 	for _, coll := range dropped {
 		c.forget(coll)
+		delete(c.retired, coll)
 		c.noteFileWork()
 	}
 	c.shrink()
@@ -169,6 +177,21 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 		c.maintainIndex(set, false)
 	}
 	return nil
+}
+
+// Retire frees the memory and the files of spaces that a commit replaces, although their vectors are deleted only later.
+func (c *Cache) Retire(spaces []uint32) {
+	if len(spaces) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, space := range spaces {
+		c.forget(space)
+		c.retired[space] = true
+	}
+	c.dropped = append(c.dropped, spaces...)
+	c.noteFileWork()
 }
 
 // forget removes all that the cache knows of a deleted collection, except for its files.
@@ -293,7 +316,10 @@ func (c *Cache) Get(ctx context.Context, r Request) (*Snapshot, error) {
 func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := setKey{coll: r.Collection.ID, all: true}
+	all := setKey{coll: r.Collection.VectorSpace(), all: true}
+	if c.retired[all.coll] { // the search has begun just before the switch
+		return nil, nil, ErrStale
+	}
 	if whole := c.use(all, r.Collection.Dimension); whole != nil {
 		if whole.loadedAt > r.Index { // the set doesn't know what was visible before it was loaded (V1)
 			return nil, nil, ErrStale
@@ -307,7 +333,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 		missing = []setKey{all}
 	}
 	for _, o := range r.Owners {
-		key := setKey{coll: r.Collection.ID, owner: o}
+		key := setKey{coll: r.Collection.VectorSpace(), owner: o}
 		switch set := c.use(key, r.Collection.Dimension); {
 		case set == nil:
 			missing = append(missing, key)

@@ -221,7 +221,7 @@ func (c *Cache) NotResident(colls []snippet.Collection) map[string]uint64 {
 	missing := map[string]uint64{}
 	for i := range colls {
 		coll := &colls[i]
-		key := setKey{coll: coll.ID, all: true}
+		key := setKey{coll: coll.VectorSpace(), all: true}
 		// Vectors that are being loaded or paged in don't count, because they aren't missing for lack of memory.
 		leftOnDisk := !c.cachedOrLoading(key) && c.warming == 0
 		switch set := c.sets[key]; {

@@ -158,7 +158,7 @@ func (c *Cache) Warm(colls []snippet.Collection, done func()) {
 
 // warmOne loads a collection if that evicts nothing, and waits until as much of it is resident as will be.
 func (c *Cache) warmOne(coll *snippet.Collection) {
-	key := setKey{coll: coll.ID, all: true}
+	key := setKey{coll: coll.VectorSpace(), all: true}
 	bytes := int64(coll.Embedded) * vector.BytesPerVector(coll.Dimension)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -191,7 +191,7 @@ func (c *Cache) warmIndexes(colls []snippet.Collection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range colls {
-		set := c.sets[setKey{coll: colls[i].ID, all: true}]
+		set := c.sets[setKey{coll: colls[i].VectorSpace(), all: true}]
 		if set != nil && colls[i].Approximate && CanApproximate(&colls[i]) {
 			set.indexWanted = true
 			c.maintainIndex(set, false)

@@ -518,8 +518,8 @@ func (c *Cache) sweep(colls []snippet.Collection) {
 	defer c.fileMu.Unlock()
 	keep := map[string]bool{}
 	for i := range colls {
-		keep[c.spillPath(colls[i].ID)] = true
-		keep[c.indexPath(colls[i].ID)] = true
+		keep[c.spillPath(colls[i].VectorSpace())] = true
+		keep[c.indexPath(colls[i].VectorSpace())] = true
 	}
 	for _, path := range spillPaths(c.opts.Dir) {
 		if info, err := os.Stat(path); err == nil && keep[path] {

@@ -15,6 +15,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -206,6 +207,19 @@ func (n embedderNode) ModelInOtherShards(ctx context.Context, collection string)
 
 func (n embedderNode) CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error {
 	return n.shards.CheckOtherShards(ctx, collection, check)
+}
+
+func (n embedderNode) IsDefaultShard() bool {
+	return !n.shards.Several() || n.shards.Name() == shards.Default
+}
+
+func (n embedderNode) CollectionInShards(ctx context.Context, name string) ([]*snippet.Collection, error) {
+	return n.shards.CollectionInShards(ctx, name)
+}
+
+func (n embedderNode) ProposeInAllShards(ctx context.Context, m *command.Mutation) (*command.Result, error) {
+	c := &command.Command{Op: &command.Command_Mutation{Mutation: m}}
+	return n.shards.ProposeFor(ctx, contract.Write{Authenticated: true}, c)
 }
 
 // State pins a state with all acknowledged writes, so that a new leader doesn't embed texts again.

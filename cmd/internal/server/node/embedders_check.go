@@ -61,7 +61,7 @@ func noteEmbedderProblems(status *wire.Status, collections []snippet.Collection)
 func wantedBy(byNode map[string][]wire.Embedder, collections []snippet.Collection) wantedEmbedders {
 	w := wantedEmbedders{usual: map[string]wire.Embedder{}, used: map[string]bool{}}
 	for i := range collections {
-		if name := collections[i].Embedder; name != "" {
+		if name := collections[i].LatestEmbedder(); name != "" {
 			w.used[name] = true
 		}
 	}
@@ -198,7 +198,7 @@ func (s *server) otherModels() (problems []string) {
 	// There may be many collections, so each embedder gets one error, with their number and the first as an example.
 	first := map[string]string{}
 	count := map[string]int{}
-	for _, c := range storedCollections(s.store) {
+	for _, c := range lastingGenerations(storedCollections(s.store)) {
 		options, configured := s.embedderOptions[c.Embedder]
 		if !configured { // noteEmbedderProblems reports a missing embedder
 			continue
@@ -260,7 +260,7 @@ func (s *server) registerEmbedderChecks() {
 		Name: "snipdb_embedder_unserved_collections",
 		Help: "Collections whose embedder this node lacks, or has with another model than made their vectors.",
 	}, func() (count float64) {
-		for _, c := range storedCollections(s.store) {
+		for _, c := range lastingGenerations(storedCollections(s.store)) {
 			if c.Embedder == "" {
 				continue
 			}
@@ -270,4 +270,15 @@ func (s *server) registerEmbedderChecks() {
 		}
 		return count
 	})
+}
+
+// lastingGenerations puts the waiting generation in the place of each changing collection. A node needs its model, and
+// may do without the old one.
+func lastingGenerations(all []snippet.Collection) []snippet.Collection {
+	for i := range all {
+		if all[i].Changing() {
+			all[i] = *all[i].Waiting()
+		}
+	}
+	return all
 }

@@ -75,13 +75,13 @@ func TestReembedIsRefusedIfTheModelMakesNoVector(t *testing.T) {
 	nodetest.Request(t, "POST", base+"/v1/collections/bare/reembed", `{}`)
 }
 
-func TestAReembedWaitsForAServerThatIsAwayAndCanBeCancelled(t *testing.T) {
+func TestDroppingFirstWaitsForAServerThatIsAwayAndCanBeCancelled(t *testing.T) {
 	t.Parallel()
 	base, _, next := startWithTwoModels(t, "n1")
 	nodetest.Request(t, "PUT", base+notes+"/docs/own?wait=embedded", `{"content":"crane"}`)
 	nodetest.Request(t, "PUT", base+notes+"/docs/own", `{"snippets":[{"content":"ship","vector":[0,1]}]}`)
 	next.status.Store(503)
-	nodetest.Request(t, "POST", base+notes+"/reembed", `{"embedder":"next"}`)
+	nodetest.Request(t, "POST", base+notes+"/reembed", `{"embedder":"next","drop_first":true}`)
 	wantNoVector(t, base, "own words")
 	wantVector := func(unembedded uint64) {
 		t.Helper()
@@ -109,7 +109,7 @@ func TestAShardKeepsItsOldVectorsUnsearchedUntilItsLeaderHasANewOne(t *testing.T
 	_, inSecond := idsByShard("notes")
 	nodetest.Request(t, "PUT", second+notes+"/docs/"+inSecond+"?wait=embedded", `{"content":"crane"}`)
 	next.status.Store(401)
-	nodetest.Request(t, "POST", first+notes+"/reembed", `{"embedder":"next"}`)
+	nodetest.Request(t, "POST", first+notes+"/reembed", `{"embedder":"next","drop_first":true}`)
 	const linearizable = "?consistency=linearizable"
 	request[wire.Collection](t, "GET", second+notes+linearizable, "") // waits until the shard has the change
 	wantNoVector(t, second, "check the key")

@@ -11,14 +11,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A model server may get other weights under the same name. Only the vectors show that, so the report embeds a few
-// stored texts again.
-
-// These limit what a report sends to a model server, which may cost money.
-const (
-	comparedCollections = 8
-	comparedTexts       = 5 // at each end of a collection
-)
+// comparedCollections limits what a report sends to a model server, which may cost money.
+const comparedCollections = 8
 
 // vectorsProbe fails if an embedder no longer makes the vectors that it has stored. A server that fails or is slow is
 // the finding of another probe, so this one ends early, with what it has found until then.
@@ -46,71 +40,17 @@ func (r *reporter) collectionsToCompare(name string) []snippet.Collection {
 	all := slices.DeleteFunc(storedCollections(r.s.store), func(c snippet.Collection) bool {
 		// No model is recorded for clients' vectors, or for those that are being dropped. The status reports a model
 		// with another name.
-		return c.Embedder != name || c.Embedded == 0 || c.Model == "" || !r.s.embedders.Serves(&c)
+		return c.Embedder != name || c.Changing() || c.Embedded == 0 || c.Model == "" || !r.s.embedders.Serves(&c)
 	})
 	slices.SortStableFunc(all, func(a, b snippet.Collection) int { return cmp.Compare(a.Revision, b.Revision) })
 	return all[:min(len(all), comparedCollections)]
 }
 
-// vectorsDiffer compares both ends of a collection. The oldest vectors differ after a change of the weights, and the
-// newest after that was undone.
 func (r *reporter) vectorsDiffer(ctx context.Context, c *snippet.Collection) (bool, error) {
-	for _, order := range []snippet.Order{snippet.ByUpdated, snippet.ByUpdatedDesc} {
-		sample, err := r.sampleVectors(ctx, c, order)
-		if err != nil {
-			return false, err
-		}
-		var texts []snippet.NumberedText
-		var vectors []snippet.Vector
-		for _, s := range sample {
-			texts = append(texts, snippet.NumberedText{Title: s.title, Content: s.content})
-			vectors = append(vectors, s.vector)
-		}
-		same, err := r.s.embedders.Reproduces(ctx, c, texts, vectors)
-		if err != nil {
-			return false, err
-		}
-		if !same {
-			return true, nil
-		}
-	}
-	return false, nil
-}
-
-type embeddedText struct {
-	title, content string
-	vector         snippet.Vector
-}
-
-// sampleVectors returns the shortest among the first texts that the embedder has embedded. They cost least, and no
-// model has truncated them.
-func (r *reporter) sampleVectors(
-	ctx context.Context, c *snippet.Collection, order snippet.Order,
-) (sample []embeddedText, err error) {
-	const listed, snippetsEach, candidates = 100, 4, 2 * comparedTexts
 	view, err := r.s.store.View()
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 	defer view.Close()
-	page, err := view.Documents(ctx, c.ID, snippet.ListQuery{Order: order, Limit: listed})
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range page.Documents {
-		snippets, err := view.Snippets(ctx, c.ID, &d, 0, snippetsEach, true)
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range snippets {
-			if s.ByEmbedder && len(s.Vector) > 0 && strings.TrimSpace(s.Content) != "" {
-				sample = append(sample, embeddedText{d.Title, s.Content, s.Vector})
-			}
-		}
-		if len(sample) >= candidates {
-			break
-		}
-	}
-	slices.SortStableFunc(sample, func(a, b embeddedText) int { return len(a.content) - len(b.content) })
-	return sample[:min(len(sample), comparedTexts)], nil
+	return r.s.embedders.VectorsDiffer(ctx, view, c)
 }

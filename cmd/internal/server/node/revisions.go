@@ -141,7 +141,7 @@ func (s *server) storedModels() (map[string][]string, error) {
 	defer view.Close()
 	collections, err := view.Collections("", 0)
 	models := map[string][]string{}
-	for _, c := range collections {
+	for _, c := range lastingGenerations(collections) {
 		if c.Model != "" && !slices.Contains(models[c.Embedder], c.Model) {
 			models[c.Embedder] = append(models[c.Embedder], c.Model)
 		}
