@@ -50,6 +50,9 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	if outOfScope != nil && c.sys.level >= command.QuotaLevel {
 		return nil, outOfScope // before the claim, whose failure would reserve the collection
 	}
+	if c.repeatsEnd(in.GetModelChange()) { // it needs no claim, whose failure would hold up writes
+		return &command.Result{Outcome: command.Outcome_UPDATED, Collection: collectionResult(c.coll)}, nil
+	}
 	// A switch is checked before the claim too, because a reservation would keep the missing vectors out.
 	if err := c.checkSwitch(in.GetModelChange()); err != nil {
 		return nil, err

@@ -56,6 +56,16 @@ func (c *change) lacksChange(in *command.ModelChange) bool {
 	return generation != 0 && generation != c.coll.Next.Generation && generation != c.coll.Generation
 }
 
+// repeatsEnd reports whether a step is a leader's SWITCH or CANCEL for its own shard, where the change has ended already.
+func (c *change) repeatsEnd(in *command.ModelChange) bool {
+	generation := in.GetGeneration()
+	if generation == 0 || c.coll == nil || c.sharding.participant || generation == c.coll.Next.Generation {
+		return false
+	}
+	step := in.GetStep()
+	return step == command.ModelChange_CANCEL || step == command.ModelChange_SWITCH && generation == c.coll.Generation
+}
+
 // beginChange adds a waiting generation. It replaces one that waits already.
 func (c *change) beginChange(in *command.ModelChange) error {
 	embedder := cmp.Or(in.GetEmbedder(), c.coll.LatestEmbedder())

@@ -147,6 +147,21 @@ func TestAClientsVectorJoinsTheGenerationThatItsModelNames(t *testing.T) {
 	}
 }
 
+func TestAClientsOldModelIsKnownWithoutARecord(t *testing.T) {
+	m := newMachine(t)
+	m.one(setLevel(command.GenerationsLevel))
+	m.must(putDoc("d", embedded("before", 2)), modelStep(command.ModelChange_BEGIN, 7, 2))
+	m.must(putDoc("d", embedded("during", 2)))
+	if _, got := m.document("c", "d"); got[0].Waiting || !got[0].Embedded {
+		t.Errorf("a vector of the client's old model is stored as %+v", got[0])
+	}
+	// The switch doesn't wait for it, and nobody may take it for one of the new model afterwards.
+	m.must(modelStep(command.ModelChange_SWITCH, 7, 2))
+	if got := m.dimensions(); got[0] != 0 {
+		t.Error("a retired vector is served")
+	}
+}
+
 func TestRepeatingEitherEmbedderDoesNotEndAChange(t *testing.T) {
 	m := newChangingMachine(t)
 	for _, put := range []*command.PutCollection{
@@ -265,8 +280,7 @@ func (m *machine) checkGenerations(c *snippet.Collection) error {
 			missing, err := v.WithoutVector(m.tb.Context(), c, s.Number, s.Number+1)
 			must(m.tb, err)
 			serves := len(missing) == 0
-			// A client's old vector that the switch did not wait for is shown until it is removed.
-			if serves && s.Vector.Dimension() != c.Dimension || !serves && s.Embedded && !c.Retiring() {
+			if serves && s.Vector.Dimension() != c.Dimension || serves != s.Embedded {
 				return fmt.Errorf("a reader gets %+v", s)
 			}
 			if serves {

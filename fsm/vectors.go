@@ -50,6 +50,10 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 		if err := c.checkVector(v.GetVector(), in.GetMetric()); err != nil {
 			return nil, err
 		}
+		if snippet.Vector(v.GetVector()).Dimension() != c.coll.Dimension { // checkVector allows both generations'
+			return nil, refuse(command.Outcome_DIMENSION_MISMATCH,
+				"the vector for number %d has the dimension of the waiting generation", v.GetNumber())
+		}
 		err = c.rewriteVectors(d, index, m, func() {
 			c.b.PutVector(c.coll.ID, &d.Document, m, in.GetModel(), v.GetVector())
 			m.ByEmbedder = c.sys.level >= storage.TitlesLevel

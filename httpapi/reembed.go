@@ -104,9 +104,10 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	}
 	begin.Model = checker.ModelOf(name)
 	begin.Dimension = uint32(c.s.opts.Embedders.Dimensions(name))
-	// An old model that fails can't be compared. It embeds no queries either, so no search is misled.
-	differ, _ := checker.VectorsDiffer(ctx, v, coll)
-	begin.OldModelGone = differ
+	differ, err := checker.VectorsDiffer(ctx, v, coll)
+	// The usual reason to embed again with the same embedder is that its model has changed, so that is assumed if it
+	// can't be compared now.
+	begin.OldModelGone = differ || err != nil && name == coll.Embedder
 	return begin, nil
 }
 

@@ -255,7 +255,11 @@ func (b *Batch) PutVector(coll uint32, d *snippet.Document, m *SnippetMeta, mode
 
 // putFirstVector writes a snippet's vector into the serving space, and notes that in m.
 func (b *Batch) putFirstVector(coll uint32, d *snippet.Document, m *SnippetMeta, v snippet.Vector) {
-	space := b.servingSpace(coll)
+	space, err := b.servingSpace(coll)
+	if err != nil {
+		b.fail(err)
+		return
+	}
 	if space != coll {
 		m.Space = space
 	}

@@ -369,6 +369,8 @@ func (db *DB) verify() (Position, string, error) {
 // reader is what reads by key need: a View and a Batch both have it. The result of get
 // is valid until the next call.
 type reader interface {
+	// servingSpace returns the space of the vectors that readers of a collection get.
+	servingSpace(coll uint32) (uint32, error)
 	get(cf int, key []byte) ([]byte, error)
 	key() []byte // scratch space for a key
 }
@@ -410,17 +412,17 @@ func readSnippet(r reader, coll uint32, d *snippet.Document, index int, withVect
 	if err != nil || meta == nil {
 		return nil, err
 	}
-	return readContent(r, coll, d, index, meta, withVector)
+	space, err := r.servingSpace(coll)
+	if err != nil {
+		return nil, err
+	}
+	return readContent(r, coll, d, index, meta.servedFrom(coll, space), withVector)
 }
 
 // readContent reads the text and the vector of a snippet whose meta row is known.
 func readContent(
 	r reader, coll uint32, d *snippet.Document, index int, meta *SnippetMeta, withVector bool,
 ) (*snippet.Snippet, error) {
-	meta, err := readAsServed(r, coll, meta)
-	if err != nil {
-		return nil, err
-	}
 	text, err := r.get(cfText, appendTextKey(r.key(), coll, meta.Number))
 	if err != nil {
 		return nil, err

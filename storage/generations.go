@@ -83,41 +83,39 @@ func (m *SnippetMeta) promote() {
 
 // AsServed returns a meta row whose first vector is the one that readers get. It may be m itself.
 func (m *SnippetMeta) AsServed(c *snippet.Collection) *SnippetMeta {
-	return m.servedFrom(c.VectorSpace())
+	return m.servedFrom(c.ID, c.VectorSpace())
 }
 
-func (m *SnippetMeta) servedFrom(space uint32) *SnippetMeta {
-	if m.Second.Space != space {
+func (m *SnippetMeta) servedFrom(coll, space uint32) *SnippetMeta {
+	hasRetiredFirst := m.Embedded && m.firstSpace(coll) != space
+	if m.Second.Space != space && !hasRetiredFirst {
 		return m
 	}
 	served := *m
-	served.promote()
+	served.clearVector()
+	if m.Second.Space == space {
+		served.promote()
+	}
 	return &served
 }
 
-// readAsServed is AsServed for a caller that has only the collection's id.
-func readAsServed(r reader, coll uint32, m *SnippetMeta) (*SnippetMeta, error) {
-	if m.Second.Space == 0 {
-		return m, nil
+// asServed is AsServed for a caller that has only the collection's id. It replaces the elements of metas.
+func (s session) asServed(coll uint32, metas []*SnippetMeta) (space uint32, err error) {
+	space, err = s.servingSpace(coll)
+	for i, m := range metas {
+		metas[i] = m.servedFrom(coll, space)
 	}
-	space, err := readServingSpace(r, coll)
-	if err != nil {
-		return nil, err
-	}
-	return m.servedFrom(space), nil
+	return space, err
 }
 
-// sharedSpace returns the space that has all vectors of some snippets, if there is one.
-func sharedSpace(coll uint32, metas []*SnippetMeta) (space uint32, ok bool) {
-	for _, m := range metas {
-		if m.Embedded {
-			space = cmp.Or(space, m.firstSpace(coll))
-		}
-		if m.Second.Space != 0 || m.Embedded && m.firstSpace(coll) != space {
-			return 0, false
+// servingSpace is readServingSpace, but usually finds the collection in memory, because the caller has just read it.
+func (s session) servingSpace(coll uint32) (uint32, error) {
+	if state := s.v.settled; state != nil {
+		if c := state.collection.Load(); c != nil && c.ID == coll {
+			return c.VectorSpace(), nil
 		}
 	}
-	return cmp.Or(space, coll), true
+	return readServingSpace(s, coll)
 }
 
 // readServingSpace is Collection.VectorSpace for a caller that has only the collection's id.
@@ -152,17 +150,16 @@ func appendMappingKey(dst []byte, kind byte, id uint32) []byte {
 // written vector.
 type servingSpace struct{ coll, space uint32 }
 
-// servingSpace returns the space into which a collection's first vectors are written. An error fails the batch.
-func (b *Batch) servingSpace(coll uint32) uint32 {
+// servingSpace is readServingSpace, but usually needs no read.
+func (b *Batch) servingSpace(coll uint32) (uint32, error) {
 	if b.serving.coll != coll {
 		space, err := readServingSpace(b, coll)
 		if err != nil {
-			b.fail(err)
-			return coll
+			return 0, err
 		}
 		b.serving = servingSpace{coll, space}
 	}
-	return b.serving.space
+	return b.serving.space, nil
 }
 
 // spacesOf returns the spaces in which a collection may have vectors.

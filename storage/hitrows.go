@@ -92,7 +92,7 @@ func (s *searchView) prefetchTexts(ctx context.Context, coll uint32, owner snipp
 
 // prefetchVectors reads the vectors of an owner into the row cache.
 func (s *searchView) prefetchVectors(ctx context.Context, coll uint32, owner snippet.Owner) (err error) {
-	space, err := readServingSpace(s, coll)
+	space, err := s.servingSpace(coll)
 	if err != nil {
 		return err
 	}

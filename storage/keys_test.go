@@ -126,6 +126,28 @@ func TestAnApproximateCollectionHasTheBytesOfTheGoldenFile(t *testing.T) {
 	golden(t, "encodings-v3.golden", fmt.Sprintf("value  CollectionRecord  %s\n", hex.EncodeToString(row)))
 }
 
+// What came with format level 10.
+func TestGenerationsHaveTheBytesOfTheGoldenFile(t *testing.T) {
+	var coll CollectionRecord
+	coll.set(&snippet.Collection{
+		ID: 5, Generation: 1, Space: 6, Retired: snippet.RetiredGeneration{Space: 5, Dimension: 2, Below: 3},
+		Next: snippet.NextGeneration{
+			Generation: 2, Space: 7, Embedder: "e", Model: "m", Dimension: 4, Embedded: 8, Refused: 9, Paired: 10,
+			Lost: 11, LateFrom: 12, Late: 13, Closings: 14, Confirmed: true, OldModelGone: true,
+		},
+	})
+	collRow, err := marshalRecord(nil, "record", &coll)
+	must(t, err)
+	var meta SnippetRecord
+	meta.set(&SnippetMeta{Space: 6, Second: SecondVector{
+		Space: 7, Refused: true, Model: "m", ByEmbedder: true, Composed: true, Digest: 8,
+	}})
+	metaRow, err := marshalRecord(nil, "record", &meta)
+	must(t, err)
+	golden(t, "encodings-v10.golden", fmt.Sprintf("value  CollectionRecord  %x\nvalue  SnippetRecord  %x\nkeys  %x %x\n",
+		collRow, metaRow, appendMappingKey(nil, metaServing, 5), appendMappingKey(nil, metaSpace, 6)))
+}
+
 // What came with format level 6.
 func TestRankingSettingsHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	var coll CollectionRecord

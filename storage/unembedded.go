@@ -13,7 +13,7 @@ import (
 // any. Numbers grow with time, so search the newest first.
 func (v *View) Unembedded(ctx context.Context, coll uint32, from, to uint64) ([]snippet.NumberedText, error) {
 	return read(v, func(s session) ([]snippet.NumberedText, error) {
-		space, err := readServingSpace(s, coll)
+		space, err := s.servingSpace(coll)
 		if err != nil {
 			return nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -385,8 +386,11 @@ func (s session) contents(
 	ctx context.Context, coll uint32, d *snippet.Document,
 	list []snippet.Snippet, from int, metas []*SnippetMeta, withVectors bool,
 ) ([]snippet.Snippet, error) {
-	space, oneGeneration := sharedSpace(coll, metas)
-	if len(metas) <= fewSnippets || !oneGeneration {
+	space, err := s.asServed(coll, metas)
+	if err != nil {
+		return nil, err
+	}
+	if len(metas) <= fewSnippets {
 		for i, m := range metas {
 			sn, err := readContent(s, coll, d, from+i, m, withVectors)
 			if err != nil {
@@ -400,7 +404,7 @@ func (s session) contents(
 	texts := s.scan(cfText, appendTextKey(nil, coll, first), appendTextKey(nil, coll, end), 0)
 	defer texts.close()
 	var vectors *scan
-	if withVectors && d.EmbeddedCount > 0 {
+	if withVectors && slices.ContainsFunc(metas, func(m *SnippetMeta) bool { return m.Embedded }) {
 		vectors = s.scan(cfVectors, appendVectorKey(nil, space, d.Owner, first),
 			appendVectorKey(nil, space, d.Owner, end), 0)
 		defer vectors.close()

@@ -69,7 +69,7 @@ func (t *term) superviseChanges(all []snippet.Collection) {
 			run(generationTask{space: c.Retired.Space, retired: true}, func(context.Context) { t.dropRetired(&c) })
 		}
 		if c.Changing() && canSwitch {
-			s := &switcher{term: t, node: node, name: c.Name, waiting: c.Next, least: math.MaxUint64}
+			s := &switcher{term: t, cluster: node, name: c.Name, waiting: c.Next, least: math.MaxUint64}
 			run(generationTask{space: c.Next.Space}, s.run)
 		}
 	}
@@ -123,10 +123,34 @@ func (t *term) recordRefused(c *snippet.Collection, numbers []uint64) {
 	}
 }
 
+// recordBlank is recordRefused for the goroutine that polls, which must not wait for a write. One further goroutine
+// writes all that has gathered for a cursor.
+func (t *term) recordBlank(cur *scanCursor, c *snippet.Collection, numbers []uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	isRunning := len(cur.blank) > 0
+	cur.blank = append(cur.blank, numbers...)
+	if isRunning {
+		return
+	}
+	t.batches.Go(func() {
+		for more := true; more && t.ctx.Err() == nil; {
+			t.mu.Lock()
+			some := slices.Clone(cur.blank[:min(len(cur.blank), scanStep)])
+			t.mu.Unlock()
+			t.recordRefused(c, some)
+			t.mu.Lock()
+			cur.blank = cur.blank[len(some):]
+			more = len(cur.blank) > 0
+			t.mu.Unlock()
+		}
+	})
+}
+
 // switcher watches the shards until a waiting generation serves. It keeps nothing that another leader would need.
 type switcher struct {
 	*term
-	node    shardedNode
+	cluster shardedNode
 	name    string
 	waiting snippet.NextGeneration // as it was at the start
 
@@ -156,18 +180,18 @@ func (s *switcher) run(ctx context.Context) {
 func (s *switcher) step(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	shards, err := s.node.CollectionInShards(ctx, s.name)
+	shards, err := s.cluster.CollectionInShards(ctx, s.name)
 	if err != nil || len(shards) == 0 {
 		return err
 	}
 	first := shards[0]
 	switch {
-	case !s.node.IsDefaultShard():
+	case !s.cluster.IsDefaultShard():
 		return s.follow(ctx, first)
 	case first.Next.Generation != s.waiting.Generation:
 		return nil // the change has just ended
 	case slices.ContainsFunc(shards, s.lacksChange):
-		return s.propose(ctx, first, command.CopyOfChange(first))
+		return s.proposeStep(ctx, first, command.CopyOfChange(first))
 	}
 	// A shard that has switched already is complete. That happens if the default shard was recovered.
 	shards = slices.DeleteFunc(shards, func(c *snippet.Collection) bool { return !c.Changing() })
@@ -185,9 +209,10 @@ func (s *switcher) step(ctx context.Context) error {
 	case err != nil:
 		return err
 	case sinceClosing < closingPause && total.Missing() == 0:
-		return s.propose(ctx, first, step)
+		return s.proposeStep(ctx, first, step)
 	case nearlyComplete && sinceClosing > closingInterval:
-		err := s.propose(ctx, first, &command.ModelChange{Step: command.ModelChange_CLOSE, Generation: step.Generation})
+		closing := &command.ModelChange{Step: command.ModelChange_CLOSE, Generation: step.Generation}
+		err := s.proposeStep(ctx, first, closing)
 		if err == nil {
 			s.closedAt = time.Now()
 		}
@@ -238,13 +263,13 @@ func switchOf(shards []*snippet.Collection) (*command.ModelChange, error) {
 	}, nil
 }
 
-// propose applies a step in all shards. first is the collection in the default shard.
-func (s *switcher) propose(ctx context.Context, first *snippet.Collection, step *command.ModelChange) error {
+// proposeStep applies a step in all shards. first is the collection in the default shard.
+func (s *switcher) proposeStep(ctx context.Context, first *snippet.Collection, step *command.ModelChange) error {
 	m := s.mutation(step)
 	if step.GetStep() == command.ModelChange_COPY { // it must not bring back a change that was just cancelled
 		m.Condition = &command.Condition{IfRevision: first.Revision}
 	}
-	r, err := s.node.ProposeInAllShards(ctx, m)
+	r, err := s.cluster.ProposeInAllShards(ctx, m)
 	if err == nil && !r.GetOutcome().Applied() {
 		return errors.New(r.GetDetail())
 	}
@@ -266,7 +291,7 @@ func (s *switcher) follow(ctx context.Context, first *snippet.Collection) error 
 		return nil
 	}
 	// A refusal needs no report: the step is tried again while this shard has the waiting generation.
-	_, err := s.term.node.Propose(ctx, &command.Command{Op: &command.Command_Mutation{Mutation: s.mutation(step)}})
+	_, err := s.node.Propose(ctx, &command.Command{Op: &command.Command_Mutation{Mutation: s.mutation(step)}})
 	return err
 }
 

@@ -40,6 +40,8 @@ type scanCursor struct {
 	deleted bool
 	// waiting means that the cursor is for a generation that doesn't serve yet.
 	waiting bool
+	// blank has the numbers of its empty texts that recordBlank hasn't stored yet. Embedders.mu guards it.
+	blank []uint64
 	// closings is the last NextGeneration.Closings that was seen, and pausedUntil the end of the pause that it causes.
 	closings    uint64
 	pausedUntil time.Time
@@ -155,7 +157,7 @@ func (t *term) find(ctx context.Context, state State, cur *scanCursor, s span) (
 		t.met.text(cur.embedder, "refused", len(blank))
 		t.note(c.VectorSpace(), func(p *progress) { p.Refused += uint64(len(blank)) })
 		if cur.waiting {
-			t.batches.Go(func() { t.recordRefused(c, blank) })
+			t.recordBlank(cur, c, blank)
 		}
 	}
 	return texts, err

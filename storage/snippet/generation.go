@@ -96,8 +96,11 @@ func (c *Collection) Identify(dimension int, model string) (waiting, known bool)
 	if dimension != c.Dimension {
 		return true, true
 	}
-	isOld := namesModel(model, c.Model)
 	isNew := namesModel(model, c.Next.Model)
+	isOld := namesModel(model, c.Model)
+	if c.Model == "" && c.Next.Model != "" { // clients have sent the old vectors, so any other name is their model's
+		isOld = model != "" && !isNew
+	}
 	return isNew || !isOld, isOld != isNew
 }
 

@@ -95,6 +95,9 @@ var sentinels = []struct {
 			"which may have 64 MiB once all nodes are upgraded. Write less at once, put a large document on its own, " +
 			"or send the documents to /import, one a line"},
 	{command.ErrLevel, wire.CodeNotReady, command.ErrLevel.Error() + ", and start the nodes that are down"},
+	{contract.ErrOtherModel, wire.CodeEmbedderFailed,
+		"the collection's shards have vectors of different models, as after the recovery of one; " +
+			"to replace them: POST …/reembed, or snipctl collection reembed"},
 	{contract.ErrNotReady, wire.CodeNotReady, "this node is starting, restoring, or not a member yet; ask another node"},
 	{contract.ErrOldRelease, wire.CodeNotReady,
 		"an upgrade is in progress: another node runs an older release, which doesn't support this request; " +

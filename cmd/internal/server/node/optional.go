@@ -36,6 +36,8 @@ var _ interface {
 // What httpapi looks for in the Embedders.
 var _ interface {
 	CheckWorks(ctx context.Context, name string) (transient bool, err error)
+	ModelOf(name string) string
+	VectorsDiffer(ctx context.Context, view snippet.Reader, c *snippet.Collection) (bool, error)
 } = (*embedder.Embedders)(nil)
 
 // What httpapi/internal/query looks for in the Embedders.
@@ -47,6 +49,7 @@ var _ interface {
 // What httpapi/internal/write looks for in the Embedders.
 var _ interface {
 	FormerDimensions(name string) int
+	Serves(c *snippet.Collection) bool
 	KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error)
 	ModelFor(ctx context.Context, c *snippet.Collection) (dimensions int, check func(stored string) error, err error)
 	Reproduces(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
@@ -56,12 +59,16 @@ var _ interface {
 // What cluster/embedder looks for in its Node.
 var _ interface {
 	WaitApplied(ctx context.Context, index uint64) error
+	IsDefaultShard() bool
+	CollectionInShards(ctx context.Context, name string) ([]*snippet.Collection, error)
+	ProposeInAllShards(ctx context.Context, m *command.Mutation) (*command.Result, error)
 } = embedderNode{}
 
 // What cluster/embedder looks for in its State.
 var _ interface {
 	FindSnippets(ctx context.Context, coll uint32, from, to uint64,
 		match func(title string, text []byte) bool, found func(*snippet.Document, *snippet.Snippet)) error
+	WithoutVector(ctx context.Context, c *snippet.Collection, from, to uint64) ([]snippet.NumberedText, error)
 } = (*fsm.View)(nil)
 
 // What httpapi/internal/query looks for in the Reranker. Only a model in the process has a known vocabulary.

@@ -17,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
 	"github.com/snipdb/snipdb/storage/atomicfile"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // revisions pins each of a node's models to the commit that it has used before. The Hugging Face cache can't do that:
@@ -141,6 +142,12 @@ func (s *server) storedModels() (map[string][]string, error) {
 	defer view.Close()
 	collections, err := view.Collections("", 0)
 	models := map[string][]string{}
+	for _, c := range collections {
+		if c.Changing() && c.Embedder != c.Next.Embedder { // both models are needed until the switch
+			c.Next = snippet.NextGeneration{}
+			collections = append(collections, c)
+		}
+	}
 	for _, c := range lastingGenerations(collections) {
 		if c.Model != "" && !slices.Contains(models[c.Embedder], c.Model) {
 			models[c.Embedder] = append(models[c.Embedder], c.Model)

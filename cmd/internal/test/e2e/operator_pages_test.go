@@ -60,14 +60,17 @@ func TestModelsPage(t *testing.T) {
 	term := newTerminal(t, proctest.URLs(c.Nodes))
 
 	page := readRepositoryFile(t, "deploy/manual/MODELS.md")
-	_, settings, _ := strings.Cut(page, "```yaml\n")
-	settings, _, _ = strings.Cut(settings, "```")
-	settings = strings.ReplaceAll(settings, "http://127.0.0.1:8090", server.URL)
-	file := filepath.Join(term.dir, "snipdb.yaml")
-	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
-		t.Fatal(err)
+	replacements := []string{"./", term.dir + "/"}
+	for i, name := range []string{"models.yaml", "snipdb.yaml"} { // in the order of the page
+		settings, _, _ := strings.Cut(strings.Split(page, "```yaml\n")[i+1], "```")
+		settings = strings.ReplaceAll(settings, "http://127.0.0.1:8090", server.URL)
+		file := filepath.Join(term.dir, name)
+		if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		replacements = append(replacements, name, file)
 	}
-	paths := strings.NewReplacer("snipdb.yaml", file, "./", term.dir+"/")
+	paths := strings.NewReplacer(replacements...)
 	for _, block := range exampleBlock.FindAllStringSubmatch(page, -1) {
 		flags, serves := strings.CutPrefix(block[2], "snipdb serve ")
 		if !serves {
