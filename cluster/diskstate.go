@@ -84,6 +84,10 @@ func planStartup(s diskState) (startupPlan, error) {
 			"state does not come from this log",
 			s.Applied, s.AppliedTerm, s.TermAtApplied)
 	}
+	if s.Applied == 0 && s.First > 1 { // I2, in the case that an operator can recognize
+		return refuse("the state is lost: it is missing or empty, and can't be rebuilt, because there is no "+
+			"snapshot and the log begins at %d", s.First)
+	}
 	if end := max(s.Applied, s.Snapshot); s.First > end+1 {
 		return refuse("I2 violated: the log begins at %d, the state and the snapshot end at %d: entries "+
 			"are missing", s.First, end)

@@ -41,6 +41,7 @@ func TestPlanStartup(t *testing.T) {
 		{"I2: the log begins after a gap",
 			diskState{Applied: 5, AppliedTerm: 1, First: 8, Last: 20},
 			false, false, "I2 violated"},
+		{"I2: the state and the snapshot are gone", diskState{First: 8, Last: 20}, false, false, "the state is lost"},
 		{"I2: the log begins right after the snapshot",
 			diskState{Applied: 7, AppliedTerm: 1, Snapshot: 7, SnapshotTerm: 1, First: 8, Last: 20},
 			false, false, ""},
