@@ -82,8 +82,14 @@ func (g *Group) newJoinWatch() *joinWatch {
 // others returns the ids of the other members that have an API, by the URL of the API.
 func (w *joinWatch) others() map[string]string {
 	others := map[string]string{}
-	for _, m := range w.roster.members() {
-		if m.ID != w.roster.self.ID && m.HTTPAddr != "" {
+	if w.roster.isOutdated() {
+		return others
+	}
+	for _, s := range w.replica.servers() {
+		m, _ := w.roster.row(string(s.ID))
+		// The state lags behind the configuration, so a row may be from before its member moved.
+		current := s.Address == serverAddress(m.ID, m.RaftAddr)
+		if current && m.ID != w.roster.self.ID && m.HTTPAddr != "" {
 			others[strings.TrimRight(m.HTTPAddr, "/")] = m.ID
 		}
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -18,6 +19,8 @@ import (
 
 // pollTimeout limits an RPC to all members. A member that doesn't respond in time is unreachable.
 const pollTimeout = 700 * time.Millisecond
+
+var errOutdatedAddresses = fmt.Errorf("%w: it doesn't have the members' current addresses yet", contract.ErrNotReady)
 
 // roster knows the members and how to reach them. Raft's configuration has the votes, the
 // replicated state has the API addresses and versions.
@@ -154,9 +157,37 @@ func (r *roster) currentAddress(id, configured string) string {
 	return configured
 }
 
+// isOutdated reports whether this node follows a leader, but still has a configuration from before it joined or moved.
+// A snapshot or the log may have addresses that the members left long ago. If their directories were copied, the
+// originals may run there, with the same ids and the same cluster id.
+func (r *roster) isOutdated() bool {
+	if leader, _ := r.replica.otherLeader(); leader == "" {
+		return false // there is nothing better to go by
+	}
+	s, member := r.replica.server(r.self.ID)
+	return !member || s.Address != serverAddress(r.self.ID, r.self.RaftAddr)
+}
+
+// dialAddress is currentAddress for a new connection. While the configuration is outdated, only the leader is
+// dialled, at the address that it sends with its entries.
+func (r *roster) dialAddress(id, configured string) (string, error) {
+	if id == r.self.ID || !r.isOutdated() {
+		return r.currentAddress(id, configured), nil
+	}
+	leader, at := r.replica.otherLeader()
+	if id != leader {
+		return "", errOutdatedAddresses
+	}
+	_, addr := splitAddress(at)
+	return addr, nil
+}
+
 // learnAddress notes that a member has moved. It returns an error while another node may still have
 // the member's id: see mayReplace.
 func (r *roster) learnAddress(ctx context.Context, id, addr string) error {
+	if r.isOutdated() { // the member's last known address can't be asked
+		return errOutdatedAddresses
+	}
 	s, known := r.replica.server(id)
 	if !known || r.addressOf(s) == addr || id == r.self.ID && addr == r.self.RaftAddr {
 		return nil

@@ -379,8 +379,8 @@ func (c connections) Met(node string, lineage contract.Lineage) {
 func (c connections) AdmitCluster(id string) error {
 	return c.g.search.AdmitCluster(id, c.g.replica.running())
 }
-func (c connections) AddressOf(node, known string) string {
-	return c.g.roster.currentAddress(node, known)
+func (c connections) AddressOf(node, known string) (string, error) {
+	return c.g.roster.dialAddress(node, known)
 }
 
 // newcomer implements bootstrap.Node.

@@ -21,11 +21,11 @@ import (
 // fixedMember is a peers.Membership that never changes.
 type fixedMember string
 
-func (m fixedMember) ClusterID() string                { return string(m) }
-func (m fixedMember) Lineage() contract.Lineage        { return nil }
-func (m fixedMember) Met(string, contract.Lineage)     {}
-func (m fixedMember) AdmitCluster(string) error        { return nil }
-func (m fixedMember) AddressOf(_, known string) string { return known }
+func (m fixedMember) ClusterID() string                         { return string(m) }
+func (m fixedMember) Lineage() contract.Lineage                 { return nil }
+func (m fixedMember) Met(string, contract.Lineage)              {}
+func (m fixedMember) AdmitCluster(string) error                 { return nil }
+func (m fixedMember) AddressOf(_, known string) (string, error) { return known, nil }
 
 func testTransport() transportOptions {
 	return transportOptions{

@@ -302,8 +302,8 @@ func (s *Shards) Identify(ctx context.Context, url string) (wire.Identity, error
 // are (R3).
 type membership struct{ catalog *localCatalog }
 
-func (m membership) ClusterID() string              { return m.catalog.clusterID() }
-func (membership) Lineage() contract.Lineage        { return nil }
-func (membership) Met(string, contract.Lineage)     {}
-func (membership) AdmitCluster(string) error        { return nil }
-func (membership) AddressOf(_, known string) string { return known }
+func (m membership) ClusterID() string                       { return m.catalog.clusterID() }
+func (membership) Lineage() contract.Lineage                 { return nil }
+func (membership) Met(string, contract.Lineage)              {}
+func (membership) AdmitCluster(string) error                 { return nil }
+func (membership) AddressOf(_, known string) (string, error) { return known, nil }

@@ -25,8 +25,8 @@ type Membership interface {
 	// AdmitCluster decides on a connection from a member of a cluster while
 	// this node is not a member of one.
 	AdmitCluster(id string) error
-	// AddressOf returns where a node is that was last known at an address.
-	AddressOf(node, known string) string
+	// AddressOf returns where a node is that was last known at an address, or an error if it must not be dialled.
+	AddressOf(node, known string) (string, error)
 }
 
 // Endpoint is one group's part of the port.
@@ -189,7 +189,11 @@ func (e *Endpoint) Ping(ctx context.Context, addr, node string) error {
 func (e *Endpoint) dial(ctx context.Context, addr string, h hello) (*conn, error) {
 	p := e.port
 	if h.To != "" {
-		addr = e.membership.AddressOf(h.To, addr)
+		var err error
+		addr, err = e.membership.AddressOf(h.To, addr)
+		if err != nil {
+			return nil, fmt.Errorf("peers: dial: %w", err)
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.limits.handshake)
 	defer cancel()

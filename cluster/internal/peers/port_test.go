@@ -29,10 +29,10 @@ type member struct {
 	admit   func(id string) error
 }
 
-func (m *member) ClusterID() string                { return m.cluster.Load().(string) }
-func (m *member) Lineage() contract.Lineage        { return nil }
-func (m *member) Met(string, contract.Lineage)     {}
-func (m *member) AddressOf(_, known string) string { return known }
+func (m *member) ClusterID() string                         { return m.cluster.Load().(string) }
+func (m *member) Lineage() contract.Lineage                 { return nil }
+func (m *member) Met(string, contract.Lineage)              {}
+func (m *member) AddressOf(_, known string) (string, error) { return known, nil }
 func (m *member) AdmitCluster(id string) error {
 	if m.admit == nil {
 		return nil
