@@ -53,6 +53,10 @@ func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
 		return stats.DataBytes(), uint64(newest.Size)
 	}
 	data, snapshot := size()
+	// A leader's snapshot is stored before it replaces the database, and would look like wasted space until then.
+	if s.group.LocalStatus().Restoring {
+		return false, false
+	}
 	tried, err := s.store.Reclaim(ctx, snapshot)
 	// The snapshot is replaced even after an error, because a part of the files may have been rewritten.
 	replaceSnapshot := tried && snapshot > 0
