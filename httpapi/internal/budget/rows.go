@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -89,7 +90,9 @@ func (r *Rows) read(ctx context.Context, read func(context.Context) error) error
 	metered := snippet.WithMeter(ctx, r)
 	before := r.Used()
 	deadline := time.Now().Add(r.pool.opts.MaxWait)
+	var waited time.Duration
 	for {
+		begun := time.Now()
 		r.reading = true
 		err := read(metered)
 		r.reading = false
@@ -101,14 +104,20 @@ func (r *Rows) read(ctx context.Context, read func(context.Context) error) error
 		}
 		r.Rewind(before)
 		if refused == 0 {
+			timedOut := errors.Is(err, snippet.ErrSlow) || errors.Is(err, context.DeadlineExceeded)
+			if timedOut && waited > time.Since(begun) { // the wait has used up the time, so the read wasn't too slow
+				return r.pool.exhausted()
+			}
 			return err
 		}
 		if r.neverFits(refused) {
 			return errTooLarge
 		}
+		refusedAt := time.Now()
 		if r.await(ctx, deadline, refused) != nil {
 			return r.pool.exhausted()
 		}
+		waited += time.Since(refusedAt)
 	}
 }
 

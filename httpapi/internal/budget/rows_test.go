@@ -157,3 +157,23 @@ func TestOnlyAReadThatFillsTheProcessAloneFailsAtOnce(t *testing.T) {
 		wantRead(t, p, 3*overdraft, nil).Release()
 	})
 }
+
+func TestATimeoutIsBlamedOnWhatTookLonger(t *testing.T) {
+	for wait, want := range map[time.Duration]error{time.Second: snippet.ErrSlow, 9 * time.Second: errExhausted} {
+		withRowPool(t, func(t *testing.T, p *RowPool) {
+			time.AfterFunc(wait, wantRead(t, p, overdraft, nil).Release)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			err := p.Serve(ctx, func(ctx context.Context) error {
+				if err := chargeRows(ctx, overdraft); err != nil {
+					return err
+				}
+				<-ctx.Done()
+				return snippet.ErrSlow
+			})
+			if !errors.Is(err, want) {
+				t.Errorf("after a wait of %v: %v, want %v", wait, err, want)
+			}
+		})
+	}
+}
