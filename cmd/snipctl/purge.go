@@ -43,7 +43,7 @@ After a failure, run it again.`,
 		if err := a.printPurge(purge); err != nil {
 			return err
 		}
-		if purge.Status == wire.PurgeOK {
+		if purge.Status == wire.PurgeOK || len(purge.Warnings) > 0 { // with warnings, only a listing has failed
 			return nil
 		}
 		return &exitError{exitUnavailable, fmt.Errorf("the purge did not finish: %s", purge.Error)}
@@ -143,7 +143,7 @@ func (a *app) printPurge(purge *wire.Purge) error {
 		a.warn(warning + ". They may still have the deleted data. If the store is away, the archived log has a gap " +
 			"until the next backup")
 	}
-	if len(purge.Stores)+len(purge.Warnings) == 0 && purge.Status == wire.PurgeOK {
+	if len(purge.Stores) == 0 && purge.Status == wire.PurgeOK {
 		fmt.Fprintln(a.stdout,
 			"\nNo node has a backup schedule. To list what a store still has, name it with --backups.")
 	}

@@ -20,7 +20,8 @@ type Purge struct {
 	Stores []PurgeStore `json:"stores,omitempty"`
 	// FormerShards are the shards that were drained or removed. A purge doesn't reach their data directories.
 	FormerShards []string `json:"former_shards,omitempty"`
-	// Warnings name the stores of schedules that couldn't be listed. They may still have the deleted data.
+	// Warnings are set if all nodes are purged, and the status is failed only because stores of schedules couldn't be
+	// listed. They name those stores, which may still have the deleted data.
 	Warnings []string `json:"warnings,omitempty"`
 	Error    string   `json:"error,omitempty"`
 }

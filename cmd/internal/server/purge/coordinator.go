@@ -181,6 +181,7 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 		}
 	}
 	var errs []error
+	var warnings []string
 	for _, url := range slices.Sorted(maps.Keys(urls)) {
 		store, err := c.o.Backups.Before(ctx, url, purged)
 		if err == nil {
@@ -188,11 +189,14 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 			continue
 		}
 		err = fmt.Errorf("all nodes are purged, but the backups in %s can't be listed: %w", store.URL, err)
-		if urls[url] || errors.Is(err, backup.ErrDamaged) {
-			errs = append(errs, err)
-		} else { // a purge doesn't depend on the store of the schedule
-			c.update(func(p *wire.Purge) { p.Warnings = append(p.Warnings, err.Error()) })
+		errs = append(errs, err)
+		if !urls[url] && !errors.Is(err, backup.ErrDamaged) { // a purge doesn't depend on the store of the schedule
+			warnings = append(warnings, err.Error())
 		}
+	}
+	// The status is failed all the same: to a client that doesn't read warnings, ok says that no other store has backups.
+	if len(warnings) == len(errs) {
+		c.update(func(p *wire.Purge) { p.Warnings = warnings })
 	}
 	return errors.Join(errs...)
 }

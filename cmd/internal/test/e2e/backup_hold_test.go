@@ -100,6 +100,11 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 		t.Fatalf("purge exits with %d: %s", code, out)
 	}
 	wantText(t, out, "can't be listed")
+	var purge wire.Purge
+	c.Nodes[0].Must(http.StatusOK, http.MethodGet, "/v1/cluster/purge", nil, &purge)
+	if purge.Status != wire.PurgeFailed {
+		t.Errorf("a client that ignores warnings sees the status %q, and no store", purge.Status)
+	}
 	waitAlert := func(fires bool) {
 		t.Helper()
 		proctest.Eventually(t, fmt.Sprint("the alert fires: ", fires), func() error {
