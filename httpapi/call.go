@@ -44,6 +44,8 @@ type call struct {
 	// account is charged for what the body becomes, and rows for what the request reads.
 	account budget.Account
 	rows    budget.Rows
+	// leave gives back the permit of the request's class early. It may be called again.
+	leave func()
 	// activity is what the operator will see of the request.
 	activity activity.Request
 

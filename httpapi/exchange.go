@@ -24,8 +24,6 @@ type exchange struct {
 	// pathOwner is the owner in Julep's paths.
 	pathOwner snippet.Owner
 
-	// leave gives back the permit of a stream's class before the stream ends.
-	leave func()
 	// freeBody gives the body's memory back; nil: it has not been read.
 	freeBody func()
 	received int64

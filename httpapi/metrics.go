@@ -34,9 +34,14 @@ type metrics struct {
 // durationBuckets range from a cached read to the longest deadline.
 var durationBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60}
 
+// withPrefix returns the registerer for this package's metrics. reg may be nil.
+func withPrefix(reg prometheus.Registerer) prometheus.Registerer {
+	return prometheus.WrapRegistererWithPrefix("snipdb_httpapi_", reg)
+}
+
 // newMetrics makes the metrics and registers them, if reg is not nil.
 func newMetrics(reg prometheus.Registerer) *metrics {
-	factory := promauto.With(prometheus.WrapRegistererWithPrefix("snipdb_httpapi_", reg))
+	factory := promauto.With(withPrefix(reg))
 	counter := func(name, help string) prometheus.Counter {
 		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
@@ -48,7 +53,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		return factory.NewHistogramVec(o, labels)
 	}
 	m := &metrics{
-		Metrics: transport.NewMetrics(factory),
+		Metrics: transport.NewMetrics(withPrefix(reg)),
 		duration: durations("request_duration_seconds",
 			"Time from the end of a request's header to the end of its answer.", "route", "method", "status"),
 		search:      durations("search_duration_seconds", "Time of a search, the wait for its consistency included.", "mode"),

@@ -109,16 +109,15 @@ func (x *exchange) serve() (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	leave = sync.OnceFunc(leave)
-	defer leave()
+	x.leave = sync.OnceFunc(leave)
+	defer x.leave()
 	if bounded {
 		transport.SetDeadlines(x.g.Writer, x.g.Request, x.timeout) // only after enter, to keep refusals cheap
 	}
 	switch x.route.Kind {
 	case byProposal, bySteps:
-		return x.serveWrite(leave)
+		return x.serveWrite()
 	case byStream:
-		x.leave = leave
 		return x.route.Stream(x)
 	}
 	if err := x.readInput(); err != nil {
@@ -150,8 +149,8 @@ func (x *exchange) checkState() error {
 	return x.s.backend.Diverged()
 }
 
-// serveWrite serves a request that changes something. It runs on the node that got it. leave frees its permit.
-func (x *exchange) serveWrite(leave func()) (*reply, error) {
+// serveWrite serves a request that changes something. It runs on the node that got it.
+func (x *exchange) serveWrite() (*reply, error) {
 	if rep, err := x.redirect(); rep != nil || err != nil {
 		return rep, err
 	}
@@ -166,11 +165,11 @@ func (x *exchange) serveWrite(leave func()) (*reply, error) {
 	defer x.takeReceipt() // also after a panic, whose outcome may be unknown
 	rep, err := x.route.Serve(&x.call)
 	if err == nil && rep.complete != nil {
-		leave()
+		x.leave()
 		rep.complete()
 	}
 	if err == nil && x.write.HasTexts() {
-		leave() // free the permit for other writes during the wait
+		x.leave() // free the permit for other writes during the wait
 		x.account.Release()
 		x.rows.Release()
 		if !x.write.AwaitVectors(x.ctx()) {

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -99,6 +101,9 @@ func TestAClientThatStopsReadingGivesUpTheOverdraft(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.holdOverdraft(t)()
+		if served, _ := n.server.gates[classRead].Load(); served != 0 {
+			t.Errorf("the stalled %s keeps its permit", route)
+		}
 		size, err := io.Copy(io.Discard, stalled.Body)
 		_ = stalled.Body.Close()
 		if err != nil || size < documents*6*characters {
@@ -148,5 +153,22 @@ func TestARecallThatWaitsForMemoryReranksOnce(t *testing.T) {
 	reader.Wait()
 	if len(reranked) != 1 {
 		t.Errorf("the reranker was called %d times", len(reranked))
+	}
+}
+
+func TestRowsForOtherShardsCountInTheMetric(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	serve := MeterPeerReads(Options{Registerer: registry})
+	n := startNode(t, func(o *settings) {
+		o.Registerer = registry
+		o.Gatherer = registry
+	})
+	err := serve(t.Context(), func(ctx context.Context) error { return snippet.MeterOf(ctx).Charge(ctx, 1<<20) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, value, _ := strings.Cut(string(n.do(t, "GET", "/metrics", "").body), "\nsnipdb_httpapi_body_memory_bytes ")
+	if value == "" || strings.HasPrefix(value, "0\n") {
+		t.Errorf("the metric is %.10q", value)
 	}
 }

@@ -36,6 +36,7 @@ func searchSnippets(c *call) (*reply, error) {
 	if len(result.Found.Hits) == 0 && in.Mode == "" && in.Offset == 0 && len(q.Vector) == 0 {
 		c.warnIfNoEmbedder(false)
 	}
+	c.leave() // only the response is left, and a slow client must not hold up other reads
 	form := vectorsAsNumbers
 	if in.EmbeddingsBase64 {
 		form = vectorsAsBase64

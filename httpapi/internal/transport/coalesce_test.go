@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // countingListener counts the writes to its connections.
@@ -46,7 +44,7 @@ func TestAResponseLeavesInOneWrite(t *testing.T) {
 		MaxConnections: 8,
 		MaxTimeout:     time.Minute,
 		Logger:         slog.New(slog.DiscardHandler),
-		Metrics:        NewMetrics(promauto.With(nil)),
+		Metrics:        NewMetrics(nil),
 	})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -7,15 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promauto"
-
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
 // testGate returns a gate of class write.
 func testGate(tb testing.TB, permits, room int, wait time.Duration) *Gate {
 	tb.Helper()
-	return NewGate("write", permits, room, wait, NewMetrics(promauto.With(nil)))
+	return NewGate("write", permits, room, wait, NewMetrics(nil))
 }
 
 // enterMany lets n requests queue in order, and returns a channel with the result of each.

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 func TestLongHeadersWaitForASlot(t *testing.T) {
@@ -23,7 +21,7 @@ func TestLongHeadersWaitForASlot(t *testing.T) {
 		MaxConnections: 8,
 		MaxTimeout:     time.Minute,
 		Logger:         slog.New(slog.DiscardHandler),
-		Metrics:        NewMetrics(promauto.With(nil)),
+		Metrics:        NewMetrics(nil),
 	})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"errors"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
@@ -27,7 +29,8 @@ type Metrics struct {
 
 // NewMetrics makes the metrics. Their series exist from the start, because an alert sees no increase in a counter that
 // appears with its first event. NewGate adds those of its class.
-func NewMetrics(factory promauto.Factory) *Metrics {
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	factory := promauto.With(reg)
 	gauge := func(name, help string) prometheus.Gauge {
 		return factory.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 	}
@@ -40,7 +43,7 @@ func NewMetrics(factory promauto.Factory) *Metrics {
 		refused: factory.NewCounterVec(
 			prometheus.CounterOpts{Name: "refused_total", Help: "Requests refused by a gate before any work."},
 			[]string{"gate", "reason"}),
-		bodyBytes:   gauge("body_memory_bytes", "Bytes of request bodies in memory, raw and decoded, and of rows read."),
+		bodyBytes:   MemoryGauge(reg),
 		connections: gauge("connections", "Open connections."),
 	}
 	m.refused.WithLabelValues(reasonConnections, string(contract.Concurrency))
@@ -48,6 +51,26 @@ func NewMetrics(factory promauto.Factory) *Metrics {
 	m.overRate = m.refused.WithLabelValues("rate", string(contract.RateLimited))
 	m.expired = m.refused.WithLabelValues("deadline", reasonDeadline)
 	return m
+}
+
+// MemoryGauge returns the gauge of the requests' memory. All callers with the same registry share one, because the pool
+// for other shards' reads is older than the server. reg may be nil.
+func MemoryGauge(reg prometheus.Registerer) prometheus.Gauge {
+	gauge := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "body_memory_bytes",
+		Help: "Bytes of request bodies in memory, raw and decoded, and of rows read.",
+	})
+	if reg == nil {
+		return gauge
+	}
+	err := reg.Register(gauge)
+	if registered, ok := errors.AsType[prometheus.AlreadyRegisteredError](err); ok {
+		return registered.ExistingCollector.(prometheus.Gauge)
+	}
+	if err != nil {
+		panic(err) // like promauto, for a name that another metric has
+	}
+	return gauge
 }
 
 // CountRate counts a write's error if the write exceeded a rate limit.

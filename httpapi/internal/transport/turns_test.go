@@ -12,8 +12,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // quickClient is a connection on which the next request is always there.
@@ -55,7 +53,7 @@ func TestBusyConnectionsTakeTurns(t *testing.T) {
 		MaxConnections: 8,
 		MaxTimeout:     time.Minute,
 		Logger:         slog.New(slog.DiscardHandler),
-		Metrics:        NewMetrics(promauto.With(nil)),
+		Metrics:        NewMetrics(nil),
 	})
 	listener := make(queuedListener, 2)
 	for _, path := range []string{"/a", "/b"} {

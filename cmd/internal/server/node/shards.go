@@ -34,6 +34,7 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		Registerer:   cluster.GroupRegisterer(s.registry, s.config.Shard),
 		CheckModel:   s.checkModel,
 		MeterRead: httpapi.MeterPeerReads(httpapi.Options{
+			Registerer:    s.registry,
 			RequestMemory: s.budget().requests,
 			MemoryLimit:   int64(s.config.memoryLimit()),
 			HasMemory:     s.governor.MakeRoom,
