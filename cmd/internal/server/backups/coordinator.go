@@ -36,10 +36,10 @@ const (
 
 // createAll makes a backup of the whole cluster.
 func (b *Runner) createAll(
-	ctx context.Context, store *backup.Store, in wire.BackupInput, scheduled bool,
+	ctx context.Context, store *backup.Store, in wire.BackupInput, scheduled bool, progress progressFunc,
 ) ([]wire.Backup, error) {
 	if !b.shards.Several() {
-		return render(b.create(ctx, store, in.To, b.progress))
+		return render(b.create(ctx, store, in.To, progress))
 	}
 	nodes, err := b.backupNodes(ctx)
 	// Only the coordinator is needed here. It looks for the other shards' nodes itself, and reports those that fail.
@@ -47,7 +47,7 @@ func (b *Runner) createAll(
 		return nil, err
 	}
 	request := jobRequest{Op: opCluster, Input: in, Scheduled: scheduled}
-	return b.runOn(ctx, shards.Default, nodes[shards.Default], request, b.progress)
+	return b.runOn(ctx, shards.Default, nodes[shards.Default], request, progress)
 }
 
 // backupNodes returns the backup node of each shard that has one, by shard name. The error names the other shards.

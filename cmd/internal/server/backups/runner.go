@@ -66,7 +66,8 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// Runner runs this node's tasks on backup stores in the background, one at a time except for listings: see start.
+// Runner runs this node's tasks on backup stores in the background, one at a time. For the exceptions, see start and
+// startRepair.
 type Runner struct {
 	node      string
 	store     *storage.Store
@@ -108,8 +109,10 @@ type Runner struct {
 	// working is the last task other than a listing, and gets the progress reports. The two differ if newest is a
 	// listing, or if its result was still awaited when a scheduled backup started.
 	working *task
-	unread  bool // a client requested the newest task, and has not read its result yet
-	closed  bool
+	// repair is the last task of startRepair, or nil.
+	repair *task
+	unread bool // a client requested the newest task, and has not read its result yet
+	closed bool
 	// clusterJob is the running backup of all shards that this node coordinates, while requests can join it, or nil.
 	clusterJob *job
 	pins       map[string]leasedPin // by the id of the coordinator's job
@@ -243,16 +246,10 @@ func (b *Runner) start(
 	switch {
 	case b.working.running() && !beside:
 		return b.working.BackupTask, false
-	case b.closed, requested && listingIsRunning:
+	case b.closed, requested && listingIsRunning, !requested && b.repair.running():
 		return b.newest.BackupTask, false
 	}
-	t := &task{requested: requested, BackupTask: wire.BackupTask{
-		Node:    b.node,
-		Status:  wire.BackupRunning,
-		Action:  in.Action,
-		To:      Redact(in.To),
-		Started: &wire.Time{Time: b.now()},
-	}}
+	t := b.newTask(in, requested)
 	if requested || !b.resultIsAwaited() {
 		b.newest = t
 		b.unread = requested
@@ -260,13 +257,44 @@ func (b *Runner) start(
 	if !isListing {
 		b.working = t
 	}
+	b.run(t, do)
+	return t.BackupTask, true
+}
+
+// startRepair runs the backup that repairs a gap beside a running verify or prune, which may take hours. It does
+// nothing if neither is running. Clients don't see the task, so do must report no progress.
+func (b *Runner) startRepair(in wire.BackupInput, do func(context.Context) ([]wire.Backup, error)) (started bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed || b.repair.running() || !b.working.running() {
+		return false
+	}
+	if b.working.Action != wire.BackupVerify && b.working.Action != wire.BackupPrune {
+		return false
+	}
+	b.repair = b.newTask(in, false)
+	b.run(b.repair, do)
+	return true
+}
+
+func (b *Runner) newTask(in wire.BackupInput, requested bool) *task {
+	return &task{requested: requested, BackupTask: wire.BackupTask{
+		Node:    b.node,
+		Status:  wire.BackupRunning,
+		Action:  in.Action,
+		To:      Redact(in.To),
+		Started: &wire.Time{Time: b.now()},
+	}}
+}
+
+// run runs a task in the background.
+func (b *Runner) run(t *task, do func(context.Context) ([]wire.Backup, error)) {
 	b.wait.Go(func() {
 		ctx, cancel := context.WithTimeout(b.ctx, taskLimit)
 		defer cancel()
 		found, err := do(ctx)
 		b.end(t, found, err)
 	})
-	return t.BackupTask, true
 }
 
 // resultIsAwaited reports whether a client may still come for the result of the newest task. b.mu is held.
@@ -362,7 +390,7 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) ([]wire.Backup, er
 	}
 	switch in.Action {
 	case wire.BackupCreate:
-		return b.createAll(ctx, store, in, false)
+		return b.createAll(ctx, store, in, false, b.progress)
 	case wire.BackupVerify:
 		// The store may not show a gap yet, and a long check would hold up its repair.
 		if in.Backup == "" {

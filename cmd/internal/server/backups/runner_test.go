@@ -80,3 +80,33 @@ func TestAListingRunsBesideAScheduledBackup(t *testing.T) {
 		}
 	})
 }
+
+func TestARepairRunsBesideAVerifyOrAPrune(t *testing.T) {
+	for action, want := range map[string]bool{wire.BackupVerify: true, wire.BackupPrune: true, wire.BackupCreate: false} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &Runner{clock: time.Now, log: slog.New(slog.DiscardHandler), ctx: t.Context()}
+			takes := func(d time.Duration) func(context.Context) ([]wire.Backup, error) {
+				return func(context.Context) ([]wire.Backup, error) {
+					time.Sleep(d)
+					return nil, nil
+				}
+			}
+			create := wire.BackupInput{Action: wire.BackupCreate}
+			b.start(wire.BackupInput{Action: action}, true, takes(time.Minute))
+			if got := b.startRepair(create, takes(time.Hour)); got != want {
+				t.Errorf("beside %s, the repair starts: %v", action, got)
+			}
+			if b.startRepair(create, takes(0)) {
+				t.Errorf("beside %s, a second backup starts", action)
+			}
+			time.Sleep(2 * time.Minute)
+			if got := b.Backup(); got.Action != action || got.Status != wire.BackupOK {
+				t.Errorf("the client of %s reads %+v", action, got)
+			}
+			if _, started := b.start(create, false, takes(0)); started == want {
+				t.Errorf("after %s, a scheduled backup starts: %v", action, started)
+			}
+			b.wait.Wait()
+		})
+	}
+}

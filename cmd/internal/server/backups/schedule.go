@@ -260,21 +260,35 @@ func (s *scheduler) backUp(pause time.Duration) (started bool) {
 	}
 	in := wire.BackupInput{Action: wire.BackupCreate, To: s.To, MiBPerSecond: s.MiBPerSecond}
 	_, started = s.tasks.start(in, false, func(ctx context.Context) (made []wire.Backup, err error) {
-		if s.coordinates() {
-			made, err = s.tasks.createAll(ctx, s.store, in, true)
-		} else {
-			made, err = render(s.tasks.create(ctx, s.store, s.To, s.tasks.progress))
-		}
-		s.backupFailed.Store(len(made) == 0)
+		made, err = s.create(ctx, in, s.tasks.progress)
 		if len(made) == 0 {
 			return nil, err
 		}
 		return made, errors.Join(err, s.prune(ctx))
 	})
+	if !started && s.tasks.knownCoverage().missing() > 0 {
+		// Without pruning, which could remove what the running task is about to read.
+		started = s.tasks.startRepair(in, func(ctx context.Context) ([]wire.Backup, error) {
+			return s.create(ctx, in, func(_, _ int64) {})
+		})
+	}
 	if started {
 		s.tried = s.tasks.now()
 	}
 	return started
+}
+
+// create makes a backup of all shards if this node coordinates them, or else of its own.
+func (s *scheduler) create(
+	ctx context.Context, in wire.BackupInput, progress progressFunc,
+) (made []wire.Backup, err error) {
+	if s.coordinates() {
+		made, err = s.tasks.createAll(ctx, s.store, in, true, progress)
+	} else {
+		made, err = render(s.tasks.create(ctx, s.store, s.To, progress))
+	}
+	s.backupFailed.Store(len(made) == 0)
+	return made, err
 }
 
 // prune applies the retention policy to all shards of the cluster.
