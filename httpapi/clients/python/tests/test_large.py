@@ -109,6 +109,16 @@ def test_in_parts(mine: Any, proxy: Proxy, write: Write) -> None:
     assert mine.get("n1").texts == TEXTS
 
 
+@each_write
+@pytest.mark.parametrize("text", ["t" * 1000, "\n" * 900 + "t"], ids=["plain", "escaped"])
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_parts_fit_the_default_limit_of_nginx(mine: Any, proxy: Proxy, write: Write, text: str) -> None:
+    proxy.limit = 1 << 20
+    texts = [f"{i} {text}" for i in range(2500)]
+    write(mine, texts)
+    assert mine.get("n1").texts == texts
+
+
 def exported(notes: Any, endpoints: list[str]) -> bytes:
     url = f"{endpoints[0]}/v1/collections/{notes.info().name}/export?consistency=linearizable"
     return httpx.get(url, trust_env=False).raise_for_status().content

@@ -111,20 +111,24 @@ class Collection {
             this.#transport.warnOnce(`can't check that the documents in "${this.#name}" have kept their vectors`);
         }
     }
-    #putInput({ id, fields, parts }, options) {
-        return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, id, parts);
+    #putInput({ id, fields, bytes }, options) {
+        return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, id, bytes);
     }
-    async #storeTexts(request, id, parts) {
+    async #storeTexts(request, id, bytes) {
         const isAppend = request.method === "POST";
         const check = isAppend ? id : undefined;
         const { body, wait, signal, timeout = this.#transport.timeout } = request;
         const shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false };
-        const factor = Math.min(parts.length, maxTimeoutFactor);
+        const factor = Math.min(Math.ceil(bytes / documents_js_1.maxWriteBytes) || 1, maxTimeoutFactor);
+        let parts;
         try {
             return await this.#store({ ...request, shared, timeout: factor * timeout }, check);
         }
         catch (error) {
-            if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || parts.length === 1)
+            if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413)
+                throw error;
+            parts = (0, documents_js_1.partsOf)(body.snippets);
+            if (parts.length === 1)
                 throw error;
         }
         this.#transport.warnOnce(partsWarning);
@@ -263,10 +267,10 @@ class Collection {
     }
     async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);
-        const { fields, parts } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
+        const { fields, bytes } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
         const body = { snippets: fields.snippets, split };
         const path = `/docs/${inPath(id)}/snippets`;
-        return await this.#storeTexts({ method: "POST", path, body, ...options }, id, parts);
+        return await this.#storeTexts({ method: "POST", path, body, ...options }, id, bytes);
     }
     async #store({ wait, ...given }, check) {
         const request = { ...given, write: true, wait: wait === "embedded" };
@@ -304,15 +308,15 @@ class Collection {
                 await scope.#untilEmbedded(sent, options);
         };
         for await (const doc of docs) {
-            const { id, fields, parts } = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
+            const { id, fields, bytes } = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
             ids.push(id);
             if ((0, documents_js_1.omitsVectors)(doc))
                 hadVectors.push({ id, owner: fields.owner });
-            if (parts.length > 1) {
+            if (bytes > documents_js_1.maxWriteBytes) {
                 if (waiting.length > 0)
                     await flush();
                 try {
-                    await this.#putInput({ id, fields, parts }, { wait, ...options });
+                    await this.#putInput({ id, fields, bytes }, { wait, ...options });
                 }
                 catch (error) {
                     if (!refusesDocument(error))

@@ -1,7 +1,8 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.filterOf = exports.omitsVectors = void 0;
+exports.filterOf = exports.omitsVectors = exports.maxWriteBytes = void 0;
 exports.inputOf = inputOf;
+exports.partsOf = partsOf;
 exports.quotaBytes = quotaBytes;
 exports.fromJSON = fromJSON;
 exports.documentOf = documentOf;
@@ -11,7 +12,8 @@ exports.merge = merge;
 const ids_js_1 = require("./ids.js");
 const values_js_1 = require("./values.js");
 const vectors_js_1 = require("./vectors.js");
-const maxPartBytes = 1_900_000;
+exports.maxWriteBytes = 1_900_000;
+const maxPartBytes = 512 << 10;
 const encoder = new TextEncoder();
 const copyWarning = "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
     'as a pair, such as owner: ["user", "ben"]';
@@ -33,27 +35,34 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
         throw new TypeError(`snipdb: document "${id}" has ${texts.length} texts and ${given.length} vectors`);
     }
     const snippets = [];
-    const starts = [0];
     const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner, warner), snippets };
     for (const name of results)
         delete ((fields)[name]);
-    let size = 0;
+    let bytes = 0;
     for (const [i, text] of texts.entries()) {
         const numbers = given?.[i];
-        const length = encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64;
-        if (size > 0 && size + length > maxPartBytes) {
-            starts.push(i);
-            size = 0;
-        }
+        bytes += encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64;
         const vectorFields = numbers && {
             vector_base64: (0, vectors_js_1.encodeVector)(numbers),
             model: model ?? read[i]?.model,
             embedded_by: read[i]?.embeddedBy && (numbers === read[i].vector && !model ? read[i].embeddedBy : "client"),
         };
         snippets.push({ content: text, ...vectorFields });
+    }
+    return { id, fields, bytes };
+}
+function partsOf(snippets) {
+    const starts = [0];
+    let size = 0;
+    for (const [i, snippet] of snippets.entries()) {
+        const length = encoder.encode(JSON.stringify(snippet)).length;
+        if (size > 0 && size + length > maxPartBytes) {
+            starts.push(i);
+            size = 0;
+        }
         size += length;
     }
-    return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
+    return starts.map((start, i) => snippets.slice(start, starts[i + 1]));
 }
 function quotaBytes(snippets) {
     let bytes = 0;

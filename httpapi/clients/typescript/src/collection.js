@@ -1,7 +1,7 @@
 import { operationsOf } from "./batch.js";
 import { callOptionsOf, conditionsOf, refuseMisplaced, selects, withoutUnrelated } from "./conditions.js";
 import {
-  documentOf, filterOf, fromJSON, inputOf, merge, omitsVectors, ownerOf, quotaBytes, toJSON,
+  documentOf, filterOf, fromJSON, inputOf, maxWriteBytes, merge, omitsVectors, ownerOf, partsOf, quotaBytes, toJSON,
 } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
@@ -38,7 +38,7 @@ const defaultPage = 100;
 const mostOfPage = 1000;
 const vectorPollInterval = 50; // milliseconds between checks whether the vectors are stored
 const maxPause = 100; // milliseconds between two attempts to update a document
-// A write gets its timeout once for each of its parts, up to this factor. By default an attempt then has a minute,
+// A write gets its timeout once for each maxWriteBytes, up to this factor. By default an attempt then has a minute,
 // which is the most that nodes allow.
 const maxTimeoutFactor = 6;
 const maxPartAttempts = 5; // how often the stored version is read, if others keep changing it before the first part
@@ -200,8 +200,8 @@ export class Collection {
    * @param {ReturnType<typeof inputOf>} input
    * @param {PutOptions & Pick<Request, "revision" | "absent">} options
    */
-  #putInput({ id, fields, parts }, options) {
-    return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, id, parts);
+  #putInput({ id, fields, bytes }, options) {
+    return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, id, bytes);
   }
 
   /**
@@ -210,19 +210,22 @@ export class Collection {
    *
    * @param {Omit<Request, "body" | "wait"> & PutOptions & { body: Texts }} request
    * @param {string} id
-   * @param {object[][]} parts the snippets of the body
+   * @param {number} bytes the size of the snippets as stored
    */
-  async #storeTexts(request, id, parts) {
+  async #storeTexts(request, id, bytes) {
     const isAppend = request.method === "POST";
     const check = isAppend ? id : undefined; // see #byID
     const { body, wait, signal, timeout = this.#transport.timeout } = request;
     // The first part keeps the idempotency key: an earlier attempt may have stored the whole at another node.
     const shared = { key: newID(), mayBeApplied: false };
-    const factor = Math.min(parts.length, maxTimeoutFactor);
+    const factor = Math.min(Math.ceil(bytes / maxWriteBytes) || 1, maxTimeoutFactor);
+    let parts;
     try {
       return await this.#store({ ...request, shared, timeout: factor * timeout }, check);
     } catch (error) {
-      if (!(error instanceof SnipdbError) || error.status !== 413 || parts.length === 1) throw error;
+      if (!(error instanceof SnipdbError) || error.status !== 413) throw error;
+      parts = partsOf(body.snippets);
+      if (parts.length === 1) throw error;
     }
     this.#transport.warnOnce(partsWarning);
     const [first = [], ...more] = parts;
@@ -400,10 +403,10 @@ export class Collection {
    */
   async append(id, content, { vector, vectors, model, split, ...options } = {}) {
     id = idOf(id);
-    const { fields, parts } = inputOf({ id, content, vector, vectors, model, split }, undefined);
+    const { fields, bytes } = inputOf({ id, content, vector, vectors, model, split }, undefined);
     const body = { snippets: fields.snippets, split };
     const path = `/docs/${inPath(id)}/snippets`;
-    return await this.#storeTexts({ method: "POST", path, body, ...options }, id, parts);
+    return await this.#storeTexts({ method: "POST", path, body, ...options }, id, bytes);
   }
 
   /**
@@ -456,14 +459,14 @@ export class Collection {
       if (embedder) await scope.#untilEmbedded(sent, options);
     };
     for await (const doc of docs) {
-      const { id, fields, parts } = inputOf(doc, this.#owner, this.#transport);
+      const { id, fields, bytes } = inputOf(doc, this.#owner, this.#transport);
       ids.push(id);
       if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });
-      if (parts.length > 1) {
+      if (bytes > maxWriteBytes) {
         // A put of its own has more time than an import, and can fall back to parts.
         if (waiting.length > 0) await flush();
         try {
-          await this.#putInput({ id, fields, parts }, { wait, ...options });
+          await this.#putInput({ id, fields, bytes }, { wait, ...options });
         } catch (error) {
           if (!refusesDocument(error)) throw error;
           errors.push(amended(error, { id }));

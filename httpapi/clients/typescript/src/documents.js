@@ -6,7 +6,9 @@ import { decodeVector, encodeVector } from "./vectors.js";
 /** @typedef {{ warnOnce(warning: string): void }} Warner */
 
 // Every cluster takes a write of up to 2 MiB as stored. This leaves room for the metadata.
-const maxPartBytes = 1_900_000;
+export const maxWriteBytes = 1_900_000;
+// The JSON of a part's snippets. nginx takes 1 MiB by default, and the first part also has the title and the metadata.
+const maxPartBytes = 512 << 10;
 const encoder = new TextEncoder();
 
 const copyWarning =
@@ -20,8 +22,8 @@ const changedOwnerWarning =
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 
 /**
- * Returns the id of a document, and its other fields under the API's names. `parts` has its snippets again, in groups
- * that each fit into one write, in case the nodes refuse the whole.
+ * Returns the id of a document, and its other fields under the API's names. `bytes` is about the size of its
+ * snippets as stored.
  *
  * @param {DocumentInput<object> & { snippets?: Snippet[], snippetCount?: number }} input may have been read
  * @param {Owner | undefined} owner of documents that name none
@@ -43,17 +45,12 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   }
   /** @type {object[]} */
   const snippets = [];
-  const starts = [0]; // of the parts
   const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner, warner), snippets };
   for (const name of results) delete (/** @type {Record<string, unknown>} */ (fields)[name]);
-  let size = 0;
+  let bytes = 0;
   for (const [i, text] of texts.entries()) {
     const numbers = given?.[i];
-    const length = encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64; // with what belongs to a snippet
-    if (size > 0 && size + length > maxPartBytes) {
-      starts.push(i);
-      size = 0;
-    }
+    bytes += encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64; // with what belongs to a snippet
     const vectorFields = numbers && {
       vector_base64: encodeVector(numbers),
       model: model ?? read[i]?.model,
@@ -61,9 +58,27 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
       embedded_by: read[i]?.embeddedBy && (numbers === read[i].vector && !model ? read[i].embeddedBy : "client"),
     };
     snippets.push({ content: text, ...vectorFields });
+  }
+  return { id, fields, bytes };
+}
+
+/**
+ * Splits the snippets of a write that was refused as too large.
+ *
+ * @param {object[]} snippets
+ */
+export function partsOf(snippets) {
+  const starts = [0];
+  let size = 0;
+  for (const [i, snippet] of snippets.entries()) {
+    const length = encoder.encode(JSON.stringify(snippet)).length;
+    if (size > 0 && size + length > maxPartBytes) {
+      starts.push(i);
+      size = 0;
+    }
     size += length;
   }
-  return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
+  return starts.map((start, i) => snippets.slice(start, starts[i + 1]));
 }
 
 /**

@@ -71,6 +71,15 @@ for (const [name, write] of Object.entries(writes)) {
     assert.match(warnings.calls[0].arguments[0], /written in parts/);
   });
 
+  withDocument(`${name} writes parts that fit the default limit of nginx`, async ({ mine, proxy }) => {
+    proxy.limit = 1 << 20;
+    for (const text of ["t".repeat(1000), `${"\n".repeat(900)}t`]) {
+      const many = Array.from({ length: 2500 }, (_, i) => `${i} ${text}`);
+      await write(mine, many);
+      await assertTexts(mine, many);
+    }
+  });
+
   withDocument(`${name} puts the stored version back after a refused part`, async ({ all, mine, proxy }) => {
     const url = `${endpoints[0]}/v1/collections/${all.name}`;
     const exported = async () => await (await fetch(`${url}/export?consistency=linearizable`)).text();

@@ -88,8 +88,9 @@ MAX_IDS_BYTES = 6000
 BYTES_PER_TIMEOUT = 2 << 20
 MAX_TIMEOUT_FACTOR = 6
 
-# A document that the nodes refuse as too large is written in parts of about this size.
-PART_BYTES = 1 << 20
+# A document that is refused as too large is written in parts with this much JSON. nginx takes 1 MiB by default, and the
+# first part also has the title and the metadata.
+PART_BYTES = 512 << 10
 # It names no document, so that Python shows it once.
 PARTS_WARNING = (
     "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and it "
