@@ -138,7 +138,12 @@ func (f *exportFlags) export(
 		return fmt.Errorf("create the temporary folder, which --temp-dir can place elsewhere: %w", err)
 	}
 	past := &pastCluster{dir: dir, messages: messages}
-	defer func() { err = errors.Join(err, past.close()) }()
+	defer func() {
+		if err != nil && ctx.Err() != nil { // whatever step has noticed it would only say "context canceled"
+			err = errors.New("the export was interrupted: run it again")
+		}
+		err = errors.Join(err, past.close())
+	}()
 	fmt.Fprintf(messages, "restoring into the temporary folder %s\n", dir)
 	if err := past.restore(ctx, from, f.target); err != nil {
 		return err
