@@ -17,8 +17,8 @@ var (
 	withoutLink = json.RawMessage(`{"` + replacedByField + `":{"$exists":false}}`)
 )
 
-// withoutHash is the filter for documents that remember has never written.
-var withoutHash = json.RawMessage(`{"` + hashField + `":{"$exists":false}}`)
+// replacedNotes is the filter for the notes that remember has replaced.
+var replacedNotes = json.RawMessage(`{"` + replacedTextField + "." + needsSuccessorField + `":true}`)
 
 // conditions select the documents that a recall may return.
 type conditions struct {

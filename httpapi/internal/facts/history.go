@@ -305,7 +305,7 @@ func (r *rememberCall) relinkNotes(ctx context.Context, v *version, linked []doc
 		return nil, nil
 	}
 	// Most owners have no replaced notes, and that is cheaper to find out than to read a history.
-	anyNote, err := r.m.store.List(ctx, Query{Owner: v.owner, Filter: allOf(withLink, withoutHash), Limit: 1})
+	anyNote, err := r.m.store.List(ctx, Query{Owner: v.owner, Filter: replacedNotes, Limit: 1})
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,8 @@ import (
 //   - That shorter life ends with the text too. The state machine sees to that, in fsm/formerversion.go.
 //
 // A note is a document that isn't remembered. It can outlive its successor, and is a former version only as long as
-// that exists. No write marks an expiry, so each read looks for the successor.
+// that exists. No write marks an expiry, so each read looks for the successor. That needs the flag needsSuccessorField:
+// a program that doesn't set it doesn't relink notes either, so the successor may have one of its own that still lives.
 
 // inspect reads a document's text, and sets the fields that depend on it.
 func (m *memory) inspect(ctx context.Context, doc *document) error {
@@ -44,7 +45,8 @@ func (m *memory) inspect(ctx context.Context, doc *document) error {
 	case doc.link == "":
 	case replaced["by"] == doc.link:
 		doc.former = replaced["sha256"] == doc.hash
-		doc.needsSuccessor = doc.former && !doc.remembered && snippet.ValidateID("id", doc.link) == nil
+		isNote := !doc.remembered && replaced[needsSuccessorField] == true
+		doc.needsSuccessor = doc.former && isNote && snippet.ValidateID("id", doc.link) == nil
 	case hasHash: // an earlier release or another program has written the link, and not said which text it replaced
 		doc.former = doc.remembered
 	default:
@@ -99,10 +101,11 @@ func linkIn(metadata []byte) string {
 
 // linkTo returns the operation that makes an inspected document a former version of the fact with this id.
 func linkTo(successor string, doc *document) wire.Operation {
-	return patch(doc, fields{
-		replacedByField:   successor,
-		replacedTextField: fields{"sha256": doc.hash, "by": successor},
-	})
+	mark := fields{"sha256": doc.hash, "by": successor}
+	if !doc.remembered {
+		mark[needsSuccessorField] = true
+	}
+	return patch(doc, fields{replacedByField: successor, replacedTextField: mark})
 }
 
 // linkUntil is linkTo that also gives the document an expiry, and records its own.

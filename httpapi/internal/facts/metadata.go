@@ -20,6 +20,8 @@ const (
 	// replacedTextField says which text was replaced: {"sha256": its hash, "by": the successor's id}. The id ties it to
 	// its link, because programs that don't know the field copy it, or leave it beside another link. See mark.go.
 	replacedTextField = "_snipdb_replaced_text"
+	// needsSuccessorField is true within replacedTextField for a note, which is current again without its successor.
+	needsSuccessorField = "needs_successor"
 )
 
 var (

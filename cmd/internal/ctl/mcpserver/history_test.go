@@ -127,6 +127,8 @@ func TestFactsChange(t *testing.T) {
 		{"later-text", factsLaterText},
 		{"own-expiry", factsOwnExpiry},
 		{"notes", factsNotes},
+		{"notes-of-earlier-releases", factsNotesOfEarlierReleases},
+		{"edited-notes", factsEditedNotes},
 		{"undo", factsUndo},
 		{"undo-with-owner", factsUndoWithOwner},
 		{"unknown-arguments", factsUnknownArguments},

@@ -52,11 +52,31 @@ func factsNotes(m memoryTest) {
 	a.has("nine>one", "one")
 }
 
-// The rules run in the MCP server here, so that each of their reads is a request.
-func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
-	t.Parallel()
-	m := newMemoryTest(t)
-	const versions = 400
+// A case of TestFactsChange: an earlier release left a note linked to a fact that it then replaced in turn.
+func factsNotesOfEarlierReleases(m memoryTest) {
+	a := m.agent()
+	week := a.stores(toolInput{"text": "ten", "days": 7})
+	a.stores(toolInput{"text": "eleven", "replaces": week, "days": 30})
+	m.putForeign("note", "nine", toolInput{
+		replacedBy: week, "_snipdb_replaced_text": toolInput{"sha256": textHash("nine"), "by": week},
+	})
+	m.expire(week)
+	a.finds(toolInput{}, "eleven")
+}
+
+// A case of TestFactsChange: a memory whose text was edited is a note too, although it has a hash.
+func factsEditedNotes(m memoryTest) {
+	a := m.agent()
+	m.putForeign("note", "nine", toolInput{"text_sha256": textHash("eight")})
+	week := a.stores(toolInput{"text": "ten", "replaces": "note", "days": 7})
+	inherits := a.replace("eleven", week)
+	a.stores(toolInput{"text": "twelve", "replaces": inherits, "days": 30})
+	m.expire(week, inherits)
+	a.finds(toolInput{}, "twelve")
+}
+
+// putHistory stores a memory with the ids v0, v1 and so on. The last is current.
+func (m memoryTest) putHistory(versions int) {
 	var operations []toolInput
 	for i := range versions {
 		text := fmt.Sprint("The status is ", i)
@@ -68,6 +88,14 @@ func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
 		operations = append(operations, toolInput{"op": wire.OpPutDoc, "id": fmt.Sprint("v", i), "doc": doc})
 	}
 	m.request(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
+}
+
+// The rules run in the MCP server here, so that each of their reads is a request.
+func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	const versions = 400
+	m.putHistory(versions)
 	var requests atomic.Int64
 	a := m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
 		requests.Add(1)
