@@ -61,8 +61,7 @@ func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) er
 func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created uint64, _ *wire.Problem, _ error) {
 	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.Whole())
 	if isTooLarge(err) {
-		r.note("it is written in parts and not atomically, because it is too large for one write to this cluster " +
-			"or its proxy (in nginx, raise client_max_body_size)")
+		r.note(writtenInParts)
 		created, err = r.putInParts(ctx, doc)
 	} else if err == nil {
 		r.countVectors(meta.Vectors)

@@ -217,37 +217,16 @@ func (w *missingWriter) create(ctx context.Context, doc *importer.Document) erro
 	return err
 }
 
-// createInParts is create for a document that no single request can carry. Each part depends on the revision of the one
-// before. If one is refused, the others are deleted again, or the next import would not find the document missing.
+// createInParts is create for a document that no single request can carry. If a part is refused, the others are deleted
+// again, or the next import would not find the document missing.
 func (w *missingWriter) createInParts(ctx context.Context, doc *importer.Document) error {
-	id := doc.First.ID
-	stored, meta, err := w.cl.PutDocument(ctx, w.name, id, doc.First, client.IfAbsent())
-	if err != nil {
+	last, err := w.putAndAppend(ctx, doc, 0, w.countVectors)
+	if last == 0 {
 		return err
 	}
-	w.countVectors(meta.Vectors)
-	w.note("it is written in parts and not atomically, because it is too large for one write to this cluster " +
-		"or its proxy (in nginx, raise client_max_body_size)")
-	owner := client.OwnedBy(remote.KeyOwner(w.keyOf(&doc.First)))
-	revision := stored.Revision
-	index := len(doc.First.Snippets)
-	for _, group := range doc.Rest {
-		operations := make([]wire.Operation, len(group))
-		for i := range group {
-			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: id, Index: new(index + i), Snippet: &group[i]}
-		}
-		operations[0].IfRevision = revision
-		result, meta, err := w.cl.Batch(ctx, w.name, operations, owner)
-		if err != nil {
-			_, undo := w.cl.DeleteDocument(context.WithoutCancel(ctx), w.name, id, client.IfMatch(revision), owner)
-			if undo != nil && !client.IsNotFound(undo) {
-				return fmt.Errorf("only the first %d snippets of %q are stored: %w", index, id, err)
-			}
-			return err
-		}
-		w.countVectors(meta.Vectors)
-		revision = result.Results[0].Revision
-		index += len(group)
+	w.note(writtenInParts)
+	if err != nil {
+		return w.undo(ctx, &doc.First, storedVersion{}, last, err)
 	}
 	return nil
 }

@@ -18,6 +18,10 @@ import (
 // node's limit for one request. The first part replaces the stored version, so that is read before, and put back if a
 // later part fails. The clients for Python and TypeScript follow the same rules: see httpapi/clients/CASES.md.
 
+// writtenInParts is the note for such a document.
+const writtenInParts = "it is written in parts and not atomically, because it is too large for one write to this " +
+	"cluster or its proxy (in nginx, raise client_max_body_size)"
+
 // maxPartAttempts is how often the stored version is read, if others keep changing it before the first part.
 const maxPartAttempts = 5
 
