@@ -224,7 +224,7 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 	}
 	out, err := remote.call(ctx, request)
 	if err != nil {
-		return nil, err
+		return nil, listError(err, shard, in.Order)
 	}
 	if out.List == nil {
 		return nil, fmt.Errorf("shards: the response of shard %s has no list: %w", shard, contract.ErrOldRelease)

@@ -52,10 +52,10 @@ func Recall(
 }
 
 // lacksSavedTime reports whether a recall by the time of saving has met an older release. Its node refuses the fields,
-// and its shard the order.
+// and its shard the order. A list that has begun there has a cursor of the other order.
 func lacksSavedTime(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
-	return ok && (refusesField(err) || e.Problem.Field == "order")
+	return ok && (refusesField(err) || e.Problem.Field == wire.ParamOrder || e.Problem.Field == wire.ParamCursor)
 }
 
 // byLastChange returns a recall for older releases, in which the last change stands in for the time of saving.

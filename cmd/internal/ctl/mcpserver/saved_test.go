@@ -48,3 +48,20 @@ func TestImportedMemoriesKeepTheirTime(t *testing.T) {
 	m.addShard()
 	check()
 }
+
+// During an upgrade, the first page may come from an older node, and so have the cursor of another order.
+func TestAListContinuesInTheOrderInWhichItBegan(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	m.putForeign("a", "tea", nil)
+	m.putForeign("b", "coffee", nil)
+	type page struct {
+		Memories []struct{ ID string }
+		Next     string
+	}
+	first := decoded[page](m.behind(withoutFactRoutes), "search", toolInput{"limit": 1})
+	second := decoded[page](m.agent(), "search", toolInput{"limit": 1, "next": first.Next})
+	if got := fmt.Sprint(first.Memories, second.Memories); got != "[{b}] [{a}]" {
+		t.Errorf("the pages are %s", got)
+	}
+}
