@@ -107,7 +107,7 @@ func TestSlowLinesAreLimitedFairly(t *testing.T) {
 func TestABusyOwnerIsFoundAmongMany(t *testing.T) {
 	withRecorder(t, func(t *testing.T, r *testRecorder) {
 		for i := range maxSources {
-			r.serve(user(fmt.Sprint("early", i)), 500*time.Millisecond)
+			r.serve(user(fmt.Sprint("early", i)), 500*time.Millisecond+time.Duration(i)) // equal ones go all at once
 		}
 		// Between two prunings, this owner's short requests add up to less than any of those.
 		for i := range 20 * maxSources {
