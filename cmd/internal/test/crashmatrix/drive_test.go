@@ -36,6 +36,8 @@ type drive struct {
 	moved bool
 	// mix is what the clients do; nil means workload.OnceHeavy.
 	mix workload.Mix
+	// models adds a collection whose model can be changed.
+	models bool
 	// kill brings a node to the point under load, and returns it when it is dead.
 	kill func(c *crash) *proctest.Node
 }
@@ -85,6 +87,11 @@ var (
 	joining  = drive{name: "join", nodes: 3, args: wholeLog, kill: killJoiner}
 	takingIn = drive{name: "leader-takes-in", nodes: 3, args: wholeLog, kill: killTakingIn}
 	stopping = drive{name: "leader-stops", nodes: 3, args: wholeLog, kill: killStopping}
+
+	leaderChangesModel = drive{name: "leader-changes-model", nodes: 3, args: wholeLog, models: true,
+		kill: func(c *crash) *proctest.Node { return killInModelChange(c, c.Leader()) }}
+	followerChangesModel = drive{name: "follower-changes-model", nodes: 3, args: wholeLog, models: true,
+		kill: func(c *crash) *proctest.Node { return killInModelChange(c, c.Followers()[0]) }}
 )
 
 // fall waits until the node was killed at the point.
@@ -143,6 +150,15 @@ func killInPurge(c *crash, n *proctest.Node) *proctest.Node {
 
 func killPurgingLeader(c *crash) *proctest.Node   { return killInPurge(c, c.Leader()) }
 func killPurgingFollower(c *crash) *proctest.Node { return killInPurge(c, c.Followers()[0]) }
+
+// killInModelChange begins a change of the model, in which the chosen node dies.
+func killInModelChange(c *crash, n *proctest.Node) *proctest.Node {
+	c.arm(n, c.result.point, c.result.hit)
+	if err := c.load.Models().Change(); err != nil {
+		c.t.Fatal(err)
+	}
+	return c.fall(n, c.result.point)
+}
 
 // killExpiring waits until there are more idempotency rows than are kept.
 func killExpiring(c *crash) *proctest.Node {

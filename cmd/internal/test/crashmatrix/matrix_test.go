@@ -214,6 +214,12 @@ var matrix = []row{
 	{point: failpoint.CloseRaftAfter, drive: stopping},
 	{point: failpoint.CloseStoreBefore, drive: stopping},
 	{point: failpoint.CloseStoreAfter, drive: stopping},
+
+	// A collection switches to a new model, and its old vectors are removed.
+	{point: failpoint.ModelSwitch, drive: leaderChangesModel},
+	{point: failpoint.ModelSwitch, drive: followerChangesModel},
+	{point: failpoint.ModelRetire, drive: leaderChangesModel},
+	{point: failpoint.ModelRetire, drive: followerChangesModel},
 }
 
 var matrixTable = table{"crash-matrix", "SNIPDB_CRASH_MATRIX", matrix}

@@ -96,6 +96,9 @@ func run(t *testing.T, s settings, r *result) {
 // start starts the cluster.
 func (c *crash) start() {
 	d := c.result.drive
+	if d.models {
+		d.args = append(workload.ServeModels(c.t), d.args...)
+	}
 	c.Cluster = proctest.Start(c.t, proctest.Options{
 		Nodes:   d.nodes,
 		Args:    d.args,
@@ -127,6 +130,7 @@ func (c *crash) begin() {
 		Patience: 3 * time.Second, // one node is dead for most of the row
 		Mix:      mix,
 		Pictures: c.dir,
+		Models:   c.result.drive.models,
 	})
 	c.load.Start()
 }

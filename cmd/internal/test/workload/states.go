@@ -130,6 +130,7 @@ func (s *NodeState) list(
 			break
 		}
 	}
+	coll.Embedding = nil // the leader knows more of it than the others
 	s.Facts["collection "+coll.Name] = asJSON(coll)
 	if documents != coll.Documents || snippets != coll.Snippets {
 		s.wrong.Add("equal_state", coll.Name, "%s has %d documents with %d snippets, and counts %d with %d",

@@ -34,6 +34,9 @@ func (w *Workload) Verify(nodes ...*proctest.Node) *Verdict {
 	if w.large != nil {
 		w.large.verify(v, nodes)
 	}
+	if w.models != nil {
+		w.models.verify(v, nodes)
+	}
 	var first *NodeState
 	if len(nodes) > 0 {
 		w.checkExpired(v, nodes)

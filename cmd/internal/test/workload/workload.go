@@ -47,6 +47,9 @@ type Options struct {
 	// Large adds a client that writes documents which are larger than a log entry (large.go), and a consumer of their
 	// feed. The same holds for them as for Owners.
 	Large bool
+	// Models adds a collection whose model a test can change, with a client that writes and one that searches
+	// (models.go). The same holds for them as for Owners. The nodes need the flags of ServeModels.
+	Models bool
 	// Pictures is a folder for pictures of histories that are not linearizable.
 	Pictures string
 }
@@ -69,7 +72,8 @@ type Workload struct {
 	sequence atomic.Uint64 // the last sequence number of a write; see shards.go
 
 	tenants       []*tenantWriter
-	large         *Large // may be nil
+	large         *Large  // may be nil
+	models        *Models // may be nil
 	consumers     []*consumer
 	stopConsumers func() // they outlive the other clients, to catch up
 	// disruptions counts the beginnings and ends of faults that may expire cursors, so it is odd during such a fault.
@@ -121,6 +125,9 @@ func New(tb testing.TB, nodes []*proctest.Node, o Options) *Workload {
 		w.Large()
 		w.addConsumer(collLarge, nil)
 	}
+	if o.Models {
+		w.models = w.newModels()
+	}
 	tb.Cleanup(w.Stop)
 	return w
 }
@@ -163,6 +170,10 @@ func (w *Workload) Start() {
 	}
 	if w.o.Large {
 		w.wg.Go(w.large.run)
+	}
+	if m := w.models; m != nil {
+		w.wg.Go(func() { m.repeat(m.write) })
+		w.wg.Go(func() { m.repeat(m.search) })
 	}
 	var following sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
