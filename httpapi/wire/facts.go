@@ -70,7 +70,7 @@ type RecallInput struct {
 	// SavedSince and SavedBefore bound a fact's saved_at, which an export and import keep.
 	SavedSince  *Time `json:"saved_since,omitempty"`
 	SavedBefore *Time `json:"saved_before,omitempty"`
-	// BySaved lists the last saved first, instead of the last changed. It has no effect with a text or ids.
+	// BySaved lists the newest texts first, instead of the last changed facts. It has no effect with a text or ids.
 	BySaved bool `json:"by_saved,omitempty"`
 	// History returns former versions themselves, instead of counting their matches for the current ones.
 	History bool `json:"history,omitempty"`
@@ -118,7 +118,7 @@ type Fact struct {
 	Metadata  json.RawMessage `json:"metadata"`
 	CreatedAt Time            `json:"created_at"`
 	UpdatedAt Time            `json:"updated_at"`
-	// SavedAt is when the text was stored, replaced or said again. Appending and patching don't change it.
+	// SavedAt is UpdatedAt, except that an imported fact keeps the time at which its text was stored or replaced.
 	SavedAt   Time  `json:"saved_at,omitzero"`
 	ExpiresAt *Time `json:"expires_at,omitempty"`
 	// Relevance is that of the match, as in a search. It is absent in a list.

@@ -144,9 +144,6 @@ func (r *recallCall) listNewest(ctx context.Context) error {
 		}
 		listed += len(docs)
 		skipped += len(docs)
-		if r.in.BySaved && len(docs) > 0 && !within(wire.Period{From: r.in.SavedSince}, docs[len(docs)-1].saved) {
-			cursor = "" // all further documents are older still
-		}
 		docs = slices.DeleteFunc(docs, r.excludes)
 		if len(docs) > 0 {
 			if r.isFull() {

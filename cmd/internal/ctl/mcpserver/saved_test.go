@@ -47,6 +47,12 @@ func TestImportedMemoriesKeepTheirTime(t *testing.T) {
 	check()
 	m.addShard()
 	check()
+
+	// A change counts, as in a chat that goes on.
+	m.request(http.StatusOK, http.MethodPost, m.path("/docs/c/snippets"), toolInput{"content": []string{"more"}}, nil)
+	list(toolInput{"since": "7d"}, "[{c}]")
+	list(toolInput{"query": "tea", "since": "7d"}, "[{c}]")
+	list(toolInput{"until": "2021"}, "[{a}]")
 }
 
 // During an upgrade, the first page may come from an older node, and so have the cursor of another order.

@@ -31,8 +31,8 @@ type searchInput struct {
 	Query        string                     `json:"query,omitempty" jsonschema:"a question, or words that the memory would contain"`
 	Tags         []string                   `json:"tags,omitempty" jsonschema:"only memories that have all these tags"`
 	Filter       map[string]json.RawMessage `json:"filter,omitempty" jsonschema:"only memories with this metadata, such as {\"person\": \"Ada\", \"year\": {\"$gte\": 2020}}"`
-	Since        string                     `json:"since,omitempty" jsonschema:"only memories that were saved since this day or time, such as 2026-01-31, 2026-01-31T18:00:00Z or 7d (ago)"`
-	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved up to this day (inclusive) or time"`
+	Since        string                     `json:"since,omitempty" jsonschema:"only memories that were saved or changed since this day or time, such as 2026-01-31, 2026-01-31T18:00:00Z or 7d (ago)"`
+	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved or changed up to this day (inclusive) or time"`
 	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others; use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
 	Recency      string                     `json:"recency,omitempty" jsonschema:"prefer new memories, with this half-life, such as 30d; use it to ask for the current state of something"`
 	History      bool                       `json:"history,omitempty" jsonschema:"also find former versions, which have replaced_by; use it to ask what was true earlier"`
