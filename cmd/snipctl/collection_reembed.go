@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -40,11 +39,17 @@ Reads and writes go on. If the embedder fails, the command shows its error and c
 		if embedder != "" {
 			in.Embedder = &embedder
 		}
+		keepsVectors := !in.DropFirst && !in.Cancel && !in.Confirm
+		if status, _, err := cl.Status(ctx); err == nil && keepsVectors && lacksGenerations(status) {
+			// A node of an older release would drop them without a word.
+			fmt.Fprintln(a.stderr, "warning: an upgrade isn't finished, so the old vectors are dropped first")
+		}
 		c, _, err := cl.Reembed(ctx, args[0], in)
 		if err != nil {
 			return err
 		}
 		if !watch {
+			fmt.Fprintln(a.stderr, reembedNote(&in, c))
 			return a.print(c, collectionFields(c))
 		}
 		ctx, stop := context.WithCancel(ctx)
@@ -60,6 +65,20 @@ Reads and writes go on. If the embedder fails, the command shows its error and c
 	return cmd
 }
 
+func lacksGenerations(status *wire.Status) bool {
+	const generationsLevel = 10 // as in package command, which snipctl doesn't import
+	return status.FormatLevel != 0 && status.FormatLevel < generationsLevel
+}
+
+// reembedNote says what a request has done.
+func reembedNote(in *wire.ReembedInput, c *wire.Collection) string {
+	if in.Cancel {
+		return fmt.Sprintf("the change is cancelled; the embedder is %q", c.Embedder)
+	}
+	return fmt.Sprintf("the embedder %q makes the vectors; to follow it, run: snipctl collection get %s --watch",
+		c.Embedder, c.Name)
+}
+
 // describeChange says how far the new vectors of so many snippets are.
 func describeChange(change *wire.ModelChange, snippets uint64) string {
 	text := fmt.Sprintf("%d of %d snippets have a new vector", change.Embedded, snippets)
@@ -69,5 +88,5 @@ func describeChange(change *wire.ModelChange, snippets uint64) string {
 	if change.SecondsLeft != nil && !change.NeedsConfirmation {
 		text += fmt.Sprintf(", about %s left", time.Duration(*change.SecondsLeft)*time.Second)
 	}
-	return text + "; the vectors of " + cmp.Or(change.From, "clients") + " stay until the switch"
+	return text + "; the old vectors stay until the switch"
 }

@@ -85,11 +85,14 @@ func TestReembedWatchesUntilAllSnippetsHaveVectors(t *testing.T) {
 		if r.URL.Path == "/v1/cluster/members" {
 			return wire.MemberList{}
 		}
+		if r.URL.Path == "/v1/cluster/status" {
+			return wire.Status{FormatLevel: 9}
+		}
 		pending--
 		return wire.Collection{Name: "notes", Embedder: "new", Embedding: &wire.Embedding{Pending: pending}}
 	})
 	got := snipctl(t, url, "", "collection", "reembed", "notes", "--embedder", "new", "--watch")
-	if got.code != exitOK || !strings.Contains(got.out, "pending    0") {
+	if got.code != exitOK || !strings.Contains(got.out, "pending    0") || !strings.Contains(got.errOut, "dropped first") {
 		t.Errorf("%+v", got)
 	}
 }

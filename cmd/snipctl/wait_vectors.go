@@ -40,6 +40,9 @@ func (b *backlog) String() string {
 	if b.snippets > 0 {
 		text = fmt.Sprintf("%d of %d snippets have no vector yet", b.Pending, b.snippets)
 	}
+	if b.Change != nil {
+		text = "the model is changing: " + describeChange(b.Change, b.snippets)
+	}
 	if b.Error != "" {
 		text += ": " + display.Clean(b.Error)
 	}
@@ -198,6 +201,9 @@ func (a *app) afterImport(ctx context.Context, cl *client.Client, fl *importFlag
 		b, err := readBacklog(ctx, cl, collection)
 		if err != nil || b.Pending == 0 {
 			return nil
+		}
+		if b.Change != nil {
+			advice = "to wait for the switch, run: snipctl wait " + collection
 		}
 		// A backlog is progress, which --quiet hides, unless the embedder reports an error.
 		if !fl.quiet || b.Error != "" {

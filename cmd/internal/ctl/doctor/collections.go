@@ -6,10 +6,17 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Collections passes on the nodes' suggestions for collections. Exact search is a valid choice, so the verdict is ok.
+// Collections warns of a change of the model that waits for an operator, and passes on the nodes' suggestions. Exact
+// search is a valid choice, so its verdict is ok.
 func Collections(all []wire.Collection) (checks []Check) {
 	for i := range all {
-		if c := &all[i]; c.SuggestApproximate {
+		c := &all[i]
+		if e := c.Embedding; e != nil && e.Change != nil && e.Change.NeedsConfirmation {
+			checks = append(checks, Check{Name: "model change", Where: "collection " + c.Name, Verdict: Warn,
+				Found:  fmt.Sprintf("the switch waits, because the new model has refused %d texts", e.Change.Refused),
+				Advice: "Run `snipctl collection reembed " + c.Name + "` with `--confirm` or `--cancel`."})
+		}
+		if c.SuggestApproximate {
 			checks = append(checks, Check{Name: "exact search", Where: "collection " + c.Name, Verdict: OK,
 				Found: fmt.Sprintf("%d vectors", c.Embedded), Advice: ApproximateAdvice(c.Name)})
 		}
