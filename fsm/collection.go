@@ -113,7 +113,7 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	return &command.Result{Outcome: outcome, Collection: collectionResult(c.coll)}, c.b.PutCollection(c.coll)
 }
 
-// needsCollection reports whether a PutCollection does something with the contents of a collection, and so creates none.
+// needsCollection reports whether a PutCollection works on the contents of a collection, and so creates none.
 func needsCollection(in *command.PutCollection) bool {
 	step := in.GetModelChange()
 	return in.GetReindex() || in.GetReembed() || step != nil && step.GetStep() != command.ModelChange_COPY

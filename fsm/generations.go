@@ -22,7 +22,7 @@ func (c *change) editVectors(d *snippet.Document, m *storage.SnippetMeta, edit f
 	return m.ChargedVectorBytes(c.coll) - before
 }
 
-// countVectors adds a snippet's vectors to the counters of its document and collection, or subtracts them if sign is -1.
+// countVectors adds a snippet's vectors to the counters of its document and collection. A sign of -1 subtracts them.
 func (c *change) countVectors(d *snippet.Document, m *storage.SnippetMeta, sign int) {
 	count := func(counter *uint64, applies bool) {
 		if applies {

@@ -56,7 +56,7 @@ func (c *change) lacksChange(in *command.ModelChange) bool {
 	return generation != 0 && generation != c.coll.Next.Generation && generation != c.coll.Generation
 }
 
-// repeatsEnd reports whether a step is a leader's SWITCH or CANCEL for its own shard, where the change has ended already.
+// repeatsEnd reports whether a step is a leader's SWITCH or CANCEL for its own shard, whose change has ended.
 func (c *change) repeatsEnd(in *command.ModelChange) bool {
 	generation := in.GetGeneration()
 	if generation == 0 || c.coll == nil || c.sharding.participant || generation == c.coll.Next.Generation {

@@ -111,8 +111,8 @@ func recordedModel(v View, collection string) (model string, generation *int64, 
 	return c.Model, &c.Generation, nil
 }
 
-// checkGenerations returns a wrapped contract.ErrOtherModel if some shards were pinned before a switch of the model, and
-// some after it. Only reads with the consistency local, which form no consistent cut, can meet that.
+// checkGenerations returns a wrapped contract.ErrOtherModel if some shards were pinned before a switch of the model,
+// and some after it. Only reads with the consistency local, which form no consistent cut, can meet that.
 func checkGenerations(searches []*shardSearch) error {
 	var first *shardSearch
 	for _, search := range searches {

@@ -179,7 +179,7 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 	return nil
 }
 
-// Retire frees the memory and the files of spaces that a commit replaces, although their vectors are deleted only later.
+// Retire frees the memory and the files of spaces that a commit replaces, although their vectors are deleted later.
 func (c *Cache) Retire(spaces []uint32) {
 	if len(spaces) == 0 {
 		return
