@@ -65,8 +65,8 @@ func (r *Run) copyRefusesWrites() error {
 	return nil
 }
 
-// longShardFaults returns the faults of this file for a cluster of several shards, and the purge. They need all nodes,
-// so they never overlap with another fault.
+// longShardFaults returns the faults of this file for a cluster of several shards, the purge and the change of a model.
+// They need all nodes, so they never begin during another fault.
 func longShardFaults(o Options) []shardFault {
 	if o.isDefaultRound() {
 		return nil // they take too long for a short run, unless it names them
@@ -75,6 +75,7 @@ func longShardFaults(o Options) []shardFault {
 		{"recover_shard", (*shardRun).recoverShard},
 		{"purge", (*shardRun).purge},
 		{"back_up", (*shardRun).backUp},
+		{"change_model", (*shardRun).changeModel},
 	}
 }
 

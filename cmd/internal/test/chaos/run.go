@@ -117,6 +117,14 @@ func smallLimits(o Options) []string {
 	}
 }
 
+// commonArgs returns the flags of all nodes, and starts the model server if they need it.
+func commonArgs(tb testing.TB, o Options) []string {
+	if o.changesModel() {
+		return append(smallLimits(o), workload.ServeModels(tb)...)
+	}
+	return smallLimits(o)
+}
+
 // Start starts the processes behind their proxies.
 func Start(tb testing.TB, o Options) *Run {
 	tb.Helper()
@@ -141,7 +149,7 @@ func Start(tb testing.TB, o Options) *Run {
 	r.network = newClusterNetwork(tb)
 	r.cluster = proctest.Start(tb, proctest.Options{
 		Nodes:    o.voters(),
-		Args:     smallLimits(o),
+		Args:     commonArgs(tb, o),
 		TLS:      o.secure(),
 		NodeArgs: r.nodeArgs,
 		Tags:     r.tags,
@@ -162,6 +170,7 @@ func Start(tb testing.TB, o Options) *Run {
 		Owners:   true,
 		Pictures: o.Keep,
 		Large:    o.large(),
+		Models:   o.changesModel(),
 	})
 	r.fresh = r.freshest()
 	return r

@@ -65,6 +65,7 @@ func faultKinds() []faultKind {
 		{"restore_member", 6000 * ms, 9000 * ms, longRun, (*Run).restoreMember},
 		{"share_store", 100 * ms, 1000 * ms, longRun, (*Run).shareStore},
 		{"purge", 200 * ms, 2000 * ms, longRun, (*Run).purge},
+		{"change_model", 100 * ms, 2500 * ms, longRun, (*Run).changeModel},
 		{"clock_skew", 2000 * ms, 5000 * ms, nothing, (*Run).skewClocks},
 		{"clock_jump", 2600 * ms, 4000 * ms, nothing, (*Run).jumpClocks},
 		{"fsync_slow", 1500 * ms, 6000 * ms, nothing, (*Run).slowFsync},

@@ -74,7 +74,7 @@ func runShards(t *testing.T, o Options, n int) {
 		r.overlap = 2 // with 8, the first round alone can take two minutes
 	}
 	r.cluster = proctest.Start(t, proctest.Options{
-		Args:     smallLimits(o),
+		Args:     commonArgs(t, o),
 		NodeArgs: func(n *proctest.Node) []string { return append(r.network.advertise(n), "--shard", "default") },
 		Tags:     []string{"failpoints"},
 	})
@@ -86,6 +86,7 @@ func runShards(t *testing.T, o Options, n int) {
 	r.load = workload.New(t, r.nodes, workload.Options{
 		Seed: o.Seed, Clients: clients, Rate: rate / 4, Pictures: o.Keep, Shards: true, Large: o.large(),
 		Owners: !o.isDefaultRound(), // their load slows migrations down
+		Models: o.changesModel(),
 	})
 	t.Cleanup(func() {
 		if t.Failed() {

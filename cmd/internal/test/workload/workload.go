@@ -152,6 +152,7 @@ func (w *Workload) newClientWith(token string) *client.Client {
 		MaxBackoff:     500 * time.Millisecond,
 		Budget:         client.RetryBudget{Ratio: 1, Burst: 1e6, PerSecond: 1000},
 		NoDiscovery:    true,
+		OnWarning:      func(string) {}, // nodes with embedders warn of each collection without one
 	})
 	if err != nil {
 		w.tb.Fatal(err)
