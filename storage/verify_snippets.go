@@ -131,6 +131,7 @@ func (r *verifier) contents(f contentFamily, expected snippet.Sum) error {
 
 // nameDamage looks up each snippet's row in a family of so many rows. It reports those that are wrong or left over.
 func (r *verifier) nameDamage(f contentFamily, rows int64) error {
+	named := false
 	err := r.each(cfSnippetMeta, func(metaKey, value []byte) error {
 		s, _ := decodeVerifiedSnippet(metaKey, value)
 		if s == nil { // the first scan has reported it
@@ -145,6 +146,7 @@ func (r *verifier) nameDamage(f contentFamily, rows int64) error {
 				where, _ := DescribeKey(familyName(cfSnippetMeta), metaKey)
 				r.problem("%s: the %s (%d bytes, there %v) is not the one that was written",
 					where, f.noun, len(content), row != nil)
+				named = true
 			}
 			if row != nil {
 				rows--
@@ -155,8 +157,13 @@ func (r *verifier) nameDamage(f contentFamily, rows int64) error {
 		}
 		return nil
 	})
-	if err == nil && rows > 0 {
+	switch {
+	case err != nil:
+		return err
+	case rows > 0:
 		r.problem("%d %s", rows, f.strays)
+	case !named: // every lookup succeeds if two snippets share a row, for example
+		r.problem("the rows of %s don't match the snippets one to one", familyName(f.cf))
 	}
-	return err
+	return nil
 }
