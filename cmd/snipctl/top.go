@@ -65,6 +65,9 @@ func seconds(ms float64) string { return fmt.Sprintf("%.3fs", ms/1000) }
 // activity asks the nodes of all shards, in parallel. It fails only if none responds.
 func (a *app) activity(ctx context.Context) (*topResult, error) {
 	views, status, err := a.withMembers(ctx, a.surveyWithin(ctx, a.endpoints, patientTimeout), patientTimeout)
+	if remote.IsForbidden(err) {
+		return nil, fmt.Errorf("top shows all owners, so it needs an administrator's token: %w", errors.Unwrap(err))
+	}
 	if err != nil {
 		return nil, err
 	}
