@@ -87,6 +87,7 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 func (p *pastCluster) restoreShard(ctx context.Context, shard string, f restoreFlags) error {
 	f.dataDir = p.dataDir(shard)
 	f.nodeID = pastNodeID(len(p.shards))
+	f.forExport = true
 	p.shards = append(p.shards, shard)
 	return restoreNode(ctx, f, io.Discard, p.messages) // its output says how to start a node
 }

@@ -31,6 +31,8 @@ type restoreFlags struct {
 	alone                 bool // restore only this shard of a cluster that has several
 	// config is the node's settings file, and shard the shard in it. Both are empty without --config.
 	config, shard string
+	// forExport is true for the temporary copy that an export reads, which replaces no cluster.
+	forExport bool
 }
 
 // RestoreCommand returns the command `snipdb restore`.

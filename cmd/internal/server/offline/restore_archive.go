@@ -78,6 +78,12 @@ func archiveEnds(ctx context.Context, store *backup.Store, found *backup.Backup)
 func (f *restoreFlags) printLeftOut(
 	warnings io.Writer, ends map[string]archiveEnd, cluster string, last uint64, others map[string]string,
 ) {
+	// An export of an earlier state loses no later write. Where the store ends still tells how recent it can be.
+	if f.forExport && ends[cluster].index > last {
+		fmt.Fprintf(warnings, "the export is of an earlier state; the store continues up to %s\n",
+			ends[cluster].at.UTC().Format(time.RFC3339))
+		return
+	}
 	if end := ends[cluster]; end.index > last {
 		fmt.Fprintf(warnings, "warning: this is not the newest state in the store. Any writes in the later "+
 			"entries %d to %d, up to %s, are not restored\n", last+1, end.index, end.at.UTC().Format(time.RFC3339Nano))
@@ -85,7 +91,7 @@ func (f *restoreFlags) printLeftOut(
 		fmt.Fprintf(warnings, "the store ends here, at %s\n", end.at.UTC().Format(time.RFC3339))
 	}
 	for name, id := range others {
-		if later := ends[id].at.Sub(f.target.Time); later > 0 {
+		if later := ends[id].at.Sub(f.target.Time); later > 0 && !f.forExport {
 			fmt.Fprintf(warnings, "warning: the store has data of shard %s that is %v newer than the restored "+
 				"point in time. Any writes in it will not be restored\n", name, later)
 		}
