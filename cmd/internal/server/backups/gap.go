@@ -104,13 +104,17 @@ func (b *Runner) serveGap(ctx context.Context, url string) (state jobState) {
 }
 
 // repairGap starts a backup if the archive has a gap after the newest one, or is about to get one.
-func (s *scheduler) repairGap(backups []backup.Entry) {
+func (s *scheduler) repairGap(ctx context.Context, backups []backup.Entry) {
 	if len(backups) == 0 {
 		return
 	}
+	oldest := s.tasks.group.OldestEntry()
+	// The alert lasts until the new backup is usable, though another backup wouldn't bring that about sooner.
+	_, usable := withLog(newestUsable(ctx, s.store, backups, s.archived), s.archived)
+	usable = usable.continuedFrom(oldest)
+	s.tasks.coverage.Store(&usable)
 	_, c := withLog(backups[0], s.archived)
-	c = c.continuedFrom(s.tasks.group.OldestEntry())
-	s.tasks.coverage.Store(&c)
+	c = c.continuedFrom(oldest)
 	switch {
 	case c.missing() == 0:
 	case c.resumes > s.repaired: // a gap that no backup was started for

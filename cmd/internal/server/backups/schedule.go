@@ -162,7 +162,7 @@ func (s *scheduler) round() error {
 	if s.awaitsMember(status, skips) {
 		return nil
 	}
-	s.repairGap(backups) // first, because archiving a backlog takes long
+	s.repairGap(ctx, backups) // first, because archiving a backlog takes long
 	if err := s.archive(ctx, cluster, applied); err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (s *scheduler) round() error {
 		s.backUp(backupRetry)
 		return nil
 	}
-	s.repairGap(backups)
+	s.repairGap(ctx, backups)
 	newest, _ := withLog(backups[0], s.archived)
 	until, _ := newest.Until()
 	s.tasks.newestBackup.Set(float64(newest.Taken.Unix()))
