@@ -73,8 +73,11 @@ func TestALostSnapshotWithoutARecord(t *testing.T) {
 	n := c.start("n1", 0)
 	lose := func(members int) {
 		waitFor(t, "the addresses are recorded", func() bool { return len(n.sm.Members()) == members })
-		c.truncate(n)
+		// After sending a snapshot, a leader holds the log, and so the entry with the members. A restart ends that.
 		c.stop("n2")
+		c.stop("n1")
+		c.start("n1", 0)
+		c.truncate(n)
 		c.stop("n1")
 		n.loseSnapshots(t)
 		must(t, os.Remove(filepath.Join(n.dir, configurationFile)))

@@ -139,9 +139,10 @@ func TestTypeScriptBehindNginx(t *testing.T) {
 const notes = new Snipdb({ endpoints: process.argv[1] }).collection("notes");
 const documents = Array.from({ length: 800 }, (_, i) => ({ id: "n" + i, content: "текст ".repeat(300) }));
 const big = { id: "big", content: Array(4).fill("text ".repeat(120000)) };
-const error = await notes.putMany([big, ...documents]).catch((error) => error);
+const indivisible = { id: "one", content: '"'.repeat(600000) };
+const error = await notes.putMany([big, indivisible, ...documents]).catch((error) => error);
 const count = await notes.count();
-if (count !== 800 || !error.message.includes("client_max_body_size")) throw new Error(count + " stored: " + error);`
+if (count !== 801 || !error.message.includes("client_max_body_size")) throw new Error(count + " stored: " + error);`
 	client := apitest.InPlace(t, typescriptClient, "the TypeScript client behind nginx")
 	client.Run(t, "node", "--input-type=module", "-e", program, startDefaultNginx(t))
 }

@@ -115,6 +115,7 @@ func ownersQuotaAndExport(s shell) {
 	file := filepath.Join(s.t.TempDir(), "limited.ndjson")
 	s.run(0, "", "export limited "+file)
 	_, create, _ := strings.Cut(s.run(0, "", "export limited"), "  snipctl ") // to standard output
+	create = strings.Replace(create, `--embedder ""`, "--embedder=", 1)       // no shell removes the quotes here
 	wantText(s.t, s.run(0, "", strings.Replace(create, "NAME", "created", 1)), "per_owner", "1 documents and 1.0MiB")
 	if out := s.run(0, "", "import copy "+file); strings.Contains(out, "left out") {
 		s.t.Errorf("the report is\n%s", out)
@@ -123,8 +124,9 @@ func ownersQuotaAndExport(s shell) {
 	s.holds("copy", "profile@=none profile@a1=one profile@a2=two z@a2=more")
 	s.run(0, "x", "doc put plain x")
 	s.run(0, "", "export plain "+file)
-	if files, _ := filepath.Glob(file + "*"); len(files) != 1 {
-		s.t.Errorf("the settings of the earlier export are still there: %q", files)
+	settings, err := os.ReadFile(file + ".snipdb-settings")
+	if err != nil || strings.Contains(string(settings), "per_owner") {
+		s.t.Errorf("the settings of the earlier export were not replaced: %s, %v", settings, err)
 	}
 	out = s.run(0, "", "collection update limited --quota-documents 0 --quota-bytes 0")
 	if strings.Contains(out, "quota") {
