@@ -107,7 +107,12 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	differ, err := checker.VectorsDiffer(ctx, v, coll)
 	// The usual reason to embed again with the same embedder is that its model has changed, so that is assumed if it
 	// can't be compared now.
-	begin.OldModelGone = differ || err != nil && name == coll.Embedder
+	assumed := err != nil && name == coll.Embedder
+	begin.OldModelGone = differ || assumed
+	if assumed {
+		c.g.Writer.Header().Add(wire.HeaderWarning, "the embedder could not be compared with the stored vectors, so "+
+			"searches by text use only words until the switch. Another reembed compares it again")
+	}
 	return begin, nil
 }
 
@@ -139,8 +144,9 @@ func (s *service) renderChange(c *snippet.Collection, progress *wire.Embedding) 
 	next := &c.Next
 	change := &wire.ModelChange{From: c.Embedder, Embedded: next.Embedded, Refused: next.Refused}
 	progress.Change = change
-	// Programs wait until pending is at most refused, which must not happen before the switch.
-	progress.Pending = max(c.Snippets-next.Embedded, 1)
+	// Programs wait until only the texts that a model refuses are pending. That must not happen before the switch, so
+	// the switch counts as one.
+	progress.Pending = max(min(c.Snippets-next.Embedded+1, c.Snippets), 1)
 	progress.Refused = 0
 	// The estimate comes from the state, so that it is the same on every node, and covers all shards.
 	elapsedMs := s.opts.Now().UnixMilli() - next.Generation

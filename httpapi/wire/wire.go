@@ -178,7 +178,7 @@ type ModelChange struct {
 // Embedding is the progress of a collection's embedder. Only the leader knows more than
 // Pending and MaxTokens, and it counts since its election.
 type Embedding struct {
-	// Pending is how many snippets have no vector. During a change, it counts the new ones, and is at least 1.
+	// Pending is how many snippets have no vector. During a change, it counts the new ones, and one for the switch.
 	Pending uint64 `json:"pending"`
 	// MaxTokens is how many tokens of a snippet, with its title, the model reads; absent if that is unknown.
 	MaxTokens int `json:"max_tokens,omitempty"`

@@ -331,8 +331,8 @@ func TestEmbedder(t *testing.T) {
 	nodetest.Request(t, "POST", coll+"/reembed", `{"embedder":"longer"}`)
 	c = waitEmbedded(t, coll, 1) // all but the text without words
 	longer.mu.Lock()
-	if probes := longer.embedded["text"]; probes != 2 {
-		t.Errorf("the model was tried %d times, want once for the request and once by the leader", probes)
+	if probes := longer.embedded["text"]; probes != 1 {
+		t.Errorf("the model was tried %d times, want once for the request", probes)
 	}
 	delete(longer.embedded, "text")
 	longer.mu.Unlock()
