@@ -56,6 +56,7 @@ func (c *change) store(d *snippet.Document, outcome command.Outcome) (*command.R
 	d.Revision = c.revision
 	d.Change = c.nextChange(d.Owner)
 	d.UpdatedMs = max(d.UpdatedMs, c.proposedMs)
+	d.Backdated = c.backdates
 	c.restoreOwnExpiry(d)
 	if c.stored != nil && c.stored.ExpiresMs != 0 {
 		c.coll.Expiring--
@@ -119,6 +120,7 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	}
 	if in.CreatedMs != nil {
 		d.CreatedMs = in.GetCreatedMs()
+		c.backdates = c.sys.level >= command.BackdatedLevel
 	}
 	d.Title = in.GetTitle()
 	d.Metadata = in.GetMetadata()

@@ -204,6 +204,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	d.CreatedMs = in.GetCreatedMs()
 	d.UpdatedMs = m.GetUpdatedMs()
 	d.RenewedMs = in.GetRenewedMs()
+	d.Backdated = m.GetBackdated()
 	d.ExpiresMs = in.GetExpiresMs()
 	if d.ExpiresMs != 0 {
 		c.coll.Expiring++

@@ -371,6 +371,7 @@ func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.
 		},
 		UpdatedMs: d.UpdatedMs,
 		Revision:  d.Revision,
+		Backdated: d.Backdated,
 
 		ServingGeneration: c.Generation,
 		WaitingGeneration: c.Next.Generation,

@@ -21,6 +21,8 @@ type change struct {
 	snippetBytes int
 	// textChanged is set once a text of the document was added, removed or moved.
 	textChanged bool
+	// backdates is set by a put that says when its document was created.
+	backdates bool
 }
 
 // change begins a mutation: it checks that the collection is available, and reads it.

@@ -35,8 +35,6 @@ type factStore struct {
 	coll *snippet.Collection // of the view; nil if there is none
 	// page has the documents of the last List. A view of several shards can read the snippets of only these.
 	page []snippet.Document
-	// savedMs has the times of SavedAt for page.
-	savedMs []int64
 
 	// unreserved is the size of the listed documents that reservations don't cover yet.
 	unreserved   int64
@@ -101,9 +99,8 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 		out.Items = append(out.Items, renderDocument(s.coll.Name, &doc))
 		s.unreserved += int64(factOverheadBytes + len(doc.Title) + len(doc.Metadata))
 	}
-	s.savedMs = nil
 	if !s.c.route.writes() {
-		return out, s.readSavedTimes(ctx)
+		return out, nil
 	}
 	// A write keeps a history of any size while it waits for locks and for the log, so that counts as its body.
 	s.c.rows.Rewind(used)
@@ -120,35 +117,13 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 // What package facts looks for in its Store.
 var _ interface{ SavedAt(i int) wire.Time } = (*factStore)(nil)
 
-// SavedAt returns when item i of the last List was saved or changed. A write, which doesn't go by that time, gets the
-// time of the text.
+// SavedAt returns when item i of the last List was saved or changed. An import doesn't count as a change.
 func (s *factStore) SavedAt(i int) wire.Time {
-	if s.savedMs == nil {
-		return jsonbody.Time(s.page[i].WrittenMs())
+	d := &s.page[i]
+	if d.Backdated {
+		return jsonbody.Time(d.WrittenMs())
 	}
-	return jsonbody.Time(s.savedMs[i])
-}
-
-// readSavedTimes sets s.savedMs. A document counts from its last change, unless that was a put which brought an earlier
-// time along, as in an import. Such a put has written the first snippet too, which appending and patching don't.
-func (s *factStore) readSavedTimes(ctx context.Context) error {
-	for i := range s.page {
-		d := &s.page[i]
-		savedMs := d.WrittenMs()
-		if d.UpdatedMs != savedMs && d.SnippetCount > 0 {
-			first, err := budget.Read(ctx, func(ctx context.Context) ([]snippet.Snippet, error) {
-				return s.view.Snippets(ctx, s.coll.ID, d, 0, 1, false)
-			})
-			if err != nil {
-				return err
-			}
-			if len(first) > 0 && first[0].Revision < d.Revision {
-				savedMs = d.UpdatedMs
-			}
-		}
-		s.savedMs = append(s.savedMs, savedMs)
-	}
-	return nil
+	return jsonbody.Time(d.UpdatedMs)
 }
 
 // read returns a page of the documents that the query selects and the token may see (H10).

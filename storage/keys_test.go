@@ -127,7 +127,7 @@ func TestAnApproximateCollectionHasTheBytesOfTheGoldenFile(t *testing.T) {
 }
 
 // What came with format level 10.
-func TestGenerationsHaveTheBytesOfTheGoldenFile(t *testing.T) {
+func TestGenerationsAndBackdatingHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	var coll CollectionRecord
 	coll.set(&snippet.Collection{
 		ID: 5, Generation: 1, Space: 6, Retired: snippet.RetiredGeneration{Space: 5, Dimension: 2, Below: 3},
@@ -144,8 +144,13 @@ func TestGenerationsHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	}})
 	metaRow, err := marshalRecord(nil, "record", &meta)
 	must(t, err)
-	golden(t, "encodings-v10.golden", fmt.Sprintf("value  CollectionRecord  %x\nvalue  SnippetRecord  %x\nkeys  %x %x\n",
-		collRow, metaRow, appendMappingKey(nil, metaServing, 5), appendMappingKey(nil, metaSpace, 6)))
+	var doc DocumentRecord
+	doc.set(&snippet.Document{Backdated: true})
+	docRow, err := marshalRecord(nil, "record", &doc)
+	must(t, err)
+	golden(t, "encodings-v10.golden", fmt.Sprintf(
+		"value  CollectionRecord  %x\nvalue  SnippetRecord  %x\nvalue  DocumentRecord  %x\nkeys  %x %x\n",
+		collRow, metaRow, docRow, appendMappingKey(nil, metaServing, 5), appendMappingKey(nil, metaSpace, 6)))
 }
 
 // What came with format level 6.

@@ -165,6 +165,7 @@ func (r *DocumentRecord) set(d *snippet.Document) {
 	r.Moved = d.Moved
 	r.ExpiresMs = d.ExpiresMs
 	r.RenewedMs = d.RenewedMs
+	r.Backdated = d.Backdated
 	r.SnippetsSum = r.SnippetsSum[:0]
 	if !d.SnippetsSum.IsZero() {
 		r.SnippetsSum = d.SnippetsSum.Append(r.SnippetsSum)
@@ -191,6 +192,7 @@ func decodeDocument(id string, b []byte) (*snippet.Document, error) {
 		Moved:         r.Moved,
 		ExpiresMs:     r.ExpiresMs,
 		RenewedMs:     r.RenewedMs,
+		Backdated:     r.Backdated,
 	}
 	if len(r.Metadata) > 0 {
 		d.Metadata = r.Metadata // proto.Unmarshal has copied it

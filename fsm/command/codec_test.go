@@ -185,7 +185,9 @@ func level10Commands() []*Command {
 		Step: ModelChange_COPY, Generation: 7, Embedder: "e", Model: "m", Dimension: 3, OldModelGone: true, Serving: 5,
 	}
 	waiting := &WaitingVector{Vector: []byte{0, 0, 0x80, 0x3f}, Model: "m", ByEmbedder: true, Composed: true}
-	moved := &MovedDocument{ServingGeneration: 5, WaitingGeneration: 7, Snippets: []*MovedSnippet{{Waiting: waiting}}}
+	moved := &MovedDocument{
+		ServingGeneration: 5, WaitingGeneration: 7, Backdated: true, Snippets: []*MovedSnippet{{Waiting: waiting}},
+	}
 	var out []*Command
 	for _, m := range []*Mutation{
 		{Op: &Mutation_PutCollection{PutCollection: &PutCollection{ModelChange: step}}},

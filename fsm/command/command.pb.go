@@ -5916,6 +5916,7 @@ type MovedDocument struct {
 	// The generations of the snippets' vectors. The target leaves out those of a generation that it doesn't have.
 	ServingGeneration int64 `protobuf:"varint,9,opt,name=serving_generation,json=servingGeneration,proto3" json:"serving_generation,omitempty"`
 	WaitingGeneration int64 `protobuf:"varint,10,opt,name=waiting_generation,json=waitingGeneration,proto3" json:"waiting_generation,omitempty"`
+	Backdated         bool  `protobuf:"varint,11,opt,name=backdated,proto3" json:"backdated,omitempty"` // see snippet.Document
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -6018,6 +6019,13 @@ func (x *MovedDocument) GetWaitingGeneration() int64 {
 		return x.WaitingGeneration
 	}
 	return 0
+}
+
+func (x *MovedDocument) GetBackdated() bool {
+	if x != nil {
+		return x.Backdated
+	}
+	return false
 }
 
 type MovedSnippet struct {
@@ -7302,7 +7310,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\bMoveHere\x12>\n" +
 	"\tdocuments\x18\x01 \x03(\v2 .snipdb.command.v1.MovedDocumentR\tdocuments\x129\n" +
 	"\n" +
-	"id_entries\x18\x02 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\"\x97\x03\n" +
+	"id_entries\x18\x02 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\"\xb5\x03\n" +
 	"\rMovedDocument\x12:\n" +
 	"\bdocument\x18\x01 \x01(\v2\x1e.snipdb.command.v1.PutDocumentR\bdocument\x12\x1d\n" +
 	"\n" +
@@ -7315,7 +7323,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0eorigin_ordinal\x18\b \x01(\x04R\roriginOrdinal\x12-\n" +
 	"\x12serving_generation\x18\t \x01(\x03R\x11servingGeneration\x12-\n" +
 	"\x12waiting_generation\x18\n" +
-	" \x01(\x03R\x11waitingGeneration\"\xc2\x01\n" +
+	" \x01(\x03R\x11waitingGeneration\x12\x1c\n" +
+	"\tbackdated\x18\v \x01(\bR\tbackdated\"\xc2\x01\n" +
 	"\fMovedSnippet\x129\n" +
 	"\asnippet\x18\x01 \x01(\v2\x1f.snipdb.command.v1.SnippetInputR\asnippet\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1f\n" +

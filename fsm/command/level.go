@@ -92,6 +92,7 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.MovedID.generation":               GenerationsLevel,
 	"snipdb.command.v1.MovedDocument.serving_generation": GenerationsLevel,
 	"snipdb.command.v1.MovedDocument.waiting_generation": GenerationsLevel,
+	"snipdb.command.v1.MovedDocument.backdated":          BackdatedLevel,
 	"snipdb.command.v1.MovedSnippet.waiting":             GenerationsLevel,
 }
 
@@ -145,6 +146,9 @@ const ComposedLevel = 8
 
 // GenerationsLevel is the format level from which a collection keeps its vectors while it gets those of a new model.
 const GenerationsLevel = 10
+
+// BackdatedLevel is the format level from which a document records that its last change brought its own time along.
+const BackdatedLevel = 10
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

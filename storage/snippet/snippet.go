@@ -163,6 +163,8 @@ type Document struct {
 	CreatedMs, UpdatedMs int64
 	// RenewedMs is when a put last replaced the text without giving a time of creation; 0: never.
 	RenewedMs int64 `json:",omitzero"`
+	// Backdated means that the last change was a put with a time of creation, as in an import.
+	Backdated bool `json:",omitzero"`
 	// ExpiresMs is the time at which the document expires, in Unix milliseconds; 0: never.
 	ExpiresMs int64
 	// Revision is the Raft index of the last mutation; it is the ETag.

@@ -1638,6 +1638,7 @@ type Hit struct {
 	TitleMatched  bool                   `protobuf:"varint,22,opt,name=title_matched,json=titleMatched,proto3" json:"title_matched,omitempty"`
 	Highlights    [][]byte               `protobuf:"bytes,23,rep,name=highlights,proto3" json:"highlights,omitempty"`
 	Relevance     *float64               `protobuf:"fixed64,24,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
+	Backdated     bool                   `protobuf:"varint,31,opt,name=backdated,proto3" json:"backdated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1845,6 +1846,13 @@ func (x *Hit) GetRelevance() float64 {
 		return *x.Relevance
 	}
 	return 0
+}
+
+func (x *Hit) GetBackdated() bool {
+	if x != nil {
+		return x.Backdated
+	}
+	return false
 }
 
 // Error has the errors of package snippet that a search can end with.
@@ -2209,7 +2217,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"created_ms\x18\v \x03(\x03R\tcreatedMs\x12\x1d\n" +
 	"\n" +
 	"written_ms\x18\x14 \x03(\x03R\twrittenMs\x12\x16\n" +
-	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xa0\x06\n" +
+	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xbe\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -2246,7 +2254,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"highlights\x18\x17 \x03(\fR\n" +
 	"highlights\x12!\n" +
-	"\trelevance\x18\x18 \x01(\x01H\x02R\trelevance\x88\x01\x01B\r\n" +
+	"\trelevance\x18\x18 \x01(\x01H\x02R\trelevance\x88\x01\x01\x12\x1c\n" +
+	"\tbackdated\x18\x1f \x01(\bR\tbackdatedB\r\n" +
 	"\v_similarityB\r\n" +
 	"\v_text_scoreB\f\n" +
 	"\n" +

@@ -53,6 +53,8 @@ func TestImportedMemoriesKeepTheirTime(t *testing.T) {
 	list(toolInput{"since": "7d"}, "[{c}]")
 	list(toolInput{"query": "tea", "since": "7d"}, "[{c}]")
 	list(toolInput{"until": "2021"}, "[{a}]")
+	m.request(http.StatusOK, http.MethodPatch, m.path("/docs/a/snippets/0"), toolInput{"content": "tea, corrected"}, nil)
+	list(toolInput{"since": "7d"}, "[{a} {c}]")
 }
 
 // During an upgrade, the first page may come from an older node, and so have the cursor of another order.
