@@ -31,13 +31,15 @@ func (w *worker) search() {
 		if err != nil {
 			return nil, meta, err
 		}
-		return seeHits(in, r.Hits, o.Key), meta, nil
+		// A local search may meet a moving document in both shards. It shows it once, but BM25 counts both copies.
+		mayCountTwice := w.load.o.Shards && o.Level == client.LevelLocal
+		return seeHits(in, r.Hits, o.Key, mayCountTwice), meta, nil
 	})
 }
 
 // seeHits rebuilds the document from the hits, and notes what is wrong. The model
 // is missing: hits do not show it.
-func seeHits(in wire.SearchInput, hits []wire.Hit, id string) *Seen {
+func seeHits(in wire.SearchInput, hits []wire.Hit, id string, mayCountTwice bool) *Seen {
 	if len(hits) == 0 {
 		return nil
 	}
@@ -51,7 +53,7 @@ func seeHits(in wire.SearchInput, hits []wire.Hit, id string) *Seen {
 		Revision:     first.Revision,
 		SnippetCount: len(hits),
 	}
-	damage := checkScores(in, hits)
+	damage := checkScores(in, hits, mayCountTwice)
 	for _, hit := range hits {
 		if hit.ID != first.ID || hit.Revision != first.Revision || hit.Title != first.Title {
 			damage = fmt.Sprintf("a hit is of %s at %d, another of %s at %d",
@@ -70,7 +72,7 @@ func seeHits(in wire.SearchInput, hits []wire.Hit, id string) *Seen {
 
 // checkScores compares the scores with the BM25 formula. The hits are all
 // snippets of the owner, and each has the word once.
-func checkScores(in wire.SearchInput, hits []wire.Hit) string {
+func checkScores(in wire.SearchInput, hits []wire.Hit, mayCountTwice bool) string {
 	isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) }
 	words := func(hit wire.Hit) float64 { return float64(len(strings.FieldsFunc(hit.Content, isSeparator))) }
 	n := float64(len(hits))
@@ -80,7 +82,7 @@ func checkScores(in wire.SearchInput, hits []wire.Hit) string {
 	}
 	for i, hit := range hits {
 		want := math.Log(1+0.5/(n+0.5)) * 2.2 / (1 + 1.2*(0.25+0.75*words(hit)*n/total))
-		if hit.TextScore == nil || math.Abs(*hit.TextScore-want) > 1e-9 {
+		if hit.TextScore == nil || !mayCountTwice && math.Abs(*hit.TextScore-want) > 1e-9 {
 			return fmt.Sprintf("snippet %d has the text score %v, the formula says %v", hit.Index, value(hit.TextScore), want)
 		}
 		if i > 0 && (hit.Score > hits[i-1].Score || hit.Score == hits[i-1].Score && hit.Index < hits[i-1].Index) {

@@ -44,10 +44,10 @@ func found(t *testing.T, in wire.SearchInput) []wire.Hit {
 
 func TestSeeHits(t *testing.T) {
 	in := wire.SearchInput{Vector: vectorOf("x")}
-	if s := seeHits(in, found(t, in), "r1"); s.Damage != "" || s.Content != s.Title || s.Rest != s.Title || !s.Found {
+	if s := seeHits(in, found(t, in), "r1", false); s.Damage != "" || s.Content != s.Title || s.Rest != s.Title || !s.Found {
 		t.Fatalf("correct hits: %+v", s)
 	}
-	if seeHits(in, nil, "r1") != nil {
+	if seeHits(in, nil, "r1", false) != nil {
 		t.Error("a document without hits")
 	}
 	for name, change := range map[string]func(hits []wire.Hit) []wire.Hit{
@@ -64,7 +64,7 @@ func TestSeeHits(t *testing.T) {
 		"somebody else's":     func(h []wire.Hit) []wire.Hit { h[0].Owner = &wire.Owner{Type: "x", ID: "y"}; return h },
 		"an invented similar": func(h []wire.Hit) []wire.Hit { h[1].Similarity = h[0].Similarity; return h },
 	} {
-		if s := seeHits(in, change(found(t, in)), "r1"); s.Damage == "" {
+		if s := seeHits(in, change(found(t, in)), "r1", false); s.Damage == "" {
 			t.Errorf("not reported: %s", name)
 		}
 	}
