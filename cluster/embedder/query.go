@@ -55,7 +55,7 @@ func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.V
 		if err := m.queries.closed(); err != nil {
 			return err
 		}
-		v, err = e.callForQuery(ctx, m, text)
+		v, err = e.callForQuery(ctx, m, text, m.embedQuery)
 		return err
 	})
 	switch {
@@ -78,11 +78,13 @@ func (m *model) expireCache(c *snippet.Collection) {
 	}
 }
 
-// callForQuery calls the model, and waits for it until ctx ends.
+// callForQuery calls the model through embed, and waits for it until ctx ends.
 //
 // A call that takes longer is not cancelled: Ollama loads a model at the first call after some idle minutes, and gives
 // up loading it when the caller hangs up. One such call per model is enough, so any further ones are cancelled.
-func (e *Embedders) callForQuery(ctx context.Context, m *model, text string) (snippet.Vector, error) {
+func (e *Embedders) callForQuery(
+	ctx context.Context, m *model, text string, embed func(context.Context, string) (snippet.Vector, error),
+) (snippet.Vector, error) {
 	type result struct {
 		vector snippet.Vector
 		err    error
@@ -93,7 +95,7 @@ func (e *Embedders) callForQuery(ctx context.Context, m *model, text string) (sn
 	callCtx, cancel := context.WithTimeout(fair.WithOwner(e.ctx, fair.OwnerOf(ctx)), warmUpTimeout)
 	started := e.spawn(func() {
 		defer cancel()
-		v, err := m.embedQuery(callCtx, text)
+		v, err := embed(callCtx, text)
 		done <- result{v, err}
 	})
 	if !started {

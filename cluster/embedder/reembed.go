@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -20,9 +21,21 @@ func (e *Embedders) CheckWorks(ctx context.Context, name string) (transient bool
 	if m == nil {
 		return false, e.unknown(name)
 	}
-	_, err = e.callForQuery(ctx, m, probeText)
+	_, err = e.callForQuery(ctx, m, probeText, m.embedTrial)
 	failure, ok := errors.AsType[*callError](err)
 	return ok && (failure.unavailable || failure.limited || failure.slow || failure == errRequestDeadline), err
+}
+
+// embedTrial is embedQuery without the circuit breaker, which might still hold back searches after a quick switch.
+func (m *model) embedTrial(ctx context.Context, text string) (snippet.Vector, error) {
+	vectors, err := m.call(ctx, bert.Interactive, warmUpTimeout, []string{text})
+	if mayCallAgain(err) && ctx.Err() == nil { // even a healthy server fails now and then
+		vectors, err = m.call(ctx, bert.Interactive, warmUpTimeout, []string{text})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return vectors[0], nil
 }
 
 // ModelOf returns the name with which an embedder's vectors are stored, or "" if there is no such embedder.
