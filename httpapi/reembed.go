@@ -51,7 +51,8 @@ func reembedCollection(c *call) (*reply, error) {
 	}
 	rep, err := c.proposeStep(begin)
 	if errors.Is(err, command.ErrLevel) {
-		c.g.Writer.Header().Add(wire.HeaderWarning, "the old vectors are dropped first, because an upgrade isn't "+
+		// This replaces any warning of planChange, which has assumed that the old vectors stay.
+		c.g.Writer.Header().Set(wire.HeaderWarning, "the old vectors are dropped first, because an upgrade isn't "+
 			"finished. Until a snippet has its new vector, searches find it only by its words")
 		return c.proposeRebuild(dropping)
 	}
@@ -110,8 +111,13 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	assumed := err != nil && name == coll.Embedder
 	begin.OldModelGone = differ || assumed
 	if assumed {
-		c.g.Writer.Header().Add(wire.HeaderWarning, "the embedder could not be compared with the stored vectors, so "+
-			"searches by text use only words until the switch. Another reembed compares it again")
+		warning := "the embedder could not be compared with the stored vectors, so searches by text use only words " +
+			"until the switch. Another reembed compares it again"
+		header := c.g.Writer.Header()
+		if earlier := header.Get(wire.HeaderWarning); earlier != "" { // clients read only one
+			warning += "; " + earlier
+		}
+		header.Set(wire.HeaderWarning, warning)
 	}
 	return begin, nil
 }

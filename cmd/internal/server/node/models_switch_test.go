@@ -192,6 +192,22 @@ func TestASwitchThatLosesManyVectorsWaitsForAConfirmation(t *testing.T) {
 	})
 }
 
+func TestOneWarningSaysAllThatAnUntriedModelMeans(t *testing.T) {
+	t.Parallel()
+	base, old, _ := startWithTwoModels(t, "n1")
+	putNote(t, base, "a", "crane")
+	old.status.Store(503)
+	response, err := http.Post(base+notes+"/reembed", "application/json", strings.NewReader("{}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	warning := response.Header.Get(wire.HeaderWarning)
+	if !strings.Contains(warning, "only words") || !strings.Contains(warning, "made no vector") {
+		t.Errorf("the warning is %q", warning)
+	}
+}
+
 func TestWithoutTheOldModelSearchesUseWordsUntilTheSwitch(t *testing.T) {
 	t.Parallel()
 	base, old, next := startWithTwoModels(t, "n1")
