@@ -18,6 +18,8 @@ type foundDocument struct {
 	*snippet.Document
 	// stripped says that Document lacks its metadata: see wholeDocument.
 	stripped bool
+	// shown is the whole document, once it is that of a hit.
+	shown *snippet.Document
 	// indexes maps the numbers of its snippets to their indexes. It is nil until currentIndex needs it.
 	indexes map[uint64]int
 }
@@ -71,15 +73,22 @@ func (x *searcher) wholeDocument(id string) (*foundDocument, *snippet.Document, 
 
 // shownDocument is wholeDocument for a hit. The hits of a document share its metadata, which is charged once.
 func (x *searcher) shownDocument(id string) (*foundDocument, *snippet.Document, error) {
-	if whole := x.shownDocs[id]; whole != nil {
-		return x.docs[id], whole, nil
+	if found := x.docs[id]; found != nil && found.shown != nil {
+		return found, found.shown, nil
 	}
 	found, whole, err := x.wholeDocument(id)
 	if err != nil {
 		return nil, nil, err
 	}
-	x.shownDocs[id] = whole
+	found.shown = whole
 	return found, whole, x.meter.Charge(x.ctx, len(whole.Metadata))
+}
+
+// forgetShown drops the whole documents of the hits.
+func (x *searcher) forgetShown() {
+	for _, found := range x.docs {
+		found.shown = nil
+	}
 }
 
 // keepDocument returns what the search keeps of a document.
@@ -145,19 +154,9 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 		}
 		shown.Vector = bytes.Clone(v)
 	}
-	if similarity, ok, err := x.similarity(hit.Number); err != nil {
-		return err
-	} else if ok {
-		shown.Similarity = &similarity
-	}
-	if score, ok := x.textScores.of(hit.Number); ok {
-		shown.TextScore = &score
-	}
-	relevance, err := x.relevance(hit.Number)
-	if err != nil {
+	if err := x.readScores(shown, hit.Number); err != nil {
 		return err
 	}
-	shown.Relevance = &relevance
 	if x.textQuery != nil {
 		shown.TitleMatched = x.textQuery.In(x.index.Analyzer, d.Title)
 	}
@@ -165,6 +164,28 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 		shown.Highlights = text.Highlight(x.index.Analyzer, x.textQuery, content)
 	}
 	return x.meter.Charge(x.ctx, whole.MemoryBytes()-len(whole.Metadata)+len(content)+len(shown.Vector))
+}
+
+// readScores fills in the scores that a hit shows beside that of its rank.
+func (x *searcher) readScores(shown *snippet.Hit, number uint64) error {
+	similarity, hasSimilarity, err := x.similarity(number)
+	if err != nil {
+		return err
+	}
+	textScore, hasTextScore := x.textScores.of(number)
+	relevance, err := x.relevance(number)
+	if err != nil {
+		return err
+	}
+	scores := &struct{ similarity, text, relevance float64 }{similarity, textScore, relevance} // one allocation
+	shown.Relevance = &scores.relevance
+	if hasSimilarity {
+		shown.Similarity = &scores.similarity
+	}
+	if hasTextScore {
+		shown.TextScore = &scores.text
+	}
+	return nil
 }
 
 // currentIndex returns the index of a snippet in its document. written is the index that is stored with its text, which

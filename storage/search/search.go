@@ -70,8 +70,7 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 		ctx:          ctx,
 		meter:        snippet.MeterOf(ctx),
 		q:            q,
-		docs:         map[string]*foundDocument{},
-		shownDocs:    map[string]*snippet.Document{},
+		docs:         make(map[string]*foundDocument, q.Limit),
 		docsByNumber: map[uint64]*foundDocument{},
 		textScores:   textScores{},
 	}
@@ -129,8 +128,6 @@ type searcher struct {
 	docsByNumber map[uint64]*foundDocument
 	// metadataBytes is the size of the metadata in docs.
 	metadataBytes int
-	// shownDocs has the whole documents of the hits, by id.
-	shownDocs map[string]*snippet.Document
 
 	// expired: some documents have expired and are still stored. The filter drops them.
 	expired bool

@@ -50,7 +50,7 @@ func (p *ShardSearch) step(ctx context.Context, do func(x *searcher) error) erro
 	}
 	defer context.AfterFunc(ctx, p.cancel)()
 	p.x.meter = snippet.MeterOf(ctx)
-	defer clear(p.x.shownDocs) // they are charged only to this step
+	defer p.x.forgetShown() // they are charged only to this step
 	if err := do(p.x); err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}

@@ -189,7 +189,8 @@ func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) 
 	x.index.EqualForms = x.q.HasTwoVectors()
 	top := rank.NewTop(want)
 	// The index skips snippets that can't be among the best, except for those whose scores were asked for.
-	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))
+	x.index.AlwaysScored = slices.AppendSeq(make([]uint64, 0, len(x.textScores)), maps.Keys(x.textScores))
+	slices.Sort(x.index.AlwaysScored)
 	err = x.index.Search(x.ctx, x.textQuery, want, func(hits []text.Hit) {
 		for _, hit := range hits {
 			top.Add(rank.Scored{Number: hit.Number, Score: hit.Score})
