@@ -11,10 +11,7 @@ import (
 // A condition is evaluated in one of two ways, whichever reads less. Term at a time: a leaf finds the terms that it
 // accepts and sets the bits of their posting lists, and the bitmaps are combined. Document at a time: each remaining
 // row is tested through the forward index. The second way makes a filter within an owner cost as much as that owner
-// has documents, whatever the size of the collection.
-
-// rowCost is about how many postings can be read in the time of testing one row, which misses the CPU cache.
-const rowCost = 32
+// has documents, whatever the size of the collection. cost.go chooses the way.
 
 // checkEvery is the number of rows or terms after which an evaluation checks its context.
 const checkEvery = 1024
@@ -28,7 +25,7 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 			conjuncts = conjuncts[0].operands
 		}
 		// The cheap conditions go first. They often leave so few rows that the others need not scan their terms.
-		slices.SortStableFunc(conjuncts, func(a, b *predicate) int { return cmp.Compare(a.cost, b.cost) })
+		slices.SortStableFunc(conjuncts, func(a, b *predicate) int { return cmp.Compare(a.scanned, b.scanned) })
 	}
 	m := &Matches{s: s, evaluated: and(conjuncts)}
 	// Start with all visible rows, or with those of the named ids and owners.
@@ -36,7 +33,7 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 		m.set = s.visible()
 	} else {
 		m.rows = s.scope(selector)
-		if len(conjuncts) > 0 && !s.few(len(m.rows)) {
+		if len(conjuncts) > 0 && !s.cheaperByRow(conjuncts[0], len(m.rows)) {
 			// These are too many to test one by one, and term-at-a-time evaluation needs a bitmap.
 			m.set = s.newSet()
 			for _, row := range m.rows {
@@ -49,7 +46,7 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 
 	// Evaluate conditions term at a time while many rows are left.
 	var sure bitmap // the rows for which these conditions certainly hold; nil: all rows of the set
-	for ; m.set != nil && len(conjuncts) > 0 && !s.few(m.documents); conjuncts = conjuncts[1:] {
+	for ; m.set != nil && len(conjuncts) > 0 && !s.cheaperByRow(conjuncts[0], m.documents); conjuncts = conjuncts[1:] {
 		found := s.evaluate(ctx, conjuncts[0], m.set)
 		m.set.free()
 		m.set = found.possible
@@ -76,9 +73,6 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 func and(operands []*predicate) *predicate {
 	return &predicate{Condition: &snippet.Condition{Op: snippet.OpAnd}, operands: operands}
 }
-
-// few reports whether testing so many rows one by one costs less than reading a posting for each row of the snapshot.
-func (s *Snapshot) few(rows int) bool { return rows*rowCost < int(s.rows) }
 
 // keepPeriods keeps the rows whose times the selector accepts.
 func (m *Matches) keepPeriods(selector *snippet.Selector) {
@@ -129,8 +123,8 @@ type predicate struct {
 	terms []uint32
 	// keys are field.keys if the Range of an OpScan applies to them, and otherwise nil.
 	keys []float32
-	// cost is the number of terms that an evaluation scans.
-	cost int
+	// scanned is the number of terms that an evaluation scans.
+	scanned int
 	// frequent are the terms with bitmaps that evaluate has found a leaf to accept.
 	frequent []uint32
 }
@@ -142,7 +136,7 @@ func (s *Snapshot) compile(c *snippet.Condition) *predicate {
 		f, _ := s.field(c.Field)
 		p.field = f.id
 		p.terms = f.terms
-		p.cost = len(f.terms)
+		p.scanned = len(f.terms)
 		if f.scale != snippet.NoScale && f.scale == c.Range.Scale {
 			p.keys = f.keys
 		}
@@ -159,7 +153,7 @@ func (s *Snapshot) compile(c *snippet.Condition) *predicate {
 		for _, operand := range c.Operands {
 			compiled := s.compile(operand)
 			p.operands = append(p.operands, compiled)
-			p.cost += compiled.cost
+			p.scanned += compiled.scanned
 		}
 	}
 	return p

@@ -287,3 +287,45 @@ func TestOnlyOpaqueValuesAreUndecided(t *testing.T) {
 		t.Errorf("after its context has ended, Select returns %v", err)
 	}
 }
+
+// A condition is tested on the remaining rows if its scan would read far more values than these have.
+func TestAScanIsNoLargerThanTheRemainingRows(t *testing.T) {
+	const documents, owners = 1000, 10
+	db := newDatabase(t, math.MaxInt64)
+	owner := func(i int) snippet.Owner { return snippet.Owner{Type: "user", ID: fmt.Sprint(i % owners)} }
+	db.commit(func() {
+		for i := range documents {
+			metadata := fmt.Sprintf(`{"kind":"k%d","n":%d,"subject":"s%d","tags":["a%d","b%d","c%d"],"team":%d}`,
+				i%3, i, i, i, i, i, i%owners)
+			db.put(1, snippet.Document{ID: fmt.Sprint(i), Owner: owner(i), Metadata: []byte(metadata)}, 0, 1)
+		}
+	})
+	s := db.loaded(1)
+	one := []snippet.Owner{owner(0)}
+	for _, test := range []struct {
+		owners []snippet.Owner
+		filter string
+		found  int
+		byRow  bool
+	}{
+		{one, `{"subject":{"$ilike":"S1%"}}`, 11, true},
+		{one, `{"$not":{"subject":{"$like":"s1%"}}}`, 89, true},
+		{one, `{"$or":[{"subject":{"$like":"s1%"}},{"n":0}]}`, 12, true},
+		{one, `{"tags":{"$like":"b1%"}}`, 11, true},
+		{one, `{"subject":{"$gte":"s9"}}`, 11, true},
+		{one, `{"n":{"$gte":10}}`, 99, true},
+		{nil, `{"team":0,"subject":{"$like":"s1%"}}`, 11, true},
+		// These scans are short, or need all values anyway.
+		{one, `{"n":{"$lt":20}}`, 2, false},
+		{one, `{"kind":{"$like":"%0"}}`, 34, false},
+		{nil, `{"subject":{"$like":"s1%"}}`, 111, false},
+		{nil, `{"tags":{"$like":"b1%"}}`, 111, false},
+	} {
+		m, err := s.Select(t.Context(), &snippet.Selector{Owners: test.owners, Filter: parseFilter(t, test.filter)})
+		must(t, err)
+		if byRow := m.set == nil; m.Len() != test.found || byRow != test.byRow {
+			t.Errorf("%s among %v: %d documents, tested by row: %t; want %d and %t",
+				test.filter, test.owners, m.Len(), byRow, test.found, test.byRow)
+		}
+	}
+}
