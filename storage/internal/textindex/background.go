@@ -34,6 +34,11 @@ func (w *Indexes) run(ctx context.Context) {
 				w.log.Error("searches within owners stay slow: a segment of the text index can't be read", "err", err)
 			}
 			continue
+		case request := <-w.dictionaryRequests:
+			if err := w.buildDictionary(ctx, request); err != nil && ctx.Err() == nil {
+				w.log.Error("searches for new words stay slow: a segment of the text index can't be read", "err", err)
+			}
+			continue
 		case request := <-w.ownerRequests:
 			if err := w.loadOwner(ctx, request); err != nil && ctx.Err() == nil {
 				w.log.Error("searches within an owner stay slow: its texts can't be read", "err", err)

@@ -82,7 +82,7 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 			for _, part := range f.postings.parts {
 				clear(part.terms)
 			}
-			f.postings.bytes = f.postings.filterBytes + f.postings.ownerIndexBytes
+			f.postings.bytes = f.postings.reservedBytes()
 		}
 		var owners []snippet.Owner
 		if s.owner != nil {

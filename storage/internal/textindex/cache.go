@@ -28,9 +28,9 @@ type postingsCache struct {
 	bytes int64
 	// target is the size that eviction keeps. It is less than limit while memory is short.
 	target int64
-	// filterBytes and ownerIndexBytes are the parts of bytes that the owner filters and the indexes of small owners
-	// take. evict can't free these. Their limits add up to less than limit.
-	filterBytes, ownerIndexBytes int64
+	// These are the parts of bytes that the owner filters, the indexes of small owners and the dictionaries take. evict
+	// can't free them. Their limits add up to less than limit.
+	filterBytes, ownerIndexBytes, dictionaryBytes int64
 }
 
 // partID identifies a segment or a delta with a form of its postings. Ids aren't reused while the database is open.
@@ -57,6 +57,10 @@ type partCache struct {
 	// filter is nil until it is built, and lookups counts the lookups without it. They don't need mu.
 	filter  atomic.Pointer[ownerFilter]
 	lookups atomic.Uint64
+	// dictionary may be nil, and reads counts the point reads without it. Only the form segmentLists has them, for all
+	// searches. mu is held to replace the dictionary.
+	dictionary atomic.Pointer[dictionary]
+	reads      atomic.Uint64
 }
 
 // cacheEntry has the postings of a term. It is immutable, except for used.
@@ -167,7 +171,7 @@ func (p *partCache) replace(term string, e *cacheEntry) {
 	if p.terms == nil { // the part was dropped
 		return
 	}
-	if e.memory() > c.target-c.filterBytes-c.ownerIndexBytes { // it wouldn't fit even if all others were evicted
+	if e.memory() > c.target-c.reservedBytes() { // it wouldn't fit even if all others were evicted
 		return
 	}
 	if old := p.terms[term]; old != nil {
@@ -187,9 +191,15 @@ func (c *postingsCache) setTarget(bytes int64) {
 
 // shrink evicts entries until the cache has its target size, or none is left. The caller holds mu.
 func (c *postingsCache) shrink() {
-	for c.bytes > max(c.target, c.filterBytes+c.ownerIndexBytes) {
+	c.shrinkDictionaries()
+	for c.bytes > max(c.target, c.reservedBytes()) {
 		c.evict()
 	}
+}
+
+// reservedBytes returns the part of bytes that isn't in entries. The caller holds mu.
+func (c *postingsCache) reservedBytes() int64 {
+	return c.filterBytes + c.ownerIndexBytes + c.dictionaryBytes
 }
 
 // evict visits entries in random order until the cache has its target. An entry that was used since the last visit gets
@@ -228,6 +238,7 @@ func (c *postingsCache) drop(id partID) {
 		c.bytes -= filter.bytes()
 		c.filterBytes -= filter.bytes()
 	}
+	part.dropDictionary()
 	part.terms = nil
 	delete(c.parts, id)
 }

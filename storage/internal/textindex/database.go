@@ -29,6 +29,7 @@
 //	search.go       the index as one search sees it
 //	cache.go        the cache of posting lists
 //	limits.go       changing the memory limits
+//	dictionary.go   the terms of a segment in memory, with their short posting lists
 //	ownerfilter.go  Bloom filters that say which owners have a term in a segment
 //	owners.go       the cached indexes of small owners
 //	tinyowners.go   indexes that a search within tiny owners builds for itself

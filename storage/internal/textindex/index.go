@@ -103,7 +103,8 @@ type Options struct {
 	SegmentSnippets int
 	// DeltaBytes limits the deltas of all collections together; 0 means MaxDeltaBytes.
 	DeltaBytes int
-	// CacheBytes limits the cached posting lists, owner filters and indexes, and phrase signatures together.
+	// CacheBytes limits the cached posting lists, dictionaries, owner filters and indexes, and phrase signatures
+	// together.
 	CacheBytes int64
 	// ReindexesTitles says that the database's format level gives a document's snippets new numbers when its title
 	// changes, so that they are indexed again with the new title.
@@ -147,8 +148,10 @@ type Indexes struct {
 	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest
 	signatureLimit    atomic.Int64
-	// These queue the owner filters for it to build, and the indexes of small owners and the vocabularies for it to load.
-	ownerFilterRequests chan ownerFilterRequest
+	// These queue the owner filters and dictionaries for it to build, and the indexes of small owners and the
+	// vocabularies for it to load.
+	ownerFilterRequests chan segmentRequest
+	dictionaryRequests  chan segmentRequest
 	ownerRequests       chan ownerOfIndex
 	vocabularyRequests  chan *Index
 	// singlesRequests queues the calls of checkSingles.
@@ -294,7 +297,7 @@ type Stats struct {
 	// WordSegments is the number of segments, and WordDeltaBytes the size of the deltas. The names follow the released
 	// metrics, which call the inverted index "words".
 	WordSegments, WordDeltaBytes uint64
-	// WordCacheBytes is the size of the cached posting lists, owner filters and indexes, and phrase signatures.
+	// WordCacheBytes is the size of what Options.CacheBytes limits.
 	WordCacheBytes uint64
 	// VocabularyBytes is the size of the vocabularies, which aren't part of that cache.
 	VocabularyBytes uint64
