@@ -60,15 +60,20 @@ func (d *dictionary) nextSlot(i int) int {
 	return i + 1
 }
 
+// probe returns the first slot from i on that has a hash or is free.
+func (d *dictionary) probe(hash uint32, i int) int {
+	for d.slots[i].at != 0 && d.slots[i].hash != hash {
+		i = d.nextSlot(i)
+	}
+	return i
+}
+
 // find returns the only chunk of a term, which is empty if the segment lacks the term. known is false if the term's
 // rows must be read instead. The caller must not change the chunk.
 func (d *dictionary) find(term string) (chunk []byte, known bool) {
 	hash := termHash(term)
-	for i := d.firstSlot(hash); d.slots[i].at != 0; i = d.nextSlot(i) {
+	for i := d.probe(hash, d.firstSlot(hash)); d.slots[i].at != 0; i = d.probe(hash, d.nextSlot(i)) {
 		slot := d.slots[i]
-		if slot.hash != hash {
-			continue
-		}
 		if slot.at == notInlined { // it may be another term with the same hash, but the rows are always right
 			return nil, false
 		}
@@ -77,6 +82,26 @@ func (d *dictionary) find(term string) (chunk []byte, known bool) {
 		}
 	}
 	return nil, true
+}
+
+// prefetch loads what the dictionaries of some segments have for a term into the CPU's cache. A lookup mostly waits for
+// memory, and these loads overlap, unlike those of one lookup after the other. The result only keeps the compiler from
+// removing them.
+func prefetch(parts []segmentPart, term string) (sum uint32) {
+	hash := termHash(term)
+	for i := range parts {
+		if d := parts[i].dictionary; d != nil {
+			sum += d.slots[d.firstSlot(hash)].at
+		}
+	}
+	for i := range parts {
+		if d := parts[i].dictionary; d != nil {
+			if at := d.slots[d.probe(hash, d.firstSlot(hash))].at; at != 0 && at != notInlined {
+				sum += uint32(d.inlined[at-1])
+			}
+		}
+	}
+	return sum
 }
 
 func (d *dictionary) bytes() int64 { return dictionaryBytes(len(d.slots), cap(d.inlined)) }
