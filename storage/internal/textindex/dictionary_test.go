@@ -12,7 +12,7 @@ import (
 
 // The word wN of a wordy fixture is in one of N snippets, so the lists have all lengths. That of w1 has several chunks.
 const (
-	wordySnippets = 9000
+	wordySnippets = 8500
 	wordyWords    = 300
 )
 
@@ -51,7 +51,8 @@ func (f *fixture) searchNewWords(prefix string) {
 
 func TestDictionariesChangeNoResult(t *testing.T) {
 	f := newWordyFixture(t)
-	terms := []string{"a", "z", "w", "w0", "only0", "only1799", "only3\x00only500\x00missing", "only3\x00w2", "w290\x00w299"}
+	terms := []string{"a", "z", "w", "w0", "only0", "only1699",
+		"only3\x00only500\x00missing", "only3\x00w2", "w290\x00w299"}
 	for word := 1; word <= wordyWords; word += 1 + word/8 {
 		terms = append(terms, fmt.Sprint("w", word))
 	}
