@@ -65,23 +65,14 @@ func (g *Group) databaseBytes() (bytes uint64) {
 
 // spareLogBytes implements loghold.Options.SpareBytes.
 func (g *Group) spareLogBytes() int64 {
+	if g.parts.LogDiskFree == nil {
+		return g.gate.Spare()
+	}
+	// The log has a disk of its own. The gate and its settings are for the data disk.
 	const unknown = 1 << 60
-	disk := g.host.o.Admission
-	unflushed := g.parts.Unflushed
-	if g.parts.LogDiskFree != nil { // the settings are for the data disk, and so is what the state has yet to write
-		disk = admission.Options{DiskFree: g.parts.LogDiskFree}
-		unflushed = nil
-	}
-	if disk.DiskFree == nil {
-		return unknown
-	}
-	free, total, err := disk.DiskFree()
+	free, total, err := g.parts.LogDiskFree()
 	if err != nil {
 		return unknown
 	}
-	reserved := disk.Mark(total) / 4 * 5 // a leader hands over somewhat above the mark
-	if unflushed != nil {
-		reserved += unflushed()
-	}
-	return int64(free) - int64(reserved)
+	return int64(free) - int64(admission.Options{}.Mark(total))
 }

@@ -109,3 +109,31 @@ func TestEntriesThatWereNeverCommittedAreNotHeld(t *testing.T) {
 		}
 	}
 }
+
+// The gate refuses a write that doesn't fit beside those in flight, so the hold must leave room for them too.
+func TestTheHoldGivesWayToWritesInFlight(t *testing.T) {
+	const mark, inFlight = 100 << 20, 40 << 20
+	c := newHoldingCluster(t, false, true)
+	holding := c.opts
+	c.opts = func(id string, o *nodeOptions) {
+		holding(id, o)
+		o.Admission.DiskLowBytes = mark
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return mark + 3*inFlight + 1<<20, 1 << 40, nil }
+	}
+	n := c.start("n1", 0)
+	for i := range 5 {
+		c.write("d", fmt.Sprint(i))
+	}
+	snapshot, err := n.Snapshot(t.Context())
+	must(t, err)
+	if oldest := n.OldestEntry(); oldest != 1 {
+		t.Fatalf("the disk has room, and the log begins at %d", oldest)
+	}
+	must(t, n.gate.Acquire(inFlight, false))
+	defer n.gate.Release(inFlight)
+	_, err = n.snapshots.hold.Truncate(t.Context())
+	must(t, err)
+	if oldest := n.OldestEntry(); oldest < snapshot {
+		t.Errorf("the log is still held from %d on", oldest)
+	}
+}

@@ -23,11 +23,16 @@ import (
 // checkLogEvery is how often the size of the log is checked while entries are applied.
 const checkLogEvery = 250 * time.Millisecond
 
+// On a small disk, a snapshot is due once the log since the last one is a part in spareParts of the disk's spare bytes.
+// Those entries also take space in RocksDB's log and in the memtables, so by then they have used about half of the room.
+// It is never due before a part in earliestParts of the usual size, because each snapshot flushes the memtables.
+const spareParts, earliestParts = 4, 16
+
 // installLimit is how often the same snapshot may be installed over a conflicting log.
 const installLimit = 3
 
-// snapshots takes a snapshot when the log since the last one is larger than Options.SnapshotBytes.
-// The library's own schedule counts entries instead, and is disabled.
+// snapshots takes a snapshot when the log since the last one is larger than Options.SnapshotBytes, or earlier on a
+// small disk. The library's own schedule counts entries instead, and is disabled.
 type snapshots struct {
 	replica *replica
 	log     *raftlog.Log
@@ -53,7 +58,7 @@ func (s *snapshots) run(ctx context.Context) {
 			return
 		}
 		applied, _ := s.replica.state.Applied()
-		if s.log.Bytes() < s.limit || s.log.BytesSince(s.index()) < s.limit {
+		if !s.isDue() {
 			s.replica.waitForEntry(ctx, applied)
 			continue
 		}
@@ -61,10 +66,29 @@ func (s *snapshots) run(ctx context.Context) {
 		switch {
 		case err == nil:
 			s.logger.Info("snapshot taken", "index", index, "log_bytes", s.log.Bytes())
+			s.replica.waitForEntry(ctx, applied) // after a start, Raft takes none until it has delivered an entry
 		case ctx.Err() == nil:
 			s.logger.Warn("snapshot failed; it will be tried again", "error", err)
 		}
 	}
+}
+
+// isDue reports whether the log has grown enough for a snapshot. Only a snapshot lets the hold drop entries, so it must
+// come before the disk is low.
+func (s *snapshots) isDue() bool {
+	earliest := s.limit / earliestParts
+	if s.log.Bytes() < earliest { // cheaper than reading the store
+		return false
+	}
+	grown := s.log.BytesSince(s.index())
+	switch {
+	case grown >= s.limit:
+		return true
+	case grown < earliest:
+		return false
+	}
+	// A full disk is left to upkeep, which checks that the flush has room.
+	return int64(grown) >= s.gate.Spare()/spareParts && !s.gate.Disk().Full
 }
 
 // take takes a snapshot now, and removes the log that is no longer needed.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -44,6 +45,26 @@ func TestALowDiskGetsItsSpaceBackWithoutWrites(t *testing.T) {
 			c.write("d", "y")
 			waitFor(t, "a snapshot", func() bool { return n.snapshots.index() > 0 })
 		})
+	}
+}
+
+// The log is far shorter than SnapshotBytes. But the disk would be low before it gets that long.
+func TestASnapshotIsTakenBeforeASmallDiskIsLow(t *testing.T) {
+	const mark = 1000 << 20
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) {
+		o.SnapshotBytes = 1 << 20
+		o.Admission.DiskLowBytes = mark
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return mark/5*6 + 300<<10, 1 << 40, nil }
+	}
+	n := c.start("n1", 0)
+	c.allReady()
+	for range 10 {
+		c.write("d", strings.Repeat("x", 10<<10))
+	}
+	waitFor(t, "a snapshot", func() bool { return n.snapshots.index() > 0 })
+	if n.gate.NeedsSpace(time.Time{}) {
+		t.Error("a write was refused")
 	}
 }
 

@@ -1,6 +1,9 @@
 package admission
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // What the free space allows. "Left" is the free space less what is in memory and must
 // still be written to files. "Mark" is the low-water mark (Options.DiskLowBytes).
@@ -104,8 +107,25 @@ func (g *Gate) logDisk(d Disk, wasLow bool) {
 
 // lowFor says whether a write of this size could bring the disk below the mark.
 func (g *Gate) lowFor(size int64) bool {
+	return g.disk.Low || g.disk.Mark > 0 && g.aboveMark() < writeFactor*size
+}
+
+// aboveMark returns how many bytes are left above the mark once the admitted writes are on the disk.
+func (g *Gate) aboveMark() int64 {
 	d := &g.disk
-	return d.Low || d.Mark > 0 && d.Left < d.Mark+writeFactor*uint64(g.bytes+d.taken+size)
+	return int64(d.Left) - int64(d.Mark) - writeFactor*(g.bytes+d.taken)
+}
+
+// Spare reads the disk, and returns how many more bytes it can take before a leader hands over, which is shortly before
+// it refuses writes. That is negative beyond that point, and huge if the disk isn't checked.
+func (g *Gate) Spare() int64 {
+	g.pollDisk(0) // the caller may just have freed space
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.disk.Mark == 0 {
+		return math.MaxInt64 / 2 // callers add to it
+	}
+	return g.aboveMark() - int64((lowEnds-1)*float64(g.disk.Mark))
 }
 
 // TakeEntries says whether entries from a leader may be appended, and counts them. With the
