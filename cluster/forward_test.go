@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -61,11 +62,27 @@ func TestANodeWithoutDataRefusesWrites(t *testing.T) {
 	}
 }
 
-// A write that is still in the leader's queue at its deadline is not applied, and the client learns that.
+// patientContext names a deadline, but doesn't end then.
+type patientContext struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c patientContext) Deadline() (time.Time, bool) { return c.deadline, true }
+
+// A write that is still in the leader's queue at its deadline is not applied, and the client learns that. Here the
+// follower waits for the leader's response however late it is. Package outbox tests the time that is left for it.
 func TestAWriteThatExpiresAtTheLeaderIsNeverApplied(t *testing.T) {
 	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) {
+		o.useDefaultTimers()
+		o.TickInterval = time.Hour // a held tick would keep the first write in the queue
+	}
 	c.three()
 	leader, follower := c.leader(), c.follower()
+	follower.forwarder.outbox.Deliver = func(_ context.Context, body []byte) ([]byte, error) {
+		return follower.forwarder.deliver(t.Context(), body)
+	}
 	c.write("before", "x")
 	release := leader.holdClientWrites(t)
 	defer release()
@@ -75,12 +92,13 @@ func TestAWriteThatExpiresAtTheLeaderIsNeverApplied(t *testing.T) {
 		first <- err
 	}()
 	waitFor(t, "the first is proposed", func() bool {
-		k, _ := leader.gate.InFlight()
-		return k == 1 && leader.proposals.waitingCommands() == 0
+		leader.proposals.mu.Lock()
+		defer leader.proposals.mu.Unlock()
+		return slices.ContainsFunc(leader.proposals.inFlight, func(pr *proposal) bool { return pr.size > 0 })
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	if _, err := follower.Propose(ctx, put("late", "x")); !errors.Is(err, contract.ErrExpired) {
+	ctx := patientContext{t.Context(), time.Now().Add(time.Second)}
+	_, err := follower.Propose(ctx, put("late", "x"))
+	if !errors.Is(err, contract.ErrExpired) || contract.Outcome(err) != contract.OutcomeNotApplied {
 		t.Errorf("a write that expired at the leader: %v (%s)", err, contract.Outcome(err))
 	}
 	release()

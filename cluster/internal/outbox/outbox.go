@@ -83,25 +83,27 @@ func (o *Outbox) Send(
 	if err := o.enqueue(l); err != nil {
 		return nil, err
 	}
-	var why error
+	var cause, notSent error
 	select {
 	case <-l.done:
 		return l.result, l.err
 	case <-ctx.Done():
-		why = fmt.Errorf("%w: %w", contract.ErrExpired, ctx.Err())
+		cause = ctx.Err()
+		notSent = fmt.Errorf("%w: %w", contract.ErrExpired, cause)
 	case <-o.Ctx.Done():
-		why = contract.ErrShutdown
+		cause = contract.ErrShutdown
+		notSent = cause
 	}
 	// A command that hasn't been sent never will be, so it is certainly not applied.
 	if l.state.CompareAndSwap(waiting, abandoned) {
-		return nil, why
+		return nil, notSent
 	}
 	// It was sent. Unless its result has just arrived, the outcome is unknown.
 	select {
 	case <-l.done:
 		return l.result, l.err
 	default:
-		return nil, &contract.OutcomeUnknownError{Cause: why}
+		return nil, &contract.OutcomeUnknownError{Cause: cause}
 	}
 }
 

@@ -143,3 +143,35 @@ func TestABusyOwnerNeitherFillsTheQueueNorARequest(t *testing.T) {
 		}
 	}
 }
+
+func TestTheReceiverGivesUpInTimeForItsResponse(t *testing.T) {
+	for travel, want := range map[time.Duration]string{
+		99 * time.Millisecond:  contract.OutcomeNotApplied,
+		101 * time.Millisecond: contract.OutcomeUnknown,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var running sync.WaitGroup
+			defer running.Wait()
+			o := &Outbox{
+				Ctx: t.Context(),
+				Run: func(f func(context.Context)) { running.Go(func() { f(t.Context()) }) },
+				Deliver: func(_ context.Context, body []byte) ([]byte, error) {
+					list, err := DecodeRequest(body)
+					if err != nil {
+						return nil, err
+					}
+					time.Sleep(list[0].Left + travel)
+					list[0].Err = contract.ErrExpired
+					return EncodeResponse(list), nil
+				},
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := o.Send(ctx, contract.Write{}, nil, 0)
+			expired := want == contract.OutcomeNotApplied
+			if contract.Outcome(err) != want || errors.Is(err, contract.ErrExpired) != expired {
+				t.Errorf("request and response take %v: %v, want the outcome %s", travel, err, want)
+			}
+		})
+	}
+}
