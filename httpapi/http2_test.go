@@ -1,7 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +12,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	h2 "golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -76,4 +82,44 @@ func TestSlowImportsOverHTTP2(t *testing.T) {
 	if opened := n.server.transport.Connections(); opened != 1 {
 		t.Errorf("the client needed %d connections", opened)
 	}
+}
+
+// curl 7.88 may drop the text of an error if the stream is reset while it sends. So the client gets to end its body.
+func TestARefusedRequestMayEndItsBodyOverHTTP2(t *testing.T) {
+	n := startNode(t, http2(t))
+	config := n.client.Transport.(*http.Transport).TLSClientConfig.Clone()
+	config.NextProtos = []string{"h2"}
+	host := strings.TrimPrefix(n.url, "https://")
+	conn, err := tls.Dial("tcp", host, config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	var header bytes.Buffer
+	encoder := hpack.NewEncoder(&header)
+	for _, field := range [][2]string{
+		{":method", "POST"}, {":scheme", "https"}, {":authority", host}, {":path", "/v1/collections/c/batch"},
+		{"content-type", "image/png"},
+	} {
+		_ = encoder.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]}) // a buffer doesn't fail
+	}
+	frames := h2.NewFramer(conn, conn)
+	_, err = io.WriteString(conn, h2.ClientPreface)
+	err = errors.Join(err, conn.SetDeadline(time.Now().Add(time.Minute)), frames.WriteSettings(),
+		frames.WriteHeaders(h2.HeadersFrameParam{StreamID: 1, BlockFragment: header.Bytes(), EndHeaders: true}))
+	for err == nil {
+		var frame h2.Frame
+		frame, err = frames.ReadFrame()
+		data, isData := frame.(*h2.DataFrame)
+		switch {
+		case !isData:
+		case data.StreamEnded() && len(data.Data()) > 0:
+			t.Fatalf("the stream ends together with the error: %s", data.Data())
+		case data.StreamEnded():
+			return
+		default:
+			err = frames.WriteData(1, true, nil)
+		}
+	}
+	t.Error(err)
 }

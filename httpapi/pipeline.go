@@ -31,7 +31,7 @@ func (s *Server) handler(r *route) gin.HandlerFunc {
 		}
 		x.handle()
 		if !x.bodyRead {
-			transport.Linger(s.running, g.Writer, x.sent)
+			transport.Linger(s.running, g.Writer, x.sent, g.Writer.Status())
 		}
 	}
 }

@@ -11,6 +11,9 @@ import (
 // before they read the response. Closing a connection with unread bytes resets it, and
 // such a client would never see the response. So the rest of the body is read and
 // thrown away, within these bounds.
+//
+// HTTP/2 resets only the stream. But curl 7.88 stops sending at an error, and may drop the error's text if the reset
+// arrives together with it. So an error waits for the end of the body there too.
 const (
 	lingerTime  = 30 * time.Second
 	lingerBytes = 256 << 20
@@ -19,10 +22,10 @@ const (
 	lingerIdle  = time.Second
 )
 
-// Linger reads the rest of the body after the response. By then the request holds only
+// Linger reads the rest of the body after a response with that status. By then the request holds only
 // its connection. It stops when running ends.
-func Linger(running context.Context, w http.ResponseWriter, r *http.Request) {
-	if r.ContentLength == 0 || r.ProtoMajor > 1 {
+func Linger(running context.Context, w http.ResponseWriter, r *http.Request, status int) {
+	if r.ContentLength == 0 || r.ProtoMajor > 1 && status < http.StatusBadRequest {
 		return
 	}
 	// Before net/http sends the header it reads up to 256 KiB itself. If that was all,
