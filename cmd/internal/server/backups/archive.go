@@ -74,9 +74,25 @@ func (s *scheduler) appliedUntil(ctx context.Context) (time.Time, error) {
 	return clock, s.tasks.catchUp(ctx)
 }
 
+// firstUsable returns the entry at which the archive resumes after a gap, given the oldest entry of the log. A restore
+// can only use what follows a backup: one in the store, one that is being made, or else the next one.
+func (s *scheduler) firstUsable(backups []backup.Entry, oldest, applied uint64) uint64 {
+	indexes := []uint64{s.tasks.backupFrom.Load()}
+	for _, b := range backups {
+		indexes = append(indexes, b.Index)
+	}
+	first := applied
+	for _, index := range indexes {
+		if index+1 >= oldest {
+			first = min(first, index)
+		}
+	}
+	return max(first, oldest)
+}
+
 // archive continues the archive up to an applied index. The schedule leaves the rest of a long backlog to its next
 // round, because a backup may be due, or the turn may have passed to another node.
-func (s *scheduler) archive(ctx context.Context, cluster string, applied uint64) error {
+func (s *scheduler) archive(ctx context.Context, cluster string, backups []backup.Entry, applied uint64) error {
 	begun := time.Now()
 	for last := s.lastPart(); last.Last < applied; {
 		if s.ofSchedule && time.Since(begun) > archiveLimit {
@@ -96,6 +112,10 @@ func (s *scheduler) archive(ctx context.Context, cluster string, applied uint64)
 				s.archived = stored
 				last = s.lastPart()
 				continue
+			}
+			first, records, err = s.tasks.group.LogRecords(s.firstUsable(backups, first, applied)-1, segmentBytes)
+			if err != nil || len(records) == 0 {
+				return err
 			}
 		}
 		segment := &backup.Segment{First: first, Records: records, Ahead: s.ahead}
@@ -122,6 +142,7 @@ func (s *scheduler) archive(ctx context.Context, cluster string, applied uint64)
 		s.archived = append(s.archived, last)
 		if s.ofSchedule {
 			s.tasks.group.LogHold().NoteArchived(last.Last)
+			s.noteOutcome(nil) // now, because the rest of a backlog takes long
 		}
 	}
 	return nil

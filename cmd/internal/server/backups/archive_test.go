@@ -16,3 +16,22 @@ func TestABacklogBecomesRestorableAsItIsArchived(t *testing.T) {
 		}
 	}
 }
+
+// The entries before 20 are lost, and 50 is applied.
+func TestAfterAGapTheArchiveResumesAtABackup(t *testing.T) {
+	for what, c := range map[string]struct {
+		stored        []backup.Entry
+		running, want uint64
+	}{
+		"the next backup":          {[]backup.Entry{{Index: 18}}, 18, 50},
+		"one at the gap's end":     {[]backup.Entry{{Index: 19}}, 0, 20},
+		"the oldest after the gap": {[]backup.Entry{{Index: 40}, {Index: 30}, {Index: 10}}, 45, 30},
+		"one that is being made":   {[]backup.Entry{{Index: 10}}, 45, 45},
+	} {
+		s := &scheduler{tasks: &Runner{}}
+		s.tasks.backupFrom.Store(c.running)
+		if got := s.firstUsable(c.stored, 20, 50); got != c.want {
+			t.Errorf("%s: the archive resumes at %d, want %d", what, got, c.want)
+		}
+	}
+}

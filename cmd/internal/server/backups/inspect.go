@@ -59,7 +59,6 @@ func readNewest(ctx context.Context, url, cluster string) (newest backup.Backup,
 
 // newestUsable returns the newest of a cluster's backups, given newest first, from which it can be restored. A shard's
 // backup counts only once the archive has reached it, because all shards need their logs for a common point in time.
-// After an outage of the store, that takes as long as archiving the backlog.
 func newestUsable(ctx context.Context, store *backup.Store, all []backup.Entry, log []backup.Part) backup.Entry {
 	var archived uint64
 	for _, p := range log {

@@ -84,6 +84,8 @@ type Runner struct {
 	rounds chan struct{}
 	// coverage is what the schedule has last seen in the store. It is nil unless this node is the archiver.
 	coverage atomic.Pointer[coverage]
+	// backupFrom is the applied index at which this node last began a backup for the schedule's store; 0: never.
+	backupFrom atomic.Uint64
 	// storeFailed says that the schedule's last use of the store has failed.
 	storeFailed atomic.Bool
 	// behind is how far this node's clock is behind the cluster's, as a time.Duration: see clockOffsets.
@@ -122,6 +124,7 @@ type Runner struct {
 type task struct {
 	wire.BackupTask
 	requested bool // by a client, not by the schedule
+	pruning   bool // it is the schedule's, and has made its backup
 }
 
 func (t *task) running() bool { return t != nil && t.Status == wire.BackupRunning }
@@ -269,12 +272,19 @@ func (b *Runner) startRepair(in wire.BackupInput, do func(context.Context) ([]wi
 	if b.closed || b.repair.running() || !b.working.running() {
 		return false
 	}
-	if b.working.Action != wire.BackupVerify && b.working.Action != wire.BackupPrune {
+	if b.working.Action != wire.BackupVerify && b.working.Action != wire.BackupPrune && !b.working.pruning {
 		return false
 	}
 	b.repair = b.newTask(in, false)
 	b.run(b.repair, do)
 	return true
+}
+
+// notePruning is called by the schedule's task when it has made its backup, so that a repair needn't wait for its end.
+func (b *Runner) notePruning() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.working.pruning = true
 }
 
 func (b *Runner) newTask(in wire.BackupInput, requested bool) *task {
@@ -481,6 +491,10 @@ func (b *Runner) create(
 	}
 	if err := b.catchUp(ctx); err != nil { // without a leader, an older backup is better than none
 		b.log.Warn("the backup may lack the newest writes", "error", err)
+	}
+	if b.isScheduled(url) {
+		applied, _ := b.fsm.Applied()
+		b.backupFrom.Store(applied)
 	}
 	// A checkpoint flushes the memtables, and no entry is applied meanwhile. Flushing first keeps that pause short.
 	if err := b.store.Flush(); err != nil {

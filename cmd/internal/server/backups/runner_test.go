@@ -110,3 +110,20 @@ func TestARepairRunsBesideAVerifyOrAPrune(t *testing.T) {
 		})
 	}
 }
+
+func TestARepairRunsBesideTheSchedulesOwnPrune(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &Runner{clock: time.Now, log: slog.New(slog.DiscardHandler), ctx: t.Context()}
+		create := wire.BackupInput{Action: wire.BackupCreate}
+		b.start(create, false, func(context.Context) ([]wire.Backup, error) {
+			b.notePruning()
+			time.Sleep(time.Hour)
+			return nil, nil
+		})
+		synctest.Wait()
+		if !b.startRepair(create, func(context.Context) ([]wire.Backup, error) { return nil, nil }) {
+			t.Error("the repair waits for the prune")
+		}
+		b.wait.Wait()
+	})
+}

@@ -96,6 +96,8 @@ type scheduler struct {
 	waitingSince time.Time
 	// checked is when this node last looked for backups that can't be restored with all shards.
 	checked time.Time
+	// failed says that archiving has failed, and hasn't worked since.
+	failed bool
 	// backupFailed is true if this node's last scheduled backup has failed, and its shard has no newer one.
 	backupFailed atomic.Bool
 	// backedUp is the list of shards in the newest backup. wanted is the list for which a backup was last requested.
@@ -106,7 +108,6 @@ type scheduler struct {
 func (s *scheduler) run() {
 	ticker := time.NewTicker(s.LogEvery)
 	defer ticker.Stop()
-	failed := false
 	for {
 		select {
 		case <-s.tasks.ctx.Done():
@@ -114,24 +115,33 @@ func (s *scheduler) run() {
 		case <-ticker.C:
 		case <-s.tasks.rounds:
 		}
+		hadFailed := s.failed
 		err := s.round()
-		if failed && err == nil { // the store is back, so a backup that has failed meanwhile needn't wait
+		if hadFailed && err == nil { // the store is back, so a backup that has failed meanwhile needn't wait
 			s.tried = time.Time{}
 		}
-		failed = err != nil && s.tasks.ctx.Err() == nil
-		if err := s.tasks.group.NoteArchiving(failed); err != nil {
-			s.tasks.log.Warn("could not record where the archive ends", "error", err)
+		s.noteOutcome(err)
+	}
+}
+
+// noteOutcome records how a round has ended, or that a segment was stored.
+func (s *scheduler) noteOutcome(err error) {
+	if s.failed && err == nil && len(s.archived) > 0 { // without parts, the turn has passed to another node
+		s.tasks.log.Info("archiving the log works again", "to", Redact(s.To), "archived", s.lastPart().Last)
+	}
+	s.failed = err != nil && s.tasks.ctx.Err() == nil
+	if err := s.tasks.group.NoteArchiving(s.failed); err != nil {
+		s.tasks.log.Warn("could not record where the archive ends", "error", err)
+	}
+	s.tasks.storeFailed.Store(s.failed)
+	s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
+	if s.failed {
+		s.archived = nil // a write that has failed may still have reached the store
+		// The alert on the age of the newest backup can't fire before there is one, so count a failure instead.
+		if s.newest == "" {
+			s.tasks.failures.Inc()
 		}
-		s.tasks.storeFailed.Store(failed)
-		s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
-		if failed {
-			s.archived = nil // a write that has failed may still have reached the store
-			// The alert on the age of the newest backup can't fire before there is one, so count a failure instead.
-			if s.newest == "" {
-				s.tasks.failures.Inc()
-			}
-			s.tasks.log.Warn("archiving the log failed; it is tried again", "to", Redact(s.To), "error", err)
-		}
+		s.tasks.log.Warn("archiving the log failed; it is tried again", "to", Redact(s.To), "error", err)
 	}
 }
 
@@ -163,7 +173,7 @@ func (s *scheduler) round() error {
 		return nil
 	}
 	s.repairGap(ctx, backups) // first, because archiving a backlog takes long
-	if err := s.archive(ctx, cluster, applied); err != nil {
+	if err := s.archive(ctx, cluster, backups, applied); err != nil {
 		return err
 	}
 	if s.lastPart().Last >= applied { // the entries of earlier terms are archived, with their leaders' clock offsets
@@ -264,6 +274,7 @@ func (s *scheduler) backUp(pause time.Duration) (started bool) {
 		if len(made) == 0 {
 			return nil, err
 		}
+		s.tasks.notePruning()
 		return made, errors.Join(err, s.prune(ctx))
 	})
 	if !started && s.tasks.knownCoverage().missing() > 0 {

@@ -107,7 +107,7 @@ func (b *Runner) archiveNow(
 	if len(s.archived) == 0 { // start with the entry after the backup's last
 		s.archived = []backup.Part{{Last: newest.Index, Clock: newest.Taken}}
 	}
-	if err := s.archive(ctx, cluster, s.addMark(ctx)); err != nil {
+	if err := s.archive(ctx, cluster, []backup.Entry{{Index: newest.Index}}, s.addMark(ctx)); err != nil {
 		return nil, err
 	}
 	newest, err = store.Find(ctx, backup.Target{Cluster: cluster})

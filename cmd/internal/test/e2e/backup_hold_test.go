@@ -6,8 +6,12 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/fsm/backup"
@@ -130,6 +134,85 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 	waitAlert(false)
 	if _, out := snipctl(t, c.Nodes, "doctor"); strings.Contains(out, "has a gap") {
 		t.Errorf("after the repair:\n%s", out)
+	}
+}
+
+// The log says when the schedule stops failing for doctor and the metrics.
+func TestTheScheduleWorksAgainBeforeItsBacklogIsArchived(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, store := startWithShare(t, 1)
+	n := c.Nodes[0]
+	store.waitArchived(c, "first")
+	store.unmount()
+	n.WaitLog("archiving the log failed")
+	var last uint64
+	for range 10 { // more than a segment
+		large := map[string]any{"content": "a" + strings.Repeat("-", 600_000) + "z"}
+		answer, err := n.Do(t.Context(), http.MethodPut, docs+"/large", large)
+		if err != nil || answer.Status >= 300 {
+			t.Fatalf("%+v, %v", answer, err)
+		}
+		last = answer.Index()
+	}
+	store.mount()
+	store.waitArchived(c, "last")
+	found := regexp.MustCompile(`archiving the log works again.* archived=(\d+)`).FindStringSubmatch(n.Log())
+	if found == nil {
+		t.Fatal("the log doesn't say that archiving works again")
+	}
+	if archived, _ := strconv.ParseUint(found[1], 10, 64); archived >= last {
+		t.Errorf("the schedule failed until entry %d was archived, and the backlog ended at %d", archived, last)
+	}
+	if n.Metric("snipdb_backup_schedule_failing") != 0 {
+		t.Error("the schedule still fails")
+	}
+}
+
+// Shard b drops entries before it gets a schedule. What its log has after them is older than the repairing backup.
+//
+//test:shards
+func TestTheRepairOfAGapSkipsTheLogThatNoRestoreCanUse(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	nodes := startBothShards(t, "--trailing-log-bytes", "1")
+	store, config := scheduledBackups(t)
+	cluster := backupTask(t, nodes, store, "create").Backups[1].ClusterID
+	b := nodes[1]
+	putOwned(nodes, 0, 20)
+	b.Must(http.StatusOK, http.MethodPost, "/v1/cluster/snapshot", nil, nil)
+	putOwned(nodes, 20, 30)
+	useless := uint64(b.Metric(`snipdb_cluster_applied_index{group="b"}`))
+	putOwned(nodes, 30, 40)
+	for _, n := range nodes {
+		n.Kill()
+		n.Start("--config", config)
+		n.WaitReady()
+	}
+	proctest.Eventually(t, "a backup that can be restored with all shards has repaired the gap", func() error {
+		repairs := func(one backup.Backup) bool {
+			return one.ClusterID == cluster && one.Index > useless && one.Incomplete == nil
+		}
+		if !slices.ContainsFunc(storedBackups(t, store), repairs) {
+			return errNotYet
+		}
+		return nil
+	})
+	opened, err := backup.Open(t.Context(), "file://"+store, 0, time.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	log, err := opened.Log(t.Context(), cluster)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, part := range log {
+		if part.First <= useless && useless <= part.Last {
+			t.Errorf("the entries %d to %d are archived", part.First, part.Last)
+		}
+	}
+	if repaired, err := opened.CheckGaps(t.Context(), storedBackups(t, store)); len(repaired) != 1 || err != nil {
+		t.Errorf("repaired gaps: %q, others: %v", repaired, err)
 	}
 }
 
