@@ -24,7 +24,7 @@ import (
 const checkLogEvery = 250 * time.Millisecond
 
 // On a small disk, a snapshot is due once the log since the last one is a part in spareParts of the disk's spare bytes.
-// Those entries also take space in RocksDB's log and in the memtables, so by then they have used about half of the room.
+// Those entries take space in RocksDB's log and in the memtables too, so they have then used about half of the room.
 // It is never due before a part in earliestParts of the usual size, because each snapshot flushes the memtables.
 const spareParts, earliestParts = 4, 16
 
