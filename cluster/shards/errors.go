@@ -9,7 +9,6 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // This file decides what a client is told when an RPC to another shard fails. A node that dies, hangs or lags makes its
@@ -67,15 +66,6 @@ func (r *remoteShard) readError(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: %w", down, err)
-}
-
-// listError translates the error of a list from another shard. An older release refuses an order that it doesn't know,
-// which arrives as an internal error. As a refusal of the field, it lets the client ask for another order at once.
-func listError(err error, shard string, order snippet.Order) error {
-	if !remoteSays(err, fmt.Errorf("with a '-' in front, it is %q", order)) {
-		return err
-	}
-	return &snippet.FieldError{Field: "order", Reason: "is unknown to shard " + shard + " until that is upgraded"}
 }
 
 // isCurrent reports whether a result of Group.Ready means that the node's replica keeps up with its leader. A member

@@ -2,7 +2,6 @@ package snippet
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"math"
 	"strings"
@@ -20,9 +19,6 @@ func ByField(field string, descending bool) Order {
 	return Order(fieldOrderPrefix + field)
 }
 
-// ByWrittenDesc is the order by Document.WrittenMs, the newest first. No stored index has it, so it is a FieldOrder.
-const ByWrittenDesc Order = "-written_at"
-
 // FieldOrder sorts documents by a field of their metadata. It gives each document a place, which is a memcomparable
 // key: the listing is in the ascending order of these bytes, in either direction and in every shard.
 //
@@ -33,11 +29,10 @@ const ByWrittenDesc Order = "-written_at"
 // A descending order inverts the class and the value. Documents without a value are last in both directions. Cursors
 // contain places, so the encoding must not change.
 type FieldOrder struct {
-	// Field is the path of the field; "" for ByWrittenDesc.
+	// Field is the path of the field.
 	Field      string
 	path       path
 	descending bool
-	byWritten  bool
 }
 
 // The classes of a place. Null, lists and objects count as no value.
@@ -54,11 +49,8 @@ const maxSortedBytes = 1024
 // MaxPlaceBytes bounds a place of a FieldOrder. Besides its digits, a large number has 12 bytes.
 const MaxPlaceBytes = 12 + maxSortedBytes + MaxKeyBytes
 
-// FieldOrder returns the order as a FieldOrder, or nil if a stored index has it.
+// FieldOrder returns the order as a FieldOrder, or nil if it is not by a field of the metadata.
 func (o Order) FieldOrder() *FieldOrder {
-	if o == ByWrittenDesc {
-		return &FieldOrder{byWritten: true}
-	}
 	name, descending := strings.CutPrefix(string(o), "-")
 	field, ok := strings.CutPrefix(name, fieldOrderPrefix)
 	if !ok {
@@ -69,30 +61,12 @@ func (o Order) FieldOrder() *FieldOrder {
 
 // AppendPlace appends the place of a document. If the path leads through a list to several values, the first counts.
 func (o *FieldOrder) AppendPlace(dst []byte, d *Document) []byte {
-	if o.byWritten {
-		return appendWrittenPlace(dst, []byte(d.ID), d.WrittenMs())
-	}
 	var first []byte
 	o.path.each(d.Metadata, func(raw []byte) bool {
 		first = raw
 		return true
 	})
 	return append(o.appendValue(dst, canonicalValue(first)), d.ID...)
-}
-
-// AppendTimePlace is AppendPlace for a caller that has a document's key and times. ok is false if the order is by a
-// field of the metadata.
-func (o *FieldOrder) AppendTimePlace(dst, key []byte, createdMs, renewedMs int64) (place []byte, ok bool) {
-	if !o.byWritten {
-		return dst, false
-	}
-	return appendWrittenPlace(dst, key, cmp.Or(renewedMs, createdMs)), true
-}
-
-// appendWrittenPlace appends a place of ByWrittenDesc: the inverted time, and the key.
-func appendWrittenPlace(dst, key []byte, ms int64) []byte {
-	dst = binary.BigEndian.AppendUint64(append(dst, classNumber), ^(uint64(ms) ^ 1<<63))
-	return append(dst, key...)
 }
 
 // HasValue reports whether a document has a value to be sorted by.

@@ -15,8 +15,6 @@ const (
 	maxResultBytes = 16 << 20
 	// pageDocuments is how many documents are read at a time. A list can be cut only between two such pages.
 	pageDocuments = 16
-	// maxSkipped bounds how many documents a page has in addition, to get past those that a list leaves out.
-	maxSkipped = 256
 	// maxListed is how many documents a list looks at before it returns a cursor, however few of them were current.
 	maxListed = 4_000
 )
@@ -122,34 +120,26 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 	return nil
 }
 
-// listNewest lists the most recently changed or saved facts. Once it has enough, it reads on until it meets another, so
-// that a complete list has no cursor.
+// listNewest lists the most recently changed facts. Once it has enough, it reads on until it meets another, so that a
+// complete list has no cursor.
 func (r *recallCall) listNewest(ctx context.Context) error {
 	q := Query{
 		Owner: r.in.Owner, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
-		UpdatedSince: r.conditions.updatedSince(), UpdatedBefore: r.in.UpdatedBefore,
-		CreatedBefore: r.in.SavedBefore, BySaved: r.in.BySaved,
+		UpdatedSince: r.in.UpdatedSince, UpdatedBefore: r.in.UpdatedBefore,
 	}
-	skipped := 0 // documents since the last page with a fact
 	for listed := 0; listed < maxListed; {
-		wanted := pageDocuments
+		q.Limit = pageDocuments
 		if !r.isFull() {
-			wanted = min(pageDocuments, r.limit-len(r.out.Facts))
+			q.Limit = min(pageDocuments, r.limit-len(r.out.Facts))
 		}
-		// A page by the time of saving looks at all documents, so pages must grow to get past a long history.
-		q.Limit = min(wanted+min(skipped, maxSkipped), maxListed-listed)
-		docs, cursor, err := r.pageWithin(ctx, q, wanted)
+		docs, cursor, err := r.m.page(ctx, q)
 		if err != nil {
 			return err
 		}
 		listed += len(docs)
-		skipped += len(docs)
 		docs = slices.DeleteFunc(docs, r.excludes)
-		if len(docs) > 0 {
-			if r.isFull() {
-				break
-			}
-			skipped = 0
+		if r.isFull() && len(docs) > 0 {
+			break
 		}
 		if err := r.addBeginnings(ctx, docs...); err != nil || cursor == "" {
 			return err
@@ -159,25 +149,6 @@ func (r *recallCall) listNewest(ctx context.Context) error {
 	r.out.More = true
 	r.out.NextCursor = q.Cursor
 	return nil
-}
-
-// pageWithin returns a page with at most this many facts. It reads a shorter one if there are more, because a cursor
-// can only follow a page's last document.
-func (r *recallCall) pageWithin(ctx context.Context, q Query, most int) (docs []document, cursor string, err error) {
-	for {
-		docs, cursor, err = r.m.page(ctx, q)
-		facts := 0
-		surplus := slices.IndexFunc(docs, func(doc document) bool {
-			if !r.excludes(doc) {
-				facts++
-			}
-			return facts > most
-		})
-		if surplus < 0 {
-			return docs, cursor, err
-		}
-		q.Limit = surplus
-	}
 }
 
 // prefix returns the whole characters among the first n bytes of a text.

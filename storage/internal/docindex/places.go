@@ -20,23 +20,19 @@ func (m *Matches) EachPlace(ctx context.Context, order *snippet.FieldOrder, fn f
 		if i%checkEvery == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		place, known := order.AppendTimePlace(buf[:0], s.id(row), s.created[row], s.renewed[row])
-		if !known {
-			terms = terms[:0]
-			for _, t := range s.termsOf(row)[1:] {
-				if exists && s.terms[t].field == f.id {
-					terms = append(terms, s.value(t))
-				}
+		terms = terms[:0]
+		for _, t := range s.termsOf(row)[1:] {
+			if exists && s.terms[t].field == f.id {
+				terms = append(terms, s.value(t))
 			}
-			place, known = order.AppendTermPlace(buf[:0], s.id(row), terms)
-			known = known && indexed
 		}
+		place, known := order.AppendTermPlace(buf[:0], s.id(row), terms)
 		buf = place
 		if len(undecided) > 0 && undecided[0] == row {
 			undecided = undecided[1:]
 			known = false
 		}
-		if !known {
+		if !known || !indexed {
 			place = nil
 		}
 		if err := fn(s.id(row), place); err != nil {
