@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -121,4 +123,31 @@ func TestOwnersShareAnID(t *testing.T) {
 	nodetest.Holds(t, m.node+m.path(""), "", "profile@a2=Bob.")
 	all.must("forget", toolInput{"ids": "profile", "owner": "agent/a2"}, `"forgotten":["profile"]`)
 	nodetest.Holds(t, m.node+m.path(""), "", "")
+}
+
+func TestAReadOnlyServerReadsAndChangesNothing(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	id := m.agent().remember("tea")
+	reader := m.agent(readOnly)
+	list, err := reader.session.ListTools(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, tool := range list.Tools {
+		names = append(names, tool.Name)
+	}
+	slices.Sort(names)
+	if !slices.Equal(names, []string{"read", "search"}) {
+		t.Errorf("the tools are %q", names)
+	}
+	// A model may call a tool that it wasn't offered.
+	for name, arguments := range map[string]toolInput{"remember": {"text": "coffee"}, "forget": {"ids": []string{id}}} {
+		result, err := reader.session.CallTool(t.Context(), &mcp.CallToolParams{Name: name, Arguments: arguments})
+		if err == nil && !result.IsError {
+			t.Errorf("%s has succeeded", name)
+		}
+	}
+	reader.finds(toolInput{}, "tea")
 }
