@@ -118,19 +118,13 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 var _ interface{ SavedAt(i int) wire.Time } = (*factStore)(nil)
 
 // SavedAt returns when item i of the last List was saved or changed. An import doesn't count as a change.
-func (s *factStore) SavedAt(i int) wire.Time {
-	d := &s.page[i]
-	if d.Backdated {
-		return jsonbody.Time(d.WrittenMs())
-	}
-	return jsonbody.Time(d.UpdatedMs)
-}
+func (s *factStore) SavedAt(i int) wire.Time { return jsonbody.Time(s.page[i].SavedMs()) }
 
 // read returns a page of the documents that the query selects and the token may see (H10).
 func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPage, err error) {
 	list := snippet.ListQuery{
 		Owner: s.c.scope, Order: snippet.ByID, NowMs: s.c.nowMs(),
-		Limit: cmp.Or(q.Limit, snippet.DefaultPage), Cursor: q.Cursor,
+		Limit: cmp.Or(q.Limit, snippet.DefaultPage), Cursor: q.Cursor, BySaved: q.BySaved,
 	}
 	if q.Owner != nil {
 		list.Owner = snippet.Owner{Type: q.Owner.Type, ID: q.Owner.ID}
@@ -145,12 +139,6 @@ func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPag
 	list.IDs = slices.Sorted(slices.Values(q.IDs))
 	if q.Newest {
 		list.Order = snippet.ByUpdatedDesc
-	}
-	if q.BySaved {
-		list.Order = snippet.ByWrittenDesc
-	}
-	if q.CreatedBefore != nil {
-		list.CreatedBefore = new(query.DocumentTime(q.CreatedBefore.Time))
 	}
 	if q.UpdatedSince != nil {
 		list.UpdatedSince = new(query.DocumentTime(q.UpdatedSince.Time))

@@ -39,10 +39,7 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 			b.deleteTime(coll, before, listCreated, listOwnerCreated, before.CreatedMs)
 			b.putTime(coll, d, listCreated, listOwnerCreated, d.CreatedMs)
 		}
-		if before.UpdatedMs != d.UpdatedMs {
-			b.deleteTime(coll, before, listUpdated, listOwnerUpdated, before.UpdatedMs)
-			b.putTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
-		}
+		b.moveUpdateRows(coll, d, before)
 		if before.RenewedMs != d.RenewedMs {
 			b.deleteRenewal(coll, before)
 			b.putRenewal(coll, d)
@@ -61,7 +58,7 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 	b.putFields(coll, d, nil, d.Metadata)
 	changeRows.put(b, coll, d.Owner, d.Change, d.ID)
 	b.putTime(coll, d, listCreated, listOwnerCreated, d.CreatedMs)
-	b.putTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
+	b.moveUpdateRows(coll, d, nil)
 	b.putRenewal(coll, d)
 	b.putExpiry(coll, d)
 	if !d.Owner.IsZero() {
@@ -132,7 +129,7 @@ func (b *Batch) DeleteDocument(coll uint32, d *snippet.Document) error {
 	b.putFields(coll, d, d.Metadata, nil)
 	changeRows.delete(b, coll, d.Owner, d.Change, d.ID)
 	b.deleteTime(coll, d, listCreated, listOwnerCreated, d.CreatedMs)
-	b.deleteTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
+	b.moveUpdateRows(coll, nil, d)
 	b.deleteRenewal(coll, d)
 	b.deleteExpiry(coll, d)
 	if !d.Owner.IsZero() {

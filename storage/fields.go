@@ -97,7 +97,7 @@ func (s session) lookUp(ctx context.Context, coll uint32, l *snippet.Lookup, mos
 		return union, nil
 	}
 	prefix := appendListingPrefix(nil, coll, listField)
-	found, err := s.listed(ctx, slices.Concat(prefix, l.First), prefixEnd(slices.Concat(prefix, l.Last)), most)
+	found, err := s.listed(ctx, slices.Concat(prefix, l.First), prefixEnd(slices.Concat(prefix, l.Last)), false, most)
 	if err == nil && found == nil && l.Narrow != nil {
 		return s.lookUp(ctx, coll, l.Narrow, most)
 	}
@@ -106,12 +106,12 @@ func (s session) lookUp(ctx context.Context, coll uint32, l *snippet.Lookup, mos
 
 // listed returns the documents of the listing rows in [lo, hi), whose keys end with the ordinal. It returns nil if
 // there are more than most.
-func (s session) listed(ctx context.Context, lo, hi []byte, most int) (found candidates, err error) {
+func (s session) listed(ctx context.Context, lo, hi []byte, bySaved bool, most int) (found candidates, err error) {
 	found = candidates{}
 	if bytes.Compare(lo, hi) >= 0 {
 		return found, nil // such as above 5 and below 3
 	}
-	for key, id := range s.rows(ctx, cfListing, lo, hi, 0, &err) {
+	for key, id := range s.listingRows(ctx, lo, hi, 0, bySaved, &err) {
 		if len(found) == most {
 			return nil, nil
 		}

@@ -84,6 +84,12 @@ const (
 	listOwnerDeleted = 'e' // the change feed: an owner's tombstones
 	listIDEntry      = 's' // the id index: only with several shards
 	listUsage        = 'q' // the usage of owners: only in collections that have had a quota
+
+	// Backdated documents are in these instead of listUpdated and listOwnerUpdated. See list_backdated.go.
+	listBackdated      = 'U' // by time of the last change
+	listOwnerBackdated = 'V'
+	listSaved          = 'S' // by Document.SavedMs
+	listOwnerSaved     = 'O'
 )
 
 // Keys of single rows. They must not be modified or appended to.
@@ -137,14 +143,12 @@ func appendTime(dst []byte, ms int64) []byte {
 // first ordinal.
 const timePlaceBytes = 16
 
-// appendTimeKey appends a document's key in a listing by time. kind is listCreated, listUpdated,
-// listRenewed or listExpires.
+// appendTimeKey appends a document's key in a listing of all documents by time, such as listCreated.
 func appendTimeKey(dst []byte, coll uint32, kind byte, ms int64, ordinal uint64) []byte {
 	return binary.BigEndian.AppendUint64(appendTime(appendListingPrefix(dst, coll, kind), ms), ordinal)
 }
 
-// appendOwnerTimeKey appends a document's key in its owner's listing by time. kind is
-// listOwnerCreated, listOwnerUpdated or listOwnerRenewed.
+// appendOwnerTimeKey appends a document's key in its owner's listing by time, such as listOwnerCreated.
 func appendOwnerTimeKey(dst []byte, coll uint32, kind byte, o snippet.Owner, ms int64, ordinal uint64) []byte {
 	dst = snippet.AppendOwner(appendListingPrefix(dst, coll, kind), o)
 	return binary.BigEndian.AppendUint64(appendTime(dst, ms), ordinal)
@@ -242,6 +246,12 @@ var keyForms = [familyCount][]string{
 		"collection %i[r] renewed %t ordinal %n", "collection %i[r] renewed %t first ordinal %n ordinal %n",
 		"collection %i[n] owner %o renewed %t ordinal %n",
 		"collection %i[n] owner %o renewed %t first ordinal %n ordinal %n",
+		"collection %i[U] backdated, updated %t ordinal %n",
+		"collection %i[U] backdated, updated %t first ordinal %n ordinal %n",
+		"collection %i[V] owner %o backdated, updated %t ordinal %n",
+		"collection %i[V] owner %o backdated, updated %t first ordinal %n ordinal %n",
+		"collection %i[S] saved %t ordinal %n", "collection %i[S] saved %t first ordinal %n ordinal %n",
+		"collection %i[O] owner %o saved %t ordinal %n", "collection %i[O] owner %o saved %t first ordinal %n ordinal %n",
 		"collection %i[c] changed at index %n sequence %i", "collection %i[w] owner %o changed at index %n sequence %i",
 		"collection %i[d] deleted at index %n sequence %i", "collection %i[e] owner %o deleted at index %n sequence %i",
 		"collection %i[m] field %x ordinal %n", "collection %i[x] expires %t ordinal %n",

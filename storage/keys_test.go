@@ -149,8 +149,9 @@ func TestGenerationsAndBackdatingHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	docRow, err := marshalRecord(nil, "record", &doc)
 	must(t, err)
 	golden(t, "encodings-v10.golden", fmt.Sprintf(
-		"value  CollectionRecord  %x\nvalue  SnippetRecord  %x\nvalue  DocumentRecord  %x\nkeys  %x %x\n",
-		collRow, metaRow, docRow, appendMappingKey(nil, metaServing, 5), appendMappingKey(nil, metaSpace, 6)))
+		"value  CollectionRecord  %x\nvalue  SnippetRecord  %x\nvalue  DocumentRecord  %x\nkeys  %x %x\nlistings  %c\n",
+		collRow, metaRow, docRow, appendMappingKey(nil, metaServing, 5), appendMappingKey(nil, metaSpace, 6),
+		[]byte{listBackdated, listOwnerBackdated, listSaved, listOwnerSaved}))
 }
 
 // What came with format level 6.

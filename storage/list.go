@@ -280,7 +280,11 @@ const (
 
 // scan fills the page by scanning the listing. done is false if it has given up.
 func (p *pager) scan(ctx context.Context, s session, mayGiveUp bool) (done bool, err error) {
-	for key, value := range s.rows(ctx, p.cf, p.lo, p.hi, p.flags, &err) {
+	rows := s.rows(ctx, p.cf, p.lo, p.hi, p.flags, &err)
+	if p.cf == cfListing {
+		rows = s.listingRows(ctx, p.lo, p.hi, p.flags, p.q.BySaved, &err)
+	}
+	for key, value := range rows {
 		if mayGiveUp && p.missed > missesAtFirst+missesPerMatch*len(p.page.Documents) && !p.tied(key) {
 			return false, nil
 		}
@@ -303,7 +307,9 @@ func (p *pager) offerMatches(ctx context.Context, s session, m *docindex.Matches
 	// One more than the limit shows whether there is another page. Undecided documents may not match, and then more
 	// are needed.
 	for want := p.q.Limit + 1; ; want *= 4 {
-		ids := m.Page(p.q.Order, p.last, want)
+		after := *p.last // the scan has offered documents before it gave up
+		after.UpdatedMs = after.ChangedMs(p.q.BySaved)
+		ids := m.Page(p.q.Order, &after, want)
 		for _, id := range ids {
 			d, err := s.listedDocument(p.coll, id)
 			if err != nil {
@@ -380,7 +386,7 @@ func (l *listing) keyOf(d *snippet.Document) []byte {
 	case l.q.Order == snippet.ByCreated || l.q.Order == snippet.ByCreatedDesc:
 		key = appendTime(key, d.CreatedMs)
 	default:
-		key = appendTime(key, d.UpdatedMs)
+		key = appendTime(key, d.ChangedMs(l.q.BySaved))
 	}
 	return binary.BigEndian.AppendUint64(key, d.FirstOrdinal())
 }

@@ -44,8 +44,14 @@ func TestEachDocumentIsListedOnce(t *testing.T) {
 					Metadata:  fmt.Appendf(nil, `{"lang":%q,"n":7}`, lang),
 					CreatedMs: rapid.Int64Range(-2, 5).Draw(rt, "created"),
 					UpdatedMs: rapid.Int64Range(-2, 5).Draw(rt, "updated"),
+					Backdated: rapid.Bool().Draw(rt, "backdated"),
 				}
-				noErr(rt, b.PutDocument(c.ID, &d, nil))
+				// An earlier version must leave no rows.
+				before := d
+				before.CreatedMs = rapid.Int64Range(-2, 5).Draw(rt, "created before")
+				before.Backdated = rapid.Bool().Draw(rt, "backdated before")
+				noErr(rt, b.PutDocument(c.ID, &before, nil))
+				noErr(rt, b.PutDocument(c.ID, &d, &before))
 				docs[id] = d
 			})
 		}
@@ -57,6 +63,7 @@ func TestEachDocumentIsListedOnce(t *testing.T) {
 		q := snippet.ListQuery{Limit: rapid.IntRange(1, 15).Draw(rt, "limit")}
 		q.Order = rapid.SampledFrom([]snippet.Order{snippet.ByID, snippet.ByIDDesc, snippet.ByCreated,
 			snippet.ByCreatedDesc, snippet.ByUpdated, snippet.ByUpdatedDesc}).Draw(rt, "order")
+		q.BySaved = rapid.Bool().Draw(rt, "by saved")
 		q.Owner = rapid.SampledFrom(owners).Draw(rt, "filter owner")
 		if rapid.Bool().Draw(rt, "filter") {
 			q.Filter = snippet.FieldFilter("lang", "en").And(snippet.FieldFilter("n", "7"))
@@ -115,6 +122,9 @@ func sortedIDs(docs []snippet.Document) []string {
 func wanted(docs map[string]snippet.Document, q snippet.ListQuery) []snippet.Document {
 	var list []snippet.Document
 	for _, d := range docs {
+		if q.BySaved && d.Backdated {
+			d.UpdatedMs = min(d.CreatedMs, d.UpdatedMs)
+		}
 		switch {
 		case !q.Owner.IsZero() && d.Owner != q.Owner || !q.Filter.Matches(d.Metadata):
 		case q.UpdatedSince != nil && d.UpdatedMs < *q.UpdatedSince:

@@ -166,7 +166,7 @@ func (s *searchView) NewestAt(
 		}
 		if err == nil {
 			lo, hi := periodKeys(prefix, p)
-			for key := range s.rows(ctx, cfListing, lo, hi, scanReverse, &err) {
+			for key := range s.listingRows(ctx, lo, hi, scanReverse, false, &err) {
 				return parseTime(key[len(prefix):]), true
 			}
 		}

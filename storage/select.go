@@ -39,6 +39,9 @@ func (s session) matches(ctx context.Context, coll uint32, selector *snippet.Sel
 	if index == nil {
 		return nil, nil
 	}
+	if selector.BySaved {
+		index = index.BySaved()
+	}
 	return index.Select(ctx, selector)
 }
 
@@ -179,7 +182,8 @@ func (s session) candidateIDs(
 		found, err = s.fieldCandidates(ctx, coll, selector.Filter, most)
 	}
 	if err == nil && found == nil && selector.Updated.Bounded() {
-		found, err = s.inPeriod(ctx, appendListingPrefix(nil, coll, listUpdated), selector.Updated, most)
+		lo, hi := periodKeys(appendListingPrefix(nil, coll, listUpdated), selector.Updated)
+		found, err = s.listed(ctx, lo, hi, selector.BySaved, most)
 	}
 	if err == nil && found == nil && selector.Created.Bounded() {
 		found, err = s.inPeriod(ctx, appendListingPrefix(nil, coll, listCreated), selector.Created, most)
@@ -213,7 +217,7 @@ func (s session) keysOfIDs(ctx context.Context, coll uint32, ids []string, most 
 // inPeriod returns the documents of a listing by time that are in a period, or nil if there are more than most.
 func (s session) inPeriod(ctx context.Context, prefix []byte, p snippet.Period, most int) (candidates, error) {
 	lo, hi := periodKeys(prefix, p)
-	return s.listed(ctx, lo, hi, most)
+	return s.listed(ctx, lo, hi, false, most)
 }
 
 // writtenIn returns the documents that were created or renewed in a period, or nil if there are more than most.

@@ -25,14 +25,18 @@ type listKey struct {
 	Shard    string           `json:"shard"`
 }
 
-// listKeyOf returns the position of a document that was read from a shard. byField is nil in the other orders.
-func listKeyOf(byField *snippet.FieldOrder, d *snippet.Document, shard string) listKey {
-	if byField != nil {
-		return listKey{snippet.Document{ID: hex.EncodeToString(byField.AppendPlace(nil, d))}, shard}
-	}
-	return listKey{
-		snippet.Document{ID: d.ID, CreatedMs: d.CreatedMs, UpdatedMs: d.UpdatedMs, Ordinal: d.FirstOrdinal()},
-		cmp.Or(d.Origin.Shard, shard),
+// listKeys returns the function that gives the position in a list of a document that was read from a shard.
+func listKeys(q *snippet.ListQuery) func(d *snippet.Document, shard string) listKey {
+	byField := q.Order.FieldOrder()
+	return func(d *snippet.Document, shard string) listKey {
+		if byField != nil {
+			return listKey{snippet.Document{ID: hex.EncodeToString(byField.AppendPlace(nil, d))}, shard}
+		}
+		changedMs := d.ChangedMs(q.BySaved)
+		return listKey{
+			snippet.Document{ID: d.ID, CreatedMs: d.CreatedMs, UpdatedMs: changedMs, Ordinal: d.FirstOrdinal()},
+			cmp.Or(d.Origin.Shard, shard),
+		}
 	}
 }
 
@@ -83,6 +87,7 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 	}
 	q := in.ListQuery
 	byField := q.Order.FieldOrder()
+	keyOf := listKeys(&q)
 	out := &listResponse{}
 	follows := func(k listKey) bool { return in.From == nil || compareKeys(q.Order, k, *in.From) > 0 }
 	if in.From != nil {
@@ -103,7 +108,7 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		}
 		read := len(page.Documents)
 		fresh := slices.DeleteFunc(page.Documents, func(d snippet.Document) bool {
-			return !follows(listKeyOf(byField, &d, shard))
+			return !follows(keyOf(&d, shard))
 		})
 		out.Documents = append(out.Documents, fresh...)
 		for i := range fresh {
@@ -129,17 +134,17 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		}
 	}
 	slices.SortFunc(out.Documents, func(a, b snippet.Document) int { // the storage leaves tied documents unordered
-		return compareKeys(q.Order, listKeyOf(byField, &a, shard), listKeyOf(byField, &b, shard))
+		return compareKeys(q.Order, keyOf(&a, shard), keyOf(&b, shard))
 	})
 	n := fitting(out.Documents, func(d snippet.Document) int { return len(d.Metadata) })
 	if n < len(out.Documents) {
 		// The page is too large for an RPC, so it ends early.
 		out.Documents = out.Documents[:n]
-		out.End = new(listKeyOf(byField, &out.Documents[n-1], shard))
+		out.End = new(keyOf(&out.Documents[n-1], shard))
 	} else if out.End != nil && n > 0 {
 		// End has this shard's name, but a document that has migrated here sorts by the name of its origin, and so may
 		// follow End. merge would drop it.
-		if last := listKeyOf(byField, &out.Documents[n-1], shard); compareKeys(q.Order, last, *out.End) > 0 {
+		if last := keyOf(&out.Documents[n-1], shard); compareKeys(q.Order, last, *out.End) > 0 {
 			out.End = &last
 		}
 	}
@@ -224,7 +229,7 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 	}
 	out, err := remote.call(ctx, request)
 	if err != nil {
-		return nil, listError(err, shard, in.Order)
+		return nil, err
 	}
 	if out.List == nil {
 		return nil, fmt.Errorf("shards: the response of shard %s has no list: %w", shard, contract.ErrOldRelease)
@@ -248,7 +253,7 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 		doc   *snippet.Document
 		shard string // the document's current shard
 	}
-	byField := q.Order.FieldOrder()
+	keyOf := listKeys(&q)
 	var all []entry
 	var end *listKey
 	indexOf := map[string]int{} // index in all, by id
@@ -257,9 +262,9 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 			d := &page.Documents[n]
 			if at, twice := indexOf[d.ID]; !twice {
 				indexOf[d.ID] = len(all)
-				all = append(all, entry{listKeyOf(byField, d, names[i]), d, names[i]})
-			} else if all[at].Document.UpdatedMs < d.UpdatedMs {
-				all[at] = entry{listKeyOf(byField, d, names[i]), d, names[i]}
+				all = append(all, entry{keyOf(d, names[i]), d, names[i]})
+			} else if all[at].doc.UpdatedMs < d.UpdatedMs {
+				all[at] = entry{keyOf(d, names[i]), d, names[i]}
 			}
 		}
 		if page.End == nil {

@@ -40,7 +40,7 @@ func Recall(
 	ctx context.Context, cl *client.Client, collection string, in wire.RecallInput, opts ...client.ReadOption,
 ) (out *wire.RecallResult, warning string, err error) {
 	out, meta, err := cl.Recall(ctx, collection, in, opts...)
-	if in.BySaved && lacksSavedTime(err) {
+	if in.BySaved && refusesField(err) {
 		out, meta, err = cl.Recall(ctx, collection, byLastChange(in), opts...)
 	}
 	if !lacksRoute(err) {
@@ -49,13 +49,6 @@ func Recall(
 	s := &store{cl: cl, collection: collection, reads: opts}
 	out, err = facts.Recall(ctx, s, byLastChange(in))
 	return out, s.warning, asResponse(err)
-}
-
-// lacksSavedTime reports whether a recall by the time of saving has met an older release. Its node refuses the fields,
-// and its shard the order. A list that has begun there has a cursor of the other order.
-func lacksSavedTime(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && (refusesField(err) || e.Problem.Field == wire.ParamOrder || e.Problem.Field == wire.ParamCursor)
 }
 
 // byLastChange returns a recall for older releases, in which the last change stands in for the time of saving.

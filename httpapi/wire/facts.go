@@ -67,10 +67,10 @@ type RecallInput struct {
 	UpdatedBefore *Time `json:"updated_before,omitempty"`
 	CreatedSince  *Time `json:"created_since,omitempty"`
 	CreatedBefore *Time `json:"created_before,omitempty"`
-	// SavedSince and SavedBefore bound a fact's saved_at, which an export and import keep.
+	// SavedSince and SavedBefore bound a fact's saved_at.
 	SavedSince  *Time `json:"saved_since,omitempty"`
 	SavedBefore *Time `json:"saved_before,omitempty"`
-	// BySaved lists the newest texts first, instead of the last changed facts. It has no effect with a text or ids.
+	// BySaved sorts a list by saved_at instead of updated_at. It has no effect with a text or ids.
 	BySaved bool `json:"by_saved,omitempty"`
 	// History returns former versions themselves, instead of counting their matches for the current ones.
 	History bool `json:"history,omitempty"`
@@ -118,7 +118,8 @@ type Fact struct {
 	Metadata  json.RawMessage `json:"metadata"`
 	CreatedAt Time            `json:"created_at"`
 	UpdatedAt Time            `json:"updated_at"`
-	// SavedAt is UpdatedAt, except that an imported fact keeps the time at which its text was stored or replaced.
+	// SavedAt is UpdatedAt, except that a fact whose last change was a put with created_at, as in an import, keeps the
+	// time at which its text was stored or replaced. That holds for puts from format level 10 on.
 	SavedAt   Time  `json:"saved_at,omitzero"`
 	ExpiresAt *Time `json:"expires_at,omitempty"`
 	// Relevance is that of the match, as in a search. It is absent in a list.

@@ -14,6 +14,8 @@ type Selector struct {
 	IDs              []string
 	Filter           *Filter
 	Created, Updated Period
+	// BySaved makes Updated bound Document.SavedMs.
+	BySaved bool
 	// Written chooses the documents that were created or renewed in a period.
 	Written Period
 	// NowMs leaves out documents that have expired at that time; 0 keeps them.
@@ -52,7 +54,7 @@ func (s *Selector) Matches(ctx context.Context, d *Document) (bool, error) {
 	}
 	inPeriods := s.Written.HasEither(d.CreatedMs, d.RenewedMs) &&
 		s.Created.Has(d.CreatedMs) &&
-		s.Updated.Has(d.UpdatedMs)
+		s.Updated.Has(d.ChangedMs(s.BySaved))
 	if !inPeriods || d.ExpiredAt(s.NowMs) {
 		return false, nil
 	}
@@ -81,6 +83,7 @@ func (q *ListQuery) Selector() *Selector {
 		Filter:  q.Filter,
 		Created: Period{q.CreatedSince, q.CreatedBefore},
 		Updated: Period{q.UpdatedSince, q.UpdatedBefore},
+		BySaved: q.BySaved,
 		NowMs:   q.NowMs,
 	}
 	if !q.Owner.IsZero() {

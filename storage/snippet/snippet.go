@@ -215,6 +215,22 @@ func (d *Document) WrittenMs() int64 {
 	return d.CreatedMs
 }
 
+// SavedMs is the time of the last change, except that a backdated document keeps the earlier time of its text.
+func (d *Document) SavedMs() int64 {
+	if d.Backdated {
+		return min(d.WrittenMs(), d.UpdatedMs)
+	}
+	return d.UpdatedMs
+}
+
+// ChangedMs returns the time of the last change for a query with or without ListQuery.BySaved.
+func (d *Document) ChangedMs(bySaved bool) int64 {
+	if bySaved {
+		return d.SavedMs()
+	}
+	return d.UpdatedMs
+}
+
 // ExpiredAt reports whether the document has expired by a time in Unix milliseconds. It may still be stored.
 func (d *Document) ExpiredAt(ms int64) bool { return d.ExpiresMs != 0 && d.ExpiresMs <= ms }
 
@@ -277,7 +293,10 @@ type ListQuery struct {
 	// UpdatedSince and UpdatedBefore keep documents whose last change was at
 	// that time or later, and before it: Unix milliseconds, nil for no bound.
 	UpdatedSince, UpdatedBefore *int64
-	// CreatedSince and CreatedBefore are the same for the time of creation.
+	// BySaved takes Document.SavedMs for the time of the last change, in these bounds and in the order. An older
+	// release ignores it, which is right because its shard has no backdated documents. So cursors don't depend on it.
+	BySaved bool `json:",omitempty"`
+	// CreatedSince and CreatedBefore bound the time of creation.
 	CreatedSince, CreatedBefore *int64 `json:",omitempty"`
 	Order                       Order
 	// NowMs leaves out documents that have expired by that time; 0 keeps them.

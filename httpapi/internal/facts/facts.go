@@ -62,9 +62,8 @@ type Query struct {
 	IDs                         []string
 	Filter                      json.RawMessage
 	UpdatedSince, UpdatedBefore *wire.Time
-	CreatedBefore               *wire.Time
 	Newest                      bool // the last changed first
-	BySaved                     bool // with Newest: the last saved first
+	BySaved                     bool // the time of saving stands in for the last change, also in the bounds
 	Limit                       int
 	Cursor                      string
 }

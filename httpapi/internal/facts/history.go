@@ -163,11 +163,11 @@ func (r *rememberCall) link(
 		if old.ID == v.id {
 			switch {
 			case !r.keepsText(v):
-				op, err := r.copyToHistory(ctx, v)
+				copied, err := r.copyToHistory(ctx, v)
 				if err != nil {
 					return nil, err
 				}
-				ops = append(ops, op)
+				ops = append(ops, copied...)
 				shortened = outlives(old.ExpiresAt, v.expires)
 			case !old.former: // a former version is named to undo its replacement
 				r.notes.add("a memory can't replace itself, so it stays current")
@@ -223,26 +223,30 @@ func (r *rememberCall) link(
 	return slices.Concat(ops, relinked, unlinked, older, extended), err
 }
 
-// copyToHistory returns the operation that keeps the text which v overwrites as a former version, under a new id. It is
+// copyToHistory returns the operations that keep the text which v overwrites as a former version, under a new id. It is
 // for a call that has the same id in id and in replaces.
-func (r *rememberCall) copyToHistory(ctx context.Context, v *version) (wire.Operation, error) {
+func (r *rememberCall) copyToHistory(ctx context.Context, v *version) ([]wire.Operation, error) {
 	old := v.stored
 	texts, err := r.m.texts(ctx, old, old.SnippetCount)
 	if err != nil {
-		return wire.Operation{}, err
+		return nil, err
 	}
 	expiry := old.ExpiresAt
 	if outlives(expiry, v.expires) {
 		expiry = v.expires
 	}
 	metadata, _ := markUntil(v.id, old, expiry).merge(userFields(old).without(originFields...))
-	metadata[hashField] = old.hash // so that the copy is forgotten with its successor
 	id := uuid.NewString()
 	r.notes.add("its previous text is kept as the former version %q", id)
-	return wire.Operation{Op: wire.OpPutDoc, ID: id, Doc: &wire.DocumentInput{
+	put := wire.Operation{Op: wire.OpPutDoc, ID: id, Doc: &wire.DocumentInput{
 		Owner: old.Owner, Title: old.Title, Content: texts, Metadata: encode(metadata),
 		CreatedAt: &old.CreatedAt, ExpiresAt: expiry,
-	}}, nil
+	}}
+	// The put alone would look like an import. The patch makes the replacement the copy's last change, as it is for any
+	// other former version.
+	hash := encode(fields{hashField: old.hash}) // so that the copy is forgotten with its successor
+	mark := wire.Operation{Op: wire.OpPatchDoc, ID: id, Owner: old.Owner, Patch: &wire.DocumentPatch{Metadata: hash}}
+	return []wire.Operation{put, mark}, nil
 }
 
 // checkReplaceable returns an error for a chat or a file. A long memory is about one topic and can be replaced, but the

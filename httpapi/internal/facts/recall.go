@@ -125,7 +125,12 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 func (r *recallCall) listNewest(ctx context.Context) error {
 	q := Query{
 		Owner: r.in.Owner, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
-		UpdatedSince: r.in.UpdatedSince, UpdatedBefore: r.in.UpdatedBefore,
+		UpdatedSince: r.conditions.updatedSince(), UpdatedBefore: r.in.UpdatedBefore,
+	}
+	if r.in.BySaved { // the store bounds only the time of the order, and excludes checks the other
+		q.BySaved = true
+		q.UpdatedSince = r.in.SavedSince
+		q.UpdatedBefore = r.in.SavedBefore
 	}
 	for listed := 0; listed < maxListed; {
 		q.Limit = pageDocuments

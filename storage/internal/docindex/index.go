@@ -47,6 +47,7 @@ type columns struct {
 	born, ordinals   []uint64
 	created, updated []int64
 	renewed, expires []int64
+	saved            []int64
 	snippets         []span
 	entryEnds        []uint32
 	// entries has the terms of all rows, row after row. The first term of a row is its id.
@@ -106,7 +107,7 @@ const (
 	bytesPerField      = 120
 	bytesPerBitmaps    = 80
 	bytesPerDictionary = 16 // an entry of index.dictionary, with the free slots of the map
-	bytesPerRow        = 6*8 + int64(unsafe.Sizeof(span(0))) + 4
+	bytesPerRow        = 7*8 + int64(unsafe.Sizeof(span(0))) + 4
 	bytesPerEntry      = 4 + 4 // in columns.entries and in a posting list
 )
 
@@ -199,6 +200,7 @@ func (x *index) appendRow(d *snippet.Document, snippets span, at uint64) {
 	x.created = append(x.created, d.CreatedMs)
 	x.updated = append(x.updated, d.UpdatedMs)
 	x.renewed = append(x.renewed, d.RenewedMs)
+	x.saved = append(x.saved, d.SavedMs())
 	x.expires = append(x.expires, d.ExpiresMs)
 	expiresFirst := x.firstExpiry == 0 || d.ExpiresMs < x.firstExpiry
 	if d.ExpiresMs != 0 && expiresFirst {

@@ -28,6 +28,13 @@ func (x *index) snapshot(at uint64) *Snapshot {
 	return s
 }
 
+// BySaved returns the snapshot for a selector with BySaved: its time of the last change is Document.SavedMs.
+func (s *Snapshot) BySaved() *Snapshot {
+	other := *s
+	other.updated = s.saved
+	return &other
+}
+
 func (s *Snapshot) newSet() bitmap { return newBitmap(uint64(s.rows)) }
 
 // laterTombstones returns the rows that commits after the snapshot have replaced or deleted. The caller holds s.x.mu.

@@ -3,7 +3,6 @@ package mcpserver_test
 import (
 	"fmt"
 	"net/http"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -109,41 +108,5 @@ func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
 		if got := requests.Load(); got > versions/2 {
 			t.Errorf("replacing by %q takes %d requests", text, got)
 		}
-	}
-}
-
-// Each page by the time of saving looks at all of the owner's documents.
-func TestAListPassesAHistoryInFewPages(t *testing.T) {
-	t.Parallel()
-	m := newMemoryTest(t)
-	for _, id := range []string{"a", "b", "c"} {
-		m.putForeign(id, id, nil)
-	}
-	m.putHistory(200)
-	var pages atomic.Int64
-	counted := m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
-		if r.URL.Query().Has(wire.ParamOrder) {
-			pages.Add(1)
-		}
-		withoutFactRoutes(w, r, node)
-	})
-	for _, a := range []*agent{m.agent(), counted} {
-		type page struct {
-			Memories []struct{ ID string }
-			Next     string
-		}
-		first := decoded[page](a, "search", toolInput{"limit": 2})
-		second := decoded[page](a, "search", toolInput{"limit": 2, "next": first.Next})
-		var ids []string
-		for _, memory := range append(first.Memories, second.Memories...) {
-			ids = append(ids, memory.ID)
-		}
-		slices.Sort(ids) // they may have been written in the same millisecond
-		if fmt.Sprint(ids) != "[a b c v199]" || len(first.Memories) != 2 || second.Next != "" {
-			t.Errorf("the pages are %v and %v", first, second)
-		}
-	}
-	if got := pages.Load(); got == 0 || got > 30 {
-		t.Errorf("the list takes %d pages", got)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // An import writes all memories at once, in the order of their ids.
@@ -50,6 +52,7 @@ func TestImportedMemoriesKeepTheirTime(t *testing.T) {
 
 	// A change counts, as in a chat that goes on.
 	m.request(http.StatusOK, http.MethodPost, m.path("/docs/c/snippets"), toolInput{"content": []string{"more"}}, nil)
+	list(toolInput{"limit": 2}, "[{c} {b}][{d} {a}]")
 	list(toolInput{"since": "7d"}, "[{c}]")
 	list(toolInput{"query": "tea", "since": "7d"}, "[{c}]")
 	list(toolInput{"until": "2021"}, "[{a}]")
@@ -57,8 +60,48 @@ func TestImportedMemoriesKeepTheirTime(t *testing.T) {
 	list(toolInput{"since": "7d"}, "[{a} {c}]")
 }
 
-// During an upgrade, the first page may come from an older node, and so have the cursor of another order.
-func TestAListContinuesInTheOrderInWhichItBegan(t *testing.T) {
+func TestAListHasTheLastChangeFirst(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	m.putForeign("chat", "hello", nil)
+	m.putForeign("note", "tea", nil)
+	a := m.agent()
+	a.finds(toolInput{}, "tea", "hello")
+	m.awaitLaterTime("note")
+	m.request(http.StatusOK, http.MethodPost, m.path("/docs/chat/snippets"), toolInput{"content": []string{"bye"}}, nil)
+	a.finds(toolInput{}, "hello", "tea")
+}
+
+// awaitLaterTime changes another document until its time is later than that of this one.
+func (m memoryTest) awaitLaterTime(id string) {
+	var doc, other wire.Document
+	m.request(http.StatusOK, http.MethodGet, m.path("/docs/"+id), nil, &doc)
+	for !other.UpdatedAt.After(doc.UpdatedAt.Time) {
+		m.request(http.StatusCreated, http.MethodPost, "/v1/collections/clock/docs", toolInput{"content": "tick"}, &other)
+	}
+}
+
+// Such a former version is a new document with an old time of creation, like an imported one.
+func TestTheCopyOfAnOverwrittenTextIsSavedWhenItIsReplaced(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	m.addShard()
+	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+		m.subtest(ids, m.node, func(m memoryTest) {
+			m.create(toolInput{"ids": ids})
+			old := toolInput{
+				"content": "Porto", "created_at": "2020-01-01T00:00:00Z", "owner": toolInput{"type": "agent", "id": "a1"},
+			}
+			m.request(http.StatusCreated, http.MethodPut, m.path("/docs/home"), old, nil)
+			a := m.agent(ownedBy("a1"))
+			a.stores(toolInput{"text": "Lyon", "id": "home", "replaces": []string{"home"}})
+			a.finds(toolInput{"history": true, "since": "7d"}, "Porto", "Lyon")
+		})
+	}
+}
+
+// During an upgrade, the pages may come from nodes of different releases.
+func TestAListContinuesOnANodeOfAnotherRelease(t *testing.T) {
 	t.Parallel()
 	m := newMemoryTest(t)
 	m.putForeign("a", "tea", nil)
@@ -67,9 +110,12 @@ func TestAListContinuesInTheOrderInWhichItBegan(t *testing.T) {
 		Memories []struct{ ID string }
 		Next     string
 	}
-	first := decoded[page](m.behind(withoutFactRoutes), "search", toolInput{"limit": 1})
-	second := decoded[page](m.agent(), "search", toolInput{"limit": 1, "next": first.Next})
-	if got := fmt.Sprint(first.Memories, second.Memories); got != "[{b}] [{a}]" {
-		t.Errorf("the pages are %s", got)
+	older, newer := m.behind(withoutFactRoutes), m.agent()
+	for _, agents := range [][2]*agent{{older, newer}, {newer, older}} {
+		first := decoded[page](agents[0], "search", toolInput{"limit": 1})
+		second := decoded[page](agents[1], "search", toolInput{"limit": 1, "next": first.Next})
+		if got := fmt.Sprint(first.Memories, second.Memories); got != "[{b}] [{a}]" {
+			t.Errorf("the pages are %s", got)
+		}
 	}
 }
