@@ -148,6 +148,9 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	return cmd
 }
 
+// previewTimeout is how long a plain --dry-run of an export tries to ask the cluster for its embedders.
+const previewTimeout = 2 * time.Second
+
 func (a *app) importDocuments(
 	ctx context.Context, cl *client.Client, fl *importFlags, collection string, args []string,
 ) error {
@@ -167,6 +170,10 @@ func (a *app) importDocuments(
 		if err != nil {
 			return err
 		}
+		// This preview works without a cluster, so it doesn't wait for one.
+		briefly, cancel := context.WithTimeout(ctx, previewTimeout)
+		defer cancel()
+		j.PreviewSettings(briefly)
 		return a.showDocuments(source, fl.owner.one())
 	}
 	if j.Name != "-" { // report a wrong name before anything is waited for or changed

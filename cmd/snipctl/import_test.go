@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/exportfile"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -213,6 +214,35 @@ func TestImportWithoutAReachableNodeFailsSoon(t *testing.T) {
 		}
 		if took := time.Since(begin); took > firstResponseTimeout {
 			t.Errorf("it took %s", took)
+		}
+	}
+}
+
+func TestADryRunWarnsOfAMissingEmbedder(t *testing.T) {
+	url := fakeNode(t, "n1", func(w http.ResponseWriter, r *http.Request) any {
+		if r.Method != http.MethodGet {
+			t.Errorf("a dry run sends %s %s", r.Method, r.URL)
+		}
+		if strings.Contains(r.URL.Path, "/collections/") {
+			w.Header().Set("Content-Type", wire.TypeProblem)
+			w.WriteHeader(http.StatusNotFound)
+			return problem(wire.CodeNotFound)
+		}
+		return json.RawMessage(`{"nodes":[{"id":"n1","embedders":[{"name":"here"}]}]}`)
+	})
+	file := filepath.Join(t.TempDir(), "past.ndjson")
+	for embedder, warns := range map[string]bool{"gone": true, "here": false} {
+		for name, text := range map[string]string{
+			file:                             `{"id":"d","snippets":[{"content":"tea"}]}`,
+			file + exportfile.SettingsSuffix: `{"embedder":"` + embedder + `"}`,
+		} {
+			if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got := snipctl(t, url, "", "import", "c", file, "--dry-run")
+		if got.code != exitOK || !strings.Contains(got.out, "tea") || strings.Contains(got.errOut, "would lack") != warns {
+			t.Errorf("%s: %+v", embedder, got)
 		}
 	}
 }

@@ -50,6 +50,7 @@ type Job struct {
 // Configure gives the collection the settings of the flags, and of an export.
 func (j *Job) Configure(ctx context.Context) error {
 	if j.DryRun {
+		j.PreviewSettings(ctx)
 		return nil
 	}
 	var in wire.CollectionInput

@@ -87,7 +87,7 @@ func TestOnlyMissing(t *testing.T) {
 		file := exportOf(t, "{}", exportLine("large", "a", append(texts, "end")...))
 		nodetest.Request(t, http.MethodPut, collections+"parts", `{"quota":{"bytes":800000}}`)
 		f := newFolder(t, proxy, "parts", file)
-		f.Run("0 0 0 1", "--only-missing")
+		wantText(t, f.Run("0 0 0 1", "--only-missing"), "the earlier parts were undone")
 		nodetest.Holds(t, collections+"parts", "", "")
 		nodetest.Request(t, http.MethodPut, collections+"parts", `{"quota":{"bytes":8000000}}`)
 		wantText(t, f.Run("1 0 0 0", "--only-missing"), "in parts")
@@ -96,7 +96,12 @@ func TestOnlyMissing(t *testing.T) {
 
 	t.Run("the cluster lacks the embedder", func(t *testing.T) {
 		file := exportOf(t, `{"embedder":"gone","dimension":3,"analyzer":"german"}`, exportLine("d", "a", "x"))
-		wantText(t, newFolder(t, base, "copy", file).Run("1 0 0 0"), `lacks the embedder "gone"`)
+		f := newFolder(t, base, "copy", file)
+		wantText(t, f.Run("1 0 0 0", "--only-missing", "--dry-run"), `would lack the embedder "gone"`)
+		wantText(t, f.Run("1 0 0 0"), `lacks the embedder "gone"`)
+		if messages := f.Run("0 1 0 0", "--only-missing", "--dry-run"); strings.Contains(messages, "embedder") {
+			t.Errorf("a dry run warns although the collection exists:\n%s", messages)
+		}
 		wantText(t, string(nodetest.Request(t, http.MethodGet, collections+"copy", "")), "german")
 	})
 

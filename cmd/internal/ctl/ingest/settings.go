@@ -20,14 +20,61 @@ const sharedID = "the id is taken by a document with another owner or none, and 
 	"If owners share ids, as in the export of a collection with ids per owner, import into a new collection with " +
 	"--ids per_owner"
 
-// importSettings creates a missing collection with the settings beside the export, if there are any. Those of the flags
-// take precedence. The quota is left to importQuota.
-func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) error {
+// settingsFile returns the name of the file with the settings of an export, or "" if the source has none.
+func (j *Job) settingsFile() string {
 	if info, err := os.Stat(j.Name); err != nil || !info.Mode().IsRegular() {
-		return nil
+		return ""
 	}
 	name := j.Name + exportfile.SettingsSuffix
 	if _, err := os.Stat(name); err != nil {
+		return ""
+	}
+	return name
+}
+
+func readSettings(name string) (in wire.CollectionInput, _ error) {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return in, err
+	}
+	if err := remote.StrictJSON(text, &in); err != nil {
+		return in, fmt.Errorf("%s is not the settings of a collection: %w", name, err)
+	}
+	return in, nil
+}
+
+// PreviewSettings is the dry run of importSettings: it warns if the new collection would lack the export's embedder.
+// It is silent if it can't tell, because a dry run needs neither the settings nor a token that may read the status.
+func (j *Job) PreviewSettings(ctx context.Context) {
+	name := j.settingsFile()
+	if name == "" || j.Embedder != "" {
+		return
+	}
+	in, err := readSettings(name)
+	if err != nil || in.Embedder == nil || *in.Embedder == "" {
+		return
+	}
+	if _, _, err := j.Client.GetCollection(ctx, j.Collection, remote.Linearizable); !remote.IsMissing(err) {
+		return // an existing collection keeps its settings
+	}
+	status, _, err := j.Client.Status(ctx)
+	if err != nil {
+		return
+	}
+	for _, node := range status.Nodes {
+		if slices.ContainsFunc(node.Embedders, func(e wire.Embedder) bool { return e.Name == *in.Embedder }) {
+			return
+		}
+	}
+	fmt.Fprintf(j.Stderr, "warning: unlike the original, the collection would lack the embedder %q: no node has it\n",
+		*in.Embedder)
+}
+
+// importSettings creates a missing collection with the settings beside the export, if there are any. Those of the flags
+// take precedence. The quota is left to importQuota.
+func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) error {
+	name := j.settingsFile()
+	if name == "" {
 		return nil
 	}
 	_, _, err := j.Client.GetCollection(ctx, j.Collection, remote.Linearizable)
@@ -37,13 +84,9 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	if !remote.IsMissing(err) {
 		return err
 	}
-	text, err := os.ReadFile(name)
+	in, err := readSettings(name)
 	if err != nil {
 		return err
-	}
-	var in wire.CollectionInput
-	if err := remote.StrictJSON(text, &in); err != nil {
-		return fmt.Errorf("%s is not the settings of a collection: %w", name, err)
 	}
 	in.IDs = cmp.Or(flags.IDs, in.IDs)
 	if flags.Embedder != nil {
