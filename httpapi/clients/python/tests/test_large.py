@@ -32,6 +32,8 @@ class Proxy:
 
     def __init__(self) -> None:
         self.limit: int | None = None
+        self.is_nginx = False
+        """Its refusal has no problem details."""
         self.requests: list[httpx.Request] = []
         self.before: Callable[[httpx.Request], object] = lambda _: None
 
@@ -40,6 +42,8 @@ class Proxy:
         self.before(request)
         if self.limit is None or len(request.content) <= self.limit:
             return None
+        if self.is_nginx:
+            return httpx.Response(413, html="<html>Too Large</html>")
         return httpx.Response(413, json={"code": "document_too_large", "detail": "too large", "outcome": "not_applied"})
 
 
@@ -117,6 +121,29 @@ def test_parts_fit_the_default_limit_of_nginx(mine: Any, proxy: Proxy, write: Wr
     texts = [f"{i} {text}" for i in range(2500)]
     write(mine, texts)
     assert mine.get("n1").texts == texts
+
+
+@each_write
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_a_document_that_only_nginx_finds_large(mine: Any, proxy: Proxy, write: Write) -> None:
+    proxy.limit, proxy.is_nginx = 1 << 20, True
+    mine.for_owner(None).configure(quota={"bytes": 1_000_000})
+    with pytest.raises(snipdb.Error, match="the earlier parts were undone"):
+        write(mine, TEXTS[:2])
+    assert mine.get("n1").texts == OLD
+
+    mine.for_owner(None).configure(quota={})
+    write(mine, TEXTS[:2])
+    assert mine.get("n1").texts == TEXTS[:2]
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_lines_that_a_proxy_refuses(mine: Any, proxy: Proxy) -> None:
+    proxy.limit, proxy.is_nginx = 600_000, True
+    with pytest.raises(snipdb.PutManyError) as caught:
+        mine.put_many([("n1", ["t" * 400_000] * 2), ("n1", "later"), ("n2", TEXTS[:2])])
+    assert [(error.id, error.code) for error in caught.value.errors] == [("n2", "body_too_large")]
+    assert mine.get("n1").texts == ["later"]
 
 
 def exported(notes: Any, endpoints: list[str]) -> bytes:

@@ -298,7 +298,9 @@ class Collection {
                 const results = await this.#importWithin(proxy, waiting, options);
                 for (const [i, result] of results.entries()) {
                     const { code, detail, status } = result;
-                    if (code)
+                    if (result instanceof errors_js_1.SnipdbError)
+                        errors.push(result);
+                    else if (code)
                         errors.push((0, errors_js_1.errorOf)(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
                 }
                 waiting = waiting.slice(results.length);
@@ -330,7 +332,7 @@ class Collection {
             const line = JSON.stringify({ id, ...fields });
             if (waiting.length === maxImportLines || size + line.length > maxImportChars)
                 await flush();
-            waiting.push({ id, owner: fields.owner, line });
+            waiting.push({ id, owner: fields.owner, line, input: { id, fields, bytes } });
             size += line.length + 1;
         }
         await flush();
@@ -501,10 +503,23 @@ class Collection {
         catch (error) {
             if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || error.code)
                 throw error;
-            if (some.length === 1)
-                return [{ status: 413, code: "body_too_large", detail: error.detail }];
+            if (some[0] && some.length === 1)
+                return [await this.#putLine(some[0], error, options)];
             proxy.maxChars = size / 2;
             return [];
+        }
+    }
+    async #putLine({ input }, tooLarge, options) {
+        if (input.fields.snippets.length < 2)
+            return { status: 413, code: "body_too_large", detail: tooLarge.detail };
+        try {
+            await this.#putInput(input, options);
+            return {};
+        }
+        catch (error) {
+            if (!refusesDocument(error))
+                throw error;
+            return (0, errors_js_1.amended)(error, { id: input.id, code: error.code || "body_too_large" });
         }
     }
     async #import(docs, options) {

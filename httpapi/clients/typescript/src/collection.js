@@ -26,6 +26,7 @@ import { encodeVector } from "./vectors.js";
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
  * @typedef {{ snippets: object[], split?: boolean, owner?: Owner }} Texts the body of a put or an append
  * @typedef {{ revision: number, snippetCount: number, line?: string }} Version line is that of an export
+ * @typedef {{ line: string, input: ReturnType<typeof inputOf> }} Line a document of an import
  * @typedef {{ owner?: OwnerInput, ids: string[] }} OwnerIDs documents of a file that have the same owner
  */
 
@@ -436,7 +437,7 @@ export class Collection {
     const ids = [];
     /** @type {SnipdbError[]} */
     const errors = [];
-    /** @type {{ id: string, owner: Owner | undefined, line: string }[]} */
+    /** @type {(Line & { id: string, owner: Owner | undefined })[]} */
     let waiting = [];
     const hadVectors = [];
     let size = 0;
@@ -451,7 +452,8 @@ export class Collection {
         const results = await this.#importWithin(proxy, waiting, options);
         for (const [i, result] of results.entries()) {
           const { code, detail, status } = result;
-          if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
+          if (result instanceof SnipdbError) errors.push(result);
+          else if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
         }
         waiting = waiting.slice(results.length);
       }
@@ -476,7 +478,7 @@ export class Collection {
       if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text))) this.#warnOfNoEmbedder();
       const line = JSON.stringify({ id, ...fields });
       if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
-      waiting.push({ id, owner: fields.owner, line });
+      waiting.push({ id, owner: fields.owner, line, input: { id, fields, bytes } });
       size += line.length + 1;
     }
     await flush();
@@ -673,10 +675,10 @@ export class Collection {
 
   /**
    * Imports as many documents as a proxy accepts in one request. If it refuses several as too large, there are no
-   * results, and the next request is half as large. If it refuses a single one, that is the document's result.
+   * results, and the next request is half as large. If it refuses a single one, that gets a put of its own.
    *
    * @param {{ maxChars: number }} proxy
-   * @param {{ line: string }[]} docs
+   * @param {Line[]} docs
    * @param {CallOptions} options
    * @returns {Promise<any[]>}
    */
@@ -692,9 +694,28 @@ export class Collection {
       return await this.#import(some, options);
     } catch (error) {
       if (!(error instanceof SnipdbError) || error.status !== 413 || error.code) throw error;
-      if (some.length === 1) return [{ status: 413, code: "body_too_large", detail: error.detail }];
+      if (some[0] && some.length === 1) return [await this.#putLine(some[0], error, options)];
       proxy.maxChars = size / 2;
       return [];
+    }
+  }
+
+  /**
+   * Puts a line that a proxy has refused, because a put can fall back to parts. Returns the line's result or refusal.
+   *
+   * @param {Line} line
+   * @param {SnipdbError} tooLarge
+   * @param {CallOptions} options
+   */
+  async #putLine({ input }, tooLarge, options) {
+    // A part has at least one snippet.
+    if (input.fields.snippets.length < 2) return { status: 413, code: "body_too_large", detail: tooLarge.detail };
+    try {
+      await this.#putInput(input, options);
+      return {};
+    } catch (error) {
+      if (!refusesDocument(error)) throw error;
+      return amended(error, { id: input.id, code: error.code || "body_too_large" });
     }
   }
 

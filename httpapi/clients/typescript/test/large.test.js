@@ -13,6 +13,7 @@ const roomForTwo = { quota: { bytes: 2_000_000 } };
 /** Stands between the client and the nodes. With a `limit`, it refuses large writes as an older release does. */
 class Proxy {
   limit = Infinity;
+  isNginx = false; // its refusal has no problem details
   urls = [];
   before;
 
@@ -20,6 +21,7 @@ class Proxy {
     this.urls.push(new URL(url));
     await this.before?.(url, init);
     if (!(init.body?.length > this.limit)) return await fetch(url, init);
+    if (this.isNginx) return new Response("<html>Too Large</html>", { status: 413 });
     return Response.json({ code: "document_too_large", detail: "too large", outcome: "not_applied" }, { status: 413 });
   };
 }
@@ -80,6 +82,18 @@ for (const [name, write] of Object.entries(writes)) {
     }
   });
 
+  withDocument(`${name} writes a document that only nginx finds large`, async ({ all, mine, proxy }) => {
+    proxy.limit = 1 << 20;
+    proxy.isNginx = true;
+    await all.configure({ quota: { bytes: 1_000_000 } });
+    await assert.rejects(write(mine, texts.slice(2)), /the earlier parts were undone/);
+    await assertTexts(mine, old);
+
+    await all.configure({ quota: {} });
+    await write(mine, texts.slice(2));
+    await assertTexts(mine, texts.slice(2));
+  });
+
   withDocument(`${name} puts the stored version back after a refused part`, async ({ all, mine, proxy }) => {
     const url = `${endpoints[0]}/v1/collections/${all.name}`;
     const exported = async () => await (await fetch(`${url}/export?consistency=linearizable`)).text();
@@ -97,6 +111,18 @@ for (const [name, write] of Object.entries(writes)) {
     }
   });
 }
+
+withDocument("lines that a proxy refuses keep their order and their code", async ({ mine, proxy }) => {
+  proxy.limit = 600_000;
+  proxy.isNginx = true;
+  const { errors } = await mine.putMany([
+    { id: "n1", content: Array(2).fill("t".repeat(400_000)) },
+    { id: "n1", content: "later" },
+    { id: "n2", content: texts.slice(2) },
+  ]).catch((error) => error);
+  assert.deepEqual(errors.map(({ id, code }) => [id, code]), [["n2", "body_too_large"]]);
+  await assertTexts(mine, ["later"]);
+});
 
 withDocument("a refused part leaves nothing of a new document", async ({ all, mine, proxy }) => {
   proxy.limit = 2 << 20;

@@ -1075,21 +1075,27 @@ class Calls(FactCalls):
     def _send(self, request: Import, embedder: str | None) -> Steps[None]:
         """Send the lines of an import."""
         lines = [*request.lines, *request.too_large]
-        yield from request.send(self._settings.write)
+        yield from request.send(self._settings.write, self._put_line)
         for id, line in request.too_large:
-            body = json.loads(line)
-            del body["id"]
-            try:
-                yield from self._put(id, body)
-            except Error as error:
-                error.id = id
-                request.refused.append(error)
+            if refusal := (yield from self._put_line(id, line)):
+                request.refused.append(refusal)
         request.too_large.clear()
         if embedder:
             owners = [json.loads(line).get("owner") for _, line in lines]
             own = self.owner and all(owner == owner_json(self.owner) for owner in owners)
             scope = self if own else self.for_owner(None)  # which finds the documents of all owners
             yield from scope._until_embedded([id for id, _ in lines])
+
+    def _put_line(self, id: str, line: bytes) -> Steps[Error | None]:
+        """Write a line of an import as a put of its own, and return its error, if any."""
+        body = json.loads(line)
+        del body["id"]
+        try:
+            yield from self._put(id, body)
+        except Error as error:
+            error.id = id
+            return error
+        return None
 
     def _warn_of_lost_vectors(self, written: set[tuple[Owner | None, str]]) -> Steps[None]:
         """Read back documents that were put without the vectors they had: a copy loses them, the original doesn't."""

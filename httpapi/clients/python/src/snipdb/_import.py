@@ -46,7 +46,10 @@ class Import(Request):
         self.lines.append((id, line))
         self.size += len(line) + 1
 
-    def send(self, call: Callable[[Request], Steps[Reply]]) -> Steps[None]:
+    def send(
+        self, call: Callable[[Request], Steps[Reply]], divide: Callable[[str, bytes], Steps[Error | None]]
+    ) -> Steps[None]:
+        """Send the lines. `divide` puts one that a proxy refuses even alone, and returns its refusal, if any."""
         while self.lines:
             sizes = accumulate(len(line) + 1 for _, line in self.lines)
             count = max(sum(size <= self.proxy_limit for size in sizes), 1)
@@ -60,9 +63,18 @@ class Import(Request):
                     self.proxy_limit = len(self.body) // 2
                     self.in_doubt = True  # a proxy that streams may have passed the first lines on
                 else:
-                    id, _ = self.lines.pop(0)
-                    self.refused.append(_refusal({"status": 413, "code": "body_too_large", "detail": error.detail}, id))
+                    yield from self._send_in_parts(divide, error)
         self.size = 0
+
+    def _send_in_parts(self, divide: Callable[[str, bytes], Steps[Error | None]], too_large: Error) -> Steps[None]:
+        """Take the first line out. It is written at once, because a later line may have the same id."""
+        id, line = self.lines.pop(0)
+        if len(json.loads(line).get("snippets") or ()) < 2:  # a part has at least one
+            self.refused.append(_refusal({"status": 413, "code": "body_too_large", "detail": too_large.detail}, id))
+        elif refusal := (yield from divide(id, line)):
+            if refusal.status == 413:
+                refusal.code = refusal.code or "body_too_large"
+            self.refused.append(refusal)
 
     def received(self, reply: Reply) -> Reply:
         """Take the results, in the order of the lines. It is a success if there is at least one."""
