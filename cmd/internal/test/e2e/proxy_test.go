@@ -45,7 +45,7 @@ func startProxy(t *testing.T, program, settings string) string {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "settings")
 	args := []string{"-db", "-n", "100", "-f", file}
-	if program == "nginx" {
+	if filepath.Base(program) == "nginx" {
 		args = []string{"-p", dir, "-e", "stderr", "-c", file}
 		settings = fmt.Sprintf(nginxFrame, settings)
 	}
@@ -72,12 +72,27 @@ func startProxy(t *testing.T, program, settings string) string {
 	return addr
 }
 
-// startDefaultNginx starts a node behind a plain proxy_pass, and returns the proxy's URL. The defaults differ from
-// 1.29.7 on, and Debian's nginx is older: put a current one, such as conda-forge's, first in PATH to test those.
+// startDefaultNginx starts a node behind a plain proxy_pass, and returns the proxy's URL.
 func startDefaultNginx(t *testing.T) string {
 	t.Helper()
 	node := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
 	return "http://" + startProxy(t, "nginx", "server { listen 443; location / { proxy_pass "+node.URL+"; } }")
+}
+
+// startCurrentNginx is startDefaultNginx with the defaults of 1.29.7 and later, and further settings. It runs the nginx
+// of .ci/install-nginx. Without that, the one in PATH is given those defaults.
+func startCurrentNginx(t *testing.T, settings string) string {
+	t.Helper()
+	cache, _ := os.UserCacheDir() // without one, the program isn't found
+	program := filepath.Join(cache, "snipdb", "nginx", "sbin", "nginx")
+	if _, err := exec.LookPath(program); err != nil {
+		t.Logf("an older nginx stands in for a current one: %v", err)
+		program = "nginx"
+		settings += `proxy_http_version 1.1; proxy_set_header Connection "";`
+	}
+	node := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
+	site := fmt.Sprintf("server { listen 443; location / { proxy_pass %s; %s } }", node.URL, settings)
+	return "http://" + startProxy(t, program, site)
 }
 
 // proxyShell returns a function that runs a script and checks its output. In the script, `notes COUNT BYTES` prints
@@ -102,7 +117,12 @@ post() { call "$@" -H "Content-Type: application/x-ndjson" --data-binary @-; }
 func TestBehindNginxWithItsDefaults(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	expect := proxyShell(t, "URL="+startDefaultNginx(t))
+	t.Run("installed", func(t *testing.T) { testBehindNginx(t, startDefaultNginx(t)) })
+	t.Run("current", func(t *testing.T) { testBehindNginx(t, startCurrentNginx(t, "")) })
+}
+
+func testBehindNginx(t *testing.T, url string) {
+	expect := proxyShell(t, "URL="+url)
 	expect("notes 300 3000 | post a/import | tail -1", `"applied":300`)
 	expect("notes 300 3000 | post a/import?results=errors", `"applied":300`)
 	expect("notes 300 3000 | gzip | post a/import -H 'Content-Encoding: gzip' | tail -1", `"applied":300`)
@@ -117,6 +137,17 @@ func TestBehindNginxWithItsDefaults(t *testing.T) {
 	expect("notes 300 3000 | post a/nothing", "route_not_found")
 }
 
+// nginx stops sending when the response begins, which for some clients is after 20 seconds. The rate limit spends them
+// on short lines, while the padding of the last ones is more than the node and the sockets can take ahead.
+func TestALongImportBehindACurrentNginx(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	expect := proxyShell(t, "URL="+startCurrentNginx(t, "client_max_body_size 0;"))
+	expect(`snipctl --endpoints $URL limits set --collection a=100
+		(notes 2400 1; for i in $(seq 40); do printf '{"id":"p%d","content":"a"%1000000s}\n' $i; done) |
+		post a/import | tail -1`, `"applied":2440`)
+}
+
 //test:clients
 func TestPythonBehindNginx(t *testing.T) {
 	t.Parallel()
@@ -125,11 +156,11 @@ func TestPythonBehindNginx(t *testing.T) {
 notes = snipdb.Client(sys.argv[1]).collection("notes")
 documents = [{"id": str(i), "content": "text " * 600} for i in range(800)]
 try:
-    notes.put_many([{"id": "big", "content": ["text " * 120000] * 2}, *documents])
+    notes.put_many([("big", ["text " * 120000] * 2), ("indivisible", "text " * 240000), *documents])
 except snipdb.Error as error:
     print(error, "stored", notes.count())`
 	cmd := pythonCommand(t, nil, pythonClient+"/src", python, "-c", program, startDefaultNginx(t))
-	wantText(t, mustRun(t, cmd), "client_max_body_size", "stored 800")
+	wantText(t, mustRun(t, cmd), "client_max_body_size", "stored 801")
 }
 
 //test:clients
@@ -139,10 +170,11 @@ func TestTypeScriptBehindNginx(t *testing.T) {
 const notes = new Snipdb({ endpoints: process.argv[1] }).collection("notes");
 const documents = Array.from({ length: 800 }, (_, i) => ({ id: "n" + i, content: "текст ".repeat(300) }));
 const big = { id: "big", content: Array(4).fill("text ".repeat(120000)) };
+const medium = { id: "medium", content: big.content.slice(2) };
 const indivisible = { id: "one", content: '"'.repeat(600000) };
-const error = await notes.putMany([big, indivisible, ...documents]).catch((error) => error);
+const error = await notes.putMany([big, medium, indivisible, ...documents]).catch((error) => error);
 const count = await notes.count();
-if (count !== 801 || !error.message.includes("client_max_body_size")) throw new Error(count + " stored: " + error);`
+if (count !== 802 || !error.message.includes("client_max_body_size")) throw new Error(count + " stored: " + error);`
 	client := apitest.InPlace(t, typescriptClient, "the TypeScript client behind nginx")
 	client.Run(t, "node", "--input-type=module", "-e", program, startDefaultNginx(t))
 }
