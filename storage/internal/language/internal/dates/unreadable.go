@@ -32,8 +32,8 @@ func (t *text) lacksWrittenYear(all []found) bool {
 	return hasUnreadMonth || slices.ContainsFunc(all, func(f found) bool { return f.Year == 0 && t.hasUnreadYear(f, all) })
 }
 
-// hasUnreadYear reports whether an unread number stands beside a date. all are the text's dates. A long snippet may have
-// thousands of them, so it reads only the words near f.
+// hasUnreadYear reports whether an unread number stands beside a date. all are the text's dates. A long snippet may
+// have thousands of them, so it reads only the words near f.
 func (t *text) hasUnreadYear(f found, all []found) bool {
 	const yearRunes = 5 // the end of a year, its unit, and particles
 	if f.numbered && yearBeforeMonth.MatchString(lastRunes(t.s[:f.from], yearRunes)+t.s[f.from:f.to]) {
