@@ -17,9 +17,18 @@ FUZZ_TIME   ?= 10s
 LIBC   :=
 PYTHON := python3
 
+# Unless RocksDB 7.8 is installed, every command gets the flags for the libraries that `setup` unpacks.
+LIBRARIES := $(dir $(lastword $(MAKEFILE_LIST)))deploy/libraries.sh
+libraries  = $(shell CXX='$(CXX)' $(LIBRARIES) $1)
+UNPACKED  := $(call libraries,--print CGO_CPPFLAGS)
+ifneq ($(UNPACKED),)
+export CGO_LDFLAGS  := $(call libraries,--print CGO_LDFLAGS)
+export CGO_CPPFLAGS := $(UNPACKED)
+endif
+
 # ARM64 runs a command with the cross compiler. CROSS is ARCH if that isn't this machine's architecture. ARCH counts
 # only on make's command line, because other tools set it in the environment.
-ARM64 := deploy/package/arm64.sh
+ARM64 := $(LIBRARIES) --arm64
 ARCH  :=
 CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
 
@@ -46,15 +55,18 @@ help:
 
 ##@ Build and run
 
-setup: ## install missing Debian packages; build does this too
+setup: ## check the tools, and download RocksDB if it is missing; build does this too
 	@deploy/setup.sh
 
 BUILD_SNIPCTL = CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/snipctl ./cmd/snipctl
 
+# Without the static C and C++ libraries, the server is linked with the shared ones. Only packaging refuses that.
+STATIC_IF_POSSIBLE = $(if $(or $(LIBC),$(call libraries,--can-link-statically && echo yes)),$(STATIC))
+
 build: setup ## build bin/snipdb and bin/snipctl
 	@[ -e bin/snipdb ] || echo "Compiling snipdb with the packages that it needs. The first time, this takes some minutes."
 	$(if $(LIBC),rm -f bin/snipdb # Go doesn't notice that a library has changed)
-	go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/snipdb ./cmd/snipdb
+	go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC_IF_POSSIBLE)' -o bin/snipdb ./cmd/snipdb
 	$(BUILD_SNIPCTL)
 
 build-snipctl: ## build only bin/snipctl, which needs no RocksDB; GOOS=darwin
@@ -74,7 +86,7 @@ clean: ## delete bin
 
 PACK = BUILD_FLAGS='$(GOFLAGS_ALL)' PYTHON='$(PYTHON)' deploy/package/build.sh $@ '$(VERSION)' $(CROSS)
 
-wheel: $(if $(filter arm64,$(CROSS)),build-arm64,build) ## make one wheel with the Python client and the server; ARCH=arm64
+wheel: setup $(if $(filter arm64,$(CROSS)),build-arm64,build) ## make one wheel with the Python client and the server; ARCH=arm64
 	@$(PACK)
 
 package: build $(if $(filter arm64,$(CROSS)),build-arm64) ## make a .deb, an .rpm, a tarball, an image and the clients' packages; ARCH=arm64

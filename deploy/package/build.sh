@@ -25,7 +25,7 @@ readonly programs=bin${cross:+/$cross}
 readonly out=$programs/packages
 
 fail() {
-  echo "deploy/package/build.sh: $1" >&2
+  echo "deploy/package/build.sh: $*" >&2
   exit 1
 }
 
@@ -57,7 +57,8 @@ stage_programs() {
     install -D -m 755 "$programs/$name" "$1/usr/bin/$name"
     "${cross:+aarch64-linux-gnu-}strip" "$1/usr/bin/$name" # of what only debuggers read
     if readelf --dynamic "$1/usr/bin/$name" | grep -q NEEDED; then
-      fail "$programs/$name needs shared libraries; build it with make build"
+      fail "$programs/$name needs shared libraries. make build needs the static C and C++ libraries for a package;" \
+        "on Fedora: dnf install glibc-static libstdc++-static"
     fi
   done
 }

@@ -10,7 +10,7 @@ import wheels
 
 WITHOUT_BUILDING = """
 Without building the server here, you can:
-  - on Linux, install the wheel that `make wheel` has built on a machine with Debian 12 or 13;
+  - on Linux, install the wheel that `make wheel` has built on another machine;
   - on any system, install the client alone, and connect it to a server or container. In a clone:
       pip install ./httpapi/clients/python
 See deploy/manual/INSTALL.md in the clone."""

@@ -16,17 +16,18 @@ type library struct {
 	name, license string
 	linkedAs      []string // as in the linker's -l. The first one finds the package
 	commonLicense string   // a license that the copyright file only refers to
+	unpacked      string   // the package with the copyright file, if deploy/libraries.sh may provide the library
 }
 
 // libraries are all that the server links besides RocksDB, including those that the compiler adds by itself.
 var libraries = []library{
-	{"Snappy", "BSD-3-Clause", []string{"snappy"}, ""},
-	{"LZ4", "BSD-2-Clause", []string{"lz4"}, ""},
-	{"Zstandard", "BSD-3-Clause", []string{"zstd"}, ""},
-	{"zlib", "Zlib", []string{"z"}, ""},
-	{"bzip2", "bzip2-1.0.6", []string{"bz2"}, ""},
-	{"GNU C Library", "LGPL-2.1-or-later", []string{"c", "m", "dl", "pthread", "resolv"}, "LGPL-2.1"},
-	{"GCC's libstdc++ and libgcc", "GPL-3.0-or-later WITH GCC-exception-3.1", []string{"stdc++", "gcc"}, "GPL-3"},
+	{"Snappy", "BSD-3-Clause", []string{"snappy"}, "", "libsnappy-dev"},
+	{"LZ4", "BSD-2-Clause", []string{"lz4"}, "", "liblz4-dev"},
+	{"Zstandard", "BSD-3-Clause", []string{"zstd"}, "", "libzstd-dev"},
+	{"zlib", "Zlib", []string{"z"}, "", "zlib1g-dev"},
+	{"bzip2", "bzip2-1.0.6", []string{"bz2"}, "", "libbz2-1.0"},
+	{"GNU C Library", "LGPL-2.1-or-later", []string{"c", "m", "dl", "pthread", "resolv"}, "LGPL-2.1", ""},
+	{"GCC's libstdc++ and libgcc", "GPL-3.0-or-later WITH GCC-exception-3.1", []string{"stdc++", "gcc"}, "GPL-3", ""},
 }
 
 // rocksDBNotices are taken from the source of RocksDB 7.8.3. The library often doesn't come from a package, and
@@ -63,12 +64,29 @@ func librariesOf(packages []listedPackage) ([]component, error) {
 
 // texts uses this machine's packages in a cross build too: notices don't depend on the architecture.
 func (l library) texts() []text {
+	if texts := l.unpackedTexts(); len(texts) > 0 {
+		return texts
+	}
 	name, _, _ := strings.Cut(debianPackage("gcc", l.linkedAs[0]), ":")
 	texts := readExisting(filepath.Join("/usr/share/doc", name, "copyright"))
 	if len(texts) > 0 && l.commonLicense != "" {
 		texts = append(texts, readExisting(filepath.Join("/usr/share/common-licenses", l.commonLicense))...)
 	}
 	return texts
+}
+
+// unpackedTexts returns the copyright file that deploy/libraries.sh has put beside the library, if the build uses that.
+func (l library) unpackedTexts() []text {
+	for flag := range strings.FieldsSeq(os.Getenv("CGO_LDFLAGS")) {
+		folder, isFolder := strings.CutPrefix(flag, "-L")
+		if !isFolder || l.unpacked == "" {
+			continue
+		}
+		if content, err := os.ReadFile(filepath.Join(folder, "..", "licenses", l.unpacked)); err == nil {
+			return []text{{"copyright", string(content)}}
+		}
+	}
+	return nil
 }
 
 // glibcSource returns the source package of a compiler's C library as NAME=VERSION, or "" if it has none.

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 const (
@@ -48,6 +49,29 @@ func TestNoticesOfThePrograms(t *testing.T) {
 	for _, unwanted := range []string{"pgregory.net/rapid", "[arabic]"} { // a module of the tests, and a list of words
 		if strings.Contains(out.String(), unwanted) {
 			t.Errorf("the notices contain %s", unwanted)
+		}
+	}
+}
+
+func TestUnpackedLibrariesBringTheirNotices(t *testing.T) {
+	pins, err := os.ReadFile("../../../deploy/libraries.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range libraries {
+		if l.unpacked == "" {
+			continue
+		}
+		if !strings.Contains(string(pins), "/"+l.unpacked+"_") {
+			t.Errorf("deploy/libraries.txt lacks %s, which has the license of %s", l.unpacked, l.name)
+		}
+		folder := t.TempDir()
+		if err := os.CopyFS(folder, fstest.MapFS{"licenses/" + l.unpacked: {Data: []byte(bsd)}}); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("CGO_LDFLAGS", "-O2 -L"+folder+"/lib")
+		if texts := l.texts(); len(texts) != 1 || texts[0].content != bsd {
+			t.Errorf("%s has the notices %.80q", l.name, texts)
 		}
 	}
 }

@@ -57,11 +57,14 @@ func TestTheDockerBuildSeesTheSourcesAndNoData(t *testing.T) {
 	const format = `{{if and .Module .Module.Main}}{{.ImportPath}} {{join .GoFiles " "}} {{join .CgoFiles " "}} ` +
 		`{{join .CFiles " "}} {{join .CXXFiles " "}} {{join .HFiles " "}} {{join .EmbedFiles " "}}{{end}}`
 	listed, err := exec.Command("go", "list", "-deps", "-f", format,
-		"./cmd/snipdb", "./cmd/snipctl", "./cmd/internal/notices").Output()
+		"./cmd/snipdb", "./cmd/snipctl", "./cmd/internal/notices", "./cmd/internal/unpack").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	needed := []string{"LICENSE", "Makefile", "go.mod", "go.sum", "deploy/setup.sh", "deploy/package/build.sh"}
+	needed := []string{
+		"LICENSE", "Makefile", "go.mod", "go.sum", "deploy/setup.sh", "deploy/libraries.sh", "deploy/libraries.txt",
+		"deploy/package/build.sh",
+	}
 	for line := range strings.Lines(string(listed)) {
 		words := strings.Fields(line)
 		for _, file := range words[1:] {

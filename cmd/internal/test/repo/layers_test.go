@@ -238,6 +238,7 @@ var mayImport = map[string][]string{
 
 	"cmd/internal/cgroup":     {},
 	"cmd/internal/notices":    {},
+	"cmd/internal/unpack":     {},
 	"cmd/internal/settings":   {},
 	"cmd/internal/ctl/bench":  {"httpapi/client", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/probe":      {"httpapi/wire"},

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+const mirrorVariable = "LIBRARIES_MIRROR"
+
+const (
+	maxPackageBytes = 64 << 20         // the largest has 5 MB
+	answerTimeout   = 30 * time.Second // until a server begins to answer
+	downloadTimeout = 10 * time.Minute // for one package
+)
+
+// servers are the places that may have a package. None needs to be trusted, because the checksum decides.
+type servers struct {
+	mirrors []string // have a package under its path
+	byHash  string   // has it under its SHA-1; may be ""
+}
+
+// snapshots is Debian's archive of every version. Mirrors are faster, but drop a version when a newer one replaces it.
+const snapshots = "https://snapshot.debian.org/file"
+
+// debianSource matches a mirror of Debian in both formats of apt's sources. The group is the URL above its folders.
+var debianSource = regexp.MustCompile(
+	`(?m)^(?:deb|URIs:)[ \t](?:.*[ \t])?(https?://\S+)/debian(?:-security)?/?(?:[ \t]|$)`)
+
+// systemMirrors returns the mirrors of Debian that apt's folder names. Most other systems have none.
+func systemMirrors(apt fs.FS) (mirrors []string) {
+	names, _ := fs.Glob(apt, "sources.list.d/*") // only a bad pattern is an error
+	for _, name := range append(names, "sources.list") {
+		sources, _ := fs.ReadFile(apt, name) // without it, the snapshots serve
+		for _, match := range debianSource.FindAllStringSubmatch(string(sources), -1) {
+			if !slices.Contains(mirrors, match[1]) {
+				mirrors = append(mirrors, match[1])
+			}
+		}
+	}
+	return mirrors
+}
+
+// download returns a package from the first server that has it with the right checksum.
+func (s servers) download(p pin) ([]byte, error) {
+	var urls []string
+	for _, mirror := range s.mirrors {
+		// Some mirrors read a plus sign as a space.
+		urls = append(urls, strings.TrimSuffix(mirror, "/")+"/"+strings.ReplaceAll(p.path, "+", "%2b"))
+	}
+	if s.byHash != "" {
+		urls = append(urls, s.byHash+"/"+p.sha1)
+	}
+	var failures []error
+	for _, url := range urls {
+		deb, err := get(url, p.sha256)
+		if err == nil {
+			return deb, nil
+		}
+		failures = append(failures, err)
+	}
+	return nil, fmt.Errorf("can't download a library:\n%w\n"+
+		"Try again, or set %s to a URL or file:///folder that has %s below it",
+		errors.Join(failures...), mirrorVariable, p.path)
+}
+
+func get(url, wantSHA256 string) ([]byte, error) {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.ResponseHeaderTimeout = answerTimeout
+	transport.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
+	defer transport.CloseIdleConnections()
+	client := http.Client{Transport: transport, Timeout: downloadTimeout}
+
+	response, err := client.Get(url)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", url, response.Status)
+	}
+	content, err := io.ReadAll(io.LimitReader(response.Body, maxPackageBytes))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", url, err)
+	}
+	if got := fmt.Sprintf("%x", sha256.Sum256(content)); got != wantSHA256 {
+		return nil, fmt.Errorf("%s: the SHA-256 is %s, and should be %s", url, got, wantSHA256)
+	}
+	return content, nil
+}

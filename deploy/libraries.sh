@@ -1,0 +1,103 @@
+#!/usr/bin/env bash
+# Provides the C and C++ libraries of the server: RocksDB 7.8 and its compression libraries. Unless the compiler finds
+# them already, it unpacks the packages in libraries.txt into the user's cache folder. That needs only Go.
+#
+#   deploy/libraries.sh [COMMAND...]         unpacks them, and runs a command such as `go test ./storage` with them
+#   deploy/libraries.sh --arm64 COMMAND...   the same, with the cross compiler for arm64
+#   deploy/libraries.sh --print VARIABLE     prints CGO_CPPFLAGS or CGO_LDFLAGS for the unpacked libraries, or nothing
+#                                            if they aren't needed. It downloads nothing
+#   deploy/libraries.sh --can-link-statically   succeeds if the compiler has the static C and C++ libraries
+#
+# LIBRARIES_MIRROR replaces Debian's servers: the URL, or file:///folder, that has debian and debian-security below it.
+set -euo pipefail
+
+root=$(cd "$(dirname "$0")/.." && pwd)
+readonly root pins=$root/deploy/libraries.txt
+
+fail() {
+  echo "deploy/libraries.sh: $*" >&2
+  exit 1
+}
+
+# compiler runs the C++ compiler. As for Go, CXX may have arguments.
+# shellcheck disable=SC2086
+compiler() { ${CXX:-g++} "$@"; }
+
+# compiler_lacks succeeds if there is a compiler, and it doesn't have a library.
+compiler_lacks() { [ "$(compiler -print-file-name="$1" 2>/dev/null)" = "$1" ]; }
+
+# are_installed succeeds if the compiler finds the right libraries as it is: Debian 12's packages, or the user's own.
+# grocksdb v1.7.14 is written against RocksDB 7.8, and another major version has another C API. Nodes also send each
+# other RocksDB's files, so all of them should have the same version.
+are_installed() {
+  # shellcheck disable=SC2086 # the variables have several flags
+  compiler ${CGO_CPPFLAGS:-} -imacros rocksdb/version.h -x c++ - -o /dev/null ${CGO_LDFLAGS:-} \
+    -l:lib{rocksdb,snappy,lz4,zstd,z,bz2,stdc++}.a 2>/dev/null <<<'static_assert(ROCKSDB_MAJOR == 7); int main() {}'
+}
+
+# use_folder sets folder, and the flags with which Go finds the libraries in it. Go's build cache doesn't notice that a
+# library has changed, but it does notice other flags. So the name has a checksum of the versions.
+use_folder() {
+  local checksum cache=~/.cache
+  checksum=$(grep -v '^#' "$pins" | cksum)
+  folder=${XDG_CACHE_HOME:-$cache}/snipdb/libraries-$arch-${checksum%% *}
+  export CGO_CPPFLAGS="${CGO_CPPFLAGS:+$CGO_CPPFLAGS }-I$folder/include"
+  export CGO_LDFLAGS="${CGO_LDFLAGS:--O2 -g} -L$folder/lib"
+  # Package storage links libstdc++.a, which Fedora and others have in a package that is rarely installed.
+  if compiler_lacks libstdc++.a; then CGO_LDFLAGS+=" -L$folder/shared-libstdc++"; fi
+}
+
+# check_compiler fails with a reason where the linker would list hundreds of undefined symbols.
+check_compiler() {
+  compiler -x c++ -E - >/dev/null 2>&1 <<'END' ||
+#include <cstddef>
+#if !__GLIBC_PREREQ(2, 34) || _GLIBCXX_RELEASE < 11
+#error
+#endif
+END
+    fail "Debian's libraries need glibc 2.34 or newer and the libstdc++ of GCC 11 or newer, and ${CXX:-g++} lacks one" \
+      "of them. Set CC and CXX to another compiler, or build with Docker: docker compose -f deploy/compose.yaml up"
+}
+
+unpack() {
+  [[ $folder == /* && $folder != *[[:space:]\'\"]* ]] ||
+    fail "Go can't use libraries in $folder. Set XDG_CACHE_HOME to an absolute path without spaces and quotes."
+  if [ -d "$folder" ]; then return; fi
+  echo "Downloading RocksDB and its compression libraries (6 MB) into $folder" >&2
+  GOOS='' GOARCH='' CGO_ENABLED=0 go -C "$root" run -trimpath -buildvcs=false ./cmd/internal/unpack \
+    "$pins" "$arch" "$folder"
+}
+
+case $HOSTTYPE in
+  x86_64) arch=amd64 ;;
+  aarch64) arch=arm64 ;;
+  *) arch=$HOSTTYPE ;;
+esac
+
+case ${1:-} in
+  --can-link-statically)
+    if compiler_lacks libc.a || compiler_lacks libstdc++.a; then exit 1; fi
+    exit
+    ;;
+  --print)
+    if are_installed; then exit; fi
+    use_folder
+    printenv "$2"
+    exit
+    ;;
+  --arm64)
+    shift
+    export GOARCH=arm64 CGO_ENABLED=1 CC=aarch64-linux-gnu-gcc CXX=aarch64-linux-gnu-g++
+    command -v "$CXX" >/dev/null || fail "the cross compiler is missing: apt-get install g++-aarch64-linux-gnu"
+    unset CGO_CPPFLAGS CGO_LDFLAGS # they name the libraries of this machine's architecture
+    arch=arm64
+    ;;
+  -*) fail "there is no option $1. The top of this script lists the options." ;;
+esac
+
+if ! are_installed; then
+  check_compiler
+  use_folder
+  unpack
+fi
+exec "$@"
