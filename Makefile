@@ -131,14 +131,7 @@ FULL_STEPS := test-long test-e2e test-shards test-clients test-models test-chaos
 lint: setup ## check Go, Python, TypeScript and shell scripts
 	@.ci/steps $(LINT_STEPS)
 
-# Only this target uses Go's test cache, so it runs just the packages that an edit affects. It leaves out the test
-# harnesses, which build and run programs that the cache doesn't see. With -short, rapid runs a fifth of RAPID_CHECKS.
-quick: setup ## run the short unit tests of the packages that have changed
-	@RAPID_CHECKS=50 go test $(GOFLAGS_ALL) -short -p $$(($$(nproc) + 1)) -timeout 5m \
-		-skip '$(call steps,skip test-clients test-models)' \
-		$(filter-out $(HARNESSES)/%,$(filter ./%,$(call steps,run test-unit)))
-
-test: setup ## run the fast tests, including a cluster of three real nodes
+test: setup ## run the fast tests that a change affects, and a cluster of three real nodes
 	@.ci/steps $(TEST_STEPS)
 
 test-full: setup ## run the other tests: long ones, end to end, shards, clients, chaos, crashes, races, upgrade
@@ -152,8 +145,11 @@ lint-and-test: setup ## lint, test and test-full with one summary, as in CI
 $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
 $(TEST_STEPS) $(FULL_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
 
-# GOTEST is `go test` without the test cache, and with a report of the skipped tests. It leaves vet to lint-vet.
-GOTEST := go run ./cmd/internal/test/gotest -vet=off -timeout 15m
+# CACHED is `go test` with a report of the skipped tests, and leaves vet to lint-vet. GOTEST also bypasses the test cache.
+# So does CACHED in CI, and with other settings of rapid, which reads them before Go records what a test depends on.
+OTHER_INPUTS := $(filter-out 1,$(RAPID_SEED))$(filter-out RAPID_SEED,$(filter RAPID_%,$(.VARIABLES)))
+CACHED := go run ./cmd/internal/test/gotest -vet=off -timeout 15m $(if $(CI)$(OTHER_INPUTS),-count 1)
+GOTEST := $(CACHED) -count 1
 
 HARNESSES := ./cmd/internal/test
 E2E       := $(HARNESSES)/e2e
@@ -162,7 +158,8 @@ SEARCH    := $(HARNESSES)/compare/search
 GROWN     := $(HARNESSES)/compare/grown
 
 # A directive such as //test:shards gives a test its step: see $(HARNESSES)/steps. TESTS selects those of the current
-# target. Its pattern would fill a screen, so the commands with it aren't echoed.
+# target. Its pattern would fill a screen, so the commands with it aren't echoed. Every test command needs a -run:
+# without one, only the tests of test-unit and test-cluster run (see storage/teststep).
 steps = $(or $(shell go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(TEST_STEPS) $(FULL_STEPS) test-arm64' $1), \
 	$(error can't select the tests of $@))
 TESTS = $(call steps,run $@)
@@ -171,13 +168,13 @@ TESTS = $(call steps,run $@)
 # or a timer. The steps after them start Raft clusters, whose election timers would fire if other tests took the CPU away.
 # So they run one package at a time, and only tests that mostly wait run in parallel.
 test-unit:
-	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
+	@$(CACHED) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
 
 test-long:
 	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
 
 test-cluster:
-	@$(GOTEST) -p 1 -parallel 6 $(TESTS)
+	@$(CACHED) -p 1 -parallel 6 $(TESTS)
 
 test-e2e:
 	@$(GOTEST) -p 1 -parallel 4 $(TESTS)
@@ -199,7 +196,7 @@ test-smoke test-models test-chaos test-crash test-mutants:
 test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
 test-race:
 	@$(GOTEST) -race $(TESTS)
-	$(GOTEST) -race -p 1 ./cluster/admission ./cluster/internal/...
+	$(GOTEST) -race -p 1 -run . ./cluster/admission ./cluster/internal/...
 
 # A linter that can't run reports "name: reason" like this. .ci/steps lists it at the end.
 SKIPPED = >>"$${GATE_SKIPPED:-/dev/stderr}"
@@ -256,7 +253,7 @@ lint-shell:
 ##@ Generate files
 
 manual: setup ## regenerate the manual's pages on commands, alerts and RocksDB's options
-	go test $(GOFLAGS_ALL) -count 1 $(HARNESSES)/manual -update
+	go test $(GOFLAGS_ALL) -count 1 -run . $(HARNESSES)/manual -update
 
 proto: ## regenerate *.pb.go
 	@command -v protoc >/dev/null || { echo "protoc is missing: apt-get install protobuf-compiler"; exit 1; }
@@ -275,8 +272,8 @@ golden: setup ## write the golden files of format level LEVEL anew, which no rel
 # With PROCTEST_RACE, package proctest builds the server with the race detector, and a node that reports a race fails
 # its test. The detector doesn't see into RocksDB, which is C++.
 race: setup ## run the Go tests with the race detector, also against servers built with it
-	go test -race -count 1 -short -timeout 30m ./...
-	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 60m -skip '$(call steps,skip test-clients)' \
+	go test -race -count 1 -short -timeout 30m -run . ./...
+	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 60m -run . -skip '$(call steps,skip test-clients)' \
 		$(HARNESSES)/proctest $(E2E)
 	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
 		go test -race -count 1 -timeout 30m -v -run '^TestChaos$$' $(HARNESSES)/chaos
@@ -326,7 +323,7 @@ upgrade: setup ## upgrade a cluster to these sources under load, from the last r
 test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both architectures, under qemu-user
 	@command -v qemu-aarch64 >/dev/null || { echo "qemu-aarch64 is missing: apt-get install qemu-user"; exit 1; }
 	$(ARM64) go test $(GOFLAGS_ALL) -count 1 -timeout 60m -ldflags '$(STATIC)' -exec qemu-aarch64 \
-		-skip '$(call steps,skip test-models)|^TestRecall$$|MemoryMap$$' \
+		-run . -skip '$(call steps,skip test-models)|^TestRecall$$|MemoryMap$$' \
 		./storage/internal/portable ./storage/internal/vector ./cluster/embedder/bert
 	SNIPDB_ARM64=$(CURDIR)/bin/arm64/snipdb go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m $(TESTS)
 
@@ -400,7 +397,7 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
 
-.PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
+.PHONY: help setup build wheel package source version run lint test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: manual proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards

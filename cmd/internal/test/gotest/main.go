@@ -1,8 +1,6 @@
 // Command gotest is how the Makefile runs the tests of `make test` and `make test-full`. It passes its arguments to
 // `go test`, with these differences:
 //
-//   - No result comes from Go's test cache. The cache doesn't know the sources of a program that a test builds or
-//     runs, so it would report "ok" for a change that was never tested.
 //   - It prints the closing line of each package and the output of the tests that failed, and nothing else.
 //   - It reports each skipped test with its reason, in the file $GATE_SKIPPED or else on standard output.
 //   - It names each failed test, in the file $GATE_FAILED if that is set.
@@ -48,7 +46,7 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command("go", append([]string{"test", "-count=1", "-json"}, args...)...)
+	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()
 	if err != nil {

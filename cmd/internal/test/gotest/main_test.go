@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/teststep"
 )
 
 func TestGotest(t *testing.T) {
+	teststep.PreventCaching()
 	gotest := filepath.Join(t.TempDir(), "gotest")
 	if out, err := exec.Command("go", "build", "-o", gotest, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -22,7 +25,6 @@ func TestGotest(t *testing.T) {
 		failed         string
 	}{
 		{name: "a pass prints the closing line", run: "Passes", want: "ok  \t" + module + probe, unwanted: "output of"},
-		{name: "the same run again is not cached", run: "Passes", want: "ok  \t", unwanted: "(cached)"},
 		{
 			name: "a failure prints its output", run: "Passes|Fails", fails: true, want: "a failing", unwanted: "a passing",
 			failed: probe + " TestFails\n",
@@ -38,6 +40,10 @@ func TestGotest(t *testing.T) {
 		{name: "no test is a failure", run: "Misspelt", fails: true, want: "no test was run", unwanted: "FAIL"},
 		{
 			name: "a skip is recorded", run: "Skips", want: "ok  \t", unwanted: "missing",
+			skipped: probe + " TestSkips/subtest: a tool is missing: second line\n",
+		},
+		{
+			name: "also if it comes from the cache", run: "Skips", want: "(cached)", unwanted: "missing",
 			skipped: probe + " TestSkips/subtest: a tool is missing: second line\n",
 		},
 	} {

@@ -18,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +27,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/teststep"
 )
 
 // The timers of the tests, instead of the defaults: a leader is found in a few
@@ -66,7 +68,7 @@ var built = struct {
 // Use it as `func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }`.
 func Main(m *testing.M) int {
 	code := m.Run()
-	preventCaching()
+	teststep.PreventCaching()
 	if code == 0 {
 		code = leaked()
 	}
@@ -74,15 +76,6 @@ func Main(m *testing.M) int {
 		_ = os.RemoveAll(built.dir)
 	}
 	return code
-}
-
-// preventCaching makes even a plain `go test`, without -count=1, run the package again next time. The test cache
-// doesn't know that these tests depend on the server's sources. The go command caches a result together with the test
-// binary's log of the files that it opened, and caches nothing if that log is missing.
-func preventCaching() {
-	if log := flag.Lookup("test.testlogfile").Value.String(); log != "" {
-		_ = os.Remove(log)
-	}
 }
 
 // Variables that change what is tested.
@@ -104,6 +97,7 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 	if path := os.Getenv(serverVariable); path != "" && name == "snipdb" {
 		return path
 	}
+	SkipSecondBuild(tb)
 	built.mu.Lock()
 	defer built.mu.Unlock()
 	race := os.Getenv(raceVariable) == "1" && commands[name] == "CGO_ENABLED=1" // it needs cgo
@@ -128,6 +122,17 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 func BuildFlags(tags ...string) []string {
 	tags = append([]string{"netgo", "osusergo", "nomsgpack"}, tags...)
 	return []string{"-trimpath", "-buildvcs=false", "-tags=" + strings.Join(tags, ",")}
+}
+
+// SkipSecondBuild skips a test that compiles with BuildFlags under a plain `go test`. That has compiled everything with
+// other flags, and doing so again could outlast its timeout. A test that -run selects is never skipped.
+func SkipSecondBuild(tb testing.TB) {
+	tb.Helper()
+	info, ok := debug.ReadBuildInfo()
+	sameFlags := ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-trimpath", Value: "true"})
+	if !sameFlags && flag.Lookup("test.run").Value.String() == "" {
+		tb.Skip("this would compile everything again, with the Makefile's flags: use make test, or select it with -run")
+	}
 }
 
 // build builds a command from the sources in a folder; "" means these sources. It runs `go build` even if the shared

@@ -3,10 +3,14 @@ package repo_test
 import (
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/teststep"
 )
 
 // .ci/steps decides whether CI is green. Here it runs the targets of a small Makefile.
@@ -50,17 +54,99 @@ offline: ; @echo "govulncheck: no network" >>"$$GATE_SKIPPED"
 	}
 }
 
-// Go's test cache doesn't see changes of the programs that a test runs, so only `make quick` may use it. The two
-// tiers use cmd/internal/test/gotest, whose own test shows that it doesn't.
-func TestOnlyQuickUsesTheTestCache(t *testing.T) {
-	others := regexp.MustCompile(`(?m)^quick:.*\n(\t.*\n)*`).ReplaceAllString(read(t, "Makefile"), "")
-	commands := regexp.MustCompile(`(?m)^[^#\n]*\bgo test .*`).FindAllString(others, -1)
+// stepsIn returns the steps of the Makefile's TEST_STEPS and FULL_STEPS.
+func stepsIn(t *testing.T) []string {
+	t.Helper()
+	lists := regexp.MustCompile(`TEST_STEPS := (.*)\nFULL_STEPS := (.*)`).FindStringSubmatch(read(t, "Makefile"))
+	if lists == nil {
+		t.Fatal("found no steps in the Makefile")
+	}
+	return strings.Fields(lists[1] + " " + lists[2])
+}
+
+func TestOnlyTheFastStepsUseTheTestCache(t *testing.T) {
+	usesCache := func(step, variable string) bool {
+		cmd := exec.Command("make", "--dry-run", step, "steps=")
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), variable}
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", step, err, out)
+		}
+		return !strings.Contains(string(out), " -count 1 ")
+	}
+	for _, step := range stepsIn(t) {
+		isFast := step == "test-unit" || step == "test-cluster"
+		if usesCache(step, "RAPID_SEED=1") != isFast {
+			t.Errorf("%s uses the cache: %v", step, !isFast)
+		}
+		for _, variable := range []string{"CI=true", "RAPID_SEED=7", "RAPID_CHECKS=1000"} {
+			if isFast && usesCache(step, variable) {
+				t.Errorf("%s uses the cache with %s", step, variable)
+			}
+		}
+	}
+}
+
+// Without -run, a command would leave out the tests of the longer steps, and still pass.
+func TestMakefileSelectsItsTestsAndBypassesTheCache(t *testing.T) {
+	makefile := strings.ReplaceAll(read(t, "Makefile"), "\\\n", "")
+	commands := regexp.MustCompile(`(?m)^[^#\n]*(\bgo test|\$\(GOTEST\)) .*`).FindAllString(makefile, -1)
 	if len(commands) == 0 {
 		t.Fatal("found no go test in the Makefile")
 	}
 	for _, command := range commands {
-		if !strings.Contains(command, " -count") {
+		if !strings.Contains(command, " -count") && !strings.Contains(command, "$(GOTEST)") {
 			t.Errorf("this line of the Makefile needs -count: %s", command)
+		}
+		if !slices.Contains(strings.Fields(command), "-run") && !strings.Contains(command, "$(TESTS)") {
+			t.Errorf("this line of the Makefile needs -run: %s", command)
+		}
+	}
+}
+
+// Go's test cache doesn't see what another process reads. These packages start processes, and may be cached anyway.
+var cachedWithProcesses = map[string]string{
+	"cluster":              "go list names the folder of a module that the test binary contains",
+	"cluster/raftlog":      "it runs the test binary",
+	"httpapi/parser":       "it runs the test binary, and sleep",
+	"cmd/snipctl":          "sh splits a string",
+	"cmd/internal/notices": "only in test-long",
+	"storage/failpoint":    "only in test-long",
+	"fsm/backup":           "only in test-clients",
+	"httpapi":              "only in test-clients",
+}
+
+func TestPackagesThatStartProcessesAreNotCached(t *testing.T) {
+	sources := map[string]string{}
+	for _, file := range filesThat(t, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+		sources[path.Dir(file)] += read(t, file)
+	}
+	preventsCaching := regexp.MustCompile(`teststep\.PreventCaching\(|\bMain\(m\)`) // proctest.Main calls it
+	for name, source := range sources {
+		startsProcesses := strings.Contains(source, `"os/exec"`)
+		if startsProcesses && !preventsCaching.MatchString(source) && cachedWithProcesses[name] == "" {
+			t.Errorf("the tests of %s start processes: call teststep.PreventCaching, or add it to cachedWithProcesses", name)
+		}
+	}
+}
+
+func TestAPlainGoTestLeavesOutTheLongerSteps(t *testing.T) {
+	const teststepPath = module + "storage/teststep"
+	all := packages(t)
+	hasTeststep := func(imported string) bool {
+		return imported == teststepPath || all[imported] != nil && slices.Contains(all[imported].Deps, teststepPath)
+	}
+	isLonger := func(test teststep.Test) bool { return test.Step != "test-unit" && test.Step != "test-cluster" }
+	for name, p := range all {
+		if !strings.HasPrefix(name, module) || slices.ContainsFunc(slices.Concat(p.TestImports, p.XTestImports), hasTeststep) {
+			continue
+		}
+		tests, err := teststep.Find(p.Dir, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if slices.ContainsFunc(tests, isLonger) {
+			t.Errorf("%s has tests of longer steps, so it needs a steps_test.go like that of storage", name)
 		}
 	}
 }
@@ -80,11 +166,7 @@ func TestMakefileNamesExistingTests(t *testing.T) {
 
 // The command steps gives each test one step. So every test runs once if each step runs the tests that it is given.
 func TestEveryStepRunsItsTests(t *testing.T) {
-	lists := regexp.MustCompile(`TEST_STEPS := (.*)\nFULL_STEPS := (.*)`).FindStringSubmatch(read(t, "Makefile"))
-	if lists == nil {
-		t.Fatal("found no steps in the Makefile")
-	}
-	for step := range strings.FieldsSeq(lists[1] + " " + lists[2] + " test-arm64") {
+	for _, step := range append(stepsIn(t), "test-arm64") {
 		out, err := exec.Command("make", "--dry-run", step, "steps=<$1>").CombinedOutput()
 		if err != nil || strings.Count(string(out), "<run ") != 1 || !strings.Contains(string(out), "<run "+step+">") {
 			t.Errorf("%s must pass $(TESTS) to go test once: %v\n%s", step, err, out)

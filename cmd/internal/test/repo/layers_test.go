@@ -221,11 +221,12 @@ var mayImport = map[string][]string{
 
 	// Only for tests.
 	"httpapi/apitest":                       {},
+	"storage/teststep":                      {},
 	"cmd/internal/server/memory/malloctest": {},
 	"cmd/internal/test/gotest":              {},
-	"cmd/internal/test/steps":               {},
+	"cmd/internal/test/steps":               {"storage/teststep"},
 	"cmd/internal/test/host/hub":            {},
-	"cmd/internal/test/proctest":            {"cluster/certs", "httpapi/wire"},
+	"cmd/internal/test/proctest":            {"cluster/certs", "httpapi/wire", "storage/teststep"},
 	"cmd/internal/test/nodetest":            {"cmd/internal/server/node", "cmd/internal/test/proctest", "httpapi/wire"},
 	"cmd/internal/test/workload":            {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
 	"cmd/internal/test/foldertest": {

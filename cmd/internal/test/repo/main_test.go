@@ -4,6 +4,8 @@ import (
 	"log"
 	"os"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/teststep"
 )
 
 // TestMain runs the tests in the root of the repository, so that they name files as the documentation does.
@@ -11,5 +13,6 @@ func TestMain(m *testing.M) {
 	if err := os.Chdir("../../../.."); err != nil {
 		log.Fatal(err)
 	}
-	os.Exit(m.Run())
+	m.Run()
+	teststep.PreventCaching() // go, git and make read the repository for these tests
 }

@@ -4,21 +4,27 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// setup runs deploy/setup.sh with this PATH.
-func setup(t *testing.T, path string, environment ...string) (string, error) {
-	t.Helper()
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		t.Skip("there is no bash")
-	}
-	cmd := exec.Command(bash, "deploy/setup.sh")
-	cmd.Env = append([]string{"PATH=" + path}, environment...)
+// script runs a script of deploy with these variables added to the environment.
+func script(command string, environment ...string) (string, error) {
+	cmd := exec.Command("bash", strings.Fields("deploy/"+command)...)
+	cmd.Env = append(os.Environ(), environment...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// fake writes a shell script that stands in for a program, and returns its path.
+func fake(t *testing.T, dir, name, commands string) string {
+	t.Helper()
+	file := filepath.Join(dir, name)
+	if err := os.WriteFile(file, []byte("#!/bin/sh\n"+commands+"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return file
 }
 
 // programs makes a folder with links to these programs.
@@ -37,92 +43,91 @@ func programs(t *testing.T, names ...string) string {
 	return dir
 }
 
+// The tests were built, so nothing is missing.
 func TestSetupWithEverythingInstalled(t *testing.T) {
-	out, err := setup(t, os.Getenv("PATH"))
+	out, err := script("setup.sh", "LIBRARIES_MIRROR=file://"+t.TempDir())
 	if err != nil || out != "" {
 		t.Fatalf("%v: %q", err, out)
 	}
 }
 
-func TestSetupWithoutApt(t *testing.T) {
-	path := programs(t, "bash", "awk", "cat", "tr", "id", "gcc", "make")
-	out, err := setup(t, path, "CXX=no-such-compiler")
-	if err == nil {
-		t.Fatalf("setup.sh succeeded without a C++ compiler:\n%s", out)
-	}
-	for _, want := range []string{
-		"missing (Debian package names): g++",
-		"RocksDB 7.8 as a static library",
-		"C++ compiler",
+// Where a tool can't be installed, the first line is the way with Docker, and the reason follows.
+func TestSetupWithoutACompilerPointsToDockerFirst(t *testing.T) {
+	for name, system := range map[string]struct{ aptGet, variable, reason string }{
+		"macOS":     {variable: "OSTYPE=darwin24", reason: "runs only on Linux"},
+		"Fedora":    {reason: "these are missing: g++\nInstall make and a C and C++ compiler"},
+		"no mirror": {aptGet: "echo 'E: Failed to fetch' >&2; exit 100", reason: "E: Failed to fetch"},
 	} {
-		if !strings.Contains(out, want) {
-			t.Errorf("there is no %q in:\n%s", want, out)
+		dir := programs(t, "awk")
+		for _, program := range []string{"go", "gcc", "make"} {
+			fake(t, dir, program, "")
+		}
+		fake(t, dir, "sudo", `shift 2; exec "$@"`)
+		if system.aptGet != "" {
+			fake(t, dir, "apt-get", system.aptGet)
+		}
+		out, err := script("setup.sh", "PATH="+dir, "CC=", "CXX=", system.variable)
+		first, rest, _ := strings.Cut(out, "\n")
+		if err == nil || !strings.Contains(first, "docker compose -f deploy/compose.yaml up") {
+			t.Errorf("%s: the first line doesn't point to Docker: %v\n%s", name, err, out)
+		}
+		if !strings.Contains(rest, system.reason) {
+			t.Errorf("%s: there is no %q in:\n%s", name, system.reason, out)
 		}
 	}
 }
 
-// Where RocksDB 7.8 can't be installed, the first line is the way with Docker, and the reason follows.
-func TestSetupWithoutRocksDBPointsToDockerFirst(t *testing.T) {
-	const (
-		succeeds  = "exit 0"
-		offers8   = `{ [ "$LC_ALL" != C ] || echo '  Candidate: 8.9.1-2'; }` // in English only with LC_ALL
-		version8  = "#define ROCKSDB_MAJOR 8\n#define ROCKSDB_MINOR 9\n#define ROCKSDB_PATCH 1\n"
-		isOffline = `echo 'E: Failed to fetch' >&2; exit 100`
-	)
-	for _, system := range []struct {
-		name             string
-		aptGet, aptCache string // scripts in place of these programs; none without apt
-		installed        string // rocksdb/version.h, if there is one
-		reason           string
+// Stand-ins for the C++ compilers of some systems. A compiler prints only the name of a library that it lacks.
+const (
+	debian12 = `case $1 in -print-file-name=*) echo "/usr/lib/${1#*=}" ;; esac`
+	ubuntu   = debian12 + `; case $* in *rocksdb*) exit 1 ;; esac`
+	fedora   = `case $* in -print-file-name=*) echo "${1#*=}" ;; *rocksdb*) exit 1 ;; esac`
+	tooOld   = debian12 + `; exit 1`
+)
+
+func TestMakeBuildsWithTheLibrariesThatTheSystemLacks(t *testing.T) {
+	const folder = `/cache/snipdb/libraries-\w+-\d+`
+	for name, system := range map[string]struct {
+		compiler, flags string // flags is a pattern for CGO_CPPFLAGS and CGO_LDFLAGS
+		static          bool
 	}{
-		{name: "macOS", reason: "missing (Debian package names): librocksdb-dev"},
-		{name: "Ubuntu", aptGet: succeeds, aptCache: offers8, reason: "librocksdb-dev is 8.9.1-2"},
-		{
-			name:     "Ubuntu before its first update",
-			aptGet:   `[ "$1" != update ] || : >updated`,
-			aptCache: `[ ! -e updated ] || ` + offers8,
-			reason:   "librocksdb-dev is 8.9.1-2",
-		},
-		{name: "no mirror", aptGet: isOffline, aptCache: succeeds, reason: "E: Failed to fetch"},
-		{name: "another version", installed: version8, reason: "is RocksDB 8.9.1, and snipdb needs 7.x"},
+		"Debian 12": {debian12, `,`, true},
+		"Ubuntu":    {ubuntu, `-I` + folder + `/include,-O2 -g -L` + folder + `/lib`, true},
+		"Fedora":    {fedora, `-I\S+,-O2 -g -L\S+ -L` + folder + `/shared-libstdc\+\+`, false},
 	} {
-		t.Run(system.name, func(t *testing.T) {
-			dir := programs(t, "awk", "env", "tr", "gcc", "g++", "make")
-			// Let the script look for headers in this folder only.
-			script := read(t, "deploy/setup.sh")
-			changed := strings.ReplaceAll(script, "/usr/include /usr/local/include", dir)
-			if changed == script {
-				t.Fatal("setup.sh has other include directories; adapt this test")
-			}
-			files := map[string]string{"setup.sh": changed, "stdlib.h": "", "id": "#!/bin/sh\necho 0"}
-			if system.aptGet != "" {
-				files["apt-get"] = "#!/bin/sh\n" + system.aptGet
-				files["apt-cache"] = "#!/bin/sh\n" + system.aptCache
-			}
-			if system.installed != "" {
-				files["rocksdb/c.h"] = ""
-				files["rocksdb/version.h"] = system.installed
-			}
-			if err := os.Mkdir(filepath.Join(dir, "rocksdb"), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			for name, content := range files {
-				if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700); err != nil {
-					t.Fatal(err)
-				}
-			}
-			cmd := exec.Command("bash", "setup.sh")
-			cmd.Dir = dir
-			cmd.Env = []string{"PATH=" + dir}
-			out, err := cmd.CombinedOutput()
-			first, rest, _ := strings.Cut(string(out), "\n")
-			if err == nil || !strings.Contains(first, "docker compose -f deploy/compose.yaml up") {
-				t.Errorf("the first line doesn't point to Docker: %v\n%s", err, out)
-			}
-			if !strings.Contains(rest, system.reason) {
-				t.Errorf("there is no %q in:\n%s", system.reason, out)
-			}
-		})
+		dir := t.TempDir()
+		fake(t, dir, "go", `echo "<$CGO_CPPFLAGS,$CGO_LDFLAGS> $*"`)
+		cmd := exec.Command("make", "-s", "-o", "setup", "build", "CXX="+fake(t, dir, "c++", system.compiler))
+		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=/cache"}
+		out, err := cmd.CombinedOutput()
+		build := regexp.MustCompile(`<` + system.flags + `> build .* ./cmd/snipdb`).FindString(string(out))
+		if err != nil || build == "" || strings.Contains(build, "-static") != system.static {
+			t.Errorf("%s: %v\n%s", name, err, out)
+		}
+	}
+}
+
+func TestLibrariesAreUnpackedOnce(t *testing.T) {
+	dir := t.TempDir()
+	fake(t, dir, "go", `for last; do :; done; mkdir -p "$last"`)
+	environment := []string{
+		"PATH=" + dir + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + dir, "CXX=" + fake(t, dir, "c++", ubuntu),
+		"CGO_CPPFLAGS=-Iown",
+	}
+	for _, downloads := range []bool{true, false} {
+		out, err := script("libraries.sh printenv CGO_CPPFLAGS", environment...)
+		if err != nil || strings.Contains(out, "Downloading") != downloads || !strings.Contains(out, "-Iown -I"+dir) {
+			t.Errorf("downloads should be %v: %v\n%s", downloads, err, out)
+		}
+	}
+	for variable, want := range map[string]string{
+		"CXX=" + fake(t, dir, "old", tooOld): "need glibc 2.34 or newer",
+		"XDG_CACHE_HOME=" + dir + "/a b":     "without spaces",
+	} {
+		out, err := script("libraries.sh", append(environment, variable)...)
+		if err == nil || !strings.Contains(out, want) {
+			t.Errorf("%s: %v\n%s", variable, err, out)
+		}
 	}
 }
 
@@ -136,8 +141,8 @@ func TestMakeRunTakesAnyFolder(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "deploy"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	script := "#!/bin/sh\nfor a in \"$@\"; do echo \"<$a>\"; done\necho end\n"
-	if err := os.WriteFile(filepath.Join(dir, "deploy", "run.sh"), []byte(script), 0o700); err != nil {
+	run := "#!/bin/sh\nfor a in \"$@\"; do echo \"<$a>\"; done\necho end\n"
+	if err := os.WriteFile(filepath.Join(dir, "deploy", "run.sh"), []byte(run), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for folder, want := range map[string]string{

@@ -1,7 +1,5 @@
 // Command steps tells the Makefile which tests belong to a step, such as test-shards.
-//
-// Each test has one step. The directive //test:shards above its function names it. A directive above TestMain applies
-// to the package's tests that have none of their own. All other tests belong to test-unit.
+// Package storage/teststep says how a test names its step.
 //
 //	steps KNOWN run STEP...    prints the arguments with which `go test` runs the tests of these steps
 //	steps KNOWN skip STEP...   prints the pattern for -skip that leaves them out
@@ -15,8 +13,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
+
+	"github.com/snipdb/snipdb/storage/teststep"
 )
 
 func main() {
@@ -43,12 +44,36 @@ func run(args []string) (string, error) {
 	case args[1] == "skip":
 		return pattern(s.names), nil
 	}
-	// Both flags select the same tests. The shorter one keeps the command below the kernel's limit.
+	// Both flags select the same tests. The shorter one keeps the command below the kernel's limit. Without any -run,
+	// package teststep would leave out the longer steps.
 	flag := "-run '" + pattern(s.names) + "'"
 	if len(s.others) < len(s.names) {
-		flag = "-skip '" + pattern(s.others) + "'"
+		flag = "-run . -skip '" + pattern(s.others) + "'"
 	}
 	return flag + " " + strings.Join(s.packages, " "), nil
+}
+
+type test struct{ pkg, name, step string }
+
+// findTests returns the tests of the module in the working directory, grouped by package.
+func findTests(known []string) ([]test, error) {
+	list := exec.Command("go", "list", "-find", "-f", ".{{slice .ImportPath (len .Module.Path)}}", "./...")
+	list.Stderr = os.Stderr
+	packages, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w", err)
+	}
+	var all []test
+	for pkg := range strings.FieldsSeq(string(packages)) {
+		tests, err := teststep.Find(pkg, known)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range tests {
+			all = append(all, test{pkg: pkg, name: t.Name, step: t.Step})
+		}
+	}
+	return all, nil
 }
 
 // selection is the tests of some steps.

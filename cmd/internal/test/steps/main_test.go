@@ -27,7 +27,7 @@ func runIn(t *testing.T, b, args string) (string, error) {
 func TestDirectivesChooseTheStep(t *testing.T) {
 	const b = "func TestB()\n//test:e2e\nfunc TestMain()\n//test:long\nfunc TestOwn()\n"
 	for args, want := range map[string]string{
-		"run test-unit":           "-skip '^(TestSlow)$' ./a",
+		"run test-unit":           "-run . -skip '^(TestSlow)$' ./a",
 		"run test-long":           "-run '^(TestSlow|TestOwn)$' ./a ./b",
 		"run test-e2e":            "-run '^(TestB)$' ./b",
 		"skip test-unit test-e2e": "^(TestShards|FuzzA|Example|TestB)$",
