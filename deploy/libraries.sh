@@ -64,8 +64,9 @@ unpack() {
     fail "Go can't use libraries in $folder. Set XDG_CACHE_HOME to an absolute path without spaces and quotes."
   if [ -d "$folder" ]; then return; fi
   echo "Downloading RocksDB and its compression libraries (6 MB) into $folder" >&2
-  GOOS='' GOARCH='' CGO_ENABLED=0 go -C "$root" run -trimpath -buildvcs=false ./cmd/internal/unpack \
-    "$pins" "$arch" "$folder"
+  # With the Makefile's flags, the build that follows reuses the compiled standard library.
+  GOOS='' GOARCH='' CGO_ENABLED=0 go -C "$root" run -trimpath -tags=netgo,osusergo -buildvcs=false \
+    ./cmd/internal/unpack "$pins" "$arch" "$folder"
 }
 
 case $HOSTTYPE in

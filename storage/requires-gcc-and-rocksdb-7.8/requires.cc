@@ -1,8 +1,8 @@
 #if !__has_include(<rocksdb/version.h>)
-#error "the snipdb server needs RocksDB 7.8. In a copy of the source, make build installs it. For snipctl alone: go install ./cmd/snipctl"
+#error "the snipdb server needs RocksDB 7.8. In a copy of the source, use make build, or put deploy/libraries.sh before the go command. For snipctl alone: go install ./cmd/snipctl"
 #else
 #include <rocksdb/version.h>
 #if ROCKSDB_MAJOR != 7
-#error "the snipdb server needs RocksDB 7.8, and this machine has another version. In a copy of the source, make build installs the right one"
+#error "the snipdb server needs RocksDB 7.8, and this machine has another version. In a copy of the source, use make build, or put deploy/libraries.sh before the go command"
 #endif
 #endif

@@ -41,9 +41,9 @@ LOG_HEAD = 1 << 20  # bytes of the log in which the address is looked for
 LOG_TAIL = 2000  # bytes of the log that an error shows
 
 NO_SERVER = """snipdb.local() needs the server, but only the client is installed, and snipdb isn't in the PATH.
-In a clone of snipdb, on Debian 12 or 13 with Go, this compiles the server and installs both:
+In a clone of snipdb, on Linux with Go, make and g++, this compiles the server and installs both:
   pip install ./deploy/package
-On any other Linux, install the wheel that `make wheel` builds on such a machine.
+On a Linux without them, install the wheel that `make wheel` builds on such a machine.
 On any system with Docker, start nodes with this, and connect with snipdb.Client("http://127.0.0.1:8001"):
   docker compose -f deploy/compose.yaml up --wait
 See deploy/manual/INSTALL.md in the clone."""
