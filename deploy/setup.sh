@@ -18,6 +18,7 @@ missing_packages() {
   have "${CC:-gcc}" || echo gcc
   have "${CXX:-g++}" || echo g++
   have make || echo make
+  have awk || echo gawk # the smallest images of Fedora lack it
   # Other systems keep the certificates elsewhere.
   if have apt-get && [ ! -e /etc/ssl/certs/ca-certificates.crt ]; then echo ca-certificates; fi
 }
@@ -32,8 +33,8 @@ fail() {
 
 # check_go fails if Go is missing or too old. A newer go command gets the version in go.mod by itself.
 check_go() {
-  local want said
-  want=$(awk '$1 == "go" { print $2 }' go.mod)
+  local key want said
+  while read -r key want && [ "$key" != go ]; do :; done <go.mod
   if ! have go; then
     fail "Go is not installed. Install Go $want or newer from https://go.dev/dl/, and add its bin folder to the PATH."
   fi
@@ -47,7 +48,7 @@ check_go() {
 check_can_install() {
   if ! have apt-get; then
     fail "these are missing: $*" \
-      "Install make and a C and C++ compiler, or name them in CC and CXX. On Fedora: dnf install gcc-c++ make"
+      "Install make and a C and C++ compiler, or name them in CC and CXX. On Fedora: dnf install gcc-c++ make gawk"
   fi
   if [ "$EUID" = 0 ]; then return; fi
   if ! have sudo || { [ "$mode" = unattended ] && ! sudo -n true 2>/dev/null; }; then
