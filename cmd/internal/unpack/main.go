@@ -86,7 +86,7 @@ func parsePins(list, arch string) ([]pin, error) {
 	var pins []pin
 	for ; len(words) > 0; words = words[3:] {
 		if len(words) < 3 || !strings.HasSuffix(words[0], ".deb") {
-			return nil, fmt.Errorf("the list must have a path, a SHA-256 and a SHA-1 for each package, near %s", words[0])
+			return nil, fmt.Errorf("each package needs a path, a SHA-256 and a SHA-1, near %s", words[0])
 		}
 		if strings.HasSuffix(words[0], "_"+arch+".deb") {
 			pins = append(pins, pin{path: words[0], sha256: words[1], sha1: words[2]})

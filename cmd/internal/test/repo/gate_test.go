@@ -125,7 +125,7 @@ func TestPackagesThatStartProcessesAreNotCached(t *testing.T) {
 	for name, source := range sources {
 		startsProcesses := strings.Contains(source, `"os/exec"`)
 		if startsProcesses && !preventsCaching.MatchString(source) && cachedWithProcesses[name] == "" {
-			t.Errorf("the tests of %s start processes: call teststep.PreventCaching, or add it to cachedWithProcesses", name)
+			t.Errorf("%s starts processes: call teststep.PreventCaching, or add it to cachedWithProcesses", name)
 		}
 	}
 }
@@ -138,7 +138,8 @@ func TestAPlainGoTestLeavesOutTheLongerSteps(t *testing.T) {
 	}
 	isLonger := func(test teststep.Test) bool { return test.Step != "test-unit" && test.Step != "test-cluster" }
 	for name, p := range all {
-		if !strings.HasPrefix(name, module) || slices.ContainsFunc(slices.Concat(p.TestImports, p.XTestImports), hasTeststep) {
+		imports := slices.Concat(p.TestImports, p.XTestImports)
+		if !strings.HasPrefix(name, module) || slices.ContainsFunc(imports, hasTeststep) {
 			continue
 		}
 		tests, err := teststep.Find(p.Dir, nil)
