@@ -5,8 +5,8 @@
 #
 #   deploy/setup.sh              as make does it
 #   deploy/setup.sh unattended   without asking for a password: pip hides the output of a build
-#   deploy/setup.sh packages     only what apt installs, so it doesn't need Go, which may not be in root's PATH. On
-#                                Debian 12 that includes RocksDB, so that a plain `go build` finds it
+#   deploy/setup.sh packages     only what apt installs, so it doesn't need Go, which may not be in root's PATH
+#   deploy/setup.sh installs-rocksdb   changes nothing, and succeeds if apt is yet to install RocksDB
 set -euo pipefail
 
 readonly mode=${1:-}
@@ -75,8 +75,12 @@ install_packages() {
     fail "apt-get could not install $*"
 }
 
-# Of the systems with apt, only Debian 12 has RocksDB 7.8.
-is_debian_12() { grep -qsx VERSION_CODENAME=bookworm /etc/os-release; }
+# installs_rocksdb succeeds if apt should install RocksDB, with which a plain `go build` works too. Of the systems with
+# apt, only Debian 12 has version 7.8. It isn't worth asking for a password, since libraries.sh needs none.
+installs_rocksdb() {
+  have apt-get && grep -qsx VERSION_CODENAME=bookworm /etc/os-release && [ ! -e /usr/include/rocksdb/c.h ] &&
+    { [ "$mode" = packages ] || { [ "$EUID" = 0 ] && [ -z "${LIBRARIES_MIRROR:-}" ]; }; }
+}
 
 main() {
   local missing
@@ -84,9 +88,9 @@ main() {
   # Go comes first, so that nobody types a password in vain.
   if [ "$mode" != packages ]; then check_go; fi
   mapfile -t missing < <(missing_packages)
-  if [ "$mode" = packages ] && is_debian_12 && [ ! -e /usr/include/rocksdb/c.h ]; then missing+=(librocksdb-dev); fi
+  if installs_rocksdb; then missing+=(librocksdb-dev); fi
   if [ "${#missing[@]}" -gt 0 ]; then install_packages "${missing[@]}"; fi
   if [ "$mode" != packages ]; then deploy/libraries.sh; fi
 }
 
-main
+if [ "$mode" = installs-rocksdb ]; then installs_rocksdb; else main; fi

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-	"testing/fstest"
 
 	"github.com/ulikunitz/xz"
 )
