@@ -149,12 +149,12 @@ def turn_ids(evidence: list[str]) -> list[str]:
 
 
 def wordnet(folder: Path) -> list[str]:
-    """Return the distinct entries as "word: definition", without their examples."""
+    """Return the distinct entries without their examples. With a colon, snipdb would take the word for a speaker."""
     entries = []
     for name in ("data.noun", "data.verb", "data.adj", "data.adv"):
         for line in read(folder, name).splitlines():
             if not line.startswith(" "):  # The license is indented.
                 word = line.split()[4].replace("_", " ")
                 definition = line.partition("|")[2].partition('; "')[0].strip()
-                entries.append(f"{word}: {definition}")
+                entries.append(f"{word} {definition}")
     return list(dict.fromkeys(entries))

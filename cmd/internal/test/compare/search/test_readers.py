@@ -81,4 +81,4 @@ def test_locomo(tmp_path: Path) -> None:
 def test_wordnet(tmp_path: Path) -> None:
     for kind in ("noun", "verb", "adj", "adv"):
         (tmp_path / f"data.{kind}").write_text('  1 License\n01 03 n 01 ice_tea 0 000 | tea; cold; "have some"  \n')
-    assert readers.wordnet(tmp_path) == ["ice tea: tea; cold"]
+    assert readers.wordnet(tmp_path) == ["ice tea tea; cold"]
