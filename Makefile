@@ -340,7 +340,7 @@ COMPARE = go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^$$' -benchtime 
 MEASURED = $(abspath $(or $(WITH),bin/snipdb))
 
 # The next two need Postgres 17 or newer with pgvector, and say how to install them. The data is in /var/tmp, because /tmp
-# may be in memory, where a sync costs nothing. deploy/manual/BENCHMARKS.md explains the variables.
+# may be in memory, where a sync costs nothing. deploy/manual/reference/METHODS.md explains the variables.
 COMPARE_POSTGRES = SNIPDB_COMPARE_PROGRAMS='$(abspath $(POSTGRES))' SNIPDB_COMPARE_TEXTS='$(abspath $(TEXTS))' \
 	SNIPDB_COMPARE_SCALE='$(SCALE)' PROCTEST_SNIPDB='$(MEASURED)' TMPDIR="$${TMPDIR:-/var/tmp}" \
 	$(COMPARE)/postgres
@@ -354,12 +354,12 @@ bench-cozo: $(if $(WITH),setup,build) ## 16 workers store documents in CozoDB, P
 		SNIPDB_COMPARE_COZO=$$python $(COMPARE_POSTGRES) -bench '^BenchmarkCozo$$'
 
 # DATA is a folder with public data sets. If a file is missing there, the programs say where it comes from.
-DATA_SETS = $(or $(DATA),$(error $@ needs DATA=folder. deploy/manual/BENCHMARKS.md says where to get the data sets))
+DATA_SETS = $(or $(DATA),$(error $@ needs DATA=folder. deploy/manual/reference/METHODS.md says where to get the data sets))
 
-bench-search: $(if $(WITH),,build) ## compare searches of 100,000 texts with Qdrant, faiss and tantivy; DATA=folder
+bench-search: $(if $(WITH),,build) ## compare searches of 100,000 texts with Chroma and three libraries; DATA=folder RUNS=1
 	@python=$$(httpapi/clients/python/venv.sh $(SEARCH)/requirements.txt) && \
 		OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 RAYON_NUM_THREADS=1 QDRANT__TELEMETRY_DISABLED=1 \
-		TMPDIR="$${TMPDIR:-/var/tmp}" $$python $(SEARCH)/speed.py '$(MEASURED)' '$(DATA_SETS)'
+		TMPDIR="$${TMPDIR:-/var/tmp}" $$python $(SEARCH)/speed.py '$(MEASURED)' '$(DATA_SETS)' $(if $(RUNS),--runs '$(RUNS)')
 
 bench-quality: $(if $(WITH),,build) ## how well searches rank public data sets; DATA=folder SETS="xquad locomo" MODELS=name
 	@$(PYTHON) $(SEARCH)/quality.py '$(MEASURED)' '$(DATA_SETS)' $(if $(SETS),--sets $(SETS)) $(if $(MODELS),--models $(MODELS))

@@ -1,5 +1,6 @@
 """The search libraries that make bench-search compares with. Each runs in this process, on one thread."""
 
+import shutil
 from pathlib import Path
 from typing import NamedTuple
 
@@ -8,8 +9,10 @@ import numpy as np
 import qdrant_edge as qdrant
 import tantivy
 
+from cache import kept_index
+from corpus import Corpus, Query, Search
 from metrics import LIMIT
-from workload import Corpus, Query, Search, distinct_words
+from workload import distinct_words
 
 CANDIDATES = 100  # from each side of a hybrid search, as in snipdb
 
@@ -19,6 +22,39 @@ class Setting(NamedTuple):
     oversampling: int  # candidates for each hit that are rescored with the full vectors
 
 
+def qdrant_bm25() -> qdrant.Bm25:
+    return qdrant.Bm25(qdrant.Bm25Config(avg_len=10))
+
+
+def build_qdrant(corpus: Corpus, folder: Path) -> None:
+    config = qdrant.EdgeConfig(
+        vectors={"dense": qdrant.EdgeVectorParams(corpus.vectors.shape[1], qdrant.Distance.Cosine)},
+        sparse_vectors={"words": qdrant.EdgeSparseVectorParams(modifier=qdrant.Modifier.Idf)},
+        hnsw_config=qdrant.HnswIndexConfig(16, 100, 10_000, max_indexing_threads=1),
+        quantization_config=qdrant.ScalarQuantizationConfig(qdrant.ScalarType.Int8, always_ram=True),
+        optimizers=qdrant.EdgeOptimizersConfig(default_segment_number=1, max_segment_size=10_000_000),
+        on_disk_payload=False,
+        max_search_threads=1,
+    )
+    shard = qdrant.EdgeShard.create(str(folder), config)
+    shard.update(qdrant.UpdateOperation.create_field_index("owner", qdrant.KeywordIndexParams(is_tenant=True)))
+    for field in corpus.masks:
+        shard.update(qdrant.UpdateOperation.create_field_index(field, qdrant.PayloadSchemaType.Keyword))
+    bm25 = qdrant_bm25()
+
+    def point(number: int) -> qdrant.Point:
+        text = corpus.texts[number]
+        vectors = {"dense": corpus.vectors[number].tolist(), "words": bm25.embed_document(text)}
+        payload = {"text": text, "owner": str(corpus.owners[number])}
+        return qdrant.Point(number, vectors, payload | corpus.metadata(number))
+
+    for batch in np.array_split(np.arange(len(corpus.texts)), 100):
+        shard.update(qdrant.UpdateOperation.upsert_points([point(number) for number in batch.tolist()]))
+    shard.optimize()
+    shard.flush()
+    shard.close()
+
+
 class Qdrant:
     """Qdrant's engine: HNSW with its defaults, int8 with rescoring, payload indexes, and BM25 as sparse vectors."""
 
@@ -26,33 +62,9 @@ class Qdrant:
     oversamplings = (1, 2)
 
     def __init__(self, corpus: Corpus, folder: Path) -> None:
-        self._bm25 = qdrant.Bm25(qdrant.Bm25Config(avg_len=10))
-        config = qdrant.EdgeConfig(
-            vectors={"dense": qdrant.EdgeVectorParams(corpus.vectors.shape[1], qdrant.Distance.Cosine)},
-            sparse_vectors={"words": qdrant.EdgeSparseVectorParams(modifier=qdrant.Modifier.Idf)},
-            hnsw_config=qdrant.HnswIndexConfig(16, 100, 10_000, max_indexing_threads=1),
-            quantization_config=qdrant.ScalarQuantizationConfig(qdrant.ScalarType.Int8, always_ram=True),
-            optimizers=qdrant.EdgeOptimizersConfig(default_segment_number=1, max_segment_size=10_000_000),
-            on_disk_payload=False,
-            max_search_threads=1,
-        )
-        folder.mkdir()
-        shard = qdrant.EdgeShard.create(str(folder), config)
-        shard.update(qdrant.UpdateOperation.create_field_index("owner", qdrant.KeywordIndexParams(is_tenant=True)))
-        for field in corpus.masks:
-            shard.update(qdrant.UpdateOperation.create_field_index(field, qdrant.PayloadSchemaType.Keyword))
-        for batch in np.array_split(np.arange(len(corpus.texts)), 100):
-            points = [self._point(corpus, number) for number in batch.tolist()]
-            shard.update(qdrant.UpdateOperation.upsert_points(points))
-        shard.optimize()
-        shard.flush()
-        shard.close()
+        shutil.copytree(kept_index("qdrant-edge-py", build_qdrant, corpus), folder)
         self._shard = qdrant.EdgeShard.load(str(folder))
-
-    def _point(self, corpus: Corpus, number: int) -> qdrant.Point:
-        text = corpus.texts[number]
-        vectors = {"dense": corpus.vectors[number].tolist(), "words": self._bm25.embed_document(text)}
-        return qdrant.Point(number, vectors, {"text": text, "owner": corpus.owners[number], **corpus.metadata(number)})
+        self._bm25 = qdrant_bm25()
 
     def prepare(self, query: Query, setting: Setting) -> Search:
         where = None
@@ -81,6 +93,13 @@ class Qdrant:
         self._shard.close()
 
 
+def build_faiss(corpus: Corpus, folder: Path) -> None:
+    index = faiss.index_factory(corpus.vectors.shape[1], "IVF512,PQ192x4fs,RFlat", faiss.METRIC_INNER_PRODUCT)
+    index.train(corpus.vectors[:40_000])
+    index.add(corpus.vectors)
+    faiss.write_index(index, str(folder / "index"))
+
+
 class Faiss:
     """IVF with 4-bit product quantization and fast scan. Its filters are ready-made bitmaps, which cost nothing."""
 
@@ -88,9 +107,7 @@ class Faiss:
     oversamplings = (3, 6, 15)
 
     def __init__(self, corpus: Corpus) -> None:
-        self._index = faiss.index_factory(corpus.vectors.shape[1], "IVF512,PQ192x4fs,RFlat", faiss.METRIC_INNER_PRODUCT)
-        self._index.train(corpus.vectors[:40_000])
-        self._index.add(corpus.vectors)
+        self._index = faiss.read_index(str(kept_index("faiss-cpu", build_faiss, corpus) / "index"))
         self._bitmaps = {tag: np.packbits(mask, bitorder="little") for tag, mask in corpus.masks.items()}
 
     def prepare(self, query: Query, setting: Setting) -> Search:

@@ -1,9 +1,11 @@
 """Metrics of the first ten hits, with binary relevance."""
 
 import math
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Collection, Hashable, Iterable, Sequence
+from statistics import mean
 
 LIMIT = 10
+TARGET_RECALL = 0.99  # of approximate searches that are compared
 
 
 def recall(hits: Sequence[Hashable], relevant: Collection[Hashable]) -> float:
@@ -15,3 +17,8 @@ def ndcg(hits: Sequence[Hashable], relevant: Collection[Hashable]) -> float:
     discounts = [1 / math.log2(rank + 1) for rank in range(1, LIMIT + 1)]
     gain = sum(discount for discount, hit in zip(discounts, hits, strict=False) if hit in relevant)
     return gain / sum(discounts[: len(relevant)])
+
+
+def neighbour_recall(hits: Iterable[Sequence[int]], nearest: Iterable[set[int]]) -> float:
+    """Return the mean recall of vector searches. The true hits of one are more than ten if some tie."""
+    return mean(len(true.intersection(found)) for found, true in zip(hits, nearest, strict=True)) / LIMIT

@@ -2,8 +2,9 @@
 
 import argparse
 
-from node import MINILM, RERANKER, serve, wait_until
+from node import MINILM, RERANKER, serve
 from report import print_table, short_name
+from server import wait_until
 
 MULTILINGUAL = "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2"
 FLAGS = {

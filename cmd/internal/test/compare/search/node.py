@@ -1,4 +1,4 @@
-"""A snipdb process for a benchmark, with its CPU time and its memory."""
+"""A snipdb process for a benchmark."""
 
 import http.client
 import json
@@ -8,57 +8,20 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
-JSON = dict[str, Any]
+from server import ATTEMPTS, CALL_TIMEOUT, JSON, Server, wait_until
 
 MINILM = "sentence-transformers/all-MiniLM-L6-v2"
 RERANKER = "cross-encoder/ms-marco-MiniLM-L6-v2"
 
-CALL_TIMEOUT = 120  # seconds
-WAIT_TIMEOUT = 3600  # seconds to download a model, or to embed a data set
-ATTEMPTS = 20  # of a request, a second apart
 IMPORT_BATCH = 2000  # documents
 
 
-def wait_until(what: str, done: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_TIMEOUT
-    while not done():
-        if time.monotonic() > deadline:
-            sys.exit(f"timed out waiting until {what}")
-        time.sleep(0.2)
-
-
-class Node:
-    """One connection to a node. It uses http.client, whose own work disturbs the measurement least."""
-
-    def __init__(self, pid: int, connection: http.client.HTTPConnection) -> None:
-        self._pid = pid
-        self._connection = connection
-
-    def call(self, method: str, path: str, body: JSON | None = None) -> Any:
-        return json.loads(self._send(method, path, "" if body is None else json.dumps(body), "application/json"))
-
-    def _send(self, method: str, path: str, body: str, content_type: str) -> str:
-        for _ in range(ATTEMPTS):
-            try:
-                self._connection.request(method, path, body.encode(), {"Content-Type": content_type})
-                response = self._connection.getresponse()
-                answer = response.read().decode()
-            except ConnectionError as error:  # The node closes idle connections.
-                self._connection.close()
-                answer = str(error)
-                continue
-            if response.status < 300:
-                return answer
-            if response.status not in (429, 503, 504):
-                break
-            time.sleep(1)
-        sys.exit(f"{method} {path}: {answer}")
-
+class Node(Server):
     def store(self, collection: str, documents: Sequence[JSON]) -> None:
         """Create a collection of the documents, and wait until the node's model, if any, has embedded them."""
         path = f"/v1/collections/{collection}"
@@ -86,20 +49,6 @@ class Node:
                 return answer
             time.sleep(1)
         sys.exit(f"search for {request.get('text')!r}: {answer['warning']}")
-
-    def cpu_seconds(self) -> float:
-        # This is the id that clock_getcpuclockid(3) returns on Linux. /proc has the time only in steps of 10 ms.
-        return time.clock_gettime((~self._pid << 3) | 2)
-
-    def is_idle(self) -> bool:
-        before = self.cpu_seconds()
-        time.sleep(2)
-        return self.cpu_seconds() - before < 0.03
-
-    def memory_mib(self, field: str = "RssAnon") -> float:
-        """Return a field of /proc/PID/status."""
-        status = Path(f"/proc/{self._pid}/status").read_text()
-        return int(re.findall(rf"{field}:\s+(\d+) kB", status)[0]) / 1024
 
 
 @contextmanager

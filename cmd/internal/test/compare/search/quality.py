@@ -9,9 +9,10 @@ from statistics import mean
 
 import readers
 from metrics import LIMIT, ndcg, recall
-from node import JSON, MINILM, RERANKER, Node, serve
+from node import MINILM, RERANKER, Node, serve
 from readers import DataSet, Hit, Query
 from report import print_table, progress, score, short_name
+from server import JSON
 
 SETS = {
     "cranfield": ("Cranfield: scientific abstracts", readers.cranfield),

@@ -10,7 +10,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
-from node import JSON
+from server import JSON
 
 SOURCES = {
     "http://ir.dcs.gla.ac.uk/resources/test_collections/cran/": ["cran.all.1400", "cran.qry", "cranqrel"],

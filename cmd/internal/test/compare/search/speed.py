@@ -1,147 +1,125 @@
-"""make bench-search: the CPU time of searches in a large collection, beside Qdrant's engine, faiss and tantivy."""
+"""make bench-search: the CPU time of searches in a large collection, beside Chroma's server and three libraries."""
 
 import argparse
-import base64
-import sys
 import tempfile
-from contextlib import closing
-from dataclasses import replace
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from statistics import median
+from typing import NamedTuple
 
+import tables
 import workload
-from metrics import LIMIT
-from node import JSON, Node, serve, wait_until
-from peers import Faiss, Qdrant, Setting, Tantivy
+from chroma import serve_chroma
+from collection import Collection
+from corpus import Corpus
+from metrics import neighbour_recall
+from node import MINILM, serve
+from peers import Peers
 from report import progress
-from timing import TARGET_RECALL, Row, Series, measure, neighbour_recall, print_comparison
-from workload import Corpus, Query, Search, Vectors
-
-EFFORTS = (8, 16, 24, 32, 48, 64, 80, 100, 128, 160, 200, 256, 320, 400, 512, 700, 1000, 1500)
-LITTLE_MEMORY = "28MiB"  # half of what the vectors and their index need
-
-
-def encode(vector: Vectors) -> str:
-    return base64.b64encode(vector.tobytes()).decode()
+from server import wait_until
+from tables import Figure
+from timing import Series, measure
+from workload import EMPTY, EXACT, Rows
 
 
-def request_of(query: Query) -> JSON:
-    request: JSON = {"limit": LIMIT}
-    if query.text:
-        request |= {"text": query.text, "syntax": "plain"}
-    if query.vector is not None:
-        request |= {"vector_base64": encode(query.vector), "approximate": not query.exact}
-    if query.tag:
-        request["filter"] = {query.tag: "y"}
-    if query.owner:
-        request["owners"] = [{"type": "agent", "id": query.owner}]
-    return request
+class Run(NamedTuple):
+    figures: list[Figure]
+    snipdb_mib: float
+    chroma_mib: float
 
 
-def snipdb_series(node: Node, queries: list[Query], collection: str = "all") -> Series:
-    def prepare(request: JSON) -> Search:
-        return lambda: [int(hit["id"]) for hit in node.search(collection, request)["hits"]]
-
-    return Series("snipdb", [prepare(request_of(query)) for query in queries], node.cpu_seconds)
+def disk_mib(folder: Path) -> float:
+    return sum(path.stat().st_blocks * 512 for path in folder.rglob("*")) / 2**20
 
 
-def fill(node: Node, corpus: Corpus) -> None:
-    documents = [
-        {
-            "id": str(number),
-            "owner": {"type": "agent", "id": corpus.owners[number]},
-            "metadata": corpus.metadata(number),
-            "snippets": [{"content": text, "vector_base64": encode(corpus.vectors[number])}],
-        }
-        for number, text in enumerate(corpus.texts)
-    ]
-    node.store("all", documents)
-    node.call("PUT", "/v1/collections/empty", {"dimension": corpus.vectors.shape[1]})
+def read_files(folder: Path) -> None:
+    """Bring all files into the page cache. Some virtual machines empty it unasked, and a disk read costs CPU time."""
+    buffer = bytearray(2**18)
+    for path in filter(Path.is_file, folder.rglob("*")):
+        with suppress(FileNotFoundError), path.open("rb", buffering=0) as file:  # A server may have just deleted it.
+            while file.readinto(buffer):
+                pass
 
 
-def await_indexes(node: Node, corpus: Corpus) -> None:
-    """A node builds or loads an index in the background, when a search first needs it."""
-    for tag in ("", *corpus.masks):
-        node.search("all", request_of(Query("tree", corpus.vectors[0], tag)))
-    wait_until("the node is idle", node.is_idle)
+class Benchmark:
+    def __init__(self, program: str, folder: Path, corpus: Corpus, rows: Rows) -> None:
+        self._program = program
+        self._folder = folder
+        self._corpus = corpus
+        self._rows = rows
+        self.data_dir = folder / "snipdb"
+        self.nearest = {name: list(map(corpus.nearest, row)) for name, row in rows.items() if not row[0].text}
 
+    @contextmanager
+    def serve_snipdb(self) -> Iterator[Collection]:
+        with serve(self._program, f"--model={MINILM}", data_dir=self.data_dir) as node:
+            yield Collection(node, self._corpus)
 
-def tune(peer: Qdrant | Faiss, queries: list[Query], nearest: list[set[int]]) -> list[Setting]:
-    """For each oversampling, return the least effort that reaches the target, on the queries that will be timed."""
-    settings = []
-    for oversampling in peer.oversamplings:
-        for effort in EFFORTS:
-            setting = Setting(effort, oversampling)
-            if neighbour_recall([peer.prepare(query, setting)() for query in queries], nearest) >= TARGET_RECALL:
-                settings.append(setting)
-                break
-    return settings
+    def run(self, peers: Peers) -> Run:
+        """Start the servers anew, so that they have no query or hit of an earlier run in their caches."""
+        with (
+            self.serve_snipdb() as snipdb,
+            serve_chroma(self._corpus, peers.default_chroma) as default,
+            serve_chroma(self._corpus, peers.tuned_chroma) as tuned,
+        ):
 
+            def before_round() -> None:
+                wait_until("the node is idle", snipdb.node.is_idle)
+                read_files(self._folder)
 
-def peer_series(peer: Qdrant | Faiss, queries: list[Query], setting: Setting) -> Series:
-    return Series(peer.name, [peer.prepare(query, setting) for query in queries])
+            snipdb.await_indexes()
+            series = [*self._snipdb_series(snipdb), *peers.chroma_series(default, tuned), *peers.library_series()]
+            measure(series, before_round)
+            return Run(list(map(self._figure, series)), snipdb.node.memory_mib(), default.server.memory_mib())
 
+    def _snipdb_series(self, snipdb: Collection) -> list[Series]:
+        searches = {name: list(map(snipdb.prepare, row)) for name, row in self._rows.items()}
+        searches[EMPTY] = [snipdb.prepare(query, "empty") for query in self._rows[EXACT]]
+        return [Series(name, snipdb.name, row, snipdb.node.cpu_seconds) for name, row in searches.items()]
 
-def compare(node: Node, corpus: Corpus, queries_by_row: dict[str, list[Query]], folder: Path) -> None:
-    progress("building the peers' indexes")
-    faiss = Faiss(corpus)
-    tantivy = Tantivy(corpus, folder / "tantivy")
-    with closing(Qdrant(corpus, folder / "qdrant")) as qdrant:
-        progress("tuning the peers")
-        rows = []
-        tuned = {}
-        for name, queries in queries_by_row.items():
-            row = Row(name, snipdb_series(node, queries), [])
-            if queries[0].vector is None:
-                row.peers = [Series(tantivy.name, [tantivy.prepare(query) for query in queries])]
-            elif not queries[0].text:
-                row.nearest = [corpus.nearest(query) for query in queries]
-                for peer in (qdrant, faiss):
-                    tuned[name, peer] = tune(peer, queries, row.nearest)
-                    row.peers += [peer_series(peer, queries, setting) for setting in tuned[name, peer]]
-            else:
-                # A hybrid search has no true hits to tune for, so it gets the effort of a vector search.
-                row.peers = [peer_series(qdrant, queries, Setting(effort, 1)) for effort, _ in tuned["vector", qdrant]]
-            if not row.peers:
-                sys.exit(f"{name}: no peer reaches a recall of {TARGET_RECALL}")
-            rows.append(row)
-        progress("measuring")
-        empty = snipdb_series(node, queries_by_row["vector"], "empty")
-        measure([empty, *(series for row in rows for series in (row.snipdb, *row.peers))])
-    print_comparison(rows)
-    print(f"A search of an empty collection costs the node {empty.microseconds():.0f} µs.")
+    def _figure(self, series: Series) -> Figure:
+        """Check the hits, and return the series' result."""
+        if series.row != EMPTY:
+            for number, hits in series.hits.items():
+                self._corpus.check(series.system, self._rows[series.row][number], hits)
+        recall = None
+        if nearest := self.nearest.get(series.row):
+            recall = neighbour_recall(series.hits.values(), (nearest[number] for number in series.hits))
+        return Figure(series.row, series.system, series.microseconds(), recall)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="path of snipdb")
     parser.add_argument("data", type=Path, help="folder with WordNet and XQuAD")
+    parser.add_argument("--runs", type=int, default=3, help="how many runs the medians are taken of")
     args = parser.parse_args()
-    corpus, queries = workload.load(args.program, args.data)
-    with tempfile.TemporaryDirectory(prefix="snipdb-bench-") as folder:
-        data_dir = Path(folder, "snipdb")
+    if args.runs < 1:
+        parser.error("--runs must be at least 1")
+    corpus, rows = workload.load(args.program, args.data)
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="snipdb-bench-")))
+        benchmark = Benchmark(args.program, folder, corpus, rows)
         progress("filling snipdb")
-        with serve(args.program, data_dir=data_dir) as node:
-            fill(node, corpus)
-            await_indexes(node, corpus)
-            storing = node.cpu_seconds()
-        # After a restart, searches read RocksDB's files instead of its write buffers.
-        with serve(args.program, data_dir=data_dir) as node:
-            await_indexes(node, corpus)
-            restart = node.cpu_seconds()
-            compare(node, corpus, queries, Path(folder))
-            memory = node.memory_mib()
-        disk = sum(path.stat().st_blocks * 512 for path in data_dir.rglob("*")) / 2**20
-        print(f"Storing and indexing take {storing:.0f} s of CPU time, and a restart {restart:.1f} s.")
-        print(f"After the searches, the node has {memory:.0f} MiB of anonymous memory, and {disk:.0f} MiB on disk.")
-        with serve(args.program, f"--vector-memory={LITTLE_MEMORY}", data_dir=data_dir) as node:
-            await_indexes(node, corpus)
-            approximate = snipdb_series(node, queries["vector"])
-            exact = snipdb_series(node, [replace(query, exact=True) for query in queries["vector"]])
-            measure([approximate, exact])
-        print(
-            f"With `--vector-memory {LITTLE_MEMORY}`, half of what it needs, an approximate search takes",
-            f"{approximate.microseconds():,.0f} µs, and an exact one {exact.microseconds():,.0f}.",
-        )
+        with benchmark.serve_snipdb() as snipdb:
+            snipdb.fill()
+            snipdb.await_indexes()
+        peers = Peers(stack, folder, corpus, rows, benchmark.nearest)
+        runs = []
+        for number in range(args.runs):
+            progress(f"run {number + 1} of {args.runs}")
+            runs.append(benchmark.run(peers))
+        figures = tables.medians([run.figures for run in runs])
+        tables.print_servers(figures)
+        print(f"In the second row, Chroma has `ef_search` {peers.chroma_ef}.")
+        ours = median(run.snipdb_mib for run in runs)
+        theirs = median(run.chroma_mib for run in runs)
+        print(f"After the searches, snipdb with its model has {ours:.0f} MiB of anonymous memory, Chroma {theirs:.0f}.")
+        print(f"On disk, they have {disk_mib(benchmark.data_dir):.0f} and {disk_mib(peers.default_chroma):.0f} MiB.\n")
+        tables.print_embedding(figures)
+        tables.print_libraries(figures)
+        tables.print_low_recalls(figures)
 
 
 if __name__ == "__main__":

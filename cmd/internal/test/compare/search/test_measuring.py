@@ -1,16 +1,24 @@
 """Tests of the parts whose mistakes a table wouldn't show."""
 
 import os
+import sys
+from collections import Counter
+from functools import partial
+from pathlib import Path
 
 import numpy as np
 import pytest
 
 import quality
 import readers
-from metrics import ndcg, recall
+import tables
+from cache import kept
+from corpus import Corpus, Query, Search
+from metrics import ndcg, neighbour_recall, recall
 from node import serve
-from timing import Row, Series, measure, neighbour_recall, print_comparison
-from workload import HELD_OUT, QUERIES, SIZE, Corpus, Query, make_rows
+from tables import Figure
+from timing import Series, measure
+from workload import HELD_OUT, QUERIES, SIZE, make_rows
 
 
 @pytest.mark.parametrize(
@@ -41,41 +49,75 @@ def test_true_hits_match_the_filter_and_include_ties() -> None:
     assert neighbour_recall([range(185, 195)], [nearest]) == 0.5
 
 
+def test_true_hits_belong_to_the_owner() -> None:
+    vectors = np.arange(400, dtype=np.float32).reshape(-1, 1)
+    assert Corpus([""] * 400, vectors).nearest(Query(vector=vectors[1], owner="100-0")) == set(range(90, 100))
+
+
+def test_wrong_hits_end_the_run() -> None:
+    corpus = Corpus(["tea"] * 400, np.ones((400, 1), np.float32))
+    query = Query("tea", owner="100-1", embed=True)
+    corpus.check("peer", query, range(100, 110))
+    corpus.check("peer", Query("keywords alone"), [])
+    for hits in (range(99, 109), range(100, 109), [100] * 10):
+        with pytest.raises(SystemExit, match="peer returns"):
+            corpus.check("peer", query, hits)
+    with pytest.raises(SystemExit, match="coffee"):
+        corpus.numbers("peer", [("1", "tea"), ("2", "coffee")])
+
+
 def test_queries_are_distinct_and_their_owners_have_the_named_size() -> None:
     vectors = np.arange(SIZE, dtype=np.float32).reshape(-1, 1)
-    rows = make_rows([Query(str(number), vectors[number]) for number in range(5 * QUERIES)], vectors[-HELD_OUT:])
-    assert len({query.text or str(query.vector) for row in rows.values() for query in row}) == len(rows) * QUERIES
-    owners = Corpus([""] * SIZE, vectors).owners
-    assert owners.count(rows["hybrid, owner of 100"][-1].owner) == 100
-    assert owners.count(rows["hybrid, owner of 1,000"][-1].owner) == 1000
+    rows = make_rows([Query(str(number), vectors[number]) for number in range(8 * QUERIES)], vectors[-HELD_OUT:])
+    queries = [query for row in rows.values() for query in row]
+    assert len({query.text or str(query.vector) for query in queries}) == len(rows) * QUERIES
+    sizes = Counter(Corpus([""] * SIZE, vectors).owners)
+    assert {sizes[query.owner] for query in rows["hybrid, owner of 1,000"]} == {1000}
+    small = {query.owner for name, row in rows.items() for query in row if name.endswith("owner of 100")}
+    assert [sizes[owner] for owner in small] == [100] * 3 * QUERIES
 
 
-def measured(system: str, microseconds: int) -> Series:
-    """Return a series whose clock advances by that time with each search."""
-    calls: list[int] = []
+@pytest.mark.parametrize("step", [1, 5])
+def test_a_series_times_each_of_its_searches_once(step: int) -> None:
+    asked: list[int] = []
 
-    def search() -> list[int]:
-        calls.append(microseconds)
-        return []
+    def search(number: int) -> list[int]:
+        asked.append(number)
+        return [number]
 
-    series = Series(system, [search] * QUERIES, lambda: sum(calls) / 1e6)
-    measure([series])
-    assert len(calls) == QUERIES
-    return series
+    searches: list[Search] = [partial(search, number) for number in range(QUERIES)]
+    series = Series("row", "system", searches, lambda: len(asked) * 7e-6, step)
+    measure([series], lambda: None)
+    assert asked == list(range(0, QUERIES, step))
+    assert series.hits == {number: [number] for number in asked}
+    assert series.microseconds() == pytest.approx(7)
 
 
-def test_the_fastest_peer_counts(capsys: pytest.CaptureFixture[str]) -> None:
-    peers = [measured("slow", 300), measured("fast", 100)]
-    print_comparison([Row("exact", measured("snipdb", 800), peers), Row("text", measured("snipdb", 50), peers)])
+def test_the_median_run_of_the_fastest_library_counts_and_has_one_cost(capsys: pytest.CaptureFixture[str]) -> None:
+    def run(qdrant: int) -> list[Figure]:
+        costs = {"snipdb": 200, "Chroma": 1, "faiss": 300, "Qdrant": qdrant}
+        rows = (*tables.TUNED_ROWS, *tables.TEXT_ROWS, *tables.HYBRID_ROWS)
+        return [Figure("vector", "snipdb", 800), *(Figure(row, *cost) for row in rows for cost in costs.items())]
+
+    tables.print_libraries(tables.medians([run(10), run(900), run(100)]))
     output = capsys.readouterr().out
-    assert "| exact | fast | 800 / 100 | 8.00 |" in output
-    assert "mean is 2.00, and 0.50 without the first row" in output
+    assert "| vector | Qdrant | 800 / 100 | 8.00 |" in output
+    assert "| vector, approximate | Qdrant | 200 / 100 | 2.00 |" in output
+    assert "mean is 2.30, and 2.00 without the first row" in output
 
 
 def test_a_low_recall_is_pointed_out(capsys: pytest.CaptureFixture[str]) -> None:
-    row = Row("vector", measured("snipdb", 1), [measured("peer", 1)], [{7}] * QUERIES)
-    print_comparison([row, row])
-    assert '"vector", snipdb misses the recall' in capsys.readouterr().out
+    tables.print_low_recalls([Figure("vector", "snipdb", 1, 0.98), Figure("vector", "Chroma", 1, 0.97)])
+    assert capsys.readouterr().out == 'In the row "vector", snipdb misses a recall of .990.\n'
+
+
+def test_only_a_finished_folder_with_the_same_inputs_is_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    with pytest.raises(SystemExit):
+        kept("index", 1, lambda _: sys.exit("interrupted"))
+    made: list[Path] = []
+    assert kept("index", 1, made.append) == kept("index", 1, made.append) != kept("index", 2, made.append)
+    assert len(made) == 2
 
 
 def test_a_node_returns_hits_as_the_readers_name_them() -> None:

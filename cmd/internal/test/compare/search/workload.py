@@ -1,84 +1,54 @@
 """The texts, vectors and queries of make bench-search."""
 
 import base64
-import hashlib
-import json
-import os
 import random
 import re
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain, islice
 from pathlib import Path
 
 import numpy as np
-from numpy.typing import NDArray
 
 import readers
-from metrics import LIMIT
+from cache import kept
+from corpus import PERCENTS, Corpus, Query, Vectors
 from node import MINILM, serve
-from report import progress
 
 SIZE = 100_000  # Below this, snipdb's searches are always exact.
-HELD_OUT = 600  # definitions that serve as queries
-QUERIES = 230  # of a row. XQuAD has enough questions for five rows.
-PERCENTS = (1, 10, 50)  # of the documents that a filter matches
+HELD_OUT = 2000  # definitions that can serve as queries
+QUERIES = 140  # of a row. XQuAD has enough questions for eight rows.
 EMBED_BATCH = 100  # texts
 
-Vectors = NDArray[np.float32]
+# The names of the rows
+EXACT = "vector"
+APPROXIMATE = "vector, approximate"
+EXACT_FILTERED = [f"vector, filter matches {percent} %" for percent in PERCENTS]
+APPROXIMATE_FILTERED = [f"{APPROXIMATE}, filter matches {percent} %" for percent in PERCENTS]
+OWNER = "vector, owner of 100"
+QUESTIONS = "text, questions"
+KEYWORDS = "text, 3 words"
+HYBRID = "hybrid"
+HYBRID_APPROXIMATE = "hybrid, approximate"
+HYBRID_OWNER = "hybrid, owner of 100"
+HYBRID_LARGE_OWNER = "hybrid, owner of 1,000"
+EMBEDDED = "embedded"
+EMBEDDED_OWNER = "embedded, owner of 100"
+EMPTY = "an empty collection"  # It repeats the queries of EXACT.
 
-
-@dataclass(frozen=True)
-class Query:
-    text: str = ""
-    vector: Vectors | None = None
-    tag: str = ""  # Only documents with this tag match.
-    owner: str = ""
-    exact: bool = False  # This applies only to snipdb.
-
-
-Search = Callable[[], Sequence[int]]  # runs a prepared query, and returns the numbers of its hits
-
-
-class Corpus:
-    """Numbered documents, with tags and owners that don't depend on their texts."""
-
-    def __init__(self, texts: list[str], vectors: Vectors) -> None:
-        self.texts = texts
-        self.vectors = vectors
-        size = len(texts)
-        chance = np.random.default_rng(1)
-        self.masks = {f"p{percent}": chance.permutation(size) < size * percent // 100 for percent in PERCENTS}
-        # Half of the documents have owners of 100, and half owners of 1,000.
-        self.owners = [f"{each}-{number // each}" for each in (100, 1000) for number in range(size // 2)]
-
-    def metadata(self, number: int) -> dict[str, str]:
-        return {tag: "y" for tag, mask in self.masks.items() if mask[number]}
-
-    def nearest(self, query: Query) -> set[int]:
-        """Return the true hits of a vector search, by brute force. All that tie with the last one are included."""
-        cosines = self.vectors @ np.asarray(query.vector)
-        if query.tag:
-            cosines[~self.masks[query.tag]] = -np.inf
-        last = np.partition(cosines, -LIMIT)[-LIMIT]
-        return set(np.flatnonzero(cosines >= last - 1e-6).tolist())
+Rows = dict[str, list[Query]]
 
 
 def embed(program: str, texts: list[str]) -> Vectors:
-    """Return unit vectors by snipdb's model. They take minutes, so they are kept in the user's cache folder."""
-    digest = hashlib.sha256(json.dumps([MINILM, texts]).encode()).hexdigest()[:16]
-    path = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "snipdb", f"vectors-{digest}.f32")
-    if not path.exists():
-        progress(f"embedding {len(texts):,} texts into {path}")
-        path.parent.mkdir(parents=True, exist_ok=True)
-        partial = path.with_suffix(".partial")
-        with serve(program, f"--model={MINILM}") as node, partial.open("wb") as file:
+    """Return unit vectors by snipdb's model."""
+
+    def make(folder: Path) -> None:
+        with serve(program, f"--model={MINILM}") as node, (folder / "float32").open("wb") as file:
             for first in range(0, len(texts), EMBED_BATCH):
                 request = {"model": "local", "input": texts[first : first + EMBED_BATCH], "encoding_format": "base64"}
                 answer = node.call("POST", "/v1/embeddings", request)
                 file.writelines(base64.b64decode(item["embedding"]) for item in answer["data"])
-        partial.rename(path)
-    vectors = np.fromfile(path, np.float32).reshape(len(texts), -1)
+
+    vectors = np.fromfile(kept("vectors", [MINILM, texts], make) / "float32", np.float32).reshape(len(texts), -1)
     vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
     return vectors
 
@@ -91,33 +61,35 @@ def keywords(text: str) -> str:
     return " ".join(sorted(distinct_words(text), key=len, reverse=True)[:3])
 
 
-def make_rows(questions: list[Query], held_out: Vectors) -> dict[str, list[Query]]:
+def make_rows(questions: list[Query], held_out: Vectors) -> Rows:
     """Return the queries of each row. All are distinct, because a repeated query would find its hits cached.
 
-    Half of the row "hybrid" reuses the vectors of the row whose filter matches 50 %.
+    The vector rows reuse the vectors of the first five rows' questions, whose hits are others: they come from
+    keywords, or from one owner. No owner of 100 is searched twice.
     """
     unused = iter(questions)
     vectors = chain.from_iterable(zip((question.vector for question in questions), held_out, strict=False))
+    small_owners = (f"100-{number}" for number in range(SIZE // 2 // 100))
+    large_owners = [f"1000-{number % (SIZE // 2 // 1000)}" for number in range(QUERIES)]
     rows = {
-        "vector, exact (the default)": [Query(vector=vector, exact=True) for vector in islice(vectors, QUERIES)],
-        "vector": [Query(vector=vector) for vector in islice(vectors, QUERIES)],
+        QUESTIONS: [Query(question.text) for question in islice(unused, QUERIES)],
+        KEYWORDS: [Query(keywords(question.text)) for question in islice(unused, QUERIES)],
+        HYBRID_OWNER: [replace(next(unused), owner=owner) for owner in islice(small_owners, QUERIES)],
+        HYBRID_LARGE_OWNER: [replace(next(unused), owner=owner) for owner in large_owners],
+        EMBEDDED_OWNER: [Query(next(unused).text, owner=owner, embed=True) for owner in islice(small_owners, QUERIES)],
+        EMBEDDED: [Query(question.text, embed=True) for question in islice(unused, QUERIES)],
+        HYBRID: list(islice(unused, QUERIES)),
+        HYBRID_APPROXIMATE: [replace(question, approximate=True) for question in islice(unused, QUERIES)],
+        OWNER: [Query(vector=next(vectors), owner=owner) for owner in islice(small_owners, QUERIES)],
     }
-    for percent in PERCENTS:
-        rows[f"vector, filter matches {percent} %"] = [
-            Query(vector=vector, tag=f"p{percent}") for vector in islice(vectors, QUERIES)
-        ]
-    rows["text, questions"] = [Query(question.text) for question in islice(unused, QUERIES)]
-    rows["text, 3 words"] = [Query(keywords(question.text)) for question in islice(unused, QUERIES)]
-    rows["hybrid"] = list(islice(unused, QUERIES))
-    for each in (100, 1000):
-        owners = SIZE // 2 // each
-        rows[f"hybrid, owner of {each:,}"] = [
-            replace(next(unused), owner=f"{each}-{number % owners}") for number in range(QUERIES)
-        ]
+    tags = ["", *(f"p{percent}" for percent in PERCENTS)]
+    for approximate, names in ((False, [EXACT, *EXACT_FILTERED]), (True, [APPROXIMATE, *APPROXIMATE_FILTERED])):
+        for name, tag in zip(names, tags, strict=True):
+            rows[name] = [Query(vector=vector, tag=tag, approximate=approximate) for vector in islice(vectors, QUERIES)]
     return rows
 
 
-def load(program: str, folder: Path) -> tuple[Corpus, dict[str, list[Query]]]:
+def load(program: str, folder: Path) -> tuple[Corpus, Rows]:
     texts = sorted(readers.wordnet(folder), key=len)[: SIZE + HELD_OUT]  # The shortest are the quickest to embed.
     asked = sorted({query.text for query in readers.xquad(folder).queries})
     random.Random(1).shuffle(texts)

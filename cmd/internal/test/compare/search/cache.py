@@ -1,0 +1,34 @@
+"""What takes minutes to make is kept in the user's cache folder, under a digest of what it is made from."""
+
+import hashlib
+import inspect
+import json
+import os
+import tempfile
+from collections.abc import Callable
+from importlib.metadata import version
+from pathlib import Path
+
+from corpus import Corpus
+from report import progress
+
+
+def kept(name: str, inputs: object, make: Callable[[Path], None]) -> Path:
+    """Return a folder that make has filled, now or in an earlier run with the same inputs."""
+    digest = hashlib.sha256(json.dumps(inputs).encode()).hexdigest()[:16]
+    path = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "snipdb", f"{name}-{digest}")
+    if not path.exists():
+        progress(f"making {path}, which takes some minutes")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=path.parent) as scratch:
+            partial = Path(scratch, name)
+            partial.mkdir()
+            make(partial)
+            partial.rename(path)
+    return path
+
+
+def kept_index(package: str, build: Callable[[Corpus, Path], None], corpus: Corpus) -> Path:
+    """Return a peer's files. They are built again when the corpus, the peer's package or the code of build changes."""
+    inputs = [corpus.digest(), version(package), inspect.getsource(build)]
+    return kept(package, inputs, lambda folder: build(corpus, folder))

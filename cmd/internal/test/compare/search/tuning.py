@@ -1,0 +1,45 @@
+"""The cheapest settings with which the peers reach the target recall, on the queries that are then timed."""
+
+import sys
+from bisect import bisect_left
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from chroma import serve_chroma
+from corpus import Corpus, Query
+from libraries import Faiss, Qdrant, Setting
+from metrics import TARGET_RECALL, neighbour_recall
+
+EFFORTS = (8, 16, 24, 32, 48, 64, 80, 100, 128, 160, 200, 256, 320, 400, 512, 700, 1000, 1500)
+
+
+def least_effort(recall: Callable[[int], float]) -> int | None:
+    index = bisect_left(EFFORTS, TARGET_RECALL, key=recall)
+    return EFFORTS[index] if index < len(EFFORTS) else None
+
+
+def tune_library(library: Qdrant | Faiss, queries: list[Query], nearest: list[set[int]]) -> list[Setting]:
+    """Return a setting for each oversampling that can reach the target. Only timing them tells which is cheapest."""
+
+    def recall(oversampling: int, effort: int) -> float:
+        return neighbour_recall((library.prepare(query, Setting(effort, oversampling))() for query in queries), nearest)
+
+    efforts = {oversampling: least_effort(partial(recall, oversampling)) for oversampling in library.oversamplings}
+    return [Setting(effort, oversampling) for oversampling, effort in efforts.items() if effort]
+
+
+def tune_chroma(corpus: Corpus, folder: Path, queries: list[Query], nearest: list[set[int]]) -> int:
+    """Store the setting in the server's folder, and return it."""
+
+    def recall(ef: int) -> float:
+        with serve_chroma(corpus, folder) as chroma:
+            chroma.set_ef(ef)  # The first search loads the index.
+            return neighbour_recall((chroma.prepare(query)() for query in queries), nearest)
+
+    ef = least_effort(recall)
+    if not ef:
+        sys.exit(f"Chroma doesn't reach a recall of {TARGET_RECALL}")
+    with serve_chroma(corpus, folder) as chroma:
+        chroma.set_ef(ef)
+    return ef
