@@ -398,15 +398,14 @@ func cpuTime(b *testing.B) time.Duration {
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
-// BenchmarkApproximate reports the CPU time of building an index and of searching it, and the recall of the ten nearest
-// vectors. It doesn't include reading stored vectors. These environment variables change the data:
+// benchmarkCorpus returns the data of the benchmarks. These environment variables change it:
 //
 //	VECTORS       their number, 100,000 unless given
 //	DIMENSION     384 unless given
 //	TOPICS        of the synthetic vectors, 2,000 unless given
 //	VECTORS_FILE  real vectors as rows of float32, which may follow a .npy header; the remaining rows are the queries
 //	QUERIES       200 unless given
-func BenchmarkApproximate(b *testing.B) {
+func benchmarkCorpus(b *testing.B) *corpus {
 	setting := func(name string, otherwise int) int {
 		if n, err := strconv.Atoi(os.Getenv(name)); err == nil {
 			return n
@@ -429,7 +428,14 @@ func BenchmarkApproximate(b *testing.B) {
 			return data[4*dim*i : 4*dim*(i+1)]
 		}
 	}
-	c := newCorpus(vector, n, queries)
+	return newCorpus(vector, n, queries)
+}
+
+// BenchmarkApproximate reports the CPU time of building an index and of searching it, and the recall of the ten nearest
+// vectors. It doesn't include reading stored vectors.
+func BenchmarkApproximate(b *testing.B) {
+	c := benchmarkCorpus(b)
+	n, queries := c.n, len(c.queries)
 	before := cpuTime(b)
 	c.build(b)
 	fmt.Printf("per vector, the index takes %v of CPU time and %d bytes, and its margin is %.3f\n",

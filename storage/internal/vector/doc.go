@@ -12,6 +12,7 @@
 //	spill.go        the rows in a spill file
 //	mapped.go       reading single rows from that file
 //	search.go       the exact search, with or without a filter
+//	codes.go        its first pass over 4-bit codes
 //	index.go        training and building the inverted lists
 //	assignments.go  the stored form of an index
 //	flat.go         the flat index, for searches with a selective filter
@@ -19,6 +20,7 @@
 //	calibrate.go    measuring how far a search must probe
 //	scalar.c        kernels: scalar quantization, exact scores
 //	scan.c          kernels: int8 dot products
+//	codes.c         kernels: 4-bit codes
 //	binary.c        kernels: rotation, binary quantization, fast scan
 //	flat.c          kernels: flat codes
 package vector

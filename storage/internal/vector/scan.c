@@ -8,8 +8,6 @@
 #endif
 #endif
 
-#define SLACK 1e-6
-
 // A dot kernel returns the exact dot product of a row and a query, and
 // prefetches as many bytes from next on.
 typedef int64_t (*dot_kernel)(const int8_t* a, const int16_t* b, int dim,
@@ -147,7 +145,8 @@ void snip_huge_pages(const void* memory, size_t size) {
 #define SCAN_AHEAD 4096
 #define GATHER_AHEAD 2048
 
-// match fills in a row's match, and returns whether the scan keeps it.
+// match fills in a row's match, and returns whether the scan keeps it. The
+// ceilings of codes.c must cover its bound.
 static inline int match(int at, int64_t dot, const snip_row* r,
                         const snip_query* q, snip_match* m) {
   double scale = r->scale, error = r->error, norm = r->norm;
@@ -155,10 +154,10 @@ static inline int match(int at, int64_t dot, const snip_row* r,
   // By Cauchy-Schwarz. The last term covers the rounding here and in the exact
   // score.
   double bound = score + q->norm * error + q->error * (norm + error) +
-                 SLACK * q->norm * norm;
+                 SNIP_SLACK * q->norm * norm;
   if (q->euclidean) {
     double squares = q->norm * q->norm + norm * norm;
-    double square = squares * (1 - SLACK) - 2 * bound;
+    double square = squares * (1 - SNIP_SLACK) - 2 * bound;
     bound = square > 0 ? -sqrt(square) : 0;
   }
   if (bound < q->min_bound || score < q->min_score) {

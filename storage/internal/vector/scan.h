@@ -9,6 +9,9 @@
 
 #include "cpu.h"
 
+// The share of the norms' product that a bound adds for rounding.
+#define SNIP_SLACK 1e-6
+
 // The quantization parameters of a row: value ≈ scale · byte. error is at least
 // the norm of the quantization error, and norm is that of the vector.
 typedef struct snip_row {

@@ -107,6 +107,7 @@ func (s *Search) Best(ctx context.Context, depth int) ([]Match, error) {
 		rows += s.Scopes[i].Rows
 	}
 	s.broad = s.filtered() && 3*selected >= 2*rows
+	sc.wide = isWide(rows, selected, depth)
 	// A selective filter drives the scan: its snippets are looked up. Otherwise each row is tested against the filter.
 	switch lookups := selected * len(s.Scopes); {
 	case s.Filter != nil && lookups*lookupCost <= rows:
@@ -207,6 +208,8 @@ type scanner struct {
 	damaged bool
 	// passed is scratch space for the rows of a span that pass the filter.
 	passed [ChunkRows]uint16
+
+	firstPass
 }
 
 var scanners = sync.Pool{New: func() any { return new(scanner) }}
@@ -218,6 +221,7 @@ func newScanner(s *Search, depth int) *scanner {
 	sc.minScore = math.Inf(-1)
 	sc.best = topMatches{depth: depth, byScore: s.ByScore, matches: sc.best.matches[:0]}
 	sc.nearest = topMatches{byScore: true, matches: sc.nearest.matches[:0]}
+	sc.firstPass = firstPass{deferred: sc.deferred[:0]}
 	return sc
 }
 
@@ -259,6 +263,7 @@ func (sc *scanner) scanInParallel(ctx context.Context) {
 	workers := make([]*scanner, runtime.GOMAXPROCS(0)-1)
 	for i := range workers {
 		workers[i] = newScanner(sc.search, sc.best.depth)
+		workers[i].wide = sc.wide
 		wait.Go(func() { work(workers[i]) })
 	}
 	work(sc)
@@ -268,6 +273,13 @@ func (sc *scanner) scanInParallel(ctx context.Context) {
 			sc.best.add(m)
 		}
 		sc.damaged = sc.damaged || worker.damaged
+	}
+	// The floor of all workers together rules out more of their deferred rows than each one's own.
+	for _, worker := range workers {
+		if len(worker.deferred) > 0 {
+			sc.enter(worker.scope)
+			sc.addSurvivors(worker.deferred)
+		}
 		worker.release()
 	}
 }
@@ -309,6 +321,9 @@ func (sc *scanner) scanSpan(scope *Scope, span Span) {
 	c, from := scope.at(span.From)
 	s := sc.search
 	n := int(span.To - span.From)
+	if sc.wide && n == len(c.params) && sc.scanCodes(c, span.From) {
+		return
+	}
 	bytes := c.resident()
 	// The scan kernel is the quickest, but it compares every row, and needs them in memory. Otherwise the rows that
 	// pass the filter are queued for the gather kernel.
@@ -340,7 +355,9 @@ func (sc *scanner) scanSpan(scope *Scope, span Span) {
 // enter makes a scope the one that rows are from.
 func (sc *scanner) enter(scope *Scope) {
 	if sc.scope != scope {
-		sc.gather() // the queued rows are of the previous scope
+		// The deferred and the queued rows are of the previous scope.
+		sc.addDeferred()
+		sc.gather()
 		sc.scope = scope
 	}
 }
@@ -404,8 +421,9 @@ func (sc *scanner) gather() {
 	}
 }
 
-// finish compares the queued rows. The error is ErrDamaged or ctx's.
+// finish compares the deferred and the queued rows. The error is ErrDamaged or ctx's.
 func (sc *scanner) finish(ctx context.Context) error {
+	sc.addDeferred()
 	sc.gather()
 	if sc.damaged {
 		return ErrDamaged

@@ -31,6 +31,11 @@ type Set struct {
 	size          int64
 	// The first written chunks are in the spill file, and the first spilled of these are not resident in memory.
 	written, spilled int
+	// The first coded chunks have their codes, if they get any, and these take codeBytes.
+	coded     int
+	codeBytes int64
+	// scanned is ScannedRows. Searches add to it.
+	scanned atomic.Int64
 }
 
 // Chunk is a part of a set with a fixed capacity.
@@ -46,6 +51,7 @@ type Chunk struct {
 	digests []uint64 // XXH64 of the stored vectors
 	states  []rowState
 	inFile  atomic.Pointer[fileExtent]
+	codes   atomic.Pointer[Codes]
 }
 
 // rowState says whose vector a row is, and when.

@@ -44,6 +44,8 @@ type Cache struct {
 	retired map[uint32]bool
 	// used is the memory of the sets, and that reserved for running loads and index builds.
 	used int64
+	// codeBytes is the memory of the sets' codes, at most roomForCodes.
+	codeBytes int64
 	// residentShare is that of SetLimit.
 	residentShare float64
 	// dropped are deleted collections whose spill files are still there.
@@ -93,6 +95,7 @@ type cachedSet struct {
 	// purged: the set is older than a purge, so it must not be written to a spill file.
 	purged bool
 	indexState
+	codeState
 }
 
 // New returns an empty cache.
@@ -255,7 +258,7 @@ func (c *Cache) apply(set *cachedSet, index uint64, change Change) {
 // account brings Cache.used up to date with a set.
 func (c *Cache) account(set *cachedSet) {
 	bytes := set.memory() + set.indexBytes()
-	c.used += bytes - set.bytes
+	c.addUsed(bytes - set.bytes)
 	set.bytes = bytes
 }
 
@@ -263,6 +266,7 @@ func (c *Cache) remove(set *cachedSet) {
 	if set.stopIndexing != nil {
 		set.stopIndexing()
 	}
+	c.dropCodes(set, set.CodeBytes())
 	c.used -= set.bytes
 	set.bytes = 0
 	c.lru.Remove(set.element)
@@ -372,6 +376,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 
 // snapshotOf returns the vectors of a request from the set of the whole collection.
 func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
+	c.maintainCodes(set)
 	scope := vector.Scope{View: set.View(r.Index)}
 	if r.Owners != nil {
 		scope.Spans, scope.Rows = set.spansOf(r.Owners)
@@ -424,7 +429,7 @@ func (c *Cache) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return Stats{
-		Bytes:        uint64(c.used),
+		Bytes:        uint64(c.used + c.codeBytes),
 		LimitBytes:   uint64(c.opts.LimitBytes),
 		Loads:        c.loadWaits,
 		DiskSearches: c.diskSearches.Load(),

@@ -7,6 +7,7 @@
 //	load.go      loading a set from the database
 //	spill.go     the spill files, and loading a set with their help
 //	eviction.go  which vectors are resident
+//	codes.go     which collections have 4-bit codes
 //	index.go     keeping the approximate index up to date
 //	indexfile.go storing that index
 //	purge.go     removing deleted vectors from these files

@@ -8,10 +8,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file decides which vectors are resident in memory. Memory is freed in the order of least harm: first by spilling
-// rows that are also in a spill file, where searches still find them, then by dropping approximate indexes, and last by
-// evicting whole sets. Within each step, the least recently searched set goes first. The callers of the unexported
-// methods hold Cache.mu.
+// This file decides which vectors are resident in memory. Memory is freed in the order of least harm: first by dropping
+// codes (codes.go), then by spilling rows that are also in a spill file, where searches still find them, then by
+// dropping approximate indexes, and last by evicting whole sets. Within each step, the least recently searched set goes
+// first. The callers of the unexported methods hold Cache.mu.
 
 // minResidency is how long after a search a set doesn't give way to the loads of others. Otherwise two collections that
 // don't both fit would evict each other at each search.
@@ -27,6 +27,7 @@ func (c *Cache) SetLimit(bytes int64, residentShare float64) {
 	defer c.mu.Unlock()
 	c.opts.LimitBytes = bytes
 	c.residentShare = residentShare
+	c.shrinkCodes()
 	c.spillDownTo(c.residentLimit(), c.now())
 	idle := c.now().Add(-minResidency)
 	for key, set := range c.sets {

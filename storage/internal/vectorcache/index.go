@@ -211,7 +211,7 @@ func (c *Cache) startIndexing(
 ) {
 	ctx, stop := context.WithCancel(c.ctx)
 	set.stopIndexing = stop
-	c.used += reserved
+	c.addUsed(reserved)
 	c.background.Go(func() {
 		defer stop()
 		index, err := build(ctx)

@@ -73,7 +73,7 @@ func (l *load) miss(index uint64, change Change) {
 func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 	load := &load{done: make(chan struct{}), bytes: bytes, spilled: spilled, slow: make(chan struct{})}
 	c.loads[key] = load
-	c.used += bytes
+	c.addUsed(bytes)
 	c.background.Go(func() {
 		read, at, err := c.read(key, load)
 		c.mu.Lock()
@@ -138,7 +138,7 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 }
 
 // Warm loads whole collections in the background, as far as there is room: the small ones first, so that most are ready
-// soon. Then it calls done. It also starts the goroutine that writes the spill files.
+// soon. Then it calls done. It also starts the goroutines that write the spill files and drop unused codes.
 func (c *Cache) Warm(colls []snippet.Collection, done func()) {
 	c.sweep(colls)
 	colls = slices.DeleteFunc(colls, func(c snippet.Collection) bool { return c.Embedded == 0 })
@@ -154,6 +154,7 @@ func (c *Cache) Warm(colls []snippet.Collection, done func()) {
 		done()
 	})
 	c.background.Go(c.writeFiles)
+	c.background.Go(c.expireCodes)
 }
 
 // warmOne loads a collection if that evicts nothing, and waits until as much of it is resident as will be.
