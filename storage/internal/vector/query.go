@@ -72,7 +72,9 @@ func (q *Query) quantize(largest float64) {
 		lost := x - float64(rounded*scale)
 		square += float64(lost * lost)
 	}
-	q.error = math.Sqrt(square) * (1 + 1e-6) // rounded up, because the bounds of scores rely on it
+	// It is rounded up, because the bounds of scores rely on it. And it isn't 0, because they multiply it by a row's
+	// norm, which is infinite if it exceeds a float32.
+	q.error = max(math.Sqrt(square)*(1+1e-6), 0x1p-500)
 }
 
 func (q *Query) euclidean() C.int {

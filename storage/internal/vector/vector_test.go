@@ -173,6 +173,14 @@ func TestNoScoreIsAboveItsBound(t *testing.T) {
 	}
 }
 
+func TestAVectorWhoseNormExceedsAFloat32IsFound(t *testing.T) {
+	huge := snippet.VectorOf([]float32{math.MaxFloat32, math.MaxFloat32})
+	q := NewQuery(snippet.Dot, snippet.VectorOf([]float32{math.MaxInt16, 0})) // its quantization loses nothing
+	if got := best(t, searchOf(q, setOf([]snippet.Vector{huge}), 0), 1); len(got) != 1 {
+		t.Errorf("the matches are %v", got)
+	}
+}
+
 // The better the bounds, the fewer vectors must be read from the database for an exact result.
 func TestAnExactSearchReadsFewVectors(t *testing.T) {
 	const n, dim, k = 10_000, 256, 10
