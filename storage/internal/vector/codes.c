@@ -211,7 +211,7 @@ AVX2 static inline __m256i four_bytes(const int8_t* bytes) {
 // block_dots returns the dot product of bytes with code + 8 for each row.
 AVX2 static inline __m256i block_dots(const block* b, const int8_t* bytes,
                                       int dim) {
-  const __m256i low = _mm256_set1_epi8(15);
+  const __m256i low = _mm256_set1_epi8(15), ones = _mm256_set1_epi16(1);
   const char* at = (const char*)(b + 1);
   __m256i dots = {0};
   for (int i = 0; i < dim; i += 32) {
@@ -226,7 +226,7 @@ AVX2 static inline __m256i block_dots(const block* b, const int8_t* bytes,
           _mm256_srli_epi16(both, 4) & low, four_bytes(bytes + i + j + 4));
       part = _mm256_add_epi16(part, _mm256_add_epi16(first, second));
     }
-    dots = _mm256_add_epi32(dots, _mm256_madd_epi16(part, _mm256_set1_epi16(1)));
+    dots = _mm256_add_epi32(dots, _mm256_madd_epi16(part, ones));
   }
   return dots;
 }

@@ -93,10 +93,11 @@ func (s *Set) DropCodes(want int64) {
 const (
 	// A scan is wide if its filter keeps one in wideShare rows, and wideRows for each match that it returns. With a
 	// stricter filter it is quicker to gather the rows. With more matches, the codes rule out too few.
-	wideShare = 6
-	wideRows  = 128
-	// The codes of a chunk have failed if they leave more than one in failedShare rows.
-	failedShare = 3
+	wideShare = 3
+	wideRows  = 256
+	// The codes of a chunk have failed if they leave more than one in failedShare rows. Gathering these takes as long as
+	// a plain scan of all.
+	failedShare = 4
 	// maxDeferred bounds firstPass.deferred.
 	maxDeferred = 16 * ChunkRows
 )
@@ -108,14 +109,19 @@ func isWide(rows, selected, depth int) bool {
 
 // firstPass is a scanner's state for scanning codes.
 type firstPass struct {
-	// wide: the scanner uses codes.
-	wide bool
+	// wide: the scanner uses codes. rows is the number of the search's rows, and seen that of the scanner's so far.
+	wide       bool
+	rows, seen int
 	// deferred are rows of the scanner's scope that may reach the floor, but probably don't. They are compared last,
 	// when the floor has risen above most of them.
 	deferred []C.snip_survivor
-	// After a failure the next skip chunks are scanned without codes, and each failure in a row doubles that number. So
-	// vectors that the codes can't tell apart cost little more than a plain scan.
+	// The next skip chunks are scanned without codes. That number doubles with each of the failures in a row, so vectors
+	// that the codes can't tell apart cost little more than a plain scan.
 	skip, failures int
+	// expected is the last result of expectedFloor, and expectedAt what seen was then. keys is its scratch space.
+	expected   float64
+	expectedAt int
+	keys       []float64
 }
 
 // scanCodes scans a whole chunk, which begins at a row, with its codes. If it returns false, it has scanned nothing.
@@ -124,6 +130,7 @@ func (sc *scanner) scanCodes(c *Chunk, first Row) bool {
 		return false
 	}
 	sc.scope.set.scanned.Add(int64(len(c.params)))
+	sc.seen += len(c.params)
 	codes := c.codes.Load()
 	if codes == nil {
 		return false
@@ -145,7 +152,7 @@ func (sc *scanner) scanCodes(c *Chunk, first Row) bool {
 	sc.deferred = c.appendSurvivors(sc.deferred, codes, first, sc.search.Query, &params)
 	survivors := sc.deferred[before:]
 	sc.deferred = sc.deferred[:before]
-	if len(survivors) > len(c.params)/failedShare {
+	if sc.tooMany(survivors, len(c.params)/failedShare) {
 		sc.skip = 1<<sc.failures - 1
 		sc.failures++
 		return false
@@ -159,6 +166,39 @@ func (sc *scanner) scanCodes(c *Chunk, first Row) bool {
 		}
 	}
 	return true
+}
+
+// tooMany reports whether more than most survivors will probably have to be compared.
+func (sc *scanner) tooMany(survivors []C.snip_survivor, most int) bool {
+	if len(survivors) <= most || !sc.best.full() {
+		return len(survivors) > most
+	}
+	// The floor is low early in a scan, and the survivors only have to be compared if they reach the last one.
+	params := sc.paramsFor(sc.expectedFloor())
+	floor := codesFloor(&params)
+	for _, survivor := range survivors {
+		if survivor.ceiling >= floor {
+			most--
+		}
+	}
+	return most < 0
+}
+
+// expectedFloor returns the floor at the end of the search, if the other rows are like those that the scanner has seen.
+// The scanner has all its matches.
+func (sc *scanner) expectedFloor() float64 {
+	if sc.seen < 2*sc.expectedAt { // it changes too little to sort the matches for each chunk
+		return sc.expected
+	}
+	sc.keys = sc.keys[:0]
+	for i := range sc.best.matches {
+		sc.keys = append(sc.keys, sc.best.key(&sc.best.matches[i]))
+	}
+	slices.Sort(sc.keys)
+	remain := 1 + len(sc.keys)*sc.seen/sc.rows // so many of the matches will still be among the best
+	sc.expected = sc.keys[max(len(sc.keys)-1-remain, 0)]
+	sc.expectedAt = sc.seen
+	return sc.expected
 }
 
 // codesFloor returns the ceiling below which a scan with some parameters drops a row.

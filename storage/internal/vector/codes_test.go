@@ -161,7 +161,7 @@ func TestCodesRuleOutNoRowThatAScanKeeps(t *testing.T) {
 func randomSearch(r *rand.Rand, set *Set, q *Query, last uint64) *Search {
 	s := searchOf(q, set, r.Uint64N(last+1))
 	s.ByScore = r.IntN(2) == 0
-	switch share := 0.2 + 0.8*r.Float64(); r.IntN(4) {
+	switch share := 0.3 + 0.7*r.Float64(); r.IntN(4) {
 	case 0:
 		s.Filter = bitset.New(0, uint64(set.Len()))
 		for number := range uint64(set.Len()) {
@@ -323,7 +323,7 @@ func BenchmarkCodes(b *testing.B) {
 	}
 	run(snippet.Cosine, 1, 208, true)
 	run(snippet.Cosine, 1, 700, false)
-	for _, share := range []float64{0.17, 0.25, 0.5, 0.9} {
+	for _, share := range []float64{0.35, 0.5, 0.9} {
 		run(snippet.Cosine, share, 64, false)
 	}
 }

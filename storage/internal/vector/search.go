@@ -108,6 +108,7 @@ func (s *Search) Best(ctx context.Context, depth int) ([]Match, error) {
 	}
 	s.broad = s.filtered() && 3*selected >= 2*rows
 	sc.wide = isWide(rows, selected, depth)
+	sc.rows = rows
 	// A selective filter drives the scan: its snippets are looked up. Otherwise each row is tested against the filter.
 	switch lookups := selected * len(s.Scopes); {
 	case s.Filter != nil && lookups*lookupCost <= rows:
@@ -221,7 +222,7 @@ func newScanner(s *Search, depth int) *scanner {
 	sc.minScore = math.Inf(-1)
 	sc.best = topMatches{depth: depth, byScore: s.ByScore, matches: sc.best.matches[:0]}
 	sc.nearest = topMatches{byScore: true, matches: sc.nearest.matches[:0]}
-	sc.firstPass = firstPass{deferred: sc.deferred[:0]}
+	sc.firstPass = firstPass{deferred: sc.deferred[:0], keys: sc.keys}
 	return sc
 }
 
@@ -264,6 +265,7 @@ func (sc *scanner) scanInParallel(ctx context.Context) {
 	for i := range workers {
 		workers[i] = newScanner(sc.search, sc.best.depth)
 		workers[i].wide = sc.wide
+		workers[i].rows = sc.rows
 		wait.Go(func() { work(workers[i]) })
 	}
 	work(sc)
@@ -432,11 +434,13 @@ func (sc *scanner) finish(ctx context.Context) error {
 }
 
 // params returns the kernels' parameters, with the floor that a row has to reach by now.
-func (sc *scanner) params() C.snip_query {
+func (sc *scanner) params() C.snip_query { return sc.paramsFor(sc.best.floor()) }
+
+func (sc *scanner) paramsFor(floor float64) C.snip_query {
 	if sc.best.byScore {
-		return sc.search.Query.params(sc.minBound, max(sc.minScore, sc.best.floor()))
+		return sc.search.Query.params(sc.minBound, max(sc.minScore, floor))
 	}
-	return sc.search.Query.params(max(sc.minBound, sc.best.floor()), sc.minScore)
+	return sc.search.Query.params(max(sc.minBound, floor), sc.minScore)
 }
 
 // offer keeps what a kernel has found, if the row is visible and among the best.

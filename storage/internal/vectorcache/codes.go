@@ -7,7 +7,7 @@ import (
 
 // A collection that is scanned widely gets 4-bit codes (vector.Codes), with which a scan reads half as many bytes. They
 // take only memory that nothing else wants. So they are not part of Cache.used, on which all other decisions rest, and
-// shrink whenever that grows. The callers of the methods hold Cache.mu, except for those of the last two.
+// shrink whenever that grows. The callers of the methods hold Cache.mu, unless the method locks it.
 
 const (
 	// minCodedVectors is the size from which a set gets codes. A smaller one is scanned in less than 0.4 ms anyway.
