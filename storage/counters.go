@@ -46,7 +46,8 @@ type Counters struct {
 	DataHits, DataMisses     uint64
 	IndexHits, IndexMisses   uint64
 	FilterHits, FilterMisses uint64
-	BlobHits, BlobMisses     uint64
+	// BlobHits, BlobMisses and BlobAddFailures are always 0, because the block cache holds no vectors.
+	BlobHits, BlobMisses uint64
 	// These count what didn't fit into a full cache.
 	BlockAddFailures, BlobAddFailures uint64
 	// BloomUseful counts file lookups that a filter avoided, BloomPositives those that it

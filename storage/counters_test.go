@@ -64,7 +64,7 @@ func TestStatisticsFollowWhatHappens(t *testing.T) {
 		d.LevelFiles[Levels-1] != 0 {
 		t.Errorf("after a flush: %+v %+v", d, c)
 	}
-	if c.DataMisses == 0 || c.IndexMisses == 0 || c.FilterMisses == 0 || c.BlobMisses < 100 ||
+	if c.DataMisses == 0 || c.IndexMisses == 0 || c.FilterMisses == 0 ||
 		c.BlobReadBytes < vectors || c.FileOpens == 0 ||
 		c.BloomUseful == 0 || c.BloomTruePositives == 0 || c.BloomPositives < c.BloomTruePositives ||
 		d.TableReaderBytes == 0 {
@@ -76,9 +76,12 @@ func TestStatisticsFollowWhatHappens(t *testing.T) {
 
 	readAll(t, db, "c", "d")
 	_, again := statistics()
-	if again.DataMisses != c.DataMisses || again.BlobMisses != c.BlobMisses || again.DataHits <= c.DataHits ||
-		again.BlobHits < c.BlobHits+100 {
+	if again.DataMisses != c.DataMisses || again.DataHits <= c.DataHits {
 		t.Errorf("the second read didn't use the cache: %+v, before it %+v", again, c)
+	}
+	// The vectors of hits are in the row cache, and would take the room of blocks if they were here too.
+	if again.BlobReadBytes < c.BlobReadBytes+vectors || again.BlobHits+again.BlobMisses > 0 {
+		t.Errorf("the block cache holds vectors: %+v, before the second read %+v", again, c)
 	}
 
 	commit(t, db, func(b *Batch) { newDocument(t, b, newCollection(t, b, "c2"), "d", snippet.Owner{}, 10, 0) })

@@ -53,7 +53,8 @@ void snip_shared_set_db(snip_shared* s, rocksdb_options_t* o) {
   o->rep.write_buffer_manager = s->memtables;
   o->rep.rate_limiter = s->limiter;
   o->rep.sst_file_manager = s->files;
-  o->rep.blob_cache = s->cache;
+  // There is no blob cache: the row cache has the vectors that searches read
+  // again, and others come from the page cache nearly as quickly.
   // A restart is faster if it keeps replayed writes in memory.
   o->rep.avoid_flush_during_recovery = true;
   snip_space_set_env(o);

@@ -238,20 +238,18 @@ func collectShared(send sender, s storage.SharedStats) {
 func collectCounters(send sender, c *storage.Counters) {
 	cache := func(kind string, hits, misses uint64) {
 		send.labelled(prometheus.CounterValue, "snipdb_storage_block_cache_hits_total",
-			"Blocks and vectors found in the block cache.", "kind", kind, hits)
+			"Blocks found in the block cache.", "kind", kind, hits)
 		send.labelled(prometheus.CounterValue, "snipdb_storage_block_cache_misses_total",
-			"Blocks and vectors read from a file because they weren't in the block cache.", "kind", kind, misses)
+			"Blocks read from a file because they weren't in the block cache.", "kind", kind, misses)
 	}
 	cache("data", c.DataHits, c.DataMisses)
 	cache("index", c.IndexHits, c.IndexMisses)
 	cache("filter", c.FilterHits, c.FilterMisses)
-	cache("blob", c.BlobHits, c.BlobMisses)
 
 	counter := func(name, help string, value uint64) {
 		send.counter("snipdb_storage_"+name, help, float64(value))
 	}
-	counter("block_cache_add_failures_total", "Blocks and vectors that didn't fit into a full block cache.",
-		c.BlockAddFailures+c.BlobAddFailures)
+	counter("block_cache_add_failures_total", "Blocks that didn't fit into a full block cache.", c.BlockAddFailures)
 	counter("bloom_useful_total", "File lookups that a Bloom filter avoided.", c.BloomUseful)
 	counter("bloom_positives_total", "File lookups that a Bloom filter didn't avoid.", c.BloomPositives)
 	counter("bloom_true_positives_total", "File lookups that a Bloom filter didn't avoid and that found the key.",
