@@ -195,7 +195,7 @@ func TestScansWithCodesEqualPlainScans(t *testing.T) {
 		for m, metric := range metrics {
 			r := rand.New(rand.NewPCG(uint64(seed), uint64(m)))
 			loaded, dim := 4*ChunkRows, []int{1, 7, 64, 100, 129}[r.IntN(5)]
-			if seed%len(metrics) == m { // enough for several workers, and for more than maxDeferred rows
+			if seed%len(metrics) == m { // enough for several workers
 				loaded, dim = parallelRows+ChunkRows, min(dim, 33)
 			}
 			vectors := shape.vectors(r, loaded+commits*changes, dim, metric)
@@ -232,6 +232,43 @@ func TestScansWithCodesEqualPlainScans(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// Deferred rows are compared before the scanner goes on to another scope, and when there is no room for more.
+func TestNoDeferredRowIsLost(t *testing.T) {
+	needCodes(t)
+	const n, more, depth = 8 * ChunkRows, 200, 100
+	vectors := clustered(rand.New(rand.NewPCG(1, 1)), n+more, 64, 200, snippet.Cosine)
+	first, second := setOf(vectors[:n]), NewSet(64)
+	for i := n; i < n+more; i++ {
+		second.Append(uint64(i), 0, vectors[i])
+	}
+	encode(first)
+	encode(second)
+	for i, v := range vectors[:40] {
+		s := searchOf(NewQuery(snippet.Cosine, v), first, 0)
+		s.Scopes = append(s.Scopes, Scope{View: second.View(0), Rows: more})
+		sc := newScanner(s, depth)
+		sc.wide = true
+		sc.rows = n + more
+		for scope, span := range s.spans {
+			sc.scanSpan(scope, span)
+			if len(sc.deferred) > maxDeferred {
+				t.Fatalf("%d rows are deferred", len(sc.deferred))
+			}
+			for i%2 == 0 && len(sc.deferred) > 0 && len(sc.deferred) < maxDeferred {
+				hopeless := sc.deferred[0]
+				hopeless.ceiling = -2
+				sc.deferred = append(sc.deferred, hopeless)
+			}
+		}
+		must(t, sc.finish(t.Context()))
+		want := best(t, s, 10*depth)[:depth] // so many matches are found without codes
+		if got := sc.best.sorted(); !slices.Equal(got, want) {
+			t.Fatalf("query %d: the matches are %v, want %v", i, got, want)
+		}
+		sc.release()
 	}
 }
 

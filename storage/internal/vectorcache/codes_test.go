@@ -181,8 +181,8 @@ func TestCodesChangeNoMatches(t *testing.T) {
 				search := searchOf(s, randomVector(c.Dimension, 100*round+seed))
 				all, _ := search.Best(t.Context(), 300) // so many matches are found without codes
 				for range 5 {
-					if got, err := search.Best(t.Context(), 10); err != nil || !slices.Equal(got, all[:10]) {
-						t.Errorf("round %d: the matches are %v, %v; want %v", round, got, err, all[:10])
+					if got, err := search.Best(t.Context(), 60); err != nil || !slices.Equal(got, all[:60]) {
+						t.Errorf("round %d: the matches are %v, %v; want %v", round, got, err, all[:60])
 						return
 					}
 				}
