@@ -175,7 +175,9 @@ func TestCodesChangeNoMatches(t *testing.T) {
 	var searches sync.WaitGroup
 	defer searches.Wait()
 	for round := range uint64(6) {
-		s, _ := db.snapshot(c)
+		db.SetLimit(limit, 0.5) // drops the codes
+		db.SetLimit(limit, 1)
+		s, _ := db.snapshot(c) // begins to make them again
 		searches.Go(func() {
 			for seed := range uint64(8) {
 				search := searchOf(s, randomVector(c.Dimension, 100*round+seed))
@@ -188,7 +190,6 @@ func TestCodesChangeNoMatches(t *testing.T) {
 				}
 			}
 		})
-		db.SetLimit(limit, []float64{0.5, 1}[round%2])
 		var changes []Change
 		for i := range uint64(600) {
 			change := Change{Key: Key{owner(0), 600*round + i}}
@@ -198,6 +199,8 @@ func TestCodesChangeNoMatches(t *testing.T) {
 			changes = append(changes, change)
 		}
 		db.commit(c, changes)
-		db.codes(c)
+		if db.settledCodes(c) == 0 {
+			t.Errorf("round %d: there are no codes", round)
+		}
 	}
 }
