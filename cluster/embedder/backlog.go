@@ -240,6 +240,9 @@ func (k *batcher) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, e
 	// Retries come first. A group is dropped if all its texts were deleted or got a vector meanwhile.
 	for k.nextRetry(w, &b.group) {
 		b.texts, err = b.group.read(ctx, k.state)
+		if err == nil {
+			err = k.holdBack(ctx, w, b)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -256,6 +259,9 @@ func (k *batcher) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, e
 		return nil, nil
 	}
 	if err := k.fill(ctx, l, b); err != nil {
+		return nil, err
+	}
+	if err := k.holdBack(ctx, w, b); err != nil || len(b.texts) == 0 {
 		return nil, err
 	}
 	return b, nil

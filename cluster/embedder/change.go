@@ -22,10 +22,13 @@ const (
 	settleTime = 2 * time.Second
 	// closableWork is how much work may be left then.
 	closableWork = 5 * time.Second
-	// closingPause limits how long new texts get no serving vector because of an attempt to switch.
-	closingPause = 10 * time.Second
-	// closingInterval is the time between two attempts, so that most texts are served even if all attempts fail.
-	closingInterval = 3 * closingPause
+	// closingTime is how long an attempt to switch lasts. It limits how long a serving vector waits for the new model.
+	closingTime = 10 * time.Second
+	// closingInterval is the time between two attempts, so that most texts are served even if the new model is down.
+	closingInterval = 3 * closingTime
+	// firstStepTimeout is how long the first attempt at a step may take. The shards that have prepared it take no writes
+	// to the collection meanwhile, so it is short. It doubles after each timeout, for clusters that are only slow.
+	firstStepTimeout = time.Second
 	// The shards' progress is read after pauses between these.
 	shortestProgressPause, longestProgressPause = 50 * time.Millisecond, time.Second
 )
@@ -92,20 +95,39 @@ func (t *term) dropRetired(c *snippet.Collection) {
 	t.dropAll(c, &command.DropVectors{CollectionId: c.ID, Retired: true})
 }
 
-// pausesServing reports whether a cursor must start no batch, because a switch is being attempted.
-func (t *term) pausesServing(cur *scanCursor, c *snippet.Collection) bool {
+// noteClosing notes in a serving cursor whether a switch is being attempted.
+func (t *term) noteClosing(cur *scanCursor, c *snippet.Collection) {
 	if c.IsWaiting() {
-		return false
+		return
 	}
 	if c.Next.Closings > cur.closings {
-		cur.pausedUntil = time.Now().Add(closingPause)
+		cur.closingUntil = time.Now().Add(closingTime)
 	}
 	cur.closings = c.Next.Closings
-	paused := c.Next.Closings > 0 && time.Now().Before(cur.pausedUntil)
-	if paused {
-		t.wake = earliest(t.wake, cur.pausedUntil)
+	cur.closing = c.Next.Closings > 0 && time.Now().Before(cur.closingUntil)
+}
+
+// holdBack moves those texts of a batch to w's retry queue that must get their waiting vector first, because a switch is
+// being attempted. So the work that the switch waits for runs out under constant writes, and no text waits for another
+// shard.
+func (k *batcher) holdBack(ctx context.Context, w *pending, b *batch) error {
+	if !w.cursor.closing || len(b.texts) == 0 {
+		return nil
 	}
-	return paused
+	inWaiting := group{numbers: numbersOf(b.texts), cursor: &scanCursor{coll: b.coll.Waiting()}}
+	lacking, err := inWaiting.read(ctx, k.state)
+	if err != nil || len(lacking) == 0 {
+		return err
+	}
+	held := b.group
+	held.numbers = numbersOf(lacking)
+	held.due = k.now.Add(pollInterval)
+	w.failed = append(w.failed, held)
+	k.wake = earliest(k.wake, held.due)
+	b.texts = slices.DeleteFunc(b.texts, func(text snippet.NumberedText) bool {
+		return slices.Contains(held.numbers, text.Number)
+	})
+	return nil
 }
 
 // recordRefused stores that texts get no vector of a waiting generation, so that the switch doesn't wait for them.
@@ -162,6 +184,8 @@ type switcher struct {
 	speed rate
 	// closedAt is when the last attempt to switch began.
 	closedAt time.Time
+	// stepTimeout is how long the next step may take; 0 for firstStepTimeout.
+	stepTimeout time.Duration
 }
 
 func (s *switcher) run(ctx context.Context) {
@@ -170,7 +194,7 @@ func (s *switcher) run(ctx context.Context) {
 		err := s.step(ctx)
 		s.note(s.waiting.Space, func(p *progress) { p.switchError = err })
 		pause = min(2*pause, longestProgressPause)
-		if time.Since(s.closedAt) < closingPause { // new texts are waiting
+		if time.Since(s.closedAt) < closingTime { // the attempt to switch must not be missed
 			pause = shortestProgressPause
 		}
 	}
@@ -208,7 +232,7 @@ func (s *switcher) step(ctx context.Context) error {
 	switch sinceClosing := time.Since(s.closedAt); {
 	case err != nil:
 		return err
-	case sinceClosing < closingPause && total.Missing() == 0:
+	case sinceClosing < closingTime && total.Missing() == 0:
 		return s.proposeStep(ctx, first, step)
 	case nearlyComplete && sinceClosing > closingInterval:
 		closing := &command.ModelChange{Step: command.ModelChange_CLOSE, Generation: step.Generation}
@@ -269,7 +293,13 @@ func (s *switcher) proposeStep(ctx context.Context, first *snippet.Collection, s
 	if step.GetStep() == command.ModelChange_COPY { // it must not bring back a change that was just cancelled
 		m.Condition = &command.Condition{IfRevision: first.Revision}
 	}
+	timeout := max(s.stepTimeout, firstStepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	r, err := s.cluster.ProposeInAllShards(ctx, m)
+	if ctx.Err() != nil {
+		s.stepTimeout = min(2*timeout, proposeTimeout)
+	}
 	if err == nil && !r.GetOutcome().Applied() {
 		return errors.New(r.GetDetail())
 	}

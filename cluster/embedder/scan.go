@@ -42,9 +42,11 @@ type scanCursor struct {
 	waiting bool
 	// blank has the numbers of its empty texts that recordBlank hasn't stored yet. Embedders.mu guards it.
 	blank []uint64
-	// closings is the last NextGeneration.Closings that was seen, and pausedUntil the end of the pause that it causes.
-	closings    uint64
-	pausedUntil time.Time
+	// closings is the last NextGeneration.Closings that was seen, and closingUntil the end of that attempt to switch.
+	// closing means that it was going on at the last poll.
+	closings     uint64
+	closingUntil time.Time
+	closing      bool
 
 	others otherShards
 

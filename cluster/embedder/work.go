@@ -348,9 +348,10 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 			}
 		}
 		cur.lastPoll, cur.coll, cur.model = t.polls, nil, cmp.Or(chosen, cur.model)
-		if stale || t.pausesServing(cur, c) {
+		if stale {
 			continue
 		}
+		t.noteClosing(cur, c)
 		if c.Snippets == c.Embedded {
 			cur.next, cur.old = c.NextSnippet, 0
 			cur.coll = c // so that the batcher reads, and thereby drops, its stale numbers in the backlog

@@ -23,7 +23,7 @@ type NextGeneration struct {
 	// Late counts the snippets from the number LateFrom on, where the change began, that have only a client's serving
 	// vector. The switch doesn't wait for the last of these, because clients may never stop writing them.
 	LateFrom, Late uint64
-	// Closings counts the attempts to switch. At each, the leaders pause the serving generation.
+	// Closings counts the attempts to switch. During each, texts get their waiting vector first.
 	Closings uint64
 	// Confirmed allows the switch however many vectors are lost.
 	Confirmed bool
