@@ -76,16 +76,29 @@ type txn struct {
 	participants []string // the other shards, each with a prepared part
 }
 
+// newTxn returns a transaction in these shards, which may repeat. The first is the commit-record shard.
+func newTxn(shards []string) *txn {
+	t := &txn{id: uuid.NewString(), commitShard: shards[0]}
+	for _, shard := range shards {
+		if shard != t.commitShard && !slices.Contains(t.participants, shard) {
+			t.participants = append(t.participants, shard)
+		}
+	}
+	return t
+}
+
 // runTxn applies mutations in several shards atomically. Mutation i goes to shardOfOp[i], and belongs to the client's
 // mutation clientOps[i]; clientOps is nil if there is no client. The shard of the first mutation is the commit-record
 // shard. c supplies the idempotency key and the scope. ctx must have a deadline.
 //
 // The protocol runs in a goroutine of its own, which outlives ctx. If it stopped when the client leaves, the documents
-// would stay locked until the shards found the orphan.
+// would stay locked until the shards found the orphan. If ctx ends before the commit, the parts are aborted at once, so
+// that a participant that doesn't respond keeps no other one locked.
 func (tx *transactions) runTxn(
 	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
 	clientOps []int,
 ) (*command.Result, error) {
+	t := newTxn(shardOfOp)
 	deadline, _ := ctx.Deadline()
 	// The coordinator sets claimed before it sends Commit, and this function sets it when it stops waiting. Whoever is
 	// first wins: if this function does, Commit is never sent and the outcome is certainly "not applied" (R1).
@@ -99,7 +112,7 @@ func (tx *transactions) runTxn(
 		ctx, cancel := context.WithDeadline(stopping, deadline.Add(stepTimeout))
 		defer cancel()
 		mayCommit := func() bool { return claimed.CompareAndSwap(false, true) }
-		r, err := tx.coordinate(ctx, w, c, mutations, shardOfOp, clientOps, mayCommit)
+		r, err := tx.coordinate(ctx, w, c, t, mutations, shardOfOp, clientOps, mayCommit)
 		done <- outcome{r, err}
 	})
 	why := contract.ErrExpired
@@ -111,6 +124,8 @@ func (tx *transactions) runTxn(
 		why = contract.ErrShutdown
 	}
 	if claimed.CompareAndSwap(false, true) {
+		// coordinate aborts them again once all have responded, which covers a part that is prepared after this.
+		tx.run(func(stopping context.Context) { _, _ = tx.finishParts(stopping, t, 0) })
 		return nil, why
 	}
 	return nil, &contract.OutcomeUnknownError{Cause: why}
@@ -123,10 +138,9 @@ func (tx *transactions) runTxn(
 // the first refusal in the order of the mutations, as a single shard would, and stores a final refusal under the
 // client's idempotency key.
 func (tx *transactions) coordinate(
-	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
-	clientOps []int, mayCommit func() bool,
+	ctx context.Context, w contract.Write, c *command.Command, t *txn, mutations []*command.Mutation,
+	shardOfOp []string, clientOps []int, mayCommit func() bool,
 ) (*command.Result, error) {
-	t := &txn{id: uuid.NewString(), commitShard: shardOfOp[0]}
 	tx.coordinating.Store(t.id, true) // before any shard hears of the transaction, or it could look like an orphan
 	commit := &command.Commit{
 		Id:          t.id,
@@ -139,8 +153,6 @@ func (tx *transactions) coordinate(
 		commit.Operations[i] = &command.TxnOperation{SameOperation: same}
 		if shardOfOp[i] == t.commitShard {
 			commit.Operations[i].Mutation = m
-		} else if !slices.Contains(t.participants, shardOfOp[i]) {
-			t.participants = append(t.participants, shardOfOp[i])
 		}
 	}
 	conflict, err := tx.prepare(ctx, c, t, commit, mutations, shardOfOp)

@@ -3,6 +3,8 @@ package shards
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -43,5 +45,51 @@ func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
 	awaitNoTxns(t, all)
 	if a, b := all[0].read(contract.Linearizable, ids[0]), all[0].read(contract.Linearizable, ids[1]); a != b {
 		t.Errorf("half of the write is there: %q, %q", a, b)
+	}
+}
+
+// A participant that doesn't respond must not keep the others locked once the transaction has been given up.
+func TestAnAbandonedTxnUnlocksTheShardsThatRespond(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b", "c")
+	batch := &command.Batch{}
+	for _, shard := range []string{Default, "b", "c"} {
+		id := all[0].idIn(shard)
+		all[0].propose(put(id, "before", ""))
+		batch.Mutations = append(batch.Mutations, put(id, "after", ""))
+	}
+	awaitParts := func(want int) {
+		t.Helper()
+		eventually(t, "b has the right number of prepared parts", func() error {
+			if parts := all[1].state.PreparedParts(); len(parts) != want {
+				return fmt.Errorf("it has %v", parts)
+			}
+			return nil
+		})
+	}
+	awaitNoTxns(t, all)
+	all[2].logMu.Lock() // c hangs
+	resume := sync.OnceFunc(all[2].logMu.Unlock)
+	defer resume()
+	ctx, leave := context.WithTimeout(t.Context(), time.Hour)
+	defer leave()
+	done := make(chan error, 1)
+	go func() {
+		_, err := all[0].shards.ProposeFor(ctx, contract.Write{},
+			&command.Command{Op: &command.Command_Batch{Batch: batch}})
+		done <- err
+	}()
+	awaitParts(1)
+	leave()
+	if err := <-done; err == nil || contract.Outcome(err) == contract.OutcomeUnknown {
+		t.Errorf("the abandoned write ends with %v", err)
+	}
+	awaitParts(0)
+	resume()
+	awaitNoTxns(t, all)
+	for _, m := range batch.GetMutations() {
+		if got := all[0].read(contract.Linearizable, m.DocumentID()); got != "before" {
+			t.Errorf("%s is %q", m.DocumentID(), got)
+		}
 	}
 }
