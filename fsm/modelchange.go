@@ -29,13 +29,14 @@ func (c *change) changeModel(in *command.ModelChange) error {
 			c.coll.Next.Closings++
 		}
 	case command.ModelChange_CONFIRM:
+		if !c.coll.Changing() && !c.sharding.participant {
+			return c.refuseWithoutChange("confirmed")
+		}
 		c.coll.Next.Confirmed = c.coll.Changing()
 	case command.ModelChange_CANCEL:
 		isClients := in.GetGeneration() == 0
 		if isClients && !c.coll.Changing() && !c.sharding.participant { // it must not believe that the old model serves
-			return refuse(command.Outcome_COLLECTION_CONFLICT,
-				"collection %q has no change of its model that could be cancelled; its embedder is %q",
-				c.name, c.coll.Embedder)
+			return c.refuseWithoutChange("cancelled")
 		}
 		if isPresent || isClients {
 			return c.cancelChange()
@@ -48,6 +49,13 @@ func (c *change) changeModel(in *command.ModelChange) error {
 		return refuse(command.Outcome_INVALID, "a change of the model has no step %d", in.GetStep())
 	}
 	return nil
+}
+
+// refuseWithoutChange refuses a client's step for a collection that isn't changing. A participant doesn't, because it may
+// have joined since the change began.
+func (c *change) refuseWithoutChange(action string) error {
+	return refuse(command.Outcome_COLLECTION_CONFLICT,
+		"collection %q has no change of its model that could be %s; its embedder is %q", c.name, action, c.coll.Embedder)
 }
 
 // lacksChange reports whether a step names a generation that neither waits nor serves in this shard.

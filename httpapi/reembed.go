@@ -30,9 +30,9 @@ func reembedCollection(c *call) (*reply, error) {
 	}
 	switch in {
 	case wire.ReembedInput{Cancel: true}:
-		return c.proposeStep(&command.ModelChange{Step: command.ModelChange_CANCEL})
+		return c.steerChange("cancel", command.ModelChange_CANCEL)
 	case wire.ReembedInput{Confirm: true}:
-		return c.proposeStep(&command.ModelChange{Step: command.ModelChange_CONFIRM})
+		return c.steerChange("confirm", command.ModelChange_CONFIRM)
 	}
 	if in.Cancel || in.Confirm {
 		return nil, apierr.New(wire.CodeInvalidField, "", "cancel and confirm can't be combined with other fields")
@@ -55,6 +55,17 @@ func reembedCollection(c *call) (*reply, error) {
 		c.g.Writer.Header().Set(wire.HeaderWarning, "the old vectors are dropped first, because an upgrade isn't "+
 			"finished. Until a snippet has its new vector, searches find it only by its words")
 		return c.proposeRebuild(dropping)
+	}
+	return rep, err
+}
+
+// steerChange proposes the step that a field of the request asks for.
+func (c *call) steerChange(field string, step command.ModelChange_Step) (*reply, error) {
+	rep, err := c.proposeStep(&command.ModelChange{Step: step})
+	if errors.Is(err, command.ErrLevel) { // clients would retry that, although no change can have begun
+		return nil, &contract.NotAppliedError{Cause: apierr.New(wire.CodeInvalidField, field,
+			"there is no change to %s: until the upgrade is finished, reembed drops the old vectors first. "+
+				`While it still waits for the new model, setting the embedder to "" keeps them`, field)}
 	}
 	return rep, err
 }
@@ -135,7 +146,8 @@ func (c *call) checkNewModel(
 	// An earlier attempt of this request may have been applied.
 	begun := (coll.StaleBelow > 0 || coll.Changing()) && coll.LatestEmbedder() == name
 	if coll.Embedded > 0 && !transient && !begun {
-		return apierr.New(wire.CodeEmbedderFailed, "", "the collection is unchanged, because %s", cause)
+		// Not embedder_failed, which clients retry.
+		return apierr.New(wire.CodeInvalidField, "embedder", "the collection is unchanged, because %s", cause)
 	}
 	meanwhile := `searches use only words. To give up and keep the vectors, first set the embedder to ""`
 	if keepsServing {

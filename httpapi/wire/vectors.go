@@ -29,18 +29,27 @@ func (r *VectorReport) Add(more VectorReport) {
 // Explain returns a sentence for each count that is not 0.
 func (r VectorReport) Explain() (notes []string) {
 	if r.Reembedded > 0 {
-		notes = append(notes, fmt.Sprintf("the collection's embedder embeds %d texts again, unless it has their "+
-			"vectors: those that were sent are of another model, title or text, or came with a token for one owner, "+
-			"or during an upgrade or a reembed", r.Reembedded))
+		notes = append(notes, "the collection's embedder embeds "+counted(r.Reembedded, "text", "texts")+
+			" again, unless it has their vectors: those that were sent are of another model, title or text, or came "+
+			"with a token for one owner, or during an upgrade or a reembed")
 	}
 	if r.OtherModel > 0 {
-		notes = append(notes, fmt.Sprintf("%d vectors name another model than the collection's embedder has, so "+
-			"searches by text can't compare them; they are kept, because they may be a client's own. To replace all "+
-			"vectors: snipctl collection reembed", r.OtherModel))
+		notes = append(notes, counted(r.OtherModel, "vector names", "vectors name")+" another model than the "+
+			"collection's embedder has. Searches by text can't compare such vectors; they are kept, because they may be "+
+			"a client's own. To replace all vectors: snipctl collection reembed")
 	}
 	if r.Unidentified > 0 {
-		notes = append(notes, fmt.Sprintf("the collection is changing its model, and %d vectors name neither the old "+
-			"one nor the new one. Unless they are stored already, they count as the new one's", r.Unidentified))
+		notes = append(notes, "the collection is changing its model, and "+
+			counted(r.Unidentified, "vector names", "vectors name")+" neither the old one nor the new one. "+
+			"Such vectors count as the new one's, unless they are stored already")
 	}
 	return notes
+}
+
+// counted returns a number with the words that agree with it.
+func counted(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
 }

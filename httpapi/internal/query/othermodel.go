@@ -37,6 +37,24 @@ func generationWarning(c *snippet.Collection, v snippet.Vector) string {
 	return ""
 }
 
+// NewDimensionNote continues an error that ends with the dimension of a collection, which may be nil. It is empty unless
+// the collection is changing to a model with another one.
+func NewDimensionNote(c *snippet.Collection) string {
+	if c == nil || !c.Changing() || c.Next.Dimension == c.Dimension {
+		return ""
+	}
+	return fmt.Sprintf(", or %d for its new model", c.Next.Dimension)
+}
+
+// withNewDimension adds NewDimensionNote to the error, or nil, of a search, if that is about the dimension.
+func withNewDimension(err error, c *snippet.Collection) error {
+	wrong, ok := errors.AsType[*snippet.DimensionError](err)
+	if note := NewDimensionNote(c); ok && note != "" {
+		return &apierr.Error{Code: wire.CodeDimensionMismatch, Field: "vector", Detail: wrong.Error() + note}
+	}
+	return err
+}
+
 // hasOldVectors reports whether a collection that is being embedded again still has vectors to drop in this shard.
 func hasOldVectors(c *snippet.Collection) bool { return c.StaleBelow > 0 && c.Embedded > 0 }
 

@@ -131,7 +131,7 @@ func (s *Searcher) attempt(ctx context.Context, r Request, q *snippet.Search, ma
 		}
 	}
 	if err != nil || result.Found == nil {
-		return result, err
+		return result, withNewDimension(err, coll)
 	}
 	result.Found.Warn(warning)
 	if ownVector {

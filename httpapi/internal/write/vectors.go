@@ -6,6 +6,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -90,8 +91,8 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 				Code:      wire.CodeDimensionMismatch,
 				Field:     slot.field,
 				Operation: slot.operation,
-				Detail: fmt.Sprintf("%s has %d values, the collection's dimension is %d",
-					slot.field, got, dimension),
+				Detail: fmt.Sprintf("%s has %d values, the collection's dimension is %d%s",
+					slot.field, got, dimension, query.NewDimensionNote(coll)),
 			}
 		}
 		*slot.metric = string(metrics[slot.changes])

@@ -57,7 +57,7 @@ func TestReembedIsRefusedIfTheModelMakesNoVector(t *testing.T) {
 	wantRefusal := func(body, cause string) {
 		t.Helper()
 		status, text := nodetest.Send(t, "POST", base+notes+"/reembed", body)
-		if status != 503 || !strings.Contains(string(text), cause) || !strings.Contains(string(text), "not_applied") {
+		if status != 422 || !strings.Contains(string(text), cause) || !strings.Contains(string(text), "not_applied") {
 			t.Fatalf("got %d %s, want a refusal with %q", status, text, cause)
 		}
 		wantSameVector(t, base+notes, "ship")

@@ -173,7 +173,20 @@ func TestASwitchThatLosesManyVectorsWaitsForAConfirmation(t *testing.T) {
 			t.Errorf("the vector %s finds %+v", vector, found)
 		}
 	}
+	for path, body := range map[string]string{
+		"/search": `{"vector":[1,0,0,0]}`,
+		"/docs":   `{"snippets":[{"content":"ship","vector":[1,0,0,0]}]}`,
+	} {
+		status, text := nodetest.Send(t, "POST", base+notes+path, body)
+		if status != 422 || !strings.Contains(string(text), " 2, or 3 for its new model") {
+			t.Errorf("a third dimension at %s gets %d %s", path, status, text)
+		}
+	}
 	nodetest.Request(t, "POST", base+notes+"/reembed", `{"cancel":true}`)
+	status, text := nodetest.Send(t, "POST", base+notes+"/reembed", `{"confirm":true}`)
+	if status != 409 || !strings.Contains(string(text), "no change of its model that could be confirmed") {
+		t.Errorf("a confirmation without a change gets %d %s", status, text)
+	}
 	if c := request[wire.Collection](t, "GET", base+notes, ""); c.Embedder != "old" || c.Embedding.Pending != 0 {
 		t.Errorf("after cancelling, the collection is %+v", c)
 	}
