@@ -76,33 +76,21 @@ type txn struct {
 	participants []string // the other shards, each with a prepared part
 }
 
-// newTxn returns a transaction in these shards, which may repeat. The first is the commit-record shard.
-func newTxn(shards []string) *txn {
-	t := &txn{id: uuid.NewString(), commitShard: shards[0]}
-	for _, shard := range shards {
-		if shard != t.commitShard && !slices.Contains(t.participants, shard) {
-			t.participants = append(t.participants, shard)
-		}
-	}
-	return t
-}
-
 // runTxn applies mutations in several shards atomically. Mutation i goes to shardOfOp[i], and belongs to the client's
 // mutation clientOps[i]; clientOps is nil if there is no client. The shard of the first mutation is the commit-record
 // shard. c supplies the idempotency key and the scope. ctx must have a deadline.
 //
 // The protocol runs in a goroutine of its own, which outlives ctx. If it stopped when the client leaves, the documents
-// would stay locked until the shards found the orphan. If ctx ends before the commit, the parts are aborted at once, so
-// that a participant that doesn't respond keeps no other one locked.
+// would stay locked until the shards found the orphan.
 func (tx *transactions) runTxn(
 	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
 	clientOps []int,
 ) (*command.Result, error) {
-	t := newTxn(shardOfOp)
 	deadline, _ := ctx.Deadline()
 	// The coordinator sets claimed before it sends Commit, and this function sets it when it stops waiting. Whoever is
 	// first wins: if this function does, Commit is never sent and the outcome is certainly "not applied" (R1).
 	var claimed atomic.Bool
+	abandoned := make(chan struct{}) // closed if this function wins
 	type outcome struct {
 		result *command.Result
 		err    error
@@ -112,7 +100,7 @@ func (tx *transactions) runTxn(
 		ctx, cancel := context.WithDeadline(stopping, deadline.Add(stepTimeout))
 		defer cancel()
 		mayCommit := func() bool { return claimed.CompareAndSwap(false, true) }
-		r, err := tx.coordinate(ctx, w, c, t, mutations, shardOfOp, clientOps, mayCommit)
+		r, err := tx.coordinate(ctx, w, c, mutations, shardOfOp, clientOps, mayCommit, abandoned)
 		done <- outcome{r, err}
 	})
 	why := contract.ErrExpired
@@ -124,23 +112,23 @@ func (tx *transactions) runTxn(
 		why = contract.ErrShutdown
 	}
 	if claimed.CompareAndSwap(false, true) {
-		// coordinate aborts them again once all have responded, which covers a part that is prepared after this.
-		tx.run(func(stopping context.Context) { _, _ = tx.finishParts(stopping, t, 0) })
+		close(abandoned)
 		return nil, why
 	}
 	return nil, &contract.OutcomeUnknownError{Cause: why}
 }
 
 // coordinate runs the two-phase commit for runTxn. It calls mayCommit once all participants have responded, and aborts
-// if that returns false.
+// if that returns false. Once abandoned is closed, mayCommit must return false.
 //
 // Commit is also sent if a participant has refused its part. The commit-record shard then refuses the whole batch with
 // the first refusal in the order of the mutations, as a single shard would, and stores a final refusal under the
 // client's idempotency key.
 func (tx *transactions) coordinate(
-	ctx context.Context, w contract.Write, c *command.Command, t *txn, mutations []*command.Mutation,
-	shardOfOp []string, clientOps []int, mayCommit func() bool,
+	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
+	clientOps []int, mayCommit func() bool, abandoned <-chan struct{},
 ) (*command.Result, error) {
+	t := &txn{id: uuid.NewString(), commitShard: shardOfOp[0]}
 	tx.coordinating.Store(t.id, true) // before any shard hears of the transaction, or it could look like an orphan
 	commit := &command.Commit{
 		Id:          t.id,
@@ -153,9 +141,11 @@ func (tx *transactions) coordinate(
 		commit.Operations[i] = &command.TxnOperation{SameOperation: same}
 		if shardOfOp[i] == t.commitShard {
 			commit.Operations[i].Mutation = m
+		} else if !slices.Contains(t.participants, shardOfOp[i]) {
+			t.participants = append(t.participants, shardOfOp[i])
 		}
 	}
-	conflict, err := tx.prepare(ctx, c, t, commit, mutations, shardOfOp)
+	conflict, err := tx.prepare(ctx, c, t, commit, mutations, shardOfOp, abandoned)
 	if conflict == nil && err == nil {
 		err = tx.linkParticipants(ctx, t, commit)
 	}
@@ -204,14 +194,20 @@ func (tx *transactions) coordinate(
 // prepare is phase one. It sends each participant its part in parallel, and copies the results and the log positions
 // into commit. conflict is the result of a participant that has met a lock, or nil. After a conflict or an error, the
 // caller must abort; the error always means "not applied".
+//
+// If the transaction is abandoned meanwhile, the prepared parts are aborted at once, so that a participant that doesn't
+// respond keeps no other one locked. Their shards leave t.participants, because each Finish takes a log entry of its own.
 func (tx *transactions) prepare(
 	ctx context.Context, c *command.Command, t *txn, commit *command.Commit, mutations []*command.Mutation,
-	shardOfOp []string,
+	shardOfOp []string, abandoned <-chan struct{},
 ) (conflict *command.Result, err error) {
 	results := make([]*command.Result, len(t.participants))
 	errs := make([]error, len(results))
 	parts := make([][]int, len(results)) // for each participant, the indexes of its mutations
-	var wait sync.WaitGroup
+	aborted := make([]string, len(results))
+	allResponded := make(chan struct{})
+	var wait, responses sync.WaitGroup
+	responses.Add(len(results))
 	for n, shard := range t.participants {
 		part := &command.Prepare{Id: t.id, CommitShard: t.commitShard, Coordinator: tx.o.NodeID}
 		for i, m := range mutations {
@@ -228,9 +224,26 @@ func (tx *transactions) prepare(
 				Scope:       c.GetScope(),
 				Op:          &command.Command_Prepare{Prepare: part},
 			})
+			responses.Done()
+			if errs[n] != nil || !results[n].GetOutcome().Applied() {
+				return
+			}
+			select {
+			case <-allResponded:
+			case <-abandoned:
+				if _, err := tx.finishPart(ctx, shard, t.id, 0); err == nil {
+					aborted[n] = shard
+				}
+			}
 		})
 	}
+	responses.Wait()
+	close(allResponded)
 	wait.Wait()
+	t.participants = slices.DeleteFunc(t.participants, func(shard string) bool { return slices.Contains(aborted, shard) })
+	if len(t.participants) < len(results) {
+		return nil, contract.ErrExpired
+	}
 	for n, r := range results {
 		if errs[n] != nil {
 			return nil, notApplied(errs[n])
