@@ -2,6 +2,7 @@ package embedder
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -64,4 +65,16 @@ func TestAServingVectorWaitsForTheNewOneAndNotForTheSwitch(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		poll("after the attempt", 5, 1, 2)
 	})
+}
+
+// The switch ends the goroutine that has proposed it, which may take that for a failure.
+func TestNoErrorOfASwitchOutlastsIt(t *testing.T) {
+	e := newEmbedders(&memory{}, nil, slog.New(slog.DiscardHandler), nil)
+	e.progress[2] = &progress{switchError: context.Canceled}
+	if got := e.Progress(&snippet.Collection{ID: 1, Next: snippet.NextGeneration{Space: 2}}); got.Error == "" {
+		t.Error("there is no error before the switch")
+	}
+	if got := e.Progress(&snippet.Collection{ID: 1, Space: 2}); got.Error != "" {
+		t.Errorf("after the switch, the error is %q", got.Error)
+	}
 }

@@ -36,7 +36,7 @@ func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
 	if p := e.progress[c.VectorSpace()]; p != nil {
 		out, refusal = p.Embedding, p.refusal
 		out.Pending, out.MaxTokens = c.Unembedded(), maxTokens
-		if p.switchError != nil {
+		if p.switchError != nil && c.IsWaiting() { // the switch itself may interrupt the goroutine that has proposed it
 			out.Error = "the switch to the new model waits: " + p.switchError.Error()
 		}
 		out.PerSecond = math.Round(p.rate.perSecond()*10) / 10
