@@ -37,6 +37,8 @@ type app struct {
 
 	// started is true once the command line is parsed. Errors before that are usage errors.
 	started bool
+	// statusForbidden is set once the token was denied the status.
+	statusForbidden bool
 	// explainsWarnings is set by a command that says itself why vectors are missing.
 	explainsWarnings bool
 	cl               *client.Client

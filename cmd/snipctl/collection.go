@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -244,7 +245,7 @@ func (a *app) showCollection(
 		return nil, err
 	}
 	if c.Embedding != nil {
-		c.Embedding = embeddingProgress(ctx, cl, c)
+		c.Embedding = a.embeddingProgress(ctx, cl, c)
 	}
 	defer a.suggest(*c)
 	return c, a.print(c, collectionFields(c))
@@ -275,22 +276,64 @@ func allCollections(ctx context.Context, cl *client.Client, opts ...client.ReadO
 	}
 }
 
-// embeddingProgress asks the leader, because only it knows the embedder's speed and errors.
+// embeddingProgress asks the leaders, because only they know the embedder's speed and errors, each for its own shard.
 // Without an answer it returns what the collection says.
-func embeddingProgress(ctx context.Context, cl *client.Client, c *wire.Collection) *wire.Embedding {
-	members, _, err := cl.Members(ctx)
-	if err != nil {
+func (a *app) embeddingProgress(ctx context.Context, cl *client.Client, c *wire.Collection) *wire.Embedding {
+	var parts []*wire.Embedding
+	for _, leader := range a.leaderAddresses(ctx, cl) {
+		_ = a.once(ctx, leader, func(ctx context.Context, cl *client.Client) error {
+			told, _, err := cl.GetCollection(ctx, c.Name)
+			if err == nil && told.Embedding != nil {
+				parts = append(parts, told.Embedding)
+			}
+			return err
+		})
+	}
+	if len(parts) == 0 {
 		return c.Embedding
 	}
-	for _, m := range members.Items {
-		if m.Leader {
-			told, _, err := cl.GetCollection(ctx, c.Name, client.OnEndpoint(m.HTTPAddr))
-			if err == nil && told.Embedding != nil {
-				return told.Embedding
+	for _, part := range parts[1:] {
+		addShardProgress(parts[0], part)
+	}
+	return parts[0]
+}
+
+// addShardProgress adds what only the leader of a further shard knows. The other fields cover all shards already.
+func addShardProgress(all, shard *wire.Embedding) {
+	all.PerSecond += shard.PerSecond
+	all.Stored += shard.Stored
+	all.Cut += shard.Cut
+	all.Refused += shard.Refused
+	all.Error = cmp.Or(all.Error, shard.Error)
+}
+
+// leaderAddresses returns the API's address at the leader of each shard, as far as they are known.
+func (a *app) leaderAddresses(ctx context.Context, cl *client.Client) (all []string) {
+	if !a.statusForbidden { // each forbidden request of a watch would be a line of the audit log
+		status, _, err := cl.Status(ctx)
+		a.statusForbidden = remote.IsForbidden(err)
+		if err == nil {
+			for _, shard := range shardStatuses(status) {
+				if address := endpointOf(nil, shard, shard.Leader); address != "" {
+					all = append(all, address)
+				}
 			}
 		}
 	}
-	return c.Embedding
+	if len(all) > 0 {
+		return all
+	}
+	// A token for some collections may not read the status, but the members of one shard.
+	members, _, err := cl.Members(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, m := range members.Items {
+		if m.Leader {
+			all = append(all, m.HTTPAddr)
+		}
+	}
+	return all
 }
 
 func (a *app) collectionList() *cobra.Command {

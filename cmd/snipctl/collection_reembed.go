@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -39,12 +40,7 @@ Reads and writes go on. If the embedder fails, the command shows its error and c
 		if embedder != "" {
 			in.Embedder = &embedder
 		}
-		keepsVectors := !in.DropFirst && !in.Cancel && !in.Confirm
-		if status, _, err := cl.Status(ctx); err == nil && keepsVectors && lacksGenerations(status) {
-			// A node of an older release would drop them without a word.
-			fmt.Fprintln(a.stderr, "warning: an upgrade isn't finished, so the old vectors are dropped first")
-		}
-		c, _, err := cl.Reembed(ctx, args[0], in)
+		c, err := a.reembed(ctx, cl, args[0], in)
 		if err != nil {
 			return err
 		}
@@ -65,6 +61,31 @@ Reads and writes go on. If the embedder fails, the command shows its error and c
 	return cmd
 }
 
+// reembed sends the request. A node of an older release always drops the vectors first, and neither knows that option
+// nor warns.
+func (a *app) reembed(
+	ctx context.Context, cl *client.Client, collection string, in wire.ReembedInput,
+) (*wire.Collection, error) {
+	keepsVectors := !in.DropFirst && !in.Cancel && !in.Confirm
+	c, meta, err := cl.Reembed(ctx, collection, in)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Problem.Field == "drop_first" {
+		in.DropFirst = false // while the cluster has such a node, all others drop first too
+		c, meta, err = cl.Reembed(ctx, collection, in)
+	}
+	if err != nil || !keepsVectors || meta.Warning != "" {
+		return c, err
+	}
+	// Each shard has a level of its own, so only the node that has responded can tell.
+	_ = a.once(ctx, meta.Endpoint, func(ctx context.Context, cl *client.Client) error {
+		status, _, err := cl.Status(ctx)
+		if err == nil && lacksGenerations(status) {
+			fmt.Fprintln(a.stderr, "warning: an upgrade isn't finished, so the old vectors are dropped first")
+		}
+		return err
+	})
+	return c, nil
+}
+
 func lacksGenerations(status *wire.Status) bool {
 	const generationsLevel = 10 // as in package command, which snipctl doesn't import
 	return status.FormatLevel != 0 && status.FormatLevel < generationsLevel
@@ -74,6 +95,10 @@ func lacksGenerations(status *wire.Status) bool {
 func reembedNote(in *wire.ReembedInput, c *wire.Collection) string {
 	if in.Cancel {
 		return fmt.Sprintf("the change is cancelled; the embedder is %q", c.Embedder)
+	}
+	if in.Confirm {
+		return fmt.Sprintf("the switch is confirmed, and comes once the new model has had all texts; "+
+			"to follow it, run: snipctl collection get %s --watch", c.Name)
 	}
 	return fmt.Sprintf("the embedder %q makes the vectors; to follow it, run: snipctl collection get %s --watch",
 		c.Embedder, c.Name)

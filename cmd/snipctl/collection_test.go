@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -93,6 +94,85 @@ func TestReembedWatchesUntilAllSnippetsHaveVectors(t *testing.T) {
 	})
 	got := snipctl(t, url, "", "collection", "reembed", "notes", "--embedder", "new", "--watch")
 	if got.code != exitOK || !strings.Contains(got.out, "pending    0") || !strings.Contains(got.errOut, "dropped first") {
+		t.Errorf("%+v", got)
+	}
+}
+
+// Each shard's leader knows only its own speed and refusals. The watch ends when all pending texts are refused ones.
+func TestReembedWatchAddsUpTheShards(t *testing.T) {
+	c := wire.Collection{Name: "notes", Embedder: "new", Embedding: &wire.Embedding{Pending: 3}}
+	var status wire.Status
+	var members wire.MemberList
+	for i, shard := range []string{"default", "b"} {
+		leader := fakeNode(t, shard, func(http.ResponseWriter, *http.Request) any {
+			c := c
+			c.Embedding = &wire.Embedding{Pending: 3, PerSecond: 10.5, Cut: 2, Refused: uint64(1 + i)}
+			return c
+		})
+		nodes := []wire.NodeStatus{{ID: shard, HTTPAddr: leader}}
+		status.Shards = append(status.Shards, wire.ShardStatus{Name: shard, Leader: shard, Nodes: nodes})
+		members.Items = []wire.Member{{ID: shard, HTTPAddr: leader, Leader: true}}
+	}
+	follower := fakeNode(t, "n3", func(_ http.ResponseWriter, r *http.Request) any {
+		switch r.URL.Path {
+		case "/v1/cluster/members":
+			return members
+		case "/v1/cluster/status":
+			return status
+		}
+		return c
+	})
+	got := snipctl(t, follower, "", "collection", "get", "notes")
+	for _, want := range []string{"21", "4 texts are longer", "3 texts, which get no vector"} {
+		if !strings.Contains(got.out, want) {
+			t.Fatalf("there is no %q in %+v", want, got)
+		}
+	}
+	if got := snipctl(t, follower, "", "collection", "reembed", "notes", "--watch"); got.code != exitOK {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestReembedSaysWhatItHasConfirmed(t *testing.T) {
+	url, _ := server(t, http.StatusAccepted, wire.Collection{Name: "notes", Embedder: "new"})
+	if got := snipctl(t, url, "", "collection", "reembed", "notes", "--confirm"); !strings.Contains(got.errOut,
+		"switch is confirmed") {
+		t.Errorf("%+v", got)
+	}
+}
+
+// The upgraded node is in a shard that has the new format level. The older one drops the vectors whatever it is asked.
+func TestReembedAtAnOlderNodeOfAnotherShard(t *testing.T) {
+	var hasWritten atomic.Bool
+	older := fakeNode(t, "n2", func(w http.ResponseWriter, r *http.Request) any {
+		if r.Method == http.MethodGet && !hasWritten.Load() { // an earlier read goes to the other node
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return nil
+		}
+		hasWritten.Store(true)
+		if r.Method == http.MethodGet {
+			return wire.Status{FormatLevel: 9}
+		}
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "drop_first") {
+			w.Header().Set("Content-Type", wire.TypeProblem)
+			w.WriteHeader(http.StatusBadRequest)
+			return wire.Problem{Code: wire.CodeInvalidJSON, Field: "drop_first", Outcome: "not_applied"}
+		}
+		return wire.Collection{Name: "notes"}
+	})
+	upgraded := fakeNode(t, "n1", func(w http.ResponseWriter, r *http.Request) any {
+		if r.Method == http.MethodGet {
+			return wire.Status{FormatLevel: 10}
+		}
+		w.Header().Set("Content-Type", wire.TypeProblem)
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return wire.Problem{Code: wire.CodeNotLeader, Leader: older, Outcome: "not_applied"}
+	})
+	if got := snipctl(t, upgraded+","+older, "", "collection", "reembed", "notes"); got.code != exitOK ||
+		!strings.Contains(got.errOut, "dropped first") {
+		t.Errorf("%+v", got)
+	}
+	if got := snipctl(t, older, "", "collection", "reembed", "notes", "--drop-first"); got.code != exitOK {
 		t.Errorf("%+v", got)
 	}
 }

@@ -111,9 +111,7 @@ func (a *app) embedding(ctx context.Context, views []view, status *wire.Status) 
 				all = append(all, e)
 				continue
 			}
-			all[at].PerSecond += e.PerSecond
-			all[at].Refused += e.Refused
-			all[at].Error = cmp.Or(all[at].Error, e.Error)
+			addShardProgress(&all[at].Embedding, &e.Embedding)
 		}
 	}
 	return all
