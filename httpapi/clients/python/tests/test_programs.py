@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import json
 import logging
 import multiprocessing
 import pickle
@@ -140,6 +141,43 @@ def test_collections(db: Any) -> None:
     assert (notes.drop(), notes.drop()) == (True, False)
     notes.put("n1", "text")
     assert notes.info().analyzer == "german"
+
+
+def test_reembed_passes_on_its_options(db: Any) -> None:
+    notes = db.collection(f"notes-{uuid4()}", embedder="local")
+    notes.put("n1", "text")
+    assert notes.reembed(drop_first=True).embedder == "local"
+    for option, action in (("cancel", "cancelled"), ("confirm", "confirmed")):
+        with pytest.raises(snipdb.Error, match=f"could be {action}"):
+            notes.reembed(**{option: True})
+    with pytest.raises(snipdb.Error, match="can't be combined"):
+        notes.reembed(cancel=True, drop_first=True)
+
+
+def test_a_cancelled_change_leaves_the_old_embedder() -> None:
+    class Cancelled(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            time = "2026-01-01T00:00:00Z"
+            body = json.dumps({"name": "notes", "embedder": "old", "created_at": time, "updated_at": time})
+            self.send_response(200)
+            self.send_header("Content-Type", "application/json")
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+        def do_POST(self) -> None:
+            self.do_GET()
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Cancelled) as server:
+        Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            with snipdb.Client(f"http://127.0.0.1:{server.server_port}") as db:
+                notes = db.collection("notes", embedder="new")
+                notes.reembed(cancel=True)
+                assert notes.open().embedder == "old"
+        finally:
+            server.shutdown()
 
 
 def test_numbers_and_uuids_as_ids(notes: Any) -> None:

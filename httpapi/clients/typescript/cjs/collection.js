@@ -74,7 +74,10 @@ class Collection {
         return await this.#whole("reindex").change({ analyzer }, "reindex", options);
     }
     async reembed(embedder, options) {
-        return await this.#whole("reembed").change({ embedder }, "reembed", options);
+        const { dropFirst, cancel, confirm, ...call } = options ?? {};
+        const chosen = Object.entries({ drop_first: dropFirst, cancel, confirm }).filter(([, value]) => value);
+        const body = { embedder, ...Object.fromEntries(chosen) };
+        return await this.#whole("reembed").change(body, "reembed", call);
     }
     async drop(options) {
         return await this.#whole("drop").drop(options);

@@ -107,7 +107,7 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   reindex(analyzer: string, options?: CallOptions): Promise<CollectionInfo>;
 
   /** Replaces all vectors in the background, by those of the collection's embedder or of another one. */
-  reembed(embedder?: string, options?: CallOptions): Promise<CollectionInfo>;
+  reembed(embedder?: string, options?: ReembedOptions): Promise<CollectionInfo>;
 
   /** Deletes the collection with all its documents, and returns whether there was one. */
   drop(options?: CallOptions): Promise<boolean>;
@@ -513,6 +513,16 @@ export interface CallOptions {
    */
   timeout?: number;
   signal?: AbortSignal;
+}
+
+/** By default, the old vectors serve until the new ones are complete. Then the collection switches. */
+export interface ReembedOptions extends CallOptions {
+  /** Saves disk: drops the old vectors first, so a snippet is found only by its words until it has a new one. */
+  dropFirst?: boolean;
+  /** Ends a change before its switch, and keeps the old model. */
+  cancel?: boolean;
+  /** Switches although the new model has refused over 1 % of the texts. */
+  confirm?: boolean;
 }
 
 export interface PutOptions extends CallOptions {

@@ -64,7 +64,10 @@ class Settings {
         for (const [name, value] of Object.entries(given(settings)))
             if (name in this.#wanted)
                 this.#wanted[name] = value;
-        return this.info(options);
+        const info = await this.info(options);
+        if (settings.cancel && "embedder" in this.#wanted)
+            this.#wanted["embedder"] = info.embedder;
+        return info;
     }
     async drop(options) {
         this.#prepared = undefined;

@@ -19,7 +19,7 @@ import { encodeVector } from "./vectors.js";
  *   AppendOptions, CallOptions, Change, ChangesOptions, CollectionOptions, CollectionSettings, CountOptions,
  *   DeleteOptions, Document, DocumentInput, FeedEvent, FileOptions, FileResult, FilterOptions, FolderOptions,
  *   FolderResult, GetOptions, Hits, ID, ListOptions, Operation, Owner, OwnerInput, OwnerUsage, PutOptions, ReadOptions,
- *   Page, SearchOptions, Stored, UpdateManyOptions, Vector
+ *   Page, ReembedOptions, SearchOptions, Stored, UpdateManyOptions, Vector
  * } from "./index.js"
  * @import { Facts, Forgotten, RecallOptions, RememberOptions, Remembered } from "./index.js"
  * @import { Reply, Request, Transport, Write } from "./transport.js"
@@ -136,10 +136,13 @@ export class Collection {
 
   /**
    * @param {string} [embedder]
-   * @param {CallOptions} [options]
+   * @param {ReembedOptions} [options]
    */
   async reembed(embedder, options) {
-    return await this.#whole("reembed").change({ embedder }, "reembed", options);
+    const { dropFirst, cancel, confirm, ...call } = options ?? {};
+    const chosen = Object.entries({ drop_first: dropFirst, cancel, confirm }).filter(([, value]) => value);
+    const body = { embedder, ...Object.fromEntries(chosen) }; // older nodes refuse the fields, even if they are false
+    return await this.#whole("reembed").change(body, "reembed", call);
   }
 
   /** @param {CallOptions} [options] */

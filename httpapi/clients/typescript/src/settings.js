@@ -93,7 +93,7 @@ export class Settings {
   /**
    * Changes the settings of an existing collection.
    *
-   * @param {CollectionSettings} settings
+   * @param {CollectionSettings & { cancel?: boolean }} settings
    * @param {"reindex" | "reembed" | undefined} action
    * @param {CallOptions} [options]
    */
@@ -105,7 +105,10 @@ export class Settings {
       await this.put(settings, options);
     }
     for (const [name, value] of Object.entries(given(settings))) if (name in this.#wanted) this.#wanted[name] = value;
-    return this.info(options);
+    const info = await this.info(options);
+    // The wanted embedder may be that of the model that was given up.
+    if (settings.cancel && "embedder" in this.#wanted) this.#wanted["embedder"] = info.embedder;
+    return info;
   }
 
   /** @param {CallOptions} [options] */

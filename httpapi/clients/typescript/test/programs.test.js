@@ -90,6 +90,27 @@ test("collections are listed, inspected, changed and deleted", options, async ()
   assert.deepEqual([await notes.drop(), await notes.drop()], [true, false]);
 });
 
+test("reembed passes on its options", options, async () => {
+  const notes = new Snipdb({ endpoints }).collection(newName(), { embedder: "local" });
+  await notes.put({ content: "text" });
+  await assert.rejects(notes.reembed(undefined, { cancel: true }), /could be cancelled/);
+  await assert.rejects(notes.reembed(undefined, { confirm: true }), /could be confirmed/);
+  await assert.rejects(notes.reembed(undefined, { cancel: true, dropFirst: true }), /can't be combined/);
+  assert.equal((await notes.reembed("local", { dropFirst: true })).embedder, "local");
+});
+
+test("a cancelled change leaves the old embedder", async () => {
+  const bodies = [];
+  const fetch = (_, request) => {
+    bodies.push(request.body);
+    return Response.json({ name: "notes", embedder: "old" });
+  };
+  const notes = new Snipdb({ endpoints: "n1", fetch }).collection("notes", { embedder: "new" });
+  await notes.reembed(undefined, { cancel: true, dropFirst: false });
+  await notes.create();
+  assert.deepEqual(bodies.filter(Boolean), ['{"cancel":true}', '{"embedder":"old"}']);
+});
+
 test("files are stored, and long texts are split", options, async () => {
   const notes = new Snipdb({ endpoints }).collection(newName(), { owner: ["agent", "a1"] });
   const content = `# Manual\n\n${"The crane was tested. ".repeat(500)}`;

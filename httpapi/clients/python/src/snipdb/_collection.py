@@ -181,10 +181,18 @@ class Calls(FactCalls):
         self._whole("reindex")
         return (yield from self._settings.change({"analyzer": analyzer}, "reindex"))
 
-    def reembed(self, embedder: str | None = None) -> Steps[CollectionInfo]:
-        """Replace all vectors in the background, by those of the collection's embedder or of another one."""
+    def reembed(
+        self, embedder: str | None = None, *, drop_first: bool = False, cancel: bool = False, confirm: bool = False
+    ) -> Steps[CollectionInfo]:
+        """Replace all vectors in the background, by those of the collection's embedder or of another one.
+
+        The old vectors serve until the new ones are complete, unless `drop_first` saves that disk space. Before the
+        switch, `cancel` keeps the old model, and `confirm` switches although the new one refuses over 1 % of the texts.
+        """
         self._whole("reembed")
-        return (yield from self._settings.change(given({"embedder": embedder}), "reembed"))
+        options = {"drop_first": drop_first, "cancel": cancel, "confirm": confirm}
+        chosen = {name: True for name, value in options.items() if value}  # older nodes refuse the fields
+        return (yield from self._settings.change(given({"embedder": embedder}) | chosen, "reembed"))
 
     def drop(self) -> Steps[bool]:
         """Delete the collection with all its documents, and return whether there was one."""

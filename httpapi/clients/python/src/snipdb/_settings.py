@@ -82,7 +82,10 @@ class Settings:
             yield from self._get()  # a PUT would create it
             yield from self.put(settings)
         self.wanted |= {name: value for name, value in settings.items() if name in self.wanted}
-        return (yield from self.info())
+        info = yield from self.info()
+        if settings.get("cancel") and "embedder" in self.wanted:  # it may name the model that was given up
+            self.wanted["embedder"] = info.embedder
+        return info
 
     def drop(self) -> Steps[bool]:
         self._cluster.prepared -= {key for key in self._cluster.prepared.copy() if key[0] == self.name}
