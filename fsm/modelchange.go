@@ -51,11 +51,12 @@ func (c *change) changeModel(in *command.ModelChange) error {
 	return nil
 }
 
-// refuseWithoutChange refuses a client's step for a collection that isn't changing. A participant doesn't, because it may
-// have joined since the change began.
+// refuseWithoutChange refuses a client's step for a collection that isn't changing. A participant doesn't, because it
+// may have joined since the change began.
 func (c *change) refuseWithoutChange(action string) error {
 	return refuse(command.Outcome_COLLECTION_CONFLICT,
-		"collection %q has no change of its model that could be %s; its embedder is %q", c.name, action, c.coll.Embedder)
+		"collection %q has no change of its model that could be %s; its embedder is %q",
+		c.name, action, c.coll.Embedder)
 }
 
 // lacksChange reports whether a step names a generation that neither waits nor serves in this shard.

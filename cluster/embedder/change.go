@@ -26,8 +26,8 @@ const (
 	closingTime = 10 * time.Second
 	// closingInterval is the time between two attempts, so that most texts are served even if the new model is down.
 	closingInterval = 3 * closingTime
-	// firstStepTimeout is how long the first attempt at a step may take. The shards that have prepared it take no writes
-	// to the collection meanwhile, so it is short. It doubles after each timeout, for clusters that are only slow.
+	// firstStepTimeout is how long the first attempt at a step may take. The shards that have prepared it take no
+	// writes to the collection meanwhile, so it is short. It doubles after each timeout, for a cluster that is slow.
 	firstStepTimeout = time.Second
 	// The shards' progress is read after pauses between these.
 	shortestProgressPause, longestProgressPause = 50 * time.Millisecond, time.Second
@@ -107,9 +107,9 @@ func (t *term) noteClosing(cur *scanCursor, c *snippet.Collection) {
 	cur.closing = c.Next.Closings > 0 && time.Now().Before(cur.closingUntil)
 }
 
-// holdBack moves those texts of a batch to w's retry queue that must get their waiting vector first, because a switch is
-// being attempted. So the work that the switch waits for runs out under constant writes, and no text waits for another
-// shard.
+// holdBack moves those texts of a batch to w's retry queue that must get their waiting vector first, because a switch
+// is being attempted. So the work that the switch waits for runs out under constant writes, and no text waits for
+// another shard.
 func (k *batcher) holdBack(ctx context.Context, w *pending, b *batch) error {
 	if !w.cursor.closing || len(b.texts) == 0 {
 		return nil

@@ -196,7 +196,7 @@ func (tx *transactions) coordinate(
 // caller must abort; the error always means "not applied".
 //
 // If the transaction is abandoned meanwhile, the prepared parts are aborted at once, so that a participant that doesn't
-// respond keeps no other one locked. Their shards leave t.participants, because each Finish takes a log entry of its own.
+// respond keeps no other one locked. Their shards leave t.participants, because each Finish takes a whole log entry.
 func (tx *transactions) prepare(
 	ctx context.Context, c *command.Command, t *txn, commit *command.Commit, mutations []*command.Mutation,
 	shardOfOp []string, abandoned <-chan struct{},
@@ -240,7 +240,8 @@ func (tx *transactions) prepare(
 	responses.Wait()
 	close(allResponded)
 	wait.Wait()
-	t.participants = slices.DeleteFunc(t.participants, func(shard string) bool { return slices.Contains(aborted, shard) })
+	isAborted := func(shard string) bool { return slices.Contains(aborted, shard) }
+	t.participants = slices.DeleteFunc(t.participants, isAborted)
 	if len(t.participants) < len(results) {
 		return nil, contract.ErrExpired
 	}

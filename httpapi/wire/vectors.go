@@ -35,8 +35,8 @@ func (r VectorReport) Explain() (notes []string) {
 	}
 	if r.OtherModel > 0 {
 		notes = append(notes, counted(r.OtherModel, "vector names", "vectors name")+" another model than the "+
-			"collection's embedder has. Searches by text can't compare such vectors; they are kept, because they may be "+
-			"a client's own. To replace all vectors: snipctl collection reembed")
+			"collection's embedder has. Searches by text can't compare such vectors; they are kept, because they may "+
+			"be a client's own. To replace all vectors: snipctl collection reembed")
 	}
 	if r.Unidentified > 0 {
 		notes = append(notes, "the collection is changing its model, and "+

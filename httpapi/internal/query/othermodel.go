@@ -37,8 +37,8 @@ func generationWarning(c *snippet.Collection, v snippet.Vector) string {
 	return ""
 }
 
-// NewDimensionNote continues an error that ends with the dimension of a collection, which may be nil. It is empty unless
-// the collection is changing to a model with another one.
+// NewDimensionNote continues an error that ends with the dimension of a collection, which may be nil. It is empty
+// unless the collection is changing to a model with another one.
 func NewDimensionNote(c *snippet.Collection) string {
 	if c == nil || !c.Changing() || c.Next.Dimension == c.Dimension {
 		return ""
