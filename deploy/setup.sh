@@ -75,10 +75,12 @@ install_packages() {
     fail "apt-get could not install $*"
 }
 
+is_debian_12() { [[ -r /etc/os-release && $(</etc/os-release) == *VERSION_CODENAME=bookworm* ]]; }
+
 # installs_rocksdb succeeds if apt should install RocksDB, with which a plain `go build` works too. Of the systems with
 # apt, only Debian 12 has version 7.8. It isn't worth asking for a password, since libraries.sh needs none.
 installs_rocksdb() {
-  have apt-get && grep -qsx VERSION_CODENAME=bookworm /etc/os-release && [ ! -e /usr/include/rocksdb/c.h ] &&
+  have apt-get && is_debian_12 && [ ! -e /usr/include/rocksdb/c.h ] &&
     { [ "$mode" = packages ] || { [ "$EUID" = 0 ] && [ -z "${LIBRARIES_MIRROR:-}" ]; }; }
 }
 
