@@ -6,6 +6,7 @@
 #   deploy/libraries.sh --arm64 COMMAND...   the same, with the cross compiler for arm64
 #   deploy/libraries.sh --print VARIABLE     prints CGO_CPPFLAGS or CGO_LDFLAGS for the unpacked libraries, or nothing
 #                                            if they aren't needed. It downloads nothing
+#   deploy/libraries.sh --are-there          succeeds if they are installed or unpacked
 #   deploy/libraries.sh --can-link-statically   succeeds if the compiler has the static C and C++ libraries
 #
 # LIBRARIES_MIRROR replaces Debian's servers: the URL, or file:///folder, that has debian and debian-security below it.
@@ -76,6 +77,12 @@ case $HOSTTYPE in
 esac
 
 case ${1:-} in
+  --are-there)
+    if are_installed; then exit; fi
+    use_folder
+    [ -d "$folder" ] || exit 1
+    exit
+    ;;
   --can-link-statically)
     if compiler_lacks libc.a || compiler_lacks libstdc++.a; then exit 1; fi
     exit

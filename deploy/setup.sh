@@ -80,8 +80,10 @@ is_debian_12() { [[ -r /etc/os-release && $(</etc/os-release) == *VERSION_CODENA
 # installs_rocksdb succeeds if apt should install RocksDB, with which a plain `go build` works too. Of the systems with
 # apt, only Debian 12 has version 7.8. It isn't worth asking for a password, since libraries.sh needs none.
 installs_rocksdb() {
-  have apt-get && is_debian_12 && [ ! -e /usr/include/rocksdb/c.h ] &&
-    { [ "$mode" = packages ] || { [ "$EUID" = 0 ] && [ -z "${LIBRARIES_MIRROR:-}" ]; }; }
+  if ! have apt-get || ! is_debian_12 || [ -e /usr/include/rocksdb/c.h ]; then return 1; fi
+  if [ "$mode" = packages ]; then return 0; fi
+  # A machine that has got its libraries in another way may have no network.
+  [ "$EUID" = 0 ] && [ -z "${LIBRARIES_MIRROR:-}" ] && ! "${0%/*}/libraries.sh" --are-there
 }
 
 main() {

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 // script runs a script of deploy with these variables added to the environment.
@@ -16,6 +17,9 @@ func script(command string, environment ...string) (string, error) {
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
+
+// noApt keeps apt from installing RocksDB, as it would for root on a Debian 12 without that package.
+const noApt = "LIBRARIES_MIRROR=file:///nowhere"
 
 // fake writes a shell script that stands in for a program, and returns its path.
 func fake(t *testing.T, dir, name, commands string) string {
@@ -45,7 +49,7 @@ func programs(t *testing.T, names ...string) string {
 
 // The tests were built, so nothing is missing.
 func TestSetupWithEverythingInstalled(t *testing.T) {
-	out, err := script("setup.sh", "LIBRARIES_MIRROR=file://"+t.TempDir())
+	out, err := script("setup.sh", noApt)
 	if err != nil || out != "" {
 		t.Fatalf("%v: %q", err, out)
 	}
@@ -66,7 +70,7 @@ func TestSetupWithoutACompilerPointsToDockerFirst(t *testing.T) {
 		if system.aptGet != "" {
 			fake(t, dir, "apt-get", system.aptGet)
 		}
-		out, err := script("setup.sh", "PATH="+dir, "CC=", "CXX=", system.variable)
+		out, err := script("setup.sh", "PATH="+dir, "CC=", "CXX=", noApt, system.variable)
 		first, rest, _ := strings.Cut(out, "\n")
 		if err == nil || !strings.Contains(first, "docker compose -f deploy/compose.yaml up") {
 			t.Errorf("%s: the first line doesn't point to Docker: %v\n%s", name, err, out)
@@ -98,11 +102,55 @@ func TestMakeBuildsWithTheLibrariesThatTheSystemLacks(t *testing.T) {
 		dir := t.TempDir()
 		fake(t, dir, "go", `echo "<$CGO_CPPFLAGS,$CGO_LDFLAGS> $*"`)
 		cmd := exec.Command("make", "-s", "-o", "setup", "build", "CXX="+fake(t, dir, "c++", system.compiler))
-		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=/cache"}
+		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=/cache", noApt}
 		out, err := cmd.CombinedOutput()
 		build := regexp.MustCompile(`<` + system.flags + `> build .* ./cmd/snipdb`).FindString(string(out))
 		if err != nil || build == "" || strings.Contains(build, "-static") != system.static {
 			t.Errorf("%s: %v\n%s", name, err, out)
+		}
+	}
+}
+
+// onFreshDebian12 copies the scripts into a folder, where they find a Debian 12 without RocksDB, and a user with an id.
+func onFreshDebian12(t *testing.T, uid string) string {
+	t.Helper()
+	dir := t.TempDir()
+	system := strings.NewReplacer("/etc/os-release", dir+"/os-release", "/usr/include", dir, "$EUID", uid)
+	files := fstest.MapFS{"os-release": {Data: []byte("VERSION_CODENAME=bookworm\n")}}
+	for _, name := range []string{"go.mod", "deploy/setup.sh", "deploy/libraries.sh", "deploy/libraries.txt"} {
+		files[name] = &fstest.MapFile{Data: []byte(system.Replace(read(t, name))), Mode: 0o700}
+	}
+	if err := os.CopyFS(dir, files); err != nil {
+		t.Fatal(err)
+	}
+	fake(t, dir, "apt-get", `echo "apt-get $*" >&2`)
+	fake(t, dir, "sudo", `shift 2; exec "$@"`)
+	fake(t, dir, "go", `for last; do :; done; [ "$1" = list ] || mkdir -p "$last"`)
+	return dir
+}
+
+func TestAptInstallsRocksDBOnlyIfThereIsNone(t *testing.T) {
+	const mirror = "LIBRARIES_MIRROR=file:///mirror deploy/setup.sh"
+	for name, system := range map[string]struct {
+		uid, compiler, commands string
+		installs                bool
+	}{
+		"CI":                     {"1000", ubuntu, "deploy/setup.sh packages", true},
+		"root":                   {"0", ubuntu, "deploy/setup.sh", true},
+		"another user":           {"1000", ubuntu, "deploy/setup.sh", false},
+		"root with a mirror":     {"0", ubuntu, mirror, false},
+		"root after a mirror":    {"0", ubuntu, mirror + " && deploy/setup.sh", false},
+		"root with another copy": {"0", debian12, "deploy/setup.sh", false},
+	} {
+		dir := onFreshDebian12(t, system.uid)
+		cmd := exec.Command("bash", "-c", system.commands)
+		cmd.Dir = dir
+		cmd.Env = []string{
+			"PATH=" + dir + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + dir, "CXX=" + fake(t, dir, "c++", system.compiler),
+		}
+		out, err := cmd.CombinedOutput()
+		if err != nil || strings.Contains(string(out), "librocksdb-dev") != system.installs {
+			t.Errorf("%s: apt should install RocksDB: %v: %v\n%s", name, system.installs, err, out)
 		}
 	}
 }
