@@ -32,7 +32,7 @@ compiler_lacks() { [ "$(compiler -print-file-name="$1" 2>/dev/null)" = "$1" ]; }
 # other RocksDB's files, so all of them should have the same version.
 are_installed() {
   # shellcheck disable=SC2086 # the variables have several flags
-  compiler ${CGO_CPPFLAGS:-} -imacros rocksdb/version.h -x c++ - -o /dev/null ${CGO_LDFLAGS:-} \
+  compiler ${CGO_CPPFLAGS:-} ${CGO_CXXFLAGS:-} -imacros rocksdb/version.h -x c++ - -o /dev/null ${CGO_LDFLAGS:-} \
     -l:lib{rocksdb,snappy,lz4,zstd,z,bz2,stdc++}.a 2>/dev/null <<<'static_assert(ROCKSDB_MAJOR == 7); int main() {}'
 }
 

@@ -111,6 +111,17 @@ func TestMakeBuildsWithTheLibrariesThatTheSystemLacks(t *testing.T) {
 	}
 }
 
+// Go compiles C++ with both variables, so either may name the headers of the user's own RocksDB.
+func TestTheUsersOwnRocksDBCounts(t *testing.T) {
+	compiler := fake(t, t.TempDir(), "c++", `case $* in *-I/own*) ;; *) exit 1 ;; esac`)
+	for _, variable := range []string{"CGO_CPPFLAGS", "CGO_CXXFLAGS"} {
+		out, err := script("libraries.sh --print CGO_LDFLAGS", "CXX="+compiler, variable+"=-I/own", noApt)
+		if err != nil || out != "" {
+			t.Errorf("with %s, other libraries are used: %v\n%s", variable, err, out)
+		}
+	}
+}
+
 // onFreshDebian12 copies the scripts into a folder, where they find a Debian 12 without RocksDB, and a user with an id.
 func onFreshDebian12(t *testing.T, uid string) string {
 	t.Helper()
