@@ -131,6 +131,10 @@ FULL_STEPS := test-long test-e2e test-shards test-clients test-models test-chaos
 lint: setup ## check Go, Python, TypeScript and shell scripts
 	@.ci/steps $(LINT_STEPS)
 
+# A released name for test-unit.
+quick: setup
+	@.ci/steps test-unit
+
 test: setup ## run the fast tests that a change affects, and a cluster of three real nodes
 	@.ci/steps $(TEST_STEPS)
 
@@ -397,7 +401,7 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
 
-.PHONY: help setup build wheel package source version run lint test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
+.PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: manual proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards
