@@ -157,7 +157,8 @@ func TestAptInstallsRocksDBOnlyIfThereIsNone(t *testing.T) {
 		cmd := exec.Command("bash", "-c", system.commands)
 		cmd.Dir = dir
 		cmd.Env = []string{
-			"PATH=" + dir + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + dir, "CXX=" + fake(t, dir, "c++", system.compiler),
+			"PATH=" + dir + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + dir,
+			"CXX=" + fake(t, dir, "c++", system.compiler),
 		}
 		out, err := cmd.CombinedOutput()
 		if err != nil || strings.Contains(string(out), "librocksdb-dev") != system.installs {
