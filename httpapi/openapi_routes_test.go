@@ -45,7 +45,7 @@ var operations = map[string]operation{
 	"PUT /v1/collections/{collection}/docs/{id}/embeddings":          {status: []int{200}, in: wire.EmbeddingsInput{}, out: wire.EmbeddingsResult{}, codes: documentCodes + "not_found embedding_index revision_mismatch"},
 	"POST /v1/collections/{collection}/search":                       {status: []int{200}, in: wire.SearchInput{}, out: wire.SearchResult{}, codes: "not_found invalid_field invalid_vector embedder_failed"},
 	"POST /v1/collections/{collection}/reindex":                      {status: []int{202}, in: wire.ReindexInput{}, out: wire.Collection{}, codes: "not_found invalid_field already_exists revision_mismatch"},
-	"POST /v1/collections/{collection}/reembed":                      {status: []int{202}, in: wire.ReembedInput{}, out: wire.Collection{}, codes: "embedder_failed not_found invalid_field collection_conflict already_exists revision_mismatch"},
+	"POST /v1/collections/{collection}/reembed":                      {status: []int{202}, in: wire.ReembedInput{}, out: wire.Collection{}, codes: "not_found invalid_field collection_conflict already_exists revision_mismatch"},
 	"POST /v1/collections/{collection}/batch":                        {status: []int{200, 202}, in: wire.BatchInput{}, out: wire.BatchResult{}, codes: documentCodes + "not_found already_exists revision_mismatch owner_conflict collection_conflict snippet_gap embedding_index"},
 	"POST /v1/collections/{collection}/import":                       {status: []int{200}, in: wire.DocumentInput{}, out: wire.ImportResult{}, media: wire.TypeNDJSON},
 	"GET /v1/cluster/identity":                                       {status: []int{200}, out: wire.Identity{}},
