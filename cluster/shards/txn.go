@@ -103,19 +103,22 @@ func (tx *transactions) runTxn(
 		r, err := tx.coordinate(ctx, w, c, mutations, shardOfOp, clientOps, mayCommit, abandoned)
 		done <- outcome{r, err}
 	})
-	why := contract.ErrExpired
+	var cause, notSent error
 	select {
 	case out := <-done:
 		return out.result, out.err
 	case <-ctx.Done():
+		cause = ctx.Err()
+		notSent = contract.ErrExpired
 	case <-tx.ctx.Done():
-		why = contract.ErrShutdown
+		cause = contract.ErrShutdown
+		notSent = cause
 	}
 	if claimed.CompareAndSwap(false, true) {
 		close(abandoned)
-		return nil, why
+		return nil, notSent
 	}
-	return nil, &contract.OutcomeUnknownError{Cause: why}
+	return nil, &contract.OutcomeUnknownError{Cause: cause}
 }
 
 // coordinate runs the two-phase commit for runTxn. It calls mayCommit once all participants have responded, and aborts

@@ -38,8 +38,12 @@ func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
 		return nil
 	})
 	leave()
-	if err := <-done; err == nil {
+	err := <-done
+	if err == nil {
 		t.Error("the cancelled write has a result")
+	}
+	if contract.Outcome(err) == contract.OutcomeUnknown && errors.Is(err, contract.ErrExpired) {
+		t.Errorf("the error contradicts itself: %v", err)
 	}
 	all[1].logMu.Unlock()
 	awaitNoTxns(t, all)
