@@ -58,7 +58,7 @@
 //
 // # A new field of a document
 //
-// Raise migrationLevel to the field's format level, because a target below it can't store the field.
+// Add it to levelFor (migrate_level.go), because a target below the field's format level can't store it.
 //
 // # A new setting of a collection
 //

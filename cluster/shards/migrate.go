@@ -109,8 +109,8 @@ type scan struct {
 	// closed is true while the shard is closed after a recovery. pastDuplicates is true if the last step moved
 	// something and the target had none of it yet.
 	closed, pastDuplicates bool
-	// levelsChecked is true once checkLevels has seen that the source and its targets have the format level.
-	levelsChecked bool
+	// checkedLevel is the highest format level that checkLevels has seen in all targets; 0: none.
+	checkedLevel uint32
 }
 
 // stepSize returns the size of the next step in bytes. Each conflict divides it by four, because fewer documents are

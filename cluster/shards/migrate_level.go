@@ -13,43 +13,55 @@ import (
 // data from an older release and one of its members is down.
 const migrationLevel = command.RenewalLevel
 
+// levelFor returns the format level that the targets of some steps need. A field that came after migrationLevel counts
+// only if a document has it, so that the others can move during an upgrade.
+func levelFor(steps []Step) uint32 {
+	for _, step := range steps {
+		if slices.ContainsFunc(step.Here.GetMoveHere().GetDocuments(), (*command.MovedDocument).GetBackdated) {
+			return command.BackdatedLevel
+		}
+	}
+	return migrationLevel
+}
+
 // checkLevels returns an error if steps would move data although this shard, which was at ownLevel when they were read,
-// or one of its targets is below migrationLevel. migrateLoop then tries again, and the node's status says why it waits.
+// or one of its targets lacks the format level. migrateLoop then tries again, and the node's status says why it waits.
 //
 // Only the targets have to respond: a dead shard must not hold up a migration between others.
 func (mg *migrator) checkLevels(ctx context.Context, pass *scan, steps []Step, ownLevel uint32) error {
 	// A recovered shard that only removes stale copies, or has nothing to move, must be able to reopen at any level.
 	movesData := slices.ContainsFunc(steps, func(step Step) bool { return step.Shard != "" })
-	if pass.levelsChecked || !movesData {
+	needed := levelFor(steps)
+	if pass.checkedLevel >= needed || !movesData {
 		return nil
 	}
 	if ownLevel < migrationLevel {
-		return &lowLevelError{shard: mg.o.Name, level: ownLevel}
+		return &lowLevelError{shard: mg.o.Name, level: ownLevel, needed: migrationLevel}
 	}
 	for _, target := range migrationTargets(mg.catalog.current(), mg.o.Name) {
-		level, err := mg.targetLevel(ctx, target)
+		level, err := mg.targetLevel(ctx, target, needed)
 		if err != nil {
 			return err
 		}
-		if level < migrationLevel {
-			return &lowLevelError{shard: target, level: level}
+		if level < needed {
+			return &lowLevelError{shard: target, level: level, needed: needed}
 		}
 	}
-	pass.levelsChecked = true
+	pass.checkedLevel = needed
 	mg.waitsFor.Store(nil)
 	return nil
 }
 
 // targetLevel returns the format level of another shard. A node reports the level of its own replica, which is too low
 // while the node lags, for example after it has lost its disk. Levels only rise, so if the first response is below
-// migrationLevel, the highest level of any node counts. Otherwise one such node could hold up a migration forever.
-func (mg *migrator) targetLevel(ctx context.Context, shard string) (uint32, error) {
+// the needed one, the highest level of any node counts. Otherwise one such node could hold up a migration forever.
+func (mg *migrator) targetLevel(ctx context.Context, shard string, needed uint32) (uint32, error) {
 	level, err := mg.client.fetchLevel(ctx, shard)
 	if err != nil {
 		return 0, err
 	}
 	for _, n := range findShard(mg.catalog.current(), shard).GetNodes() {
-		if level >= migrationLevel {
+		if level >= needed {
 			break
 		}
 		var out nameResponse
@@ -71,13 +83,13 @@ func (mg *migrator) blocked() error {
 	return nil
 }
 
-// lowLevelError says that a migration waits for a shard to reach migrationLevel.
+// lowLevelError says that a migration waits for a shard to reach a format level.
 type lowLevelError struct {
-	shard string
-	level uint32
+	shard         string
+	level, needed uint32
 }
 
 func (e *lowLevelError) Error() string {
 	return fmt.Sprintf("documents wait to move until shard %s has format level %d instead of %d: start or upgrade all "+
-		"its nodes, or remove those that are gone", e.shard, migrationLevel, e.level)
+		"its nodes, or remove those that are gone", e.shard, e.needed, e.level)
 }

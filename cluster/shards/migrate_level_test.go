@@ -67,6 +67,34 @@ func TestAMigrationWaitsForTheFormatLevel(t *testing.T) {
 	}
 }
 
+// During an upgrade, documents move to a shard of the older release, except for those that it can't store.
+func TestABackdatedDocumentWaitsForItsTargetsLevel(t *testing.T) {
+	t.Parallel()
+	source := startNode(t, Default)
+	for i := range 20 {
+		imported := put(fmt.Sprint("d", i), "text", "")
+		imported.GetPutDocument().CreatedMs = new(int64(1))
+		source.propose(imported)
+	}
+	target := startNodeWith(t, "b", func(n *node) { n.level = command.BackdatedLevel - 1; n.bootstrap() }, source)
+	source.awaitProblem(fmt.Sprintf("until shard b has format level %d instead", command.BackdatedLevel))
+	_, err := target.apply(&command.Command{
+		Op: &command.Command_SetLevel{SetLevel: &command.SetLevel{Level: command.BackdatedLevel, Release: "test"}},
+	})
+	must(t, err)
+	awaitBalanced(t, []*node{source, target})
+	v := target.view(linearizable.Level)
+	defer v.Close()
+	coll, err := v.Collection("c")
+	must(t, err)
+	saved := snippet.ListQuery{Order: snippet.ByUpdated, BySaved: true, UpdatedBefore: new(int64(2))}
+	page, err := v.Documents(t.Context(), coll.ID, saved)
+	must(t, err)
+	if got := len(page.Documents); got != 20 || target.documents() == 0 {
+		t.Errorf("%d documents have moved, and %d of all have kept their time", target.documents(), got)
+	}
+}
+
 // The first node that the source asks has not applied the target's level. That must not hold up the migration.
 func TestALaggingNodeDoesNotHideItsShardsLevel(t *testing.T) {
 	t.Parallel()
