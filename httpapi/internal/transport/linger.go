@@ -20,6 +20,9 @@ const (
 	// lingerPiece must arrive within lingerIdle.
 	lingerPiece = 8 << 10
 	lingerIdle  = time.Second
+	// lingerIdleHTTP2 takes its place in HTTP/2. Go's client stops sending at an error without ending its body, and then
+	// waits that long for the end of the response.
+	lingerIdleHTTP2 = 100 * time.Millisecond
 )
 
 // Linger reads the rest of the body after a response with that status. By then the request holds only
@@ -28,13 +31,17 @@ func Linger(running context.Context, w http.ResponseWriter, r *http.Request, sta
 	if r.ContentLength == 0 || r.ProtoMajor > 1 && status < http.StatusBadRequest {
 		return
 	}
+	idle := lingerIdle
+	if r.ProtoMajor > 1 {
+		idle = lingerIdleHTTP2
+	}
 	// Before net/http sends the header it reads up to 256 KiB itself. If that was all,
 	// the connection is reused, and the body is closed here.
 	control := http.NewResponseController(w)
 	_ = control.Flush()
 	end := time.Now().Add(lingerTime)
 	for read := int64(0); read < lingerBytes && time.Now().Before(end) && running.Err() == nil; {
-		_ = control.SetReadDeadline(time.Now().Add(lingerIdle))
+		_ = control.SetReadDeadline(time.Now().Add(idle))
 		n, err := io.CopyN(io.Discard, r.Body, lingerPiece)
 		if err != nil {
 			return
