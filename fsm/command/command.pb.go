@@ -221,7 +221,7 @@ const (
 	ModelChange_UNSPECIFIED ModelChange_Step = 0
 	ModelChange_BEGIN       ModelChange_Step = 1 // adds a waiting generation, in place of any other
 	ModelChange_COPY        ModelChange_Step = 2 // BEGIN in the shards that lack the generation
-	ModelChange_CLOSE       ModelChange_Step = 3 // makes the leaders pause the serving generation
+	ModelChange_CLOSE       ModelChange_Step = 3 // makes the leaders give texts their waiting vector first
 	ModelChange_CONFIRM     ModelChange_Step = 4 // allows a switch that loses many vectors
 	ModelChange_CANCEL      ModelChange_Step = 5 // retires the waiting generation
 	ModelChange_SWITCH      ModelChange_Step = 6 // makes it serve, and retires the other
