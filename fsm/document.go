@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 
@@ -120,7 +121,6 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	}
 	if in.CreatedMs != nil {
 		d.CreatedMs = in.GetCreatedMs()
-		c.backdates = c.sys.level >= command.BackdatedLevel
 	}
 	d.Title = in.GetTitle()
 	d.Metadata = in.GetMetadata()
@@ -144,7 +144,18 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	case changed || d.CreatedMs != c.stored.CreatedMs: // the client says how old the text is
 		d.RenewedMs = 0
 	}
+	// Clients that edit a document put its time of creation back too, so only a new one can be taken for a copy.
+	isCopy := c.stored == nil || c.repeatsCopy(d)
+	c.backdates = in.CreatedMs != nil && isCopy && c.sys.level >= command.BackdatedLevel
 	return c.store(d, outcome)
+}
+
+// repeatsCopy reports whether a put leaves a backdated document as it is, as a repeated import does.
+func (c *change) repeatsCopy(d *snippet.Document) bool {
+	old := c.stored
+	sameContent := !c.textChanged && d.Title == old.Title && bytes.Equal(d.Metadata, old.Metadata)
+	sameTimes := d.WrittenMs() == old.WrittenMs() && d.ExpiresMs == old.ExpiresMs
+	return old.Backdated && sameContent && sameTimes
 }
 
 // renew records that a put has replaced a document's text, which makes it new for searches with recency.

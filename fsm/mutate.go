@@ -21,7 +21,7 @@ type change struct {
 	snippetBytes int
 	// textChanged is set once a text of the document was added, removed or moved.
 	textChanged bool
-	// backdates is set by a put that says when its document was created.
+	// backdates is set by a put that copies a document: see snippet.Document.Backdated.
 	backdates bool
 }
 

@@ -61,3 +61,42 @@ func TestOnlyAPutOfAnotherTextRenewsADocument(t *testing.T) {
 	}
 	m.verified()
 }
+
+func TestOnlyANewDocumentIsBackdated(t *testing.T) {
+	const created, copied, now = t0 - 100, t0 + 10, t0 + 20
+	dated := func(content, title, metadata string) *command.Mutation {
+		m := putDoc("d", text(content))
+		put := m.GetPutDocument()
+		put.CreatedMs = new(int64(created))
+		put.Title = title
+		put.Metadata = []byte(metadata)
+		return m
+	}
+	original := dated("a", "t", `{"a":1}`)
+	expiring := dated("a", "t", `{"a":1}`)
+	expiring.GetPutDocument().ExpiresMs = now + 1000
+	m := newMachine(t)
+	m.one(setLevel(command.BackdatedLevel))
+	for _, test := range []struct {
+		name  string
+		write *command.Command
+		want  int64
+	}{
+		{"the same import again", mutation(original), created},
+		{"a deletion and an import", batchOf(deleteDoc("d"), original), created},
+		{"another text", mutation(dated("b", "t", `{"a":1}`)), now},
+		{"another title", mutation(dated("a", "u", `{"a":1}`)), now},
+		{"other metadata", mutation(dated("a", "t", `{"a":2}`)), now},
+		{"an expiry", mutation(expiring), now},
+		{"an append", mutation(appendSnips("d", text("b"))), now},
+		{"an edit that is taken back", batchOf(dated("b", "t", `{"a":1}`), original), now},
+	} {
+		m.one(mutation(deleteDoc("d")))
+		m.one(at(copied, mutation(original)))
+		r := m.one(at(now, test.write))
+		if d, _ := m.document("c", "d"); d.SavedMs() != test.want {
+			t.Errorf("%s: %s\nthe document is %+v, want it saved at %d", test.name, show(r), d, test.want)
+		}
+	}
+	m.verified()
+}

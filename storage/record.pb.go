@@ -578,7 +578,7 @@ type DocumentRecord struct {
 	ChangeIndex    uint64 `protobuf:"varint,55,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	ChangeSequence uint32 `protobuf:"varint,56,opt,name=change_sequence,json=changeSequence,proto3" json:"change_sequence,omitempty"`
 	RenewedMs      int64  `protobuf:"varint,16,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"` // from format level 7 on: when a put last replaced the text; 0: never
-	Backdated      bool   `protobuf:"varint,17,opt,name=backdated,proto3" json:"backdated,omitempty"`                  // from format level 10 on: the last change was a put with a time of creation
+	Backdated      bool   `protobuf:"varint,17,opt,name=backdated,proto3" json:"backdated,omitempty"`                  // from format level 10 on: see snippet.Document
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }

@@ -147,7 +147,7 @@ const ComposedLevel = 8
 // GenerationsLevel is the format level from which a collection keeps its vectors while it gets those of a new model.
 const GenerationsLevel = 10
 
-// BackdatedLevel is the format level from which a document records that its last change brought its own time along.
+// BackdatedLevel is the format level from which a document records that it is an unchanged copy, with its own time.
 const BackdatedLevel = 10
 
 // newestLevel is the level at which all fields may be used.

@@ -118,8 +118,8 @@ type Fact struct {
 	Metadata  json.RawMessage `json:"metadata"`
 	CreatedAt Time            `json:"created_at"`
 	UpdatedAt Time            `json:"updated_at"`
-	// SavedAt is UpdatedAt, except that a fact whose last change was a put with created_at, as in an import, keeps the
-	// time at which its text was stored or replaced. That holds for puts from format level 10 on.
+	// SavedAt is UpdatedAt, except that a fact that was created with created_at, as by an import, has the time at which
+	// its text was stored or replaced, until it is changed. That holds for puts from format level 10 on.
 	SavedAt   Time  `json:"saved_at,omitzero"`
 	ExpiresAt *Time `json:"expires_at,omitempty"`
 	// Relevance is that of the match, as in a search. It is absent in a list.

@@ -163,7 +163,7 @@ type Document struct {
 	CreatedMs, UpdatedMs int64
 	// RenewedMs is when a put last replaced the text without giving a time of creation; 0: never.
 	RenewedMs int64 `json:",omitzero"`
-	// Backdated means that the last change was a put with a time of creation, as in an import.
+	// Backdated means that a put with a time of creation has created it, as in an import, and that it is unchanged.
 	Backdated bool `json:",omitzero"`
 	// ExpiresMs is the time at which the document expires, in Unix milliseconds; 0: never.
 	ExpiresMs int64
