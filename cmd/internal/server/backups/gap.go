@@ -44,11 +44,17 @@ func (c coverage) missing() uint64 { return max(c.resumes, c.last+1) - (c.last +
 
 // knownCoverage returns what the archiver knows without the store, which may be away. It is zero on other nodes.
 func (b *Runner) knownCoverage() coverage {
-	seen := b.coverage.Load()
-	if seen == nil {
+	if b.coverage.Load() == nil {
 		return coverage{}
 	}
-	c := *seen
+	return b.rememberedCoverage()
+}
+
+// rememberedCoverage is knownCoverage for a node that may be the archiver before its schedule has had a round.
+func (b *Runner) rememberedCoverage() (c coverage) {
+	if seen := b.coverage.Load(); seen != nil {
+		c = *seen
+	}
 	oldest := b.group.OldestEntry() // first, because it follows the archiver
 	if c.resumes == 0 {
 		c.last = max(c.last, b.archivedIndex())
@@ -59,6 +65,39 @@ func (b *Runner) knownCoverage() coverage {
 // archivedIndex returns the last entry that any member is known to have archived; 0: unknown.
 func (b *Runner) archivedIndex() uint64 { return b.group.LogHold().Positions().Archived }
 
+// archiveEnd returns the entry after which the archive must continue, given a shard's backups, newest first, and its
+// archived log. An archive that hasn't begun must continue the oldest backup. It returns 0 for an empty store.
+func archiveEnd(backups []backup.Entry, log []backup.Part) (end uint64) {
+	if len(log) == 0 && len(backups) > 0 {
+		return backups[len(backups)-1].Index
+	}
+	for _, p := range log {
+		end = max(end, p.Last)
+	}
+	return end
+}
+
+// locateArchive reads where the archive ends, if that is unknown and the URL is the schedule's. Call it when that store
+// has responded: it may be away by the schedule's next round, and a gap can be named only if the end is known.
+func (b *Runner) locateArchive(ctx context.Context, url string) {
+	cluster := b.fsm.ClusterID()
+	if !b.isScheduled(url) || cluster == "" || b.archivedIndex() > 0 {
+		return
+	}
+	// The schedule reports a store that can't be read.
+	store, err := backup.Open(ctx, url, 0, b.now)
+	if err != nil {
+		return
+	}
+	backups, err := store.Names(ctx, cluster)
+	if err != nil {
+		return
+	}
+	if log, err := store.Log(ctx, cluster); err == nil {
+		b.group.LogHold().NoteArchived(archiveEnd(backups, log))
+	}
+}
+
 // FindGap returns an error only if this shard's archive in the schedule's store has a gap. Only the archiver looks.
 func (b *Runner) FindGap(ctx context.Context) error {
 	oldest := b.group.OldestEntry()
@@ -68,7 +107,9 @@ func (b *Runner) FindGap(ctx context.Context) error {
 	_, c, err := readNewest(ctx, b.schedule.To, b.fsm.ClusterID())
 	c = c.continuedFrom(oldest)
 	if err != nil {
-		c = b.knownCoverage()
+		c = b.rememberedCoverage()
+	} else {
+		b.locateArchive(ctx, b.schedule.To)
 	}
 	if c.missing() == 0 {
 		return nil

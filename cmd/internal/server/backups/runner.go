@@ -393,11 +393,16 @@ func (b *Runner) open(ctx context.Context, in wire.BackupInput) (*backup.Store, 
 }
 
 // do runs a task that somebody asked for.
-func (b *Runner) do(ctx context.Context, in wire.BackupInput) ([]wire.Backup, error) {
+func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []wire.Backup, err error) {
 	store, status, err := b.open(ctx, in)
 	if err != nil {
 		return nil, err
 	}
+	defer func() {
+		if err == nil {
+			b.locateArchive(ctx, in.To)
+		}
+	}()
 	switch in.Action {
 	case wire.BackupCreate:
 		return b.createAll(ctx, store, in, false, b.progress)
@@ -518,6 +523,7 @@ func (b *Runner) create(
 		return nil, err
 	}
 	b.newestBackup.Set(float64(m.Taken.Unix()))
+	b.locateArchive(ctx, url)
 	if b.schedule == nil || b.isScheduled(url) { // the schedule can't reuse the files in another store
 		if err := b.group.NoteBackup(m.Index); err != nil {
 			b.log.Warn("another node may make the next backup, and copy all files again", "error", err)

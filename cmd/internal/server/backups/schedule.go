@@ -241,9 +241,12 @@ func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []ba
 	// Another node may have had a short turn, and the log may be truncated up to where that ended.
 	if s.archived == nil || s.tasks.archivedIndex() > s.lastPart().Last {
 		s.archived, err = s.store.Log(ctx, cluster)
+		if err != nil {
+			return nil, err
+		}
 	}
-	s.tasks.group.LogHold().NoteArchived(s.lastPart().Last)
-	return backups, err
+	s.tasks.group.LogHold().NoteArchived(archiveEnd(backups, s.archived))
+	return backups, nil
 }
 
 // coordinates reports whether this node's schedule backs up the whole cluster. The schedules of the other shards

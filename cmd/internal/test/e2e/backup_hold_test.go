@@ -137,6 +137,38 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 	}
 }
 
+// The schedule's first round is an hour away, so only the client's request has reached the store.
+func TestAGapIsNamedIfTheStoreLeavesBeforeTheFirstRound(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	store := share{t: t, link: filepath.Join(t.TempDir(), "store"), folder: t.TempDir()}
+	store.mount()
+	config := filepath.Join(t.TempDir(), "config.yaml")
+	schedule := fmt.Sprintf("backup: {to: 'file://%s', log_every: 1h}\n", store.link)
+	if err := os.WriteFile(config, []byte(schedule), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := proctest.Start(t, proctest.Options{Nodes: 1, Args: []string{"--config", config}})
+	made := backupTask(t, c.Nodes, store.link, "create").Backups[0]
+	store.unmount()
+	fill(t, c.Nodes, "unarchived", 3)
+	if code, out := snipctl(t, c.Nodes, "purge"); code != 0 {
+		t.Fatalf("purge exits with %d: %s", code, out)
+	}
+	if c.Nodes[0].Metric("snipdb_backup_log_gap_entries") == 0 {
+		t.Error("the metric shows no gap")
+	}
+	gap := fmt.Sprintf("it lacks the entries %d to", made.Index+1)
+	_, out := snipctl(t, c.Nodes, "doctor")
+	wantText(t, out, gap)
+
+	c.Nodes[0].Kill()
+	c.Nodes[0].Start()
+	c.WaitReady()
+	_, out = snipctl(t, c.Nodes, "doctor")
+	wantText(t, out, gap)
+}
+
 // The log says when the schedule stops failing for doctor and the metrics.
 func TestTheScheduleWorksAgainBeforeItsBacklogIsArchived(t *testing.T) {
 	skipIfShort(t)
