@@ -183,6 +183,7 @@ func (g *Group) build() {
 		trailing: g.o.TrailingBytes,
 		hold:     g.newLogHold(),
 
+		spareLogBytes:  g.spareLogBytes,
 		upkeepInterval: cmp.Or(g.o.tuning.upkeepInterval, upkeepInterval),
 	}
 	g.membership = &membership{

@@ -28,6 +28,9 @@ const checkLogEvery = 250 * time.Millisecond
 // It is never due before a part in earliestParts of the usual size, because each snapshot flushes the memtables.
 const spareParts, earliestParts = 4, 16
 
+// leastTrailingBytes is the size to which a small disk can shorten the trailing log.
+const leastTrailingBytes = 4 << 20
+
 // installLimit is how often the same snapshot may be installed over a conflicting log.
 const installLimit = 3
 
@@ -47,6 +50,8 @@ type snapshots struct {
 	limit    uint64 // bytes of log at which a snapshot is taken
 	trailing uint64 // bytes of log that are kept after a snapshot
 	hold     *loghold.Hold
+	// spareLogBytes is loghold.Options.SpareBytes.
+	spareLogBytes func() int64
 
 	upkeepInterval time.Duration
 }
@@ -126,11 +131,19 @@ func (s *snapshots) truncateHeld(ctx context.Context) {
 // as after a purge, gets room for more entries of its average size. Otherwise each entry that arrives during the
 // snapshot would push out one at the beginning, which a follower may still need.
 func (s *snapshots) trailingEntries() uint64 {
-	entries := s.log.EntriesIn(s.trailing)
-	if bytes := s.log.Bytes(); entries > 0 && bytes < s.trailing {
-		entries += (s.trailing - bytes) / max(1, bytes/entries)
+	trailing := s.trailingBytes()
+	entries := s.log.EntriesIn(trailing)
+	if bytes := s.log.Bytes(); entries > 0 && bytes < trailing {
+		entries += (trailing - bytes) / max(1, bytes/entries)
 	}
 	return max(1, entries)
+}
+
+// trailingBytes returns how much log is kept after a snapshot even if no reader needs it. On a small disk it gives way
+// to writes, like the hold. A little always stays, for followers that are only a moment behind.
+func (s *snapshots) trailingBytes() uint64 {
+	room := uint64(max(0, s.spareLogBytes()+int64(s.log.Bytes())))
+	return min(s.trailing, max(room/spareParts, leastTrailingBytes))
 }
 
 // index returns the index of the newest snapshot, or 0 if there is none.

@@ -85,7 +85,7 @@ const (
 	// fileName has the version of the format.
 	fileName  = "v1-%016x.log"
 	growBytes = 256 << 10
-	// spareFiles is how many files without entries are kept to be used again.
+	// spareFiles is the most files without entries that are kept to be used again.
 	spareFiles = 4
 
 	frameHeaderBytes = 16
@@ -506,8 +506,9 @@ func (f *Files) beginFile() error {
 // removeFiles removes files without entries, the oldest first, but keeps a few.
 func (f *Files) removeFiles() error {
 	removed := false
+	keep := f.filesToSpare()
 	for {
-		old := f.takeUnused(spareFiles)
+		old := f.takeUnused(keep)
 		if old == nil {
 			break
 		}
@@ -520,6 +521,18 @@ func (f *Files) removeFiles() error {
 		return nil
 	}
 	return f.syncDir()
+}
+
+// filesToSpare returns how many files without entries are kept. A short log keeps fewer, because one that was cut
+// for a small disk must give its space back.
+func (f *Files) filesToSpare() int {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if len(f.locations) == 0 {
+		return 1
+	}
+	filled := int(f.locations[len(f.locations)-1].file - f.locations[0].file)
+	return min(max(1, filled), spareFiles)
 }
 
 // takeUnused takes the oldest file out of the log if more than keep files have no entries.

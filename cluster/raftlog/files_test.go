@@ -371,3 +371,21 @@ func TestReadEntriesDontChange(t *testing.T) {
 		t.Errorf("the entry has become %v", got.Data)
 	}
 }
+
+func TestALogThatIsCutShortGivesItsFilesBack(t *testing.T) {
+	dir := t.TempDir()
+	f, err := OpenFiles(dir, FilesOptions{NoSync: true})
+	must(t, err)
+	defer func() { must(t, f.Close()) }()
+	f.fileBytes = 1000
+	const last = 40 // two in each file
+	for index := uint64(1); index <= last; index++ {
+		must(t, f.StoreLog(&raft.Log{Index: index, Data: make([]byte, 600)}))
+	}
+	for _, c := range []struct{ entries, spare int }{{20, spareFiles}, {1, 1}} {
+		must(t, f.DeleteRange(1, uint64(last-c.entries)))
+		if got := int(f.locations[0].file - f.removed); got != c.spare {
+			t.Errorf("a log of %d entries keeps %d files without any, want %d", c.entries, got, c.spare)
+		}
+	}
+}
