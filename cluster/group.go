@@ -183,6 +183,7 @@ func (g *Group) build() {
 		trailing: g.o.TrailingBytes,
 		hold:     g.newLogHold(),
 
+		staleBytes:     g.parts.StaleBytes,
 		spareLogBytes:  g.spareLogBytes,
 		upkeepInterval: cmp.Or(g.o.tuning.upkeepInterval, upkeepInterval),
 	}

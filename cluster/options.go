@@ -150,6 +150,8 @@ type Parts struct {
 	LogDiskFree func() (free, total uint64, err error)
 	// Unflushed returns how many bytes the state machine must still write to disk.
 	Unflushed func() uint64
+	// StaleBytes returns the size of the files that the state has replaced and that only a snapshot still links.
+	StaleBytes func(snapshotID string) uint64
 	// Admit runs on the leader, and checks a client's write against its token and the rate limits. If propose is
 	// false, it is a dry run that charges nothing to the limits.
 	Admit func(w contract.Write, propose bool) error

@@ -50,6 +50,8 @@ type snapshots struct {
 	limit    uint64 // bytes of log at which a snapshot is taken
 	trailing uint64 // bytes of log that are kept after a snapshot
 	hold     *loghold.Hold
+	// staleBytes is Parts.StaleBytes.
+	staleBytes func(snapshotID string) uint64
 	// spareLogBytes is loghold.Options.SpareBytes.
 	spareLogBytes func() int64
 

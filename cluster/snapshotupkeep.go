@@ -31,6 +31,8 @@ func (s *snapshots) upkeep(ctx context.Context) {
 			// A snapshot flushes the memtables, which frees RocksDB's log. It also truncates the Raft log, and
 			// releases the files that only the old snapshot links.
 			reason = "the data disk is low"
+		case s.isStale():
+			reason = "the old snapshot keeps replaced files"
 		default:
 			continue
 		}
@@ -46,6 +48,17 @@ func (s *snapshots) upkeep(ctx context.Context) {
 			s.logger.Warn("snapshot failed; it will be tried again", "reason", reason, "error", err)
 		}
 	}
+}
+
+// isStale reports whether the files that only the newest snapshot links take much of the disk's room. Compactions
+// leave them behind, also after the last write.
+func (s *snapshots) isStale() bool {
+	newest, err := newestSnapshot(s.store)
+	if err != nil || newest == nil || s.staleBytes == nil {
+		return false
+	}
+	much := max(s.gate.Spare()/spareParts, snapshotRoom)
+	return newest.Size >= much && int64(s.staleBytes(newest.ID)) >= much // the size first, because it reads no files
 }
 
 // isLost reports whether invariant I6 is violated.

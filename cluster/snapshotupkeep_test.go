@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
@@ -63,6 +65,48 @@ func TestASnapshotIsTakenBeforeASmallDiskIsLow(t *testing.T) {
 		c.write("d", strings.Repeat("x", 10<<10))
 	}
 	waitFor(t, "a snapshot", func() bool { return n.snapshots.index() > 0 })
+	if n.gate.NeedsSpace(time.Time{}) {
+		t.Error("a write was refused")
+	}
+}
+
+// largeSnapshots lists each snapshot with a size of 1 GiB.
+type largeSnapshots struct{ raft.SnapshotStore }
+
+func (s largeSnapshots) List() (list []*raft.SnapshotMeta, err error) {
+	stored, err := s.SnapshotStore.List()
+	for _, m := range stored {
+		large := *m
+		large.Size = 1 << 30
+		list = append(list, &large)
+	}
+	return list, err
+}
+
+// A compaction after the last write has replaced the files that the snapshot links.
+func TestAStaleSnapshotIsReplacedBeforeAWriteIsRefused(t *testing.T) {
+	const mark = 1000 << 20
+	var stale atomic.Value
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) {
+		o.tuning.upkeepInterval = 20 * time.Millisecond
+		o.Admission.DiskLowBytes = mark
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return mark/5*6 + 40<<20, 1 << 40, nil }
+	}
+	c.parts = func(_ string, p *Parts) {
+		p.Snapshots = largeSnapshots{p.Snapshots}
+		p.StaleBytes = func(id string) uint64 { return oneIf(stale.Load() == id) * 20 << 20 }
+	}
+	n := c.start("n1", 0)
+	c.allReady()
+	c.write("d", "x")
+	_, err := n.Snapshot(t.Context())
+	must(t, err)
+	old, err := newestSnapshot(n.snapshots.store)
+	must(t, err)
+	c.write("d", "y")
+	stale.Store(old.ID)
+	waitFor(t, "a new snapshot", func() bool { return n.snapshots.index() > old.Index })
 	if n.gate.NeedsSpace(time.Time{}) {
 		t.Error("a write was refused")
 	}

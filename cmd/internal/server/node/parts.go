@@ -87,6 +87,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		VerifyState:  s.verifyState,
 		Pressure:     s.writePressure,
 		Unflushed:    s.store.Unflushed,
+		StaleBytes:   s.dir.StaleBytes,
 		LogDiskFree:  s.dir.SeparateLogDisk(),
 		Storage:      s.storageStatus,
 		Embedders:    s.describeEmbedders(),

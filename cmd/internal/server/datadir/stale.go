@@ -1,0 +1,27 @@
+package datadir
+
+import (
+	"io/fs"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// StaleBytes returns the size of the data files that the state has replaced and that only a snapshot still links. A new
+// snapshot frees them. It returns 0 if snapshots are copies, because a new one would take as much.
+func (d *Dir) StaleBytes(snapshotID string) (bytes uint64) {
+	var state unix.Stat_t
+	if unix.Stat(d.State(), &state) != nil {
+		return 0
+	}
+	// Errors are ignored, because a newer snapshot may remove this one meanwhile.
+	_ = filepath.WalkDir(filepath.Join(d.Snapshots(), snapshotID), func(path string, _ fs.DirEntry, _ error) error {
+		var file unix.Stat_t
+		isData := filepath.Ext(path) == ".sst" || filepath.Ext(path) == ".blob" // the others are always copies
+		if isData && unix.Stat(path, &file) == nil && file.Dev == state.Dev && file.Nlink == 1 {
+			bytes += uint64(file.Size)
+		}
+		return nil
+	})
+	return bytes
+}
