@@ -175,7 +175,9 @@ def test_a_cancelled_change_leaves_the_old_embedder() -> None:
             with snipdb.Client(f"http://127.0.0.1:{server.server_port}") as db:
                 notes = db.collection("notes", embedder="new")
                 notes.reembed(cancel=True)
-                assert notes.open().embedder == "old"
+                info = notes.open()
+                assert info is not None
+                assert info.embedder == "old"
         finally:
             server.shutdown()
 
