@@ -1,14 +1,16 @@
 package datadir
 
 import (
+	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
 
 // StaleBytes returns the size of the data files that the state has replaced and that only a snapshot still links. A new
-// snapshot frees them. It returns 0 if snapshots are copies, because a new one would take as much.
+// snapshot frees them. It returns 0 if snapshots are on another disk.
 func (d *Dir) StaleBytes(snapshotID string) (bytes uint64) {
 	var state unix.Stat_t
 	if unix.Stat(d.State(), &state) != nil {
@@ -18,7 +20,11 @@ func (d *Dir) StaleBytes(snapshotID string) (bytes uint64) {
 	_ = filepath.WalkDir(filepath.Join(d.Snapshots(), snapshotID), func(path string, _ fs.DirEntry, _ error) error {
 		var file unix.Stat_t
 		isData := filepath.Ext(path) == ".sst" || filepath.Ext(path) == ".blob" // the others are always copies
-		if isData && unix.Stat(path, &file) == nil && file.Dev == state.Dev && file.Nlink == 1 {
+		if !isData || unix.Stat(path, &file) != nil || file.Dev != state.Dev || file.Nlink > 1 {
+			return nil
+		}
+		// Between two mounts of one file system, a file with one link may be a copy of one that is in use.
+		if _, err := os.Stat(filepath.Join(d.State(), filepath.Base(path))); errors.Is(err, fs.ErrNotExist) {
 			bytes += uint64(file.Size)
 		}
 		return nil

@@ -15,6 +15,10 @@ func TestOnlyDataFilesThatTheStateHasReplacedAreStale(t *testing.T) {
 		err = errors.Join(err, os.WriteFile(filepath.Join(db, name), make([]byte, size), 0o600))
 	}
 	err = errors.Join(err, os.Link(filepath.Join(db, "3.blob"), filepath.Join(d.State(), "3.blob")))
+	// Two mounts of one file system allow no links, so a snapshot may have a copy of a file that is still in use.
+	for _, folder := range []string{db, d.State()} {
+		err = errors.Join(err, os.WriteFile(filepath.Join(folder, "5.sst"), make([]byte, 10000), 0o600))
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
