@@ -57,7 +57,7 @@ func (b *Runner) rememberedCoverage() (c coverage) {
 	}
 	oldest := b.group.OldestEntry() // first, because it follows the archiver
 	if c.resumes == 0 {
-		c.last = max(c.last, b.archivedIndex())
+		c.last = max(c.last, b.archivedIndex(), b.restorable.Load())
 	}
 	return c.continuedFrom(oldest)
 }
@@ -77,11 +77,11 @@ func archiveEnd(backups []backup.Entry, log []backup.Part) (end uint64) {
 	return end
 }
 
-// locateArchive reads where the archive ends, if that is unknown and the URL is the schedule's. Call it when that store
-// has responded: it may be away by the schedule's next round, and a gap can be named only if the end is known.
+// locateArchive reads where the archive and its newest backup end, if the URL is the schedule's. Call it when that
+// store has responded: it may be away by the schedule's next round, and a gap can be named only if the ends are known.
 func (b *Runner) locateArchive(ctx context.Context, url string) {
 	cluster := b.fsm.ClusterID()
-	if !b.isScheduled(url) || cluster == "" || b.archivedIndex() > 0 {
+	if !b.isScheduled(url) || cluster == "" {
 		return
 	}
 	// The schedule reports a store that can't be read.
@@ -93,8 +93,16 @@ func (b *Runner) locateArchive(ctx context.Context, url string) {
 	if err != nil {
 		return
 	}
-	if log, err := store.Log(ctx, cluster); err == nil {
+	log, err := store.Log(ctx, cluster)
+	if err != nil {
+		return
+	}
+	if b.archivedIndex() == 0 {
 		b.group.LogHold().NoteArchived(archiveEnd(backups, log))
+	}
+	if len(backups) > 0 {
+		_, usable := withLog(newestUsable(ctx, store, backups, log), log)
+		b.restorable.Store(usable.last)
 	}
 }
 

@@ -167,6 +167,13 @@ func TestAGapIsNamedIfTheStoreLeavesBeforeTheFirstRound(t *testing.T) {
 	c.WaitReady()
 	_, out = snipctl(t, c.Nodes, "doctor")
 	wantText(t, out, gap)
+
+	store.mount()
+	backupTask(t, c.Nodes, store.link, "create")
+	store.unmount()
+	if _, out = snipctl(t, c.Nodes, "doctor"); strings.Contains(out, "it lacks the entries") {
+		t.Errorf("a backup follows the gap, and doctor says:\n%s", out)
+	}
 }
 
 // The log says when the schedule stops failing for doctor and the metrics.
