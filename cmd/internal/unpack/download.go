@@ -34,14 +34,22 @@ const snapshots = "https://snapshot.debian.org/file"
 var debianSource = regexp.MustCompile(
 	`(?m)^(?:deb|URIs:)[ \t](?:.*[ \t])?(https?://\S+)/debian(?:-security)?/?(?:[ \t]|$)`)
 
+var disabled = regexp.MustCompile(`(?mi)^Enabled:\s*no\b`)
+
 // systemMirrors returns the mirrors of Debian that apt's folder names. Most other systems have none.
 func systemMirrors(apt fs.FS) (mirrors []string) {
-	names, _ := fs.Glob(apt, "sources.list.d/*") // only a bad pattern is an error
-	for _, name := range append(names, "sources.list") {
+	lists, _ := fs.Glob(apt, "sources.list.d/*.list") // only a bad pattern is an error
+	stanzas, _ := fs.Glob(apt, "sources.list.d/*.sources")
+	for _, name := range slices.Concat(lists, stanzas, []string{"sources.list"}) {
 		sources, _ := fs.ReadFile(apt, name) // without it, the snapshots serve
-		for _, match := range debianSource.FindAllStringSubmatch(string(sources), -1) {
-			if !slices.Contains(mirrors, match[1]) {
-				mirrors = append(mirrors, match[1])
+		for stanza := range strings.SplitSeq(string(sources), "\n\n") {
+			if disabled.MatchString(stanza) {
+				continue
+			}
+			for _, match := range debianSource.FindAllStringSubmatch(stanza, -1) {
+				if !slices.Contains(mirrors, match[1]) {
+					mirrors = append(mirrors, match[1])
+				}
 			}
 		}
 	}
@@ -83,6 +91,7 @@ func get(url, wantSHA256 string) ([]byte, error) {
 		return nil, err
 	}
 	defer response.Body.Close()
+	url = response.Request.URL.Redacted() // apt's sources may have a password
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s: %s", url, response.Status)
 	}

@@ -158,6 +158,8 @@ func TestOnlyTheSystemsMirrorsOfDebianAreUsed(t *testing.T) {
 	apt := fstest.MapFS{
 		"sources.list": {Data: []byte("deb [arch=amd64] http://old.example/pub/debian/ trixie main\n" +
 			"# deb http://disabled.example/debian trixie main\ndeb http://other.example/ubuntu noble main\n")},
+		"sources.list.d/former.list.save": {Data: []byte("deb http://former.example/debian trixie main\n")},
+		"sources.list.d/off.sources":      {Data: []byte("URIs: http://off.example/debian\nEnabled: no\n")},
 		"sources.list.d/debian.sources": {Data: []byte("Types: deb\nURIs: https://new.example/debian\n\n" +
 			"Types: deb\nURIs: https://new.example/debian-security\n")},
 	}
@@ -167,5 +169,15 @@ func TestOnlyTheSystemsMirrorsOfDebianAreUsed(t *testing.T) {
 	}
 	if got := systemMirrors(fstest.MapFS{}); got != nil {
 		t.Errorf("a system without apt has the mirrors %q", got)
+	}
+}
+
+func TestAnErrorDoesNotShowAMirrorsPassword(t *testing.T) {
+	mirror := strings.Replace(serve(t, debPath, []byte("other")), "://", "://ana:secret@", 1)
+	for _, path := range []string{debPath, "missing.deb"} {
+		_, err := servers{mirrors: []string{mirror}}.download(pin{path: path})
+		if err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: the error is %v", path, err)
+		}
 	}
 }
