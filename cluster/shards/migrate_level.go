@@ -14,7 +14,7 @@ import (
 const migrationLevel = command.RenewalLevel
 
 // levelFor returns the format level that the targets of some steps need. A field that came after migrationLevel counts
-// only if a document has it, so that the others can move during an upgrade.
+// only if a document has it: during an upgrade, a migration goes on until it meets such a document.
 func levelFor(steps []Step) uint32 {
 	for _, step := range steps {
 		if slices.ContainsFunc(step.Here.GetMoveHere().GetDocuments(), (*command.MovedDocument).GetBackdated) {
