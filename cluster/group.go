@@ -183,9 +183,10 @@ func (g *Group) build() {
 		trailing: g.o.TrailingBytes,
 		hold:     g.newLogHold(),
 
-		staleBytes:     g.parts.StaleBytes,
-		spareLogBytes:  g.spareLogBytes,
-		upkeepInterval: cmp.Or(g.o.tuning.upkeepInterval, upkeepInterval),
+		trailingGivesWay: g.o.HoldForMembers,
+		staleBytes:       g.parts.StaleBytes,
+		spareLogBytes:    g.spareLogBytes,
+		upkeepInterval:   cmp.Or(g.o.tuning.upkeepInterval, upkeepInterval),
 	}
 	g.membership = &membership{
 		o: g.o, log: g.log, state: g.state, tasks: g.tasks, replica: g.replica, roster: g.roster,

@@ -27,7 +27,6 @@ func TestASnapshotKeepsAShortLogThatGrowsMeanwhile(t *testing.T) {
 	}
 	for _, fit := range []uint64{4, 10, 1000} {
 		s := &snapshots{log: log, trailing: fit * raftlog.EntrySize(&entry)}
-		s.spareLogBytes = func() int64 { return plenty }
 		if got := s.trailingEntries(); got != fit {
 			t.Errorf("with room for %d entries, a snapshot keeps %d", fit, got)
 		}

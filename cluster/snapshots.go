@@ -50,6 +50,8 @@ type snapshots struct {
 	limit    uint64 // bytes of log at which a snapshot is taken
 	trailing uint64 // bytes of log that are kept after a snapshot
 	hold     *loghold.Hold
+	// trailingGivesWay is false if the operator has said how much is kept for members.
+	trailingGivesWay bool
 	// staleBytes is Parts.StaleBytes.
 	staleBytes func(snapshotID string) uint64
 	// spareLogBytes is loghold.Options.SpareBytes.
@@ -141,9 +143,12 @@ func (s *snapshots) trailingEntries() uint64 {
 	return max(1, entries)
 }
 
-// trailingBytes returns how much log is kept after a snapshot even if no reader needs it. On a small disk it gives way
-// to writes, like the hold. A little always stays, for followers that are only a moment behind.
+// trailingBytes returns how much log is kept after a snapshot even if no reader needs it. On a small disk the default
+// gives way to writes, like the hold. A little always stays, for followers that are only a moment behind.
 func (s *snapshots) trailingBytes() uint64 {
+	if !s.trailingGivesWay {
+		return s.trailing
+	}
 	room := uint64(max(0, s.spareLogBytes()+int64(s.log.Bytes())))
 	return min(s.trailing, max(room/spareParts, leastTrailingBytes))
 }

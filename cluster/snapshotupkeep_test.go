@@ -113,31 +113,37 @@ func TestAStaleSnapshotIsReplacedBeforeAWriteIsRefused(t *testing.T) {
 }
 
 // No reader needs the log, and it is far shorter than TrailingBytes.
-func TestTheTrailingLogGivesWayOnASmallDisk(t *testing.T) {
+func TestOnlyTheDefaultTrailingLogGivesWayOnASmallDisk(t *testing.T) {
 	const mark, least = 1000 << 20, 4 << 20
-	var free atomic.Uint64
-	free.Store(2 * mark)
-	c := newTestCluster(t)
-	c.opts = func(_ string, o *nodeOptions) {
-		o.Admission.DiskLowBytes = mark
-		o.Admission.DiskFree = func() (uint64, uint64, error) { return free.Load(), 1 << 40, nil }
-	}
-	n := c.start("n1", 0)
-	c.allReady()
-	for range 12 {
-		c.write("d", strings.Repeat("x", 512<<10))
-	}
-	_, err := n.Snapshot(t.Context())
-	must(t, err)
-	if oldest := n.OldestEntry(); oldest != 1 {
-		t.Fatalf("the disk has room, and the log begins at %d", oldest)
-	}
-	free.Store(mark / 5 * 6)
-	c.write("d", "y")
-	_, err = n.Snapshot(t.Context())
-	must(t, err)
-	if got := n.entries.Bytes(); got > least || got < least/2 {
-		t.Errorf("the log has %d bytes, want nearly %d", got, least)
+	for _, isDefault := range []bool{true, false} {
+		var free atomic.Uint64
+		free.Store(2 * mark)
+		c := newTestCluster(t)
+		c.opts = func(_ string, o *nodeOptions) {
+			o.HoldForMembers = isDefault
+			o.Admission.DiskLowBytes = mark
+			o.Admission.DiskFree = func() (uint64, uint64, error) { return free.Load(), 1 << 40, nil }
+		}
+		n := c.start("n1", 0)
+		c.allReady()
+		for range 12 {
+			c.write("d", strings.Repeat("x", 512<<10))
+		}
+		_, err := n.Snapshot(t.Context())
+		must(t, err)
+		if oldest := n.OldestEntry(); oldest != 1 {
+			t.Fatalf("the disk has room, and the log begins at %d", oldest)
+		}
+		free.Store(mark / 5 * 6)
+		c.write("d", "y")
+		_, err = n.Snapshot(t.Context())
+		must(t, err)
+		if got := n.entries.Bytes(); isDefault && (got > least || got < least/2) {
+			t.Errorf("the log has %d bytes, want nearly %d", got, least)
+		}
+		if oldest := n.OldestEntry(); !isDefault && oldest != 1 {
+			t.Errorf("the operator has set the trailing log, and it begins at %d", oldest)
+		}
 	}
 }
 
