@@ -10,10 +10,10 @@ import (
 )
 
 // StaleBytes returns the size of the data files that the state has replaced and that only a snapshot still links. A new
-// snapshot frees them. It returns 0 if snapshots are on another disk.
-func (d *Dir) StaleBytes(snapshotID string) (bytes uint64) {
+// snapshot frees them. live is the folder of the live database. It returns 0 if snapshots are on another disk.
+func (d *Dir) StaleBytes(live, snapshotID string) (bytes uint64) {
 	var state unix.Stat_t
-	if unix.Stat(d.State(), &state) != nil {
+	if unix.Stat(live, &state) != nil {
 		return 0
 	}
 	// Errors are ignored, because a newer snapshot may remove this one meanwhile.
@@ -24,7 +24,7 @@ func (d *Dir) StaleBytes(snapshotID string) (bytes uint64) {
 			return nil
 		}
 		// Between two mounts of one file system, a file with one link may be a copy of one that is in use.
-		if _, err := os.Stat(filepath.Join(d.State(), filepath.Base(path))); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(live, filepath.Base(path))); errors.Is(err, fs.ErrNotExist) {
 			bytes += uint64(file.Size)
 		}
 		return nil

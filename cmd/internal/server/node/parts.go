@@ -87,7 +87,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		VerifyState:  s.verifyState,
 		Pressure:     s.writePressure,
 		Unflushed:    s.store.Unflushed,
-		StaleBytes:   s.dir.StaleBytes,
+		StaleBytes:   s.staleBytes,
 		LogDiskFree:  s.dir.SeparateLogDisk(),
 		Storage:      s.storageStatus,
 		Embedders:    s.describeEmbedders(),
@@ -255,4 +255,13 @@ func (s *server) verifyState(
 		Computed: result.Computed.String(),
 		Problems: result.Problems,
 	}, nil
+}
+
+// staleBytes implements cluster.Parts.StaleBytes.
+func (s *server) staleBytes(snapshotID string) uint64 {
+	live, err := storage.LiveDir(s.dir.State())
+	if err != nil { // without the live files, none is known to be replaced
+		return 0
+	}
+	return s.dir.StaleBytes(live, snapshotID)
 }
