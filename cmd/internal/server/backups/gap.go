@@ -56,8 +56,10 @@ func (b *Runner) rememberedCoverage() (c coverage) {
 		c = *seen
 	}
 	oldest := b.group.OldestEntry() // first, because it follows the archiver
-	if c.resumes == 0 {
-		c.last = max(c.last, b.archivedIndex(), b.restorable.Load())
+	restorable := b.restorable.Load()
+	if restorable+1 >= c.resumes { // there is no gap, or a backup has closed it since the last round
+		c.resumes = 0
+		c.last = max(c.last, b.archivedIndex(), restorable)
 	}
 	return c.continuedFrom(oldest)
 }
