@@ -20,7 +20,8 @@ PYTHON := python3
 # Unless RocksDB 7.8 is installed, every command gets the flags for the libraries that `setup` unpacks.
 LIBRARIES := $(dir $(lastword $(MAKEFILE_LIST)))deploy/libraries.sh
 libraries  = $(shell CXX='$(CXX)' $(LIBRARIES) $1)
-UNPACKED  := $(call libraries,--print CGO_CPPFLAGS)
+# This runs before `setup`. With flags that apt's RocksDB then makes needless, the next build would compile all again.
+UNPACKED  := $(shell export CXX='$(CXX)'; $(dir $(LIBRARIES))setup.sh installs-rocksdb || $(LIBRARIES) --print CGO_CPPFLAGS)
 ifneq ($(UNPACKED),)
 export CGO_LDFLAGS  := $(call libraries,--print CGO_LDFLAGS)
 export CGO_CPPFLAGS := $(UNPACKED)

@@ -88,8 +88,7 @@ case ${1:-} in
     exit
     ;;
   --print)
-    # make asks before setup.sh has run. With flags that it then drops, the next build would compile everything again.
-    if are_installed || "$root/deploy/setup.sh" installs-rocksdb; then exit; fi
+    if are_installed; then exit; fi
     use_folder
     printenv "$2"
     exit
