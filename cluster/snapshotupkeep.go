@@ -31,7 +31,7 @@ func (s *snapshots) upkeep(ctx context.Context) {
 			// A snapshot flushes the memtables, which frees RocksDB's log. It also truncates the Raft log, and
 			// releases the files that only the old snapshot links.
 			reason = "the data disk is low"
-		case s.isStale():
+		case s.isStale(): // needs no pause: each such snapshot frees much, which a small disk may need at once
 			reason = "the old snapshot keeps replaced files"
 		default:
 			continue

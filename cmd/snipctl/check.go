@@ -35,7 +35,8 @@ func (a *app) checkCommand() *cobra.Command {
 With several shards, it also checks that every document is found by its id (the id index).
 
 VERDICT is agreed, diverged (a majority has other data, and the node stops serving),
-disputed (no majority) or unchecked. SCAN, with --deep, is ok, failed or stopped.
+disputed (no majority) or unchecked. SCAN, with --deep, is ok, failed or stopped. ROWS and
+BYTES include the text index, which each node builds itself, so they may differ.
 
 Exit codes: 0 if all nodes agree, 1 if one differs, 5 if one can't be reached.`,
 	}
