@@ -25,22 +25,18 @@ func (g *Group) newLogHold() *loghold.Hold {
 		SpareBytes:    g.spareLogBytes,
 		Logger:        g.log,
 	})
-	hold.NoteArchived(g.identity.record().ArchiveStalledAt)
+	hold.NoteArchived(g.identity.record().Archived)
 	return hold
 }
 
-// NoteArchiving records whether this node has failed to archive the log. Until the archive goes on, the node then
-// remembers its end across a restart, so that it can name a gap without the store.
-func (g *Group) NoteArchiving(failed bool) error {
-	stalledAt := g.LogHold().Positions().Archived
-	recorded := g.identity.record().ArchiveStalledAt
-	if !failed && stalledAt > recorded {
-		stalledAt = 0
-	}
-	if stalledAt == recorded {
+// RecordArchiveEnd makes the node remember across a restart where the archive ends, so that it can name a gap without
+// the store.
+func (g *Group) RecordArchiveEnd() error {
+	archived := g.LogHold().Positions().Archived
+	if archived == g.identity.record().Archived {
 		return nil
 	}
-	return g.identity.update(func(r *identityRecord) { r.ArchiveStalledAt = stalledAt })
+	return g.identity.update(func(r *identityRecord) { r.Archived = max(r.Archived, archived) })
 }
 
 // logReaders asks the other members how far they are.

@@ -52,8 +52,8 @@ type identityRecord struct {
 	FormerMembers []formerMember `json:"former_members,omitempty"`
 	// BackedUp is the index of the last backup that was made from this directory: see backupNode.
 	BackedUp uint64 `json:"backed_up,omitempty"`
-	// ArchiveStalledAt is where the archive ends while this node can't continue it; otherwise 0.
-	ArchiveStalledAt uint64 `json:"archive_stalled_at,omitempty"`
+	// Archived is the last log entry that this node knows to be archived: see RecordArchiveEnd.
+	Archived uint64 `json:"archived,omitempty"`
 }
 
 // identity is the identity file. A directory belongs to one node id forever, and to one cluster id
@@ -61,7 +61,9 @@ type identityRecord struct {
 type identity struct {
 	dir string
 
-	mu  sync.Mutex // guards rec, and is held while the file is written
+	writing sync.Mutex // serializes updates
+	// mu guards rec. It isn't held while the file is written, because every request reads the cluster's id.
+	mu  sync.Mutex
 	rec identityRecord
 }
 
@@ -162,17 +164,20 @@ func (id *identity) clusterID() string { return id.record().ClusterID }
 // update writes the changed record to disk, and then makes it visible. Only a recovery may change
 // the cluster id.
 func (id *identity) update(change func(*identityRecord)) error {
-	id.mu.Lock()
-	defer id.mu.Unlock()
-	next := id.rec
+	id.writing.Lock()
+	defer id.writing.Unlock()
+	old := id.record()
+	next := old
 	change(&next)
-	if id.rec.ClusterID != "" && next.ClusterID != id.rec.ClusterID && next.ClusterID != id.rec.Recovering {
+	if old.ClusterID != "" && next.ClusterID != old.ClusterID && next.ClusterID != old.Recovering {
 		return fmt.Errorf("cluster: this node belongs to cluster %s and can't join %s: empty its data "+
-			"directory first", id.rec.ClusterID, next.ClusterID)
+			"directory first", old.ClusterID, next.ClusterID)
 	}
 	if err := id.write(next); err != nil {
 		return err
 	}
+	id.mu.Lock()
+	defer id.mu.Unlock()
 	id.rec = next
 	return nil
 }

@@ -69,43 +69,41 @@ func (b *Runner) archivedIndex() uint64 { return b.group.LogHold().Positions().A
 
 // archiveEnd returns the entry after which the archive must continue, given a shard's backups, newest first, and its
 // archived log. An archive that hasn't begun must continue the oldest backup. It returns 0 for an empty store.
-func archiveEnd(backups []backup.Entry, log []backup.Part) (end uint64) {
+func archiveEnd(backups []backup.Entry, log []backup.Part) uint64 {
 	if len(log) == 0 && len(backups) > 0 {
 		return backups[len(backups)-1].Index
 	}
-	for _, p := range log {
-		end = max(end, p.Last)
-	}
-	return end
+	return lastArchived(log)
 }
 
-// locateArchive reads where the archive and its newest backup end, if the URL is the schedule's. Call it when that
-// store has responded: it may be away by the schedule's next round, and a gap can be named only if the ends are known.
+// recordArchiveEnd only warns of a failure, which a full disk may cause, because archiving can go on.
+func (b *Runner) recordArchiveEnd() {
+	if err := b.group.RecordArchiveEnd(); err != nil {
+		b.log.Warn("could not record where the archive ends", "error", err)
+	}
+}
+
+// locateArchive is readCoverage if the URL is the schedule's. Call it when that store has responded: it may be away by
+// the schedule's next round, and a gap can be named only if the ends are known.
 func (b *Runner) locateArchive(ctx context.Context, url string) {
-	cluster := b.fsm.ClusterID()
-	if !b.isScheduled(url) || cluster == "" {
-		return
+	if b.isScheduled(url) {
+		_, _ = b.readCoverage(ctx) // the schedule reports a store that can't be read
 	}
-	// The schedule reports a store that can't be read.
-	store, err := backup.Open(ctx, url, 0, b.now)
-	if err != nil {
-		return
-	}
-	backups, err := store.Names(ctx, cluster)
-	if err != nil {
-		return
-	}
-	log, err := store.Log(ctx, cluster)
-	if err != nil {
-		return
+}
+
+// readCoverage returns how far this shard can be restored from the schedule's store, and remembers that.
+func (b *Runner) readCoverage(ctx context.Context) (coverage, error) {
+	archive, err := readArchive(ctx, b.schedule.To, b.fsm.ClusterID())
+	if err != nil || len(archive.backups) == 0 {
+		return coverage{}, err
 	}
 	if b.archivedIndex() == 0 {
-		b.group.LogHold().NoteArchived(archiveEnd(backups, log))
+		b.group.LogHold().NoteArchived(archiveEnd(archive.backups, archive.log))
+		b.recordArchiveEnd()
 	}
-	if len(backups) > 0 {
-		_, usable := withLog(newestUsable(ctx, store, backups, log), log)
-		b.restorable.Store(usable.last)
-	}
+	c := archive.coverage(ctx)
+	b.restorable.Store(c.last)
+	return c, nil
 }
 
 // FindGap returns an error only if this shard's archive in the schedule's store has a gap. Only the archiver looks.
@@ -114,12 +112,10 @@ func (b *Runner) FindGap(ctx context.Context) error {
 	if status, err := b.group.Status(ctx); err != nil || status.BackupNode != b.node {
 		return nil
 	}
-	_, c, err := readNewest(ctx, b.schedule.To, b.fsm.ClusterID())
+	c, err := b.readCoverage(ctx)
 	c = c.continuedFrom(oldest)
 	if err != nil {
 		c = b.rememberedCoverage()
-	} else {
-		b.locateArchive(ctx, b.schedule.To)
 	}
 	if c.missing() == 0 {
 		return nil
@@ -161,8 +157,7 @@ func (s *scheduler) repairGap(ctx context.Context, backups []backup.Entry) {
 	}
 	oldest := s.tasks.group.OldestEntry()
 	// The alert lasts until the new backup is usable, though another backup wouldn't bring that about sooner.
-	_, usable := withLog(newestUsable(ctx, s.store, backups, s.archived), s.archived)
-	usable = usable.continuedFrom(oldest)
+	usable := storedArchive{s.store, backups, s.archived}.coverage(ctx).continuedFrom(oldest)
 	s.tasks.coverage.Store(&usable)
 	_, c := withLog(backups[0], s.archived)
 	c = c.continuedFrom(oldest)

@@ -32,38 +32,54 @@ func Summarize(ctx context.Context, url string) (string, error) {
 // Newest returns when a cluster's newest backup in a store was taken, and where its archived log ends. Both are zero if
 // there is none.
 func Newest(ctx context.Context, url, cluster string) (taken, until time.Time, err error) {
-	newest, _, err := readNewest(ctx, url, cluster)
+	archive, err := readArchive(ctx, url, cluster)
+	if err != nil || len(archive.backups) == 0 {
+		return taken, until, err
+	}
+	newest, _ := withLog(archive.backups[0], archive.log)
 	until, _ = newest.Until()
-	return newest.Taken, until, err
+	return newest.Taken, until, nil
 }
 
-// readNewest returns a cluster's newest backup without its files, or zero values if there is none. c says how far the
-// cluster can be restored.
-func readNewest(ctx context.Context, url, cluster string) (newest backup.Backup, c coverage, err error) {
-	store, err := backup.Open(ctx, url, 0, time.Now)
+// storedArchive is what a store has of one cluster or shard.
+type storedArchive struct {
+	store   *backup.Store
+	backups []backup.Entry // newest first
+	log     []backup.Part
+}
+
+// readArchive lists a cluster's backups and, if there are any, its archived log.
+func readArchive(ctx context.Context, url, cluster string) (a storedArchive, err error) {
+	a.store, err = backup.Open(ctx, url, 0, time.Now)
 	if err != nil || cluster == "" {
-		return newest, c, err
+		return a, err
 	}
-	all, err := store.Names(ctx, cluster)
-	if err != nil || len(all) == 0 {
-		return newest, c, err
+	a.backups, err = a.store.Names(ctx, cluster)
+	if err != nil || len(a.backups) == 0 {
+		return a, err
 	}
-	log, err := store.Log(ctx, cluster)
-	if err != nil {
-		return newest, c, err
+	a.log, err = a.store.Log(ctx, cluster)
+	return a, err
+}
+
+// coverage says how far the cluster can be restored. It must have a backup.
+func (a storedArchive) coverage(ctx context.Context) coverage {
+	_, c := withLog(newestUsable(ctx, a.store, a.backups, a.log), a.log)
+	return c
+}
+
+// lastArchived returns the last entry of an archived log, or 0 if it is empty.
+func lastArchived(log []backup.Part) (last uint64) {
+	for _, p := range log {
+		last = max(last, p.Last)
 	}
-	newest, _ = withLog(all[0], log)
-	_, c = withLog(newestUsable(ctx, store, all, log), log)
-	return newest, c, nil
+	return last
 }
 
 // newestUsable returns the newest of a cluster's backups, given newest first, from which it can be restored. A shard's
 // backup counts only once the archive has reached it, because all shards need their logs for a common point in time.
 func newestUsable(ctx context.Context, store *backup.Store, all []backup.Entry, log []backup.Part) backup.Entry {
-	var archived uint64
-	for _, p := range log {
-		archived = max(archived, p.Last)
-	}
+	archived := lastArchived(log)
 	reached := slices.IndexFunc(all, func(e backup.Entry) bool { return e.Index <= archived })
 	if reached <= 0 {
 		return all[0]

@@ -42,10 +42,13 @@ func TestAShardsGapLastsUntilTheArchiveReachesTheNewBackup(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		newest, covered, err := readNewest(t.Context(), url, cluster)
-		if got := covered.continuedFrom(20).missing(); err != nil || newest.Index != 30 || got != c.missing {
-			t.Errorf("%s: after the backup at %d, %d entries are missing, want %d: %v",
-				c.what, newest.Index, got, c.missing, err)
+		archive, err := readArchive(t.Context(), url, cluster)
+		if err != nil {
+			t.Fatal(err)
+		}
+		newest := archive.backups[0].Index
+		if got := archive.coverage(t.Context()).continuedFrom(20).missing(); newest != 30 || got != c.missing {
+			t.Errorf("%s: after the backup at %d, %d entries are missing, want %d", c.what, newest, got, c.missing)
 		}
 	}
 }

@@ -84,7 +84,7 @@ type Runner struct {
 	rounds chan struct{}
 	// coverage is what the schedule has last seen in the store. It is nil unless this node is the archiver.
 	coverage atomic.Pointer[coverage]
-	// restorable is coverage.last as locateArchive has seen it, which a requested backup may raise between rounds.
+	// restorable is coverage.last as readCoverage has seen it, which a requested backup may raise between rounds.
 	restorable atomic.Uint64
 	// backupFrom is the applied index at which this node last began a backup for the schedule's store; 0: never.
 	backupFrom atomic.Uint64
@@ -401,7 +401,7 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []wire.Back
 		return nil, err
 	}
 	defer func() {
-		if err == nil {
+		if err == nil && in.Action != wire.BackupCreate { // the node that makes a backup does it then
 			b.locateArchive(ctx, in.To)
 		}
 	}()

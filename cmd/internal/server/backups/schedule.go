@@ -130,9 +130,7 @@ func (s *scheduler) noteOutcome(err error) {
 		s.tasks.log.Info("archiving the log works again", "to", Redact(s.To), "archived", s.lastPart().Last)
 	}
 	s.failed = err != nil && s.tasks.ctx.Err() == nil
-	if err := s.tasks.group.NoteArchiving(s.failed); err != nil {
-		s.tasks.log.Warn("could not record where the archive ends", "error", err)
-	}
+	s.tasks.recordArchiveEnd()
 	s.tasks.storeFailed.Store(s.failed)
 	s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
 	if s.failed {

@@ -151,6 +151,9 @@ func TestAGapIsNamedIfTheStoreLeavesBeforeTheFirstRound(t *testing.T) {
 	c := proctest.Start(t, proctest.Options{Nodes: 1, Args: []string{"--config", config}})
 	made := backupTask(t, c.Nodes, store.link, "create").Backups[0]
 	store.unmount()
+	c.Nodes[0].Kill() // before the node has noticed that the store is away
+	c.Nodes[0].Start()
+	c.WaitReady()
 	fill(t, c.Nodes, "unarchived", 3)
 	if code, out := snipctl(t, c.Nodes, "purge"); code != 0 {
 		t.Fatalf("purge exits with %d: %s", code, out)
