@@ -58,6 +58,9 @@ func (c *change) store(d *snippet.Document, outcome command.Outcome) (*command.R
 	d.Change = c.nextChange(d.Owner)
 	d.UpdatedMs = max(d.UpdatedMs, c.proposedMs)
 	d.Backdated = c.backdates
+	if !d.Backdated {
+		d.OriginalSavedMs = 0
+	}
 	c.restoreOwnExpiry(d)
 	if c.stored != nil && c.stored.ExpiresMs != 0 {
 		c.coll.Expiring--
@@ -147,6 +150,9 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	// Clients that edit a document put its time of creation back too, so only a new one can be taken for a copy.
 	isCopy := c.stored == nil || c.repeatsCopy(d)
 	c.backdates = in.CreatedMs != nil && isCopy && c.sys.level >= command.BackdatedLevel
+	if saved := in.GetSavedMs(); saved != 0 && saved > d.WrittenMs() { // an earlier time is that of an earlier version
+		d.OriginalSavedMs = saved
+	}
 	return c.store(d, outcome)
 }
 

@@ -205,6 +205,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	d.UpdatedMs = m.GetUpdatedMs()
 	d.RenewedMs = in.GetRenewedMs()
 	d.Backdated = m.GetBackdated()
+	d.OriginalSavedMs = in.GetSavedMs()
 	d.ExpiresMs = in.GetExpiresMs()
 	if d.ExpiresMs != 0 {
 		c.coll.Expiring++
@@ -276,7 +277,9 @@ func (c *change) moveSnippets(d *snippet.Document, from *command.MovedDocument, 
 		}
 		w := m.GetWaiting()
 		if w != nil && sameWaiting && snippet.Vector(w.GetVector()).Dimension() == c.coll.Next.Dimension {
-			second := storage.SecondVector{Model: w.GetModel(), ByEmbedder: w.GetByEmbedder(), Composed: w.GetComposed()}
+			second := storage.SecondVector{
+				Model: w.GetModel(), ByEmbedder: w.GetByEmbedder(), Composed: w.GetComposed(),
+			}
 			if _, err := c.addWaiting(d, s.Index, second, w.GetVector()); err != nil {
 				return err
 			}

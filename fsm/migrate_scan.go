@@ -367,7 +367,7 @@ func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.
 	m = &command.MovedDocument{
 		Document: &command.PutDocument{
 			Id: d.ID, Title: d.Title, Metadata: d.Metadata, CreatedMs: &d.CreatedMs, ExpiresMs: d.ExpiresMs,
-			RenewedMs: d.RenewedMs,
+			RenewedMs: d.RenewedMs, SavedMs: d.OriginalSavedMs,
 		},
 		UpdatedMs: d.UpdatedMs,
 		Revision:  d.Revision,

@@ -62,6 +62,35 @@ func TestOnlyAPutOfAnotherTextRenewsADocument(t *testing.T) {
 	m.verified()
 }
 
+func TestACopyKeepsTheLastChangeOfItsOriginal(t *testing.T) {
+	const created, appended, now = t0 - 100, t0 - 50, t0 + 20
+	copied := func(savedMs int64) *command.Command {
+		m := putDoc("d", text("a"))
+		m.GetPutDocument().CreatedMs = new(int64(created))
+		m.GetPutDocument().SavedMs = savedMs
+		return at(now, mutation(m))
+	}
+	m := newMachine(t)
+	m.one(setLevel(command.BackdatedLevel))
+	for _, step := range []struct {
+		name  string
+		write *command.Command
+		want  int64
+	}{
+		{"a time before the text's", copied(created - 1), created},
+		{"the time of an append", copied(appended), appended},
+		{"the same import without it", copied(0), appended},
+		{"a time in the future", copied(now + 1000), now},
+		{"an append to the copy", at(now+1, mutation(appendSnips("d", text("b")))), now + 1},
+	} {
+		r := m.one(step.write)
+		if d, _ := m.document("c", "d"); d.SavedMs() != step.want {
+			t.Errorf("%s: %s\nthe document is %+v, want it saved at %d", step.name, show(r), d, step.want)
+		}
+	}
+	m.verified()
+}
+
 func TestOnlyANewDocumentIsBackdated(t *testing.T) {
 	const created, copied, now = t0 - 100, t0 + 10, t0 + 20
 	dated := func(content, title, metadata string) *command.Mutation {

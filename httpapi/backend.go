@@ -13,9 +13,10 @@ import (
 
 // Backend is what the data routes need of a node. It may also have these methods:
 //
-//	DefaultQuota() *command.Quota        // the quota of the collections that owners create, or nil
-//	FormatLevel() uint32                 // the format level of this node's shard
-//	RefreshTokens(context.Context) error // fetches the newest tokens from the shard that stores them
+//	DefaultQuota() *command.Quota               // the quota of the collections that owners create, or nil
+//	FormatLevel() uint32                        // the format level of this node's shard
+//	RequireLevel(context.Context, uint32) error // wraps command.ErrLevel if any shard is below that level
+//	RefreshTokens(context.Context) error        // fetches the newest tokens from the shard that stores them
 type Backend interface {
 	// ProposeFor sends a client's command through the log, whichever node leads, and returns its
 	// result, which may be a refusal (not found, conflict). The errors are those of package contract;
@@ -75,6 +76,11 @@ type tokenRefresher interface {
 // formatLeveler is a Backend that knows the format level of this node's shard.
 type formatLeveler interface {
 	FormatLevel() uint32
+}
+
+// levelChecker is a Backend that knows whether all shards have reached a format level.
+type levelChecker interface {
+	RequireLevel(ctx context.Context, level uint32) error
 }
 
 // Embedders are the models that make vectors of texts.

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
@@ -213,6 +216,9 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkSavedAt(); err != nil {
+		return nil, err
+	}
 	c.allowPartial(v)
 	coll, err := c.openCollection(v)
 	if err != nil {
@@ -253,8 +259,25 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	}
 }
 
-// exportLine writes a document as the input that makes it again. The time of the
-// last change is left out: importing the document is a change.
+// checkSavedAt refuses with_saved_at until all shards can store that time. So an export also tells a client whether it
+// may import such lines.
+func (c *call) checkSavedAt() error {
+	backend, ok := c.s.backend.(levelChecker)
+	if !ok || !c.query.withSavedAt {
+		return nil
+	}
+	// A shard that is down counts as new, because an export for one owner may not need it.
+	const levelWait = 2 * time.Second
+	ctx, cancel := context.WithTimeout(c.ctx(), levelWait)
+	defer cancel()
+	if errors.Is(backend.RequireLevel(ctx, command.BackdatedLevel), command.ErrLevel) {
+		return apierr.Param(wire.ParamWithSavedAt, "needs all nodes to run the new release: finish the upgrade first")
+	}
+	return nil
+}
+
+// exportLine writes a document as the input that makes it again. It has no updated_at, because importing the document
+// is a change. It has saved_at only on request, because older releases refuse that field.
 func (w *contentWriter) exportLine(doc *snippet.Document) error {
 	created := jsonbody.Time(doc.CreatedMs)
 	head := wire.DocumentInput{
@@ -274,6 +297,11 @@ func (w *contentWriter) exportLine(doc *snippet.Document) error {
 	render := func(b []byte, s *snippet.Snippet) ([]byte, error) { return w.appendExportSnippet(b, doc.Title, s) }
 	if err := w.list("snippets", doc, true, render); err != nil {
 		return err
+	}
+	// The field is the last, where package exportfile cuts it off.
+	if w.c.query.withSavedAt && doc.SavedMs() > max(0, doc.WrittenMs()) {
+		w.text(`,"saved_at":`)
+		w.buf = jsonbody.Time(doc.SavedMs()).AppendJSON(w.buf)
 	}
 	w.text("}\n")
 	return w.flush(contentPiece)

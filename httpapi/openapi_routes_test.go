@@ -211,6 +211,7 @@ var parameterSchemas = map[string]object{
 	wire.ParamUpdatedBefore:  timeSchema,
 	wire.ParamUpdatedSince:   timeSchema,
 	wire.ParamWithEmbeddings: schemaRef("VectorForm"),
+	wire.ParamWithSavedAt:    flagSchema,
 	wire.ParamWithSnippets:   flagSchema,
 
 	wire.ParamCreateCollection: flagSchema,

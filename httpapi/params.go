@@ -43,6 +43,7 @@ type parsedQuery struct {
 	force         bool
 	partial       bool
 	withSnippets  bool
+	withSavedAt   bool
 	stopOnError   bool
 	sync          bool
 	inFolder      bool
@@ -146,6 +147,8 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.existingCollection, err = parseWord(name, text, map[string]bool{"true": false, "false": true})
 	case wire.ParamPartial:
 		q.partial, err = parseWord(name, text, flagWords)
+	case wire.ParamWithSavedAt:
+		q.withSavedAt, err = parseWord(name, text, flagWords)
 	case wire.ParamForce:
 		q.force, err = parseWord(name, text, flagWords)
 	case "include_embeddings": // a parameter of Julep's API, like the next one

@@ -142,7 +142,7 @@ var (
 	}, filterParams...)
 	snippetParams = []string{wire.ParamWithEmbeddings, wire.ParamLimit, wire.ParamCursor}
 	exportParams  = append([]string{
-		wire.ParamAfter, wire.ParamAfterOwnerType, wire.ParamAfterOwnerID, wire.ParamPartial,
+		wire.ParamAfter, wire.ParamAfterOwnerType, wire.ParamAfterOwnerID, wire.ParamPartial, wire.ParamWithSavedAt,
 	}, filterParams...)
 	importParams = []string{wire.ParamStopOnError, wire.ParamResults}
 	fileParams   = []string{

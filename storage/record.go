@@ -166,6 +166,7 @@ func (r *DocumentRecord) set(d *snippet.Document) {
 	r.ExpiresMs = d.ExpiresMs
 	r.RenewedMs = d.RenewedMs
 	r.Backdated = d.Backdated
+	r.OriginalSavedMs = d.OriginalSavedMs
 	r.SnippetsSum = r.SnippetsSum[:0]
 	if !d.SnippetsSum.IsZero() {
 		r.SnippetsSum = d.SnippetsSum.Append(r.SnippetsSum)
@@ -178,21 +179,22 @@ func decodeDocument(id string, b []byte) (*snippet.Document, error) {
 		return nil, err
 	}
 	d := &snippet.Document{
-		ID:            id,
-		Owner:         snippet.Owner{Type: r.OwnerType, ID: r.OwnerId},
-		Ordinal:       r.Ordinal,
-		Origin:        snippet.Origin{Shard: r.OriginShard, Ordinal: r.OriginOrdinal},
-		Change:        snippet.ChangeKey{Index: r.ChangeIndex, Sequence: r.ChangeSequence},
-		Title:         r.Title,
-		CreatedMs:     r.CreatedMs,
-		UpdatedMs:     r.UpdatedMs,
-		Revision:      r.Revision,
-		SnippetCount:  int(r.SnippetCount),
-		EmbeddedCount: int(r.EmbeddedCount),
-		Moved:         r.Moved,
-		ExpiresMs:     r.ExpiresMs,
-		RenewedMs:     r.RenewedMs,
-		Backdated:     r.Backdated,
+		ID:              id,
+		Owner:           snippet.Owner{Type: r.OwnerType, ID: r.OwnerId},
+		Ordinal:         r.Ordinal,
+		Origin:          snippet.Origin{Shard: r.OriginShard, Ordinal: r.OriginOrdinal},
+		Change:          snippet.ChangeKey{Index: r.ChangeIndex, Sequence: r.ChangeSequence},
+		Title:           r.Title,
+		CreatedMs:       r.CreatedMs,
+		UpdatedMs:       r.UpdatedMs,
+		Revision:        r.Revision,
+		SnippetCount:    int(r.SnippetCount),
+		EmbeddedCount:   int(r.EmbeddedCount),
+		Moved:           r.Moved,
+		ExpiresMs:       r.ExpiresMs,
+		RenewedMs:       r.RenewedMs,
+		Backdated:       r.Backdated,
+		OriginalSavedMs: r.OriginalSavedMs,
 	}
 	if len(r.Metadata) > 0 {
 		d.Metadata = r.Metadata // proto.Unmarshal has copied it

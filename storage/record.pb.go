@@ -578,9 +578,11 @@ type DocumentRecord struct {
 	ChangeIndex    uint64 `protobuf:"varint,55,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	ChangeSequence uint32 `protobuf:"varint,56,opt,name=change_sequence,json=changeSequence,proto3" json:"change_sequence,omitempty"`
 	RenewedMs      int64  `protobuf:"varint,16,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"` // from format level 7 on: when a put last replaced the text; 0: never
-	Backdated      bool   `protobuf:"varint,17,opt,name=backdated,proto3" json:"backdated,omitempty"`                  // from format level 10 on: see snippet.Document
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// From format level 10 on: see snippet.Document.
+	Backdated       bool  `protobuf:"varint,17,opt,name=backdated,proto3" json:"backdated,omitempty"`
+	OriginalSavedMs int64 `protobuf:"varint,18,opt,name=original_saved_ms,json=originalSavedMs,proto3" json:"original_saved_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DocumentRecord) Reset() {
@@ -744,6 +746,13 @@ func (x *DocumentRecord) GetBackdated() bool {
 		return x.Backdated
 	}
 	return false
+}
+
+func (x *DocumentRecord) GetOriginalSavedMs() int64 {
+	if x != nil {
+		return x.OriginalSavedMs
+	}
+	return 0
 }
 
 // SnippetRecord is the value of a row of snippet_meta. The text and the
@@ -1041,7 +1050,7 @@ const file_storage_record_proto_rawDesc = "" +
 	"\x17RetiredGenerationRecord\x12\x14\n" +
 	"\x05space\x18\x01 \x01(\rR\x05space\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x14\n" +
-	"\x05below\x18\x03 \x01(\x04R\x05below\"\xe7\x04\n" +
+	"\x05below\x18\x03 \x01(\x04R\x05below\"\x93\x05\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
 	"owner_type\x18\x01 \x01(\tR\townerType\x12\x19\n" +
@@ -1067,7 +1076,8 @@ const file_storage_record_proto_rawDesc = "" +
 	"\x0fchange_sequence\x188 \x01(\rR\x0echangeSequence\x12\x1d\n" +
 	"\n" +
 	"renewed_ms\x18\x10 \x01(\x03R\trenewedMs\x12\x1c\n" +
-	"\tbackdated\x18\x11 \x01(\bR\tbackdated\"\x97\x03\n" +
+	"\tbackdated\x18\x11 \x01(\bR\tbackdated\x12*\n" +
+	"\x11original_saved_ms\x18\x12 \x01(\x03R\x0foriginalSavedMs\"\x97\x03\n" +
 	"\rSnippetRecord\x12!\n" +
 	"\fcontent_hash\x18\x01 \x01(\fR\vcontentHash\x12%\n" +
 	"\x0econtent_length\x18\x02 \x01(\rR\rcontentLength\x12\x14\n" +

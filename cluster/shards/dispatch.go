@@ -152,6 +152,12 @@ func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (str
 	return "", s.client.requireLevel(ctx, command.ModelSettingsLevel)
 }
 
+// RequireLevel returns an error that wraps command.ErrLevel if a shard is below a format level, and a
+// *contract.ShardError if one doesn't respond.
+func (s *Shards) RequireLevel(ctx context.Context, level uint32) error {
+	return s.client.requireLevel(ctx, level)
+}
+
 // CheckOtherShards calls check with the model of each other shard that has vectors of a collection, and returns the
 // first error. It skips shards that don't answer, so that an outage of one doesn't stop the embedding in the others.
 func (s *Shards) CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error {

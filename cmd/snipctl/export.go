@@ -90,6 +90,7 @@ func (a *app) exportCommand() *cobra.Command {
 standard output. "snipctl import" reads them back. The export is a consistent snapshot. The
 collection's settings go to FILE` + exportfile.SettingsSuffix + `, from which "snipctl import" creates the
 collection. With standard output, the command prints how to create one with the same settings.
+The times of appends and patches, by which MCP lists memories, go to FILE` + exportfile.TimesSuffix + `.
 
   snipctl export notes notes.ndjson
 
@@ -140,7 +141,7 @@ newer snapshot. Without such a file, and on standard output, --after gives only 
 // exportToFile runs export into a file. With query.After, it continues an unfinished export to that file, if there is
 // one, and the summary counts the documents of both.
 func (a *app) exportToFile(
-	file string, query client.ExportQuery, export func(io.Writer, client.ExportQuery) (client.ExportSummary, error),
+	file string, query client.ExportQuery, export exportfile.Export,
 ) (sum client.ExportSummary, err error) {
 	var kept resumePoint
 	if query.After != "" {
@@ -156,10 +157,7 @@ func (a *app) exportToFile(
 			fmt.Fprintf(a.stderr, "%s gets only the documents after %q\n", file, query.After)
 		}
 	}
-	err = exportfile.Write(file, kept.bytes, func(w io.Writer) (err error) {
-		sum, err = export(w, query)
-		return err
-	})
+	sum, err = exportfile.WriteDocuments(file, kept.bytes, query, export, a.stderr)
 	sum.Documents += kept.documents
 	return sum, err
 }

@@ -187,6 +187,7 @@ func level10Commands() []*Command {
 	waiting := &WaitingVector{Vector: []byte{0, 0, 0x80, 0x3f}, Model: "m", ByEmbedder: true, Composed: true}
 	moved := &MovedDocument{
 		ServingGeneration: 5, WaitingGeneration: 7, Backdated: true, Snippets: []*MovedSnippet{{Waiting: waiting}},
+		Document: &PutDocument{SavedMs: 8},
 	}
 	var out []*Command
 	for _, m := range []*Mutation{

@@ -1871,6 +1871,7 @@ type PutDocument struct {
 	CreatedMs     *int64                 `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3,oneof" json:"created_ms,omitempty"` // when it was created elsewhere; absent: now on creation, unchanged on replacement
 	ExpiresMs     int64                  `protobuf:"varint,8,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`       // when the document expires; 0: never
 	RenewedMs     int64                  `protobuf:"varint,61,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"`      // when its text was replaced elsewhere; 0: see renew in package fsm
+	SavedMs       int64                  `protobuf:"varint,62,opt,name=saved_ms,json=savedMs,proto3" json:"saved_ms,omitempty"`            // when it was last changed elsewhere; 0: when its text was written
 	Staged        *StagedChunks          `protobuf:"bytes,60,opt,name=staged,proto3" json:"staged,omitempty"`                              // instead of snippets, if these don't fit into a log entry; not in a batch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1965,6 +1966,13 @@ func (x *PutDocument) GetExpiresMs() int64 {
 func (x *PutDocument) GetRenewedMs() int64 {
 	if x != nil {
 		return x.RenewedMs
+	}
+	return 0
+}
+
+func (x *PutDocument) GetSavedMs() int64 {
+	if x != nil {
+		return x.SavedMs
 	}
 	return 0
 }
@@ -6958,7 +6966,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05model\x18\x04 \x01(\tR\x05model\x12$\n" +
 	"\vby_embedder\x18F \x01(\bH\x00R\n" +
 	"byEmbedder\x88\x01\x01B\x0e\n" +
-	"\f_by_embedder\"\xfe\x02\n" +
+	"\f_by_embedder\"\x99\x03\n" +
 	"\vPutDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x05owner\x18\x02 \x01(\v2\x18.snipdb.command.v1.OwnerR\x05owner\x12\x14\n" +
@@ -6971,7 +6979,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\b \x01(\x03R\texpiresMs\x12\x1d\n" +
 	"\n" +
-	"renewed_ms\x18= \x01(\x03R\trenewedMs\x127\n" +
+	"renewed_ms\x18= \x01(\x03R\trenewedMs\x12\x19\n" +
+	"\bsaved_ms\x18> \x01(\x03R\asavedMs\x127\n" +
 	"\x06staged\x18< \x01(\v2\x1f.snipdb.command.v1.StagedChunksR\x06stagedB\r\n" +
 	"\v_created_ms\"S\n" +
 	"\fStagedChunks\x12\x0e\n" +

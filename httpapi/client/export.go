@@ -24,6 +24,9 @@ type ExportQuery struct {
 	AfterOwner wire.Owner
 	// Partial leaves out the shards that are down, instead of failing. The summary names them.
 	Partial bool
+	// WithSavedAt adds saved_at to the lines of documents that have changed since their text was written. A cluster
+	// refuses that, and such lines, below format level 10.
+	WithSavedAt bool
 }
 
 // ExportSummary is what an export has written, even if it failed.
@@ -72,6 +75,9 @@ func (c *Client) Export(
 	}
 	if query.Partial {
 		q.Set(wire.ParamPartial, "true")
+	}
+	if query.WithSavedAt {
+		q.Set(wire.ParamWithSavedAt, "true")
 	}
 	if err := c.addConsistency(cfg, q); err != nil {
 		return sum, err

@@ -184,6 +184,9 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 		return nil, err
 	}
 	exported := depth == 0 && doc.Snippets != nil
+	if doc.SavedAt != nil && (!exported || doc.CreatedAt == nil) { // another program's field, which becomes metadata
+		return nil, nil
+	}
 	hasContent := slices.ContainsFunc(doc.Content, func(text string) bool { return strings.TrimSpace(text) != "" })
 	if !exported && !hasContent && len(doc.Snippets) == 0 {
 		hasTimes := doc.CreatedAt != nil || doc.ExpiresAt != nil

@@ -165,6 +165,8 @@ type Document struct {
 	RenewedMs int64 `json:",omitzero"`
 	// Backdated means that a put with a time of creation has created it, as in an import, and that it is unchanged.
 	Backdated bool `json:",omitzero"`
+	// OriginalSavedMs is, for a backdated document, when its original was last changed; 0: unknown.
+	OriginalSavedMs int64 `json:",omitzero"`
 	// ExpiresMs is the time at which the document expires, in Unix milliseconds; 0: never.
 	ExpiresMs int64
 	// Revision is the Raft index of the last mutation; it is the ETag.
@@ -215,12 +217,16 @@ func (d *Document) WrittenMs() int64 {
 	return d.CreatedMs
 }
 
-// SavedMs is the time of the last change, except that a backdated document keeps the earlier time of its text.
+// SavedMs is the time of the last change, except that a backdated document keeps that of its original, or
+// else that of its text.
 func (d *Document) SavedMs() int64 {
-	if d.Backdated {
-		return min(d.WrittenMs(), d.UpdatedMs)
+	switch {
+	case !d.Backdated:
+		return d.UpdatedMs
+	case d.OriginalSavedMs != 0:
+		return min(d.OriginalSavedMs, d.UpdatedMs)
 	}
-	return d.UpdatedMs
+	return min(d.WrittenMs(), d.UpdatedMs)
 }
 
 // ChangedMs returns the time of the last change for a query with or without ListQuery.BySaved.

@@ -1612,35 +1612,36 @@ func (x *CandidateList) GetTraits() []byte {
 
 // Hit is a snippet.Hit. The fields of its document are inline, which saves two allocations for each hit.
 type Hit struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	OwnerType     string                 `protobuf:"bytes,2,opt,name=owner_type,json=ownerType,proto3" json:"owner_type,omitempty"`
-	OwnerId       string                 `protobuf:"bytes,3,opt,name=owner_id,json=ownerId,proto3" json:"owner_id,omitempty"`
-	Ordinal       uint64                 `protobuf:"varint,4,opt,name=ordinal,proto3" json:"ordinal,omitempty"`
-	Title         string                 `protobuf:"bytes,5,opt,name=title,proto3" json:"title,omitempty"`
-	Metadata      []byte                 `protobuf:"bytes,6,opt,name=metadata,proto3" json:"metadata,omitempty"`
-	CreatedMs     int64                  `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	UpdatedMs     int64                  `protobuf:"varint,8,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
-	ExpiresMs     int64                  `protobuf:"varint,9,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
-	Revision      uint64                 `protobuf:"varint,10,opt,name=revision,proto3" json:"revision,omitempty"`
-	SnippetCount  int64                  `protobuf:"varint,11,opt,name=snippet_count,json=snippetCount,proto3" json:"snippet_count,omitempty"`
-	EmbeddedCount int64                  `protobuf:"varint,12,opt,name=embedded_count,json=embeddedCount,proto3" json:"embedded_count,omitempty"`
-	Moved         bool                   `protobuf:"varint,13,opt,name=moved,proto3" json:"moved,omitempty"`
-	SnippetsSumHi uint64                 `protobuf:"fixed64,14,opt,name=snippets_sum_hi,json=snippetsSumHi,proto3" json:"snippets_sum_hi,omitempty"`
-	SnippetsSumLo uint64                 `protobuf:"fixed64,15,opt,name=snippets_sum_lo,json=snippetsSumLo,proto3" json:"snippets_sum_lo,omitempty"`
-	RenewedMs     int64                  `protobuf:"varint,30,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"`
-	Index         int64                  `protobuf:"varint,16,opt,name=index,proto3" json:"index,omitempty"`
-	Content       string                 `protobuf:"bytes,17,opt,name=content,proto3" json:"content,omitempty"`
-	Vector        []byte                 `protobuf:"bytes,18,opt,name=vector,proto3" json:"vector,omitempty"`
-	Score         float64                `protobuf:"fixed64,19,opt,name=score,proto3" json:"score,omitempty"`
-	Similarity    *float64               `protobuf:"fixed64,20,opt,name=similarity,proto3,oneof" json:"similarity,omitempty"`
-	TextScore     *float64               `protobuf:"fixed64,21,opt,name=text_score,json=textScore,proto3,oneof" json:"text_score,omitempty"`
-	TitleMatched  bool                   `protobuf:"varint,22,opt,name=title_matched,json=titleMatched,proto3" json:"title_matched,omitempty"`
-	Highlights    [][]byte               `protobuf:"bytes,23,rep,name=highlights,proto3" json:"highlights,omitempty"`
-	Relevance     *float64               `protobuf:"fixed64,24,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
-	Backdated     bool                   `protobuf:"varint,31,opt,name=backdated,proto3" json:"backdated,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Id              string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	OwnerType       string                 `protobuf:"bytes,2,opt,name=owner_type,json=ownerType,proto3" json:"owner_type,omitempty"`
+	OwnerId         string                 `protobuf:"bytes,3,opt,name=owner_id,json=ownerId,proto3" json:"owner_id,omitempty"`
+	Ordinal         uint64                 `protobuf:"varint,4,opt,name=ordinal,proto3" json:"ordinal,omitempty"`
+	Title           string                 `protobuf:"bytes,5,opt,name=title,proto3" json:"title,omitempty"`
+	Metadata        []byte                 `protobuf:"bytes,6,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	CreatedMs       int64                  `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	UpdatedMs       int64                  `protobuf:"varint,8,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
+	ExpiresMs       int64                  `protobuf:"varint,9,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
+	Revision        uint64                 `protobuf:"varint,10,opt,name=revision,proto3" json:"revision,omitempty"`
+	SnippetCount    int64                  `protobuf:"varint,11,opt,name=snippet_count,json=snippetCount,proto3" json:"snippet_count,omitempty"`
+	EmbeddedCount   int64                  `protobuf:"varint,12,opt,name=embedded_count,json=embeddedCount,proto3" json:"embedded_count,omitempty"`
+	Moved           bool                   `protobuf:"varint,13,opt,name=moved,proto3" json:"moved,omitempty"`
+	SnippetsSumHi   uint64                 `protobuf:"fixed64,14,opt,name=snippets_sum_hi,json=snippetsSumHi,proto3" json:"snippets_sum_hi,omitempty"`
+	SnippetsSumLo   uint64                 `protobuf:"fixed64,15,opt,name=snippets_sum_lo,json=snippetsSumLo,proto3" json:"snippets_sum_lo,omitempty"`
+	RenewedMs       int64                  `protobuf:"varint,30,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"`
+	Index           int64                  `protobuf:"varint,16,opt,name=index,proto3" json:"index,omitempty"`
+	Content         string                 `protobuf:"bytes,17,opt,name=content,proto3" json:"content,omitempty"`
+	Vector          []byte                 `protobuf:"bytes,18,opt,name=vector,proto3" json:"vector,omitempty"`
+	Score           float64                `protobuf:"fixed64,19,opt,name=score,proto3" json:"score,omitempty"`
+	Similarity      *float64               `protobuf:"fixed64,20,opt,name=similarity,proto3,oneof" json:"similarity,omitempty"`
+	TextScore       *float64               `protobuf:"fixed64,21,opt,name=text_score,json=textScore,proto3,oneof" json:"text_score,omitempty"`
+	TitleMatched    bool                   `protobuf:"varint,22,opt,name=title_matched,json=titleMatched,proto3" json:"title_matched,omitempty"`
+	Highlights      [][]byte               `protobuf:"bytes,23,rep,name=highlights,proto3" json:"highlights,omitempty"`
+	Relevance       *float64               `protobuf:"fixed64,24,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
+	Backdated       bool                   `protobuf:"varint,31,opt,name=backdated,proto3" json:"backdated,omitempty"`
+	OriginalSavedMs int64                  `protobuf:"varint,32,opt,name=original_saved_ms,json=originalSavedMs,proto3" json:"original_saved_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Hit) Reset() {
@@ -1853,6 +1854,13 @@ func (x *Hit) GetBackdated() bool {
 		return x.Backdated
 	}
 	return false
+}
+
+func (x *Hit) GetOriginalSavedMs() int64 {
+	if x != nil {
+		return x.OriginalSavedMs
+	}
+	return 0
 }
 
 // Error has the errors of package snippet that a search can end with.
@@ -2217,7 +2225,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"created_ms\x18\v \x03(\x03R\tcreatedMs\x12\x1d\n" +
 	"\n" +
 	"written_ms\x18\x14 \x03(\x03R\twrittenMs\x12\x16\n" +
-	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xbe\x06\n" +
+	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xea\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -2255,7 +2263,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"highlights\x18\x17 \x03(\fR\n" +
 	"highlights\x12!\n" +
 	"\trelevance\x18\x18 \x01(\x01H\x02R\trelevance\x88\x01\x01\x12\x1c\n" +
-	"\tbackdated\x18\x1f \x01(\bR\tbackdatedB\r\n" +
+	"\tbackdated\x18\x1f \x01(\bR\tbackdated\x12*\n" +
+	"\x11original_saved_ms\x18  \x01(\x03R\x0foriginalSavedMsB\r\n" +
 	"\v_similarityB\r\n" +
 	"\v_text_scoreB\f\n" +
 	"\n" +

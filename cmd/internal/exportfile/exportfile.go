@@ -1,5 +1,5 @@
-// Package exportfile writes the two files of an export: the documents, and the collection's settings beside them.
-// snipctl exports from a cluster, and snipdb from the backups.
+// Package exportfile writes the files of an export: the documents, and beside them the collection's settings and the
+// times of later changes. snipctl exports from a cluster, and snipdb from the backups.
 package exportfile
 
 import (
@@ -27,39 +27,47 @@ const (
 // atomicfile.Write, it keeps what a failed export has written. It has no buffer, so that every line that an export has
 // counted is in the file.
 func Write(name string, keep int64, write func(io.Writer) error) error {
-	partial := name + PartialSuffix
-	file, err := os.OpenFile(partial, os.O_WRONLY|os.O_CREATE, 0o666)
+	out, err := openPartial(name, keep)
 	if err != nil {
 		return err
 	}
-	out := &tailWriter{file: file, offset: keep}
-	err = write(out)
-	if err == nil {
-		err = file.Truncate(out.offset) // there may have been nothing to write
-	}
-	err = cmp.Or(err, file.Sync(), file.Close())
-	if err != nil {
-		return fmt.Errorf("%s is not complete: %w", partial, err)
-	}
-	if err := os.Rename(partial, name); err != nil {
-		return err
-	}
-	// A directory that may be written but not read can't be synced. The export is complete all the same.
-	if err := atomicfile.SyncDir(filepath.Dir(name)); !errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	return nil
+	return out.finish(write(out))
 }
 
-// tailWriter replaces the end of a file. It truncates the file only at the first write, so that an export that reaches
-// no node leaves an earlier one as it is.
-type tailWriter struct {
+// partialFile replaces the end of a temporary file. It truncates the file only at the first write, so that an export
+// that reaches no node leaves an earlier one as it is.
+type partialFile struct {
+	name      string // that it gets when it is complete
 	file      *os.File
 	offset    int64
 	truncated bool
 }
 
-func (w *tailWriter) Write(p []byte) (int, error) {
+func openPartial(name string, keep int64) (*partialFile, error) {
+	file, err := os.OpenFile(name+PartialSuffix, os.O_WRONLY|os.O_CREATE, 0o666)
+	return &partialFile{name: name, file: file, offset: keep}, err
+}
+
+// finish closes the file. Unless writing has failed, it renames it.
+func (w *partialFile) finish(err error) error {
+	if err == nil {
+		err = w.file.Truncate(w.offset) // there may have been nothing to write
+	}
+	err = cmp.Or(err, w.file.Sync(), w.file.Close())
+	if err != nil {
+		return fmt.Errorf("%s is not complete: %w", w.file.Name(), err)
+	}
+	if err := os.Rename(w.file.Name(), w.name); err != nil {
+		return err
+	}
+	// A directory that may be written but not read can't be synced. The export is complete all the same.
+	if err := atomicfile.SyncDir(filepath.Dir(w.name)); !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return nil
+}
+
+func (w *partialFile) Write(p []byte) (int, error) {
 	if !w.truncated {
 		if err := w.file.Truncate(w.offset); err != nil {
 			return 0, err

@@ -72,6 +72,11 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 			return nil, err
 		}
 	}
+	if in.SavedAt != nil {
+		if doc.SavedMs, err = b.optionalTime("saved_at", in.SavedAt.Time); err != nil {
+			return nil, err
+		}
+	}
 	if in.ExpiresAt != nil {
 		if doc.ExpiresMs, err = b.optionalTime("expires_at", in.ExpiresAt.Time); err != nil {
 			return nil, err

@@ -55,7 +55,7 @@ func sameInIndex(a, b *snippet.Document) bool {
 	return a.CreatedMs == b.CreatedMs &&
 		a.UpdatedMs == b.UpdatedMs &&
 		a.RenewedMs == b.RenewedMs &&
-		a.Backdated == b.Backdated &&
+		a.SavedMs() == b.SavedMs() &&
 		a.ExpiresMs == b.ExpiresMs &&
 		string(a.Metadata) == string(b.Metadata)
 }

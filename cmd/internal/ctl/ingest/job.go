@@ -101,6 +101,9 @@ func (j *Job) Import(ctx context.Context) (*Report, error) {
 		}
 		source.Items = from.mark(source.Items)
 	}
+	if err := j.addTimes(ctx, &source); err != nil {
+		return nil, err
+	}
 	r := j.newRun(source, o)
 	if j.OnlyMissing {
 		return &r.report, j.writeMissing(ctx, r)
@@ -145,6 +148,9 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	o.Previous = s
 	source, err := j.Open(o)
 	if err != nil {
+		return nil, err
+	}
+	if err := j.addTimes(ctx, &source); err != nil {
 		return nil, err
 	}
 	source.Items = s.changes(ctx, source.Items)

@@ -20,12 +20,12 @@ const sharedID = "the id is taken by a document with another owner or none, and 
 	"If owners share ids, as in the export of a collection with ids per owner, import into a new collection with " +
 	"--ids per_owner"
 
-// settingsFile returns the name of the file with the settings of an export, or "" if the source has none.
-func (j *Job) settingsFile() string {
+// besideExport returns the name of the export's file with this suffix, or "" if the source has none.
+func (j *Job) besideExport(suffix string) string {
 	if info, err := os.Stat(j.Name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	name := j.Name + exportfile.SettingsSuffix
+	name := j.Name + suffix
 	if _, err := os.Stat(name); err != nil {
 		return ""
 	}
@@ -46,7 +46,7 @@ func readSettings(name string) (in wire.CollectionInput, _ error) {
 // PreviewSettings is the dry run of importSettings: it warns if the new collection would lack the export's embedder.
 // It is silent if it can't tell, because a dry run needs neither the settings nor a token that may read the status.
 func (j *Job) PreviewSettings(ctx context.Context) {
-	name := j.settingsFile()
+	name := j.besideExport(exportfile.SettingsSuffix)
 	if name == "" || j.Embedder != "" {
 		return
 	}
@@ -73,7 +73,7 @@ func (j *Job) PreviewSettings(ctx context.Context) {
 // importSettings creates a missing collection with the settings beside the export, if there are any. Those of the flags
 // take precedence. The quota is left to importQuota.
 func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) error {
-	name := j.settingsFile()
+	name := j.besideExport(exportfile.SettingsSuffix)
 	if name == "" {
 		return nil
 	}

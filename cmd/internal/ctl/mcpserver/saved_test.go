@@ -15,7 +15,7 @@ func TestImportedMemoriesKeepTheirTime(t *testing.T) {
 		"a": {"created_at": "2021-01-01T00:00:00Z"},
 		"b": {"created_at": "2019-01-01T00:00:00Z", "renewed_at": "2023-01-01T00:00:00Z"},
 		"c": {"created_at": "2020-01-01T00:00:00Z"},
-		"d": {"created_at": "2022-01-01T00:00:00Z"},
+		"d": {"created_at": "2018-01-01T00:00:00Z", "saved_at": "2022-01-01T00:00:00Z"},
 	} {
 		times["content"] = "tea " + id
 		m.request(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), times, nil)
@@ -56,7 +56,8 @@ func TestImportedMemoriesKeepTheirTime(t *testing.T) {
 	list(toolInput{"since": "7d"}, "[{c}]")
 	list(toolInput{"query": "tea", "since": "7d"}, "[{c}]")
 	list(toolInput{"until": "2021"}, "[{a}]")
-	m.request(http.StatusOK, http.MethodPatch, m.path("/docs/a/snippets/0"), toolInput{"content": "tea, corrected"}, nil)
+	correction := toolInput{"content": "tea, corrected"}
+	m.request(http.StatusOK, http.MethodPatch, m.path("/docs/a/snippets/0"), correction, nil)
 	list(toolInput{"since": "7d"}, "[{a} {c}]")
 }
 
@@ -77,7 +78,8 @@ func (m memoryTest) awaitLaterTime(id string) {
 	var doc, other wire.Document
 	m.request(http.StatusOK, http.MethodGet, m.path("/docs/"+id), nil, &doc)
 	for !other.UpdatedAt.After(doc.UpdatedAt.Time) {
-		m.request(http.StatusCreated, http.MethodPost, "/v1/collections/clock/docs", toolInput{"content": "tick"}, &other)
+		tick := toolInput{"content": "tick"}
+		m.request(http.StatusCreated, http.MethodPost, "/v1/collections/clock/docs", tick, &other)
 	}
 }
 
@@ -90,7 +92,8 @@ func TestTheCopyOfAnOverwrittenTextIsSavedWhenItIsReplaced(t *testing.T) {
 		m.subtest(ids, m.node, func(m memoryTest) {
 			m.create(toolInput{"ids": ids})
 			old := toolInput{
-				"content": "Porto", "created_at": "2020-01-01T00:00:00Z", "owner": toolInput{"type": "agent", "id": "a1"},
+				"content": "Porto", "created_at": "2020-01-01T00:00:00Z",
+				"owner": toolInput{"type": "agent", "id": "a1"},
 			}
 			m.request(http.StatusCreated, http.MethodPut, m.path("/docs/home"), old, nil)
 			a := m.agent(ownedBy("a1"))

@@ -172,18 +172,20 @@ func exportCollection(
 ) error {
 	settings, _, err := cl.GetCollection(ctx, collection, remote.Linearizable)
 	if client.IsNotFound(err) {
-		return fmt.Errorf("there was no collection %q at that point: check its name, or choose another time", collection)
+		return fmt.Errorf("there was no collection %q at that point: check its name, or choose another time",
+			collection)
 	}
 	if err != nil {
 		return err
 	}
-	var sum client.ExportSummary
-	err = exportfile.Write(file, 0, func(w io.Writer) (err error) {
-		sum, err = cl.Export(ctx, collection, w, query, remote.Linearizable)
-		return err
-	})
+	export := func(w io.Writer, query client.ExportQuery) (client.ExportSummary, error) {
+		return cl.Export(ctx, collection, w, query, remote.Linearizable)
+	}
+	sum, err := exportfile.WriteDocuments(file, 0, query, export, messages)
 	if err != nil {
-		_ = os.Remove(file + exportfile.PartialSuffix) // nothing can continue it
+		// Nothing can continue them.
+		_ = os.Remove(file + exportfile.PartialSuffix)
+		_ = os.Remove(file + exportfile.TimesSuffix + exportfile.PartialSuffix)
 		return err
 	}
 	fmt.Fprintf(messages, "%d documents\n", sum.Documents)

@@ -5,8 +5,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 //test:shards
@@ -41,4 +44,49 @@ func TestExportFromTheBackupsOfTwoShards(t *testing.T) {
 	}
 	// The cluster hasn't met its copy, which would have stopped one of them.
 	nodes[1].Must(http.StatusCreated, http.MethodPut, docs+"/later", ownedBy(0, "text"), nil)
+}
+
+//test:shards
+func TestACopyKeepsTheTimeOfAnAppend(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	nodes := startBothShards(t)
+	const chats = 8
+	for i := range chats {
+		chat := ownedBy(i, "hello")
+		chat["created_at"] = "2020-01-01T00:00:00Z"
+		path := fmt.Sprintf("%s/d%d", docs, i)
+		nodes[0].Must(http.StatusCreated, http.MethodPut, path, chat, nil)
+		nodes[0].Must(http.StatusOK, http.MethodPost, path+"/snippets", map[string]any{"content": []string{"bye"}}, nil)
+	}
+	list := func(collection string) (times []string) {
+		var page wire.RecallResult
+		input := map[string]any{"by_saved": true}
+		nodes[1].Must(http.StatusOK, http.MethodPost, "/v1/collections/"+collection+"/recall", input, &page)
+		for _, fact := range page.Facts {
+			times = append(times, fmt.Sprint(strings.TrimPrefix(fact.ID, "p-"), fact.SavedAt))
+		}
+		slices.Sort(times)
+		return times
+	}
+	run := func(args ...string) {
+		if code, out := snipctl(t, nodes, args...); code != 0 {
+			t.Fatalf("%v exits with %d: %s", args, code, out)
+		}
+	}
+	original := strings.Split(docs, "/")[3]
+	file := filepath.Join(t.TempDir(), "chats.ndjson")
+	run("export", original, file)
+	if lines, _ := os.ReadFile(file); strings.Contains(string(lines), "saved_at") {
+		t.Errorf("older releases refuse these lines:\n%s", lines)
+	}
+	run("import", "copy", file)
+	run("import", "undone", file, "--only-missing")
+	run("import", "prefixed", file, "--prefix", "p-")
+	run("import", "synced", file, "--sync")
+	for _, name := range []string{"copy", "undone", "prefixed", "synced"} {
+		if got, want := list(name), list(original); len(got) != chats || !slices.Equal(got, want) {
+			t.Errorf("%s has\n%v, want\n%v", name, got, want)
+		}
+	}
 }
