@@ -62,7 +62,9 @@ func backupNode(nodes []wire.NodeStatus, backups []backupStatus) (id string) {
 		}
 		b := backups[i]
 		continues := archived > 0 && b.OldestEntry > 0 && b.OldestEntry <= archived+1
-		rank := []uint64{oneIf(continues), oneIf(role == contract.Learner), b.BackedUp, oneIf(role == contract.Follower)}
+		rank := []uint64{
+			oneIf(continues), oneIf(role == contract.Learner), b.BackedUp, oneIf(role == contract.Follower),
+		}
 		if order := slices.Compare(rank, best); order > 0 || order == 0 && n.ID < id {
 			best = rank
 			id = n.ID

@@ -131,7 +131,8 @@ func (c *change) setWaitingVectors(in *command.SetVectors) (*command.Result, err
 			second = storage.SecondVector{Model: in.GetModel(), ByEmbedder: true, Composed: v.GetComposed()}
 			r.Updated++
 		}
-		if err := c.rewriteVectors(d, index, m, func() { c.putWaiting(&d.Document, m, second, v.GetVector()) }); err != nil {
+		put := func() { c.putWaiting(&d.Document, m, second, v.GetVector()) }
+		if err := c.rewriteVectors(d, index, m, put); err != nil {
 			return nil, err
 		}
 	}

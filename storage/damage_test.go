@@ -341,7 +341,11 @@ func TestACompactionWithAFailedReadLosesNothing(t *testing.T) {
 		var failed error
 		hit := fault.During(db.dir, func() {
 			p := &purge{DB: db}
-			failed = errors.Join(p.compactFamily(cfDocs, 1), p.compactFamily(cfSnippetMeta, 1), p.compactFamily(cfVectors, 1))
+			failed = errors.Join(
+				p.compactFamily(cfDocs, 1),
+				p.compactFamily(cfSnippetMeta, 1),
+				p.compactFamily(cfVectors, 1),
+			)
 		})
 		b := db.NewBatch()
 		if err := db.Commit(b, db.Position()); failed != nil && err == nil {

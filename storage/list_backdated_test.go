@@ -25,7 +25,8 @@ func TestBackdatedDocumentsAreListedAtBothTimes(t *testing.T) {
 		for i := range int64(300) {
 			c.LastOrdinal++
 			d := snippet.Document{
-				ID: fmt.Sprint(i), Owner: owner, Ordinal: c.LastOrdinal, CreatedMs: -i, UpdatedMs: i, Backdated: i%2 == 1,
+				ID: fmt.Sprint(i), Owner: owner, Ordinal: c.LastOrdinal,
+				CreatedMs: -i, UpdatedMs: i, Backdated: i%2 == 1,
 				Metadata: fmt.Appendf(nil, `{"n":%d}`, i%49),
 			}
 			must(t, b.PutDocument(c.ID, &d, nil))

@@ -39,8 +39,8 @@ type MemoryLimits struct {
 	// CacheShare, from 0 to 1, scales what is cheap to give up: the block cache, the memtables, the text index's caches
 	// and deltas, the row cache, and the vectors that are also in a spill file.
 	CacheShare float64
-	// IndexShare, from 0 to 1, scales what takes a scan of a collection to get back: the filter indexes, and the rest of
-	// the vector cache.
+	// IndexShare, from 0 to 1, scales what takes a scan of a collection to get back: the filter indexes, and the rest
+	// of the vector cache.
 	IndexShare float64
 }
 

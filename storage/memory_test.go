@@ -29,7 +29,8 @@ func TestMemoryLimitsChangeNoResult(t *testing.T) {
 		return ids
 	}
 	want := search()
-	for _, l := range []MemoryLimits{{CacheShare: 0.5, IndexShare: 1}, {IndexShare: 1}, {}, {CacheShare: 1, IndexShare: 1}} {
+	limits := []MemoryLimits{{CacheShare: 0.5, IndexShare: 1}, {IndexShare: 1}, {}, {CacheShare: 1, IndexShare: 1}}
+	for _, l := range limits {
 		l.MemoryBytes = minMemoryBytes
 		must(t, st.SetMemoryLimits(l))
 		if got := search(); len(got) == 0 || !slices.Equal(got, want) {

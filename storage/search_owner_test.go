@@ -110,7 +110,8 @@ func TestATinyOwnerOfALargeCollectionReadsOnlyItsOwnRows(t *testing.T) {
 		usedWords := db.words.Stats().VocabularyBytes > 0
 		usedFilters := db.filters.Stats().Misses > 0
 		if want := others == 0; usedWords != want || usedFilters != want {
-			t.Errorf("beside %d documents: used the text index: %v, the filter index: %v", others, usedWords, usedFilters)
+			t.Errorf("beside %d documents: used the text index: %v, the filter index: %v",
+				others, usedWords, usedFilters)
 		}
 	}
 	if len(results[0]) != 3 || !reflect.DeepEqual(results[0], results[1]) {

@@ -93,7 +93,8 @@ func TestReembedWatchesUntilAllSnippetsHaveVectors(t *testing.T) {
 		return wire.Collection{Name: "notes", Embedder: "new", Embedding: &wire.Embedding{Pending: pending}}
 	})
 	got := snipctl(t, url, "", "collection", "reembed", "notes", "--embedder", "new", "--watch")
-	if got.code != exitOK || !strings.Contains(got.out, "pending    0") || !strings.Contains(got.errOut, "dropped first") {
+	warned := strings.Contains(got.errOut, "dropped first")
+	if got.code != exitOK || !strings.Contains(got.out, "pending    0") || !warned {
 		t.Errorf("%+v", got)
 	}
 }

@@ -241,7 +241,8 @@ func TestADryRunWarnsOfAMissingEmbedder(t *testing.T) {
 			}
 		}
 		got := snipctl(t, url, "", "import", "c", file, "--dry-run")
-		if got.code != exitOK || !strings.Contains(got.out, "tea") || strings.Contains(got.errOut, "would lack") != warns {
+		warned := strings.Contains(got.errOut, "would lack")
+		if got.code != exitOK || !strings.Contains(got.out, "tea") || warned != warns {
 			t.Errorf("%s: %+v", embedder, got)
 		}
 	}

@@ -140,8 +140,8 @@ func (r *Request) End(status int, took time.Duration, index uint64) {
 	describe := func(owner string) []any {
 		return []any{
 			"request_id", r.ID, "who", r.Token, "owner", owner, "collection", r.Collection,
-			"method", r.Method, "route", r.Route, "status", status,
-			"began", timeText(r.Start), "queued_ms", queued.Milliseconds(), "running_ms", (took - queued).Milliseconds(),
+			"method", r.Method, "route", r.Route, "status", status, "began", timeText(r.Start),
+			"queued_ms", queued.Milliseconds(), "running_ms", (took - queued).Milliseconds(),
 		}
 	}
 	switch l := r.line; {

@@ -61,7 +61,8 @@ func (r *Recorder) ExpiringTokens(tokens []*command.Token) (found []wire.Observa
 		}
 		expiry := time.UnixMilli(t.GetExpiresMs())
 		observe := func(text string) wire.Observation {
-			return wire.Observation{Name: TokenProbe, Subject: t.GetId(), Error: text + expiry.UTC().Format(time.RFC3339)}
+			when := expiry.UTC().Format(time.RFC3339)
+			return wire.Observation{Name: TokenProbe, Subject: t.GetId(), Error: text + when}
 		}
 		switch {
 		case !used.Before(expiry):

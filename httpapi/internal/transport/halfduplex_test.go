@@ -44,12 +44,14 @@ func TestHoldFor(t *testing.T) {
 		request *http.Request
 		want    Hold
 	}{
-		"nginx before 1.29.7":           {&http.Request{ProtoMajor: 1, ContentLength: 9}, HoldUntilEnd},
-		"nginx since 1.29.7":            {&http.Request{ProtoMajor: 1, ProtoMinor: 1, ContentLength: 9}, HoldUntilPause},
-		"a stream":                      {&http.Request{ProtoMajor: 1, ProtoMinor: 1, ContentLength: -1}, HoldNothing},
-		"HTTP/2":                        {&http.Request{ProtoMajor: 2, ContentLength: 9}, HoldNothing},
-		"the Go client":                 {&http.Request{ProtoMajor: 1, ProtoMinor: 1, Header: timeout}, HoldBriefly},
-		"the Go client through a proxy": {&http.Request{ProtoMajor: 1, ProtoMinor: 1, Header: timeout, Close: true}, HoldUntilPause},
+		"nginx before 1.29.7": {&http.Request{ProtoMajor: 1, ContentLength: 9}, HoldUntilEnd},
+		"nginx since 1.29.7":  {&http.Request{ProtoMajor: 1, ProtoMinor: 1, ContentLength: 9}, HoldUntilPause},
+		"a stream":            {&http.Request{ProtoMajor: 1, ProtoMinor: 1, ContentLength: -1}, HoldNothing},
+		"HTTP/2":              {&http.Request{ProtoMajor: 2, ContentLength: 9}, HoldNothing},
+		"the Go client":       {&http.Request{ProtoMajor: 1, ProtoMinor: 1, Header: timeout}, HoldBriefly},
+		"the Go client through a proxy": {
+			&http.Request{ProtoMajor: 1, ProtoMinor: 1, Header: timeout, Close: true}, HoldUntilPause,
+		},
 	} {
 		if got := HoldFor(c.request, false); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)

@@ -20,8 +20,8 @@ const (
 	// lingerPiece must arrive within lingerIdle.
 	lingerPiece = 8 << 10
 	lingerIdle  = time.Second
-	// lingerIdleHTTP2 takes its place in HTTP/2. Go's client stops sending at an error without ending its body, and then
-	// waits that long for the end of the response.
+	// lingerIdleHTTP2 takes its place in HTTP/2. Go's client stops sending at an error without ending its body, and
+	// then waits that long for the end of the response.
 	lingerIdleHTTP2 = 100 * time.Millisecond
 )
 

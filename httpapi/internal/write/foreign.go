@@ -123,7 +123,8 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	if err != nil || coll == nil {
 		return ""
 	}
-	if waiting, _ := coll.Identify(sample.texts[0].vector.Dimension(), sample.texts[0].model); waiting && !sample.stored {
+	waiting, _ := coll.Identify(sample.texts[0].vector.Dimension(), sample.texts[0].model)
+	if waiting && !sample.stored {
 		coll = coll.Waiting()
 	}
 	if coll.Embedder == "" {

@@ -160,7 +160,8 @@ func TestOnlyAnIdleDictionaryMakesRoom(t *testing.T) {
 	}
 	c.drop(partID{id: 0}) // as when its segment is garbage
 	if c.bytes != size || c.dictionaryBytes != size {
-		t.Errorf("one dictionary is left, and the cache counts %d bytes, %d of dictionaries", c.bytes, c.dictionaryBytes)
+		t.Errorf("one dictionary is left, and the cache counts %d bytes, %d of dictionaries",
+			c.bytes, c.dictionaryBytes)
 	}
 }
 

@@ -95,8 +95,8 @@ const (
 	// stricter filter it is quicker to gather the rows. With more matches, the codes rule out too few.
 	wideShare = 3
 	wideRows  = 256
-	// The codes of a chunk have failed if they leave more than one in failedShare rows. Gathering these takes as long as
-	// a plain scan of all.
+	// The codes of a chunk have failed if they leave more than one in failedShare rows. Gathering these takes as long
+	// as a plain scan of all.
 	failedShare = 4
 	// maxDeferred bounds firstPass.deferred.
 	maxDeferred = 16 * ChunkRows
@@ -115,8 +115,8 @@ type firstPass struct {
 	// deferred are rows of the scanner's scope that may reach the floor, but probably don't. They are compared last,
 	// when the floor has risen above most of them.
 	deferred []C.snip_survivor
-	// The next skip chunks are scanned without codes. That number doubles with each of the failures in a row, so vectors
-	// that the codes can't tell apart cost little more than a plain scan.
+	// The next skip chunks are scanned without codes. That number doubles with each of the failures in a row, so
+	// vectors that the codes can't tell apart cost little more than a plain scan.
 	skip, failures int
 	// expected is the last result of expectedFloor, and expectedAt what seen was then. keys is its scratch space.
 	expected   float64

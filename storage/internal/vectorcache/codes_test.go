@@ -55,7 +55,8 @@ func (db *memoryDB) codes(c *snippet.Collection) (bytes int64) {
 		}
 	}
 	if all != db.codeBytes || all > 0 && db.used+all > db.loadLimit() {
-		db.tb.Fatalf("the codes take %d bytes and count as %d, beside %d of %d", all, db.codeBytes, db.used, db.loadLimit())
+		db.tb.Fatalf("the codes take %d bytes and count as %d, beside %d of %d",
+			all, db.codeBytes, db.used, db.loadLimit())
 	}
 	return bytes
 }

@@ -459,7 +459,8 @@ func memoryLimit(node string, values map[string]float64, budget uint64) []Check 
 	if limit == 0 || needed <= limit {
 		return nil
 	}
-	found := fmt.Sprintf("its models, settings and data need %s, and the limit is %s", bytesText(needed), bytesText(limit))
+	found := fmt.Sprintf("its models, settings and data need %s, and the limit is %s",
+		bytesText(needed), bytesText(limit))
 	advice := fmt.Sprintf("The node may refuse writes or be killed. Raise --memory-limit and the container's limit "+
 		"to at least %dMiB, lower --memory or --vector-memory, take a smaller model, or add a shard.", needed>>20)
 	return []Check{newCheck("memory limit", node, Warn, found, advice)}

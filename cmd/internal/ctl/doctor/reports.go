@@ -47,8 +47,8 @@ var rules = map[string]rule{
 	probe.BackupLog: {
 		verdict: Fail,
 		fine:    "no entry is known to be missing since the newest backup",
-		advice: "A new backup makes all later points in time restorable. The schedule makes one as soon as it reaches " +
-			"the store. If this lasts, run `snipctl backup create`.",
+		advice: "A new backup makes all later points in time restorable. The schedule makes one as soon as it " +
+			"reaches the store. If this lasts, run `snipctl backup create`.",
 	},
 	probe.DataFiles: {
 		verdict: Fail,
@@ -72,8 +72,8 @@ var rules = map[string]rule{
 	probe.Token: {
 		verdict: Warn,
 		fine:    "none in use is about to expire",
-		advice: "Give the application a new token from `snipctl token create`; `snipctl token list` shows the role and " +
-			"scope. Then revoke the old one, which ends this warning.",
+		advice: "Give the application a new token from `snipctl token create`; `snipctl token list` shows the role " +
+			"and scope. Then revoke the old one, which ends this warning.",
 	},
 	probe.Setting: {
 		verdict: Warn,

@@ -59,10 +59,16 @@ func TestBackupsAreJudgedByTheStoreAndTheSchedule(t *testing.T) {
 		"only the metrics":    {wire.Report{}, Fail},
 		"its turn just began": {wire.Report{BackupTaken: ago(time.Hour), BackupUntil: ago(0)}, OK},
 		"an old backup":       {wire.Report{BackupTaken: ago(50 * time.Hour), BackupUntil: ago(0)}, Warn},
-		"a weekly backup":     {wire.Report{BackupTaken: ago(50 * time.Hour), BackupUntil: ago(0), Observations: weekly}, OK},
-		"a slow backup":       {wire.Report{BackupTaken: ago(2 * time.Hour), BackupUntil: ago(0), Observations: hourly}, OK},
-		"missed turns":        {wire.Report{BackupTaken: ago(4 * time.Hour), BackupUntil: ago(0), Observations: hourly}, Warn},
-		"an emptied store":    {wire.Report{Observations: emptied}, Warn},
+		"a weekly backup": {
+			wire.Report{BackupTaken: ago(50 * time.Hour), BackupUntil: ago(0), Observations: weekly}, OK,
+		},
+		"a slow backup": {
+			wire.Report{BackupTaken: ago(2 * time.Hour), BackupUntil: ago(0), Observations: hourly}, OK,
+		},
+		"missed turns": {
+			wire.Report{BackupTaken: ago(4 * time.Hour), BackupUntil: ago(0), Observations: hourly}, Warn,
+		},
+		"an emptied store": {wire.Report{Observations: emptied}, Warn},
 	} {
 		got := Backups([]BackupNode{{ID: "n1", Chosen: true, Now: now, Metrics: metrics, Report: c.report}})
 		if len(got) != 1 || got[0].Verdict != c.want {

@@ -17,7 +17,8 @@ import (
 // exportOf writes an export with these settings, and returns its name.
 func exportOf(t *testing.T, settings string, lines ...string) string {
 	file := filepath.Join(t.TempDir(), "past.ndjson")
-	for name, text := range map[string]string{file: strings.Join(lines, "\n"), file + exportfile.SettingsSuffix: settings} {
+	texts := map[string]string{file: strings.Join(lines, "\n"), file + exportfile.SettingsSuffix: settings}
+	for name, text := range texts {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +108,8 @@ func TestOnlyMissing(t *testing.T) {
 
 	t.Run("a token for one owner", func(t *testing.T) {
 		token := nodetest.NewToken(t, base, nodetest.NewToken(t, base, "", "admin", ""), "write", "a")
-		file := exportOf(t, "{}", exportLine("chat", "a", "old"), exportLine("lost", "a", "y"), exportLine("x", "b", "z"))
+		file := exportOf(t, "{}",
+			exportLine("chat", "a", "old"), exportLine("lost", "a", "y"), exportLine("x", "b", "z"))
 		newFolder(t, base, "later", file).Run("1 0 0 1", "--only-missing", "--token", token)
 		nodetest.Holds(t, collections+"later", token, "chat@a=new lost@a=y same@a=x")
 	})

@@ -102,7 +102,8 @@ func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
 		withoutFactRoutes(w, r, node)
 	})
 	id := fmt.Sprint("v", versions-1)
-	for _, text := range []string{"The status is new", fmt.Sprint("The status is ", versions-2)} { // the second restores
+	texts := []string{"The status is new", fmt.Sprint("The status is ", versions-2)} // the second restores
+	for _, text := range texts {
 		requests.Store(0)
 		id = a.stores(toolInput{"text": text, "replaces": id, "days": 30})
 		if got := requests.Load(); got > versions/2 {

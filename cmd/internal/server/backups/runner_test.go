@@ -82,7 +82,8 @@ func TestAListingRunsBesideAScheduledBackup(t *testing.T) {
 }
 
 func TestARepairRunsBesideAVerifyOrAPrune(t *testing.T) {
-	for action, want := range map[string]bool{wire.BackupVerify: true, wire.BackupPrune: true, wire.BackupCreate: false} {
+	runsBeside := map[string]bool{wire.BackupVerify: true, wire.BackupPrune: true, wire.BackupCreate: false}
+	for action, want := range runsBeside {
 		synctest.Test(t, func(t *testing.T) {
 			b := &Runner{clock: time.Now, log: slog.New(slog.DiscardHandler), ctx: t.Context()}
 			takes := func(d time.Duration) func(context.Context) ([]wire.Backup, error) {

@@ -45,8 +45,8 @@ func (g *Governor) MakeRoom(bytes int64) bool {
 	if g.fits(bytes, highPercent) { // another caller has made room
 		return true
 	}
-	// A node that refuses work allocates too little for Go to collect by itself. And garbage must not cost a cache or an
-	// index, so the rate limit applies only if nothing would be given up.
+	// A node that refuses work allocates too little for Go to collect by itself. And garbage must not cost a cache or
+	// an index, so the rate limit applies only if nothing would be given up.
 	if len(g.freed) < noCaches || g.mustDropIndexes(bytes) || !time.Now().Before(g.nextCollection) {
 		g.collect()
 	}

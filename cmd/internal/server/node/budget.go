@@ -63,7 +63,8 @@ func (c *Config) divideMemory(limit, models int64) memoryBudget {
 	}
 	if b.rocksDB == 0 {
 		fitting := largestFitting(min(limit/maxRocksDBShare, profile), caches-searchMemory(b.vectors), c.rocksDBMemory)
-		if budget := max(fitting, leastRocksDB); budget < profile { // otherwise the status names the profile as the source
+		budget := max(fitting, leastRocksDB)
+		if budget < profile { // otherwise the status names the profile as the source
 			b.rocksDB = budget
 		}
 	}

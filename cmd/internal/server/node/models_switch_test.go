@@ -116,7 +116,8 @@ func TestAShardThatJoinsDuringAChangeSwitchesToo(t *testing.T) {
 	putNote(t, first, inSecond, "crane")
 	next.status.Store(503)
 	nodetest.Request(t, "POST", first+notes+"/reembed", `{"embedder":"next"}`)
-	own := fmt.Sprintf(`{"snippets":[{"content":"crane","vector":[0,1],"model":"next"}],"metadata":{"id":%q}}`, inSecond)
+	own := fmt.Sprintf(`{"snippets":[{"content":"crane","vector":[0,1],"model":"next"}],"metadata":{"id":%q}}`,
+		inSecond)
 	nodetest.Request(t, "PUT", first+notes+"/docs/"+inSecond, own)
 	second, _, _ := startWithTwoModels(t, "n2", "--shard", "b", "--bootstrap-expect", "1", "--join", first)
 	waitForTwoShards(t, first)

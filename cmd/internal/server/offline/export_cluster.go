@@ -108,7 +108,8 @@ func (p *pastCluster) start(ctx context.Context) (*client.Client, error) {
 	var url string // of the default shard
 	for i, shard := range p.shards {
 		args := []string{
-			"--node-id", pastNodeID(i), "--shard", shard, "--data-dir", p.dataDir(shard), "--root-token-file", tokenFile,
+			"--node-id", pastNodeID(i), "--shard", shard, "--data-dir", p.dataDir(shard),
+			"--root-token-file", tokenFile,
 			"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--log-level", "error",
 			// The machine may be a node's too. An export needs no caches, and writes next to nothing.
 			"--profile", "small", "--vector-memory", "64MiB", "--disk-low-bytes", "16MiB",

@@ -194,7 +194,8 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 			warnings = append(warnings, err.Error())
 		}
 	}
-	// The status is failed all the same: to a client that doesn't read warnings, ok says that no other store has backups.
+	// The status is failed all the same: to a client that doesn't read warnings, ok says that no other store has
+	// backups.
 	if len(warnings) == len(errs) {
 		c.update(func(p *wire.Purge) { p.Warnings = warnings })
 	}

@@ -44,7 +44,8 @@ func (w *Workload) Models() *Models { return w.models }
 func (w *Workload) newModels() *Models {
 	m := &Models{load: w, client: w.newClient()}
 	ctx := w.tb.Context()
-	if _, _, err := m.client.PutCollection(ctx, collModels, wire.CollectionInput{Embedder: &modelNames[0]}); err != nil {
+	settings := wire.CollectionInput{Embedder: &modelNames[0]}
+	if _, _, err := m.client.PutCollection(ctx, collModels, settings); err != nil {
 		w.tb.Fatal(err)
 	}
 	var puts []wire.Operation
@@ -94,7 +95,8 @@ func (m *Models) reembed(in wire.ReembedInput) error {
 // awaitSwitch waits until the latest model serves.
 func (m *Models) awaitSwitch() error {
 	return proctest.Until(proctest.Timeout, func() error {
-		c, _, err := m.client.GetCollection(m.load.tb.Context(), collModels, client.WithConsistency(client.Linearizable()))
+		linearizable := client.WithConsistency(client.Linearizable())
+		c, _, err := m.client.GetCollection(m.load.tb.Context(), collModels, linearizable)
 		if err == nil && (c.Embedder != modelNames[m.latest] || c.Embedding.Change != nil) {
 			return fmt.Errorf("the model %q doesn't serve: %s", modelNames[m.latest], asJSON(c))
 		}
@@ -150,7 +152,8 @@ func (m *Models) search(ctx context.Context, rng *rand.Rand) {
 	}
 	stable := slices.DeleteFunc(hits, func(h wire.Hit) bool { return !strings.HasPrefix(h.ID, stablePrefix) })
 	if want := modelDocuments * modelSnippets; level.Level == client.LevelLinearizable && len(stable) != want {
-		m.found.Add("model_vectors", collModels, "a search at %s finds %d of %d unchanged snippets", n.ID, len(stable), want)
+		m.found.Add("model_vectors", collModels, "a search at %s finds %d of %d unchanged snippets",
+			n.ID, len(stable), want)
 	}
 }
 
@@ -158,7 +161,8 @@ func (m *Models) search(ctx context.Context, rng *rand.Rand) {
 func rankedByOneModel(query string, hits []wire.Hit) bool {
 	return slices.ContainsFunc(modelNames[:], func(model string) bool {
 		return !slices.ContainsFunc(hits, func(h wire.Hit) bool {
-			return math.Abs(*h.Similarity-dotProduct(modelVector(model, query), modelVector(model, h.Content))) > roundOff
+			want := dotProduct(modelVector(model, query), modelVector(model, h.Content))
+			return math.Abs(*h.Similarity-want) > roundOff
 		})
 	})
 }

@@ -44,7 +44,8 @@ func found(t *testing.T, in wire.SearchInput) []wire.Hit {
 
 func TestSeeHits(t *testing.T) {
 	in := wire.SearchInput{Vector: vectorOf("x")}
-	if s := seeHits(in, found(t, in), "r1", false); s.Damage != "" || s.Content != s.Title || s.Rest != s.Title || !s.Found {
+	s := seeHits(in, found(t, in), "r1", false)
+	if s.Damage != "" || s.Content != s.Title || s.Rest != s.Title || !s.Found {
 		t.Fatalf("correct hits: %+v", s)
 	}
 	if seeHits(in, nil, "r1", false) != nil {

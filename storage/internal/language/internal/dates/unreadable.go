@@ -29,7 +29,8 @@ func (t *text) lacksWrittenYear(all []found) bool {
 	hasUnreadMonth := slices.ContainsFunc(yearBeforeMonth.FindAllStringIndex(t.s, -1), func(at []int) bool {
 		return !slices.ContainsFunc(all, func(f found) bool { return f.from <= at[0] && at[1] <= f.to })
 	})
-	return hasUnreadMonth || slices.ContainsFunc(all, func(f found) bool { return f.Year == 0 && t.hasUnreadYear(f, all) })
+	lacksYear := func(f found) bool { return f.Year == 0 && t.hasUnreadYear(f, all) }
+	return hasUnreadMonth || slices.ContainsFunc(all, lacksYear)
 }
 
 // hasUnreadYear reports whether an unread number stands beside a date. all are the text's dates. A long snippet may
