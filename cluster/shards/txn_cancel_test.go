@@ -12,6 +12,16 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
+// proposeInBackground proposes a batch, and returns a channel that receives its error.
+func (n *node) proposeInBackground(ctx context.Context, batch *command.Batch) <-chan error {
+	done := make(chan error, 1)
+	go func() {
+		_, err := n.shards.ProposeFor(ctx, contract.Write{}, &command.Command{Op: &command.Command_Batch{Batch: batch}})
+		done <- err
+	}()
+	return done
+}
+
 // The client cancels its request in the middle of a transaction. The coordinator still completes the transaction, so
 // that no document stays locked until the shards look for orphans.
 func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
@@ -25,12 +35,7 @@ func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
 	all[1].logMu.Lock() // b is slow
 	ctx, leave := context.WithTimeout(t.Context(), time.Minute)
 	defer leave()
-	done := make(chan error, 1)
-	go func() {
-		_, err := all[0].shards.ProposeFor(ctx, contract.Write{},
-			&command.Command{Op: &command.Command_Batch{Batch: batch}})
-		done <- err
-	}()
+	done := all[0].proposeInBackground(ctx, batch)
 	eventually(t, "the other part is there", func() error {
 		if len(all[0].state.PreparedParts()) == 0 {
 			return errors.New("it isn't")
@@ -77,12 +82,7 @@ func TestAnAbandonedTxnUnlocksTheShardsThatRespond(t *testing.T) {
 	defer resume()
 	ctx, leave := context.WithTimeout(t.Context(), time.Hour)
 	defer leave()
-	done := make(chan error, 1)
-	go func() {
-		_, err := all[0].shards.ProposeFor(ctx, contract.Write{},
-			&command.Command{Op: &command.Command_Batch{Batch: batch}})
-		done <- err
-	}()
+	done := all[0].proposeInBackground(ctx, batch)
 	awaitParts(1)
 	leave()
 	if err := <-done; err == nil || contract.Outcome(err) == contract.OutcomeUnknown {

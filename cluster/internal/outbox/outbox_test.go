@@ -17,6 +17,22 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
+// newOutbox returns an outbox whose goroutines count in running. receive sets the results of a request's commands.
+func newOutbox(t *testing.T, running *sync.WaitGroup, receive func([]Received)) *Outbox {
+	return &Outbox{
+		Ctx: t.Context(),
+		Run: func(f func(context.Context)) { running.Go(func() { f(t.Context()) }) },
+		Deliver: func(_ context.Context, body []byte) ([]byte, error) {
+			list, err := DecodeRequest(body)
+			if err != nil {
+				return nil, err
+			}
+			receive(list)
+			return EncodeResponse(list), nil
+		},
+	}
+}
+
 // If the sender didn't yield to runnable clients, the first two commands would each get a request of their own.
 func TestWritesOfClientsThatRunTogetherShareARequest(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -27,22 +43,13 @@ func TestWritesOfClientsThatRunTogetherShareARequest(t *testing.T) {
 	}
 	var running sync.WaitGroup
 	var requests, commands atomic.Int64
-	o := &Outbox{
-		Ctx: t.Context(),
-		Run: func(f func(context.Context)) { running.Go(func() { f(t.Context()) }) },
-		Deliver: func(_ context.Context, body []byte) ([]byte, error) {
-			list, err := DecodeRequest(body)
-			if err != nil {
-				return nil, err
-			}
-			requests.Add(1)
-			commands.Add(int64(len(list)))
-			for i := range list {
-				list[i].Result = &command.Result{Outcome: command.Outcome_CREATED}
-			}
-			return EncodeResponse(list), nil
-		},
-	}
+	o := newOutbox(t, &running, func(list []Received) {
+		requests.Add(1)
+		commands.Add(int64(len(list)))
+		for i := range list {
+			list[i].Result = &command.Result{Outcome: command.Outcome_CREATED}
+		}
+	})
 	for i := range clients {
 		running.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -152,19 +159,10 @@ func TestTheReceiverGivesUpInTimeForItsResponse(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var running sync.WaitGroup
 			defer running.Wait()
-			o := &Outbox{
-				Ctx: t.Context(),
-				Run: func(f func(context.Context)) { running.Go(func() { f(t.Context()) }) },
-				Deliver: func(_ context.Context, body []byte) ([]byte, error) {
-					list, err := DecodeRequest(body)
-					if err != nil {
-						return nil, err
-					}
-					time.Sleep(list[0].Left + travel)
-					list[0].Err = contract.ErrExpired
-					return EncodeResponse(list), nil
-				},
-			}
+			o := newOutbox(t, &running, func(list []Received) {
+				time.Sleep(list[0].Left + travel)
+				list[0].Err = contract.ErrExpired
+			})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_, err := o.Send(ctx, contract.Write{}, nil, 0)
