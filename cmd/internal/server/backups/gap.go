@@ -39,6 +39,14 @@ func (c coverage) continuedFrom(oldest uint64) coverage {
 	return c
 }
 
+// advancedTo adds what has become known since: where the archive ends, and the last entry that can be restored.
+func (c coverage) advancedTo(archived, restorable uint64) coverage {
+	if restorable+1 < c.resumes { // no backup has closed the gap, so the archive after it is of no use
+		return c
+	}
+	return coverage{last: max(c.last, archived, restorable)}
+}
+
 // missing returns the number of entries in the gap.
 func (c coverage) missing() uint64 { return max(c.resumes, c.last+1) - (c.last + 1) }
 
@@ -56,12 +64,7 @@ func (b *Runner) rememberedCoverage() (c coverage) {
 		c = *seen
 	}
 	oldest := b.group.OldestEntry() // first, because it follows the archiver
-	restorable := b.restorable.Load()
-	if restorable+1 >= c.resumes { // there is no gap, or a backup has closed it since the last round
-		c.resumes = 0
-		c.last = max(c.last, b.archivedIndex(), restorable)
-	}
-	return c.continuedFrom(oldest)
+	return c.advancedTo(b.archivedIndex(), b.restorable.Load()).continuedFrom(oldest)
 }
 
 // archivedIndex returns the last entry that any member is known to have archived; 0: unknown.
