@@ -37,6 +37,9 @@ func RecoveryCommands(now *command.Catalog, cluster string, restoredMs int64) []
 		switch {
 		case shard.GetName() == Default:
 			shard.ClusterId = cluster
+			if restoredMs != 0 { // the old nodes may still run, and the restored shards must not call them
+				shard.Nodes = nil
+			}
 		case restoredMs == 0: // only the default shard is recovered, and the others stay as they are
 		case hasSlots(next, i):
 			shard.Nodes = nil

@@ -42,7 +42,12 @@ func TestExportFromTheBackupsOfTwoShards(t *testing.T) {
 	if left, _ := os.ReadDir(filepath.Dir(file)); len(left) != 2 {
 		t.Errorf("the folder has %v, want the export and its settings", left)
 	}
-	// The cluster hasn't met its copy, which would have stopped one of them.
+	// The cluster hasn't met its copy, which could have stopped one of them.
+	for _, n := range nodes {
+		if strings.Contains(n.Log(), "peer=export-") {
+			t.Errorf("a node of the export has called the cluster:\n%s", n.Log())
+		}
+	}
 	nodes[1].Must(http.StatusCreated, http.MethodPut, docs+"/later", ownedBy(0, "text"), nil)
 }
 
