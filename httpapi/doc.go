@@ -15,7 +15,7 @@
 //  2. Export it, in exportLine (content.go), or an export and import would lose it. isOlderSnipctl only tells apart the
 //     releases before and after renewed_at, and a snipctl that doesn't know a field can't import its own export.
 //     So a new field is exported only on request, like saved_at, and package exportfile keeps it beside the lines.
-//     Package importer lists the fields of an export in fields.isNative.
+//     Package importer lists the fields of the lines in fields.isNative.
 //  3. Add it to the clients. The Go client uses package wire, and needs no change. The other two put a whole document
 //     again when an update changes its text, and lose a field that they don't copy.
 //     In clients/python/src/snipdb, see _data.py, and in _collection.py the sets of field names, put, _input, and the

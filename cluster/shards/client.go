@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -194,22 +195,26 @@ func (cl *shardClient) observeIndex(shard string, index uint64) {
 	}
 }
 
-// requireLevel returns an error that wraps command.ErrLevel if a shard is below a format level, and a
-// *contract.ShardError if one doesn't respond.
+// requireLevel returns an error that wraps command.ErrLevel if a shard is below a format level. Otherwise it returns a
+// *contract.ShardError if one doesn't respond. It asks all at once, so that a silent one hides no other.
 func (cl *shardClient) requireLevel(ctx context.Context, level uint32) error {
-	for _, name := range liveShards(cl.catalog.current()) {
-		now, _ := cl.o.State.Level()
-		if name != cl.o.Name {
-			var err error
-			if now, err = cl.fetchLevel(ctx, name); err != nil {
-				return err
+	names := liveShards(cl.catalog.current())
+	old := make([]error, len(names))
+	silent := make([]error, len(names))
+	var wait sync.WaitGroup
+	for i, name := range names {
+		wait.Go(func() {
+			now, _ := cl.o.State.Level()
+			if name != cl.o.Name {
+				now, silent[i] = cl.fetchLevel(ctx, name)
 			}
-		}
-		if now < level {
-			return fmt.Errorf("shards: shard %s: %w", name, command.ErrLevel)
-		}
+			if silent[i] == nil && now < level {
+				old[i] = fmt.Errorf("shards: shard %s: %w", name, command.ErrLevel)
+			}
+		})
 	}
-	return nil
+	wait.Wait()
+	return cmp.Or(cmp.Or(old...), cmp.Or(silent...))
 }
 
 // fetchLevel asks another shard for its format level.

@@ -152,7 +152,7 @@ func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (str
 	return "", s.client.requireLevel(ctx, command.ModelSettingsLevel)
 }
 
-// RequireLevel returns an error that wraps command.ErrLevel if a shard is below a format level, and a
+// RequireLevel returns an error that wraps command.ErrLevel if a shard is below a format level, and otherwise a
 // *contract.ShardError if one doesn't respond.
 func (s *Shards) RequireLevel(ctx context.Context, level uint32) error {
 	return s.client.requireLevel(ctx, level)

@@ -161,3 +161,14 @@ func (n *node) awaitProblem(want string) {
 		return nil
 	})
 }
+
+func TestASilentShardHidesNoOlderOne(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	older := startNodeWith(t, "c", func(n *node) { n.level = command.BackdatedLevel - 1; n.bootstrap() }, all[0])
+	awaitBalanced(t, append(all, older))
+	all[1].stop()
+	if err := all[0].shards.RequireLevel(t.Context(), command.BackdatedLevel); !errors.Is(err, command.ErrLevel) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -224,7 +224,8 @@ type DocumentInput struct {
 	// recency counts from it. Absent: now if this write replaces the text and has no created_at.
 	RenewedAt *Time `json:"renewed_at,omitempty"`
 	// SavedAt keeps the time when a document was last changed elsewhere, as lines of an export with with_saved_at do.
-	// It becomes the saved_at of a fact. It counts only for a new document with created_at. Absent: the text's time.
+	// It becomes the saved_at of a fact. It counts only with created_at, for a document that is new or an unchanged
+	// copy. Absent: the text's time.
 	SavedAt *Time `json:"saved_at,omitempty"`
 	// ExpiresAt is when the document expires. Absent: never.
 	ExpiresAt *Time `json:"expires_at,omitempty"`

@@ -48,7 +48,14 @@ func WriteDocuments(
 			query.WithSavedAt = false
 			sum, err = export(out, query)
 		}
-		return cmp.Or(err, times.file.Sync())
+		if err := cmp.Or(err, times.file.Sync()); err != nil {
+			return err
+		}
+		// The times of an earlier export must never lie beside these documents.
+		if err := os.Remove(times.name); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
 	})
 	if err != nil {
 		if info, statErr := times.file.Stat(); statErr == nil && info.Size() == 0 {
@@ -56,11 +63,12 @@ func WriteDocuments(
 		}
 		return sum, err
 	}
+	sum.LastID = "" // the documents are complete, so no error may advise to continue them
+	if times.offset == 0 {
+		return sum, os.Remove(times.file.Name())
+	}
 	if err := times.finish(nil); err != nil {
 		return sum, err
-	}
-	if times.offset == 0 {
-		return sum, os.Remove(times.name)
 	}
 	fmt.Fprintf(messages, "the times of appends and patches are in %s; keep it beside the export\n", times.name)
 	return sum, nil
