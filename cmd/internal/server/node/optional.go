@@ -25,6 +25,7 @@ var _ interface {
 	RefreshTokens(ctx context.Context) error
 	DefaultQuota() *command.Quota
 	FormatLevel() uint32
+	RequireLevel(ctx context.Context, level uint32) error
 } = (*backend)(nil)
 
 // What httpapi looks for in its Admin.

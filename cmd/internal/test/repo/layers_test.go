@@ -251,7 +251,7 @@ var mayImport = map[string][]string{
 		"storage/snippet",
 	},
 	"cmd/internal/ctl/display": {"httpapi/wire"},
-	"cmd/internal/exportfile":  {"httpapi/wire", "storage/atomicfile"},
+	"cmd/internal/exportfile":  {"cmd/internal/ctl/remote", "httpapi/client", "httpapi/wire", "storage/atomicfile"},
 	"cmd/internal/ctl/ingest": {
 		"cmd/internal/ctl/display", "cmd/internal/ctl/remote", "httpapi/importer", "httpapi/client", "httpapi/wire",
 		"httpapi/loader", "storage/snippet", "cmd/internal/exportfile",
