@@ -134,7 +134,8 @@ func makeGoCalls(t *testing.T, endpoint string) {
 		}
 		ok(cl.ListDocuments(ctx, c, client.ListQuery{Filter: f, OrderBy: "n"}))
 		ok(cl.CountMostFrequent(ctx, c, f, "n", 1))
-		ok(cl.Export(ctx, c, io.Discard, client.ExportQuery{Filter: f, After: "a", AfterOwner: ana, Partial: true}))
+		export := client.ExportQuery{Filter: f, After: "a", AfterOwner: ana, Partial: true, WithSavedAt: true}
+		ok(cl.Export(ctx, c, io.Discard, export))
 		ok(cl.PatchMatching(ctx, c, f, wire.MetadataPatch{Metadata: []byte(`{"n":1}`)}))
 		ok(cl.DeleteMatching(ctx, c, f))
 	}
