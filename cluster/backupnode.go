@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/loghold"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -12,8 +13,7 @@ import (
 type backupStatus struct {
 	// OldestEntry is the first entry that the member could archive; 0: it has no schedule.
 	OldestEntry uint64 `json:"oldest_entry"`
-	// Archived is the last entry that it knows to be archived; 0: unknown.
-	Archived uint64 `json:"archived"`
+	loghold.Archive
 	// BackedUp is the index of its last backup; 0: it has made none.
 	BackedUp uint64 `json:"backed_up"`
 }
@@ -21,7 +21,7 @@ type backupStatus struct {
 func (g *Group) backupStatus() (s backupStatus) {
 	if g.o.HoldForArchiver {
 		s.OldestEntry = g.OldestEntry() // first, because it follows Archived
-		s.Archived = g.LogHold().Positions().Archived
+		s.Archive = g.LogHold().Positions().Archive
 	}
 	s.BackedUp = g.identity.record().BackedUp
 	return s

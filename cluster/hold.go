@@ -25,18 +25,18 @@ func (g *Group) newLogHold() *loghold.Hold {
 		SpareBytes:    g.spareLogBytes,
 		Logger:        g.log,
 	})
-	hold.NoteArchived(g.identity.record().Archived)
+	hold.NoteArchive(g.identity.record().Archive)
 	return hold
 }
 
-// RecordArchiveEnd makes the node remember across a restart where the archive ends, so that it can name a gap without
-// the store.
-func (g *Group) RecordArchiveEnd() error {
-	archived := g.LogHold().Positions().Archived
-	if archived == g.identity.record().Archived {
+// RecordArchive makes the node remember across a restart what it knows of the archive, so that it can name a gap
+// without the store.
+func (g *Group) RecordArchive() error {
+	known := g.LogHold().Positions().Archive
+	if known == g.identity.record().Archive {
 		return nil
 	}
-	return g.identity.update(func(r *identityRecord) { r.Archived = max(r.Archived, archived) })
+	return g.identity.update(func(r *identityRecord) { r.Archive = r.Merge(known) })
 }
 
 // logReaders asks the other members how far they are.

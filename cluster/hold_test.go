@@ -69,18 +69,24 @@ func TestTheBackupNodeKeepsItsTurnIfItHasTheLog(t *testing.T) {
 		{ID: "follower", Role: "follower", Reachable: true},
 		{ID: "learner", Role: "learner", Reachable: true},
 	}
+	type member struct{ oldest, archived, backedUp uint64 }
 	for _, c := range []struct {
 		what, want string
-		backups    []backupStatus
+		backups    []member
 	}{
-		{"it was elected", "leader", []backupStatus{{1, 50, 40}, {1, 50, 30}}},
-		{"it has installed a snapshot", "follower", []backupStatus{{52, 0, 40}, {1, 50, 0}}},
-		{"no log continues the archive", "leader", []backupStatus{{70, 50, 40}, {60, 50, 0}}},
-		{"it has no schedule", "follower", []backupStatus{{0, 0, 40}, {1, 50, 30}}},
-		{"a new learner lacks the log", "leader", []backupStatus{{1, 50, 40}, {1, 50, 0}, {60, 0, 0}}},
-		{"the archive has reached its log", "learner", []backupStatus{{1, 59, 40}, {1, 50, 0}, {60, 0, 0}}},
+		{"it was elected", "leader", []member{{1, 50, 40}, {1, 50, 30}}},
+		{"it has installed a snapshot", "follower", []member{{52, 0, 40}, {1, 50, 0}}},
+		{"no log continues the archive", "leader", []member{{70, 50, 40}, {60, 50, 0}}},
+		{"it has no schedule", "follower", []member{{0, 0, 40}, {1, 50, 30}}},
+		{"a new learner lacks the log", "leader", []member{{1, 50, 40}, {1, 50, 0}, {60, 0, 0}}},
+		{"the archive has reached its log", "learner", []member{{1, 59, 40}, {1, 50, 0}, {60, 0, 0}}},
 	} {
-		if got := backupNode(nodes[:len(c.backups)], c.backups); got != c.want {
+		backups := make([]backupStatus, len(c.backups))
+		for i, m := range c.backups {
+			backups[i] = backupStatus{OldestEntry: m.oldest, BackedUp: m.backedUp}
+			backups[i].Archived = m.archived
+		}
+		if got := backupNode(nodes[:len(backups)], backups); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
 		}
 	}

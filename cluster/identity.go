@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
+	"github.com/snipdb/snipdb/cluster/internal/loghold"
 	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/storage/atomicfile"
 	"github.com/snipdb/snipdb/storage/failpoint"
@@ -51,9 +52,8 @@ type identityRecord struct {
 	// FormerMembers are the members of the cluster from which that recovery or restore has made this one.
 	FormerMembers []formerMember `json:"former_members,omitempty"`
 	// BackedUp is the index of the last backup that was made from this directory: see backupNode.
-	BackedUp uint64 `json:"backed_up,omitempty"`
-	// Archived is the last log entry that this node knows to be archived: see RecordArchiveEnd.
-	Archived uint64 `json:"archived,omitempty"`
+	BackedUp        uint64 `json:"backed_up,omitempty"`
+	loghold.Archive        // see RecordArchive
 }
 
 // identity is the identity file. A directory belongs to one node id forever, and to one cluster id

@@ -229,7 +229,7 @@ func (g *Group) fetchStatus(ctx context.Context, m contract.Member) (wire.NodeSt
 		}, backupStatus{}
 	}
 	s.Reachable = true
-	g.LogHold().NoteArchived(s.Backups.Archived)
+	g.snapshots.hold.NoteArchive(s.Backups.Archive)
 	return s.NodeStatus, s.Backups
 }
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
@@ -71,20 +71,37 @@ func (s *Shards) CallBackups(ctx context.Context, shard, node string, in, out an
 	if err != nil {
 		return err
 	}
-	nodes := findShard(s.catalog.current(), shard).GetNodes()
-	at := slices.IndexFunc(nodes, func(n *command.Member) bool { return n.GetNodeId() == node })
+	member := s.catalog.awaitMember(ctx, shard, node)
 	switch {
 	case node == "":
 		body, _, err = s.client.remote(shard).call(ctx, routeBackup, body, true)
-	case at < 0:
+	case member == nil:
 		err = fmt.Errorf("the catalog doesn't have node %s of shard %s yet", node, shard)
 	default:
-		body, err = s.client.remote(shard).callNode(ctx, nodes[at], routeBackup, body)
+		body, err = s.client.remote(shard).callNode(ctx, member, routeBackup, body)
 	}
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(body, out)
+}
+
+// awaitMember returns a node of a shard, or any if node is "". It returns nil if there is none after a short wait: a
+// node that has just joined or was restored may be the backup node before its leader has reported it to the catalog.
+func (lc *localCatalog) awaitMember(ctx context.Context, shard, node string) *command.Member {
+	const reportWait = 2 * time.Second // several polls of the catalog
+	ctx, cancel := context.WithTimeout(ctx, reportWait)
+	defer cancel()
+	for {
+		for _, member := range findShard(lc.current(), shard).GetNodes() {
+			if node == "" || member.GetNodeId() == node {
+				return member
+			}
+		}
+		if !contract.Pause(ctx, retryPause) {
+			return nil
+		}
+	}
 }
 
 // PurgeHandler serves an RPC of a purge. Request and response are JSON.

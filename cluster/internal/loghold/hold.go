@@ -37,8 +37,7 @@ const (
 
 // Positions are what a member tells the others about readers that they can't see.
 type Positions struct {
-	// Archived is the last entry that is known to be archived; 0: unknown.
-	Archived uint64 `json:"archived,omitempty"`
+	Archive
 	// Pinned is the lowest index that is pinned on the member; 0: none.
 	Pinned uint64 `json:"pinned,omitempty"`
 }
@@ -71,7 +70,7 @@ type Hold struct {
 	mu sync.Mutex // guards the fields below
 	// obsolete is the last entry that only readers may still need.
 	obsolete uint64
-	archived uint64
+	archive  Archive
 	pins     map[*pin]bool
 	warned   time.Time
 }
@@ -80,6 +79,8 @@ type Hold struct {
 type ForBackups interface {
 	Pin(index uint64) (unpin func())
 	NoteArchived(index uint64)
+	NoteGap(first, last uint64)
+	NoteUsableBackup(index uint64)
 	Positions() Positions
 }
 
@@ -121,20 +122,11 @@ func (h *Hold) Pin(index uint64) (unpin func()) {
 	}
 }
 
-// NoteArchived records that the archiver needs no entry up to an index.
-func (h *Hold) NoteArchived(index uint64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.o.ForArchiver {
-		h.archived = max(h.archived, index)
-	}
-}
-
 // Positions returns what the other members need to know.
 func (h *Hold) Positions() Positions {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	out := Positions{Archived: h.archived}
+	out := Positions{Archive: h.archive}
 	for p := range h.pins {
 		if p.shared && (out.Pinned == 0 || p.index < out.Pinned) {
 			out.Pinned = p.index
@@ -199,7 +191,7 @@ func (h *Hold) slowest(members []Member) (position uint64, reader string) {
 		}
 	}
 	for _, m := range members {
-		h.NoteArchived(m.Archived)
+		h.NoteArchive(m.Archive)
 		if h.o.ForMembers {
 			consider(m.Applied, "a member")
 		}
@@ -210,7 +202,7 @@ func (h *Hold) slowest(members []Member) (position uint64, reader string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.o.ForArchiver {
-		consider(h.archived, "the archiver")
+		consider(h.archive.Archived, "the archiver")
 	}
 	h.removeExpiredPins()
 	for p := range h.pins {

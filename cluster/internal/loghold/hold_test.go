@@ -54,7 +54,7 @@ func wantFirst(t *testing.T, h *Hold, what string, want uint64) {
 }
 
 func TestTheLogIsTruncatedUpToItsSlowestReader(t *testing.T) {
-	archiver := Member{Applied: 200, Positions: Positions{Archived: 70}}
+	archiver := Member{Applied: 200, Positions: Positions{Archive: Archive{Archived: 70}}}
 	for what, c := range map[string]struct {
 		o       Options
 		members []Member

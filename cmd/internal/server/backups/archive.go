@@ -110,6 +110,10 @@ func (s *scheduler) archive(ctx context.Context, cluster string, backups []backu
 			}
 			if slices.ContainsFunc(stored, func(p backup.Part) bool { return p.Last > last.Last }) {
 				s.archived = stored
+				if s.ofSchedule { // the round must note the gaps in these parts before the archive goes on
+					s.tasks.requestRound()
+					return nil
+				}
 				last = s.lastPart()
 				continue
 			}
@@ -141,6 +145,9 @@ func (s *scheduler) archive(ctx context.Context, cluster string, backups []backu
 		}
 		s.archived = append(s.archived, last)
 		if s.ofSchedule {
+			if segment.Skipped > 0 && len(backups) > 0 {
+				s.tasks.group.LogHold().NoteGap(first-segment.Skipped, first-1)
+			}
 			s.tasks.group.LogHold().NoteArchived(last.Last)
 			s.noteOutcome(nil) // now, because the rest of a backlog takes long
 		}

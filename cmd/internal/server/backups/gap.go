@@ -39,12 +39,13 @@ func (c coverage) continuedFrom(oldest uint64) coverage {
 	return c
 }
 
-// advancedTo adds what has become known since: where the archive ends, and the last entry that can be restored.
-func (c coverage) advancedTo(archived, restorable uint64) coverage {
-	if restorable+1 < c.resumes { // no backup has closed the gap, so the archive after it is of no use
+// advancedTo adds the index of a usable backup, and where the archive ends.
+func (c coverage) advancedTo(archived, backedUp uint64) coverage {
+	c.last = max(c.last, backedUp)
+	if c.missing() > 0 { // the backup hasn't closed the gap, so the archive after it is of no use
 		return c
 	}
-	return coverage{last: max(c.last, archived, restorable)}
+	return coverage{last: max(c.last, archived)}
 }
 
 // missing returns the number of entries in the gap.
@@ -52,19 +53,24 @@ func (c coverage) missing() uint64 { return max(c.resumes, c.last+1) - (c.last +
 
 // knownCoverage returns what the archiver knows without the store, which may be away. It is zero on other nodes.
 func (b *Runner) knownCoverage() coverage {
-	if b.coverage.Load() == nil {
+	seen := b.coverage.Load()
+	if seen == nil {
 		return coverage{}
+	}
+	if seen.missing() > 0 && !b.storeFailed.Load() { // the store may have lost the backup that the members remember
+		return *seen
 	}
 	return b.rememberedCoverage()
 }
 
-// rememberedCoverage is knownCoverage for a node that may be the archiver before its schedule has had a round.
+// rememberedCoverage returns what any member has seen of the store, also before a restart, if this node archives.
 func (b *Runner) rememberedCoverage() (c coverage) {
-	if seen := b.coverage.Load(); seen != nil {
-		c = *seen
-	}
 	oldest := b.group.OldestEntry() // first, because it follows the archiver
-	return c.advancedTo(b.archivedIndex(), b.restorable.Load()).continuedFrom(oldest)
+	known := b.group.LogHold().Positions()
+	if known.GapFirst > 0 {
+		c = coverage{last: known.GapFirst - 1, resumes: known.GapLast + 1}
+	}
+	return c.advancedTo(known.Archived, known.UsableBackup).continuedFrom(oldest)
 }
 
 // archivedIndex returns the last entry that any member is known to have archived; 0: unknown.
@@ -79,9 +85,9 @@ func archiveEnd(backups []backup.Entry, log []backup.Part) uint64 {
 	return lastArchived(log)
 }
 
-// recordArchiveEnd only warns of a failure, which a full disk may cause, because archiving can go on.
-func (b *Runner) recordArchiveEnd() {
-	if err := b.group.RecordArchiveEnd(); err != nil {
+// recordArchive only warns of a failure, which a full disk may cause, because archiving can go on.
+func (b *Runner) recordArchive() {
+	if err := b.group.RecordArchive(); err != nil {
 		b.log.Warn("could not record where the archive ends", "error", err)
 	}
 }
@@ -100,13 +106,26 @@ func (b *Runner) readCoverage(ctx context.Context) (coverage, error) {
 	if err != nil || len(archive.backups) == 0 {
 		return coverage{}, err
 	}
-	if b.archivedIndex() == 0 {
-		b.group.LogHold().NoteArchived(archiveEnd(archive.backups, archive.log))
-		b.recordArchiveEnd()
+	defer b.recordArchive()
+	return b.noteStored(ctx, archive), nil
+}
+
+// noteStored returns how far this shard can be restored from the schedule's store, and tells the other members.
+func (b *Runner) noteStored(ctx context.Context, archive storedArchive) (c coverage) {
+	hold := b.group.LogHold()
+	if len(archive.backups) > 0 {
+		usable := archive.newestUsable(ctx)
+		_, c = withLog(usable, archive.log)
+		hold.NoteUsableBackup(usable.Index)
 	}
-	c := archive.coverage(ctx)
-	b.restorable.Store(c.last)
-	return c, nil
+	if c.missing() > 0 {
+		hold.NoteGap(c.last+1, c.resumes-1)
+	}
+	hold.NoteArchived(archiveEnd(archive.backups, archive.log))
+	if seen := b.coverage.Load(); seen != nil {
+		b.coverage.CompareAndSwap(seen, new(c))
+	}
+	return c
 }
 
 // FindGap returns an error only if this shard's archive in the schedule's store has a gap. Only the archiver looks.
@@ -154,16 +173,17 @@ func (b *Runner) serveGap(ctx context.Context, url string) (state jobState) {
 }
 
 // repairGap starts a backup if the archive has a gap after the newest one, or is about to get one.
-func (s *scheduler) repairGap(ctx context.Context, backups []backup.Entry) {
+func (s *scheduler) repairGap(backups []backup.Entry) {
 	if len(backups) == 0 {
 		return
 	}
 	oldest := s.tasks.group.OldestEntry()
-	// The alert lasts until the new backup is usable, though another backup wouldn't bring that about sooner.
-	usable := storedArchive{s.store, backups, s.archived}.coverage(ctx).continuedFrom(oldest)
-	s.tasks.coverage.Store(&usable)
+	// The newest backup counts here even before it is usable, because another one wouldn't be usable sooner.
 	_, c := withLog(backups[0], s.archived)
 	c = c.continuedFrom(oldest)
+	if c.missing() == 0 { // the members may remember a gap that was filled since, and only a backup ends that alert
+		c = coverage{last: backups[0].Index, resumes: s.tasks.rememberedCoverage().resumes}
+	}
 	switch {
 	case c.missing() == 0:
 	case c.resumes > s.repaired: // a gap that no backup was started for

@@ -62,12 +62,6 @@ func readArchive(ctx context.Context, url, cluster string) (a storedArchive, err
 	return a, err
 }
 
-// coverage says how far the cluster can be restored. It must have a backup.
-func (a storedArchive) coverage(ctx context.Context) coverage {
-	_, c := withLog(newestUsable(ctx, a.store, a.backups, a.log), a.log)
-	return c
-}
-
 // lastArchived returns the last entry of an archived log, or 0 if it is empty.
 func lastArchived(log []backup.Part) (last uint64) {
 	for _, p := range log {
@@ -76,20 +70,21 @@ func lastArchived(log []backup.Part) (last uint64) {
 	return last
 }
 
-// newestUsable returns the newest of a cluster's backups, given newest first, from which it can be restored. A shard's
-// backup counts only once the archive has reached it, because all shards need their logs for a common point in time.
-func newestUsable(ctx context.Context, store *backup.Store, all []backup.Entry, log []backup.Part) backup.Entry {
-	archived := lastArchived(log)
-	reached := slices.IndexFunc(all, func(e backup.Entry) bool { return e.Index <= archived })
+// newestUsable returns the newest backup from which the cluster can be restored. There must be one. A shard's backup
+// counts only once the archive has reached it, because all shards need their logs for a common point in time.
+func (a storedArchive) newestUsable(ctx context.Context) backup.Entry {
+	newest := a.backups[0]
+	archived := lastArchived(a.log)
+	reached := slices.IndexFunc(a.backups, func(e backup.Entry) bool { return e.Index <= archived })
 	if reached <= 0 {
-		return all[0]
+		return newest
 	}
-	// Only the manifest says whether the cluster has shards. FindDamage reports one that can't be read.
-	newest, err := store.Find(ctx, backup.Target{Cluster: all[0].ClusterID, ID: all[0].ID})
-	if err != nil || newest.Shard == "" {
-		return all[0]
+	// Only the manifest says whether the cluster has shards. One that can't be read must not end the alert of a gap.
+	found, err := a.store.Find(ctx, backup.Target{Cluster: newest.ClusterID, ID: newest.ID})
+	if err == nil && found.Shard == "" {
+		return newest
 	}
-	return all[reached]
+	return a.backups[reached]
 }
 
 // FindDamage returns an error only if a cluster's newest backup in a store lacks files. Summarize reports a store that

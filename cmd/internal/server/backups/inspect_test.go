@@ -47,7 +47,8 @@ func TestAShardsGapLastsUntilTheArchiveReachesTheNewBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		newest := archive.backups[0].Index
-		if got := archive.coverage(t.Context()).continuedFrom(20).missing(); newest != 30 || got != c.missing {
+		_, usable := withLog(archive.newestUsable(t.Context()), archive.log)
+		if got := usable.continuedFrom(20).missing(); newest != 30 || got != c.missing {
 			t.Errorf("%s: after the backup at %d, %d entries are missing, want %d", c.what, newest, got, c.missing)
 		}
 	}

@@ -89,6 +89,7 @@ type scheduler struct {
 	// the cluster's.
 	ahead  map[uint64]int64
 	newest string    // id of the newest backup
+	begun  time.Time // when run began
 	tried  time.Time // when this node last started a backup
 	// repaired is the applied index at which it last started one for a new gap.
 	repaired uint64
@@ -106,6 +107,7 @@ type scheduler struct {
 
 // run ends when the tasks are closed.
 func (s *scheduler) run() {
+	s.begun = time.Now()
 	ticker := time.NewTicker(s.LogEvery)
 	defer ticker.Stop()
 	for {
@@ -130,7 +132,7 @@ func (s *scheduler) noteOutcome(err error) {
 		s.tasks.log.Info("archiving the log works again", "to", Redact(s.To), "archived", s.lastPart().Last)
 	}
 	s.failed = err != nil && s.tasks.ctx.Err() == nil
-	s.tasks.recordArchiveEnd()
+	s.tasks.recordArchive()
 	s.tasks.storeFailed.Store(s.failed)
 	s.tasks.failing.Set(oneIf(err != nil || s.backupFailed.Load()))
 	if s.failed {
@@ -170,7 +172,7 @@ func (s *scheduler) round() error {
 	if s.awaitsMember(status, skips) {
 		return nil
 	}
-	s.repairGap(ctx, backups) // first, because archiving a backlog takes long
+	s.repairGap(backups) // first, because archiving a backlog takes long
 	if err := s.archive(ctx, cluster, backups, applied); err != nil {
 		return err
 	}
@@ -181,7 +183,9 @@ func (s *scheduler) round() error {
 		s.backUp(backupRetry)
 		return nil
 	}
-	s.repairGap(ctx, backups)
+	// The archive may have reached a backup, which makes that usable.
+	s.tasks.noteStored(ctx, storedArchive{s.store, backups, s.archived})
+	s.repairGap(backups)
 	newest, _ := withLog(backups[0], s.archived)
 	until, _ := newest.Until()
 	s.tasks.newestBackup.Set(float64(newest.Taken.Unix()))
@@ -243,7 +247,7 @@ func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []ba
 			return nil, err
 		}
 	}
-	s.tasks.group.LogHold().NoteArchived(archiveEnd(backups, s.archived))
+	s.tasks.noteStored(ctx, storedArchive{s.store, backups, s.archived})
 	return backups, nil
 }
 
@@ -263,6 +267,10 @@ func (s *scheduler) maxAge() time.Duration {
 // backUp starts a backup, and prunes the store after it. It does nothing within a pause after the last start.
 func (s *scheduler) backUp(pause time.Duration) (started bool) {
 	if s.tasks.now().Sub(s.tried) < min(pause, s.Every) {
+		return false
+	}
+	// Until all shards are restored, a backup fails and has no restore point. But one of them may never come.
+	if s.tasks.shards.AwaitsRestore() && time.Since(s.begun) < s.Every {
 		return false
 	}
 	// This node is backing up its shard already, perhaps in a job for the coordinator, which is not a task.

@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"crypto/rand"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -109,20 +111,11 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 	if purge.Status != wire.PurgeFailed {
 		t.Errorf("a client that ignores warnings sees the status %q, and no store", purge.Status)
 	}
-	waitAlert := func(fires bool) {
-		t.Helper()
-		proctest.Eventually(t, fmt.Sprint("the alert fires: ", fires), func() error {
-			if missing := c.Nodes[0].Metric("snipdb_backup_log_gap_entries"); (missing > 0) != fires {
-				return errNotYet
-			}
-			return nil
-		})
-	}
-	waitAlert(true)
+	waitGapAlert(t, c.Nodes, true)
 	c.Nodes[0].Kill()
 	c.Nodes[0].Start()
 	c.WaitReady()
-	waitAlert(true)
+	waitGapAlert(t, c.Nodes, true)
 	code, out = snipctl(t, c.Nodes, "doctor")
 	if code != 1 {
 		t.Errorf("doctor exits with %d", code)
@@ -131,10 +124,75 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 
 	store.mount()
 	store.waitArchived(c, "last")
-	waitAlert(false)
+	waitGapAlert(t, c.Nodes, false)
 	if _, out := snipctl(t, c.Nodes, "doctor"); strings.Contains(out, "has a gap") {
 		t.Errorf("after the repair:\n%s", out)
 	}
+}
+
+// The store comes back only for the log, so the archive resumes after the gap, and no backup repairs it.
+func TestAnyMemberNamesAGapAfterWhichArchivingHasResumed(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, store := startWithShare(t, 3)
+	first := store.waitArchived(c, "first")[0]
+	store.unmount()
+	files := filepath.Join(store.folder, "data")
+	if err := errors.Join(os.Rename(files, files+".away"), os.WriteFile(files, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	fill(t, c.Nodes, "unarchived", 3)
+	if code, out := snipctl(t, c.Nodes, "purge"); code != 0 {
+		t.Fatalf("purge exits with %d: %s", code, out)
+	}
+	resumed := fill(t, c.Nodes, "resumed", 1)[0].index
+	store.mount()
+	for _, n := range c.Nodes {
+		proctest.Eventually(t, n.ID+" knows that archiving has resumed", func() error {
+			var identity struct{ Archived uint64 }
+			raw, _ := os.ReadFile(filepath.Join(n.Dir, "node/identity.json"))
+			if json.Unmarshal(raw, &identity) != nil || identity.Archived < resumed {
+				return errNotYet
+			}
+			return nil
+		})
+	}
+	store.unmount()
+	_, restorable := storedBackups(t, store.folder)[0].Until()
+	for _, n := range c.Nodes {
+		n.Kill()
+	}
+	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *proctest.Node) bool { return n.ID == first.Node })
+	for _, n := range others {
+		n.Start()
+	}
+	for _, n := range others {
+		n.WaitReady()
+	}
+	waitGapAlert(t, others, true)
+	_, out := snipctl(t, others, "doctor")
+	wantText(t, out, fmt.Sprintf("it lacks the entries %d to", restorable+1))
+
+	if err := errors.Join(os.Remove(files), os.Rename(files+".away", files)); err != nil {
+		t.Fatal(err)
+	}
+	store.mount()
+	waitGapAlert(t, others, false)
+	store.unmount()
+	if _, out := snipctl(t, others, "doctor"); strings.Contains(out, "has a gap") {
+		t.Errorf("after the repair:\n%s", out)
+	}
+}
+
+func waitGapAlert(t *testing.T, nodes []*proctest.Node, fires bool) {
+	t.Helper()
+	hasGap := func(n *proctest.Node) bool { return n.Metric("snipdb_backup_log_gap_entries") > 0 }
+	proctest.Eventually(t, fmt.Sprint("the alert fires: ", fires), func() error {
+		if slices.ContainsFunc(nodes, hasGap) != fires {
+			return errNotYet
+		}
+		return nil
+	})
 }
 
 // The schedule's first round is an hour away, so only the client's request has reached the store.
@@ -244,11 +302,7 @@ func TestTheRepairOfAGapSkipsTheLogThatNoRestoreCanUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log, err := opened.Log(t.Context(), cluster)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, part := range log {
+	for _, part := range archivedLog(t, store, cluster) {
 		if part.First <= useless && useless <= part.Last {
 			t.Errorf("the entries %d to %d are archived", part.First, part.Last)
 		}

@@ -103,8 +103,8 @@ func ownedBy(i int, content string) map[string]any {
 
 var nextCommand = regexp.MustCompile(`(?m)^  snipdb (restore .*)$`)
 
-// restoreShards restores all shards into new nodes, with the command that the first restore prints for the next one.
-func restoreShards(t *testing.T, store string, args ...string) []*proctest.Node {
+// restoreDirs restores all shards into new directories, with the command that the first restore prints for the next.
+func restoreDirs(t *testing.T, store string, args ...string) []string {
 	t.Helper()
 	dirs := []string{filepath.Join(t.TempDir(), "default"), filepath.Join(t.TempDir(), "b")}
 	command := append([]string{"restore", "--from", "file://" + store, "--node-id", "r1", "--data-dir", dirs[0]}, args...)
@@ -117,6 +117,13 @@ func restoreShards(t *testing.T, store string, args ...string) []*proctest.Node 
 	if out, err := runSnipdb(t, strings.Fields(line)...); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	return dirs
+}
+
+// restoreShards restores all shards into new nodes.
+func restoreShards(t *testing.T, store string, args ...string) []*proctest.Node {
+	t.Helper()
+	dirs := restoreDirs(t, store, args...)
 	n := startNodeOf(t, "r1", "default", dirs[0])
 	n.WaitReady()
 	m := startNodeOf(t, "s1", "b", dirs[1], "--join", n.URL)
@@ -194,6 +201,64 @@ func waitRestorable(t *testing.T, store string, target time.Time) {
 		}
 		return nil
 	})
+}
+
+// An operator starts the restored shards one after the other, with their old schedule.
+//
+//test:shards
+func TestTheScheduleWaitsUntilAllShardsAreRestored(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	store, config := scheduledBackups(t)
+	old := startBothShards(t)
+	putOwned(old, 0, 10)
+	backupTask(t, old, store, "create")
+	for _, n := range old {
+		n.Kill()
+	}
+	dirs := restoreDirs(t, store)
+	n := startNodeOf(t, "r1", "default", dirs[0], "--config", config)
+	n.WaitReady()
+	status, err := n.Status()
+	if err != nil {
+		t.Fatal(err)
+	}
+	proctest.Eventually(t, "the schedule has had some rounds", func() error {
+		if len(archivedLog(t, store, status.ClusterID)) < 3 {
+			return errNotYet
+		}
+		return nil
+	})
+	m := startNodeOf(t, "s1", "b", dirs[1], "--config", config, "--join", n.URL)
+	nodes := []*proctest.Node{n, m}
+	waitSlots(t, nodes)
+	n.WaitLog("backup task done")
+	waitRestorable(t, store, time.Now())
+	for _, b := range storedBackups(t, store) {
+		if b.Incomplete != nil {
+			t.Error(b.IncompleteError())
+		}
+	}
+	for _, n := range nodes {
+		if failed := n.Metric("snipdb_backup_failures_total"); failed > 0 {
+			t.Errorf("%v backups of %s have failed", failed, n.ID)
+		}
+	}
+	backupTask(t, nodes, store, "verify")
+}
+
+// archivedLog lists a cluster's log in a store.
+func archivedLog(t *testing.T, dir, cluster string) []backup.Part {
+	t.Helper()
+	store, err := backup.Open(t.Context(), "file://"+dir, 0, time.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	log, err := store.Log(t.Context(), cluster)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return log
 }
 
 // A backup from before the second shard joined doesn't mention shards. A restore must still find all of them.
