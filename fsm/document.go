@@ -147,21 +147,43 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	case changed || d.CreatedMs != c.stored.CreatedMs: // the client says how old the text is
 		d.RenewedMs = 0
 	}
-	// Clients that edit a document put its time of creation back too, so only a new one can be taken for a copy.
-	isCopy := c.stored == nil || c.repeatsCopy(d)
-	c.backdates = in.CreatedMs != nil && isCopy && c.sys.level >= command.BackdatedLevel
-	if saved := in.GetSavedMs(); saved != 0 && saved > d.WrittenMs() { // an earlier time is that of an earlier version
-		d.OriginalSavedMs = saved
+	if in.CreatedMs != nil && c.sys.level >= command.BackdatedLevel {
+		c.backdateCopy(d, in.GetSavedMs())
 	}
 	return c.store(d, outcome)
 }
 
-// repeatsCopy reports whether a put leaves a backdated document as it is, as a repeated import does.
-func (c *change) repeatsCopy(d *snippet.Document) bool {
+// backdateCopy keeps the time of the last change if a put with a time of creation is a copy. It may also be an edit,
+// because clients put that time back.
+func (c *change) backdateCopy(d *snippet.Document, savedMs int64) {
+	if savedMs == 0 || savedMs < d.WrittenMs() { // an earlier time is that of an earlier version
+		savedMs = d.WrittenMs()
+	}
+	switch old := c.stored; {
+	case old == nil:
+		c.backdate(d, savedMs)
+	case old.Backdated && savedMs > old.SavedMs(): // a newer export updates a copy
+		c.backdate(d, savedMs)
+	case c.repeatsStored(d):
+		c.backdate(d, old.SavedMs())
+	}
+}
+
+// backdate makes a time that of the document's last change, instead of this command's.
+func (c *change) backdate(d *snippet.Document, savedMs int64) {
+	c.backdates = true
+	d.OriginalSavedMs = 0
+	if savedMs != d.WrittenMs() { // most copies needn't store it
+		d.OriginalSavedMs = savedMs
+	}
+}
+
+// repeatsStored reports whether a put leaves a document as it is, as a repeated import does.
+func (c *change) repeatsStored(d *snippet.Document) bool {
 	old := c.stored
 	sameContent := !c.textChanged && d.Title == old.Title && bytes.Equal(d.Metadata, old.Metadata)
 	sameTimes := d.WrittenMs() == old.WrittenMs() && d.ExpiresMs == old.ExpiresMs
-	return old.Backdated && sameContent && sameTimes
+	return sameContent && sameTimes
 }
 
 // renew records that a put has replaced a document's text, which makes it new for searches with recency.
@@ -354,6 +376,9 @@ func (c *change) patchDocument(in *command.PatchDocument) (*command.Result, erro
 	}
 	if in.ExpiresMs != nil {
 		d.ExpiresMs = in.GetExpiresMs()
+	}
+	if in.SavedMs != nil {
+		c.backdate(d, max(in.GetSavedMs(), d.WrittenMs())) // an export couldn't carry an earlier time
 	}
 	if err := mergeMetadata(d, in.GetMetadataPatch()); err != nil {
 		return nil, err

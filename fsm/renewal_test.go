@@ -70,6 +70,11 @@ func TestACopyKeepsTheLastChangeOfItsOriginal(t *testing.T) {
 		m.GetPutDocument().SavedMs = savedMs
 		return at(now, mutation(m))
 	}
+	patched := func(savedMs int64) *command.Command {
+		m := putDoc("d")
+		m.Op = &command.Mutation_PatchDocument{PatchDocument: &command.PatchDocument{Id: "d", SavedMs: &savedMs}}
+		return at(now, mutation(m))
+	}
 	m := newMachine(t)
 	m.one(setLevel(command.BackdatedLevel))
 	for _, step := range []struct {
@@ -82,6 +87,11 @@ func TestACopyKeepsTheLastChangeOfItsOriginal(t *testing.T) {
 		{"the same import without it", copied(0), appended},
 		{"a time in the future", copied(now + 1000), now},
 		{"an append to the copy", at(now+1, mutation(appendSnips("d", text("b")))), now + 1},
+		{"a patch that sets the time", patched(appended), appended},
+		{"one with a time before the text's", patched(0), created},
+		{"a newer export with another text", copied(appended + 1), appended + 1},
+		{"the same text without times", at(now+2, mutation(putDoc("d", text("a")))), now + 2},
+		{"an import over that original", at(now+3, copied(0)), now + 2},
 	} {
 		r := m.one(step.write)
 		if d, _ := m.document("c", "d"); d.SavedMs() != step.want {
@@ -91,7 +101,7 @@ func TestACopyKeepsTheLastChangeOfItsOriginal(t *testing.T) {
 	m.verified()
 }
 
-func TestOnlyANewDocumentIsBackdated(t *testing.T) {
+func TestAnEditIsNotBackdated(t *testing.T) {
 	const created, copied, now = t0 - 100, t0 + 10, t0 + 20
 	dated := func(content, title, metadata string) *command.Mutation {
 		m := putDoc("d", text(content))

@@ -216,8 +216,8 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkSavedAt(); err != nil {
-		return nil, err
+	if c.query.withSavedAt && !c.storesSavedAt() { // so an export also tells a client whether it may import such lines
+		return nil, apierr.Param(wire.ParamWithSavedAt, needsUpgrade)
 	}
 	c.allowPartial(v)
 	coll, err := c.openCollection(v)
@@ -259,21 +259,19 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	}
 }
 
-// checkSavedAt refuses with_saved_at until all shards can store that time. So an export also tells a client whether it
-// may import such lines.
-func (c *call) checkSavedAt() error {
+const needsUpgrade = "needs all nodes to run the new release: finish the upgrade first"
+
+// storesSavedAt reports whether all shards can store that time.
+func (c *call) storesSavedAt() bool {
 	backend, ok := c.s.backend.(levelChecker)
-	if !ok || !c.query.withSavedAt {
-		return nil
+	if !ok {
+		return true
 	}
-	// A shard that is down counts as new, because an export for one owner may not need it.
+	// A shard that is down counts as new, because a request for one owner may not need it.
 	const levelWait = 2 * time.Second
 	ctx, cancel := context.WithTimeout(c.ctx(), levelWait)
 	defer cancel()
-	if errors.Is(backend.RequireLevel(ctx, command.BackdatedLevel), command.ErrLevel) {
-		return apierr.Param(wire.ParamWithSavedAt, "needs all nodes to run the new release: finish the upgrade first")
-	}
-	return nil
+	return !errors.Is(backend.RequireLevel(ctx, command.BackdatedLevel), command.ErrLevel)
 }
 
 // exportLine writes a document as the input that makes it again. It has no updated_at, because importing the document

@@ -50,6 +50,9 @@ func patchDocument(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+	if in.SavedAt != nil && !c.storesSavedAt() { // clients would retry the shard's refusal, but can do without the time
+		return nil, apierr.New(wire.CodeInvalidField, "saved_at", "saved_at "+needsUpgrade)
+	}
 	return c.changeDocument(c.write.Build.PatchDocument(c.id, &in))
 }
 

@@ -77,11 +77,12 @@ func (f *filterFlags) filter() client.Filter {
 
 func (a *app) exportCommand() *cobra.Command {
 	var (
-		read       readFlags
-		filter     filterFlags
-		after      string
-		afterOwner ownerFlag
-		partial    bool
+		read        readFlags
+		filter      filterFlags
+		after       string
+		afterOwner  ownerFlag
+		partial     bool
+		withSavedAt bool
 	)
 	cmd := &cobra.Command{
 		Use:   "export COLLECTION [FILE|-]",
@@ -102,10 +103,12 @@ newer snapshot. Without such a file, and on standard output, --after gives only 
 	filter.add(cmd)
 	cmd.Flags().StringVar(&after, "after", "", "start after this id")
 	cmd.Flags().Var(&afterOwner, "after-owner", "with --after, if ids are per owner: that document's owner, as TYPE/ID")
+	cmd.Flags().BoolVar(&withSavedAt, "with-saved-at", false,
+		"put the times of appends and patches into the lines, as for a pipe; older releases can't import these")
 	addPartialFlag(cmd, &partial)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		opts := read.options()
-		query := client.ExportQuery{After: after, Filter: filter.filter(), Partial: partial}
+		query := client.ExportQuery{After: after, Filter: filter.filter(), Partial: partial, WithSavedAt: withSavedAt}
 		if owner := afterOwner.one(); owner != nil {
 			if after == "" {
 				return usagef("--after-owner needs --after")
@@ -119,7 +122,7 @@ newer snapshot. Without such a file, and on standard output, --after gives only 
 		}
 		var err error
 		if len(args) == 1 || args[1] == "-" {
-			sum, err = export(a.stdout, query)
+			sum, err = exportfile.StreamDocuments(a.stdout, query, export, a.stderr)
 		} else {
 			file = args[1]
 			sum, err = a.exportToFile(file, query, export)

@@ -192,6 +192,7 @@ func level10Commands() []*Command {
 	var out []*Command
 	for _, m := range []*Mutation{
 		{Op: &Mutation_PutCollection{PutCollection: &PutCollection{ModelChange: step}}},
+		{Op: &Mutation_PatchDocument{PatchDocument: &PatchDocument{Id: "d", SavedMs: proto.Int64(8)}}},
 		{Op: &Mutation_SetVectors{SetVectors: &SetVectors{CollectionId: 3, Space: 4}}},
 		{Op: &Mutation_DropVectors{DropVectors: &DropVectors{CollectionId: 3, Retired: true}}},
 		{Op: &Mutation_MoveAway{MoveAway: &MoveAway{Ids: []*MovedID{{Id: "d", Generation: 5}}}}},

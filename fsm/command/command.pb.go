@@ -2313,6 +2313,7 @@ type PatchDocument struct {
 	Title         *string                `protobuf:"bytes,2,opt,name=title,proto3,oneof" json:"title,omitempty"`
 	MetadataPatch []byte                 `protobuf:"bytes,3,opt,name=metadata_patch,json=metadataPatch,proto3" json:"metadata_patch,omitempty"` // RFC 7396; empty: unchanged
 	ExpiresMs     *int64                 `protobuf:"varint,4,opt,name=expires_ms,json=expiresMs,proto3,oneof" json:"expires_ms,omitempty"`      // absent: unchanged; 0: never
+	SavedMs       *int64                 `protobuf:"varint,5,opt,name=saved_ms,json=savedMs,proto3,oneof" json:"saved_ms,omitempty"`            // the time of the last change that the document is to show; absent: now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2371,6 +2372,13 @@ func (x *PatchDocument) GetMetadataPatch() []byte {
 func (x *PatchDocument) GetExpiresMs() int64 {
 	if x != nil && x.ExpiresMs != nil {
 		return *x.ExpiresMs
+	}
+	return 0
+}
+
+func (x *PatchDocument) GetSavedMs() int64 {
+	if x != nil && x.SavedMs != nil {
+		return *x.SavedMs
 	}
 	return 0
 }
@@ -7009,15 +7017,17 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x16\n" +
 	"\x06chunks\x18\x06 \x01(\rR\x06chunks\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\a \x01(\x03R\texpiresMs\"\x9e\x01\n" +
+	"expires_ms\x18\a \x01(\x03R\texpiresMs\"\xcb\x01\n" +
 	"\rPatchDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
 	"\x05title\x18\x02 \x01(\tH\x00R\x05title\x88\x01\x01\x12%\n" +
 	"\x0emetadata_patch\x18\x03 \x01(\fR\rmetadataPatch\x12\"\n" +
 	"\n" +
-	"expires_ms\x18\x04 \x01(\x03H\x01R\texpiresMs\x88\x01\x01B\b\n" +
+	"expires_ms\x18\x04 \x01(\x03H\x01R\texpiresMs\x88\x01\x01\x12\x1e\n" +
+	"\bsaved_ms\x18\x05 \x01(\x03H\x02R\asavedMs\x88\x01\x01B\b\n" +
 	"\x06_titleB\r\n" +
-	"\v_expires_ms\"?\n" +
+	"\v_expires_msB\v\n" +
+	"\t_saved_ms\"?\n" +
 	"\x0eDeleteDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +

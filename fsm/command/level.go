@@ -93,6 +93,7 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.MovedDocument.serving_generation": GenerationsLevel,
 	"snipdb.command.v1.MovedDocument.waiting_generation": GenerationsLevel,
 	"snipdb.command.v1.PutDocument.saved_ms":             BackdatedLevel,
+	"snipdb.command.v1.PatchDocument.saved_ms":           BackdatedLevel,
 	"snipdb.command.v1.MovedDocument.backdated":          BackdatedLevel,
 	"snipdb.command.v1.MovedSnippet.waiting":             GenerationsLevel,
 }

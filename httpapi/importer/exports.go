@@ -187,6 +187,9 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 	if doc.SavedAt != nil && (!exported || doc.CreatedAt == nil) { // another program's field, which becomes metadata
 		return nil, nil
 	}
+	if exported && doc.SavedAt == nil && in.SavedAt != nil {
+		doc.SavedAt = in.SavedAt(doc.ID, doc.Owner)
+	}
 	hasContent := slices.ContainsFunc(doc.Content, func(text string) bool { return strings.TrimSpace(text) != "" })
 	if !exported && !hasContent && len(doc.Snippets) == 0 {
 		hasTimes := doc.CreatedAt != nil || doc.ExpiresAt != nil

@@ -136,6 +136,9 @@ type Options struct {
 	// Owner is then the owner that the caller gives to documents which name none.
 	IDsPerOwner bool
 	Owner       *wire.Owner
+	// SavedAt returns the saved_at for a line of an export that lacks it, or nil. It gets the id and the owner as the
+	// line has them. It may be nil.
+	SavedAt func(id string, owner *wire.Owner) *wire.Time
 	// Previous is what an earlier import of the same folder has stored; nil if that is not known.
 	Previous Previous
 }

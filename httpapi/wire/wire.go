@@ -252,6 +252,9 @@ type DocumentPatch struct {
 	Metadata json.RawMessage `json:"metadata,omitempty"`
 	// ExpiresAt changes when the document expires; null: never.
 	ExpiresAt Expiry `json:"expires_at,omitzero"`
+	// SavedAt sets the saved_at of a fact, after writes that only copied it or put it back. It is limited to the time
+	// between the writing of the text and now. Absent: now.
+	SavedAt *Time `json:"saved_at,omitempty"`
 }
 
 // SnippetsInput is the body of POST …/snippets: texts to append to a document. Content is the shorthand, as in

@@ -163,9 +163,9 @@ type Document struct {
 	CreatedMs, UpdatedMs int64
 	// RenewedMs is when a put last replaced the text without giving a time of creation; 0: never.
 	RenewedMs int64 `json:",omitzero"`
-	// Backdated means that a put with a time of creation has created it, as in an import, and that it is unchanged.
+	// Backdated means that its last write doesn't count as a change, because it was a copy or an undo.
 	Backdated bool `json:",omitzero"`
-	// OriginalSavedMs is, for a backdated document, when its original was last changed; 0: unknown.
+	// OriginalSavedMs is, for a backdated document, when its original was last changed; 0: see WrittenMs.
 	OriginalSavedMs int64 `json:",omitzero"`
 	// ExpiresMs is the time at which the document expires, in Unix milliseconds; 0: never.
 	ExpiresMs int64

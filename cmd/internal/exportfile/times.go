@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
@@ -29,6 +30,50 @@ type savedTime struct {
 // An Export is client.Client.Export for one collection.
 type Export func(io.Writer, client.ExportQuery) (client.ExportSummary, error)
 
+// WithTimes exports lines with saved_at. If the cluster is too old for that, it says so, and exports them without.
+func (export Export) WithTimes(
+	w io.Writer, query client.ExportQuery, messages io.Writer,
+) (client.ExportSummary, error) {
+	query.WithSavedAt = true
+	sum, err := export(w, query)
+	if !RefusesTimes(err) {
+		return sum, err
+	}
+	fmt.Fprintln(messages, "the times of appends and patches are not in the export: the cluster is too old")
+	query.WithSavedAt = false
+	return export(w, query)
+}
+
+// split writes the times apart from the documents, unless the query wants them in the lines.
+func (export Export) split(
+	documents, times io.Writer, query client.ExportQuery, messages io.Writer,
+) (client.ExportSummary, error) {
+	if !query.WithSavedAt {
+		documents = timeSplitter{documents, times}
+	}
+	return export.WithTimes(documents, query, messages)
+}
+
+// StreamDocuments writes the documents of an export to a pipe, which has no file beside it. It says if times are lost.
+func StreamDocuments(
+	w io.Writer, query client.ExportQuery, export Export, messages io.Writer,
+) (client.ExportSummary, error) {
+	var lost lineCounter
+	sum, err := export.split(w, &lost, query, messages)
+	if lost > 0 {
+		fmt.Fprintf(messages, "the times of appends and patches, by which MCP lists memories, are left out of %d of "+
+			"the lines; to keep them, add --with-saved-at\n", lost)
+	}
+	return sum, err
+}
+
+type lineCounter int
+
+func (n *lineCounter) Write(p []byte) (int, error) {
+	*n += lineCounter(bytes.Count(p, []byte("\n")))
+	return len(p), nil
+}
+
 // WriteDocuments writes the documents of an export to a file, after the first keep bytes of an unfinished one. If there
 // are times, it writes these beside it, and says so.
 func WriteDocuments(
@@ -40,14 +85,7 @@ func WriteDocuments(
 	}
 	defer times.file.Close()
 	err = Write(name, keep, func(documents io.Writer) (err error) {
-		out := timeSplitter{documents, times}
-		query.WithSavedAt = true
-		sum, err = export(out, query)
-		if RefusesTimes(err) {
-			fmt.Fprintln(messages, "the times of appends and patches are not in the export: the cluster is too old")
-			query.WithSavedAt = false
-			sum, err = export(out, query)
-		}
+		sum, err = export.split(documents, times, query, messages)
 		if err := cmp.Or(err, times.file.Sync()); err != nil {
 			return err
 		}
@@ -100,7 +138,11 @@ func (s timeSplitter) Write(line []byte) (int, error) {
 	document := line
 	var saved []byte
 	// Without the field, a line ends with the list of its snippets.
-	if at := bytes.LastIndex(line, []byte(`],"saved_at":`)); at >= 0 && !bytes.HasSuffix(line, []byte("]}\n")) {
+	at := -1
+	if !bytes.HasSuffix(line, []byte("]}\n")) {
+		at = bytes.LastIndex(line, []byte(`],"saved_at":`))
+	}
+	if at >= 0 {
 		var t savedTime
 		if err := json.Unmarshal(line, &t); err != nil {
 			return 0, err
@@ -122,12 +164,18 @@ func (s timeSplitter) Write(line []byte) (int, error) {
 // Times has the saved_at of an export's documents, in Unix milliseconds, by remote.DocumentKey.
 type Times map[string]int64
 
-// ReadTimes returns the times beside an export, or none if there is no such file.
-func ReadTimes(export string) (Times, error) {
-	file, err := os.Open(export + TimesSuffix)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+// Of returns the time of a document, or nil.
+func (t Times) Of(id string, owner *wire.Owner) *wire.Time {
+	ms, found := t[remote.DocumentKey(id, owner)]
+	if !found {
+		return nil
 	}
+	return &wire.Time{Time: time.UnixMilli(ms)}
+}
+
+// ReadTimes reads a file with the suffix TimesSuffix.
+func ReadTimes(name string) (Times, error) {
+	file, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}

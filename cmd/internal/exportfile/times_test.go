@@ -33,7 +33,10 @@ func sends(end error, lines ...string) Export {
 func wantExport(t *testing.T, name, wantLines string, wantTimes Times) {
 	t.Helper()
 	lines, _ := os.ReadFile(name)
-	times, err := ReadTimes(name)
+	times, err := ReadTimes(name + TimesSuffix)
+	if wantTimes == nil && errors.Is(err, os.ErrNotExist) {
+		err = nil
+	}
 	if string(lines) != wantLines || !maps.Equal(times, wantTimes) || err != nil {
 		t.Errorf("the export is\n%swith the times %v: %v", lines, times, err)
 	}

@@ -368,7 +368,10 @@ func (b *Builder) PatchDocument(id string, in *wire.DocumentPatch) (*command.Mut
 		}
 		patch.ExpiresMs = proto.Int64(ms)
 	}
-	if in.Title == nil && in.Metadata == nil && patch.ExpiresMs == nil {
+	if in.SavedAt != nil {
+		patch.SavedMs = proto.Int64(in.SavedAt.UnixMilli())
+	}
+	if in.Title == nil && in.Metadata == nil && patch.ExpiresMs == nil && patch.SavedMs == nil {
 		return nil, b.wrong("title", "or metadata or expires_at is needed: the patch changes nothing")
 	}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PatchDocument{PatchDocument: patch}}, nil

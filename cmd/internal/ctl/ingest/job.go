@@ -101,9 +101,6 @@ func (j *Job) Import(ctx context.Context) (*Report, error) {
 		}
 		source.Items = from.mark(source.Items)
 	}
-	if err := j.addTimes(ctx, &source); err != nil {
-		return nil, err
-	}
 	r := j.newRun(source, o)
 	if j.OnlyMissing {
 		return &r.report, j.writeMissing(ctx, r)
@@ -148,9 +145,6 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	o.Previous = s
 	source, err := j.Open(o)
 	if err != nil {
-		return nil, err
-	}
-	if err := j.addTimes(ctx, &source); err != nil {
 		return nil, err
 	}
 	source.Items = s.changes(ctx, source.Items)
@@ -202,7 +196,7 @@ func (j *Job) write(ctx context.Context, r *importRun) error {
 const usualWindow = 256
 
 // collectionOptions returns the options with those that depend on the collection's settings: the window is that of its
-// model, or of the model that it is going to get.
+// model, or of the model that it is going to get. The times of an export depend on the cluster's release.
 func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	o := j.Options
 	settings, ownersToken, err := j.collection(o).settings(ctx, j.DryRun)
@@ -234,7 +228,9 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	if !j.HasWindow {
 		o.Window = window
 	}
-	return o, nil
+	times, err := j.savedTimes(ctx)
+	o.SavedAt = times.Of
+	return o, err
 }
 
 // defaultEmbedder returns the embedder that a new collection gets, as far as the token may know it. An unknown

@@ -5,10 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/cmd/internal/exportfile"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -48,8 +50,11 @@ func (r *importRun) putInParts(ctx context.Context, doc *importer.Document) (cre
 		last, err := r.putAndAppend(ctx, &parts, old.revision, r.countVectors)
 		switch code := client.CodeOf(err); {
 		case err == nil && old.revision == 0:
-			return last, nil
+			return r.keepTime(ctx, &doc.First, last), nil
 		case err == nil:
+			if original := originalOf(doc.Whole(), old.doc); original != nil {
+				r.keepTime(ctx, original, last)
+			}
 			return 0, nil
 		case last != 0:
 			return 0, r.undo(ctx, &doc.First, old, last, err)
@@ -152,18 +157,31 @@ func (r *importRun) undo(
 	return fmt.Errorf("%w; the earlier parts were undone", failure)
 }
 
-// putBack writes a stored version again, in one write if possible.
+// putBack writes a stored version again, with its time.
 func (r *importRun) putBack(ctx context.Context, old wire.DocumentInput, last uint64) error {
-	_, _, err := r.cl.PutDocument(ctx, r.name, old.ID, old, client.IfMatch(last))
-	if !isTooLarge(err) {
-		return err
+	text := old
+	text.SavedAt = nil // during an upgrade, the next node may refuse the field, which must not cost the text
+	last, err := r.putWholeOrInParts(ctx, text, last)
+	if err == nil {
+		r.keepTime(ctx, &old, last)
 	}
-	parts, err := importer.Item{Doc: old}.Divide()
-	if err != nil {
-		return err
-	}
-	_, err = r.putAndAppend(ctx, &parts, last, func(wire.VectorReport) {})
 	return err
+}
+
+// putWholeOrInParts replaces a revision, and returns the new one.
+func (r *importRun) putWholeOrInParts(ctx context.Context, doc wire.DocumentInput, revision uint64) (uint64, error) {
+	stored, _, err := r.cl.PutDocument(ctx, r.name, doc.ID, doc, client.IfMatch(revision))
+	if err == nil {
+		return stored.Revision, nil
+	}
+	if !isTooLarge(err) {
+		return 0, err
+	}
+	parts, err := importer.Item{Doc: doc}.Divide()
+	if err != nil {
+		return 0, err
+	}
+	return r.putAndAppend(ctx, &parts, revision, func(wire.VectorReport) {})
 }
 
 // readStored returns the version that a put of doc would replace. Only an export has all that a put needs, but it has
@@ -179,7 +197,10 @@ func (r *importRun) readStored(ctx context.Context, doc *wire.DocumentInput) (ol
 		Owner: found.Owner, UpdatedSince: found.UpdatedAt.Time, UpdatedBefore: found.UpdatedAt.Add(time.Millisecond),
 	}}
 	var lines bytes.Buffer
-	if _, err := r.cl.Export(ctx, r.name, &lines, query, remote.Linearizable); err != nil {
+	export := exportfile.Export(func(w io.Writer, query client.ExportQuery) (client.ExportSummary, error) {
+		return r.cl.Export(ctx, r.name, w, query, remote.Linearizable)
+	})
+	if _, err := export.WithTimes(&lines, query, io.Discard); err != nil {
 		return old, err
 	}
 	for line := range bytes.Lines(lines.Bytes()) {

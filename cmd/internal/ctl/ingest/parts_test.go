@@ -14,15 +14,14 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-func TestAFailedPartIsUndone(t *testing.T) {
-	t.Parallel()
-	base := nodetest.Serve(t)
+// smallProxy returns the URL of a proxy that takes up to 1 MiB. beforeBatch runs once.
+func smallProxy(t *testing.T, base string, beforeBatch *atomic.Pointer[func()]) string {
+	t.Helper()
 	target, err := url.Parse(base)
 	if err != nil {
 		t.Fatal(err)
 	}
 	node := httputil.NewSingleHostReverseProxy(target)
-	var beforeBatch atomic.Pointer[func()] // runs once
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength > 1<<20 {
 			w.WriteHeader(http.StatusRequestEntityTooLarge)
@@ -36,21 +35,54 @@ func TestAFailedPartIsUndone(t *testing.T) {
 		node.ServeHTTP(w, r)
 	}))
 	t.Cleanup(proxy.Close)
+	return proxy.URL
+}
 
-	f := newFolder(t, proxy.URL, "c", t.TempDir())
+// snippets returns the field with n texts of 100 kB.
+func snippets(letter string, n int) string {
+	one := fmt.Sprintf(`{"content":%q,"vector":[1,0]}`, strings.Repeat(letter, 100_000))
+	return `"snippets":[` + strings.Repeat(one+",", n-1) + one + "]"
+}
+
+func TestACopyInPartsKeepsItsTime(t *testing.T) {
+	t.Parallel()
+	base := nodetest.Serve(t)
+	proxy := smallProxy(t, base, new(atomic.Pointer[func()]))
+	const created, saved = `"created_at":"1960-01-01T00:00:00Z",`, `"saved_at":"2021-01-01T00:00:00Z",`
+	dir := t.TempDir()
+	for _, flags := range [][]string{{"--only-missing"}, nil, nil} { // the last one repeats an import
+		f := newFolder(t, proxy, fmt.Sprint("c", len(flags)), dir)
+		f.Write("a.jsonl", `{"id":"a",`+created+saved+snippets("a", 12)+"}\n"+
+			`{"id":"b",`+created+snippets("b", 12)+"}\n")
+		wantText(t, f.Run("2 0 0 0", flags...), "written in parts")
+		list := nodetest.Request(t, "POST", f.URL()+"/recall", `{"by_saved":true}`)
+		var years []int
+		for _, fact := range nodetest.Decode[wire.RecallResult](t, list).Facts {
+			years = append(years, fact.SavedAt.Year())
+		}
+		if fmt.Sprint(years) != "[2021 1960]" {
+			t.Errorf("%v: the copies were saved in %v", flags, years)
+		}
+	}
+}
+
+func TestAFailedPartIsUndone(t *testing.T) {
+	t.Parallel()
+	base := nodetest.Serve(t)
+	var beforeBatch atomic.Pointer[func()]
+	f := newFolder(t, smallProxy(t, base, &beforeBatch), "c", t.TempDir())
 	collection := base + "/v1/collections/c"
 	nodetest.Request(t, "PUT", collection, `{"analyzer":"none","ids":"per_owner","quota":{"bytes":1500000}}`)
-	snippets := func(letter string, n int) string {
-		one := fmt.Sprintf(`{"content":%q,"vector":[1,0]}`, strings.Repeat(letter, 100_000))
-		return `"snippets":[` + strings.Repeat(one+",", n-1) + one + "]"
-	}
 	f.Write("a.jsonl", `{"id":"a","owner":{"type":"user","id":"ana"},`+snippets("n", 20)+"}\n")
 	const path = "/docs/a?owner_type=user&owner_id=ana"
-	export := func() string { return string(nodetest.Request(t, "GET", collection+"/export", "")) }
+	export := func() string { return string(nodetest.Request(t, "GET", collection+"/export?with_saved_at=true", "")) }
 	nodetest.Request(t, "PUT", collection+"/docs/a", `{"content":"a namesake"}`)
 
 	const head = `{"title":"Old","metadata":{"n":18446744073709551615},"expires_at":"2999-01-01T00:00:00Z",`
-	for _, old := range []string{"", head + snippets("o", 1) + "}", head + snippets("o", 12) + "}"} {
+	const edited = head + `"created_at":"2020-01-01T00:00:00Z",` // so that its last change comes after its text
+	for _, old := range []string{
+		"", head + snippets("o", 1) + "}", edited + snippets("e", 1) + "}", head + snippets("o", 12) + "}",
+	} {
 		if old != "" {
 			nodetest.Request(t, "PUT", collection+path, old)
 		}

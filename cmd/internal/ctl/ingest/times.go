@@ -1,51 +1,81 @@
 package ingest
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"strings"
-	"time"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/cmd/internal/exportfile"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// addTimes gives the documents of an export the times in the file beside it. If the cluster can't store them, it warns.
-func (j *Job) addTimes(ctx context.Context, source *importer.Source) error {
+// This file keeps the time of a document's last change, by which MCP lists memories, through a copy or an undo.
+
+// savedTimes returns the times in the file beside an export. If the cluster can't store them, it warns.
+func (j *Job) savedTimes(ctx context.Context) (exportfile.Times, error) {
 	name := j.besideExport(exportfile.TimesSuffix)
 	if name == "" || j.DryRun {
-		return nil
+		return nil, nil
 	}
-	times, err := exportfile.ReadTimes(j.Name)
-	if err != nil {
-		return err
-	}
-	// A cluster exports these times only if it can also import them. This export begins after all documents.
+	// A cluster exports these times only if it can also import them. Unlike the status, an export is open to a token
+	// for one owner. This one begins after all documents.
 	probe := client.ExportQuery{WithSavedAt: true, Partial: true, After: string(utf8.MaxRune)}
-	_, err = j.Client.Export(ctx, j.Collection, io.Discard, probe)
+	_, err := j.Client.Export(ctx, j.Collection, io.Discard, probe)
 	if exportfile.RefusesTimes(err) {
 		fmt.Fprintf(j.Stderr, "warning: the times in %s are not applied: the cluster is too old\n", name)
-		return nil
+		return nil, nil
 	}
 	if err != nil && !remote.IsMissing(err) {
-		return fmt.Errorf("nothing is imported: %w", err)
+		return nil, fmt.Errorf("nothing is imported: %w", err)
 	}
-	items := source.Items
-	source.Items = func(yield func(importer.Item) bool) {
-		for item := range items {
-			id := strings.TrimPrefix(item.Doc.ID, j.Options.Prefix)
-			if ms, ok := times[remote.DocumentKey(id, item.Doc.Owner)]; ok {
-				item.Doc.SavedAt = &wire.Time{Time: time.UnixMilli(ms)}
-			}
-			if !yield(item) {
-				return
-			}
-		}
+	return exportfile.ReadTimes(name)
+}
+
+// lastChange returns the time of the last change that a line of an export shows.
+func lastChange(doc *wire.DocumentInput) *wire.Time {
+	return cmp.Or(doc.SavedAt, doc.RenewedAt, doc.CreatedAt)
+}
+
+// keepTime gives a revision the time of its original, because a node takes each part for a change. It returns the
+// revision after that. The texts are stored already, so a failure is only noted.
+func (r *importRun) keepTime(ctx context.Context, original *wire.DocumentInput, revision uint64) uint64 {
+	if original.CreatedAt == nil {
+		return revision
+	}
+	patch := wire.DocumentPatch{SavedAt: lastChange(original)}
+	owner := client.OwnedBy(remote.KeyOwner(r.keyOf(original)))
+	stored, _, err := r.cl.PatchDocument(ctx, r.name, original.ID, patch, client.IfMatch(revision), owner)
+	if err == nil {
+		return stored.Revision
+	}
+	switch client.CodeOf(err) {
+	case wire.CodeInvalidJSON, wire.CodeInvalidField: // the cluster is too old to have that time
+	case wire.CodeRevisionMismatch: // somebody has changed it since
+	default:
+		r.note("it counts as changed now, because its time couldn't be kept: " + remote.Message(err))
+	}
+	return revision
+}
+
+// originalOf returns the version whose time stays when doc replaces old, or nil if that is an edit. For a single put,
+// the nodes decide this: see backdateCopy in package fsm.
+func originalOf(doc, old wire.DocumentInput) *wire.DocumentInput {
+	if doc.CreatedAt == nil || old.CreatedAt == nil {
+		return nil
+	}
+	if lastChange(&doc).After(lastChange(&old).Time) {
+		return &doc
+	}
+	sameText := func(a, b wire.SnippetInput) bool { return a.Content == b.Content }
+	sameMetadata := bytes.Equal(canonicalMetadata(doc.Metadata), canonicalMetadata(old.Metadata))
+	if doc.Title == old.Title && sameMetadata && slices.EqualFunc(doc.Snippets, old.Snippets, sameText) {
+		return &old
 	}
 	return nil
 }

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -59,6 +61,7 @@ func TestACopyKeepsTheTimeOfAnAppend(t *testing.T) {
 	const chats = 8
 	for i := range chats {
 		chat := ownedBy(i, "hello")
+		chat["metadata"] = map[string]any{"user": fmt.Sprint("u", i)}
 		chat["created_at"] = "2020-01-01T00:00:00Z"
 		path := fmt.Sprintf("%s/d%d", docs, i)
 		nodes[0].Must(http.StatusCreated, http.MethodPut, path, chat, nil)
@@ -85,12 +88,25 @@ func TestACopyKeepsTheTimeOfAnAppend(t *testing.T) {
 	if lines, _ := os.ReadFile(file); strings.Contains(string(lines), "saved_at") {
 		t.Errorf("older releases refuse these lines:\n%s", lines)
 	}
+	want := list(original)
+	run("import", original, file)
 	run("import", "copy", file)
+	run("import", "reowned", file, "--owner-field", "user")
+	_, out := snipctl(t, nodes, "export", original)
+	wantText(t, out, "8 documents", "add --with-saved-at")
+	if strings.Contains(out, "saved_at") {
+		t.Errorf("older releases refuse these lines:\n%s", out)
+	}
+	const script = `"$0" --endpoints "$1" export "$2" --with-saved-at | "$0" --endpoints "$1" import piped -`
+	pipe := exec.CommandContext(t.Context(), "sh", "-c", script, proctest.Binary(t, "snipctl"), nodes[0].URL, original)
+	if out, err := pipe.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
 	run("import", "undone", file, "--only-missing")
 	run("import", "prefixed", file, "--prefix", "p-")
 	run("import", "synced", file, "--sync")
-	for _, name := range []string{"copy", "undone", "prefixed", "synced"} {
-		if got, want := list(name), list(original); len(got) != chats || !slices.Equal(got, want) {
+	for _, name := range []string{original, "copy", "reowned", "piped", "undone", "prefixed", "synced"} {
+		if got := list(name); len(got) != chats || !slices.Equal(got, want) {
 			t.Errorf("%s has\n%v, want\n%v", name, got, want)
 		}
 	}

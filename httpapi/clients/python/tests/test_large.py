@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import warnings
 from collections.abc import Callable
 from typing import Any
@@ -147,7 +148,7 @@ def test_lines_that_a_proxy_refuses(mine: Any, proxy: Proxy) -> None:
 
 
 def exported(notes: Any, endpoints: list[str]) -> bytes:
-    url = f"{endpoints[0]}/v1/collections/{notes.info().name}/export?consistency=linearizable"
+    url = f"{endpoints[0]}/v1/collections/{notes.info().name}/export?consistency=linearizable&with_saved_at=true"
     return httpx.get(url, trust_env=False).raise_for_status().content
 
 
@@ -163,6 +164,20 @@ def test_a_refused_part(mine: Any, proxy: Proxy, endpoints: list[str], write: Wr
         write(mine, TEXTS)
     assert (caught.value.code, caught.value.outcome) == ("quota_exceeded", "not_applied")
     assert exported(mine, endpoints) == before
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_parts_keep_the_time_of_the_last_change(mine: Any, proxy: Proxy, endpoints: list[str]) -> None:
+    proxy.limit, proxy.is_nginx = 1 << 20, True
+    times = {"created_at": "2020-01-01T00:00:00.000Z", "saved_at": "2021-01-01T00:00:00.000Z"}
+    mine.delete("n1")
+    mine.put_many([{"id": "n1", "snippets": [{"content": text} for text in TEXTS[2:]], **times}])
+    assert json.loads(exported(mine, endpoints))["saved_at"] == times["saved_at"]
+
+    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    with pytest.raises(snipdb.Error, match="undone"):
+        mine.put("n1", TEXTS)
+    assert json.loads(exported(mine, endpoints))["saved_at"] == times["saved_at"]
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")

@@ -25,6 +25,7 @@ const maxTimeoutFactor = 6;
 const maxPartAttempts = 5;
 const maxBatch = 1000;
 const snippetsField = ',"snippets":';
+const timeWarning = "a document that was written in parts counts as changed now, because its time couldn't be kept";
 const partsWarning = "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and it " +
     "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write less at once";
 function warnOfVectors(reembedded, otherModel) {
@@ -151,7 +152,7 @@ class Collection {
             catch (error) {
                 const { old } = begun;
                 const undo = isAppend && old
-                    ? ofOwner.#truncate(stored, old.snippetCount, timeout)
+                    ? ofOwner.#truncate(stored, old, timeout)
                     : ofOwner.#putBack(stored, old?.line, maxTimeoutFactor * timeout);
                 const failure = await undo.catch((reason) => reason);
                 if (!(error instanceof errors_js_1.SnipdbError))
@@ -164,7 +165,19 @@ class Collection {
             }
             count += snippets.length;
         }
-        return stored;
+        const isCopy = !begun.old && body.created_at;
+        return isCopy ? { ...stored, ...(await ofOwner.#keepTime(stored, body, timeout)) } : stored;
+    }
+    async #keepTime({ id, revision }, original, timeout) {
+        const body = { saved_at: original.saved_at ?? original.renewed_at ?? original.created_at };
+        try {
+            return await this.#store({ method: "PATCH", path: `/docs/${inPath(id)}`, body, revision, timeout });
+        }
+        catch (error) {
+            if (!(0, errors_js_1.hasCode)(error, "invalid_json", "invalid_field", "revision_mismatch"))
+                this.#transport.warnOnce(timeWarning);
+            return undefined;
+        }
     }
     async #storeFirstPart(request, id, texts) {
         const { method, shared, signal, timeout = this.#transport.timeout } = request;
@@ -198,20 +211,23 @@ class Collection {
             const found = await this.#get(id, { ...options, consistency: "linearizable" });
             if (!found)
                 return null;
-            const version = { revision: found.revision, snippetCount: found.snippets.length };
-            if (!texts)
-                return version;
             const { owner, updatedAt } = found;
             const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
             const read = { path: "/export", query, consistency: "linearizable", asText: true, ...options };
-            const { body } = await this.#call({ method: "GET", ...read });
+            const withTimes = { ...read, query: new URLSearchParams([...query, ["with_saved_at", "true"]]) };
+            const { body } = await this.#call({ method: "GET", ...withTimes }).catch((error) => {
+                if (!(0, errors_js_1.hasCode)(error, "invalid_parameter"))
+                    throw error;
+                return this.#call({ method: "GET", ...read });
+            });
             for (const line of body.split("\n").slice(0, -1)) {
                 const exported = JSON.parse(line);
                 if (exported.id !== id || (exported.owner && !owner))
                     continue;
-                if (owner)
+                if (owner && texts) {
                     await this.forOwner(owner).#checkQuota((0, documents_js_1.quotaBytes)(texts) - (0, documents_js_1.quotaBytes)(exported.snippets), options);
-                return { ...version, line };
+                }
+                return { revision: found.revision, snippetCount: found.snippets.length, line };
             }
         }
         throw new errors_js_1.SnipdbError("others keep changing the document; try again", { code: "write_conflict", status: 409 });
@@ -239,7 +255,7 @@ class Collection {
             return;
         }
         const head = line.slice(0, line.lastIndexOf(snippetsField));
-        const { snippets } = JSON.parse(line);
+        const { snippets, ...original } = JSON.parse(line);
         for (let done = 0, count = snippets.length;;) {
             const part = snippets.slice(done, done + count);
             const request = done > 0
@@ -256,10 +272,11 @@ class Collection {
             }
             done += part.length;
             if (done === snippets.length)
-                return;
+                break;
         }
+        await this.#keepTime({ id, revision }, original, timeout);
     }
-    async #truncate({ id, revision, snippetCount }, length, timeout) {
+    async #truncate({ id, revision, snippetCount }, { snippetCount: length, line }, timeout) {
         for (let end = snippetCount; end > length; end -= maxBatch) {
             const operations = Array.from({ length: Math.min(end - length, maxBatch) }, (_, i) => ({
                 op: "delete_snippet", id, owner: this.#owner, index: end - 1 - i, if_revision: i === 0 ? revision : undefined,
@@ -267,6 +284,7 @@ class Collection {
             const { body } = await this.#call({ method: "POST", path: "/batch", body: { operations }, timeout, write: true });
             revision = body.results.at(-1).revision;
         }
+        await this.#keepTime({ id, revision }, JSON.parse(line), timeout);
     }
     async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);

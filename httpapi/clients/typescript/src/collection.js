@@ -24,8 +24,9 @@ import { encodeVector } from "./vectors.js";
  * @import { Facts, Forgotten, RecallOptions, RememberOptions, Remembered } from "./index.js"
  * @import { Reply, Request, Transport, Write } from "./transport.js"
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
- * @typedef {{ snippets: object[], split?: boolean, owner?: Owner }} Texts the body of a put or an append
- * @typedef {{ revision: number, snippetCount: number, line?: string }} Version line is that of an export
+ * @typedef {{ created_at?: string, renewed_at?: string, saved_at?: string }} Times
+ * @typedef {Times & { snippets: object[], split?: boolean, owner?: Owner }} Texts the body of a put or an append
+ * @typedef {{ revision: number, snippetCount: number, line: string }} Version line is that of an export
  * @typedef {{ line: string, input: ReturnType<typeof inputOf> }} Line a document of an import
  * @typedef {{ owner?: OwnerInput, ids: string[] }} OwnerIDs documents of a file that have the same owner
  */
@@ -44,8 +45,9 @@ const maxPause = 100; // milliseconds between two attempts to update a document
 const maxTimeoutFactor = 6;
 const maxPartAttempts = 5; // how often the stored version is read, if others keep changing it before the first part
 const maxBatch = 1000; // operations
-// A line of an export ends with its snippets. What is before them is put back unparsed, so numbers keep their digits.
+// What a line of an export has before its snippets is put back unparsed, so numbers keep their digits.
 const snippetsField = ',"snippets":';
+const timeWarning = "a document that was written in parts counts as changed now, because its time couldn't be kept";
 const partsWarning =
   "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and it " +
   "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write less at once";
@@ -249,7 +251,7 @@ export class Collection {
         // no signal, because an abort must not cost the text.
         const { old } = begun;
         const undo = isAppend && old
-          ? ofOwner.#truncate(stored, old.snippetCount, timeout)
+          ? ofOwner.#truncate(stored, old, timeout)
           : ofOwner.#putBack(stored, old?.line, maxTimeoutFactor * timeout);
         const failure = await undo.catch((/** @type {SnipdbError} */ reason) => reason);
         if (!(error instanceof SnipdbError)) throw error;
@@ -262,7 +264,27 @@ export class Collection {
       }
       count += snippets.length;
     }
-    return stored;
+    const isCopy = !begun.old && body.created_at; // which a single put would have left its time
+    return isCopy ? { ...stored, ...(await ofOwner.#keepTime(stored, body, timeout)) } : stored;
+  }
+
+  /**
+   * Gives a revision the time of its original's last change, because the nodes take each part for a change. Returns the
+   * document after that. The texts are stored already, so a failure only causes a warning.
+   *
+   * @param {{ id: string, revision: number }} stored
+   * @param {Times} original
+   * @param {number} timeout
+   */
+  async #keepTime({ id, revision }, original, timeout) {
+    const body = { saved_at: original.saved_at ?? original.renewed_at ?? original.created_at };
+    try {
+      return await this.#store({ method: "PATCH", path: `/docs/${inPath(id)}`, body, revision, timeout });
+    } catch (error) {
+      // With these codes, the cluster is too old for that time, or somebody has written since.
+      if (!hasCode(error, "invalid_json", "invalid_field", "revision_mismatch")) this.#transport.warnOnce(timeWarning);
+      return undefined;
+    }
   }
 
   /**
@@ -311,18 +333,22 @@ export class Collection {
     for (let attempt = 0; attempt < maxPartAttempts; attempt++) {
       const found = await this.#get(id, { ...options, consistency: "linearizable" });
       if (!found) return null;
-      const version = { revision: found.revision, snippetCount: found.snippets.length };
-      if (!texts) return version;
       // An export can't select by id, so it selects by the millisecond of the last change.
       const { owner, updatedAt } = found;
       const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
       const read = { path: "/export", query, consistency: "linearizable", asText: true, ...options };
-      const { body } = await this.#call({ method: "GET", ...read });
+      const withTimes = { ...read, query: new URLSearchParams([...query, ["with_saved_at", "true"]]) };
+      const { body } = await this.#call({ method: "GET", ...withTimes }).catch((error) => {
+        if (!hasCode(error, "invalid_parameter")) throw error; // which an older cluster responds with
+        return this.#call({ method: "GET", ...read });
+      });
       for (const line of body.split("\n").slice(0, -1)) {
         const exported = JSON.parse(line);
         if (exported.id !== id || (exported.owner && !owner)) continue;
-        if (owner) await this.forOwner(owner).#checkQuota(quotaBytes(texts) - quotaBytes(exported.snippets), options);
-        return { ...version, line };
+        if (owner && texts) {
+          await this.forOwner(owner).#checkQuota(quotaBytes(texts) - quotaBytes(exported.snippets), options);
+        }
+        return { revision: found.revision, snippetCount: found.snippets.length, line };
       }
     }
     throw new SnipdbError("others keep changing the document; try again", { code: "write_conflict", status: 409 });
@@ -364,7 +390,7 @@ export class Collection {
       return;
     }
     const head = line.slice(0, line.lastIndexOf(snippetsField));
-    const { snippets } = JSON.parse(line);
+    const { snippets, ...original } = JSON.parse(line);
     for (let done = 0, count = snippets.length; ; ) {
       const part = snippets.slice(done, done + count);
       /** @type {Relative} */
@@ -379,18 +405,19 @@ export class Collection {
         continue;
       }
       done += part.length;
-      if (done === snippets.length) return;
+      if (done === snippets.length) break;
     }
+    await this.#keepTime({ id, revision }, original, timeout);
   }
 
   /**
-   * Deletes the snippets of a revision that come after the first ones.
+   * Deletes the snippets of a revision that were appended to an earlier version.
    *
    * @param {{ id: string, revision: number, snippetCount: number }} stored
-   * @param {number} length how many stay
+   * @param {Version} old
    * @param {number} timeout
    */
-  async #truncate({ id, revision, snippetCount }, length, timeout) {
+  async #truncate({ id, revision, snippetCount }, { snippetCount: length, line }, timeout) {
     for (let end = snippetCount; end > length; end -= maxBatch) {
       const operations = Array.from({ length: Math.min(end - length, maxBatch) }, (_, i) => ({
         op: "delete_snippet", id, owner: this.#owner, index: end - 1 - i, if_revision: i === 0 ? revision : undefined,
@@ -398,6 +425,7 @@ export class Collection {
       const { body } = await this.#call({ method: "POST", path: "/batch", body: { operations }, timeout, write: true });
       revision = body.results.at(-1).revision;
     }
+    await this.#keepTime({ id, revision }, JSON.parse(line), timeout);
   }
 
   /**

@@ -45,6 +45,11 @@ async function assertTexts(notes, want) {
   assert.deepEqual(snippets.map(({ content }) => brief(content)), want.map(brief));
 }
 
+async function exported({ name }) {
+  const url = `${endpoints[0]}/v1/collections/${name}/export?consistency=linearizable&with_saved_at=true`;
+  return await (await fetch(url)).text();
+}
+
 const writes = {
   put: (notes, content) => notes.put({ id: "n1", content }),
   putMany: (notes, content) => notes.putMany([{ id: "n1", content }]),
@@ -96,18 +101,18 @@ for (const [name, write] of Object.entries(writes)) {
 
   withDocument(`${name} puts the stored version back after a refused part`, async ({ all, mine, proxy }) => {
     const url = `${endpoints[0]}/v1/collections/${all.name}`;
-    const exported = async () => await (await fetch(`${url}/export?consistency=linearizable`)).text();
     await all.configure(roomForTwo);
+    await all.forOwner(["agent", "a0"]).put({ id: "n1", content: "a namesake" });
     for (const content of ["short", "o".repeat(950_000)]) {
       const snippets = JSON.stringify([{ content, vector: [1, 0] }, { content }]);
       const body = `{"title":"Old","metadata":{"n":18446744073709551615},"snippets":${snippets}}`;
       const put = { method: "PUT", headers: { "Content-Type": "application/json" }, body };
       assert.ok((await fetch(`${url}/docs/n1?owner_type=agent&owner_id=a1`, put)).ok);
-      const before = await exported();
+      const before = await exported(all);
       proxy.limit = 1_850_000;
       const message = /the earlier parts were undone/;
       await assert.rejects(write(mine, texts), { code: "quota_exceeded", outcome: "not_applied", message });
-      assert.ok((await exported()) === before);
+      assert.ok((await exported(all)) === before);
     }
   });
 }
@@ -156,8 +161,18 @@ withDocument("a large append is written in parts", async ({ all, mine, warnings 
   await assertTexts(mine, [...old, ...texts]);
   assert.equal(warnings.callCount(), 1);
   await all.configure({ quota: { bytes: 6_000_000 } });
+  const before = await exported(all);
   await assert.rejects(mine.append("n1", texts), { name: "QuotaError", limit: 6_000_000, message: /undone/ });
   await assertTexts(mine, [...old, ...texts]);
+  assert.ok((await exported(all)) === before);
+});
+
+withDocument("a copy that is written in parts keeps its time", async ({ all, mine, proxy }) => {
+  proxy.limit = 1 << 20;
+  await mine.delete({ ids: ["n1"] });
+  const { revision } = await mine.put({ id: "n1", content: texts, createdAt: new Date("2020-01-01") });
+  assert.equal(JSON.parse(await exported(all)).saved_at, undefined);
+  assert.equal((await mine.get("n1")).revision, revision);
 });
 
 withDocument("a large put keeps its condition, and gets more time", async ({ mine, proxy }) => {

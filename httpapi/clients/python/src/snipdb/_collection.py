@@ -98,7 +98,7 @@ PARTS_WARNING = (
 )
 # How often the stored version is read, if others keep changing it before the first part.
 MAX_PART_ATTEMPTS = 5
-# A line of an export ends with its snippets. What is before them is put back unparsed, so numbers keep their digits.
+# What a line of an export has before its snippets is put back unparsed, so numbers keep their digits.
 SNIPPETS_FIELD = b',"snippets":'
 
 LOST_VECTORS_WARNING = (
@@ -976,7 +976,23 @@ class Calls(FactCalls):
                     error.outcome = "not_applied"
                 raise
             stored += len(part)
+        if old is None and "created_at" in body:  # a copy, which a single put would have left its time
+            reply = yield from of_owner._keep_time(id, body, reply)
         return reply
+
+    def _keep_time(self, id: str, original: dict[str, Any], written: Reply) -> Steps[Reply]:
+        """Give a document the time of its original's last change, because the nodes take each part for a change.
+
+        Return the reply to the last part, with the new revision. The texts are stored, so a failure is only logged.
+        """
+        patch = {"saved_at": original.get("saved_at") or original.get("renewed_at") or original.get("created_at")}
+        request = self._request("PATCH", _doc(id), patch, revision=json.loads(written.body)["revision"])
+        try:
+            written.body = (yield from self._by_id(request)).body
+        except Error as error:
+            if error.status not in (400, 412):  # the cluster is too old for that time, or somebody has written since
+                log.warning("document %r counts as changed now, because its time couldn't be kept: %s", id, error)
+        return written
 
     def _put_first_part(self, id: str, request: Request, texts: Sequence[Any]) -> Steps[tuple[Reply, bytes | None]]:
         """Send the first part of some texts, and also return the version that it replaces, as a line of an export."""
@@ -1018,13 +1034,22 @@ class Calls(FactCalls):
             # An export can't select by id, so it selects by the millisecond of the last change.
             times = _times(None, None, found.updated_at, found.updated_at + timedelta(milliseconds=1))
             query = times | _owner_query(found.owner) | _level("linearizable")
-            export = Request("GET", self._path + "/export", query=query)
-            export.timeout_factor = MAX_TIMEOUT_FACTOR
-            for line in (yield from self._cluster.call(export)).body.splitlines():
+            try:
+                lines = yield from self._export(query | {"with_saved_at": "true"})
+            except Error as error:
+                if error.code != "invalid_parameter":  # which an older cluster responds with
+                    raise
+                lines = yield from self._export(query)
+            for line in lines.splitlines():
                 exported = json.loads(line)
                 if (exported["id"], owner_of(exported)) == (id, found.owner):
                     return found.revision, line
         raise Error("others keep changing the document; try again", code="write_conflict", status=409)
+
+    def _export(self, query: dict[str, Any]) -> Steps[bytes]:
+        request = Request("GET", self._path + "/export", query=query)
+        request.timeout_factor = MAX_TIMEOUT_FACTOR
+        return (yield from self._cluster.call(request)).body
 
     def _check_quota(self, old: dict[str, Any], texts: Sequence[Any]) -> Steps[None]:
         """Refuse to replace a document of an owner that is above its quota and would stay so.
@@ -1057,7 +1082,8 @@ class Calls(FactCalls):
             yield from self._by_id(self._request("DELETE", _doc(id), revision=revision))
             return
         head = line.rpartition(SNIPPETS_FIELD)[0]
-        texts = json.loads(line)["snippets"]
+        original = json.loads(line)
+        texts = original["snippets"]
         done = 0
         count = len(texts)
         while True:
@@ -1078,6 +1104,7 @@ class Calls(FactCalls):
             revision = json.loads(reply.body)["revision"]
             done += len(part)
             if done == len(texts):
+                yield from self._keep_time(id, original, reply)
                 return
 
     def _send(self, request: Import, embedder: str | None) -> Steps[None]:
