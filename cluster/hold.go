@@ -32,11 +32,10 @@ func (g *Group) newLogHold() *loghold.Hold {
 // RecordArchive makes the node remember across a restart what it knows of the archive, so that it can name a gap
 // without the store.
 func (g *Group) RecordArchive() error {
-	known := g.LogHold().Positions().Archive
-	if known == g.identity.record().Archive {
+	if g.LogHold().Positions().Archive == g.identity.record().Archive {
 		return nil
 	}
-	return g.identity.update(func(r *identityRecord) { r.Archive = r.Merge(known) })
+	return g.identity.update(func(r *identityRecord) { r.Archive = g.LogHold().Positions().Archive })
 }
 
 // logReaders asks the other members how far they are.

@@ -1,25 +1,30 @@
 package loghold
 
-// Archive is what a member knows of the schedule's store, so that it can name a gap while the store is away. Its parts
-// only grow (they are max-registers), so members may exchange them in any order. They travel together, because the end
-// of the archive alone would hide a gap before it.
+import "cmp"
+
+// Archive is what a member knows of the schedule's store, so that it can name a gap while the store is away. Members
+// gossip all of it together, because the end of the archive alone would hide a gap before it.
 type Archive struct {
 	// Archived is the last entry that is archived; 0: unknown.
 	Archived uint64 `json:"archived,omitempty"`
 	// UsableBackup is the index of the newest backup from which the shard can be restored; 0: unknown.
 	UsableBackup uint64 `json:"usable_backup,omitempty"`
-	// GapFirst and GapLast are the newest range of entries that the archive has skipped; 0: none.
+	// GapFirst and GapLast span all gaps in the archive that this backup hasn't repaired; 0: none.
 	GapFirst uint64 `json:"gap_first,omitempty"`
 	GapLast  uint64 `json:"gap_last,omitempty"`
 }
 
-// Merge returns the newer of each part.
-func (a Archive) Merge(other Archive) Archive {
-	a.Archived = max(a.Archived, other.Archived)
-	a.UsableBackup = max(a.UsableBackup, other.UsableBackup)
-	a.GapFirst = max(a.GapFirst, other.GapFirst)
-	a.GapLast = max(a.GapLast, other.GapLast)
-	return a
+// Merge returns what both know together. Stale knowledge never opens a gap again, and never closes one.
+func (a Archive) Merge(other Archive) (both Archive) {
+	both.Archived = max(a.Archived, other.Archived)
+	both.UsableBackup = max(a.UsableBackup, other.UsableBackup)
+	for _, one := range []Archive{a, other} {
+		if one.GapLast > both.UsableBackup {
+			both.GapFirst = min(cmp.Or(both.GapFirst, one.GapFirst), one.GapFirst)
+			both.GapLast = max(both.GapLast, one.GapLast)
+		}
+	}
+	return both
 }
 
 // NoteArchive adds what another member knows, or what this one knew before a restart.

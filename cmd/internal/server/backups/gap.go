@@ -51,14 +51,17 @@ func (c coverage) advancedTo(archived, backedUp uint64) coverage {
 // missing returns the number of entries in the gap.
 func (c coverage) missing() uint64 { return max(c.resumes, c.last+1) - (c.last + 1) }
 
+// observation is the coverage that a listing of the store has shown.
+type observation struct {
+	coverage
+	// backup is the index of the newest usable backup that was known by then. A later one outdates the observation.
+	backup uint64
+}
+
 // knownCoverage returns what the archiver knows without the store, which may be away. It is zero on other nodes.
 func (b *Runner) knownCoverage() coverage {
-	seen := b.coverage.Load()
-	if seen == nil {
+	if b.coverage.Load() == nil {
 		return coverage{}
-	}
-	if seen.missing() > 0 && !b.storeFailed.Load() { // the store may have lost the backup that the members remember
-		return *seen
 	}
 	return b.rememberedCoverage()
 }
@@ -67,6 +70,10 @@ func (b *Runner) knownCoverage() coverage {
 func (b *Runner) rememberedCoverage() (c coverage) {
 	oldest := b.group.OldestEntry() // first, because it follows the archiver
 	known := b.group.LogHold().Positions()
+	// This comes first, because the store may have lost the backup that the members remember.
+	if seen := b.coverage.Load(); seen != nil && seen.missing() > 0 && seen.backup >= known.UsableBackup {
+		return seen.coverage
+	}
 	if known.GapFirst > 0 {
 		c = coverage{last: known.GapFirst - 1, resumes: known.GapLast + 1}
 	}
@@ -75,6 +82,9 @@ func (b *Runner) rememberedCoverage() (c coverage) {
 
 // archivedIndex returns the last entry that any member is known to have archived; 0: unknown.
 func (b *Runner) archivedIndex() uint64 { return b.group.LogHold().Positions().Archived }
+
+// usableBackup returns the index of the newest usable backup that any member is known to have seen; 0: unknown.
+func (b *Runner) usableBackup() uint64 { return b.group.LogHold().Positions().UsableBackup }
 
 // archiveEnd returns the entry after which the archive must continue, given a shard's backups, newest first, and its
 // archived log. An archive that hasn't begun must continue the oldest backup. It returns 0 for an empty store.
@@ -102,28 +112,31 @@ func (b *Runner) locateArchive(ctx context.Context, url string) {
 
 // readCoverage returns how far this shard can be restored from the schedule's store, and remembers that.
 func (b *Runner) readCoverage(ctx context.Context) (coverage, error) {
+	knownBackup := b.usableBackup()
 	archive, err := readArchive(ctx, b.schedule.To, b.fsm.ClusterID())
 	if err != nil || len(archive.backups) == 0 {
 		return coverage{}, err
 	}
 	defer b.recordArchive()
-	return b.noteStored(ctx, archive), nil
+	return b.noteStored(ctx, archive, knownBackup), nil
 }
 
 // noteStored returns how far this shard can be restored from the schedule's store, and tells the other members.
-func (b *Runner) noteStored(ctx context.Context, archive storedArchive) (c coverage) {
+// knownBackup is usableBackup from before the store was listed, because a backup may have ended since.
+func (b *Runner) noteStored(ctx context.Context, archive storedArchive, knownBackup uint64) (c coverage) {
 	hold := b.group.LogHold()
 	if len(archive.backups) > 0 {
 		usable := archive.newestUsable(ctx)
 		_, c = withLog(usable, archive.log)
 		hold.NoteUsableBackup(usable.Index)
+		knownBackup = max(knownBackup, usable.Index)
 	}
 	if c.missing() > 0 {
 		hold.NoteGap(c.last+1, c.resumes-1)
 	}
 	hold.NoteArchived(archiveEnd(archive.backups, archive.log))
 	if seen := b.coverage.Load(); seen != nil {
-		b.coverage.CompareAndSwap(seen, new(c))
+		b.coverage.CompareAndSwap(seen, &observation{c, knownBackup})
 	}
 	return c
 }

@@ -63,6 +63,8 @@ const (
 	archiveLimit = 20 * time.Second
 	// memberWait is how long the archiver waits for a silent member before it skips entries.
 	memberWait = time.Minute
+	// restoreWait is how long the first backup after a restore waits for the other shards, at most.
+	restoreWait = time.Hour
 	// backupRetry is how long the schedule waits before it retries a failed backup.
 	backupRetry = 5 * time.Minute
 	// repairRetry takes its place while the archive has a gap.
@@ -83,18 +85,21 @@ type scheduler struct {
 	store      *backup.Store // nil: not open yet
 	// archived caches the parts of the archived log, at least those since the newest backup. nil: read the store.
 	archived []backup.Part
+	// knownBackup is for noteStored.
+	knownBackup uint64
 	// marks are those of the log that isn't archived yet, oldest first.
 	marks []mark
 	// ahead maps each term of the log that isn't archived yet to how many milliseconds its leader's clock was ahead of
 	// the cluster's.
 	ahead  map[uint64]int64
 	newest string    // id of the newest backup
-	begun  time.Time // when run began
 	tried  time.Time // when this node last started a backup
 	// repaired is the applied index at which it last started one for a new gap.
 	repaired uint64
 	// waitingSince is when awaitsMember began to wait; zero: it doesn't.
 	waitingSince time.Time
+	// awaitingShardsSince is when awaitsShards began to wait; zero: never.
+	awaitingShardsSince time.Time
 	// checked is when this node last looked for backups that can't be restored with all shards.
 	checked time.Time
 	// failed says that archiving has failed, and hasn't worked since.
@@ -107,7 +112,6 @@ type scheduler struct {
 
 // run ends when the tasks are closed.
 func (s *scheduler) run() {
-	s.begun = time.Now()
 	ticker := time.NewTicker(s.LogEvery)
 	defer ticker.Stop()
 	for {
@@ -180,11 +184,13 @@ func (s *scheduler) round() error {
 		maps.DeleteFunc(s.ahead, func(term uint64, _ int64) bool { return term < status.Term })
 	}
 	if len(backups) == 0 {
-		s.backUp(backupRetry)
+		if !s.awaitsShards() {
+			s.backUp(backupRetry)
+		}
 		return nil
 	}
 	// The archive may have reached a backup, which makes that usable.
-	s.tasks.noteStored(ctx, storedArchive{s.store, backups, s.archived})
+	s.tasks.noteStored(ctx, storedArchive{s.store, backups, s.archived}, s.knownBackup)
 	s.repairGap(backups)
 	newest, _ := withLog(backups[0], s.archived)
 	until, _ := newest.Until()
@@ -212,7 +218,7 @@ func (s *scheduler) takeTurn(ctx context.Context) (status *wire.Status, chosen b
 		return nil, false, err
 	}
 	if status.BackupNode == s.tasks.node && s.tasks.fsm.ClusterID() != "" {
-		s.tasks.coverage.CompareAndSwap(nil, new(coverage))
+		s.tasks.coverage.CompareAndSwap(nil, new(observation))
 		return status, true, nil
 	}
 	s.archived = nil // another node continues the archive, so the cache would be stale
@@ -231,6 +237,7 @@ func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []ba
 			return nil, err
 		}
 	}
+	s.knownBackup = s.tasks.usableBackup()
 	backups, err = s.store.Names(ctx, cluster)
 	if err != nil {
 		return nil, err
@@ -247,7 +254,7 @@ func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []ba
 			return nil, err
 		}
 	}
-	s.tasks.noteStored(ctx, storedArchive{s.store, backups, s.archived})
+	s.tasks.noteStored(ctx, storedArchive{s.store, backups, s.archived}, s.knownBackup)
 	return backups, nil
 }
 
@@ -267,10 +274,6 @@ func (s *scheduler) maxAge() time.Duration {
 // backUp starts a backup, and prunes the store after it. It does nothing within a pause after the last start.
 func (s *scheduler) backUp(pause time.Duration) (started bool) {
 	if s.tasks.now().Sub(s.tried) < min(pause, s.Every) {
-		return false
-	}
-	// Until all shards are restored, a backup fails and has no restore point. But one of them may never come.
-	if s.tasks.shards.AwaitsRestore() && time.Since(s.begun) < s.Every {
 		return false
 	}
 	// This node is backing up its shard already, perhaps in a job for the coordinator, which is not a task.

@@ -60,6 +60,20 @@ func (s *scheduler) shardsChanged(ctx context.Context, cluster string) bool {
 	return !slices.Equal(current, s.backedUp)
 }
 
+// awaitsShards reports whether the first backup after a restore should wait. Until all shards are restored, it would
+// fail and have no restore point. The wait is limited, because a shard may never come, and the others take writes.
+func (s *scheduler) awaitsShards() bool {
+	if !s.tasks.shards.AwaitsRestore() {
+		return false
+	}
+	limit := min(s.Every, restoreWait)
+	if s.awaitingShardsSince.IsZero() {
+		s.awaitingShardsSince = time.Now()
+		s.tasks.log.Info("the first backup waits until all shards are restored", "at_most", limit)
+	}
+	return time.Since(s.awaitingShardsSince) < limit
+}
+
 // appliedUntilInLog is appliedUntil for a cluster of several shards, where the log's own timestamps count. It writes a
 // marker to the log and waits for it, so this node has every entry that is dated at or before the returned time.
 func (b *Runner) appliedUntilInLog(ctx context.Context, ahead map[uint64]int64) (time.Time, error) {

@@ -40,6 +40,19 @@ func (s share) pointTo(target string) {
 func (s share) mount()   { s.pointTo(s.folder) }
 func (s share) unmount() { s.pointTo(os.DevNull) }
 
+// refuseBackups makes the store take only the log, until accept is called.
+func (s share) refuseBackups() (accept func()) {
+	files := filepath.Join(s.folder, "data")
+	if err := errors.Join(os.Rename(files, files+".away"), os.WriteFile(files, nil, 0o600)); err != nil {
+		s.t.Fatal(err)
+	}
+	return func() {
+		if err := errors.Join(os.Remove(files), os.Rename(files+".away", files)); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
 // waitArchived writes a document, and returns the backups once the newest one's log has it.
 func (s share) waitArchived(c *proctest.Cluster, id string) (all []backup.Backup) {
 	s.t.Helper()
@@ -123,11 +136,23 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 	wantText(t, out, "the archived log has a gap")
 
 	store.mount()
-	store.waitArchived(c, "last")
+	all := store.waitArchived(c, "last")
 	waitGapAlert(t, c.Nodes, false)
 	if _, out := snipctl(t, c.Nodes, "doctor"); strings.Contains(out, "has a gap") {
 		t.Errorf("after the repair:\n%s", out)
 	}
+
+	// The store loses the repair, and then leaves.
+	store.refuseBackups()
+	for _, repair := range all[:len(all)-1] {
+		if err := os.Remove(filepath.Join(store.folder, "backups", repair.ClusterID, repair.ID)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	waitGapAlert(t, c.Nodes, true)
+	store.unmount()
+	_, out = snipctl(t, c.Nodes, "doctor")
+	wantText(t, out, "the archived log has a gap")
 }
 
 // The store comes back only for the log, so the archive resumes after the gap, and no backup repairs it.
@@ -137,10 +162,7 @@ func TestAnyMemberNamesAGapAfterWhichArchivingHasResumed(t *testing.T) {
 	c, store := startWithShare(t, 3)
 	first := store.waitArchived(c, "first")[0]
 	store.unmount()
-	files := filepath.Join(store.folder, "data")
-	if err := errors.Join(os.Rename(files, files+".away"), os.WriteFile(files, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	acceptBackups := store.refuseBackups()
 	fill(t, c.Nodes, "unarchived", 3)
 	if code, out := snipctl(t, c.Nodes, "purge"); code != 0 {
 		t.Fatalf("purge exits with %d: %s", code, out)
@@ -173,9 +195,7 @@ func TestAnyMemberNamesAGapAfterWhichArchivingHasResumed(t *testing.T) {
 	_, out := snipctl(t, others, "doctor")
 	wantText(t, out, fmt.Sprintf("it lacks the entries %d to", restorable+1))
 
-	if err := errors.Join(os.Remove(files), os.Rename(files+".away", files)); err != nil {
-		t.Fatal(err)
-	}
+	acceptBackups()
 	store.mount()
 	waitGapAlert(t, others, false)
 	store.unmount()

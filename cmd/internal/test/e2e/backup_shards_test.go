@@ -239,9 +239,10 @@ func TestTheScheduleWaitsUntilAllShardsAreRestored(t *testing.T) {
 			t.Error(b.IncompleteError())
 		}
 	}
+	wantText(t, n.Log(), "the first backup waits")
 	for _, n := range nodes {
-		if failed := n.Metric("snipdb_backup_failures_total"); failed > 0 {
-			t.Errorf("%v backups of %s have failed", failed, n.ID)
+		if strings.Contains(n.Log(), "backup task failed") {
+			t.Errorf("a backup of %s has failed", n.ID)
 		}
 	}
 	backupTask(t, nodes, store, "verify")
