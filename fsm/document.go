@@ -162,7 +162,8 @@ func (c *change) backdateCopy(d *snippet.Document, savedMs int64) {
 	switch old := c.stored; {
 	case old == nil:
 		c.backdate(d, savedMs)
-	case old.Backdated && savedMs > old.SavedMs(): // a newer export updates a copy
+	case old.Backdated && savedMs > max(old.OriginalSavedMs, old.WrittenMs()):
+		// A newer export updates a copy. old.SavedMs won't do: it is earlier if the client's clock was ahead.
 		c.backdate(d, savedMs)
 	case c.repeatsStored(d):
 		c.backdate(d, old.SavedMs())

@@ -139,3 +139,17 @@ func TestAnEditIsNotBackdated(t *testing.T) {
 	}
 	m.verified()
 }
+
+func TestAnEditCountsIfTheClientsClockWasAhead(t *testing.T) {
+	m := newMachine(t)
+	m.one(setLevel(command.BackdatedLevel))
+	for i, content := range []string{"first", "edited"} {
+		now := t0 + 10 + 1000*int64(i)
+		put := putDoc("d", text(content))
+		put.GetPutDocument().CreatedMs = new(int64(t0 + 500))
+		m.one(at(now, mutation(put)))
+		if d, _ := m.document("c", "d"); d.SavedMs() != now {
+			t.Errorf("%s: the document is %+v, want it saved at %d", content, d, now)
+		}
+	}
+}

@@ -249,7 +249,7 @@ func differences(in wire.DocumentInput, stored *wire.Document) (parts []string) 
 	if !bytes.Equal(canonicalMetadata(in.Metadata), canonicalMetadata(stored.Metadata)) {
 		parts = append(parts, "metadata")
 	}
-	if cmp.Or(in.ExpiresAt, &wire.Time{}).UnixMilli() != cmp.Or(stored.ExpiresAt, &wire.Time{}).UnixMilli() {
+	if !sameTime(in.ExpiresAt, stored.ExpiresAt) {
 		parts = append(parts, "expiry")
 	}
 	return parts

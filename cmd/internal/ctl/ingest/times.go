@@ -74,8 +74,15 @@ func originalOf(doc, old wire.DocumentInput) *wire.DocumentInput {
 	}
 	sameText := func(a, b wire.SnippetInput) bool { return a.Content == b.Content }
 	sameMetadata := bytes.Equal(canonicalMetadata(doc.Metadata), canonicalMetadata(old.Metadata))
-	if doc.Title == old.Title && sameMetadata && slices.EqualFunc(doc.Snippets, old.Snippets, sameText) {
+	sameTimes := sameTime(doc.ExpiresAt, old.ExpiresAt) &&
+		sameTime(cmp.Or(doc.RenewedAt, doc.CreatedAt), cmp.Or(old.RenewedAt, old.CreatedAt))
+	if doc.Title == old.Title && sameMetadata && sameTimes && slices.EqualFunc(doc.Snippets, old.Snippets, sameText) {
 		return &old
 	}
 	return nil
+}
+
+// sameTime compares two times as a node stores them. They may be nil.
+func sameTime(a, b *wire.Time) bool {
+	return cmp.Or(a, &wire.Time{}).UnixMilli() == cmp.Or(b, &wire.Time{}).UnixMilli()
 }

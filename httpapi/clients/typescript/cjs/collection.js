@@ -211,26 +211,33 @@ class Collection {
             const found = await this.#get(id, { ...options, consistency: "linearizable" });
             if (!found)
                 return null;
-            const { owner, updatedAt } = found;
-            const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
-            const read = { path: "/export", query, consistency: "linearizable", asText: true, ...options };
-            const withTimes = { ...read, query: new URLSearchParams([...query, ["with_saved_at", "true"]]) };
-            const { body } = await this.#call({ method: "GET", ...withTimes }).catch((error) => {
-                if (!(0, errors_js_1.hasCode)(error, "invalid_parameter"))
-                    throw error;
-                return this.#call({ method: "GET", ...read });
-            });
-            for (const line of body.split("\n").slice(0, -1)) {
-                const exported = JSON.parse(line);
-                if (exported.id !== id || (exported.owner && !owner))
-                    continue;
-                if (owner && texts) {
-                    await this.forOwner(owner).#checkQuota((0, documents_js_1.quotaBytes)(texts) - (0, documents_js_1.quotaBytes)(exported.snippets), options);
-                }
-                return { revision: found.revision, snippetCount: found.snippets.length, line };
-            }
+            const version = { revision: found.revision, snippetCount: found.snippets.length };
+            const exported = this.#exportedLine(found, options);
+            if (!texts)
+                return { ...version, line: await exported.catch(() => undefined) };
+            const line = await exported;
+            if (!line)
+                continue;
+            const growth = (0, documents_js_1.quotaBytes)(texts) - (0, documents_js_1.quotaBytes)(JSON.parse(line).snippets);
+            if (found.owner)
+                await this.forOwner(found.owner).#checkQuota(growth, options);
+            return { ...version, line };
         }
         throw new errors_js_1.SnipdbError("others keep changing the document; try again", { code: "write_conflict", status: 409 });
+    }
+    async #exportedLine({ id, owner, updatedAt }, options) {
+        const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
+        const withTimes = new URLSearchParams([...query, ["with_saved_at", "true"]]);
+        const read = { path: "/export", consistency: "linearizable", asText: true, ...options };
+        const { body } = await this.#call({ method: "GET", ...read, query: withTimes }).catch((error) => {
+            if (!(0, errors_js_1.hasCode)(error, "invalid_parameter"))
+                throw error;
+            return this.#call({ method: "GET", ...read, query });
+        });
+        return body.split("\n").slice(0, -1).find((line) => {
+            const exported = JSON.parse(line);
+            return exported.id === id && (owner || !exported.owner);
+        });
     }
     async #checkQuota(growth, options) {
         const { body } = await this.#call({ method: "GET", path: "", ...options }).catch((error) => {
@@ -284,7 +291,8 @@ class Collection {
             const { body } = await this.#call({ method: "POST", path: "/batch", body: { operations }, timeout, write: true });
             revision = body.results.at(-1).revision;
         }
-        await this.#keepTime({ id, revision }, JSON.parse(line), timeout);
+        if (line)
+            await this.#keepTime({ id, revision }, JSON.parse(line), timeout);
     }
     async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);

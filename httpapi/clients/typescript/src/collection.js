@@ -26,7 +26,7 @@ import { encodeVector } from "./vectors.js";
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
  * @typedef {{ created_at?: string, renewed_at?: string, saved_at?: string }} Times
  * @typedef {Times & { snippets: object[], split?: boolean, owner?: Owner }} Texts the body of a put or an append
- * @typedef {{ revision: number, snippetCount: number, line: string }} Version line is that of an export
+ * @typedef {{ revision: number, snippetCount: number, line?: string }} Version line is that of an export
  * @typedef {{ line: string, input: ReturnType<typeof inputOf> }} Line a document of an import
  * @typedef {{ owner?: OwnerInput, ids: string[] }} OwnerIDs documents of a file that have the same owner
  */
@@ -333,25 +333,39 @@ export class Collection {
     for (let attempt = 0; attempt < maxPartAttempts; attempt++) {
       const found = await this.#get(id, { ...options, consistency: "linearizable" });
       if (!found) return null;
-      // An export can't select by id, so it selects by the millisecond of the last change.
-      const { owner, updatedAt } = found;
-      const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
-      const read = { path: "/export", query, consistency: "linearizable", asText: true, ...options };
-      const withTimes = { ...read, query: new URLSearchParams([...query, ["with_saved_at", "true"]]) };
-      const { body } = await this.#call({ method: "GET", ...withTimes }).catch((error) => {
-        if (!hasCode(error, "invalid_parameter")) throw error; // which an older cluster responds with
-        return this.#call({ method: "GET", ...read });
-      });
-      for (const line of body.split("\n").slice(0, -1)) {
-        const exported = JSON.parse(line);
-        if (exported.id !== id || (exported.owner && !owner)) continue;
-        if (owner && texts) {
-          await this.forOwner(owner).#checkQuota(quotaBytes(texts) - quotaBytes(exported.snippets), options);
-        }
-        return { revision: found.revision, snippetCount: found.snippets.length, line };
-      }
+      const version = { revision: found.revision, snippetCount: found.snippets.length };
+      const exported = this.#exportedLine(found, options);
+      // The undo of an append needs the line only for its time.
+      if (!texts) return { ...version, line: await exported.catch(() => undefined) };
+      const line = await exported;
+      if (!line) continue;
+      const growth = quotaBytes(texts) - quotaBytes(JSON.parse(line).snippets);
+      if (found.owner) await this.forOwner(found.owner).#checkQuota(growth, options);
+      return { ...version, line };
     }
     throw new SnipdbError("others keep changing the document; try again", { code: "write_conflict", status: 409 });
+  }
+
+  /**
+   * Returns a document's line of an export, unless it has changed since it was read.
+   *
+   * @param {Pick<Document, "id" | "owner" | "updatedAt">} found
+   * @param {CallOptions} options
+   * @returns {Promise<string | undefined>}
+   */
+  async #exportedLine({ id, owner, updatedAt }, options) {
+    // An export can't select by id, so it selects by the millisecond of the last change.
+    const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
+    const withTimes = new URLSearchParams([...query, ["with_saved_at", "true"]]);
+    const read = { path: "/export", consistency: "linearizable", asText: true, ...options };
+    const { body } = await this.#call({ method: "GET", ...read, query: withTimes }).catch((error) => {
+      if (!hasCode(error, "invalid_parameter")) throw error; // which an older cluster responds with
+      return this.#call({ method: "GET", ...read, query });
+    });
+    return body.split("\n").slice(0, -1).find((/** @type {string} */ line) => {
+      const exported = JSON.parse(line);
+      return exported.id === id && (owner || !exported.owner);
+    });
   }
 
   /**
@@ -425,7 +439,7 @@ export class Collection {
       const { body } = await this.#call({ method: "POST", path: "/batch", body: { operations }, timeout, write: true });
       revision = body.results.at(-1).revision;
     }
-    await this.#keepTime({ id, revision }, JSON.parse(line), timeout);
+    if (line) await this.#keepTime({ id, revision }, JSON.parse(line), timeout);
   }
 
   /**

@@ -16,10 +16,12 @@ class Proxy {
   isNginx = false; // its refusal has no problem details
   urls = [];
   before;
+  refused; // a pattern for URLs
 
   fetch = async (url, init) => {
     this.urls.push(new URL(url));
     await this.before?.(url, init);
+    if (this.refused?.test(url)) return new Response("<html>Forbidden</html>", { status: 403 });
     if (!(init.body?.length > this.limit)) return await fetch(url, init);
     if (this.isNginx) return new Response("<html>Too Large</html>", { status: 413 });
     return Response.json({ code: "document_too_large", detail: "too large", outcome: "not_applied" }, { status: 413 });
@@ -165,6 +167,12 @@ withDocument("a large append is written in parts", async ({ all, mine, warnings 
   await assert.rejects(mine.append("n1", texts), { name: "QuotaError", limit: 6_000_000, message: /undone/ });
   await assertTexts(mine, [...old, ...texts]);
   assert.ok((await exported(all)) === before);
+});
+
+withDocument("a large append needs no export", async ({ mine, proxy }) => {
+  proxy.refused = /\/export/;
+  await mine.append("n1", texts);
+  await assertTexts(mine, [...old, ...texts]);
 });
 
 withDocument("a copy that is written in parts keeps its time", async ({ all, mine, proxy }) => {

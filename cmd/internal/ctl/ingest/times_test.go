@@ -1,0 +1,31 @@
+package ingest
+
+import (
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestAnEditInPartsKeepsNoTime(t *testing.T) {
+	at := func(seconds int64) *wire.Time { return &wire.Time{Time: time.Unix(seconds, 0)} }
+	old := wire.DocumentInput{CreatedAt: at(10), SavedAt: at(20)}
+	for name, c := range map[string]struct {
+		doc  wire.DocumentInput
+		want int64 // 0: now
+	}{
+		"the same":         {wire.DocumentInput{CreatedAt: at(10)}, 20},
+		"a newer export":   {wire.DocumentInput{CreatedAt: at(10), SavedAt: at(30), Title: "t"}, 30},
+		"another title":    {wire.DocumentInput{CreatedAt: at(10), Title: "t"}, 0},
+		"an expiry":        {wire.DocumentInput{CreatedAt: at(10), ExpiresAt: at(99)}, 0},
+		"another creation": {wire.DocumentInput{CreatedAt: at(5)}, 0},
+	} {
+		var got int64
+		if original := originalOf(c.doc, old); original != nil {
+			got = lastChange(original).Unix()
+		}
+		if got != c.want {
+			t.Errorf("%s: the time is %d, want %d", name, got, c.want)
+		}
+	}
+}
