@@ -49,11 +49,16 @@ func (a *app) applySettings(cmd *cobra.Command) error {
 		fmt.Fprintf(a.stderr, "snipctl: ignoring %s, which is not a setting\n", name)
 	}
 	var errs []error
+	precedence := map[string]int{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if name := settingName(cmd, f); name != "" {
-			_, err := values.Apply(f, name)
+			source, err := values.Apply(f, name)
+			precedence[name] = slices.Index([]string{settings.File, settings.Environment, settings.Flag}, source)
 			errs = append(errs, err)
 		}
 	})
+	if a.tokenFile != "" && precedence["token-file"] > precedence["token"] { // they are two forms of one setting
+		a.token = ""
+	}
 	return errors.Join(errs...)
 }

@@ -152,3 +152,25 @@ func TestEnvironmentNamesAreUnique(t *testing.T) {
 		t.Fatalf("saw %d flags: this test looks in the wrong place", len(owner))
 	}
 }
+
+func TestPrecedenceOfTokenAndTokenFile(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(name, []byte("of-file\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		args         []string
+		env          map[string]string
+		config, want string
+	}{
+		{[]string{"--token-file", name}, map[string]string{"SNIPCTL_TOKEN": "given"}, "", "of-file"},
+		{nil, map[string]string{"SNIPCTL_TOKEN_FILE": name}, "token: given", "of-file"},
+		{nil, map[string]string{"SNIPCTL_TOKEN": "given"}, "token-file: " + name, "given"},
+		{[]string{"--token-file", name, "--token", "given"}, nil, "", "given"},
+		{[]string{"--token-file", ""}, map[string]string{"SNIPCTL_TOKEN": "given"}, "", "given"},
+	} {
+		if a, _, err := parse(t, append(c.args, "status"), c.env, c.config); err != nil || a.token != c.want {
+			t.Errorf("%+v: the token is %q: %v", c, a.token, err)
+		}
+	}
+}
