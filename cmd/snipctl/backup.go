@@ -193,6 +193,9 @@ func (a *app) runBackupTask(
 	}
 	if meta.Status != http.StatusAccepted {
 		err := fmt.Errorf("node %s is busy with another backup task (%s); try again later", task.Node, task.Action)
+		if task.Status == wire.BackupRunning && task.Error != "" { // the node knows of a gap without a check
+			return nil, fmt.Errorf("%s; %w", display.Clean(task.Error), err)
+		}
 		return nil, &exitError{exitUnavailable, err}
 	}
 	started := task.Started

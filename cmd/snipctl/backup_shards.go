@@ -66,6 +66,9 @@ func backupEndpoints(ctx context.Context, cl *client.Client, status *wire.Status
 		endpoint := ""
 		// A status names the backup node of the responding node's own shard only, so ask a node of each.
 		for _, n := range shard.Nodes {
+			if !n.Reachable { // the client would retry it until its timeout
+				continue
+			}
 			own, _, err := cl.Status(ctx, client.OnEndpoint(n.HTTPAddr))
 			if err != nil {
 				continue

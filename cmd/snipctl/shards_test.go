@@ -130,3 +130,28 @@ func TestANodeOfARemovedShardIsShownApart(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+func TestStatusShowsTheLowestFormatLevelOfAllShards(t *testing.T) {
+	status := shardedStatus()
+	status.FormatLevel = 10
+	older := func(http.ResponseWriter, *http.Request) any { return wire.Status{FormatLevel: 9} }
+	status.Shards[1].Nodes[0].HTTPAddr = fakeNode(t, "n4", older)
+	url := fakeNode(t, "n1", func(http.ResponseWriter, *http.Request) any { return status })
+	if got := snipctl(t, url, "", "status"); !strings.Contains(got.out, "format level 9") {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestABackupAsksNoNodeThatIsDown(t *testing.T) {
+	status := shardedStatus()
+	down := fakeNode(t, "n2", func(http.ResponseWriter, *http.Request) any {
+		t.Error("a node that is down would be retried until the timeout")
+		return wire.Status{}
+	})
+	status.Shards[0].Nodes = []wire.NodeStatus{{HTTPAddr: down}}
+	status.BackupNode = "n1"
+	url := fakeNode(t, "n1", func(http.ResponseWriter, *http.Request) any { return status })
+	if got := snipctl(t, url, "", "backup", "verify"); !strings.Contains(got.errOut, "no node of shard default") {
+		t.Errorf("%+v", got)
+	}
+}

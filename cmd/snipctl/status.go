@@ -74,6 +74,7 @@ func (a *app) showStatus(ctx context.Context, storage bool) error {
 	if err != nil {
 		return &exitError{exitUnavailable, err}
 	}
+	status.FormatLevel = a.lowestLevel(ctx, views, status)
 	report := &statusReport{Status: status, Embedding: a.embedding(ctx, views, status)}
 	if err := a.printStatus(report, storage); err != nil {
 		return err
@@ -85,6 +86,24 @@ func (a *app) showStatus(ctx context.Context, storage bool) error {
 		return &exitError{exitUnavailable, err}
 	}
 	return nil
+}
+
+// lowestLevel returns the lowest format level of the shards that respond. A node reports only that of its own.
+func (a *app) lowestLevel(ctx context.Context, views []view, status *wire.Status) uint32 {
+	level := status.FormatLevel
+	if len(status.Shards) == 0 {
+		return level
+	}
+	var endpoints []string
+	for _, leader := range leaders(status) {
+		endpoints = append(endpoints, endpointOf(views, status, leader))
+	}
+	for _, v := range a.surveyWithin(ctx, endpoints, surveyTimeout) {
+		if v.err == nil {
+			level = min(level, v.status.FormatLevel)
+		}
+	}
+	return level
 }
 
 // statusReport is what the command prints.

@@ -765,8 +765,10 @@ groups:
       - alert: SnipdbBackupLogGap
         # Entries were dropped before they were archived, and `snipctl doctor` names them. Make the store reachable.
         # The schedule then makes a backup at once, which ends this alert.
-        expr: snipdb_backup_log_gap_entries > 0
-        for: 1m
+        expr: |
+          # The offset bridges a change of the archiving node.
+          max by (cluster, group) (snipdb_backup_log_gap_entries > 0 or snipdb_backup_log_gap_entries offset 30s > 0)
+        for: 90s
         labels:
           severity: critical
         annotations:

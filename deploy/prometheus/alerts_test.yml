@@ -932,6 +932,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: []
+  - name: a gap in the archived log, while another node takes over
+    interval: 15s
+    input_series:
+      - {series: 'snipdb_backup_log_gap_entries{instance="a",job="snipdb",cluster="c"}', values: '7x18 0x20'}
+      - {series: 'snipdb_backup_log_gap_entries{instance="b",job="snipdb",cluster="c"}', values: '0x20 7x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m30s
+        exp_samples:
+          - {labels: '{alertname="SnipdbBackupLogGap"}', value: 1}
   - name: a gap in the archived log, until a backup repairs it
     interval: 15s
     input_series:

@@ -159,12 +159,23 @@ func (b *Runner) FindGap(ctx context.Context) error {
 		c.last+1, c.resumes-1)
 }
 
-// askForGaps returns an error only if the archiver of a shard knows of a gap in a store. It ignores shards that are
-// down or of an older release: what the store shows of them is checked anyway.
-func (b *Runner) askForGaps(ctx context.Context, url string) error {
-	nodes, _ := b.backupNodes(ctx)
-	return inEach(nodes, func(shard string) error {
-		state, _ := b.call(ctx, shard, nodes[shard], jobRequest{Op: opGap, Input: wire.BackupInput{To: url}})
+// gapLimit is how long askForGaps takes at most, because a request may wait for it.
+const gapLimit = 6 * time.Second
+
+// askForGaps returns an error only if a request verifies a whole store, and the archiver of a shard knows of a gap in
+// it. It ignores shards that are down or of an older release: what the store shows of them is checked anyway.
+func (b *Runner) askForGaps(ctx context.Context, in wire.BackupInput) error {
+	if in.Action != wire.BackupVerify || in.Backup != "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, gapLimit)
+	defer cancel()
+	return inEach(b.shards.Clusters(), func(shard string) error { // each by itself, so that a silent one hides no other
+		found, _ := b.call(ctx, shard, "", jobRequest{Op: opNode})
+		if found.BackupNode == "" {
+			return nil
+		}
+		state, _ := b.call(ctx, shard, found.BackupNode, jobRequest{Op: opGap, Input: wire.BackupInput{To: in.To}})
 		if state.Error == "" {
 			return nil
 		}
@@ -177,7 +188,7 @@ func (b *Runner) serveGap(ctx context.Context, url string) (state jobState) {
 	if !b.isScheduled(url) {
 		return state
 	}
-	ctx, cancel := context.WithTimeout(ctx, callLimit/2) // to respond in time even if the store doesn't
+	ctx, cancel := context.WithTimeout(ctx, gapLimit/2) // to respond in time even if the store doesn't
 	defer cancel()
 	if err := b.FindGap(ctx); err != nil {
 		state.Error = err.Error()

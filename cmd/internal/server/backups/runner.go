@@ -226,9 +226,16 @@ func (b *Runner) Backup() wire.BackupTask {
 	return b.newest.BackupTask
 }
 
-// StartBackup starts a task, unless one is running.
+// StartBackup starts a task, unless one is running. A verify then still gets the known gaps, as the error of the
+// running task: their repair is what keeps the node busy.
 func (b *Runner) StartBackup(in wire.BackupInput) (now wire.BackupTask, started bool) {
-	return b.start(in, true, func(ctx context.Context) ([]wire.Backup, error) { return b.do(ctx, in) })
+	now, started = b.start(in, true, func(ctx context.Context) ([]wire.Backup, error) { return b.do(ctx, in) })
+	if !started {
+		if err := b.askForGaps(b.ctx, in); err != nil {
+			now.Error = err.Error()
+		}
+	}
+	return now, started
 }
 
 // start runs do in the background, unless a task is running. do returns the backups that the task concerns. requested
@@ -394,6 +401,10 @@ func (b *Runner) open(ctx context.Context, in wire.BackupInput) (*backup.Store, 
 
 // do runs a task that somebody asked for.
 func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []wire.Backup, err error) {
+	// The store may be away, or not show a gap yet.
+	if err := b.askForGaps(ctx, in); err != nil {
+		return nil, err
+	}
 	store, status, err := b.open(ctx, in)
 	if err != nil {
 		return nil, err
@@ -407,12 +418,6 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []wire.Back
 	case wire.BackupCreate:
 		return b.createAll(ctx, store, in, false, b.progress)
 	case wire.BackupVerify:
-		// The store may not show a gap yet, and a long check would hold up its repair.
-		if in.Backup == "" {
-			if err := b.askForGaps(ctx, in.To); err != nil {
-				return nil, err
-			}
-		}
 		return render(b.verify(ctx, store, in.Backup))
 	case wire.BackupPrune:
 		return render(b.prune(ctx, store, in))

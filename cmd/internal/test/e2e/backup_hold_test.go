@@ -155,6 +155,31 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 	wantText(t, out, "the archived log has a gap")
 }
 
+func TestVerifyNamesAGapWithoutTheStoreAndBesideABackup(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, store := startWithShare(t, 1)
+	n := c.Nodes[0]
+	store.waitArchived(c, "first")
+	store.unmount()
+	for i := range 80 { // random texts, which take a backup seconds
+		n.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/large%d", docs, i), ownedBy(i, noise()), nil)
+	}
+	if code, out := snipctl(t, c.Nodes, "purge"); code != 0 {
+		t.Fatalf("purge exits with %d: %s", code, out)
+	}
+	verify := func() {
+		t.Helper()
+		if code, out := snipctl(t, c.Nodes, "backup", "verify"); code != 1 || !strings.Contains(out, "has a gap") {
+			t.Errorf("verify exits with %d: %s", code, out)
+		}
+	}
+	verify()
+	slow := wire.BackupInput{To: "file://" + store.folder, MiBPerSecond: 1}
+	n.Must(http.StatusAccepted, http.MethodPost, "/v1/cluster/backup", slow, nil)
+	verify()
+}
+
 // The store comes back only for the log, so the archive resumes after the gap, and no backup repairs it.
 func TestAnyMemberNamesAGapAfterWhichArchivingHasResumed(t *testing.T) {
 	skipIfShort(t)
