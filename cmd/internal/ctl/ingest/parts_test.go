@@ -78,7 +78,10 @@ func TestAFailedPartIsUndone(t *testing.T) {
 	export := func() string { return string(nodetest.Request(t, "GET", collection+"/export?with_saved_at=true", "")) }
 	nodetest.Request(t, "PUT", collection+"/docs/a", `{"content":"a namesake"}`)
 
-	const head = `{"title":"Old","metadata":{"n":18446744073709551615},"expires_at":"2999-01-01T00:00:00Z",`
+	// It is a former version, which loses its successor's expiry if a text is appended.
+	const mark = `"_snipdb_replaced_text":{"expires_ms":32472144000000,"own_expires_ms":0}`
+	const head = `{"title":"Old","metadata":{"n":18446744073709551615,` + mark + `},` +
+		`"expires_at":"2999-01-01T00:00:00Z",`
 	const edited = head + `"created_at":"2020-01-01T00:00:00Z",` // so that its last change comes after its text
 	for _, old := range []string{
 		"", head + snippets("o", 1) + "}", edited + snippets("e", 1) + "}", head + snippets("o", 12) + "}",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
@@ -25,11 +26,14 @@ func (j *Job) besideExport(suffix string) string {
 	if info, err := os.Stat(j.Name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	name := j.Name + suffix
-	if _, err := os.Stat(name); err != nil {
-		return ""
+	// The export may have been compressed since.
+	for _, extension := range []string{"", ".gz", ".zst", ".zstd", ".bz2", ".xz"} {
+		name := strings.TrimSuffix(j.Name, extension) + suffix
+		if _, err := os.Stat(name); err == nil {
+			return name
+		}
 	}
-	return name
+	return ""
 }
 
 func readSettings(name string) (in wire.CollectionInput, _ error) {

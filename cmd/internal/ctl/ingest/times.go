@@ -42,23 +42,31 @@ func lastChange(doc *wire.DocumentInput) *wire.Time {
 	return cmp.Or(doc.SavedAt, doc.RenewedAt, doc.CreatedAt)
 }
 
-// keepTime gives a revision the time of its original, because a node takes each part for a change. It returns the
-// revision after that. The texts are stored already, so a failure is only noted.
-func (r *importRun) keepTime(ctx context.Context, original *wire.DocumentInput, revision uint64) uint64 {
+// keepTimes gives a revision the times of its original, because a node takes each part for an edit, which also ends the
+// expiry of a former version. It returns the revision after that. The texts are stored, so a failure is only noted.
+func (r *importRun) keepTimes(ctx context.Context, original *wire.DocumentInput, revision uint64) uint64 {
 	if original.CreatedAt == nil {
 		return revision
 	}
-	patch := wire.DocumentPatch{SavedAt: lastChange(original)}
-	owner := client.OwnedBy(remote.KeyOwner(r.keyOf(original)))
-	stored, _, err := r.cl.PatchDocument(ctx, r.name, original.ID, patch, client.IfMatch(revision), owner)
-	if err == nil {
-		return stored.Revision
+	var patches []wire.DocumentPatch
+	if original.ExpiresAt != nil { // by itself, because an older cluster refuses saved_at
+		patches = append(patches, wire.DocumentPatch{ExpiresAt: wire.ExpiresAt(original.ExpiresAt.Time)})
 	}
-	switch client.CodeOf(err) {
-	case wire.CodeInvalidJSON, wire.CodeInvalidField: // the cluster is too old to have that time
-	case wire.CodeRevisionMismatch: // somebody has changed it since
-	default:
-		r.note("it counts as changed now, because its time couldn't be kept: " + remote.Message(err))
+	patches = append(patches, wire.DocumentPatch{SavedAt: lastChange(original)})
+	owner := client.OwnedBy(remote.KeyOwner(r.keyOf(original)))
+	for _, patch := range patches {
+		stored, _, err := r.cl.PatchDocument(ctx, r.name, original.ID, patch, client.IfMatch(revision), owner)
+		if err == nil {
+			revision = stored.Revision
+			continue
+		}
+		switch client.CodeOf(err) {
+		case wire.CodeInvalidJSON, wire.CodeInvalidField: // the cluster is too old to have that time
+		case wire.CodeRevisionMismatch: // somebody has changed it since
+		default:
+			r.note("it counts as edited now, because its times couldn't be kept: " + remote.Message(err))
+		}
+		break
 	}
 	return revision
 }

@@ -105,7 +105,11 @@ func TestACopyKeepsTheTimeOfAnAppend(t *testing.T) {
 	run("import", "undone", file, "--only-missing")
 	run("import", "prefixed", file, "--prefix", "p-")
 	run("import", "synced", file, "--sync")
-	for _, name := range []string{original, "copy", "reowned", "piped", "undone", "prefixed", "synced"} {
+	if out, err := exec.CommandContext(t.Context(), "gzip", file).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	run("import", "unzipped", file+".gz")
+	for _, name := range []string{original, "copy", "unzipped", "reowned", "piped", "undone", "prefixed", "synced"} {
 		if got := list(name); len(got) != chats || !slices.Equal(got, want) {
 			t.Errorf("%s has\n%v, want\n%v", name, got, want)
 		}

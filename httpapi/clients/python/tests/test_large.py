@@ -167,17 +167,34 @@ def test_a_refused_part(mine: Any, proxy: Proxy, endpoints: list[str], write: Wr
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_parts_keep_the_time_of_the_last_change(mine: Any, proxy: Proxy, endpoints: list[str]) -> None:
+def test_parts_keep_the_times_of_a_former_version(mine: Any, proxy: Proxy, endpoints: list[str]) -> None:
     proxy.limit, proxy.is_nginx = 1 << 20, True
-    times = {"created_at": "2020-01-01T00:00:00.000Z", "saved_at": "2021-01-01T00:00:00.000Z"}
+    line = {
+        "id": "n1",
+        "metadata": {"_snipdb_replaced_text": {"expires_ms": 32472144000000, "own_expires_ms": 0}},
+        "created_at": "2020-01-01T00:00:00.000Z",
+        "saved_at": "2021-01-01T00:00:00.000Z",
+        "expires_at": "2999-01-01T00:00:00.000Z",
+        "snippets": [{"content": text} for text in TEXTS[2:]],
+    }
+
+    def changed() -> set[str]:
+        stored = json.loads(exported(mine, endpoints))
+        return {name for name in line if stored.get(name) != line[name]}
+
     mine.delete("n1")
-    mine.put_many([{"id": "n1", "snippets": [{"content": text} for text in TEXTS[2:]], **times}])
-    assert json.loads(exported(mine, endpoints))["saved_at"] == times["saved_at"]
+    for year in (2021, 2021, 2022):  # a copy, the same again, and a newer export
+        line["saved_at"] = f"{year}-01-01T00:00:00.000Z"
+        mine.put_many([line])
+        assert not changed()
 
     mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
     with pytest.raises(snipdb.Error, match="undone"):
         mine.put("n1", TEXTS)
-    assert json.loads(exported(mine, endpoints))["saved_at"] == times["saved_at"]
+    assert not changed()
+
+    mine.put_many([line | {"snippets": [{"content": text} for text in TEXTS[:2]]}])
+    assert changed() == {"snippets", "saved_at", "expires_at"}
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")

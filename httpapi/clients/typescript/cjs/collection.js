@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Collection = void 0;
 const batch_js_1 = require("./batch.js");
 const conditions_js_1 = require("./conditions.js");
+const copies_js_1 = require("./copies.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
 const facts_js_1 = require("./facts.js");
@@ -25,7 +26,7 @@ const maxTimeoutFactor = 6;
 const maxPartAttempts = 5;
 const maxBatch = 1000;
 const snippetsField = ',"snippets":';
-const timeWarning = "a document that was written in parts counts as changed now, because its time couldn't be kept";
+const timeWarning = "a document that was written in parts counts as edited now, because its times couldn't be kept";
 const partsWarning = "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and it " +
     "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write less at once";
 function warnOfVectors(reembedded, otherModel) {
@@ -165,19 +166,22 @@ class Collection {
             }
             count += snippets.length;
         }
-        const isCopy = !begun.old && body.created_at;
-        return isCopy ? { ...stored, ...(await ofOwner.#keepTime(stored, body, timeout)) } : stored;
+        const original = (0, copies_js_1.originalOf)(body, begun.old?.line);
+        return original ? { ...stored, ...(await ofOwner.#keepTimes(stored, original, timeout)) } : stored;
     }
-    async #keepTime({ id, revision }, original, timeout) {
-        const body = { saved_at: original.saved_at ?? original.renewed_at ?? original.created_at };
+    async #keepTimes({ id, revision }, original, timeout) {
+        const path = `/docs/${inPath(id)}`;
+        let stored = { revision };
         try {
-            return await this.#store({ method: "PATCH", path: `/docs/${inPath(id)}`, body, revision, timeout });
+            for (const body of (0, copies_js_1.timePatches)(original)) {
+                stored = await this.#store({ method: "PATCH", path, body, revision: stored.revision, timeout });
+            }
         }
         catch (error) {
             if (!(0, errors_js_1.hasCode)(error, "invalid_json", "invalid_field", "revision_mismatch"))
                 this.#transport.warnOnce(timeWarning);
-            return undefined;
         }
+        return stored;
     }
     async #storeFirstPart(request, id, texts) {
         const { method, shared, signal, timeout = this.#transport.timeout } = request;
@@ -281,7 +285,7 @@ class Collection {
             if (done === snippets.length)
                 break;
         }
-        await this.#keepTime({ id, revision }, original, timeout);
+        await this.#keepTimes({ id, revision }, original, timeout);
     }
     async #truncate({ id, revision, snippetCount }, { snippetCount: length, line }, timeout) {
         for (let end = snippetCount; end > length; end -= maxBatch) {
@@ -292,7 +296,7 @@ class Collection {
             revision = body.results.at(-1).revision;
         }
         if (line)
-            await this.#keepTime({ id, revision }, JSON.parse(line), timeout);
+            await this.#keepTimes({ id, revision }, JSON.parse(line), timeout);
     }
     async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);

@@ -1,5 +1,6 @@
 import { operationsOf } from "./batch.js";
 import { callOptionsOf, conditionsOf, refuseMisplaced, selects, withoutUnrelated } from "./conditions.js";
+import { originalOf, timePatches } from "./copies.js";
 import {
   documentOf, filterOf, fromJSON, inputOf, maxWriteBytes, merge, omitsVectors, ownerOf, partsOf, quotaBytes, toJSON,
 } from "./documents.js";
@@ -22,9 +23,9 @@ import { encodeVector } from "./vectors.js";
  *   Page, ReembedOptions, SearchOptions, Stored, UpdateManyOptions, Vector
  * } from "./index.js"
  * @import { Facts, Forgotten, RecallOptions, RememberOptions, Remembered } from "./index.js"
+ * @import { Times } from "./copies.js"
  * @import { Reply, Request, Transport, Write } from "./transport.js"
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
- * @typedef {{ created_at?: string, renewed_at?: string, saved_at?: string }} Times
  * @typedef {Times & { snippets: object[], split?: boolean, owner?: Owner }} Texts the body of a put or an append
  * @typedef {{ revision: number, snippetCount: number, line?: string }} Version line is that of an export
  * @typedef {{ line: string, input: ReturnType<typeof inputOf> }} Line a document of an import
@@ -47,7 +48,7 @@ const maxPartAttempts = 5; // how often the stored version is read, if others ke
 const maxBatch = 1000; // operations
 // What a line of an export has before its snippets is put back unparsed, so numbers keep their digits.
 const snippetsField = ',"snippets":';
-const timeWarning = "a document that was written in parts counts as changed now, because its time couldn't be kept";
+const timeWarning = "a document that was written in parts counts as edited now, because its times couldn't be kept";
 const partsWarning =
   "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and it " +
   "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write less at once";
@@ -264,27 +265,30 @@ export class Collection {
       }
       count += snippets.length;
     }
-    const isCopy = !begun.old && body.created_at; // which a single put would have left its time
-    return isCopy ? { ...stored, ...(await ofOwner.#keepTime(stored, body, timeout)) } : stored;
+    const original = originalOf(body, begun.old?.line);
+    return original ? { ...stored, ...(await ofOwner.#keepTimes(stored, original, timeout)) } : stored;
   }
 
   /**
-   * Gives a revision the time of its original's last change, because the nodes take each part for a change. Returns the
-   * document after that. The texts are stored already, so a failure only causes a warning.
+   * Gives a revision the times of its original, and returns the document after that. The texts are stored already, so a
+   * failure only causes a warning.
    *
    * @param {{ id: string, revision: number }} stored
    * @param {Times} original
    * @param {number} timeout
    */
-  async #keepTime({ id, revision }, original, timeout) {
-    const body = { saved_at: original.saved_at ?? original.renewed_at ?? original.created_at };
+  async #keepTimes({ id, revision }, original, timeout) {
+    const path = `/docs/${inPath(id)}`;
+    let stored = { revision };
     try {
-      return await this.#store({ method: "PATCH", path: `/docs/${inPath(id)}`, body, revision, timeout });
+      for (const body of timePatches(original)) {
+        stored = await this.#store({ method: "PATCH", path, body, revision: stored.revision, timeout });
+      }
     } catch (error) {
-      // With these codes, the cluster is too old for that time, or somebody has written since.
+      // With these codes, the cluster is too old for saved_at, or somebody has written since.
       if (!hasCode(error, "invalid_json", "invalid_field", "revision_mismatch")) this.#transport.warnOnce(timeWarning);
-      return undefined;
     }
+    return stored;
   }
 
   /**
@@ -421,7 +425,7 @@ export class Collection {
       done += part.length;
       if (done === snippets.length) break;
     }
-    await this.#keepTime({ id, revision }, original, timeout);
+    await this.#keepTimes({ id, revision }, original, timeout);
   }
 
   /**
@@ -439,7 +443,7 @@ export class Collection {
       const { body } = await this.#call({ method: "POST", path: "/batch", body: { operations }, timeout, write: true });
       revision = body.results.at(-1).revision;
     }
-    if (line) await this.#keepTime({ id, revision }, JSON.parse(line), timeout);
+    if (line) await this.#keepTimes({ id, revision }, JSON.parse(line), timeout);
   }
 
   /**

@@ -175,12 +175,27 @@ withDocument("a large append needs no export", async ({ mine, proxy }) => {
   await assertTexts(mine, [...old, ...texts]);
 });
 
-withDocument("a copy that is written in parts keeps its time", async ({ all, mine, proxy }) => {
+withDocument("parts keep the times of a former version", async ({ all, mine, proxy }) => {
   proxy.limit = 1 << 20;
+  const expiresAt = new Date("2999-01-01");
+  const metadata = { _snipdb_replaced_text: { expires_ms: expiresAt.getTime(), own_expires_ms: 0 } };
+  const copy = { id: "n1", content: texts.slice(2), metadata, createdAt: new Date("2020-01-01"), expiresAt };
+  const assertEdited = async (edited) => {
+    const stored = JSON.parse(await exported(all));
+    assert.equal("saved_at" in stored, edited);
+    assert.equal(stored.expires_at, edited ? undefined : expiresAt.toISOString());
+  };
   await mine.delete({ ids: ["n1"] });
-  const { revision } = await mine.put({ id: "n1", content: texts, createdAt: new Date("2020-01-01") });
-  assert.equal(JSON.parse(await exported(all)).saved_at, undefined);
-  assert.equal((await mine.get("n1")).revision, revision);
+  for (let i = 0; i < 2; i++) {
+    const { revision } = await mine.put(copy);
+    await assertEdited(false);
+    assert.equal((await mine.get("n1")).revision, revision);
+  }
+  await all.configure(roomForTwo);
+  await assert.rejects(mine.put({ id: "n1", content: texts }), /undone/);
+  await assertEdited(false);
+  await mine.put({ ...copy, content: texts.slice(0, 2) });
+  await assertEdited(true);
 });
 
 withDocument("a large put keeps its condition, and gets more time", async ({ mine, proxy }) => {

@@ -16,6 +16,7 @@ from typing import IO, Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
 from ._cluster import Cluster, log, warn
+from ._copies import original_of, time_patches
 from ._data import (
     Change,
     CollectionInfo,
@@ -976,22 +977,23 @@ class Calls(FactCalls):
                     error.outcome = "not_applied"
                 raise
             stored += len(part)
-        if old is None and "created_at" in body:  # a copy, which a single put would have left its time
-            reply = yield from of_owner._keep_time(id, body, reply)
+        if original := original_of(body, json.loads(old) if old else None):
+            reply = yield from of_owner._keep_times(id, original, reply)
         return reply
 
-    def _keep_time(self, id: str, original: dict[str, Any], written: Reply) -> Steps[Reply]:
-        """Give a document the time of its original's last change, because the nodes take each part for a change.
+    def _keep_times(self, id: str, original: dict[str, Any], written: Reply) -> Steps[Reply]:
+        """Give a document the times of its original, and return the reply to its last part, with the new revision.
 
-        Return the reply to the last part, with the new revision. The texts are stored, so a failure is only logged.
+        The texts are stored already, so a failure is only logged.
         """
-        patch = {"saved_at": original.get("saved_at") or original.get("renewed_at") or original.get("created_at")}
-        request = self._request("PATCH", _doc(id), patch, revision=json.loads(written.body)["revision"])
         try:
-            written.body = (yield from self._by_id(request)).body
+            for patch in time_patches(original):
+                request = self._request("PATCH", _doc(id), patch, revision=json.loads(written.body)["revision"])
+                written.body = (yield from self._by_id(request)).body
         except Error as error:
-            if error.status not in (400, 412):  # the cluster is too old for that time, or somebody has written since
-                log.warning("document %r counts as changed now, because its time couldn't be kept: %s", id, error)
+            # With these codes, the cluster is too old for saved_at, or somebody has written since.
+            if error.code not in ("invalid_json", "invalid_field", "revision_mismatch"):
+                log.warning("document %r counts as edited now, because its times couldn't be kept: %s", id, error)
         return written
 
     def _put_first_part(self, id: str, request: Request, texts: Sequence[Any]) -> Steps[tuple[Reply, bytes | None]]:
@@ -1104,7 +1106,7 @@ class Calls(FactCalls):
             revision = json.loads(reply.body)["revision"]
             done += len(part)
             if done == len(texts):
-                yield from self._keep_time(id, original, reply)
+                yield from self._keep_times(id, original, reply)
                 return
 
     def _send(self, request: Import, embedder: str | None) -> Steps[None]:
