@@ -31,6 +31,8 @@ LAG    log entries behind the leader
 STATE  whether the data matches the other nodes': agreed, diverged, disputed or unchecked
 STALL  whether RocksDB slows writes down: none, slowdown or stop
 
+The format level is the lowest of the shards whose leader responds.
+
 Below, it lists the collections with snippets that wait for their embedder.
 
 The exit code is 5 without a leader or if a node can't reach the shard default, and 1 if the

@@ -766,7 +766,7 @@ groups:
         # Entries were dropped before they were archived, and `snipctl doctor` names them. Make the store reachable.
         # The schedule then makes a backup at once, which ends this alert.
         expr: |
-          # The offset bridges a change of the archiving node.
+          # The offset bridges a change of the archiving node, which takes up to log_every. Raise it with that.
           max by (cluster, group) (snipdb_backup_log_gap_entries > 0 or snipdb_backup_log_gap_entries offset 30s > 0)
         for: 90s
         labels:

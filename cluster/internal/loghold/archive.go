@@ -9,6 +9,8 @@ type Archive struct {
 	Archived uint64 `json:"archived,omitempty"`
 	// UsableBackup is the index of the newest backup from which the shard can be restored; 0: unknown.
 	UsableBackup uint64 `json:"usable_backup,omitempty"`
+	// Losses counts how often the store has lost that backup. It is the epoch within which UsableBackup grows.
+	Losses uint64 `json:"backup_losses,omitempty"`
 	// GapFirst and GapLast span all gaps in the archive that this backup hasn't repaired; 0: none.
 	GapFirst uint64 `json:"gap_first,omitempty"`
 	GapLast  uint64 `json:"gap_last,omitempty"`
@@ -17,7 +19,12 @@ type Archive struct {
 // Merge returns what both know together. Stale knowledge never opens a gap again, and never closes one.
 func (a Archive) Merge(other Archive) (both Archive) {
 	both.Archived = max(a.Archived, other.Archived)
-	both.UsableBackup = max(a.UsableBackup, other.UsableBackup)
+	both.Losses = max(a.Losses, other.Losses)
+	for _, one := range []Archive{a, other} {
+		if one.Losses == both.Losses {
+			both.UsableBackup = max(both.UsableBackup, one.UsableBackup)
+		}
+	}
 	for _, one := range []Archive{a, other} {
 		if one.GapLast > both.UsableBackup {
 			both.GapFirst = min(cmp.Or(both.GapFirst, one.GapFirst), one.GapFirst)
@@ -43,4 +50,11 @@ func (h *Hold) NoteArchived(index uint64) { h.NoteArchive(Archive{Archived: inde
 func (h *Hold) NoteGap(first, last uint64) { h.NoteArchive(Archive{GapFirst: first, GapLast: last}) }
 
 // NoteUsableBackup records the index of a backup, which repairs the gaps before it.
-func (h *Hold) NoteUsableBackup(index uint64) { h.NoteArchive(Archive{UsableBackup: index}) }
+func (h *Hold) NoteUsableBackup(index uint64) {
+	h.NoteArchive(Archive{UsableBackup: index, Losses: h.Positions().Losses})
+}
+
+// NoteLostBackup records that the store has lost the usable backup, and has only an older one at this index.
+func (h *Hold) NoteLostBackup(older uint64) {
+	h.NoteArchive(Archive{UsableBackup: older, Losses: h.Positions().Losses + 1})
+}

@@ -13,3 +13,11 @@ func TestGapsAreKeptUntilABackupFollowsThem(t *testing.T) {
 		}
 	}
 }
+
+func TestALostBackupRepairsNoGap(t *testing.T) {
+	stale := Archive{UsableBackup: 20}
+	lost := Archive{Losses: 1, UsableBackup: 5, GapFirst: 8, GapLast: 14}
+	if a, b := stale.Merge(lost), lost.Merge(stale); a != lost || b != lost {
+		t.Errorf("got %+v and %+v, want %+v", a, b, lost)
+	}
+}

@@ -81,6 +81,7 @@ type ForBackups interface {
 	NoteArchived(index uint64)
 	NoteGap(first, last uint64)
 	NoteUsableBackup(index uint64)
+	NoteLostBackup(older uint64)
 	Positions() Positions
 }
 

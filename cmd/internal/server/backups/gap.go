@@ -51,16 +51,9 @@ func (c coverage) advancedTo(archived, backedUp uint64) coverage {
 // missing returns the number of entries in the gap.
 func (c coverage) missing() uint64 { return max(c.resumes, c.last+1) - (c.last + 1) }
 
-// observation is the coverage that a listing of the store has shown.
-type observation struct {
-	coverage
-	// backup is the index of the newest usable backup that was known by then. A later one outdates the observation.
-	backup uint64
-}
-
 // knownCoverage returns what the archiver knows without the store, which may be away. It is zero on other nodes.
 func (b *Runner) knownCoverage() coverage {
-	if b.coverage.Load() == nil {
+	if !b.isArchiver.Load() {
 		return coverage{}
 	}
 	return b.rememberedCoverage()
@@ -70,10 +63,6 @@ func (b *Runner) knownCoverage() coverage {
 func (b *Runner) rememberedCoverage() (c coverage) {
 	oldest := b.group.OldestEntry() // first, because it follows the archiver
 	known := b.group.LogHold().Positions()
-	// This comes first, because the store may have lost the backup that the members remember.
-	if seen := b.coverage.Load(); seen != nil && seen.missing() > 0 && seen.backup >= known.UsableBackup {
-		return seen.coverage
-	}
 	if known.GapFirst > 0 {
 		c = coverage{last: known.GapFirst - 1, resumes: known.GapLast + 1}
 	}
@@ -129,15 +118,14 @@ func (b *Runner) noteStored(ctx context.Context, archive storedArchive, knownBac
 		usable := archive.newestUsable(ctx)
 		_, c = withLog(usable, archive.log)
 		hold.NoteUsableBackup(usable.Index)
-		knownBackup = max(knownBackup, usable.Index)
+		if !slices.ContainsFunc(archive.backups, func(e backup.Entry) bool { return e.Index >= knownBackup }) {
+			hold.NoteLostBackup(usable.Index)
+		}
 	}
 	if c.missing() > 0 {
 		hold.NoteGap(c.last+1, c.resumes-1)
 	}
 	hold.NoteArchived(archiveEnd(archive.backups, archive.log))
-	if seen := b.coverage.Load(); seen != nil {
-		b.coverage.CompareAndSwap(seen, &observation{c, knownBackup})
-	}
 	return c
 }
 

@@ -34,7 +34,7 @@ func (b *Runner) ArchiveLog(ctx context.Context, index uint64) error {
 	if b.schedule == nil || b.awaitArchiver(ctx, index) || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if b.coverage.Load() == nil {
+	if !b.isArchiver.Load() {
 		return errors.New("another node makes the backups now")
 	}
 	b.log.Warn("the store is away, so a purge erases entries that are not archived; "+
@@ -66,7 +66,7 @@ func (b *Runner) awaitArchiver(ctx context.Context, index uint64) (done bool) {
 }
 
 func (b *Runner) stallLimit() time.Duration {
-	if isArchiver := b.coverage.Load() != nil; isArchiver && !b.storeFailed.Load() {
+	if b.isArchiver.Load() && !b.storeFailed.Load() {
 		return archiveStall
 	}
 	return failedStall

@@ -82,8 +82,8 @@ type Runner struct {
 	creating chan struct{}
 	// rounds asks the schedule for a round at once: see ArchiveLog.
 	rounds chan struct{}
-	// coverage is what this node has last seen in the schedule's store. It is nil unless this node is the archiver.
-	coverage atomic.Pointer[observation]
+	// isArchiver says that this node had the turn in the schedule's last round.
+	isArchiver atomic.Bool
 	// backupFrom is the applied index at which this node last began a backup for the schedule's store; 0: never.
 	backupFrom atomic.Uint64
 	// storeFailed says that the schedule's last use of the store has failed.

@@ -218,12 +218,12 @@ func (s *scheduler) takeTurn(ctx context.Context) (status *wire.Status, chosen b
 		return nil, false, err
 	}
 	if status.BackupNode == s.tasks.node && s.tasks.fsm.ClusterID() != "" {
-		s.tasks.coverage.CompareAndSwap(nil, new(observation))
+		s.tasks.isArchiver.Store(true)
 		return status, true, nil
 	}
 	s.archived = nil // another node continues the archive, so the cache would be stale
 	s.waitingSince = time.Time{}
-	s.tasks.coverage.Store(nil)
+	s.tasks.isArchiver.Store(false)
 	s.tasks.idle.Set(0)
 	s.backupFailed.Store(false)
 	return status, false, nil

@@ -109,7 +109,7 @@ func (b *Runner) archiveNow(
 	}
 	s.archived = newest.Log
 	if b.isScheduled(to) {
-		if isArchiver := b.coverage.Load() != nil; isArchiver { // or both would upload a backlog
+		if b.isArchiver.Load() { // or both would upload a backlog
 			b.awaitArchiver(ctx, newest.Index)
 		}
 		// The schedule continues after the last archived entry, so it would never fill a gap before the backup.

@@ -150,7 +150,12 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 		}
 	}
 	waitGapAlert(t, c.Nodes, true)
+	_, out = snipctl(t, c.Nodes, "doctor") // which also makes the node record the gap, without a wait for its round
+	wantText(t, out, "the archived log has a gap")
 	store.unmount()
+	c.Nodes[0].Kill()
+	c.Nodes[0].Start()
+	c.WaitReady()
 	_, out = snipctl(t, c.Nodes, "doctor")
 	wantText(t, out, "the archived log has a gap")
 }
