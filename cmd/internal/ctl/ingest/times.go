@@ -77,14 +77,18 @@ func originalOf(doc, old wire.DocumentInput) *wire.DocumentInput {
 	if doc.CreatedAt == nil || old.CreatedAt == nil {
 		return nil
 	}
-	if lastChange(&doc).After(lastChange(&old).Time) {
+	sameText := func(a, b wire.SnippetInput) bool { return a.Content == b.Content }
+	sameTexts := slices.EqualFunc(doc.Snippets, old.Snippets, sameText)
+	if lastChange(&doc).UnixMilli() > lastChange(&old).UnixMilli() {
+		if !sameTexts && sameTime(doc.ExpiresAt, old.ExpiresAt) {
+			doc.ExpiresAt = nil // leave it to the node: a former version's new text must not expire with its successor
+		}
 		return &doc
 	}
-	sameText := func(a, b wire.SnippetInput) bool { return a.Content == b.Content }
 	sameMetadata := bytes.Equal(canonicalMetadata(doc.Metadata), canonicalMetadata(old.Metadata))
 	sameTimes := sameTime(doc.ExpiresAt, old.ExpiresAt) &&
 		sameTime(cmp.Or(doc.RenewedAt, doc.CreatedAt), cmp.Or(old.RenewedAt, old.CreatedAt))
-	if doc.Title == old.Title && sameMetadata && sameTimes && slices.EqualFunc(doc.Snippets, old.Snippets, sameText) {
+	if doc.Title == old.Title && sameMetadata && sameTimes && sameTexts {
 		return &old
 	}
 	return nil

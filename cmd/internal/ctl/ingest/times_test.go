@@ -8,7 +8,6 @@ import (
 )
 
 func TestAnEditInPartsKeepsNoTime(t *testing.T) {
-	at := func(seconds int64) *wire.Time { return &wire.Time{Time: time.Unix(seconds, 0)} }
 	old := wire.DocumentInput{CreatedAt: at(10), SavedAt: at(20)}
 	for name, c := range map[string]struct {
 		doc  wire.DocumentInput
@@ -16,6 +15,7 @@ func TestAnEditInPartsKeepsNoTime(t *testing.T) {
 	}{
 		"the same":         {wire.DocumentInput{CreatedAt: at(10)}, 20},
 		"a newer export":   {wire.DocumentInput{CreatedAt: at(10), SavedAt: at(30), Title: "t"}, 30},
+		"microseconds":     {wire.DocumentInput{CreatedAt: &wire.Time{Time: time.Unix(20, 1000)}, Title: "t"}, 0},
 		"another title":    {wire.DocumentInput{CreatedAt: at(10), Title: "t"}, 0},
 		"an expiry":        {wire.DocumentInput{CreatedAt: at(10), ExpiresAt: at(99)}, 0},
 		"another creation": {wire.DocumentInput{CreatedAt: at(5)}, 0},
@@ -29,3 +29,13 @@ func TestAnEditInPartsKeepsNoTime(t *testing.T) {
 		}
 	}
 }
+
+func TestANewTextDoesNotGetAnInheritedExpiryBack(t *testing.T) {
+	old := wire.DocumentInput{CreatedAt: at(10), ExpiresAt: at(99)}
+	doc := wire.DocumentInput{CreatedAt: at(20), ExpiresAt: at(99), Snippets: []wire.SnippetInput{{Content: "new"}}}
+	if got := originalOf(doc, old); got.ExpiresAt != nil {
+		t.Errorf("the new text expires at %v", got.ExpiresAt)
+	}
+}
+
+func at(seconds int64) *wire.Time { return &wire.Time{Time: time.Unix(seconds, 0)} }

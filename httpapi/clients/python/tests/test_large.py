@@ -193,8 +193,10 @@ def test_parts_keep_the_times_of_a_former_version(mine: Any, proxy: Proxy, endpo
         mine.put("n1", TEXTS)
     assert not changed()
 
-    mine.put_many([line | {"snippets": [{"content": text} for text in TEXTS[:2]]}])
-    assert changed() == {"snippets", "saved_at", "expires_at"}
+    for saved_at in (line["saved_at"], "2023-01-01T00:00:00.000Z"):  # a new text must not expire with the successor
+        mine.delete("n1")
+        mine.put_many([line, line | {"saved_at": saved_at, "snippets": [{"content": text} for text in TEXTS[:2]]}])
+        assert changed() == {"snippets", "saved_at", "expires_at"}
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")

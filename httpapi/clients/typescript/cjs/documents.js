@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.filterOf = exports.omitsVectors = exports.maxWriteBytes = void 0;
+exports.isObject = exports.filterOf = exports.omitsVectors = exports.maxWriteBytes = void 0;
 exports.inputOf = inputOf;
 exports.partsOf = partsOf;
 exports.quotaBytes = quotaBytes;
@@ -130,9 +130,9 @@ function ownerOf(owner) {
     return { type: (0, values_js_1.idOf)(type, "owner.type"), id: (0, values_js_1.idOf)(id, "owner.id") };
 }
 function merge(value, patch) {
-    if (!isObject(patch))
+    if (!(0, exports.isObject)(patch))
         return patch;
-    const merged = isObject(value) ? { ...value } : {};
+    const merged = (0, exports.isObject)(value) ? { ...value } : {};
     for (const [name, change] of Object.entries(patch)) {
         if (change === null)
             delete merged[name];
@@ -142,3 +142,4 @@ function merge(value, patch) {
     return merged;
 }
 const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
+exports.isObject = isObject;

@@ -1,5 +1,6 @@
 // The times of a document that is copied or put back in parts. The nodes take each part for an edit, which changes
 // saved_at, and ends the expiry of a former version.
+import { isObject } from "./documents.js";
 
 /**
  * @typedef {Partial<Record<"created_at" | "renewed_at" | "saved_at" | "expires_at", string>>} Times
@@ -16,8 +17,12 @@
 export function originalOf(body, line) {
   if (!body.created_at) return undefined;
   const old = line && JSON.parse(line);
-  if (!old || Date.parse(lastChange(body)) > Date.parse(lastChange(old))) return body;
-  return contentOf(body) === contentOf(old) ? old : undefined;
+  if (!old) return body;
+  const isNewer = Date.parse(lastChange(body)) > Date.parse(lastChange(old));
+  if (!isNewer) return contentOf(body) === contentOf(old) ? old : undefined;
+  // This expiry is left to the nodes: a former version's new text must not expire with its successor.
+  const mayBeInherited = textsOf(body) !== textsOf(old) && expiryOf(body) === expiryOf(old);
+  return mayBeInherited ? { saved_at: lastChange(body) } : body;
 }
 
 /**
@@ -36,13 +41,19 @@ const written = (doc) => doc.renewed_at ?? doc.created_at ?? "";
 /** @param {Times} doc */
 const lastChange = (doc) => doc.saved_at ?? written(doc);
 
+/** @param {Times} doc */
+const expiryOf = (doc) => (doc.expires_at ? Date.parse(doc.expires_at) : 0);
+
+/** @param {Body} doc */
+const textsOf = (doc) => JSON.stringify(doc.snippets.map(({ content }) => content));
+
 /**
- * Returns what an edit changes. Metadata that was read has its keys in the order of an export.
+ * Returns what an edit changes, as canonical JSON.
  *
  * @param {Body} doc
  */
 function contentOf(doc) {
-  const texts = doc.snippets.map(({ content }) => content);
-  const times = [written(doc), doc.expires_at ?? ""].map(Date.parse);
-  return JSON.stringify([texts, doc.title ?? "", doc.metadata ?? {}, times]);
+  const content = [textsOf(doc), doc.title ?? "", doc.metadata ?? {}, Date.parse(written(doc)), expiryOf(doc)];
+  return JSON.stringify(content, (_, value) =>
+    isObject(value) ? Object.fromEntries(Object.keys(value).sort().map((key) => [key, value[key]])) : value);
 }

@@ -178,7 +178,7 @@ withDocument("a large append needs no export", async ({ mine, proxy }) => {
 withDocument("parts keep the times of a former version", async ({ all, mine, proxy }) => {
   proxy.limit = 1 << 20;
   const expiresAt = new Date("2999-01-01");
-  const metadata = { _snipdb_replaced_text: { expires_ms: expiresAt.getTime(), own_expires_ms: 0 } };
+  const metadata = { _snipdb_replaced_text: { own_expires_ms: 0, expires_ms: expiresAt.getTime() } };
   const copy = { id: "n1", content: texts.slice(2), metadata, createdAt: new Date("2020-01-01"), expiresAt };
   const assertEdited = async (edited) => {
     const stored = JSON.parse(await exported(all));
@@ -196,6 +196,12 @@ withDocument("parts keep the times of a former version", async ({ all, mine, pro
   await assertEdited(false);
   await mine.put({ ...copy, content: texts.slice(0, 2) });
   await assertEdited(true);
+
+  // A new text must not expire with the successor, even if it brings its own time.
+  await mine.delete({ ids: ["n1"] });
+  await mine.put(copy);
+  await mine.put({ ...copy, content: texts.slice(0, 2), createdAt: new Date("2023-01-01") });
+  assert.equal(JSON.parse(await exported(all)).expires_at, undefined);
 });
 
 withDocument("a large put keeps its condition, and gets more time", async ({ mine, proxy }) => {

@@ -5,6 +5,7 @@ The nodes take each part for an edit, which changes saved_at, and ends the expir
 
 from __future__ import annotations
 
+import json
 import re
 from datetime import datetime
 from typing import Any
@@ -14,12 +15,16 @@ def original_of(new: dict[str, Any], old: dict[str, Any] | None) -> dict[str, An
     """Return the version whose times stay when a put replaces a line of an export, or None if it is an edit."""
     if not new.get("created_at"):
         return None
+    if old is None:
+        return new
     try:
-        if old is None or _instant(_last_change(new)) > _instant(_last_change(old)):
-            return new
-        return old if _content(new) == _content(old) else None
+        if _instant(_last_change(new)) <= _instant(_last_change(old)):
+            return old if _content(new) == _content(old) else None
+        # This expiry is left to the nodes: a former version's new text must not expire with its successor.
+        may_be_inherited = _texts(new) != _texts(old) and _expiry(new) == _expiry(old)
     except ValueError:  # the nodes have taken a form of a time that no export has
         return None
+    return new | {"expires_at": None} if may_be_inherited else new
 
 
 def time_patches(original: dict[str, Any]) -> list[dict[str, Any]]:
@@ -41,7 +46,15 @@ def _instant(text: str) -> float:
     return datetime.fromisoformat(as_stored.replace("Z", "+00:00")).timestamp()  # Python 3.10 knows no Z
 
 
+def _texts(doc: dict[str, Any]) -> list[str]:
+    return [snippet["content"] for snippet in doc["snippets"]]
+
+
+def _expiry(doc: dict[str, Any]) -> float | None:
+    return _instant(doc["expires_at"]) if doc.get("expires_at") else None
+
+
 def _content(doc: dict[str, Any]) -> tuple[object, ...]:
-    texts = [snippet["content"] for snippet in doc["snippets"]]
-    expiry = doc.get("expires_at") and _instant(doc["expires_at"])
-    return texts, doc.get("title") or "", doc.get("metadata") or {}, _instant(_written(doc)), expiry
+    as_sent = json.loads(json.dumps(doc.get("metadata") or {}))  # whose keys are all strings, and can be sorted
+    metadata = json.dumps(as_sent, sort_keys=True)  # as JSON, because 1 == True
+    return _texts(doc), doc.get("title") or "", metadata, _instant(_written(doc)), _expiry(doc)
