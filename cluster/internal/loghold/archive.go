@@ -49,12 +49,7 @@ func (h *Hold) NoteArchived(index uint64) { h.NoteArchive(Archive{Archived: inde
 // NoteGap records that the archive has skipped some entries.
 func (h *Hold) NoteGap(first, last uint64) { h.NoteArchive(Archive{GapFirst: first, GapLast: last}) }
 
-// NoteUsableBackup records the index of a backup, which repairs the gaps before it.
-func (h *Hold) NoteUsableBackup(index uint64) {
-	h.NoteArchive(Archive{UsableBackup: index, Losses: h.Positions().Losses})
-}
-
-// NoteLostBackup records that the store has lost the usable backup, and has only an older one at this index.
-func (h *Hold) NoteLostBackup(older uint64) {
-	h.NoteArchive(Archive{UsableBackup: older, Losses: h.Positions().Losses + 1})
+// NoteUsableBackup records the index of a backup, which repairs the gaps before it, with its epoch: see Archive.Losses.
+func (h *Hold) NoteUsableBackup(index, losses uint64) {
+	h.NoteArchive(Archive{UsableBackup: index, Losses: losses})
 }

@@ -80,8 +80,7 @@ type ForBackups interface {
 	Pin(index uint64) (unpin func())
 	NoteArchived(index uint64)
 	NoteGap(first, last uint64)
-	NoteUsableBackup(index uint64)
-	NoteLostBackup(older uint64)
+	NoteUsableBackup(index, losses uint64)
 	Positions() Positions
 }
 

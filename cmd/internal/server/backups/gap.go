@@ -72,8 +72,20 @@ func (b *Runner) rememberedCoverage() (c coverage) {
 // archivedIndex returns the last entry that any member is known to have archived; 0: unknown.
 func (b *Runner) archivedIndex() uint64 { return b.group.LogHold().Positions().Archived }
 
-// usableBackup returns the index of the newest usable backup that any member is known to have seen; 0: unknown.
-func (b *Runner) usableBackup() uint64 { return b.group.LogHold().Positions().UsableBackup }
+// knownBackup is the newest usable backup that any member has seen, and how often the store has lost that backup. It is
+// read before the store is listed, so that a stale listing can't overrule what was seen since.
+type knownBackup struct{ index, losses uint64 }
+
+func (b *Runner) knownBackup() knownBackup {
+	known := b.group.LogHold().Positions()
+	return knownBackup{index: known.UsableBackup, losses: known.Losses}
+}
+
+// isLost reports whether a listing has neither the backup nor a later usable one.
+func (k knownBackup) isLost(listed []backup.Entry, usable backup.Entry) bool {
+	isListed := slices.ContainsFunc(listed, func(e backup.Entry) bool { return e.Index == k.index })
+	return !isListed && usable.Index < k.index
+}
 
 // archiveEnd returns the entry after which the archive must continue, given a shard's backups, newest first, and its
 // archived log. An archive that hasn't begun must continue the oldest backup. It returns 0 for an empty store.
@@ -101,26 +113,25 @@ func (b *Runner) locateArchive(ctx context.Context, url string) {
 
 // readCoverage returns how far this shard can be restored from the schedule's store, and remembers that.
 func (b *Runner) readCoverage(ctx context.Context) (coverage, error) {
-	knownBackup := b.usableBackup()
+	known := b.knownBackup()
 	archive, err := readArchive(ctx, b.schedule.To, b.fsm.ClusterID())
 	if err != nil || len(archive.backups) == 0 {
 		return coverage{}, err
 	}
 	defer b.recordArchive()
-	return b.noteStored(ctx, archive, knownBackup), nil
+	return b.noteStored(ctx, archive, known), nil
 }
 
 // noteStored returns how far this shard can be restored from the schedule's store, and tells the other members.
-// knownBackup is usableBackup from before the store was listed, because a backup may have ended since.
-func (b *Runner) noteStored(ctx context.Context, archive storedArchive, knownBackup uint64) (c coverage) {
+func (b *Runner) noteStored(ctx context.Context, archive storedArchive, known knownBackup) (c coverage) {
 	hold := b.group.LogHold()
 	if len(archive.backups) > 0 {
 		usable := archive.newestUsable(ctx)
 		_, c = withLog(usable, archive.log)
-		hold.NoteUsableBackup(usable.Index)
-		if !slices.ContainsFunc(archive.backups, func(e backup.Entry) bool { return e.Index >= knownBackup }) {
-			hold.NoteLostBackup(usable.Index)
+		if known.isLost(archive.backups, usable) {
+			known.losses++
 		}
+		hold.NoteUsableBackup(usable.Index, known.losses)
 	}
 	if c.missing() > 0 {
 		hold.NoteGap(c.last+1, c.resumes-1)

@@ -85,8 +85,8 @@ type scheduler struct {
 	store      *backup.Store // nil: not open yet
 	// archived caches the parts of the archived log, at least those since the newest backup. nil: read the store.
 	archived []backup.Part
-	// knownBackup is for noteStored.
-	knownBackup uint64
+	// knownBackup is from before this round's listing of the store.
+	knownBackup knownBackup
 	// marks are those of the log that isn't archived yet, oldest first.
 	marks []mark
 	// ahead maps each term of the log that isn't archived yet to how many milliseconds its leader's clock was ahead of
@@ -237,7 +237,7 @@ func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []ba
 			return nil, err
 		}
 	}
-	s.knownBackup = s.tasks.usableBackup()
+	s.knownBackup = s.tasks.knownBackup()
 	backups, err = s.store.Names(ctx, cluster)
 	if err != nil {
 		return nil, err
