@@ -87,6 +87,9 @@ type catalogRequest struct {
 	// Copy is the caller's encoded copy of the catalog. It is sent only to a default shard that was recovered or
 	// restored: see adoptCatalog.
 	Copy []byte `json:"known,omitempty"`
+	// Linearizable is set if the response decides whether the caller begins to serve. A follower that lags may not know
+	// yet that the caller's shard was removed or replaced. Older releases ignore it.
+	Linearizable bool `json:"linearizable,omitempty"`
 }
 
 type catalogResponse struct {
@@ -162,6 +165,8 @@ func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, se
 			return err
 		}
 		in.Digest = digestOf(raw)
+		_, notServing := cs.client.servingGroup() // it is starting, or excluded
+		in.Linearizable = notServing != nil
 		if sendCopy {
 			in.Copy = raw
 		}
@@ -428,6 +433,10 @@ func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*ca
 	if cs.o.Name != Default || cs.catalog.clusterID() == "" {
 		return nil, contract.ErrNotReady
 	}
+	var behind error // not returned at once, because a rejection or a removal holds all the same
+	if in.Linearizable {
+		behind = cs.catchUp(ctx)
+	}
 	if err := cs.admitRecovered(ctx, in.State, len(in.Shard) > 0); err != nil {
 		return nil, err
 	}
@@ -457,6 +466,9 @@ func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*ca
 	if err := g.Ready(); !isCurrent(err) && hasCopy && !removed {
 		return nil, err
 	}
+	if behind != nil && !removed {
+		return nil, behind
+	}
 	c := proto.CloneOf(cs.catalog.orInitial(g))
 	c.ClusterId = cs.catalog.clusterID()
 	c.Tokens = cs.catalog.tokens()
@@ -470,4 +482,19 @@ func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*ca
 		return &catalogResponse{}, nil // the caller's copy is current
 	}
 	return &catalogResponse{Catalog: raw}, nil
+}
+
+// catchUp waits until this node has applied every change of the catalog that was acknowledged before.
+func (cs *catalogSyncer) catchUp(ctx context.Context) error {
+	g, err := cs.client.servingGroup()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout/4) // a starting caller has rpcTimeout for all nodes
+	defer cancel()
+	view, err := g.ReadView(ctx, contract.Consistency{Level: contract.Linearizable})
+	if err == nil {
+		view.Close()
+	}
+	return err
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -128,6 +129,27 @@ func TestADeadShardIsRemoved(t *testing.T) {
 			t.Errorf("its node is back, and the default shard is up: %v. A write: %v", defaultIsUp, err)
 		}
 		must(t, b.close(t.Context()))
+	}
+}
+
+// The node of the default shard stands for a follower that applies the removal only when a read makes it catch up.
+func TestALaggingFollowerAdmitsNoRemovedShard(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	first, b := all[0], all[1]
+	must(t, b.close(t.Context()))
+	next, err := removeShard(first.state.Catalog(), "b")
+	must(t, err)
+	removal := sync.OnceValue(func() error {
+		_, err := first.apply(&command.Command{
+			Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}},
+		})
+		return err
+	})
+	first.readFault.Store(new(readFault(func(string) error { return removal() })))
+	b.open()
+	if err := b.shards.Excluded(); !strings.Contains(fmt.Sprint(err), "was removed") {
+		t.Errorf("the node has started, and its exclusion is: %v", err)
 	}
 }
 
