@@ -158,15 +158,14 @@ func (cs *catalogSyncer) fetchViaJoin(ctx context.Context) error {
 func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, sendCopy bool) error {
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	in := catalogRequest{State: cs.ownIdentity()}
+	_, notServing := cs.client.servingGroup() // it is starting, or excluded
+	in := catalogRequest{State: cs.ownIdentity(), Linearizable: notServing != nil}
 	if current := cs.catalog.storedCopy(); current != nil {
 		raw, err := encode(current)
 		if err != nil {
 			return err
 		}
 		in.Digest = digestOf(raw)
-		_, notServing := cs.client.servingGroup() // it is starting, or excluded
-		in.Linearizable = notServing != nil
 		if sendCopy {
 			in.Copy = raw
 		}
@@ -466,7 +465,7 @@ func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*ca
 	if err := g.Ready(); !isCurrent(err) && hasCopy && !removed {
 		return nil, err
 	}
-	if behind != nil && !removed {
+	if behind != nil && hasCopy && !removed {
 		return nil, behind
 	}
 	c := proto.CloneOf(cs.catalog.orInitial(g))

@@ -201,6 +201,12 @@ func ownLoopbackAddress() string {
 
 // open starts the node's port and its Shards, on the existing state.
 func (n *node) open() {
+	n.tb.Helper()
+	must(n.tb, n.tryOpen())
+}
+
+// tryOpen is open for a node that may refuse to start.
+func (n *node) tryOpen() error {
 	tb := n.tb
 	tb.Helper()
 	var err error
@@ -219,7 +225,7 @@ func (n *node) open() {
 	if os.Getenv("SHARDS_LOG") != "" {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", n.id)
 	}
-	n.shards, err = Open(tb.Context(), Options{
+	opened, err := Open(tb.Context(), Options{
 		Name:         n.name,
 		MayBootstrap: true,
 		NodeID:       n.id,
@@ -233,8 +239,12 @@ func (n *node) open() {
 		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout, pollInterval: n.pollInterval, staleAfter: n.staleAfter,
 		maxSilence: time.Minute, // a busy machine may stall all nodes of this process for seconds
 	})
-	must(tb, err)
+	if err != nil {
+		return errors.Join(err, n.port.Close())
+	}
+	n.shards = opened
 	n.shards.Start(n)
+	return nil
 }
 
 func (n *node) close(ctx context.Context) error {

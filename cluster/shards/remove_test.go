@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -135,6 +136,11 @@ func TestADeadShardIsRemoved(t *testing.T) {
 // The node of the default shard stands for a follower that applies the removal only when a read makes it catch up.
 func TestALaggingFollowerAdmitsNoRemovedShard(t *testing.T) {
 	t.Parallel()
+	t.Run("with its copy", func(t *testing.T) { testLaggingFollower(t, true) })
+	t.Run("without a copy", func(t *testing.T) { testLaggingFollower(t, false) })
+}
+
+func testLaggingFollower(t *testing.T, hasCopy bool) {
 	all := startNodes(t, Default, "b")
 	first, b := all[0], all[1]
 	must(t, b.close(t.Context()))
@@ -147,7 +153,19 @@ func TestALaggingFollowerAdmitsNoRemovedShard(t *testing.T) {
 		return err
 	})
 	first.readFault.Store(new(readFault(func(string) error { return removal() })))
-	b.open()
+	if !hasCopy {
+		must(t, os.Remove(b.file))
+		wantRefusal(t, b.tryOpen(), "was removed")
+		return
+	}
+	eventually(t, "the node starts before its poll times out", func() error { // a busy machine may stall it
+		begun := time.Now()
+		b.open()
+		if time.Since(begun) < rpcTimeout {
+			return nil
+		}
+		return errors.Join(errors.New("it was too slow"), b.close(t.Context()))
+	})
 	if err := b.shards.Excluded(); !strings.Contains(fmt.Sprint(err), "was removed") {
 		t.Errorf("the node has started, and its exclusion is: %v", err)
 	}
