@@ -35,6 +35,8 @@ type factStore struct {
 	coll *snippet.Collection // of the view; nil if there is none
 	// page has the documents of the last List. A view of several shards can read the snippets of only these.
 	page []snippet.Document
+	// listed is set once List has used the view.
+	listed bool
 
 	// unreserved is the size of the listed documents that reservations don't cover yet.
 	unreserved   int64
@@ -63,6 +65,7 @@ func (s *factStore) closeView() {
 		s.view.Close()
 	}
 	s.view = nil
+	s.listed = false
 	s.page = nil
 }
 
@@ -93,6 +96,14 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	if err != nil {
 		return nil, err
 	}
+	// Read skew: each shard's view is pinned at another moment, so an earlier List may have seen a link to a document
+	// that this view lacks. A write would replace that link, and so fork the history. It asks a new view first.
+	if len(page.Documents) < len(q.IDs) && s.listed && s.c.route.writes() {
+		s.c.rows.Rewind(used)
+		s.closeView()
+		return s.List(ctx, q)
+	}
+	s.listed = true
 	s.page = page.Documents
 	out.NextCursor = page.NextCursor
 	for _, doc := range page.Documents {

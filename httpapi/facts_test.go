@@ -1,10 +1,13 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -55,6 +58,21 @@ func TestARetryOfAFactIsAppliedOnce(t *testing.T) {
 	n.remember(t, `{"text":"C","id":"`+second.ID+`"}`)
 	n.want(t, 200, nil, "POST", "/v1/collections/c/forget", forget, wire.HeaderIdempotencyKey, "f")
 	n.wantFacts(t, `{}`, "C")
+}
+
+// The first view has a link without its successor, as a view of several shards may have.
+func TestAReplacementFindsASuccessorThatItsFirstViewLacks(t *testing.T) {
+	n := startNode(t, nil)
+	n.putLinked(t, 0, 2, "Leeds", func(i int) string { return []string{"winner", "deleted"}[i] })
+	var views atomic.Int32
+	n.onView = func(context.Context, contract.Consistency) error {
+		if views.Add(1) == 2 {
+			n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/winner", `{"content":"York"}`)
+		}
+		return nil
+	}
+	n.want(t, 412, nil, "POST", "/v1/collections/c/remember", `{"text":"Hull","replaces":["0"]}`)
+	n.remember(t, `{"text":"Hull","replaces":["1"]}`)
 }
 
 func TestFormerVersionsCrowdOutNoCurrentFact(t *testing.T) {
