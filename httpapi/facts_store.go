@@ -98,7 +98,7 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	}
 	// Read skew: each shard's view is pinned at another moment, so an earlier List may have seen a link to a document
 	// that this view lacks. A write would replace that link, and so fork the history. It asks a new view first.
-	if len(page.Documents) < len(q.IDs) && s.listed && s.c.route.writes() {
+	if s.listed && s.c.route.writes() && s.lacksIDs(q, page) {
 		s.c.rows.Rewind(used)
 		s.closeView()
 		return s.List(ctx, q)
@@ -123,6 +123,18 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 		s.reservations = append(s.reservations, free)
 	}
 	return out, nil
+}
+
+// lacksIDs reports whether a page lacks a document that the query names. Other owners' namesakes don't count.
+func (s *factStore) lacksIDs(q facts.Query, page *snippet.ListPage) bool {
+	hasNamesakes := s.coll.IDsPerOwner && q.Owner == nil && s.c.scope.IsZero()
+	found := 0
+	for i := range page.Documents {
+		if !hasNamesakes || page.Documents[i].Owner.IsZero() {
+			found++
+		}
+	}
+	return found < len(q.IDs)
 }
 
 // What package facts looks for in its Store.

@@ -63,6 +63,8 @@ func TestARetryOfAFactIsAppliedOnce(t *testing.T) {
 // The first view has a link without its successor, as a view of several shards may have.
 func TestAReplacementFindsASuccessorThatItsFirstViewLacks(t *testing.T) {
 	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`)
+	n.remember(t, `{"id":"winner","text":"a namesake","owner":{"type":"user","id":"ana"}}`)
 	n.putLinked(t, 0, 2, "Leeds", func(i int) string { return []string{"winner", "deleted"}[i] })
 	var views atomic.Int32
 	n.onView = func(context.Context, contract.Consistency) error {
