@@ -31,12 +31,13 @@ func rememberFact(c *call) (_ *reply, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &factStore{c: c, want: contract.Consistency{Level: contract.Linearizable}}
+	s := &factStore{c: c, want: contract.Consistency{Level: contract.Linearizable}, forWrite: true}
 	defer s.close()
 	out, err := facts.Remember(c.ctx(), s, in)
 	if err != nil {
 		return nil, s.failure(err)
 	}
+	s.forWrite = false
 	addSimilar := func() {
 		defer s.close()
 		// The fact is stored, so a slow embedder must not make the request miss its deadline.
@@ -104,7 +105,7 @@ func forgetFacts(c *call) (_ *reply, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &factStore{c: c, want: contract.Consistency{Level: contract.Linearizable}}
+	s := &factStore{c: c, want: contract.Consistency{Level: contract.Linearizable}, forWrite: true}
 	defer s.close()
 	out, err := facts.Forget(c.ctx(), s, in)
 	if err != nil {

@@ -30,6 +30,8 @@ const (
 type factStore struct {
 	c    *call
 	want contract.Consistency
+	// forWrite is set while the reads decide what is written.
+	forWrite bool
 
 	view query.View          // nil until the next read
 	coll *snippet.Collection // of the view; nil if there is none
@@ -98,7 +100,7 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	}
 	// Read skew: each shard's view is pinned at another moment, so an earlier List may have seen a link to a document
 	// that this view lacks. A write would replace that link, and so fork the history. It asks a new view first.
-	if s.listed && s.c.route.writes() && s.lacksIDs(q, page) {
+	if s.listed && s.forWrite && s.lacksIDs(q, page) {
 		s.c.rows.Rewind(used)
 		s.closeView()
 		return s.List(ctx, q)
@@ -225,6 +227,10 @@ func (s *factStore) locate(ctx context.Context, doc *wire.Document) (*snippet.Do
 func (s *factStore) Texts(ctx context.Context, doc *wire.Document, n int) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		stored, err := s.locate(ctx, doc)
+		// An earlier view may have listed the document, and its metadata says nothing about another revision's text.
+		if err == nil && s.forWrite && (stored == nil || stored.Revision != doc.Revision) {
+			err = facts.ErrConflict
+		}
 		for from := 0; err == nil && stored != nil && from < min(n, stored.SnippetCount); {
 			var piece []snippet.Snippet
 			piece, err = query.Snippets(ctx, s.view, s.coll.ID, stored, from, min(snippetPiece, n-from), false)

@@ -77,6 +77,25 @@ func TestAReplacementFindsASuccessorThatItsFirstViewLacks(t *testing.T) {
 	n.remember(t, `{"text":"Hull","replaces":["1"]}`)
 }
 
+// A note's missing successor makes the call open a second view, in which the other fact has a new text.
+func TestAReplacementStartsOverIfAFactChangesBetweenItsViews(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/note", `{"content":"Leeds"}`)
+	n.remember(t, `{"id":"gone","text":"York","replaces":["note"]}`)
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/gone", "")
+	long := func(word string) string { return `{"id":"long","text":"` + strings.Repeat(word+". ", 2000) + `"}` }
+	n.remember(t, long("One"))
+	var views atomic.Int32
+	n.onView = func(context.Context, contract.Consistency) error {
+		if views.Add(1) == 2 {
+			n.remember(t, long("Two"))
+		}
+		return nil
+	}
+	n.remember(t, `{"text":"Hull","replaces":["note","long"]}`)
+	n.wantFacts(t, `{}`, "Hull")
+}
+
 func TestFormerVersionsCrowdOutNoCurrentFact(t *testing.T) {
 	n := startNode(t, nil)
 	const other = "The status page is on the wiki."

@@ -49,12 +49,12 @@ type version struct {
 	namesake *document
 }
 
-// attempt reads what the call depends on, and writes the memory together with the links to it. It returns errConflict
+// attempt reads what the call depends on, and writes the memory together with the links to it. It returns ErrConflict
 // if something has changed in between.
 func (r *rememberCall) attempt(ctx context.Context) (*wire.RememberResult, error) {
 	v := &version{id: r.in.ID, owner: r.in.Owner, title: r.in.Title, fields: r.fields}
 	out, err := r.write(ctx, v)
-	if _, refused := errors.AsType[*Error](err); refused && !errors.Is(err, errConflict) {
+	if _, refused := errors.AsType[*Error](err); refused && !errors.Is(err, ErrConflict) {
 		return r.replayOr(ctx, v, err)
 	}
 	return out, err

@@ -31,7 +31,8 @@ type Store interface {
 	Access(ctx context.Context) (Access, error)
 	// List returns a page of documents without their snippets. It may be short, or empty, and still have a cursor.
 	List(ctx context.Context, q Query) (*wire.DocumentList, error)
-	// Texts yields the contents of a document's first n snippets.
+	// Texts yields the contents of a document's first n snippets. During Remember and Forget, it may fail with
+	// ErrConflict.
 	Texts(ctx context.Context, doc *wire.Document, n int) iter.Seq2[string, error]
 	Search(ctx context.Context, in wire.SearchInput) (*wire.SearchResult, error)
 	// Write applies operations atomically, and passes its error through WriteError. The commit is the one write of an

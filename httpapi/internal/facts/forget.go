@@ -20,7 +20,7 @@ func Forget(ctx context.Context, s Store, in wire.ForgetInput) (*wire.ForgetResu
 	return retryConflicts(ctx, func() (*wire.ForgetResult, error) { return newMemory(s).forget(ctx, in.Owner, ids) })
 }
 
-// forget is one attempt of Forget. It returns errConflict if a memory changes meanwhile.
+// forget is one attempt of Forget. It returns ErrConflict if a memory changes meanwhile.
 func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*wire.ForgetResult, error) {
 	named, skipped, err := m.changeable(ctx, owner, ids)
 	if err != nil {

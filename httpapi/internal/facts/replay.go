@@ -34,7 +34,7 @@ func (r *rememberCall) replayOr(ctx context.Context, v *version, refusal error) 
 	switch {
 	case err == nil:
 		return r.replayed(written), nil
-	case errors.Is(err, errConflict) && !written.Replayed:
+	case errors.Is(err, ErrConflict) && !written.Replayed:
 		return nil, refusal
 	}
 	return nil, err // after a replayed conflict, the call starts over and asks for the next attempt's result

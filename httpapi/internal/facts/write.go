@@ -23,18 +23,18 @@ const (
 )
 
 var (
-	// errConflict means that a write was refused because one of its documents has changed since it was read.
-	errConflict = refuse(wire.CodeWriteConflict, "", "others keep changing these memories; try again")
+	// ErrConflict means that a document has changed since an attempt has read it.
+	ErrConflict = refuse(wire.CodeWriteConflict, "", "others keep changing these memories; try again")
 	// errIDTaken is the conflict of a write that was to create a document.
-	errIDTaken = fmt.Errorf("the id is taken: %w", errConflict)
+	errIDTaken = fmt.Errorf("the id is taken: %w", ErrConflict)
 )
 
-// retryConflicts repeats an attempt as long as it returns errConflict.
+// retryConflicts repeats an attempt as long as it returns ErrConflict.
 func retryConflicts[Out any](ctx context.Context, attempt func() (Out, error)) (Out, error) {
 	deadline := time.Now().Add(conflictTimeout)
 	for pause := time.Millisecond; ; pause = min(2*pause, maxConflictPause) {
 		out, err := attempt()
-		if !errors.Is(err, errConflict) || time.Now().After(deadline) {
+		if !errors.Is(err, ErrConflict) || time.Now().After(deadline) {
 			return out, err
 		}
 		select {
@@ -72,7 +72,7 @@ func (m *memory) writeOverflow(ctx context.Context, ops []wire.Operation) error 
 func WriteError(code wire.Code, err error) error {
 	switch code {
 	case wire.CodeRevisionMismatch, wire.CodeNotFound:
-		return errConflict
+		return ErrConflict
 	case wire.CodeAlreadyExists, wire.CodeOwnerConflict:
 		return errIDTaken
 	}
