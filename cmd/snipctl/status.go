@@ -98,7 +98,13 @@ func (a *app) lowestLevel(ctx context.Context, views []view, status *wire.Status
 	}
 	var endpoints []string
 	for _, leader := range leaders(status) {
-		endpoints = append(endpoints, endpointOf(views, status, leader))
+		endpoint := endpointOf(views, status, leader)
+		switch i := slices.IndexFunc(views, func(v view) bool { return v.endpoint == endpoint }); {
+		case i < 0:
+			endpoints = append(endpoints, endpoint)
+		case views[i].err == nil:
+			level = min(level, views[i].status.FormatLevel)
+		}
 	}
 	for _, v := range a.surveyWithin(ctx, endpoints, surveyTimeout) {
 		if v.err == nil {
