@@ -33,6 +33,8 @@ type backend struct {
 
 	// level, if not 0, is the format level that the node reports. The state machine stays at the newest.
 	level uint32
+	// onRequireLevel answers for all shards; nil: they are new.
+	onRequireLevel func() error
 
 	// onPropose runs before a proposal; its error becomes the proposal's.
 	onPropose func(ctx context.Context, c *command.Command) error

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,8 +9,6 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
@@ -48,6 +45,7 @@ type contentWriter struct {
 	coll        *snippet.Collection
 	contentType string
 	etag        uint64 // 0: none
+	withTimes   bool   // see times.go
 	// pieceTimeout is the time that the client has for each piece; 0: its deadline.
 	pieceTimeout time.Duration
 
@@ -61,6 +59,7 @@ type contentWriter struct {
 func newContentWriter(c *call, v View, coll *snippet.Collection, contentType string) *contentWriter {
 	return &contentWriter{
 		c: c, view: v, snippets: v, coll: coll, contentType: contentType, buf: make([]byte, 0, smallResponse),
+		withTimes: c.wantsTimes(),
 	}
 }
 
@@ -83,6 +82,10 @@ func (w *contentWriter) comma(i int) {
 // document writes a document, with or without its snippets.
 func (w *contentWriter) document(doc *snippet.Document, withSnippets bool) error {
 	head := renderDocument(w.coll.Name, doc)
+	if w.withTimes {
+		head.RenewedAt = renewedAt(doc)
+		head.SavedAt = savedAt(doc)
+	}
 	w.buf = appendDocument(w.buf, &head)
 	if withSnippets {
 		form := w.c.query.vectors
@@ -216,8 +219,8 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.query.withSavedAt && !c.storesSavedAt() { // so an export also tells a client whether it may import such lines
-		return nil, apierr.Param(wire.ParamWithSavedAt, needsUpgrade)
+	if err := c.checkWithSavedAt(); err != nil {
+		return nil, err
 	}
 	c.allowPartial(v)
 	coll, err := c.openCollection(v)
@@ -259,21 +262,6 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	}
 }
 
-const needsUpgrade = "needs all nodes to run the new release: finish the upgrade first"
-
-// storesSavedAt reports whether all shards can store that time.
-func (c *call) storesSavedAt() bool {
-	backend, ok := c.s.backend.(levelChecker)
-	if !ok {
-		return true
-	}
-	// A shard that is down counts as new, because a request for one owner may not need it.
-	const levelWait = 2 * time.Second
-	ctx, cancel := context.WithTimeout(c.ctx(), levelWait)
-	defer cancel()
-	return !errors.Is(backend.RequireLevel(ctx, command.BackdatedLevel), command.ErrLevel)
-}
-
 // exportLine writes a document as the input that makes it again. It has no updated_at, because importing the document
 // is a change. It has saved_at only on request, because older releases refuse that field.
 func (w *contentWriter) exportLine(doc *snippet.Document) error {
@@ -286,8 +274,8 @@ func (w *contentWriter) exportLine(doc *snippet.Document) error {
 		CreatedAt: &created,
 		ExpiresAt: expiryOf(doc.ExpiresMs),
 	}
-	if doc.RenewedMs != 0 && !isOlderSnipctl(w.c.g.Request.UserAgent()) {
-		head.RenewedAt = new(jsonbody.Time(doc.RenewedMs))
+	if !isOlderSnipctl(w.c.g.Request.UserAgent()) {
+		head.RenewedAt = renewedAt(doc)
 	}
 	if err := w.open(head); err != nil {
 		return err
@@ -297,9 +285,9 @@ func (w *contentWriter) exportLine(doc *snippet.Document) error {
 		return err
 	}
 	// The field is the last, where package exportfile cuts it off.
-	if w.c.query.withSavedAt && doc.SavedMs() > max(0, doc.WrittenMs()) {
+	if saved := savedAt(doc); w.c.query.withSavedAt && saved != nil {
 		w.text(`,"saved_at":`)
-		w.buf = jsonbody.Time(doc.SavedMs()).AppendJSON(w.buf)
+		w.buf = saved.AppendJSON(w.buf)
 	}
 	w.text("}\n")
 	return w.flush(contentPiece)

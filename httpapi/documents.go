@@ -50,9 +50,6 @@ func patchDocument(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	if in.SavedAt != nil && !c.storesSavedAt() { // clients would retry the shard's refusal, but can do without the time
-		return nil, apierr.New(wire.CodeInvalidField, "saved_at", "saved_at "+needsUpgrade)
-	}
 	return c.changeDocument(c.write.Build.PatchDocument(c.id, &in))
 }
 
@@ -140,6 +137,9 @@ func getDocument(c *call, v View) (*reply, error) {
 
 // listDocuments answers a page of documents. With snippets, it ends early when it has contentPageBytes.
 func listDocuments(c *call, v View) (*reply, error) {
+	if err := c.checkWithSavedAt(); err != nil {
+		return nil, err
+	}
 	if c.params.Has(wire.ParamID) {
 		return getByIDs(c, v)
 	}

@@ -24,6 +24,12 @@ func appendDocument(b []byte, d *wire.Document) []byte {
 	if d.ExpiresAt != nil {
 		b = d.ExpiresAt.AppendJSON(append(b, `,"expires_at":`...))
 	}
+	if d.RenewedAt != nil {
+		b = d.RenewedAt.AppendJSON(append(b, `,"renewed_at":`...))
+	}
+	if d.SavedAt != nil {
+		b = d.SavedAt.AppendJSON(append(b, `,"saved_at":`...))
+	}
 	return b
 }
 

@@ -32,6 +32,10 @@ func TestDocumentsAndSnippetsAreTheSameJSON(t *testing.T) {
 		if rapid.Bool().Draw(t, "owned") {
 			doc.Owner = &wire.Owner{Type: text.Draw(t, "owner type"), ID: text.Draw(t, "owner id")}
 		}
+		if rapid.Bool().Draw(t, "with times") {
+			doc.RenewedAt = new(jsonbody.Time(number.Draw(t, "renewed")))
+			doc.SavedAt = new(jsonbody.Time(number.Draw(t, "saved")))
+		}
 		same(t, &doc, append(appendDocument(nil, &doc), "}\n"...))
 		sn := wire.Snippet{
 			Index:        rapid.Int().Draw(t, "index"),

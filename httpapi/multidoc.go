@@ -16,7 +16,7 @@ const idsCursor = "ids"
 
 // getByIDs returns the documents whose ids are in the query, in that order. Missing documents are left out.
 func getByIDs(c *call, v View) (*reply, error) {
-	ids, err := c.ids(wire.ParamCursor, wire.ParamWithSnippets, wire.ParamWithEmbeddings)
+	ids, err := c.ids(wire.ParamCursor, wire.ParamWithSnippets, wire.ParamWithEmbeddings, wire.ParamWithSavedAt)
 	if err != nil {
 		return nil, err
 	}

@@ -78,8 +78,7 @@ var (
 	// qdrantVersion is GET / for programs; browsers get the console.
 	qdrantVersion = route{
 		Method: "GET", Path: "/", API: apiQdrant, Kind: onThisNode, Class: classHealth, Role: roleNone,
-		Serve: func(c *call) (*reply, error) {
-			c.g.Writer.Header().Add("Vary", "Accept")
+		Serve: func(*call) (*reply, error) {
 			title := "snipdb, with a REST API that is compatible with Qdrant's; its own is in /openapi.json"
 			return &reply{status: http.StatusOK, body: map[string]string{"title": title, "version": qdrant.Version}}, nil
 		},

@@ -151,6 +151,7 @@ func (c *call) setHeaders() {
 	h.Set("X-Content-Type-Options", "nosniff")
 	if !c.route.writes() {
 		h.Add("Vary", "Accept-Encoding")
+		h.Add("Vary", "Accept")
 	}
 	if c.index == 0 { // the request has no result and no view, so the response names the node's position
 		c.index, c.term = c.s.backend.AppliedPosition()

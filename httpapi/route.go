@@ -138,7 +138,7 @@ var (
 	countParams  = append([]string{wire.ParamGroupBy, wire.ParamLimit}, filterParams...)
 	listParams   = append([]string{
 		wire.ParamID, wire.ParamLimit, wire.ParamCursor, wire.ParamOrder, wire.ParamOrderBy,
-		wire.ParamWithSnippets, wire.ParamWithEmbeddings, wire.ParamPartial,
+		wire.ParamWithSnippets, wire.ParamWithEmbeddings, wire.ParamWithSavedAt, wire.ParamPartial,
 	}, filterParams...)
 	snippetParams = []string{wire.ParamWithEmbeddings, wire.ParamLimit, wire.ParamCursor}
 	exportParams  = append([]string{

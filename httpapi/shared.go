@@ -3,6 +3,8 @@ package httpapi
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
@@ -43,6 +45,8 @@ type service struct {
 
 	// consumers bounds the requests that wait for a change.
 	consumers *fair.Semaphore
+	// levelsChecked is when checkWithSavedAt last found no old shard; nil: never.
+	levelsChecked atomic.Pointer[time.Time]
 	// running ends when Shutdown begins.
 	running context.Context
 }

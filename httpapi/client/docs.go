@@ -119,6 +119,8 @@ type ListQuery struct {
 	// WithSnippets includes the snippets, and with the option WithEmbeddings their
 	// vectors. Pages are then also limited to a few MiB.
 	WithSnippets bool
+	// WithSavedAt includes RenewedAt and SavedAt, for a copy. A cluster below format level 10 refuses it.
+	WithSavedAt bool
 	// Partial leaves out the shards that are down, instead of failing. The page's MissingShards names them.
 	Partial bool
 }
@@ -139,6 +141,9 @@ func (q ListQuery) values() url.Values {
 	}
 	if q.WithSnippets {
 		v.Set(wire.ParamWithSnippets, "true")
+	}
+	if q.WithSavedAt {
+		v.Set(wire.ParamWithSavedAt, "true")
 	}
 	if q.Partial {
 		v.Set(wire.ParamPartial, "true")

@@ -288,7 +288,12 @@ type Document struct {
 	Revision     uint64          `json:"revision"`
 	SnippetCount int             `json:"snippet_count"`
 	ExpiresAt    *Time           `json:"expires_at,omitempty"`
-	Snippets     []Snippet       `json:"snippets,omitempty"`
+	// RenewedAt is when the text was replaced, if ever. A read has it with with_saved_at, or with the header
+	// "Accept: application/json;profile=times". Put it with a copy, together with created_at.
+	RenewedAt *Time `json:"renewed_at,omitempty"`
+	// SavedAt is the time of the last change, if one came after the text. It is read and copied like renewed_at.
+	SavedAt  *Time     `json:"saved_at,omitempty"`
+	Snippets []Snippet `json:"snippets,omitempty"`
 }
 
 // Snippet is the response for a snippet.

@@ -125,7 +125,7 @@ func openTimes(name string, continues bool) (*partialFile, error) {
 	return openPartial(name, int64(bytes.LastIndexByte(kept, '\n')+1))
 }
 
-// RefusesTimes reports whether an export has failed because the cluster is too old for with_saved_at.
+// RefusesTimes reports whether a read has failed because the cluster is too old for with_saved_at.
 func RefusesTimes(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Problem.Code == wire.CodeInvalidParameter && e.Problem.Field == wire.ParamWithSavedAt

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -129,7 +130,7 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 		o.record(p.command, result, err)
 		w.opts.Metrics.Proposed(err)
 		if err != nil {
-			return result, err
+			return result, refuseSavedAt(p.command, err)
 		}
 		p.local = nil
 		switch outcome := result.GetOutcome(); {
@@ -144,6 +145,20 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 			return result, nil
 		}
 	}
+}
+
+// refuseSavedAt blames saved_at if a shard is too old for a command that has it, and returns other errors as they are.
+// Clients would retry the shard's refusal until their deadline, although they can do without that time.
+func refuseSavedAt(c *command.Command, err error) error {
+	hasSavedAt := func(m *command.Mutation) bool {
+		patch := m.GetPatchDocument()
+		return m.GetPutDocument().GetSavedMs() != 0 || patch != nil && patch.SavedMs != nil
+	}
+	tooOld := errors.Is(err, command.ErrLevel) && contract.Outcome(err) == contract.OutcomeNotApplied
+	if !tooOld || !slices.ContainsFunc(mutationsOf(c), hasSavedAt) {
+		return err
+	}
+	return &contract.NotAppliedError{Cause: apierr.Field("saved_at", apierr.NeedsUpgrade)}
 }
 
 // mutationsOf returns what a command changes, in order.
