@@ -228,7 +228,7 @@ func (w *missingWriter) createInParts(ctx context.Context, doc *importer.Documen
 	if err != nil {
 		return w.undo(ctx, &doc.First, storedVersion{}, last, err)
 	}
-	w.keepTimes(ctx, &doc.First, last)
+	w.keepTimes(ctx, &doc.First, nil, last)
 	return nil
 }
 

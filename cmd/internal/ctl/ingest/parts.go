@@ -50,11 +50,9 @@ func (r *importRun) putInParts(ctx context.Context, doc *importer.Document) (cre
 		last, err := r.putAndAppend(ctx, &parts, old.revision, r.countVectors)
 		switch code := client.CodeOf(err); {
 		case err == nil && old.revision == 0:
-			return r.keepTimes(ctx, &doc.First, last), nil
+			return r.keepTimes(ctx, &doc.First, nil, last), nil
 		case err == nil:
-			if original := originalOf(doc.Whole(), old.doc); original != nil {
-				r.keepTimes(ctx, original, last)
-			}
+			r.keepTimes(ctx, new(doc.Whole()), &old.doc, last)
 			return 0, nil
 		case last != 0:
 			return 0, r.undo(ctx, &doc.First, old, last, err)
@@ -163,7 +161,7 @@ func (r *importRun) putBack(ctx context.Context, old wire.DocumentInput, last ui
 	text.SavedAt = nil // during an upgrade, the next node may refuse the field, which must not cost the text
 	last, err := r.putWholeOrInParts(ctx, text, last)
 	if err == nil {
-		r.keepTimes(ctx, &old, last)
+		r.keepTimes(ctx, &old, nil, last)
 	}
 	return err
 }

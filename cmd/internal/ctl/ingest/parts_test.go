@@ -66,6 +66,30 @@ func TestACopyInPartsKeepsItsTime(t *testing.T) {
 	}
 }
 
+func TestPartsGiveTheExpiryOfOnePut(t *testing.T) {
+	t.Parallel()
+	base := nodetest.Serve(t)
+	proxy := smallProxy(t, base, new(atomic.Pointer[func()]))
+	const expiry = `"expires_at":"2999-01-01T00:00:00Z",`
+	const mark = `"metadata":{"_snipdb_replaced_text":{"expires_ms":32472144000000,"own_expires_ms":%d}},`
+	for count := 1; count <= 12; count++ { // one is the length of the first part, and the last leaves the text as it is
+		f := newFolder(t, proxy, fmt.Sprint("c", count), t.TempDir())
+		docs := fmt.Sprint(base, "/v1/collections/c", count, "/docs/")
+		ownMs := count % 2 * 40_000_000_000_000
+		for _, id := range []string{"whole", "parts"} {
+			nodetest.Request(t, "PUT", docs+id, "{"+fmt.Sprintf(mark, ownMs)+expiry+snippets("a", count)+"}")
+		}
+		fields := expiry + snippets("a", 12)
+		want := nodetest.Decode[wire.Document](t, nodetest.Request(t, "PUT", docs+"whole", "{"+fields+"}"))
+		f.Write("a.jsonl", `{"id":"parts",`+fields+"}\n")
+		wantText(t, importFolder(f).Messages, "written in parts")
+		got := nodetest.Decode[wire.Document](t, nodetest.Request(t, "GET", docs+"parts", ""))
+		if fmt.Sprint(got.ExpiresAt) != fmt.Sprint(want.ExpiresAt) {
+			t.Errorf("after %d texts: it expires at %v, want %v", count, got.ExpiresAt, want.ExpiresAt)
+		}
+	}
+}
+
 func TestAFailedPartIsUndone(t *testing.T) {
 	t.Parallel()
 	base := nodetest.Serve(t)

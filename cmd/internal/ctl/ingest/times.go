@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
-	"unicode/utf8"
+	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/cmd/internal/exportfile"
@@ -15,7 +15,11 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file keeps the time of a document's last change, by which MCP lists memories, through a copy or an undo.
+// This file keeps the time of a document's last change, by which MCP lists memories, through a copy or an undo. A
+// node takes each part of a document for an edit, which changes that time, and ends the expiry of a former version.
+
+// maxExpiresMs is the end of the year 9999, the last time that the API takes.
+const maxExpiresMs = 253_402_300_799_999
 
 // savedTimes returns the times in the file beside an export. If the cluster can't store them, it warns.
 func (j *Job) savedTimes(ctx context.Context) (exportfile.Times, error) {
@@ -23,10 +27,10 @@ func (j *Job) savedTimes(ctx context.Context) (exportfile.Times, error) {
 	if name == "" || j.DryRun {
 		return nil, nil
 	}
-	// A cluster exports these times only if it can also import them. Unlike the status, an export is open to a token
-	// for one owner. This one begins after all documents.
-	probe := client.ExportQuery{WithSavedAt: true, Partial: true, After: string(utf8.MaxRune)}
-	_, err := j.Client.Export(ctx, j.Collection, io.Discard, probe)
+	// A cluster lists these times only if it can also import them. Unlike the status, a list is open to a token for one
+	// owner.
+	probe := client.ListQuery{WithSavedAt: true, Partial: true, Limit: 1}
+	_, _, err := j.Client.ListDocuments(ctx, j.Collection, probe)
 	if exportfile.RefusesTimes(err) {
 		fmt.Fprintf(j.Stderr, "warning: the times in %s are not applied: the cluster is too old\n", name)
 		return nil, nil
@@ -42,56 +46,77 @@ func lastChange(doc *wire.DocumentInput) *wire.Time {
 	return cmp.Or(doc.SavedAt, doc.RenewedAt, doc.CreatedAt)
 }
 
-// keepTimes gives a revision the times of its original, because a node takes each part for an edit, which also ends the
-// expiry of a former version. It returns the revision after that. The texts are stored, so a failure is only noted.
-func (r *importRun) keepTimes(ctx context.Context, original *wire.DocumentInput, revision uint64) uint64 {
-	if original.CreatedAt == nil {
-		return revision
-	}
+// keepTimes gives a revision the times that it would have if doc had replaced old in one put. old is nil for a new
+// document and for an undo. It returns the revision after that. The texts are stored, so a failure is only noted.
+func (r *importRun) keepTimes(ctx context.Context, doc, old *wire.DocumentInput, revision uint64) uint64 {
 	var patches []wire.DocumentPatch
-	if original.ExpiresAt != nil { // by itself, because an older cluster refuses saved_at
-		patches = append(patches, wire.DocumentPatch{ExpiresAt: wire.ExpiresAt(original.ExpiresAt.Time)})
+	if doc.ExpiresAt != nil { // by itself, because an older cluster refuses saved_at
+		patches = append(patches, wire.DocumentPatch{ExpiresAt: expiryAfter(doc, old)})
 	}
-	patches = append(patches, wire.DocumentPatch{SavedAt: lastChange(original)})
-	owner := client.OwnedBy(remote.KeyOwner(r.keyOf(original)))
+	if saved := savedAfter(doc, old); saved != nil {
+		patches = append(patches, wire.DocumentPatch{SavedAt: saved})
+	}
+	owner := client.OwnedBy(remote.KeyOwner(r.keyOf(doc)))
 	for _, patch := range patches {
-		stored, _, err := r.cl.PatchDocument(ctx, r.name, original.ID, patch, client.IfMatch(revision), owner)
+		stored, _, err := r.cl.PatchDocument(ctx, r.name, doc.ID, patch, client.IfMatch(revision), owner)
 		if err == nil {
 			revision = stored.Revision
 			continue
 		}
 		switch client.CodeOf(err) {
 		case wire.CodeInvalidJSON, wire.CodeInvalidField: // the cluster is too old to have that time
-		case wire.CodeRevisionMismatch: // somebody has changed it since
+		case wire.CodeRevisionMismatch, wire.CodeNotFound: // it has changed since
 		default:
-			r.note("it counts as edited now, because its times couldn't be kept: " + remote.Message(err))
+			r.note("check its saved_at and expires_at, which couldn't be set after its parts: " + remote.Message(err))
 		}
 		break
 	}
 	return revision
 }
 
-// originalOf returns the version whose time stays when doc replaces old, or nil if that is an edit. For a single put,
-// the nodes decide this: see backdateCopy in package fsm.
-func originalOf(doc, old wire.DocumentInput) *wire.DocumentInput {
-	if doc.CreatedAt == nil || old.CreatedAt == nil {
+// expiryAfter returns the expiry after a put that has one. A former version's new text must not expire with its
+// successor: see restoreOwnExpiry in package fsm.
+func expiryAfter(doc, old *wire.DocumentInput) wire.Expiry {
+	given := wire.ExpiresAt(doc.ExpiresAt.Time)
+	if old == nil || sameTexts(doc, old) || !sameTime(doc.ExpiresAt, old.ExpiresAt) {
+		return given
+	}
+	var metadata struct {
+		Mark struct {
+			InheritedMs int64  `json:"expires_ms"`
+			OwnMs       *int64 `json:"own_expires_ms"`
+		} `json:"_snipdb_replaced_text"`
+	}
+	err := json.Unmarshal(old.Metadata, &metadata)
+	switch mark := metadata.Mark; {
+	case err != nil, mark.OwnMs == nil, mark.InheritedMs != doc.ExpiresAt.UnixMilli():
+	case *mark.OwnMs == 0:
+		return wire.Expiry{Never: true}
+	case *mark.OwnMs > mark.InheritedMs && *mark.OwnMs <= maxExpiresMs:
+		return wire.ExpiresAt(time.UnixMilli(*mark.OwnMs))
+	}
+	return given
+}
+
+// savedAfter returns the time of the last change after a put, or nil for an edit: see backdateCopy in package fsm.
+func savedAfter(doc, old *wire.DocumentInput) *wire.Time {
+	if doc.CreatedAt == nil {
 		return nil
 	}
-	sameText := func(a, b wire.SnippetInput) bool { return a.Content == b.Content }
-	sameTexts := slices.EqualFunc(doc.Snippets, old.Snippets, sameText)
-	if lastChange(&doc).UnixMilli() > lastChange(&old).UnixMilli() {
-		if !sameTexts && sameTime(doc.ExpiresAt, old.ExpiresAt) {
-			doc.ExpiresAt = nil // leave it to the node: a former version's new text must not expire with its successor
-		}
-		return &doc
+	if old == nil || lastChange(doc).UnixMilli() > lastChange(old).UnixMilli() {
+		return lastChange(doc)
 	}
 	sameMetadata := bytes.Equal(canonicalMetadata(doc.Metadata), canonicalMetadata(old.Metadata))
 	sameTimes := sameTime(doc.ExpiresAt, old.ExpiresAt) &&
 		sameTime(cmp.Or(doc.RenewedAt, doc.CreatedAt), cmp.Or(old.RenewedAt, old.CreatedAt))
-	if doc.Title == old.Title && sameMetadata && sameTimes && sameTexts {
-		return &old
+	if doc.Title == old.Title && sameMetadata && sameTimes && sameTexts(doc, old) {
+		return lastChange(old)
 	}
 	return nil
+}
+
+func sameTexts(a, b *wire.DocumentInput) bool {
+	return slices.EqualFunc(a.Snippets, b.Snippets, func(x, y wire.SnippetInput) bool { return x.Content == y.Content })
 }
 
 // sameTime compares two times as a node stores them. They may be nil.

@@ -21,8 +21,8 @@ func TestAnEditInPartsKeepsNoTime(t *testing.T) {
 		"another creation": {wire.DocumentInput{CreatedAt: at(5)}, 0},
 	} {
 		var got int64
-		if original := originalOf(c.doc, old); original != nil {
-			got = lastChange(original).Unix()
+		if saved := savedAfter(&c.doc, &old); saved != nil {
+			got = saved.Unix()
 		}
 		if got != c.want {
 			t.Errorf("%s: the time is %d, want %d", name, got, c.want)
@@ -32,9 +32,10 @@ func TestAnEditInPartsKeepsNoTime(t *testing.T) {
 
 func TestANewTextDoesNotGetAnInheritedExpiryBack(t *testing.T) {
 	old := wire.DocumentInput{CreatedAt: at(10), ExpiresAt: at(99)}
+	old.Metadata = []byte(`{"_snipdb_replaced_text":{"expires_ms":99000,"own_expires_ms":0}}`)
 	doc := wire.DocumentInput{CreatedAt: at(20), ExpiresAt: at(99), Snippets: []wire.SnippetInput{{Content: "new"}}}
-	if got := originalOf(doc, old); got.ExpiresAt != nil {
-		t.Errorf("the new text expires at %v", got.ExpiresAt)
+	if got := expiryAfter(&doc, &old); !got.Never {
+		t.Errorf("the new text expires at %v", got.Time)
 	}
 }
 

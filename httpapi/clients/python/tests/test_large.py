@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import warnings
 from collections.abc import Callable
+from datetime import datetime, timezone
 from typing import Any
 from uuid import uuid4
 
@@ -197,6 +198,22 @@ def test_parts_keep_the_times_of_a_former_version(mine: Any, proxy: Proxy, endpo
         mine.delete("n1")
         mine.put_many([line, line | {"saved_at": saved_at, "snippets": [{"content": text} for text in TEXTS[:2]]}])
         assert changed() == {"snippets", "saved_at", "expires_at"}
+
+
+@pytest.mark.parametrize("own_ms", [0, 40_000_000_000_000])
+@pytest.mark.parametrize("split", [False, True])
+@pytest.mark.parametrize("count", [1, 2], ids=["new text", "same text"])
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_parts_give_the_expiry_of_one_put(mine: Any, proxy: Proxy, own_ms: int, count: int, *, split: bool) -> None:
+    texts = [f"The {word} is here. " * 17_000 for word in ("cat", "dog")]
+    expires_at = datetime(2999, 1, 1, tzinfo=timezone.utc)
+    mark = {"_snipdb_replaced_text": {"expires_ms": 32472144000000, "own_expires_ms": own_ms}}
+    for id in ("whole", "parts"):
+        mine.put(id, texts[:count], metadata=mark, expires_at=expires_at, split=split)
+    want = mine.put("whole", texts, expires_at=expires_at, split=split).expires_at
+    proxy.limit = 400_000
+    assert mine.put("parts", texts, expires_at=expires_at, split=split).expires_at == want
+    assert mine.get("parts").expires_at == want
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")

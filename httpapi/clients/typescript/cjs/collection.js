@@ -26,7 +26,7 @@ const maxTimeoutFactor = 6;
 const maxPartAttempts = 5;
 const maxBatch = 1000;
 const snippetsField = ',"snippets":';
-const timeWarning = "a document that was written in parts counts as edited now, because its times couldn't be kept";
+const timeWarning = (id) => `check the saved_at and expires_at of document ${JSON.stringify(id)}, which couldn't be set after its parts`;
 const partsWarning = "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and it " +
     "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write less at once";
 function warnOfVectors(reembedded, otherModel) {
@@ -93,7 +93,9 @@ class Collection {
         return this.#put(doc, options);
     }
     async #put(doc, { new: absent, ...options } = {}) {
-        const stored = await this.#putInput((0, documents_js_1.inputOf)(doc, this.#owner, this.#transport), { absent, ...options });
+        const input = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
+        await (0, copies_js_1.addTimes)(input, this.#transport, this.#path, options);
+        const stored = await this.#putInput(input, { absent, ...options });
         if ((0, documents_js_1.omitsVectors)(doc))
             await this.#warnOfLostVectors([stored], options);
         return stored;
@@ -166,22 +168,28 @@ class Collection {
             }
             count += snippets.length;
         }
-        const original = (0, copies_js_1.originalOf)(body, begun.old?.line);
-        return original ? { ...stored, ...(await ofOwner.#keepTimes(stored, original, timeout)) } : stored;
+        if (isAppend)
+            return stored;
+        const replaced = begun.old?.line && JSON.parse(begun.old.line);
+        const dated = await ofOwner.#keepTimes(stored, body, replaced, timeout);
+        return dated ? { ...dated, ...(wait && { embedded: stored.embedded }) } : stored;
     }
-    async #keepTimes({ id, revision }, original, timeout) {
+    async #keepTimes({ id, revision }, put, old, timeout) {
         const path = `/docs/${inPath(id)}`;
-        let stored = { revision };
+        let patched;
         try {
-            for (const body of (0, copies_js_1.timePatches)(original)) {
-                stored = await this.#store({ method: "PATCH", path, body, revision: stored.revision, timeout });
+            const { snippets } = (old && put.split && (await this.#get(id, { consistency: "linearizable", timeout }))) || put;
+            for (const body of (0, copies_js_1.timePatches)({ ...put, snippets }, old)) {
+                patched = await this.#store({ method: "PATCH", path, body, revision, timeout });
+                revision = patched.revision;
             }
         }
         catch (error) {
-            if (!(0, errors_js_1.hasCode)(error, "invalid_json", "invalid_field", "revision_mismatch"))
-                this.#transport.warnOnce(timeWarning);
+            const isExpected = (0, errors_js_1.hasCode)(error, "invalid_json", "invalid_field", "revision_mismatch", "not_found");
+            if (!isExpected)
+                this.#transport.warnOnce(timeWarning(id));
         }
-        return stored;
+        return patched;
     }
     async #storeFirstPart(request, id, texts) {
         const { method, shared, signal, timeout = this.#transport.timeout } = request;
@@ -266,7 +274,8 @@ class Collection {
             return;
         }
         const head = line.slice(0, line.lastIndexOf(snippetsField));
-        const { snippets, ...original } = JSON.parse(line);
+        const original = JSON.parse(line);
+        const { snippets } = original;
         for (let done = 0, count = snippets.length;;) {
             const part = snippets.slice(done, done + count);
             const request = done > 0
@@ -285,7 +294,7 @@ class Collection {
             if (done === snippets.length)
                 break;
         }
-        await this.#keepTimes({ id, revision }, original, timeout);
+        await this.#keepTimes({ id, revision }, original, undefined, timeout);
     }
     async #truncate({ id, revision, snippetCount }, { snippetCount: length, line }, timeout) {
         for (let end = snippetCount; end > length; end -= maxBatch) {
@@ -296,7 +305,7 @@ class Collection {
             revision = body.results.at(-1).revision;
         }
         if (line)
-            await this.#keepTimes({ id, revision }, JSON.parse(line), timeout);
+            await this.#keepTimes({ id, revision }, JSON.parse(line), undefined, timeout);
     }
     async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);
@@ -343,7 +352,9 @@ class Collection {
                 await scope.#untilEmbedded(sent, options);
         };
         for await (const doc of docs) {
-            const { id, fields, bytes } = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
+            const input = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
+            await (0, copies_js_1.addTimes)(input, this.#transport, this.#path, options);
+            const { id, fields, bytes } = input;
             ids.push(id);
             if ((0, documents_js_1.omitsVectors)(doc))
                 hadVectors.push({ id, owner: fields.owner });
@@ -351,7 +362,7 @@ class Collection {
                 if (waiting.length > 0)
                     await flush();
                 try {
-                    await this.#putInput({ id, fields, bytes }, { wait, ...options });
+                    await this.#putInput(input, { wait, ...options });
                 }
                 catch (error) {
                     if (!refusesDocument(error))
@@ -365,7 +376,7 @@ class Collection {
             const line = JSON.stringify({ id, ...fields });
             if (waiting.length === maxImportLines || size + line.length > maxImportChars)
                 await flush();
-            waiting.push({ id, owner: fields.owner, line, input: { id, fields, bytes } });
+            waiting.push({ id, owner: fields.owner, line, input });
             size += line.length + 1;
         }
         await flush();
@@ -474,10 +485,12 @@ class Collection {
         return { result, refused, replaced, byOwner };
     }
     async batch(operations, { wait, ...options } = {}) {
-        const { converted, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#owner, this.#transport);
+        const { converted, puts, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#owner, this.#transport);
         const body = { operations: converted };
         if (body.operations.length === 0)
             return [];
+        for (const input of puts)
+            await (0, copies_js_1.addTimes)(input, this.#transport, this.#path, options);
         try {
             const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
             const { headers } = reply;

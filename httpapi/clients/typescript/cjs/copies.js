@@ -1,23 +1,54 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.originalOf = originalOf;
+exports.addTimes = addTimes;
 exports.timePatches = timePatches;
 const documents_js_1 = require("./documents.js");
-function originalOf(body, line) {
+const errors_js_1 = require("./errors.js");
+const probeTTL = 60_000;
+const oldClusterWarning = "the cluster is too old to store when copies were last changed; they keep only their createdAt";
+const maxExpiresMs = 253_402_300_799_999;
+const probes = new WeakMap();
+async function addTimes({ fields, times }, transport, path, { timeout }) {
+    if (!times)
+        return;
+    let probe = probes.get(transport);
+    if (!probe || performance.now() >= probe.until) {
+        const query = new URLSearchParams({ with_saved_at: "true", limit: "1", partial: "true" });
+        const storesTimes = transport.call({ method: "GET", path: `${path}/docs`, query, consistency: "local", timeout })
+            .then(() => true, (error) => !(0, errors_js_1.hasCode)(error, "invalid_parameter"));
+        probe = { storesTimes, until: performance.now() + probeTTL };
+        probes.set(transport, probe);
+    }
+    if (await probe.storesTimes)
+        Object.assign(fields, { ...times, ...fields });
+    else
+        transport.warnOnce(oldClusterWarning);
+}
+function timePatches(body, old) {
+    const patches = [];
+    if (body.expires_at)
+        patches.push({ expires_at: expiryAfter(body, old) });
+    const savedAt = savedAfter(body, old);
+    if (savedAt)
+        patches.push({ saved_at: savedAt });
+    return patches;
+}
+function expiryAfter(body, old) {
+    const { expires_ms: inherited, own_expires_ms: own } = old?.metadata?.["_snipdb_replaced_text"] ?? {};
+    const isInherited = old && expiryOf(old) === inherited && expiryOf(body) === inherited;
+    if (!isInherited || textsOf(body) === textsOf(old))
+        return body.expires_at;
+    if (own === 0)
+        return null;
+    const isLater = Number.isInteger(own) && own > inherited && own <= maxExpiresMs;
+    return isLater ? new Date(own).toISOString() : body.expires_at;
+}
+function savedAfter(body, old) {
     if (!body.created_at)
         return undefined;
-    const old = line && JSON.parse(line);
-    if (!old)
-        return body;
-    const isNewer = Date.parse(lastChange(body)) > Date.parse(lastChange(old));
-    if (!isNewer)
-        return contentOf(body) === contentOf(old) ? old : undefined;
-    const mayBeInherited = textsOf(body) !== textsOf(old) && expiryOf(body) === expiryOf(old);
-    return mayBeInherited ? { saved_at: lastChange(body) } : body;
-}
-function timePatches(original) {
-    const expiry = original.expires_at ? [{ expires_at: original.expires_at }] : [];
-    return [...expiry, { saved_at: lastChange(original) }];
+    if (!old || Date.parse(lastChange(body)) > Date.parse(lastChange(old)))
+        return lastChange(body);
+    return contentOf(body) === contentOf(old) ? lastChange(old) : undefined;
 }
 const written = (doc) => doc.renewed_at ?? doc.created_at ?? "";
 const lastChange = (doc) => doc.saved_at ?? written(doc);

@@ -20,6 +20,7 @@ const copyWarning = "a copy of another owner's document is stored under the owne
 const changedOwnerWarning = "a copy whose owner was changed is stored under that owner, and not under the owner of this collection. To confirm " +
     'that, name it as a pair, such as owner: ["user", "ben"]';
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
+const clientFields = ["originalOwner", "originalTimes"];
 function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
     const id = (0, values_js_1.idOf)(givenID ?? (0, ids_js_1.newID)());
     if (rest.snippetCount && read.length === 0 && !content) {
@@ -49,7 +50,11 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
         };
         snippets.push({ content: text, ...vectorFields });
     }
-    return { id, fields, bytes };
+    return { id, fields, bytes, times: timesOfCopy(rest, fields) };
+}
+function timesOfCopy({ originalTimes }, fields) {
+    const { created_at: createdAt = "", ...times } = originalTimes ?? {};
+    return Date.parse(createdAt) === Date.parse(fields["created_at"]) ? times : undefined;
 }
 function partsOf(snippets) {
     const starts = [0];
@@ -109,16 +114,23 @@ function fromJSON(json) {
     }
     return shown;
 }
-function documentOf(json) {
+function documentOf({ renewed_at, saved_at, ...json }) {
     const doc = fromJSON({ snippets: [], ...json });
     doc.content = contentOf(doc.snippets);
+    if (renewed_at || saved_at) {
+        doc.originalTimes = { created_at: json["created_at"] };
+        if (renewed_at)
+            doc.originalTimes.renewed_at = renewed_at;
+        if (saved_at)
+            doc.originalTimes.saved_at = saved_at;
+    }
     return doc;
 }
 const contentOf = (snippets) => snippets.map(({ content }) => content).join("\n\n");
 const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
 function toJSON(options) {
     const snake = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-    const sent = Object.entries(options).filter(([name]) => name !== "originalOwner");
+    const sent = Object.entries(options).filter(([name]) => !clientFields.includes(name));
     return Object.fromEntries(sent.map(([name, value]) => [snake(name), (0, values_js_1.jsonOf)(value, name)]));
 }
 const filterOf = (where) => JSON.stringify((0, values_js_1.jsonOf)(where, "where", { filter: true }));

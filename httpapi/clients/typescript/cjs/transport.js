@@ -40,6 +40,7 @@ class Transport {
             if (lower !== "authorization" || !options.token)
                 this.#headers[name] = value;
         }
+        this.#headers["Accept"] ??= "application/json;profile=times, */*";
         this.#nodes = new nodes_js_1.Nodes(options.endpoints);
         this.#options = options;
     }

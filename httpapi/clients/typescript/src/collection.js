@@ -1,6 +1,6 @@
 import { operationsOf } from "./batch.js";
 import { callOptionsOf, conditionsOf, refuseMisplaced, selects, withoutUnrelated } from "./conditions.js";
-import { originalOf, timePatches } from "./copies.js";
+import { addTimes, timePatches } from "./copies.js";
 import {
   documentOf, filterOf, fromJSON, inputOf, maxWriteBytes, merge, omitsVectors, ownerOf, partsOf, quotaBytes, toJSON,
 } from "./documents.js";
@@ -48,7 +48,8 @@ const maxPartAttempts = 5; // how often the stored version is read, if others ke
 const maxBatch = 1000; // operations
 // What a line of an export has before its snippets is put back unparsed, so numbers keep their digits.
 const snippetsField = ',"snippets":';
-const timeWarning = "a document that was written in parts counts as edited now, because its times couldn't be kept";
+const timeWarning = (/** @type {string} */ id) =>
+  `check the saved_at and expires_at of document ${JSON.stringify(id)}, which couldn't be set after its parts`;
 const partsWarning =
   "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and it " +
   "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write less at once";
@@ -173,7 +174,9 @@ export class Collection {
    * @param {PutOptions & { new?: boolean, revision?: number }} [options]
    */
   async #put(doc, { new: absent, ...options } = {}) {
-    const stored = await this.#putInput(inputOf(doc, this.#owner, this.#transport), { absent, ...options });
+    const input = inputOf(doc, this.#owner, this.#transport);
+    await addTimes(input, this.#transport, this.#path, options);
+    const stored = await this.#putInput(input, { absent, ...options });
     if (omitsVectors(doc)) await this.#warnOfLostVectors([stored], options);
     return stored;
   }
@@ -265,30 +268,37 @@ export class Collection {
       }
       count += snippets.length;
     }
-    const original = originalOf(body, begun.old?.line);
-    return original ? { ...stored, ...(await ofOwner.#keepTimes(stored, original, timeout)) } : stored;
+    if (isAppend) return stored;
+    const replaced = begun.old?.line && JSON.parse(begun.old.line);
+    const dated = await ofOwner.#keepTimes(stored, body, replaced, timeout);
+    return dated ? { ...dated, ...(wait && { embedded: stored.embedded }) } : stored;
   }
 
   /**
-   * Gives a revision the times of its original, and returns the document after that. The texts are stored already, so a
-   * failure only causes a warning.
+   * Gives parts the times of one put, and returns the document if that has changed it. The texts are stored already, so
+   * a failure only causes a warning.
    *
    * @param {{ id: string, revision: number }} stored
-   * @param {Times} original
+   * @param {Texts} put
+   * @param {Texts | undefined} old the line of an export that the put replaces
    * @param {number} timeout
    */
-  async #keepTimes({ id, revision }, original, timeout) {
+  async #keepTimes({ id, revision }, put, old, timeout) {
     const path = `/docs/${inPath(id)}`;
-    let stored = { revision };
+    let patched;
     try {
-      for (const body of timePatches(original)) {
-        stored = await this.#store({ method: "PATCH", path, body, revision: stored.revision, timeout });
+      // Only the nodes know how the texts are split.
+      const { snippets } = (old && put.split && (await this.#get(id, { consistency: "linearizable", timeout }))) || put;
+      for (const body of timePatches({ ...put, snippets }, old)) {
+        patched = await this.#store({ method: "PATCH", path, body, revision, timeout });
+        revision = patched.revision;
       }
     } catch (error) {
-      // With these codes, the cluster is too old for saved_at, or somebody has written since.
-      if (!hasCode(error, "invalid_json", "invalid_field", "revision_mismatch")) this.#transport.warnOnce(timeWarning);
+      // With these codes, the cluster is too old for saved_at, or the document has changed since.
+      const isExpected = hasCode(error, "invalid_json", "invalid_field", "revision_mismatch", "not_found");
+      if (!isExpected) this.#transport.warnOnce(timeWarning(id));
     }
-    return stored;
+    return patched;
   }
 
   /**
@@ -408,7 +418,8 @@ export class Collection {
       return;
     }
     const head = line.slice(0, line.lastIndexOf(snippetsField));
-    const { snippets, ...original } = JSON.parse(line);
+    const original = JSON.parse(line);
+    const { snippets } = original;
     for (let done = 0, count = snippets.length; ; ) {
       const part = snippets.slice(done, done + count);
       /** @type {Relative} */
@@ -425,7 +436,7 @@ export class Collection {
       done += part.length;
       if (done === snippets.length) break;
     }
-    await this.#keepTimes({ id, revision }, original, timeout);
+    await this.#keepTimes({ id, revision }, original, undefined, timeout);
   }
 
   /**
@@ -443,7 +454,7 @@ export class Collection {
       const { body } = await this.#call({ method: "POST", path: "/batch", body: { operations }, timeout, write: true });
       revision = body.results.at(-1).revision;
     }
-    if (line) await this.#keepTimes({ id, revision }, JSON.parse(line), timeout);
+    if (line) await this.#keepTimes({ id, revision }, JSON.parse(line), undefined, timeout);
   }
 
   /**
@@ -510,14 +521,16 @@ export class Collection {
       if (embedder) await scope.#untilEmbedded(sent, options);
     };
     for await (const doc of docs) {
-      const { id, fields, bytes } = inputOf(doc, this.#owner, this.#transport);
+      const input = inputOf(doc, this.#owner, this.#transport);
+      await addTimes(input, this.#transport, this.#path, options);
+      const { id, fields, bytes } = input;
       ids.push(id);
       if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });
       if (bytes > maxWriteBytes) {
         // A put of its own has more time than an import, and can fall back to parts.
         if (waiting.length > 0) await flush();
         try {
-          await this.#putInput({ id, fields, bytes }, { wait, ...options });
+          await this.#putInput(input, { wait, ...options });
         } catch (error) {
           if (!refusesDocument(error)) throw error;
           errors.push(amended(error, { id }));
@@ -527,7 +540,7 @@ export class Collection {
       if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text))) this.#warnOfNoEmbedder();
       const line = JSON.stringify({ id, ...fields });
       if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
-      waiting.push({ id, owner: fields.owner, line, input: { id, fields, bytes } });
+      waiting.push({ id, owner: fields.owner, line, input });
       size += line.length + 1;
     }
     await flush();
@@ -661,9 +674,10 @@ export class Collection {
    * @returns {Promise<{ id: string, revision: number }[]>}
    */
   async batch(operations, { wait, ...options } = {}) {
-    const { converted, hadVectors } = operationsOf(operations, this.#owner, this.#transport);
+    const { converted, puts, hadVectors } = operationsOf(operations, this.#owner, this.#transport);
     const body = { operations: converted };
     if (body.operations.length === 0) return [];
+    for (const input of puts) await addTimes(input, this.#transport, this.#path, options);
     try {
       const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
       const { headers } = reply;

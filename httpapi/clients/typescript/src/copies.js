@@ -1,38 +1,85 @@
-// The times of a document that is copied or put back in parts. The nodes take each part for an edit, which changes
+// The times of a document that is copied or put back. The nodes take each part of a document for an edit, which changes
 // saved_at, and ends the expiry of a former version.
 import { isObject } from "./documents.js";
+import { hasCode } from "./errors.js";
 
 /**
+ * @import { CallOptions } from "./index.js"
+ * @import { Transport } from "./transport.js"
  * @typedef {Partial<Record<"created_at" | "renewed_at" | "saved_at" | "expires_at", string>>} Times
- * @typedef {Times & { snippets: { content?: string }[], title?: string, metadata?: object }} Body
+ * @typedef {Times & { snippets: { content?: string }[], title?: string, metadata?: Record<string, any> }} Body
  */
 
+const probeTTL = 60_000; // milliseconds for which a client remembers whether its cluster stores the times
+const oldClusterWarning =
+  "the cluster is too old to store when copies were last changed; they keep only their createdAt";
+const maxExpiresMs = 253_402_300_799_999; // the end of the year 9999, the last time that the API takes
+
+/** @type {WeakMap<Transport, { storesTimes: Promise<boolean>, until: number }>} */
+const probes = new WeakMap();
+
 /**
- * Returns the version whose times stay when a put replaces a line of an export, or nothing if it is an edit.
+ * Adds the times of a copy to its fields, unless the cluster is too old for them. It then refuses a list with them.
  *
- * @param {Body} body
- * @param {string | undefined} line
- * @returns {Times | undefined}
+ * @param {{ fields: object, times: Times | undefined }} copy
+ * @param {Transport} transport
+ * @param {string} path of the collection
+ * @param {CallOptions} options
  */
-export function originalOf(body, line) {
-  if (!body.created_at) return undefined;
-  const old = line && JSON.parse(line);
-  if (!old) return body;
-  const isNewer = Date.parse(lastChange(body)) > Date.parse(lastChange(old));
-  if (!isNewer) return contentOf(body) === contentOf(old) ? old : undefined;
-  // This expiry is left to the nodes: a former version's new text must not expire with its successor.
-  const mayBeInherited = textsOf(body) !== textsOf(old) && expiryOf(body) === expiryOf(old);
-  return mayBeInherited ? { saved_at: lastChange(body) } : body;
+export async function addTimes({ fields, times }, transport, path, { timeout }) {
+  if (!times) return;
+  let probe = probes.get(transport);
+  if (!probe || performance.now() >= probe.until) {
+    const query = new URLSearchParams({ with_saved_at: "true", limit: "1", partial: "true" });
+    const storesTimes = transport.call({ method: "GET", path: `${path}/docs`, query, consistency: "local", timeout })
+      .then(() => true, (error) => !hasCode(error, "invalid_parameter")); // the write reports any other failure
+    probe = { storesTimes, until: performance.now() + probeTTL };
+    probes.set(transport, probe);
+  }
+  if (await probe.storesTimes) Object.assign(fields, { ...times, ...fields });
+  else transport.warnOnce(oldClusterWarning);
 }
 
 /**
- * Returns the patches that restore the times. They are separate, because an older cluster refuses saved_at.
+ * Returns the patches that give parts the times of one put. They are separate, because an older cluster refuses
+ * saved_at.
  *
- * @param {Times} original
+ * @param {Body} body
+ * @param {Body | undefined} old the line of an export that the put replaces
  */
-export function timePatches(original) {
-  const expiry = original.expires_at ? [{ expires_at: original.expires_at }] : [];
-  return [...expiry, { saved_at: lastChange(original) }];
+export function timePatches(body, old) {
+  const patches = [];
+  if (body.expires_at) patches.push({ expires_at: expiryAfter(body, old) });
+  const savedAt = savedAfter(body, old);
+  if (savedAt) patches.push({ saved_at: savedAt });
+  return patches;
+}
+
+/**
+ * Returns the expiry after a put that has one. A former version's new text must not expire with its successor.
+ *
+ * @param {Body} body
+ * @param {Body | undefined} old
+ */
+function expiryAfter(body, old) {
+  const { expires_ms: inherited, own_expires_ms: own } = old?.metadata?.["_snipdb_replaced_text"] ?? {};
+  const isInherited = old && expiryOf(old) === inherited && expiryOf(body) === inherited;
+  if (!isInherited || textsOf(body) === textsOf(old)) return body.expires_at;
+  if (own === 0) return null;
+  const isLater = Number.isInteger(own) && own > inherited && own <= maxExpiresMs;
+  return isLater ? new Date(own).toISOString() : body.expires_at;
+}
+
+/**
+ * Returns the time of the last change after a put, or nothing for an edit.
+ *
+ * @param {Body} body
+ * @param {Body | undefined} old
+ */
+function savedAfter(body, old) {
+  if (!body.created_at) return undefined;
+  if (!old || Date.parse(lastChange(body)) > Date.parse(lastChange(old))) return lastChange(body);
+  return contentOf(body) === contentOf(old) ? lastChange(old) : undefined;
 }
 
 /** @param {Times} doc */

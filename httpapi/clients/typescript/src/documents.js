@@ -20,10 +20,12 @@ const changedOwnerWarning =
 
 // The read-only fields of a document.
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
+// The fields of a document that only this client knows.
+const clientFields = ["originalOwner", "originalTimes"];
 
 /**
  * Returns the id of a document, and its other fields under the API's names. `bytes` is about the size of its
- * snippets as stored.
+ * snippets as stored. `times` is for addTimes.
  *
  * @param {DocumentInput<object> & { snippets?: Snippet[], snippetCount?: number }} input may have been read
  * @param {Owner | undefined} owner of documents that name none
@@ -59,7 +61,18 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
     };
     snippets.push({ content: text, ...vectorFields });
   }
-  return { id, fields, bytes };
+  return { id, fields, bytes, times: timesOfCopy(rest, fields) };
+}
+
+/**
+ * Returns the renewed_at and saved_at with which a document was read, unless the program has dated it anew.
+ *
+ * @param {{ originalTimes?: Record<string, string>, title?: string }} doc
+ * @param {Record<string, any>} fields
+ */
+function timesOfCopy({ originalTimes }, fields) {
+  const { created_at: createdAt = "", ...times } = originalTimes ?? {};
+  return Date.parse(createdAt) === Date.parse(fields["created_at"]) ? times : undefined;
 }
 
 /**
@@ -165,9 +178,14 @@ export function fromJSON(json) {
  *
  * @param {Record<string, any>} json
  */
-export function documentOf(json) {
+export function documentOf({ renewed_at, saved_at, ...json }) {
   const doc = fromJSON({ snippets: [], ...json }); // one without texts has no snippets
   doc.content = contentOf(doc.snippets);
+  if (renewed_at || saved_at) {
+    doc.originalTimes = { created_at: json["created_at"] };
+    if (renewed_at) doc.originalTimes.renewed_at = renewed_at;
+    if (saved_at) doc.originalTimes.saved_at = saved_at;
+  }
   return doc;
 }
 
@@ -184,7 +202,7 @@ const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase(
  */
 export function toJSON(options) {
   const snake = (/** @type {string} */ name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-  const sent = Object.entries(options).filter(([name]) => name !== "originalOwner"); // only this client knows it
+  const sent = Object.entries(options).filter(([name]) => !clientFields.includes(name));
   return Object.fromEntries(sent.map(([name, value]) => [snake(name), jsonOf(value, name)]));
 }
 

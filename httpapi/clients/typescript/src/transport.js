@@ -110,6 +110,8 @@ export class Transport {
       }
       if (lower !== "authorization" || !options.token) this.#headers[name] = value;
     }
+    // With this profile, documents have the times that a copy needs. Older nodes ignore it.
+    this.#headers["Accept"] ??= "application/json;profile=times, */*";
     this.#nodes = new Nodes(options.endpoints);
     this.#options = options;
   }

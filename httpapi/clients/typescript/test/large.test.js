@@ -204,6 +204,19 @@ withDocument("parts keep the times of a former version", async ({ all, mine, pro
   assert.equal(JSON.parse(await exported(all)).expires_at, undefined);
 });
 
+for (const [count, split, own] of [[1, false, 0], [1, true, 40e12], [2, false, 0], [2, true, 0]]) {
+  withDocument(`parts give the expiry of one put: ${[count, split, own]}`, async ({ mine, proxy }) => {
+    const content = ["cat", "dog"].map((word) => `The ${word} is here. `.repeat(17_000));
+    const doc = { content, split, expiresAt: new Date("2999-01-01") };
+    const metadata = { _snipdb_replaced_text: { own_expires_ms: own, expires_ms: doc.expiresAt.getTime() } };
+    for (const id of ["whole", "parts"]) await mine.put({ ...doc, id, metadata, content: content.slice(0, count) });
+    const { expiresAt } = await mine.put({ ...doc, id: "whole" });
+    proxy.limit = 400_000;
+    assert.deepEqual((await mine.put({ ...doc, id: "parts" })).expiresAt, expiresAt);
+    assert.deepEqual((await mine.get("parts")).expiresAt, expiresAt);
+  });
+}
+
 withDocument("a large put keeps its condition, and gets more time", async ({ mine, proxy }) => {
   for (const [content, seconds] of [[old, 10], [texts, 20], [Array(4).fill(texts).flat(), 60]]) {
     await assert.rejects(mine.put({ id: "n1", content }, { new: true }), { code: "already_exists" });

@@ -43,6 +43,8 @@ RETRY_STATUS = {429: "pause", 502: "node", 503: "node", 504: "node"}
 NO_ROUTE = ("route_not_found", "method_not_allowed")
 NO_PROOF = ("", "idempotency_key_reused", "route_not_found", "write_conflict")
 CALL_HEADERS = ("content-length", "content-type", "idempotency-key", "if-match", "if-none-match", "x-snipdb-timeout")
+# With this profile, documents have the times that a copy needs. Older nodes ignore it.
+ACCEPT = "application/json;profile=times, */*"
 
 MAX_SPENT = 10  # failed attempts of one call, not counting free retries
 MAX_HOPS = 2  # leaders to follow without a pause: during an election, two nodes may each name the other
@@ -121,7 +123,7 @@ class Cluster:
         self.session = Session()
         self.budget = Budget()
         self.timeout = timeout
-        self.headers = {"user-agent": f"snipdb-python/{__version__}"}
+        self.headers = {"user-agent": f"snipdb-python/{__version__}", "accept": ACCEPT}
         self.headers |= {name.lower(): value for name, value in headers.items()}
         self.headers["accept-encoding"] = "identity"
         if token:
@@ -133,6 +135,9 @@ class Cluster:
                 raise ValueError(f"the header {name} must be printable ASCII text")  # httpx's error would show it
         self.prepared: set[tuple[str, str]] = set()
         """The collections that have the settings which this client wants."""
+        self.stores_times = True
+        """Whether puts may have saved_at. It is cached until `stores_times_until`, a monotonic time."""
+        self.stores_times_until = 0.0
         self.warned: set[str] = set()
         self.uploaded: dict[tuple[object, ...], str] = {}
         """The path of each file that this client has stored, by its collection, owner and name."""

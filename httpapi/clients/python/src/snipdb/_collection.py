@@ -16,7 +16,7 @@ from typing import IO, Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
 from ._cluster import Cluster, log, warn
-from ._copies import original_of, time_patches
+from ._copies import time_patches, times_of_copy
 from ._data import (
     Change,
     CollectionInfo,
@@ -97,6 +97,7 @@ PARTS_WARNING = (
     "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and it "
     "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write smaller documents"
 )
+TIMES_WARNING = "check the saved_at and expires_at of document %r, which couldn't be set after its parts: %s"
 # How often the stored version is read, if others keep changing it before the first part.
 MAX_PART_ATTEMPTS = 5
 # What a line of an export has before its snippets is put back unparsed, so numbers keep their digits.
@@ -279,7 +280,7 @@ class Calls(FactCalls):
         def add(some: Iterable[Given]) -> Steps[None]:
             nonlocal lacks_vectors
             for one in some:
-                id, line = self._line(one)
+                id, line = yield from self._line(one)
                 if isinstance(one, Document) and one.embedded and one.vectors is None:
                     had_vectors.add((self.owner or as_owner(one.owner), id))
                 if wait and not embedder and not lacks_vectors:
@@ -977,23 +978,25 @@ class Calls(FactCalls):
                     error.outcome = "not_applied"
                 raise
             stored += len(part)
-        if original := original_of(body, json.loads(old) if old else None):
-            reply = yield from of_owner._keep_times(id, original, reply)
-        return reply
+        return (yield from of_owner._keep_times(id, body, json.loads(old) if old else None, reply))
 
-    def _keep_times(self, id: str, original: dict[str, Any], written: Reply) -> Steps[Reply]:
-        """Give a document the times of its original, and return the reply to its last part, with the new revision.
+    def _keep_times(self, id: str, new: dict[str, Any], old: dict[str, Any] | None, written: Reply) -> Steps[Reply]:
+        """Give parts the times of one put, and return the reply to the last part, with the new revision.
 
         The texts are stored already, so a failure is only logged.
         """
         try:
-            for patch in time_patches(original):
+            if old and new.get("split") and (stored := (yield from self.get(id, consistency="linearizable"))):
+                new = new | {"snippets": snippets(stored.texts, None, None)}  # only the nodes know how they are split
+            for patch in time_patches(new, old):
                 request = self._request("PATCH", _doc(id), patch, revision=json.loads(written.body)["revision"])
                 written.body = (yield from self._by_id(request)).body
         except Error as error:
-            # With these codes, the cluster is too old for saved_at, or somebody has written since.
-            if error.code not in ("invalid_json", "invalid_field", "revision_mismatch"):
-                log.warning("document %r counts as edited now, because its times couldn't be kept: %s", id, error)
+            # With these codes, the cluster is too old for saved_at, or the document has changed since.
+            if error.code not in ("invalid_json", "invalid_field", "revision_mismatch", "not_found"):
+                log.warning(TIMES_WARNING, id, error)
+        except ValueError as error:  # the nodes have taken a time that datetime can't hold
+            log.warning(TIMES_WARNING, id, error)
         return written
 
     def _put_first_part(self, id: str, request: Request, texts: Sequence[Any]) -> Steps[tuple[Reply, bytes | None]]:
@@ -1106,7 +1109,7 @@ class Calls(FactCalls):
             revision = json.loads(reply.body)["revision"]
             done += len(part)
             if done == len(texts):
-                yield from self._keep_times(id, original, reply)
+                yield from self._keep_times(id, original, None, reply)
                 return
 
     def _send(self, request: Import, embedder: str | None) -> Steps[None]:
@@ -1245,8 +1248,10 @@ class Calls(FactCalls):
         body |= {"snippets": snippets(as_texts(text), vectors, model), "owner": owner_json(owner) if owner else None}
         return given(body | {"split": split or None})
 
-    def _line(self, source: Given) -> tuple[str, bytes]:
+    def _line(self, source: Given) -> Steps[tuple[str, bytes]]:
+        times: dict[str, str] = {}
         if isinstance(source, Document):
+            times = yield from times_of_copy(source, self._cluster, self._path)
             fields: dict[str, Any] = {
                 "id": source.id,
                 "text": source.texts,
@@ -1273,7 +1278,7 @@ class Calls(FactCalls):
                     fields[same] = fields.pop(name)
             if unknown := fields.keys() - PUT_FIELDS:
                 raise ValueError(f"a document has no {', '.join(sorted(unknown))}")
-            return id, to_json({"id": id, **self._input(fields.pop("text", []), **fields)})
+            return id, to_json({"id": id, **self._input(fields.pop("text", []), **fields), **times})
         except (TypeError, ValueError) as error:
             raise type(error)(f"document {id!r}: {error}") from None
 

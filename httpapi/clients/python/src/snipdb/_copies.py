@@ -1,36 +1,89 @@
-"""The times of a document that is copied or put back in parts.
+"""The times of a document that is copied or put back.
 
-The nodes take each part for an edit, which changes saved_at, and ends the expiry of a former version.
+The nodes take each part of a document for an edit, which changes saved_at, and ends the expiry of a former version.
 """
 
 from __future__ import annotations
 
 import json
 import re
-from datetime import datetime
+from datetime import datetime, timedelta, timezone
+from time import monotonic
 from typing import Any
 
+from ._calls import Request, Steps
+from ._cluster import Cluster
+from ._data import Document, parse_time
+from ._errors import Error
 
-def original_of(new: dict[str, Any], old: dict[str, Any] | None) -> dict[str, Any] | None:
-    """Return the version whose times stay when a put replaces a line of an export, or None if it is an edit."""
+PROBE_TTL = 60  # seconds for which a client remembers whether its cluster stores the times
+OLD_CLUSTER_WARNING = "the cluster is too old to store when copies were last changed; they keep only their created_at"
+
+EPOCH = datetime.fromtimestamp(0, timezone.utc)
+MILLISECOND = timedelta(milliseconds=1)
+MAX_EXPIRES_MS = 253_402_300_799_999  # the end of the year 9999, the last time that the API takes
+
+
+def times_of_copy(doc: Document, cluster: Cluster, path: str) -> Steps[dict[str, str]]:
+    """Return the renewed_at and saved_at with which a Document is put into the collection at a path."""
+    times = dict(doc.original_times or {})
+    if not times or parse_time(times.pop("created_at")) != doc.created_at:  # the program has dated it anew
+        return {}
+    if monotonic() >= cluster.stores_times_until:
+        cluster.stores_times = yield from _stores_times(cluster, path)
+        cluster.stores_times_until = monotonic() + PROBE_TTL
+    if not cluster.stores_times:
+        cluster.warn_once(OLD_CLUSTER_WARNING)
+        return {}
+    return times
+
+
+def _stores_times(cluster: Cluster, path: str) -> Steps[bool]:
+    """Ask for a list with the times, which a cluster refuses if it can't store them."""
+    query = {"with_saved_at": "true", "limit": 1, "partial": "true", "consistency": "local"}
+    try:
+        yield from cluster.call(Request("GET", f"{path}/docs", query=query))
+    except Error as error:
+        return error.code != "invalid_parameter"  # any other failure is for the write to report
+    return True
+
+
+def time_patches(new: dict[str, Any], old: dict[str, Any] | None) -> list[dict[str, Any]]:
+    """Return the patches that give parts the times of one put, which replaces a line of an export, or nothing.
+
+    They are separate, because an older cluster refuses saved_at.
+    """
+    patches: list[dict[str, Any]] = []
+    if new.get("expires_at"):
+        patches.append({"expires_at": _expiry_after(new, old)})
+    if saved_at := _saved_after(new, old):
+        patches.append({"saved_at": saved_at})
+    return patches
+
+
+def _expiry_after(new: dict[str, Any], old: dict[str, Any] | None) -> str | None:
+    """Return the expiry after a put that has one. A former version's new text must not expire with its successor."""
+    given: str = new["expires_at"]
+    if old is None or _texts(new) == _texts(old) or _expiry(new) != _expiry(old):
+        return given
+    mark = (old.get("metadata") or {}).get("_snipdb_replaced_text")
+    if not isinstance(mark, dict) or mark.get("expires_ms") != _unix_ms(given):
+        return given
+    own = mark.get("own_expires_ms")
+    if own == 0:
+        return None
+    if isinstance(own, int) and _unix_ms(given) < own <= MAX_EXPIRES_MS:
+        return (EPOCH + own * MILLISECOND).isoformat()
+    return given
+
+
+def _saved_after(new: dict[str, Any], old: dict[str, Any] | None) -> str | None:
+    """Return the time of the last change after a put, or None for an edit."""
     if not new.get("created_at"):
         return None
-    if old is None:
-        return new
-    try:
-        if _instant(_last_change(new)) <= _instant(_last_change(old)):
-            return old if _content(new) == _content(old) else None
-        # This expiry is left to the nodes: a former version's new text must not expire with its successor.
-        may_be_inherited = _texts(new) != _texts(old) and _expiry(new) == _expiry(old)
-    except ValueError:  # the nodes have taken a form of a time that no export has
-        return None
-    return new | {"expires_at": None} if may_be_inherited else new
-
-
-def time_patches(original: dict[str, Any]) -> list[dict[str, Any]]:
-    """Return the patches that restore the times. They are separate, because an older cluster refuses saved_at."""
-    expiry = [{"expires_at": original["expires_at"]}] if original.get("expires_at") else []
-    return [*expiry, {"saved_at": _last_change(original)}]
+    if old is None or _unix_ms(_last_change(new)) > _unix_ms(_last_change(old)):
+        return _last_change(new)
+    return _last_change(old) if _content(new) == _content(old) else None
 
 
 def _written(doc: dict[str, Any]) -> str:
@@ -41,20 +94,21 @@ def _last_change(doc: dict[str, Any]) -> str:
     return doc.get("saved_at") or _written(doc)
 
 
-def _instant(text: str) -> float:
-    as_stored = re.sub(r"(\.\d{3})\d+", r"\1", text)  # the nodes keep milliseconds
-    return datetime.fromisoformat(as_stored.replace("Z", "+00:00")).timestamp()  # Python 3.10 knows no Z
+def _unix_ms(text: str) -> int:
+    # Python 3.10 knows no Z, and not every length of a fraction.
+    as_stored = re.sub(r"\.\d+", lambda fraction: f"{fraction[0]}00"[:4], text).replace("Z", "+00:00")
+    return (datetime.fromisoformat(as_stored) - EPOCH) // MILLISECOND
 
 
 def _texts(doc: dict[str, Any]) -> list[str]:
     return [snippet["content"] for snippet in doc["snippets"]]
 
 
-def _expiry(doc: dict[str, Any]) -> float | None:
-    return _instant(doc["expires_at"]) if doc.get("expires_at") else None
+def _expiry(doc: dict[str, Any]) -> int | None:
+    return _unix_ms(doc["expires_at"]) if doc.get("expires_at") else None
 
 
 def _content(doc: dict[str, Any]) -> tuple[object, ...]:
     as_sent = json.loads(json.dumps(doc.get("metadata") or {}))  # whose keys are all strings, and can be sorted
     metadata = json.dumps(as_sent, sort_keys=True)  # as JSON, because 1 == True
-    return _texts(doc), doc.get("title") or "", metadata, _instant(_written(doc)), _expiry(doc)
+    return _texts(doc), doc.get("title") or "", metadata, _unix_ms(_written(doc)), _expiry(doc)

@@ -41,10 +41,18 @@ class Document:
     created_at: datetime | None = None
     updated_at: datetime | None = None
     expires_at: datetime | None = None
+    original_times: dict[str, str] | None = field(default=None, repr=False, compare=False)
+    """Lets put_many give a copy the time of the last change. It counts while `created_at` is as it was read."""
 
     @property
     def text(self) -> str:
         return "\n\n".join(self.texts)
+
+    def __setstate__(self, state: tuple[dict[str, Any] | None, dict[str, Any]]) -> None:
+        """Load a pickle. That of an older client lacks original_times."""
+        of_subclass, slots = state
+        for name, value in {"original_times": None, **(of_subclass or {}), **slots}.items():
+            setattr(self, name, value)
 
 
 @dataclass(slots=True)
@@ -371,7 +379,7 @@ def owner_is_in_doubt(doc: Document) -> bool:
     return not doc.owner.times or any(time is not None and time is not read for read, time in pairs)
 
 
-def _time(text: str | None) -> datetime | None:
+def parse_time(text: str | None) -> datetime | None:
     return datetime.fromisoformat(text.replace("Z", "+00:00")) if text else None  # Python 3.10 knows no Z
 
 
@@ -381,8 +389,9 @@ def document(raw: Mapping[str, Any]) -> Document:
     vectors = None
     if any("vector_base64" in snippet for snippet in found):
         vectors = [_read_vector(s) if "vector_base64" in s else None for s in found]
-    created_at = _time(raw.get("created_at"))
-    updated_at = _time(raw.get("updated_at"))
+    created_at = parse_time(raw.get("created_at"))
+    updated_at = parse_time(raw.get("updated_at"))
+    times = {name: raw[name] for name in ("renewed_at", "saved_at") if name in raw}
     return Document(
         id=raw["id"],
         texts=_UnreadTexts() if unread else [snippet["content"] for snippet in found],
@@ -394,7 +403,8 @@ def document(raw: Mapping[str, Any]) -> Document:
         revision=raw["revision"],
         created_at=created_at,
         updated_at=updated_at,
-        expires_at=_time(raw.get("expires_at")),
+        expires_at=parse_time(raw.get("expires_at")),
+        original_times=times | {"created_at": raw["created_at"]} if times else None,
     )
 
 
@@ -415,9 +425,9 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         highlights=raw.get("highlights", []),
         vector=from_base64(vector) if vector else None,
         relevance=raw.get("relevance"),
-        created_at=_time(raw.get("created_at")),
-        updated_at=_time(raw.get("updated_at")),
-        expires_at=_time(raw.get("expires_at")),
+        created_at=parse_time(raw.get("created_at")),
+        updated_at=parse_time(raw.get("updated_at")),
+        expires_at=parse_time(raw.get("expires_at")),
     )
 
 
@@ -430,12 +440,12 @@ def hits(raw: Mapping[str, Any]) -> Hits:
     understood = raw.get("understood", {})
     found.speakers = understood.get("speakers", [])
     if period := understood.get("around"):
-        found.around = (_time(period["from"]), _time(period["to"]))
+        found.around = (parse_time(period["from"]), parse_time(period["to"]))
     found.missing_shards = raw.get("missing_shards", [])
     return found
 
 
 def collection_info(raw: Mapping[str, Any]) -> CollectionInfo:
     info = CollectionInfo(**{known.name: raw[known.name] for known in fields(CollectionInfo) if known.name in raw})
-    info.created_at, info.updated_at = _time(raw.get("created_at")), _time(raw.get("updated_at"))
+    info.created_at, info.updated_at = parse_time(raw.get("created_at")), parse_time(raw.get("updated_at"))
     return info

@@ -10,7 +10,7 @@ from typing import Any, Literal
 
 from ._calls import Request, Steps
 from ._cluster import Cluster, log
-from ._data import Correction, Id, Metadata, Owner, _time, as_ids, owner_json, owner_of
+from ._data import Correction, Id, Metadata, Owner, as_ids, owner_json, owner_of, parse_time
 from ._settings import Settings, given
 from ._values import identifier, json_value
 
@@ -129,7 +129,7 @@ class FactCalls:
             id=raw["id"],
             status=raw["status"],
             owner=owner_of(raw),
-            expires_at=_time(raw.get("expires_at")),
+            expires_at=parse_time(raw.get("expires_at")),
             replaced=raw.get("replaced", []),
             inherited=raw.get("inherited", {}),
             lost=raw.get("lost", {}),
@@ -230,9 +230,9 @@ def _fact(raw: Mapping[str, Any]) -> Fact:
         owner=owner_of(raw),
         index=raw["index"],
         snippet_count=raw["snippet_count"],
-        created_at=_time(raw["created_at"]),
-        updated_at=_time(raw["updated_at"]),
-        expires_at=_time(raw.get("expires_at")),
+        created_at=parse_time(raw["created_at"]),
+        updated_at=parse_time(raw["updated_at"]),
+        expires_at=parse_time(raw.get("expires_at")),
         relevance=raw.get("relevance"),
         matched_id=raw.get("matched_id"),
         replaced_by=raw.get("replaced_by"),

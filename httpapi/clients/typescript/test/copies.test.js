@@ -1,0 +1,65 @@
+// The times of documents that are read and put again, with real nodes: SNIPDB_ENDPOINTS=http://… node --test
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import test from "node:test";
+import { Snipdb } from "snipdb";
+
+const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
+const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
+const times = {
+  created_at: "2020-01-01T00:00:00.000Z", renewed_at: "2021-01-01T00:00:00.000Z", saved_at: "2022-01-01T00:00:00.000Z",
+};
+
+const newCollection = (options) => new Snipdb({ endpoints, ...options }).collection(`copies-${randomUUID()}`);
+
+async function newSource() {
+  const source = newCollection();
+  await source.put({ id: "n1", content: "text", ...times });
+  return source;
+}
+
+async function timesIn({ name }) {
+  const url = `${endpoints[0]}/v1/collections/${name}/export?consistency=linearizable&with_saved_at=true`;
+  const line = await (await fetch(url)).json();
+  return Object.fromEntries(Object.entries(line).filter(([field]) => field in times));
+}
+
+const copies = {
+  putMany: (source, target) => target.putMany(source.list()),
+  put: async (source, target) => target.put(await source.get("n1")),
+  batch: async (source, target) => target.batch([{ ...(await source.get("n1")), op: "put", revision: undefined }]),
+  JSON: async (source, target) => target.put(JSON.parse(JSON.stringify(await source.get("n1")))),
+};
+
+for (const [name, copy] of Object.entries(copies)) {
+  test(`a copy by ${name} keeps its times`, withNodes, async () => {
+    const source = await newSource();
+    const target = newCollection().forOwner(["user", "ana"]);
+    await copy(source, target);
+    assert.deepEqual(await timesIn(target), times);
+
+    await source.append("n1", "more");
+    await copy(source, target);
+    assert.deepEqual(await timesIn(target), await timesIn(source));
+  });
+
+  test(`a copy by ${name} to an older cluster`, withNodes, async (t) => {
+    const warnings = t.mock.method(console, "warn", () => {}).mock;
+    const refuse = t.mock.fn(() => Response.json({ code: "invalid_parameter", detail: "unknown" }, { status: 400 }));
+    const source = await newSource();
+    const target = newCollection({ fetch: (url, init) => (/with_saved_at/.test(url) ? refuse() : fetch(url, init)) });
+    await Promise.all([copy(source, target), copy(source, target)]);
+    assert.deepEqual(await timesIn(target), { created_at: times.created_at });
+    assert.match(warnings.calls[0].arguments[0], /too old/);
+    assert.equal(refuse.mock.callCount(), 1);
+  });
+}
+
+test("an edit is saved now", withNodes, async () => {
+  const source = await newSource();
+  await source.put({ ...(await source.get("n1")), title: "edited" });
+  assert.ok((await timesIn(source)).saved_at > times.saved_at);
+
+  await source.put({ ...(await source.get("n1")), content: "new", createdAt: undefined });
+  assert.ok((await timesIn(source)).renewed_at > times.saved_at);
+});
