@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
@@ -45,8 +44,8 @@ type service struct {
 
 	// consumers bounds the requests that wait for a change.
 	consumers *fair.Semaphore
-	// levelsChecked is when checkWithSavedAt last found no old shard; nil: never.
-	levelsChecked atomic.Pointer[time.Time]
+	// levels is the last result of lacksSavedAt, or nil.
+	levels atomic.Pointer[levelCheck]
 	// running ends when Shutdown begins.
 	running context.Context
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -33,25 +34,41 @@ func (c *call) wantsTimes() bool {
 	return c.query.withSavedAt || accepts && !c.s.belowLevel(command.BackdatedLevel)
 }
 
-// checkWithSavedAt refuses that parameter if a shard can't store the time. One that is down counts as new, because a
-// request for one owner may not need it.
+// levelCheck is what a node has last learnt about the shards' format levels.
+type levelCheck struct {
+	at     time.Time
+	tooOld bool
+}
+
+// checkWithSavedAt refuses that parameter if a shard can't store the time.
 func (c *call) checkWithSavedAt() error {
-	backend, ok := c.s.backend.(levelChecker)
-	if !ok || !c.query.withSavedAt {
-		return nil
-	}
-	if checked := c.s.levelsChecked.Load(); checked != nil && time.Since(*checked) < levelTTL {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(c.ctx(), levelWait)
-	defer cancel()
-	if errors.Is(backend.RequireLevel(ctx, command.BackdatedLevel), command.ErrLevel) {
+	if c.query.withSavedAt && c.s.lacksSavedAt(c.ctx()) {
 		return apierr.Param(wire.ParamWithSavedAt, apierr.NeedsUpgrade)
 	}
-	if c.ctx().Err() == nil { // otherwise an old shard may have had no time to respond
-		c.s.levelsChecked.Store(new(time.Now()))
-	}
 	return nil
+}
+
+// lacksSavedAt reports whether a shard is too old for that time. While one is down, the last result stands. Without a
+// result it counts as new, because a request for one owner may not need it.
+func (s *service) lacksSavedAt(ctx context.Context) bool {
+	backend, ok := s.backend.(levelChecker)
+	last := cmp.Or(s.levels.Load(), &levelCheck{})
+	if !ok || !last.tooOld && time.Since(last.at) < levelTTL {
+		return false
+	}
+	wait := levelWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2) // leave time for the read
+	}
+	asking, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	err := backend.RequireLevel(asking, command.BackdatedLevel)
+	tooOld := errors.Is(err, command.ErrLevel) || err != nil && last.tooOld
+	hadTime := wait == levelWait && ctx.Err() == nil // otherwise a hurried client would hide an old shard from all
+	if err == nil || tooOld || hadTime {
+		s.levels.Store(&levelCheck{at: time.Now(), tooOld: tooOld})
+	}
+	return tooOld
 }
 
 // renewedAt returns when a document's text was replaced, or nil.

@@ -41,8 +41,6 @@ func TestReadsHaveTheTimesOfACopyOnlyOnRequest(t *testing.T) {
 func TestASilentShardIsAskedForItsLevelOnce(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", "{}")
-	n.onRequireLevel = func() error { return command.ErrLevel }
-	n.want(t, 400, nil, "GET", "/v1/collections/c/docs?with_saved_at=true", "")
 	asked := 0
 	n.onRequireLevel = func() error {
 		asked++
@@ -54,6 +52,17 @@ func TestASilentShardIsAskedForItsLevelOnce(t *testing.T) {
 	if asked != 1 {
 		t.Errorf("the shards were asked %d times", asked)
 	}
+}
+
+func TestAShardStaysOldWhileItIsSilent(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", "{}")
+	for _, err := range []error{command.ErrLevel, context.DeadlineExceeded} {
+		n.onRequireLevel = func() error { return err }
+		n.want(t, 400, nil, "GET", "/v1/collections/c/docs?with_saved_at=true", "")
+	}
+	n.onRequireLevel = nil
+	n.want(t, 200, nil, "GET", "/v1/collections/c/docs?with_saved_at=true", "")
 }
 
 func TestAnOldShardRefusesSavedAtForGood(t *testing.T) {

@@ -30,6 +30,7 @@ const maxPartAttempts = 5
 // storedVersion is a document as an export has it. The revision is 0 if there is none.
 type storedVersion struct {
 	revision uint64
+	updated  time.Time
 	doc      wire.DocumentInput
 }
 
@@ -52,7 +53,7 @@ func (r *importRun) putInParts(ctx context.Context, doc *importer.Document) (cre
 		case err == nil && old.revision == 0:
 			return r.keepTimes(ctx, &doc.First, nil, last), nil
 		case err == nil:
-			r.keepTimes(ctx, new(doc.Whole()), &old.doc, last)
+			r.keepTimes(ctx, new(doc.Whole()), &old, last)
 			return 0, nil
 		case last != 0:
 			return 0, r.undo(ctx, &doc.First, old, last, err)
@@ -207,7 +208,7 @@ func (r *importRun) readStored(ctx context.Context, doc *wire.DocumentInput) (ol
 			return old, err
 		}
 		if exported.ID == found.ID && remote.SameOwner(exported.Owner, found.Owner) {
-			return storedVersion{revision: found.Revision, doc: exported}, nil
+			return storedVersion{revision: found.Revision, updated: found.UpdatedAt.Time, doc: exported}, nil
 		}
 	}
 	return old, nil // it has changed between the two reads; if it still exists, the first part is refused

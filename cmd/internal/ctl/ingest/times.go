@@ -48,7 +48,9 @@ func lastChange(doc *wire.DocumentInput) *wire.Time {
 
 // keepTimes gives a revision the times that it would have if doc had replaced old in one put. old is nil for a new
 // document and for an undo. It returns the revision after that. The texts are stored, so a failure is only noted.
-func (r *importRun) keepTimes(ctx context.Context, doc, old *wire.DocumentInput, revision uint64) uint64 {
+func (r *importRun) keepTimes(
+	ctx context.Context, doc *wire.DocumentInput, old *storedVersion, revision uint64,
+) uint64 {
 	var patches []wire.DocumentPatch
 	if doc.ExpiresAt != nil { // by itself, because an older cluster refuses saved_at
 		patches = append(patches, wire.DocumentPatch{ExpiresAt: expiryAfter(doc, old)})
@@ -76,9 +78,9 @@ func (r *importRun) keepTimes(ctx context.Context, doc, old *wire.DocumentInput,
 
 // expiryAfter returns the expiry after a put that has one. A former version's new text must not expire with its
 // successor: see restoreOwnExpiry in package fsm.
-func expiryAfter(doc, old *wire.DocumentInput) wire.Expiry {
+func expiryAfter(doc *wire.DocumentInput, old *storedVersion) wire.Expiry {
 	given := wire.ExpiresAt(doc.ExpiresAt.Time)
-	if old == nil || sameTexts(doc, old) || !sameTime(doc.ExpiresAt, old.ExpiresAt) {
+	if old == nil || sameTexts(doc, &old.doc) || !sameTime(doc.ExpiresAt, old.doc.ExpiresAt) {
 		return given
 	}
 	var metadata struct {
@@ -87,7 +89,7 @@ func expiryAfter(doc, old *wire.DocumentInput) wire.Expiry {
 			OwnMs       *int64 `json:"own_expires_ms"`
 		} `json:"_snipdb_replaced_text"`
 	}
-	err := json.Unmarshal(old.Metadata, &metadata)
+	err := json.Unmarshal(old.doc.Metadata, &metadata)
 	switch mark := metadata.Mark; {
 	case err != nil, mark.OwnMs == nil, mark.InheritedMs != doc.ExpiresAt.UnixMilli():
 	case *mark.OwnMs == 0:
@@ -99,11 +101,16 @@ func expiryAfter(doc, old *wire.DocumentInput) wire.Expiry {
 }
 
 // savedAfter returns the time of the last change after a put, or nil for an edit: see backdateCopy in package fsm.
-func savedAfter(doc, old *wire.DocumentInput) *wire.Time {
+func savedAfter(doc *wire.DocumentInput, replaced *storedVersion) *wire.Time {
 	if doc.CreatedAt == nil {
 		return nil
 	}
-	if old == nil || lastChange(doc).UnixMilli() > lastChange(old).UnixMilli() {
+	if replaced == nil {
+		return lastChange(doc)
+	}
+	old := &replaced.doc
+	wasCopy := lastChange(old).Before(replaced.updated)
+	if wasCopy && lastChange(doc).UnixMilli() > lastChange(old).UnixMilli() {
 		return lastChange(doc)
 	}
 	sameMetadata := bytes.Equal(canonicalMetadata(doc.Metadata), canonicalMetadata(old.Metadata))

@@ -21,7 +21,7 @@ func TestAnEditInPartsKeepsNoTime(t *testing.T) {
 		"another creation": {wire.DocumentInput{CreatedAt: at(5)}, 0},
 	} {
 		var got int64
-		if saved := savedAfter(&c.doc, &old); saved != nil {
+		if saved := savedAfter(&c.doc, &storedVersion{doc: old, updated: at(25).Time}); saved != nil {
 			got = saved.Unix()
 		}
 		if got != c.want {
@@ -30,11 +30,18 @@ func TestAnEditInPartsKeepsNoTime(t *testing.T) {
 	}
 }
 
+func TestPartsOverAnOriginalAreSavedNow(t *testing.T) {
+	old := storedVersion{doc: wire.DocumentInput{CreatedAt: at(10)}, updated: at(10).Time}
+	if saved := savedAfter(&wire.DocumentInput{CreatedAt: at(20)}, &old); saved != nil {
+		t.Errorf("they are saved at %v", saved)
+	}
+}
+
 func TestANewTextDoesNotGetAnInheritedExpiryBack(t *testing.T) {
 	old := wire.DocumentInput{CreatedAt: at(10), ExpiresAt: at(99)}
 	old.Metadata = []byte(`{"_snipdb_replaced_text":{"expires_ms":99000,"own_expires_ms":0}}`)
 	doc := wire.DocumentInput{CreatedAt: at(20), ExpiresAt: at(99), Snippets: []wire.SnippetInput{{Content: "new"}}}
-	if got := expiryAfter(&doc, &old); !got.Never {
+	if got := expiryAfter(&doc, &storedVersion{doc: old}); !got.Never {
 		t.Errorf("the new text expires at %v", got.Time)
 	}
 }

@@ -82,3 +82,20 @@ def test_a_copy_to_an_older_cluster(source: Any, endpoints: list[str], monkeypat
             target.put_many([source.get("n1")] * 2)
         assert times_in(target, endpoints) == {"created_at": TIMES["created_at"]}
     assert len(refused) == 1
+
+
+def test_a_failed_probe_is_not_cached(source: Any, endpoints: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    doc = source.get("n1")
+    requests = []
+
+    def down(_: Connections, request: httpx.Request, **__: object) -> httpx.Response:
+        requests.append(request)
+        return httpx.Response(500, json={"code": "internal", "detail": "down"})
+
+    monkeypatch.setattr(Connections, "send", down)
+    with snipdb.Client(endpoints, timeout=1) as db:
+        for _ in range(2):
+            with pytest.raises(snipdb.Error) as failure:
+                db.collection("target").put_many([doc])
+            assert failure.value.outcome == "not_applied"
+    assert {request.method for request in requests} == {"GET"}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import warnings
 from collections.abc import Callable
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from typing import Any
 from uuid import uuid4
 
@@ -198,6 +198,13 @@ def test_parts_keep_the_times_of_a_former_version(mine: Any, proxy: Proxy, endpo
         mine.delete("n1")
         mine.put_many([line, line | {"saved_at": saved_at, "snippets": [{"content": text} for text in TEXTS[:2]]}])
         assert changed() == {"snippets", "saved_at", "expires_at"}
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_parts_over_an_original_are_saved_now(mine: Any, proxy: Proxy, endpoints: list[str]) -> None:
+    proxy.limit = 1 << 20
+    mine.put("n1", TEXTS, created_at=mine.get("n1").updated_at + timedelta(milliseconds=1))
+    assert "saved_at" in [*json.loads(exported(mine, endpoints))]
 
 
 @pytest.mark.parametrize("own_ms", [0, 40_000_000_000_000])

@@ -168,9 +168,9 @@ class Collection {
             }
             count += snippets.length;
         }
-        if (isAppend)
+        if (!body.created_at && !body.expires_at)
             return stored;
-        const replaced = begun.old?.line && JSON.parse(begun.old.line);
+        const replaced = begun.old?.line && { ...JSON.parse(begun.old.line), updatedAt: begun.old.updatedAt };
         const dated = await ofOwner.#keepTimes(stored, body, replaced, timeout);
         return dated ? { ...dated, ...(wait && { embedded: stored.embedded }) } : stored;
     }
@@ -223,7 +223,7 @@ class Collection {
             const found = await this.#get(id, { ...options, consistency: "linearizable" });
             if (!found)
                 return null;
-            const version = { revision: found.revision, snippetCount: found.snippets.length };
+            const version = { revision: found.revision, snippetCount: found.snippets.length, updatedAt: found.updatedAt };
             const exported = this.#exportedLine(found, options);
             if (!texts)
                 return { ...version, line: await exported.catch(() => undefined) };
@@ -353,7 +353,7 @@ class Collection {
         };
         for await (const doc of docs) {
             const input = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
-            await (0, copies_js_1.addTimes)(input, this.#transport, this.#path, options);
+            await (0, copies_js_1.addTimes)(input, this.#transport, this.#path, { ...options, begun: ids.length > 0 });
             const { id, fields, bytes } = input;
             ids.push(id);
             if ((0, documents_js_1.omitsVectors)(doc))

@@ -5,24 +5,36 @@ exports.timePatches = timePatches;
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
 const probeTTL = 60_000;
+const probeRefusals = [400, 403, 404];
 const oldClusterWarning = "the cluster is too old to store when copies were last changed; they keep only their createdAt";
 const maxExpiresMs = 253_402_300_799_999;
 const probes = new WeakMap();
-async function addTimes({ fields, times }, transport, path, { timeout }) {
+async function addTimes({ fields, times }, transport, path, options) {
     if (!times)
         return;
     let probe = probes.get(transport);
     if (!probe || performance.now() >= probe.until) {
-        const query = new URLSearchParams({ with_saved_at: "true", limit: "1", partial: "true" });
-        const storesTimes = transport.call({ method: "GET", path: `${path}/docs`, query, consistency: "local", timeout })
-            .then(() => true, (error) => !(0, errors_js_1.hasCode)(error, "invalid_parameter"));
-        probe = { storesTimes, until: performance.now() + probeTTL };
+        probe = { storesTimes: await storesTimes(transport, path, options), until: performance.now() + probeTTL };
         probes.set(transport, probe);
     }
-    if (await probe.storesTimes)
+    if (probe.storesTimes)
         Object.assign(fields, { ...times, ...fields });
     else
         transport.warnOnce(oldClusterWarning);
+}
+async function storesTimes(transport, path, { timeout, signal, begun }) {
+    const query = new URLSearchParams({ with_saved_at: "true", limit: "1", partial: "true" });
+    try {
+        await transport.call({ method: "GET", path: `${path}/docs`, query, consistency: "local", timeout, signal });
+        return true;
+    }
+    catch (error) {
+        if (!(error instanceof errors_js_1.SnipdbError))
+            throw error;
+        if (!probeRefusals.includes(error.status))
+            throw (0, errors_js_1.amended)(error, { outcome: begun ? "unknown" : "not_applied" });
+        return error.code !== "invalid_parameter";
+    }
 }
 function timePatches(body, old) {
     const patches = [];
@@ -46,7 +58,10 @@ function expiryAfter(body, old) {
 function savedAfter(body, old) {
     if (!body.created_at)
         return undefined;
-    if (!old || Date.parse(lastChange(body)) > Date.parse(lastChange(old)))
+    if (!old)
+        return lastChange(body);
+    const wasCopy = Date.parse(lastChange(old)) < old.updatedAt.getTime();
+    if (wasCopy && Date.parse(lastChange(body)) > Date.parse(lastChange(old)))
         return lastChange(body);
     return contentOf(body) === contentOf(old) ? lastChange(old) : undefined;
 }

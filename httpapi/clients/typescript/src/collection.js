@@ -23,11 +23,11 @@ import { encodeVector } from "./vectors.js";
  *   Page, ReembedOptions, SearchOptions, Stored, UpdateManyOptions, Vector
  * } from "./index.js"
  * @import { Facts, Forgotten, RecallOptions, RememberOptions, Remembered } from "./index.js"
- * @import { Times } from "./copies.js"
+ * @import { Replaced, Times } from "./copies.js"
  * @import { Reply, Request, Transport, Write } from "./transport.js"
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
  * @typedef {Times & { snippets: object[], split?: boolean, owner?: Owner }} Texts the body of a put or an append
- * @typedef {{ revision: number, snippetCount: number, line?: string }} Version line is that of an export
+ * @typedef {{ revision: number, snippetCount: number, updatedAt: Date, line?: string }} Version line of an export
  * @typedef {{ line: string, input: ReturnType<typeof inputOf> }} Line a document of an import
  * @typedef {{ owner?: OwnerInput, ids: string[] }} OwnerIDs documents of a file that have the same owner
  */
@@ -268,8 +268,8 @@ export class Collection {
       }
       count += snippets.length;
     }
-    if (isAppend) return stored;
-    const replaced = begun.old?.line && JSON.parse(begun.old.line);
+    if (!body.created_at && !body.expires_at) return stored;
+    const replaced = begun.old?.line && { ...JSON.parse(begun.old.line), updatedAt: begun.old.updatedAt };
     const dated = await ofOwner.#keepTimes(stored, body, replaced, timeout);
     return dated ? { ...dated, ...(wait && { embedded: stored.embedded }) } : stored;
   }
@@ -280,7 +280,7 @@ export class Collection {
    *
    * @param {{ id: string, revision: number }} stored
    * @param {Texts} put
-   * @param {Texts | undefined} old the line of an export that the put replaces
+   * @param {Replaced | undefined} old
    * @param {number} timeout
    */
   async #keepTimes({ id, revision }, put, old, timeout) {
@@ -347,7 +347,7 @@ export class Collection {
     for (let attempt = 0; attempt < maxPartAttempts; attempt++) {
       const found = await this.#get(id, { ...options, consistency: "linearizable" });
       if (!found) return null;
-      const version = { revision: found.revision, snippetCount: found.snippets.length };
+      const version = { revision: found.revision, snippetCount: found.snippets.length, updatedAt: found.updatedAt };
       const exported = this.#exportedLine(found, options);
       // The undo of an append needs the line only for its time.
       if (!texts) return { ...version, line: await exported.catch(() => undefined) };
@@ -522,7 +522,7 @@ export class Collection {
     };
     for await (const doc of docs) {
       const input = inputOf(doc, this.#owner, this.#transport);
-      await addTimes(input, this.#transport, this.#path, options);
+      await addTimes(input, this.#transport, this.#path, { ...options, begun: ids.length > 0 });
       const { id, fields, bytes } = input;
       ids.push(id);
       if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });

@@ -48,7 +48,8 @@ for (const [name, copy] of Object.entries(copies)) {
     const refuse = t.mock.fn(() => Response.json({ code: "invalid_parameter", detail: "unknown" }, { status: 400 }));
     const source = await newSource();
     const target = newCollection({ fetch: (url, init) => (/with_saved_at/.test(url) ? refuse() : fetch(url, init)) });
-    await Promise.all([copy(source, target), copy(source, target)]);
+    await copy(source, target);
+    await copy(source, target);
     assert.deepEqual(await timesIn(target), { created_at: times.created_at });
     assert.match(warnings.calls[0].arguments[0], /too old/);
     assert.equal(refuse.mock.callCount(), 1);
@@ -62,4 +63,14 @@ test("an edit is saved now", withNodes, async () => {
 
   await source.put({ ...(await source.get("n1")), content: "new", createdAt: undefined });
   assert.ok((await timesIn(source)).renewed_at > times.saved_at);
+});
+
+test("a probe obeys the signal, and its failure is not cached", withNodes, async (t) => {
+  const doc = await (await newSource()).get("n1");
+  const down = t.mock.fn(() => Response.json({ code: "internal", detail: "down" }, { status: 500 }));
+  const target = newCollection({ fetch: down, timeout: 1000 });
+  await assert.rejects(target.put(doc, { signal: AbortSignal.abort() }), { name: "AbortError" });
+  assert.equal(down.mock.callCount(), 0);
+  for (let i = 0; i < 2; i++) await assert.rejects(target.put(doc), { outcome: "not_applied" });
+  assert.ok(down.mock.calls.every((call) => call.arguments[1].method === "GET"));
 });

@@ -217,6 +217,13 @@ for (const [count, split, own] of [[1, false, 0], [1, true, 40e12], [2, false, 0
   });
 }
 
+withDocument("parts over an original are saved now", async ({ mine, proxy }) => {
+  proxy.limit = 1 << 20;
+  const { updatedAt } = await mine.get("n1");
+  await mine.put({ id: "n1", content: texts, createdAt: new Date(updatedAt.getTime() + 1) });
+  assert.ok("saved_at" in JSON.parse(await exported(mine)));
+});
+
 withDocument("a large put keeps its condition, and gets more time", async ({ mine, proxy }) => {
   for (const [content, seconds] of [[old, 10], [texts, 20], [Array(4).fill(texts).flat(), 60]]) {
     await assert.rejects(mine.put({ id: "n1", content }, { new: true }), { code: "already_exists" });

@@ -16,7 +16,7 @@ from typing import IO, Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
 from ._cluster import Cluster, log, warn
-from ._copies import time_patches, times_of_copy
+from ._copies import Version, time_patches, times_of_copy
 from ._data import (
     Change,
     CollectionInfo,
@@ -280,7 +280,8 @@ class Calls(FactCalls):
         def add(some: Iterable[Given]) -> Steps[None]:
             nonlocal lacks_vectors
             for one in some:
-                id, line = yield from self._line(one)
+                times = yield from times_of_copy(one, self._cluster, self._path, begun=bool(ids))
+                id, line = self._line(one, times)
                 if isinstance(one, Document) and one.embedded and one.vectors is None:
                     had_vectors.add((self.owner or as_owner(one.owner), id))
                 if wait and not embedder and not lacks_vectors:
@@ -966,7 +967,7 @@ class Calls(FactCalls):
             except Error as error:
                 # If the part was applied after all, or somebody else has written since, the condition fails.
                 try:
-                    yield from of_owner._put_back(id, old, last)
+                    yield from of_owner._put_back(id, old.line if old else None, last)
                 except Error as failure:
                     error.detail += (
                         f"; only the beginning was stored, at least {stored} of {len(body['snippets'])} texts, "
@@ -978,13 +979,15 @@ class Calls(FactCalls):
                     error.outcome = "not_applied"
                 raise
             stored += len(part)
-        return (yield from of_owner._keep_times(id, body, json.loads(old) if old else None, reply))
+        return (yield from of_owner._keep_times(id, body, old, reply))
 
-    def _keep_times(self, id: str, new: dict[str, Any], old: dict[str, Any] | None, written: Reply) -> Steps[Reply]:
+    def _keep_times(self, id: str, new: dict[str, Any], old: Version | None, written: Reply) -> Steps[Reply]:
         """Give parts the times of one put, and return the reply to the last part, with the new revision.
 
         The texts are stored already, so a failure is only logged.
         """
+        if not new.get("created_at") and not new.get("expires_at"):
+            return written
         try:
             if old and new.get("split") and (stored := (yield from self.get(id, consistency="linearizable"))):
                 new = new | {"snippets": snippets(stored.texts, None, None)}  # only the nodes know how they are split
@@ -999,35 +1002,35 @@ class Calls(FactCalls):
             log.warning(TIMES_WARNING, id, error)
         return written
 
-    def _put_first_part(self, id: str, request: Request, texts: Sequence[Any]) -> Steps[tuple[Reply, bytes | None]]:
-        """Send the first part of some texts, and also return the version that it replaces, as a line of an export."""
+    def _put_first_part(self, id: str, request: Request, texts: Sequence[Any]) -> Steps[tuple[Reply, Version | None]]:
+        """Send the first part of some texts, and also return the version that it replaces."""
         own_condition = "If-Match" in request.headers or "If-None-Match" in request.headers
         headers = request.headers
         attempts = 0
         while True:
             attempts += 1
             try:
-                revision, old = yield from self._stored_version(id)
+                old = yield from self._stored_version(id)
                 if old:
-                    yield from self._check_quota(json.loads(old), texts)
+                    yield from self._check_quota(json.loads(old.line), texts)
             except Error as error:
                 error.outcome = "unknown" if request.in_doubt else "not_applied"
                 raise
             if not own_condition:  # otherwise an undo could lose what another writer stores in between
-                request.headers = headers | ({"If-Match": f'"{revision}"'} if revision else {"If-None-Match": "*"})
+                request.headers = headers | ({"If-Match": f'"{old.revision}"'} if old else {"If-None-Match": "*"})
             try:
                 return (yield from self._settings.write(request)), old
             except Error as error:
                 if own_condition or error.code not in ("revision_mismatch", "already_exists"):
                     raise
                 if attempts == MAX_PART_ATTEMPTS:
-                    if not revision and self.owner:  # the id is taken, but this owner can't read the document
+                    if not old and self.owner:  # the id is taken, but this owner can't read the document
                         error.code, error.status = "owner_conflict", 409
                     raise
             headers = headers | {"Idempotency-Key": new_id()}  # the nodes have stored their refusal under the old one
 
-    def _stored_version(self, id: str) -> Steps[tuple[int, bytes | None]]:
-        """Return the revision of a document and its line of an export, or 0 and None.
+    def _stored_version(self, id: str) -> Steps[Version | None]:
+        """Return what an undo needs of a document, if it exists.
 
         Only an export has all that a put needs, but it has no revision. It is read second, so a write on condition of
         that revision proves that both belong together.
@@ -1035,7 +1038,7 @@ class Calls(FactCalls):
         for _ in range(MAX_PART_ATTEMPTS):
             found = yield from self.get(id, consistency="linearizable")
             if found is None:
-                return 0, None
+                return None
             # An export can't select by id, so it selects by the millisecond of the last change.
             times = _times(None, None, found.updated_at, found.updated_at + timedelta(milliseconds=1))
             query = times | _owner_query(found.owner) | _level("linearizable")
@@ -1048,7 +1051,7 @@ class Calls(FactCalls):
             for line in lines.splitlines():
                 exported = json.loads(line)
                 if (exported["id"], owner_of(exported)) == (id, found.owner):
-                    return found.revision, line
+                    return Version(found.revision, found.updated_at, line)
         raise Error("others keep changing the document; try again", code="write_conflict", status=409)
 
     def _export(self, query: dict[str, Any]) -> Steps[bytes]:
@@ -1248,10 +1251,8 @@ class Calls(FactCalls):
         body |= {"snippets": snippets(as_texts(text), vectors, model), "owner": owner_json(owner) if owner else None}
         return given(body | {"split": split or None})
 
-    def _line(self, source: Given) -> Steps[tuple[str, bytes]]:
-        times: dict[str, str] = {}
+    def _line(self, source: Given, times: Mapping[str, str]) -> tuple[str, bytes]:
         if isinstance(source, Document):
-            times = yield from times_of_copy(source, self._cluster, self._path)
             fields: dict[str, Any] = {
                 "id": source.id,
                 "text": source.texts,

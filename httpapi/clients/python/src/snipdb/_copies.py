@@ -9,7 +9,7 @@ import json
 import re
 from datetime import datetime, timedelta, timezone
 from time import monotonic
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._calls import Request, Steps
 from ._cluster import Cluster
@@ -17,6 +17,7 @@ from ._data import Document, parse_time
 from ._errors import Error
 
 PROBE_TTL = 60  # seconds for which a client remembers whether its cluster stores the times
+PROBE_REFUSALS = (400, 403, 404)  # a write may pass all the same, or create the collection
 OLD_CLUSTER_WARNING = "the cluster is too old to store when copies were last changed; they keep only their created_at"
 
 EPOCH = datetime.fromtimestamp(0, timezone.utc)
@@ -24,13 +25,26 @@ MILLISECOND = timedelta(milliseconds=1)
 MAX_EXPIRES_MS = 253_402_300_799_999  # the end of the year 9999, the last time that the API takes
 
 
-def times_of_copy(doc: Document, cluster: Cluster, path: str) -> Steps[dict[str, str]]:
-    """Return the renewed_at and saved_at with which a Document is put into the collection at a path."""
-    times = dict(doc.original_times or {})
-    if not times or parse_time(times.pop("created_at")) != doc.created_at:  # the program has dated it anew
+class Version(NamedTuple):
+    """A stored document, with its line of an export."""
+
+    revision: int
+    updated_at: datetime
+    line: bytes
+
+
+def times_of_copy(doc: object, cluster: Cluster, path: str, *, begun: bool) -> Steps[dict[str, str]]:
+    """Return the renewed_at and saved_at with which a document is put into the collection at a path.
+
+    `begun` says that the call may have stored other documents.
+    """
+    if not isinstance(doc, Document) or not doc.original_times:
+        return {}
+    times = dict(doc.original_times)
+    if parse_time(times.pop("created_at")) != doc.created_at:  # the program has dated it anew
         return {}
     if monotonic() >= cluster.stores_times_until:
-        cluster.stores_times = yield from _stores_times(cluster, path)
+        cluster.stores_times = yield from _stores_times(cluster, path, begun=begun)
         cluster.stores_times_until = monotonic() + PROBE_TTL
     if not cluster.stores_times:
         cluster.warn_once(OLD_CLUSTER_WARNING)
@@ -38,21 +52,25 @@ def times_of_copy(doc: Document, cluster: Cluster, path: str) -> Steps[dict[str,
     return times
 
 
-def _stores_times(cluster: Cluster, path: str) -> Steps[bool]:
+def _stores_times(cluster: Cluster, path: str, *, begun: bool) -> Steps[bool]:
     """Ask for a list with the times, which a cluster refuses if it can't store them."""
     query = {"with_saved_at": "true", "limit": 1, "partial": "true", "consistency": "local"}
     try:
         yield from cluster.call(Request("GET", f"{path}/docs", query=query))
     except Error as error:
-        return error.code != "invalid_parameter"  # any other failure is for the write to report
+        if error.status not in PROBE_REFUSALS:
+            error.outcome = "unknown" if begun else "not_applied"
+            raise
+        return error.code != "invalid_parameter"
     return True
 
 
-def time_patches(new: dict[str, Any], old: dict[str, Any] | None) -> list[dict[str, Any]]:
-    """Return the patches that give parts the times of one put, which replaces a line of an export, or nothing.
+def time_patches(new: dict[str, Any], replaced: Version | None) -> list[dict[str, Any]]:
+    """Return the patches that give parts the times of one put.
 
     They are separate, because an older cluster refuses saved_at.
     """
+    old = json.loads(replaced.line) | {"updated_at": replaced.updated_at.isoformat()} if replaced else None
     patches: list[dict[str, Any]] = []
     if new.get("expires_at"):
         patches.append({"expires_at": _expiry_after(new, old)})
@@ -81,7 +99,10 @@ def _saved_after(new: dict[str, Any], old: dict[str, Any] | None) -> str | None:
     """Return the time of the last change after a put, or None for an edit."""
     if not new.get("created_at"):
         return None
-    if old is None or _unix_ms(_last_change(new)) > _unix_ms(_last_change(old)):
+    if old is None:
+        return _last_change(new)
+    was_copy = _unix_ms(_last_change(old)) < _unix_ms(old["updated_at"])
+    if was_copy and _unix_ms(_last_change(new)) > _unix_ms(_last_change(old)):
         return _last_change(new)
     return _last_change(old) if _content(new) == _content(old) else None
 
