@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from copy import deepcopy
 from dataclasses import asdict, replace
+from datetime import datetime, timezone
 from typing import Any
 from uuid import uuid4
 
@@ -55,6 +56,14 @@ def test_the_pickled_state_of_an_older_client() -> None:
     doc = snipdb.Document("n1")
     del doc.original_times
     assert replace(deepcopy(doc), id="n2").original_times is None
+
+
+def test_recall_lists_copies_by_their_times(source: Any) -> None:
+    source.put("older", "text", created_at=datetime(2019, 1, 1, tzinfo=timezone.utc))
+    assert [fact.saved_at.year for fact in source.recall(by_saved=True)] == [2022, 2019]
+    between = datetime(2021, 6, 1, tzinfo=timezone.utc)
+    assert [fact.id for fact in source.recall(saved_since=between)] == ["n1"]
+    assert [fact.id for fact in source.recall(saved_before=between)] == ["older"]
 
 
 def test_an_edit_is_saved_now(source: Any, endpoints: list[str]) -> None:

@@ -288,3 +288,11 @@ def test_no_parts_after_a_lost_response(mine: Any, proxy: Proxy) -> None:
         mine.put("n1", TEXTS)
     assert (caught.value.code, caught.value.outcome) == ("idempotency_key_reused", "unknown")
     assert mine.get("n1", consistency="linearizable").texts == TEXTS
+
+
+@each_write
+def test_a_failed_read_before_a_write(db: Any, monkeypatch: pytest.MonkeyPatch, proxy: Proxy, write: Write) -> None:
+    monkeypatch.setattr(proxy, "refusal", lambda _: httpx.Response(400, html="<html>Bad Request</html>"))
+    with pytest.raises(snipdb.Error) as failure:
+        write(db.collection("unopened", ids="per_owner"), OLD)
+    assert failure.value.outcome == "not_applied"

@@ -201,7 +201,7 @@ class Collection {
                 throw error instanceof errors_js_1.SnipdbError ? (0, errors_js_1.amended)(error, { outcome }) : error;
             });
             if (!old && method === "POST")
-                throw (0, errors_js_1.amended)(missing(id), { outcome: "not_applied" });
+                throw missing(id);
             const condition = old ? { revision: old.revision } : { absent: true };
             try {
                 return { old, stored: await this.#store(ownCondition ? request : { ...request, ...condition }) };
@@ -782,7 +782,7 @@ class Collection {
         try {
             for (let pause = 1;; pause = Math.min(2 * pause, maxPause)) {
                 await ticket.wait(options.signal);
-                const doc = await this.#get(id, options);
+                const doc = await this.#get(id, options).catch(errors_js_1.failBeforeWrite);
                 if (!doc)
                     throw missing(id);
                 const changes = typeof change === "function" ? await change(doc) : change;
@@ -886,7 +886,7 @@ const refusesOwner = (error) => error instanceof errors_js_1.SnipdbError && erro
 const refusesDocument = (error) => error instanceof errors_js_1.SnipdbError &&
     (error.status === 413 || !["", "not_found", "unauthorized"].includes(error.code)) &&
     (0, transport_js_1.retryOf)(error.code, error.status) === "never";
-const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, id });
+const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, outcome: "not_applied", id });
 function inPath(name) {
     (0, values_js_1.idOf)(name, "a name");
     if (/^\.{1,2}$/.test(name))

@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.PutManyError = exports.hasCode = exports.errorOf = exports.QuotaError = exports.SnipdbError = void 0;
 exports.amended = amended;
+exports.failBeforeWrite = failBeforeWrite;
 class SnipdbError extends Error {
     name = "SnipdbError";
     constructor(detail, { code = "", status = 0, outcome, field, id, operation, requestID, attempts = 0, cause } = {}) {
@@ -39,6 +40,9 @@ function amended(error, { detail = error.detail, ...changes }) {
 }
 const hasCode = (error, ...codes) => error instanceof SnipdbError && codes.includes(error.code);
 exports.hasCode = hasCode;
+function failBeforeWrite(error) {
+    throw error instanceof SnipdbError && !error.outcome ? amended(error, { outcome: "not_applied" }) : error;
+}
 class PutManyError extends SnipdbError {
     name = "PutManyError";
     constructor(errors, refused = errors.length) {

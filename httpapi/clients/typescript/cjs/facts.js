@@ -20,8 +20,9 @@ function rememberedOf({ similar = [], lost, ...json }) {
     const result = (0, documents_js_1.fromJSON)({ replaced: [], inherited: {}, notes: [], ...json });
     return { ...result, similar: similar.map(documents_js_1.fromJSON), lost: lost && (0, documents_js_1.fromJSON)(lost) };
 }
-function recallBody({ where, tags, ids, recency, ...others }) {
+function recallBody({ where, tags, ids, recency, bySaved, ...others }) {
     return {
+        by_saved: bySaved || undefined,
         filter: where && JSON.parse((0, documents_js_1.filterOf)(where)),
         tags: tagsOf(tags),
         ids: ids && (0, values_js_1.idsOf)(ids),

@@ -457,6 +457,10 @@ export interface RecallOptions<Meta extends object = Record<string, unknown>>
   tags?: string | readonly string[];
   /** Lists these documents. It excludes a question, `limit` and `cursor`. */
   ids?: readonly ID[];
+  /** Sorts a list by `savedAt` instead of `updatedAt`. */
+  bySaved?: boolean;
+  savedSince?: Date;
+  savedBefore?: Date;
   /** Returns former versions themselves. */
   history?: boolean;
   /** Continues a list: the `nextCursor` of the previous result. */
@@ -480,6 +484,8 @@ export interface Fact<Meta extends object = Record<string, unknown>> {
   createdAt: Date;
   updatedAt: Date;
   expiresAt?: Date;
+  /** The last change, except that a copy has that of its original. Nodes of older releases send none. */
+  savedAt?: Date;
   /** From 0 to 1, as in a search. Absent in a list. */
   relevance?: number;
   /** The former version whose match has counted for this fact. */

@@ -58,7 +58,7 @@ class Settings {
             await this.#call({ ...options, method: "POST", body: JSON.stringify(settings), write: true }, `/${action}`);
         }
         else {
-            await this.info(options);
+            await this.info(options).catch(errors_js_1.failBeforeWrite);
             await this.put(settings, options);
         }
         for (const [name, value] of Object.entries(given(settings)))
@@ -92,7 +92,7 @@ class Settings {
             if ((0, errors_js_1.hasCode)(error, ...ignored))
                 return;
             this.#prepared = undefined;
-            throw error;
+            (0, errors_js_1.failBeforeWrite)(error);
         }
     }
     async #open() {

@@ -4,7 +4,7 @@ import { addTimes, timePatches } from "./copies.js";
 import {
   documentOf, filterOf, fromJSON, inputOf, maxWriteBytes, merge, omitsVectors, ownerOf, partsOf, quotaBytes, toJSON,
 } from "./documents.js";
-import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
+import { PutManyError, SnipdbError, amended, errorOf, failBeforeWrite, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
 import { changesOf } from "./feed.js";
 import { filesOf, idsPerWait, ignored, nameClash, refusesFile, warnOfFolderClashes } from "./folder.js";
@@ -317,7 +317,7 @@ export class Collection {
         const outcome = shared.mayBeApplied ? "unknown" : "not_applied";
         throw error instanceof SnipdbError ? amended(error, { outcome }) : error;
       });
-      if (!old && method === "POST") throw amended(missing(id), { outcome: "not_applied" });
+      if (!old && method === "POST") throw missing(id);
       // Without a condition, an undo could lose what another writer stores in between.
       const condition = old ? { revision: old.revision } : { absent: true };
       try {
@@ -1097,7 +1097,7 @@ export class Collection {
     try {
       for (let pause = 1; ; pause = Math.min(2 * pause, maxPause)) {
         await ticket.wait(options.signal);
-        const doc = await this.#get(id, options);
+        const doc = await this.#get(id, options).catch(failBeforeWrite);
         if (!doc) throw missing(id);
         const changes = typeof change === "function" ? await change(doc) : change;
         if (!changes) return doc;
@@ -1271,7 +1271,8 @@ const refusesDocument = (error) =>
   retryOf(error.code, error.status) === "never";
 
 /** @param {string} id */
-const missing = (id) => new SnipdbError("there is no such document", { code: "not_found", status: 404, id });
+const missing = (id) =>
+  new SnipdbError("there is no such document", { code: "not_found", status: 404, outcome: "not_applied", id });
 
 /**
  * Returns a name as a part of a path.

@@ -69,6 +69,16 @@ export function amended(error, { detail = error.detail, ...changes }) {
  */
 export const hasCode = (error, ...codes) => error instanceof SnipdbError && codes.includes(error.code);
 
+/**
+ * Throws the error of a read with an outcome, because the caller sees it as that of the write which was to follow.
+ *
+ * @param {unknown} error
+ * @returns {never}
+ */
+export function failBeforeWrite(error) {
+  throw error instanceof SnipdbError && !error.outcome ? amended(error, { outcome: "not_applied" }) : error;
+}
+
 /** putMany stored all documents but some. */
 export class PutManyError extends SnipdbError {
   name = "PutManyError";

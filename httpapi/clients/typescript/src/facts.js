@@ -28,8 +28,9 @@ export function rememberedOf({ similar = [], lost, ...json }) {
 }
 
 /** @param {Omit<RecallOptions<any>, keyof ReadOptions>} options */
-export function recallBody({ where, tags, ids, recency, ...others }) {
+export function recallBody({ where, tags, ids, recency, bySaved, ...others }) {
   return {
+    by_saved: bySaved || undefined, // older nodes refuse the field, even if it is false
     filter: where && JSON.parse(filterOf(where)),
     tags: tagsOf(tags),
     ids: ids && idsOf(ids),

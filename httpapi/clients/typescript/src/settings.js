@@ -1,5 +1,5 @@
 import { fromJSON } from "./documents.js";
-import { SnipdbError, hasCode } from "./errors.js";
+import { SnipdbError, failBeforeWrite, hasCode } from "./errors.js";
 import { newID } from "./ids.js";
 
 /**
@@ -101,7 +101,7 @@ export class Settings {
     if (action) {
       await this.#call({ ...options, method: "POST", body: JSON.stringify(settings), write: true }, `/${action}`);
     } else {
-      await this.info(options); // a PUT would create it
+      await this.info(options).catch(failBeforeWrite); // a PUT would create it
       await this.put(settings, options);
     }
     for (const [name, value] of Object.entries(given(settings))) if (name in this.#wanted) this.#wanted[name] = value;
@@ -136,7 +136,7 @@ export class Settings {
     } catch (error) {
       if (hasCode(error, ...ignored)) return;
       this.#prepared = undefined; // the next call tries it again
-      throw error;
+      failBeforeWrite(error);
     }
   }
 

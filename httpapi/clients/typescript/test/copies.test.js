@@ -56,6 +56,15 @@ for (const [name, copy] of Object.entries(copies)) {
   });
 }
 
+test("recall lists copies by their times", withNodes, async () => {
+  const source = await newSource();
+  await source.put({ id: "older", content: "text", createdAt: new Date("2019-01-01") });
+  const years = async (options) => (await source.recall("", options)).map(({ savedAt }) => savedAt.getUTCFullYear());
+  assert.deepEqual(await years({ bySaved: true }), [2022, 2019]);
+  assert.deepEqual(await years({ savedSince: new Date("2021-06-01") }), [2022]);
+  assert.deepEqual(await years({ savedBefore: new Date("2021-06-01") }), [2019]);
+});
+
 test("an edit is saved now", withNodes, async () => {
   const source = await newSource();
   await source.put({ ...(await source.get("n1")), title: "edited" });

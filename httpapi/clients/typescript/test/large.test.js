@@ -59,6 +59,12 @@ const writes = {
 };
 
 for (const [name, write] of Object.entries(writes)) {
+  test(`${name} is not applied if a read before it fails`, async () => {
+    const fetch = () => new Response("<html>Bad Request</html>", { status: 400 });
+    const db = new Snipdb({ endpoints: "http://n1:8001", fetch });
+    await assert.rejects(write(db.collection("unopened", { ids: "per_owner" }), old), { outcome: "not_applied" });
+  });
+
   withDocument(`${name} is whole or refused`, async ({ all, mine, proxy, warnings }) => {
     await all.configure(roomForTwo);
     await assert.rejects(write(mine, texts), { code: "quota_exceeded", outcome: "not_applied" });

@@ -44,7 +44,7 @@ from ._data import (
     snippets,
     to_base64,
 )
-from ._errors import Error, PutManyError, error_of
+from ._errors import Error, PutManyError, before_write, error_of
 from ._facts import FactCalls
 from ._feed import MAX_WAIT, Feed
 from ._files import (
@@ -629,7 +629,8 @@ class Calls(FactCalls):
         try:
             while True:
                 yield from ticket.wait()
-                old: Document | None = yield from self.get(id)
+                with before_write():
+                    old: Document | None = yield from self.get(id)
                 if old is None:
                     raise _missing(id)
                 changes = (yield Callback(change, old)) if callable(change) else change

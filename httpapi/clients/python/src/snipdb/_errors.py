@@ -1,6 +1,7 @@
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, Literal
 
 Outcome = Literal["not_applied", "unknown"]
@@ -98,3 +99,13 @@ class PutManyError(Error):
             code=first.code, outcome=outcome, status=first.status, id=first.id,
         )  # fmt: skip
         self.errors = errors
+
+
+@contextmanager
+def before_write() -> Iterator[None]:
+    """Give the error of a read an outcome, because the caller sees it as that of the write which was to follow."""
+    try:
+        yield
+    except Error as error:
+        error.outcome = error.outcome or "not_applied"
+        raise

@@ -38,6 +38,8 @@ class Fact:
     """The successor, if this is a former version."""
     current_id: str | None
     """The last successor, if this is a former version."""
+    saved_at: datetime | None = None
+    """The last change, except that a copy has that of its original. Nodes of older releases send none."""
 
 
 class Facts(list[Fact]):
@@ -151,6 +153,9 @@ class FactCalls:
         max_text_bytes: int | None = None,
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
+        saved_since: datetime | None = None,
+        saved_before: datetime | None = None,
+        by_saved: bool = False,
         created_since: datetime | None = None,
         created_before: datetime | None = None,
         min_relevance: float | None = None,
@@ -176,6 +181,9 @@ class FactCalls:
             max_text_bytes=max_text_bytes,
             updated_since=updated_since,
             updated_before=updated_before,
+            saved_since=saved_since,
+            saved_before=saved_before,
+            by_saved=by_saved or None,
             created_since=created_since,
             created_before=created_before,
             min_relevance=min_relevance,
@@ -237,4 +245,5 @@ def _fact(raw: Mapping[str, Any]) -> Fact:
         matched_id=raw.get("matched_id"),
         replaced_by=raw.get("replaced_by"),
         current_id=raw.get("current_id"),
+        saved_at=parse_time(raw.get("saved_at")),
     )

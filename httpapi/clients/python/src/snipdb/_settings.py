@@ -10,7 +10,7 @@ from typing import Any
 from ._calls import Reply, Request, Steps, quoted
 from ._cluster import Cluster
 from ._data import CollectionInfo, collection_info
-from ._errors import Error
+from ._errors import Error, before_write
 
 MAX_OPEN_ATTEMPTS = 5  # each failure means that another program has just created or changed the collection
 NO_CREATION = {"create_collection": "false"}
@@ -79,7 +79,8 @@ class Settings:
         if action:
             yield from self._cluster.call(Request("POST", f"{self.path}/{action}", body=settings, write=True))
         else:
-            yield from self._get()  # a PUT would create it
+            with before_write():
+                yield from self._get()  # a PUT would create it
             yield from self.put(settings)
         self.wanted |= {name: value for name, value in settings.items() if name in self.wanted}
         info = yield from self.info()
@@ -107,7 +108,8 @@ class Settings:
         attempts = 0
         while True:
             try:
-                info = yield from self._open(defaults)
+                with before_write():
+                    info = yield from self._open(defaults)
             except Error as error:  # noqa: PERF203
                 attempts += 1
                 if error.code not in ("already_exists", "revision_mismatch") or attempts == MAX_OPEN_ATTEMPTS:
