@@ -244,7 +244,8 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 	case m.GetPutCollection() != nil, m.GetDeleteCollection() != nil:
 		rt.planCollection(p, i, m)
 	default:
-		// A deletion or patch of listed documents, which may be in any shards.
+		// A deletion or patch of listed documents, which may be in any shards. It commits in the default shard even for
+		// one owner, because nodes of every release look there for a retry's idempotency key.
 		commitShard := Default
 		if !owner.IsZero() {
 			var err error
