@@ -23,7 +23,7 @@ import (
 const (
 	timesProfile = "profile=times"
 	// levelWait is how long the other shards have to name their format levels.
-	levelWait = 2 * time.Second
+	levelWait = time.Second
 	// levelTTL is how long it is cached that none is too old, so that a silent shard delays few requests.
 	levelTTL = time.Minute
 )

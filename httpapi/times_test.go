@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -78,7 +79,8 @@ func TestAnOldShardRefusesSavedAtForGood(t *testing.T) {
 	} {
 		var problem wire.Problem
 		n.want(t, 422, &problem, request.method, "/v1/collections/c"+request.path, request.body)
-		if problem.Field != "saved_at" || problem.Outcome != contract.OutcomeNotApplied {
+		isMatchedByClients := strings.HasPrefix(problem.Detail, "saved_at needs all nodes")
+		if !isMatchedByClients || problem.Outcome != contract.OutcomeNotApplied {
 			t.Errorf("%s: %+v", request.method, problem)
 		}
 	}

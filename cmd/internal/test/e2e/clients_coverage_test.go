@@ -47,6 +47,8 @@ var leftOutOfScripts = map[string]string{
 	"countDocuments?metadata":  "where says the same",
 	"patchDocuments?metadata":  "where says the same",
 	"deleteDocuments?metadata": "where says the same",
+
+	"listDocuments?with_saved_at": "every read asks for the times in its Accept header",
 }
 
 // transportParams belong to all reads or all writes. The clients' shared cases cover them.

@@ -74,37 +74,30 @@ def test_an_edit_is_saved_now(source: Any, endpoints: list[str]) -> None:
     assert times_in(source, endpoints)["renewed_at"] > TIMES["saved_at"]
 
 
-def test_a_copy_to_an_older_cluster(source: Any, endpoints: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("unknown", [["saved_at"], ["saved_at", "renewed_at"]])
+@pytest.mark.parametrize("texts", [["short"], ["t" * 900_000] * 3], ids=["import", "put"])
+def test_a_copy_to_an_older_cluster(
+    source: Any, endpoints: list[str], monkeypatch: pytest.MonkeyPatch, unknown: list[str], texts: list[str]
+) -> None:
     send = Connections.send
-    refused = []
 
-    def older(self: Connections, request: httpx.Request, *, stream: bool) -> httpx.Response:
-        if "with_saved_at" not in request.url.params:
-            return send(self, request, stream=stream)
-        refused.append(request)
-        return httpx.Response(400, json={"code": "invalid_parameter", "detail": "unknown parameter"})
+    def older(self: Connections, request: httpx.Request, **_: object) -> httpx.Response:
+        """Misspell the times, so that the node doesn't know them."""
+        body = request.content
+        for name in unknown:
+            body = body.replace(name.encode(), name.replace("_at", "_xx").encode())
+        misspelt = httpx.Request(request.method, request.url, headers=request.headers, content=body)
+        response = send(self, misspelt, stream=True)
+        content = response.read().replace(b"_xx", b"_at")
+        return httpx.Response(response.status_code, headers=response.headers, content=content)
 
+    doc = replace(source.get("n1"), texts=texts)
     monkeypatch.setattr(Connections, "send", older)
     with snipdb.Client(endpoints) as db:
         target = db.collection(f"target-{uuid4()}")
         with pytest.warns(RuntimeWarning, match="too old"):
-            target.put_many([source.get("n1")] * 2)
-        assert times_in(target, endpoints) == {"created_at": TIMES["created_at"]}
-    assert len(refused) == 1
+            target.put_many([doc])
+        assert times_in(target, endpoints) == {name: time for name, time in TIMES.items() if name not in unknown}
 
-
-def test_a_failed_probe_is_not_cached(source: Any, endpoints: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    doc = source.get("n1")
-    requests = []
-
-    def down(_: Connections, request: httpx.Request, **__: object) -> httpx.Response:
-        requests.append(request)
-        return httpx.Response(500, json={"code": "internal", "detail": "down"})
-
-    monkeypatch.setattr(Connections, "send", down)
-    with snipdb.Client(endpoints, timeout=1) as db:
-        for _ in range(2):
-            with pytest.raises(snipdb.Error) as failure:
-                db.collection("target").put_many([doc])
-            assert failure.value.outcome == "not_applied"
-    assert {request.method for request in requests} == {"GET"}
+        target.put_many([("n1", "earlier"), doc, ("n1", "later")])
+        assert [stored.text for stored in target.list()] == ["later"]

@@ -8,21 +8,15 @@ function operationsOf(operations, defaultOwner, warner) {
     if (!list?.every((operation) => operation && typeof operation === "object")) {
         throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
     }
-    const puts = [];
-    const converted = list.map((operation) => {
-        const { input, ...sent } = operationOf(operation, defaultOwner, warner);
-        if (input)
-            puts.push(input);
-        return sent;
-    });
+    const converted = list.map((operation) => operationOf(operation, defaultOwner, warner));
     const hadVectors = converted.flatMap(({ id, doc }, i) => doc && list[i]?.op === "put" && (0, documents_js_1.omitsVectors)(list[i]) ? [{ id, owner: doc.owner }] : []);
-    return { converted, puts, hadVectors };
+    return { converted, hadVectors };
 }
 function operationOf({ op, revision, new: absent, ...rest }, defaultOwner, warner) {
     const conditions = { if_revision: (0, values_js_1.revisionOf)(revision), if_absent: absent };
     if (op === "put") {
-        const input = (0, documents_js_1.inputOf)((rest), defaultOwner, warner);
-        return { op: "put_doc", id: input.id, ...conditions, doc: input.fields, input };
+        const { id, fields } = (0, documents_js_1.inputOf)((rest), defaultOwner, warner);
+        return { op: "put_doc", id, ...conditions, doc: fields };
     }
     const { id, owner, ...given } = rest;
     const target = { id: (0, values_js_1.idOf)(id), owner: (0, documents_js_1.ownerOf)(owner) ?? defaultOwner, ...conditions };

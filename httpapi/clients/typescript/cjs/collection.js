@@ -93,9 +93,7 @@ class Collection {
         return this.#put(doc, options);
     }
     async #put(doc, { new: absent, ...options } = {}) {
-        const input = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
-        await (0, copies_js_1.addTimes)(input, this.#transport, this.#path, options);
-        const stored = await this.#putInput(input, { absent, ...options });
+        const stored = await this.#putInput((0, documents_js_1.inputOf)(doc, this.#owner, this.#transport), { absent, ...options });
         if ((0, documents_js_1.omitsVectors)(doc))
             await this.#warnOfLostVectors([stored], options);
         return stored;
@@ -316,7 +314,7 @@ class Collection {
     }
     async #store({ wait, ...given }, check) {
         const request = { ...given, write: true, wait: wait === "embedded" };
-        const reply = await (request.method === "PUT" ? this.#create(request) : this.#byID(request, check));
+        const reply = await (request.method === "PUT" ? this.#sendPuts(request, [given.body]) : this.#byID(request, check));
         const { status, headers, body } = reply;
         warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
         const stored = (0, documents_js_1.fromJSON)(body);
@@ -331,7 +329,7 @@ class Collection {
         const hadVectors = [];
         let size = 0;
         const proxy = { maxChars: Infinity };
-        await this.#settings.prepare();
+        await this.#settings.prepare().catch(errors_js_1.failBeforeWrite);
         const embedder = wait && (await this.#settings.embedder(options));
         const flush = async () => {
             const sent = waiting.map(({ id }) => id);
@@ -353,7 +351,6 @@ class Collection {
         };
         for await (const doc of docs) {
             const input = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
-            await (0, copies_js_1.addTimes)(input, this.#transport, this.#path, { ...options, begun: ids.length > 0 });
             const { id, fields, bytes } = input;
             ids.push(id);
             if ((0, documents_js_1.omitsVectors)(doc))
@@ -485,14 +482,14 @@ class Collection {
         return { result, refused, replaced, byOwner };
     }
     async batch(operations, { wait, ...options } = {}) {
-        const { converted, puts, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#owner, this.#transport);
+        const { converted, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#owner, this.#transport);
         const body = { operations: converted };
         if (body.operations.length === 0)
             return [];
-        for (const input of puts)
-            await (0, copies_js_1.addTimes)(input, this.#transport, this.#path, options);
         try {
-            const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
+            const puts = converted.flatMap(({ doc }) => doc ?? []);
+            const request = { path: "/batch", body, wait: wait === "embedded", ...options };
+            const reply = await this.#sendPuts({ method: "POST", ...request }, puts);
             const { headers } = reply;
             warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
             await this.#warnOfLostVectors(hadVectors, options);
@@ -572,6 +569,16 @@ class Collection {
         const lines = docs.map(({ line }) => line).join("\n");
         const type = "application/x-ndjson";
         const results = (await this.#create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+        const puts = docs.map(({ input }) => input.fields);
+        for (const [i, { detail }] of results.entries()) {
+            if (!(0, copies_js_1.dropRefusedTime)(puts, detail))
+                continue;
+            this.#transport.warnOnce(copies_js_1.oldClusterWarning);
+            for (const doc of docs)
+                doc.line = JSON.stringify({ id: doc.input.id, ...doc.input.fields });
+            results.length = i;
+            break;
+        }
         const sum = (name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
         warnOfVectors(sum("reembedded"), sum("other_model"));
         return results;
@@ -870,6 +877,20 @@ class Collection {
     }
     #withOwner(query) {
         return new URLSearchParams([...(query ?? []), ...this.#filter({})]);
+    }
+    async #sendPuts({ shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false }, ...request }, puts) {
+        for (;;) {
+            try {
+                return await this.#create({ ...request, shared });
+            }
+            catch (error) {
+                if (!(error instanceof errors_js_1.SnipdbError) || !(0, copies_js_1.dropRefusedTime)(puts, error.detail))
+                    throw error;
+            }
+            this.#transport.warnOnce(copies_js_1.oldClusterWarning);
+            if (!shared.mayBeApplied)
+                shared.key = (0, ids_js_1.newID)();
+        }
     }
     #create(request) {
         return this.#settings.write(this.#absolute(request));

@@ -1,40 +1,20 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.addTimes = addTimes;
+exports.oldClusterWarning = void 0;
+exports.dropRefusedTime = dropRefusedTime;
 exports.timePatches = timePatches;
 const documents_js_1 = require("./documents.js");
-const errors_js_1 = require("./errors.js");
-const probeTTL = 60_000;
-const probeRefusals = [400, 403, 404];
-const oldClusterWarning = "the cluster is too old to store when copies were last changed; they keep only their createdAt";
+const timeRefusal = /^the field "(?:\S+\.doc\.)?(saved_at|renewed_at)" is unknown|^(saved_at) needs all nodes/;
+exports.oldClusterWarning = "the cluster is too old to store when copies were last changed; they are stored without that time";
 const maxExpiresMs = 253_402_300_799_999;
-const probes = new WeakMap();
-async function addTimes({ fields, times }, transport, path, options) {
-    if (!times)
-        return;
-    let probe = probes.get(transport);
-    if (!probe || performance.now() >= probe.until) {
-        probe = { storesTimes: await storesTimes(transport, path, options), until: performance.now() + probeTTL };
-        probes.set(transport, probe);
-    }
-    if (probe.storesTimes)
-        Object.assign(fields, { ...times, ...fields });
-    else
-        transport.warnOnce(oldClusterWarning);
-}
-async function storesTimes(transport, path, { timeout, signal, begun }) {
-    const query = new URLSearchParams({ with_saved_at: "true", limit: "1", partial: "true" });
-    try {
-        await transport.call({ method: "GET", path: `${path}/docs`, query, consistency: "local", timeout, signal });
-        return true;
-    }
-    catch (error) {
-        if (!(error instanceof errors_js_1.SnipdbError))
-            throw error;
-        if (!probeRefusals.includes(error.status))
-            throw (0, errors_js_1.amended)(error, { outcome: begun ? "unknown" : "not_applied" });
-        return error.code !== "invalid_parameter";
-    }
+function dropRefusedTime(puts, detail = "") {
+    const refusal = timeRefusal.exec(detail);
+    const name = refusal?.[1] ?? refusal?.[2];
+    if (!name || !puts.some((put) => name in put))
+        return false;
+    for (const put of puts)
+        delete put[name];
+    return true;
 }
 function timePatches(body, old) {
     const patches = [];

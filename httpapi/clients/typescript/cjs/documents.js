@@ -50,7 +50,7 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
         };
         snippets.push({ content: text, ...vectorFields });
     }
-    return { id, fields, bytes, times: timesOfCopy(rest, fields) };
+    return { id, fields: { ...timesOfCopy(rest, fields), ...fields }, bytes };
 }
 function timesOfCopy({ originalTimes }, fields) {
     const { created_at: createdAt = "", ...times } = originalTimes ?? {};

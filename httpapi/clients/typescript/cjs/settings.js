@@ -33,7 +33,7 @@ class Settings {
         const guarded = this.#wanted["ids"] === "per_owner" || Object.keys(this.#wanted["quota"] ?? {}).length > 0;
         const query = guarded || !this.#mayCreate ? noCreation(request.query) : request.query;
         const send = () => this.#transport.call({ ...request, query, write: true });
-        await this.prepare(guarded ? [] : ["forbidden"]);
+        await this.prepare(guarded ? [] : ["forbidden"]).catch(errors_js_1.failBeforeWrite);
         const prepared = this.#prepared;
         try {
             return await send();
@@ -44,7 +44,7 @@ class Settings {
         }
         if (this.#prepared === prepared)
             this.#prepared = undefined;
-        await this.prepare([]);
+        await this.prepare([]).catch(errors_js_1.failBeforeWrite);
         if (request.shared)
             request.shared.key = (0, ids_js_1.newID)();
         return await send();
@@ -92,7 +92,7 @@ class Settings {
             if ((0, errors_js_1.hasCode)(error, ...ignored))
                 return;
             this.#prepared = undefined;
-            (0, errors_js_1.failBeforeWrite)(error);
+            throw error;
         }
     }
     async #open() {

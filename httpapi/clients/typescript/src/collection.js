@@ -1,6 +1,6 @@
 import { operationsOf } from "./batch.js";
 import { callOptionsOf, conditionsOf, refuseMisplaced, selects, withoutUnrelated } from "./conditions.js";
-import { addTimes, timePatches } from "./copies.js";
+import { dropRefusedTime, oldClusterWarning, timePatches } from "./copies.js";
 import {
   documentOf, filterOf, fromJSON, inputOf, maxWriteBytes, merge, omitsVectors, ownerOf, partsOf, quotaBytes, toJSON,
 } from "./documents.js";
@@ -174,9 +174,7 @@ export class Collection {
    * @param {PutOptions & { new?: boolean, revision?: number }} [options]
    */
   async #put(doc, { new: absent, ...options } = {}) {
-    const input = inputOf(doc, this.#owner, this.#transport);
-    await addTimes(input, this.#transport, this.#path, options);
-    const stored = await this.#putInput(input, { absent, ...options });
+    const stored = await this.#putInput(inputOf(doc, this.#owner, this.#transport), { absent, ...options });
     if (omitsVectors(doc)) await this.#warnOfLostVectors([stored], options);
     return stored;
   }
@@ -480,7 +478,7 @@ export class Collection {
   async #store({ wait, ...given }, check) {
     const request = { ...given, write: true, wait: wait === "embedded" };
     // A PUT has the owner in its body.
-    const reply = await (request.method === "PUT" ? this.#create(request) : this.#byID(request, check));
+    const reply = await (request.method === "PUT" ? this.#sendPuts(request, [given.body]) : this.#byID(request, check));
     const { status, headers, body } = reply;
     warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
     const stored = fromJSON(body);
@@ -502,7 +500,7 @@ export class Collection {
     const hadVectors = [];
     let size = 0;
     const proxy = { maxChars: Infinity };
-    await this.#settings.prepare();
+    await this.#settings.prepare().catch(failBeforeWrite);
     const embedder = wait && (await this.#settings.embedder(options));
     const flush = async () => {
       const sent = waiting.map(({ id }) => id);
@@ -522,7 +520,6 @@ export class Collection {
     };
     for await (const doc of docs) {
       const input = inputOf(doc, this.#owner, this.#transport);
-      await addTimes(input, this.#transport, this.#path, { ...options, begun: ids.length > 0 });
       const { id, fields, bytes } = input;
       ids.push(id);
       if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });
@@ -674,12 +671,13 @@ export class Collection {
    * @returns {Promise<{ id: string, revision: number }[]>}
    */
   async batch(operations, { wait, ...options } = {}) {
-    const { converted, puts, hadVectors } = operationsOf(operations, this.#owner, this.#transport);
+    const { converted, hadVectors } = operationsOf(operations, this.#owner, this.#transport);
     const body = { operations: converted };
     if (body.operations.length === 0) return [];
-    for (const input of puts) await addTimes(input, this.#transport, this.#path, options);
     try {
-      const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
+      const puts = converted.flatMap(({ doc }) => doc ?? []);
+      const request = { path: "/batch", body, wait: wait === "embedded", ...options };
+      const reply = await this.#sendPuts({ method: "POST", ...request }, puts);
       const { headers } = reply;
       warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
       await this.#warnOfLostVectors(hadVectors, options);
@@ -785,7 +783,7 @@ export class Collection {
   /**
    * Sends documents, and returns the results of the first ones.
    *
-   * @param {{ line: string }[]} docs
+   * @param {Line[]} docs
    * @param {CallOptions} options
    * @returns {Promise<any[]>}
    */
@@ -794,6 +792,14 @@ export class Collection {
     const type = "application/x-ndjson";
     /** @type {any[]} */
     const results = (await this.#create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+    const puts = docs.map(({ input }) => input.fields);
+    for (const [i, { detail }] of results.entries()) {
+      if (!dropRefusedTime(puts, detail)) continue;
+      this.#transport.warnOnce(oldClusterWarning);
+      for (const doc of docs) doc.line = JSON.stringify({ id: doc.input.id, ...doc.input.fields });
+      results.length = i; // the later lines are sent again too, because one may have the same id
+      break;
+    }
     const sum = (/** @type {string} */ name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
     warnOfVectors(sum("reembedded"), sum("other_model"));
     return results;
@@ -1223,6 +1229,24 @@ export class Collection {
   /** @param {URLSearchParams} [query] */
   #withOwner(query) {
     return new URLSearchParams([...(query ?? []), ...this.#filter({})]);
+  }
+
+  /**
+   * Sends a write with puts, and repeats it without each time that the cluster is too old for.
+   *
+   * @param {Relative} request
+   * @param {object[]} puts those of its body, from which the times are removed
+   */
+  async #sendPuts({ shared = { key: newID(), mayBeApplied: false }, ...request }, puts) {
+    for (;;) {
+      try {
+        return await this.#create({ ...request, shared });
+      } catch (error) {
+        if (!(error instanceof SnipdbError) || !dropRefusedTime(puts, error.detail)) throw error;
+      }
+      this.#transport.warnOnce(oldClusterWarning);
+      if (!shared.mayBeApplied) shared.key = newID(); // otherwise only the same key keeps it from being applied twice
+    }
   }
 
   /**

@@ -1,62 +1,31 @@
 // The times of a document that is copied or put back. The nodes take each part of a document for an edit, which changes
 // saved_at, and ends the expiry of a former version.
 import { isObject } from "./documents.js";
-import { SnipdbError, amended } from "./errors.js";
 
 /**
- * @import { CallOptions } from "./index.js"
- * @import { Transport } from "./transport.js"
  * @typedef {Partial<Record<"created_at" | "renewed_at" | "saved_at" | "expires_at", string>>} Times
  * @typedef {Times & { snippets: { content?: string }[], title?: string, metadata?: Record<string, any> }} Body
  * @typedef {Body & { updatedAt: Date }} Replaced a line of an export, with the time of its revision
- * @typedef {CallOptions & { begun?: boolean }} ProbeOptions begun: the call may have stored other documents
  */
 
-const probeTTL = 60_000; // milliseconds for which a client remembers whether its cluster stores the times
-const probeRefusals = [400, 403, 404]; // a write may pass all the same, or create the collection
-const oldClusterWarning =
-  "the cluster is too old to store when copies were last changed; they keep only their createdAt";
+// How an older node refuses a time, and how a new one does for an older shard. An import's results name no field.
+const timeRefusal = /^the field "(?:\S+\.doc\.)?(saved_at|renewed_at)" is unknown|^(saved_at) needs all nodes/;
+export const oldClusterWarning =
+  "the cluster is too old to store when copies were last changed; they are stored without that time";
 const maxExpiresMs = 253_402_300_799_999; // the end of the year 9999, the last time that the API takes
 
-/** @type {WeakMap<Transport, { storesTimes: boolean, until: number }>} */
-const probes = new WeakMap();
-
 /**
- * Adds the times of a copy to its fields, unless the cluster is too old for them.
+ * Removes from puts the time for which a refusal says the cluster is too old, and reports whether any had it.
  *
- * @param {{ fields: object, times: Times | undefined }} copy
- * @param {Transport} transport
- * @param {string} path of the collection
- * @param {ProbeOptions} options
+ * @param {Record<string, any>[]} puts
+ * @param {string} [detail]
  */
-export async function addTimes({ fields, times }, transport, path, options) {
-  if (!times) return;
-  let probe = probes.get(transport);
-  if (!probe || performance.now() >= probe.until) {
-    probe = { storesTimes: await storesTimes(transport, path, options), until: performance.now() + probeTTL };
-    probes.set(transport, probe);
-  }
-  if (probe.storesTimes) Object.assign(fields, { ...times, ...fields });
-  else transport.warnOnce(oldClusterWarning);
-}
-
-/**
- * Asks for a list with the times, which a cluster refuses if it can't store them.
- *
- * @param {Transport} transport
- * @param {string} path
- * @param {ProbeOptions} options
- */
-async function storesTimes(transport, path, { timeout, signal, begun }) {
-  const query = new URLSearchParams({ with_saved_at: "true", limit: "1", partial: "true" });
-  try {
-    await transport.call({ method: "GET", path: `${path}/docs`, query, consistency: "local", timeout, signal });
-    return true;
-  } catch (error) {
-    if (!(error instanceof SnipdbError)) throw error;
-    if (!probeRefusals.includes(error.status)) throw amended(error, { outcome: begun ? "unknown" : "not_applied" });
-    return error.code !== "invalid_parameter";
-  }
+export function dropRefusedTime(puts, detail = "") {
+  const refusal = timeRefusal.exec(detail);
+  const name = refusal?.[1] ?? refusal?.[2];
+  if (!name || !puts.some((put) => name in put)) return false;
+  for (const put of puts) delete put[name];
+  return true;
 }
 
 /**

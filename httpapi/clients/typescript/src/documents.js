@@ -25,7 +25,7 @@ const clientFields = ["originalOwner", "originalTimes"];
 
 /**
  * Returns the id of a document, and its other fields under the API's names. `bytes` is about the size of its
- * snippets as stored. `times` is for addTimes.
+ * snippets as stored.
  *
  * @param {DocumentInput<object> & { snippets?: Snippet[], snippetCount?: number }} input may have been read
  * @param {Owner | undefined} owner of documents that name none
@@ -61,7 +61,7 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
     };
     snippets.push({ content: text, ...vectorFields });
   }
-  return { id, fields, bytes, times: timesOfCopy(rest, fields) };
+  return { id, fields: { ...timesOfCopy(rest, fields), ...fields }, bytes };
 }
 
 /**

@@ -71,7 +71,7 @@ export class Settings {
     const guarded = this.#wanted["ids"] === "per_owner" || Object.keys(this.#wanted["quota"] ?? {}).length > 0;
     const query = guarded || !this.#mayCreate ? noCreation(request.query) : request.query;
     const send = () => this.#transport.call({ ...request, query, write: true });
-    await this.prepare(guarded ? [] : ["forbidden"]);
+    await this.prepare(guarded ? [] : ["forbidden"]).catch(failBeforeWrite);
     const prepared = this.#prepared;
     try {
       return await send();
@@ -79,7 +79,7 @@ export class Settings {
       if (!hasCode(error, "not_found") || !guarded || !this.#mayCreate) throw error;
     }
     if (this.#prepared === prepared) this.#prepared = undefined; // unless a concurrent write is opening it
-    await this.prepare([]);
+    await this.prepare([]).catch(failBeforeWrite);
     if (request.shared) request.shared.key = newID(); // the nodes have stored their refusal under the old key
     return await send();
   }
@@ -136,7 +136,7 @@ export class Settings {
     } catch (error) {
       if (hasCode(error, ...ignored)) return;
       this.#prepared = undefined; // the next call tries it again
-      failBeforeWrite(error);
+      throw error;
     }
   }
 

@@ -12,6 +12,14 @@ const times = {
 
 const newCollection = (options) => new Snipdb({ endpoints, ...options }).collection(`copies-${randomUUID()}`);
 
+/** Misspells some times, so that the nodes don't know them. */
+const olderCollection = (unknown) => newCollection({
+  async fetch(url, init) {
+    const response = await fetch(url, { ...init, body: init.body?.replace(unknown, "$1_xx") });
+    return new Response((await response.text()).replaceAll("_xx", "_at"), response);
+  },
+});
+
 async function newSource() {
   const source = newCollection();
   await source.put({ id: "n1", content: "text", ...times });
@@ -45,14 +53,14 @@ for (const [name, copy] of Object.entries(copies)) {
 
   test(`a copy by ${name} to an older cluster`, withNodes, async (t) => {
     const warnings = t.mock.method(console, "warn", () => {}).mock;
-    const refuse = t.mock.fn(() => Response.json({ code: "invalid_parameter", detail: "unknown" }, { status: 400 }));
     const source = await newSource();
-    const target = newCollection({ fetch: (url, init) => (/with_saved_at/.test(url) ? refuse() : fetch(url, init)) });
-    await copy(source, target);
-    await copy(source, target);
-    assert.deepEqual(await timesIn(target), { created_at: times.created_at });
+    const { created_at, renewed_at } = times;
+    for (const [unknown, kept] of [[/(saved)_at/g, { renewed_at }], [/(saved|renewed)_at/g, {}]]) {
+      const target = olderCollection(unknown);
+      await copy(source, target);
+      assert.deepEqual(await timesIn(target), { created_at, ...kept });
+    }
     assert.match(warnings.calls[0].arguments[0], /too old/);
-    assert.equal(refuse.mock.callCount(), 1);
   });
 }
 
@@ -74,12 +82,10 @@ test("an edit is saved now", withNodes, async () => {
   assert.ok((await timesIn(source)).renewed_at > times.saved_at);
 });
 
-test("a probe obeys the signal, and its failure is not cached", withNodes, async (t) => {
+test("an older cluster gets the versions of a document in order", withNodes, async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const target = olderCollection(/(saved)_at/g);
   const doc = await (await newSource()).get("n1");
-  const down = t.mock.fn(() => Response.json({ code: "internal", detail: "down" }, { status: 500 }));
-  const target = newCollection({ fetch: down, timeout: 1000 });
-  await assert.rejects(target.put(doc, { signal: AbortSignal.abort() }), { name: "AbortError" });
-  assert.equal(down.mock.callCount(), 0);
-  for (let i = 0; i < 2; i++) await assert.rejects(target.put(doc), { outcome: "not_applied" });
-  assert.ok(down.mock.calls.every((call) => call.arguments[1].method === "GET"));
+  await target.putMany([{ id: "n1", content: "earlier" }, doc, { id: "n1", content: "later" }]);
+  assert.equal((await target.get("n1")).content, "later");
 });

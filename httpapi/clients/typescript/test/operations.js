@@ -8,7 +8,7 @@ await notes.putFile(new Blob(["text"]), { name: "c.txt" });
 await notes.batch([{ op: "put", id: "d", content: "text" }]);
 await notes.append("a", "more");
 await notes.update("a", { title: "Title" });
-await notes.put(await notes.get("a", { vectors: true }));
+await notes.get("a", { vectors: true });
 await notes.get(["a"]);
 await notes.search("text");
 await notes.forget((await notes.remember("fact", { wait: false })).id);

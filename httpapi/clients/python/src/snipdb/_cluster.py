@@ -135,9 +135,6 @@ class Cluster:
                 raise ValueError(f"the header {name} must be printable ASCII text")  # httpx's error would show it
         self.prepared: set[tuple[str, str]] = set()
         """The collections that have the settings which this client wants."""
-        self.stores_times = True
-        """Whether puts may have saved_at. It is cached until `stores_times_until`, a monotonic time."""
-        self.stores_times_until = 0.0
         self.warned: set[str] = set()
         self.uploaded: dict[tuple[object, ...], str] = {}
         """The path of each file that this client has stored, by its collection, owner and name."""

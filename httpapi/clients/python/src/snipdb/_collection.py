@@ -16,7 +16,7 @@ from typing import IO, Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
 from ._cluster import Cluster, log, warn
-from ._copies import Version, time_patches, times_of_copy
+from ._copies import OLD_CLUSTER_WARNING, Version, time_patches, times_of_copy, without_refused_time
 from ._data import (
     Change,
     CollectionInfo,
@@ -280,8 +280,7 @@ class Calls(FactCalls):
         def add(some: Iterable[Given]) -> Steps[None]:
             nonlocal lacks_vectors
             for one in some:
-                times = yield from times_of_copy(one, self._cluster, self._path, begun=bool(ids))
-                id, line = self._line(one, times)
+                id, line = self._line(one)
                 if isinstance(one, Document) and one.embedded and one.vectors is None:
                     had_vectors.add((self.owner or as_owner(one.owner), id))
                 if wait and not embedder and not lacks_vectors:
@@ -932,7 +931,7 @@ class Calls(FactCalls):
         request = self._request("PUT", _doc(id), body, query=query, revision=revision, new=new)
         request.timeout_factor = min(math.ceil(len(request.body or b"") / BYTES_PER_TIMEOUT), MAX_TIMEOUT_FACTOR)
         try:
-            reply = yield from self._settings.write(request)
+            reply = yield from self._send_put(request)
         except Error as error:
             if error.status != 413 or len(parts := [*_parts(texts)]) == 1:
                 raise
@@ -943,6 +942,20 @@ class Calls(FactCalls):
         stored.texts = [text["content"] for text in texts]
         stored.embedded = all("vector_base64" in text for text in texts) or (bool(query) and reply.status != 202)
         return stored
+
+    def _send_put(self, request: Request) -> Steps[Reply]:
+        """Send a put, and repeat it without each time that the cluster is too old for."""
+        while True:
+            try:
+                return (yield from self._settings.write(request))
+            except Error as error:
+                body = without_refused_time(request.body or b"{}", error.detail)
+                if body is None:
+                    raise
+            self._cluster.warn_once(OLD_CLUSTER_WARNING)
+            request.body = body
+            if not request.in_doubt:  # otherwise only the same key keeps it from being applied twice
+                request.renew_key()
 
     def _put_parts(
         self,
@@ -1020,7 +1033,7 @@ class Calls(FactCalls):
             if not own_condition:  # otherwise an undo could lose what another writer stores in between
                 request.headers = headers | ({"If-Match": f'"{old.revision}"'} if old else {"If-None-Match": "*"})
             try:
-                return (yield from self._settings.write(request)), old
+                return (yield from self._send_put(request)), old
             except Error as error:
                 if own_condition or error.code not in ("revision_mismatch", "already_exists"):
                     raise
@@ -1252,7 +1265,8 @@ class Calls(FactCalls):
         body |= {"snippets": snippets(as_texts(text), vectors, model), "owner": owner_json(owner) if owner else None}
         return given(body | {"split": split or None})
 
-    def _line(self, source: Given, times: Mapping[str, str]) -> tuple[str, bytes]:
+    def _line(self, source: Given) -> tuple[str, bytes]:
+        times = times_of_copy(source) if isinstance(source, Document) else {}
         if isinstance(source, Document):
             fields: dict[str, Any] = {
                 "id": source.id,

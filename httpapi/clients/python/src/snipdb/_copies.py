@@ -8,17 +8,14 @@ from __future__ import annotations
 import json
 import re
 from datetime import datetime, timedelta, timezone
-from time import monotonic
 from typing import Any, NamedTuple
 
-from ._calls import Request, Steps
-from ._cluster import Cluster
+from ._calls import to_json
 from ._data import Document, parse_time
-from ._errors import Error
 
-PROBE_TTL = 60  # seconds for which a client remembers whether its cluster stores the times
-PROBE_REFUSALS = (400, 403, 404)  # a write may pass all the same, or create the collection
-OLD_CLUSTER_WARNING = "the cluster is too old to store when copies were last changed; they keep only their created_at"
+# How an older node refuses a time, and how a new one does for an older shard. An import's results name no field.
+TIME_REFUSAL = re.compile(r'the field "(saved_at|renewed_at)" is unknown|(saved_at) needs all nodes')
+OLD_CLUSTER_WARNING = "the cluster is too old to store when copies were last changed; they are stored without that time"
 
 EPOCH = datetime.fromtimestamp(0, timezone.utc)
 MILLISECOND = timedelta(milliseconds=1)
@@ -33,36 +30,19 @@ class Version(NamedTuple):
     line: bytes
 
 
-def times_of_copy(doc: object, cluster: Cluster, path: str, *, begun: bool) -> Steps[dict[str, str]]:
-    """Return the renewed_at and saved_at with which a document is put into the collection at a path.
-
-    `begun` says that the call may have stored other documents.
-    """
-    if not isinstance(doc, Document) or not doc.original_times:
-        return {}
-    times = dict(doc.original_times)
-    if parse_time(times.pop("created_at")) != doc.created_at:  # the program has dated it anew
-        return {}
-    if monotonic() >= cluster.stores_times_until:
-        cluster.stores_times = yield from _stores_times(cluster, path, begun=begun)
-        cluster.stores_times_until = monotonic() + PROBE_TTL
-    if not cluster.stores_times:
-        cluster.warn_once(OLD_CLUSTER_WARNING)
-        return {}
-    return times
+def times_of_copy(doc: Document) -> dict[str, str]:
+    """Return the renewed_at and saved_at with which a Document was read, unless the program has dated it anew."""
+    times = dict(doc.original_times or {})
+    return times if parse_time(times.pop("created_at", None)) == doc.created_at else {}
 
 
-def _stores_times(cluster: Cluster, path: str, *, begun: bool) -> Steps[bool]:
-    """Ask for a list with the times, which a cluster refuses if it can't store them."""
-    query = {"with_saved_at": "true", "limit": 1, "partial": "true", "consistency": "local"}
-    try:
-        yield from cluster.call(Request("GET", f"{path}/docs", query=query))
-    except Error as error:
-        if error.status not in PROBE_REFUSALS:
-            error.outcome = "unknown" if begun else "not_applied"
-            raise
-        return error.code != "invalid_parameter"
-    return True
+def without_refused_time(put: bytes, detail: str) -> bytes | None:
+    """Return a put without the time for which a refusal says the cluster is too old, or None if it has no such time."""
+    refusal = TIME_REFUSAL.match(detail)
+    if not refusal:
+        return None
+    fields = json.loads(put)
+    return to_json(fields) if fields.pop(refusal[1] or refusal[2], None) else None
 
 
 def time_patches(new: dict[str, Any], replaced: Version | None) -> list[dict[str, Any]]:

@@ -8,6 +8,7 @@ from typing import Any
 
 from ._calls import Reply, Request, Steps, to_json
 from ._cluster import log, retry_of
+from ._copies import OLD_CLUSTER_WARNING, without_refused_time
 from ._errors import Error, error_of
 
 # A node sends each line's result while later lines are still arriving, but httpx reads no response until it has sent
@@ -81,12 +82,18 @@ class Import(Request):
         if reply.status != 200:
             return reply
         done, revision, failed, reembedded, other_model = 0, 0, None, 0, 0
+        too_old = False
         for text in reply.body.split(b"\n")[:-1]:  # after the last line end, there is nothing or half a line
             result = json.loads(text)
             code = result.get("code", "")
             # A line can only get "not_found" for its collection, and then the others would get it too.
             if result.get("done") or code == "not_found" or retry_of(code, result["status"]):
                 failed = result
+                break
+            if without_refused_time(self.lines[done][1], result.get("detail", "")):
+                # The later lines are sent again too, because one may have the same id.
+                self.lines = [(id, without_refused_time(line, result["detail"]) or line) for id, line in self.lines]
+                too_old = True
                 break
             if result["status"] < 300:
                 revision = max(revision, result["revision"])  # the nodes write the lines concurrently
@@ -101,9 +108,9 @@ class Import(Request):
         self.lines = self.lines[done:]
         self.size = sum(len(line) + 1 for _, line in self.lines)
         self.in_doubt = bool(self.lines)
-        if done:
+        if done or too_old:
             # The headers were sent before the node had seen a line, so its warning is in the last one.
-            warning = (failed or {}).get("warning", "")
+            warning = OLD_CLUSTER_WARNING if too_old else (failed or {}).get("warning", "")
             return Reply(200, {**reply.headers, "x-snipdb-index": str(revision), "x-snipdb-warning": warning})
         if failed and failed.get("code"):
             return Reply(failed.get("status", 503), reply.headers, to_json(failed))
