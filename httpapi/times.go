@@ -18,7 +18,7 @@ import (
 // back every field that they have read, and older nodes refuse those that they don't know. There are two ways to ask:
 //
 //   - An older cluster ignores timesProfile in the Accept header, so clients send it with every read.
-//   - It refuses the parameter with_saved_at, which tells a client not to write these times there.
+//   - It refuses the parameter with_saved_at, which tells snipctl import not to write these times there.
 
 const (
 	timesProfile = "profile=times"

@@ -101,3 +101,22 @@ def test_a_copy_to_an_older_cluster(
 
         target.put_many([("n1", "earlier"), doc, ("n1", "later")])
         assert [stored.text for stored in target.list()] == ["later"]
+
+
+@pytest.mark.parametrize("in_doubt", [False, True])
+def test_the_key_after_an_older_shards_refusal(monkeypatch: pytest.MonkeyPatch, *, in_doubt: bool) -> None:
+    keys = []
+
+    def node(_: Connections, request: httpx.Request, **__: object) -> httpx.Response:
+        keys.append(request.headers["idempotency-key"])
+        if in_doubt and len(keys) == 1:
+            raise httpx.ReadError("lost")
+        if b"saved_at" not in request.content:
+            return httpx.Response(200, json={"id": "n1", "revision": 1})
+        problem = {"code": "invalid_field", "detail": "saved_at needs all nodes", "outcome": "not_applied"}
+        return httpx.Response(422, json=problem)
+
+    monkeypatch.setattr(Connections, "send", node)
+    with snipdb.Client("http://n1:8001") as db, pytest.warns(RuntimeWarning, match="too old"):
+        db.collection("notes").put_many([{"id": "n1", "snippets": [{"content": "t" * 900_000}] * 3, **TIMES}])
+    assert (keys[0] == keys[-1]) == in_doubt

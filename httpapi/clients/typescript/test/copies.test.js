@@ -89,3 +89,18 @@ test("an older cluster gets the versions of a document in order", withNodes, asy
   await target.putMany([{ id: "n1", content: "earlier" }, doc, { id: "n1", content: "later" }]);
   assert.equal((await target.get("n1")).content, "later");
 });
+
+test("after an older shard's refusal, only a write in doubt keeps its key", async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const problem = { code: "invalid_field", detail: "saved_at needs all nodes", outcome: "not_applied" };
+  for (const inDoubt of [false, true]) {
+    const keys = [];
+    const fetch = (_, { headers, body }) => {
+      keys.push(headers["Idempotency-Key"]);
+      if (inDoubt && keys.length === 1) throw new TypeError("lost");
+      return body.includes("saved_at") ? Response.json(problem, { status: 422 }) : Response.json({ id: "n1" });
+    };
+    await newCollection({ endpoints: "http://n1:8001", fetch }).put({ id: "n1", content: "text", ...times });
+    assert.equal(keys[0] === keys.at(-1), inDoubt);
+  }
+});
