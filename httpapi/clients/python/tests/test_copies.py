@@ -119,4 +119,5 @@ def test_the_key_after_an_older_shards_refusal(monkeypatch: pytest.MonkeyPatch, 
     monkeypatch.setattr(Connections, "send", node)
     with snipdb.Client("http://n1:8001") as db, pytest.warns(RuntimeWarning, match="too old"):
         db.collection("notes").put_many([{"id": "n1", "snippets": [{"content": "t" * 900_000}] * 3, **TIMES}])
+    assert len(keys) == (3 if in_doubt else 2)
     assert (keys[0] == keys[-1]) == in_doubt

@@ -101,6 +101,7 @@ test("after an older shard's refusal, only a write in doubt keeps its key", asyn
       return body.includes("saved_at") ? Response.json(problem, { status: 422 }) : Response.json({ id: "n1" });
     };
     await newCollection({ endpoints: "http://n1:8001", fetch }).put({ id: "n1", content: "text", ...times });
+    assert.equal(keys.length, inDoubt ? 3 : 2);
     assert.equal(keys[0] === keys.at(-1), inDoubt);
   }
 });
