@@ -83,7 +83,7 @@ func (w *contentWriter) comma(i int) {
 func (w *contentWriter) document(doc *snippet.Document, withSnippets bool) error {
 	head := renderDocument(w.coll.Name, doc)
 	if w.withTimes {
-		head.RenewedAt = renewedAt(doc)
+		head.RenewedAt = optionalTime(doc.RenewedMs)
 		head.SavedAt = savedAt(doc)
 	}
 	w.buf = appendDocument(w.buf, &head)
@@ -272,10 +272,10 @@ func (w *contentWriter) exportLine(doc *snippet.Document) error {
 		Title:     doc.Title,
 		Metadata:  doc.Metadata,
 		CreatedAt: &created,
-		ExpiresAt: expiryOf(doc.ExpiresMs),
+		ExpiresAt: optionalTime(doc.ExpiresMs),
 	}
 	if !isOlderSnipctl(w.c.g.Request.UserAgent()) {
-		head.RenewedAt = renewedAt(doc)
+		head.RenewedAt = optionalTime(doc.RenewedMs)
 	}
 	if err := w.open(head); err != nil {
 		return err

@@ -23,8 +23,8 @@ var appliedStatus = map[command.Outcome]int{
 	command.Outcome_DONE:    http.StatusOK,
 }
 
-// expiryOf returns the time at which a document expires; nil: never.
-func expiryOf(ms int64) *wire.Time {
+// optionalTime returns a stored time for which 0 means never, or nil.
+func optionalTime(ms int64) *wire.Time {
 	if ms == 0 {
 		return nil
 	}
@@ -50,7 +50,7 @@ func renderDocument(collection string, d *snippet.Document) wire.Document {
 		UpdatedAt:    jsonbody.Time(d.UpdatedMs),
 		Revision:     d.Revision,
 		SnippetCount: d.SnippetCount,
-		ExpiresAt:    expiryOf(d.ExpiresMs),
+		ExpiresAt:    optionalTime(d.ExpiresMs),
 	}
 }
 
@@ -66,7 +66,7 @@ func renderResultDocument(d *command.ResultDocument) wire.Document {
 		UpdatedAt:    jsonbody.Time(d.GetUpdatedMs()),
 		Revision:     d.GetRevision(),
 		SnippetCount: int(d.GetSnippetCount()),
-		ExpiresAt:    expiryOf(d.GetExpiresMs()),
+		ExpiresAt:    optionalTime(d.GetExpiresMs()),
 	}
 }
 

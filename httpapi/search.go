@@ -104,7 +104,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResul
 			Metadata:     json.RawMessage(jsonbody.Metadata(h.Document.Metadata)),
 			CreatedAt:    jsonbody.Time(h.Document.CreatedMs),
 			UpdatedAt:    jsonbody.Time(h.Document.UpdatedMs),
-			ExpiresAt:    expiryOf(h.Document.ExpiresMs),
+			ExpiresAt:    optionalTime(h.Document.ExpiresMs),
 			Revision:     h.Document.Revision,
 		}
 		if h.Relevance != nil {

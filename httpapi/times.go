@@ -71,14 +71,6 @@ func (s *service) lacksSavedAt(ctx context.Context) bool {
 	return tooOld
 }
 
-// renewedAt returns when a document's text was replaced, or nil.
-func renewedAt(doc *snippet.Document) *wire.Time {
-	if doc.RenewedMs == 0 {
-		return nil
-	}
-	return new(jsonbody.Time(doc.RenewedMs))
-}
-
 // savedAt returns the time of a document's last change, or nil if none came after its text.
 func savedAt(doc *snippet.Document) *wire.Time {
 	if doc.SavedMs() <= max(0, doc.WrittenMs()) {
