@@ -98,6 +98,9 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 		if err := c.checkCreation(in.GetId(), owner); err != nil {
 			return nil, c.withoutMoveIfRemoved(in.GetId(), err)
 		}
+		if err := c.dependOnOldShard(); err != nil {
+			return nil, err
+		}
 	}
 	if c.hides(d) { // before the condition, which would tell the revision
 		return nil, refuse(command.Outcome_OWNER_CONFLICT, "the id %q is taken by another owner's document", d.ID)

@@ -42,7 +42,7 @@ func (x *execution) change(m *command.Mutation) (*change, error) {
 func (x *execution) mutate(m *command.Mutation) (*command.Result, error) {
 	c, err := x.change(m)
 	if err == nil && x.sys.shard != nil {
-		err = c.checkTargetSlot(m)
+		err = cmp.Or(c.checkTargetSlot(m), c.checkOwnerSlot(m))
 	}
 	if err == nil && m.GetExistingCollection() {
 		err = c.requireCollection()

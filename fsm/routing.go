@@ -60,6 +60,32 @@ func (c *change) checkOwnerIsHere(owner snippet.Owner) error {
 	return c.checkUnlocked(target{collection: c.name, id: command.OwnerKey(owner)})
 }
 
+// checkOwnerSlot refuses one owner's deletion or patch of listed documents outside the owner's slot. This way the
+// result is stored, under its idempotency key, in the shard where a retry will look for it.
+func (c *change) checkOwnerSlot(m *command.Mutation) error {
+	listsDocuments := m.GetDeleteDocuments() != nil || m.GetPatchDocuments() != nil
+	if !listsDocuments || c.scope.IsZero() {
+		return nil
+	}
+	// A router with a stale catalog still commits such a write in the default shard, which alone has the catalog.
+	storesResult := c.operation == 0 && !c.sharding.participant
+	fenced := storesResult && c.sys.catalog.GetLevel() >= command.CatalogLevel
+	if !c.hint.GetInOwnerSlot() && !fenced {
+		return nil
+	}
+	return c.wrongShard(c.documentSlot(c.scope, ""), c.hint.GetMove())
+}
+
+// dependOnOldShard is called for a new document. If its slot is arriving, the old shard may just have deleted one with
+// the same id. The dependency keeps readers from seeing both.
+func (c *change) dependOnOldShard() error {
+	preparing := c.sharding.participant && !c.sharding.finishing // Prepare rolls its writes back
+	if c.sys.shard == nil || c.hint.GetAfter() == nil || preparing {
+		return nil
+	}
+	return c.dependOn(c.hint.GetAfter())
+}
+
 // targetSlot returns the slot in which the router is looking for a document.
 func (c *change) targetSlot(id string) byte {
 	if c.hint != nil {

@@ -82,6 +82,8 @@ type catalogRequest struct {
 	// Migrated is the number of the last migration in which the caller's shard has emptied all its leaving slots. Only
 	// a leader sets it.
 	Migrated uint64 `json:"gave,omitempty"`
+	// Level is the format level of the caller's shard. Only a leader sets it, and older releases don't.
+	Level uint32 `json:"level,omitempty"`
 	// State identifies the caller's Raft group; nil if the caller has no state yet.
 	State *shardIdentity `json:"self,omitempty"`
 	// Copy is the caller's encoded copy of the catalog. It is sent only to a default shard that was recovered or
@@ -178,6 +180,7 @@ func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, se
 			return err
 		}
 		in.Migrated = cs.migration.lastCompleted()
+		in.Level, _ = cs.o.State.Level()
 	}
 	var out catalogResponse
 	err := cs.conns.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
@@ -225,7 +228,11 @@ func (cs *catalogSyncer) syncOnce(ctx context.Context) error {
 		defer cancel()
 		err = cs.assignOwnSlots(ctx, cs.catalog.current())
 		if err == nil && cs.o.Name == Default {
-			return cs.updateShardEntry(ctx, cs.describeShard(g), cs.migration.lastCompleted())
+			level, _ := cs.o.State.Level()
+			if err := cs.updateShardEntry(ctx, cs.describeShard(g), cs.migration.lastCompleted(), level); err != nil {
+				return err
+			}
+			return cs.recordLevel(ctx)
 		}
 	}
 	// Each RPC of refresh has a timeout of its own. With one for all, addresses that drop packets could use it up
@@ -302,14 +309,17 @@ func (cs *catalogSyncer) pollAnyNode(ctx context.Context) error {
 }
 
 // updateShardEntry runs on a node of the default shard and applies a leader's report to the catalog: in describes the
-// leader's shard, and migrated is as in catalogRequest. It makes at most one change; leaders repeat their reports with
-// every poll.
-func (cs *catalogSyncer) updateShardEntry(ctx context.Context, in *command.Shard, migrated uint64) error {
+// leader's shard, and migrated and level are as in catalogRequest. It makes at most one change; leaders repeat their
+// reports with every poll.
+func (cs *catalogSyncer) updateShardEntry(ctx context.Context, in *command.Shard, migrated uint64, level uint32) error {
 	g, err := cs.client.servingGroup()
 	if err != nil {
 		return err
 	}
 	current := cs.o.State.Catalog()
+	if err := checkJoiningLevel(current, in.GetName(), level); err != nil {
+		return err
+	}
 	next, err := registerShard(current, cs.describeShard(g), in)
 	if err == nil && next == nil {
 		next = completeMigration(current, in.GetName(), migrated)
@@ -320,6 +330,7 @@ func (cs *catalogSyncer) updateShardEntry(ctx context.Context, in *command.Shard
 	// The second shard is joining. The default shard gets its slot assignment before the catalog exists, so that from
 	// then on its state machine applies the rules of sharding.
 	if current == nil {
+		next.Level = cs.initialLevel(level)
 		if err := cs.assignOwnSlots(ctx, next); err != nil {
 			return err
 		}
@@ -451,7 +462,7 @@ func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*ca
 		if err := proto.Unmarshal(in.Shard, shard); err != nil {
 			return nil, err
 		}
-		if err := cs.updateShardEntry(ctx, shard, in.Migrated); err != nil {
+		if err := cs.updateShardEntry(ctx, shard, in.Migrated, in.Level); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -179,8 +180,25 @@ func (mg *migrator) migrate(ctx context.Context, g Group) error {
 	if draining && !mg.txns.awaitNoCommitRecords(ctx) {
 		return nil
 	}
+	if err := mg.linkTargets(ctx, c); err != nil {
+		return err
+	}
 	mg.completed.Store(number) // the next poll reports this to the default shard
 	mg.log.Info("all documents of the slots that this shard gives away have moved", "documents", pass.moved)
+	return nil
+}
+
+// linkTargets has the targets of a migration record a dependency on this shard's state after the scan. Once they own
+// the slots, they create documents without asking here. A reader must not see those beside documents that were deleted
+// here. The command is Forget, as in linkParticipants.
+func (mg *migrator) linkTargets(ctx context.Context, c *command.Catalog) error {
+	index, _ := mg.o.State.Applied()
+	after := []*command.Position{{Shard: mg.o.Name, Index: index}}
+	for _, target := range migrationTargets(c, mg.o.Name) {
+		if err := mg.txns.forget(ctx, &txn{id: uuid.NewString(), commitShard: target}, after); err != nil {
+			return fmt.Errorf("to shard %s: %w", target, err)
+		}
+	}
 	return nil
 }
 

@@ -164,9 +164,11 @@ func (n *node) awaitProblem(want string) {
 
 func TestASilentShardHidesNoOlderOne(t *testing.T) {
 	t.Parallel()
-	all := startNodes(t, Default, "b")
-	older := startNodeWith(t, "c", func(n *node) { n.level = command.BackdatedLevel - 1; n.bootstrap() }, all[0])
-	awaitBalanced(t, append(all, older))
+	all := []*node{startNodeWith(t, Default, bootstrapBelowCatalogLevel)} // or the older shard couldn't join
+	all = append(all, startNode(t, "b", all...))
+	awaitBalanced(t, all)
+	awaitBalanced(t, append(all, startNodeWith(t, "c", bootstrapBelowCatalogLevel, all[0])))
+	all[0].raiseToCatalogLevel()
 	all[1].stop()
 	if err := all[0].shards.RequireLevel(t.Context(), command.BackdatedLevel); !errors.Is(err, command.ErrLevel) {
 		t.Errorf("got %v", err)

@@ -18,9 +18,10 @@ type plan struct {
 	collection string
 	operations []operation       // what the next attempt sends, in order
 	routes     map[string]*route // by id, for the documents as they are before the command
-	// ownerMigrating is true once a shard has refused to delete an owner's documents because the owner's slot is
-	// migrating. The documents are then deleted by id or, in a batch, by owner in both shards.
+	// ownerMigrating is true once a shard has refused to change many documents of an owner because the owner's slot is
+	// migrating. They are then changed in both shards: see planMany.
 	ownerMigrating bool
+	oldKey         oldKeyCheck
 	remoteCreate   bool // the result of mayCreateRemotely
 	first          firstOperation
 	// contended is true once the conditional creation of a collection has met a lock: see planCollection.
@@ -243,9 +244,11 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 		add(shardOf(c, ownerSlot), m)
 	case m.GetPutCollection() != nil, m.GetDeleteCollection() != nil:
 		rt.planCollection(p, i, m)
+	case !deletesOwner && p.cmd.GetScope() != nil && c.GetLevel() >= command.CatalogLevel:
+		p.planInOwnerSlot(c, i, m)
 	default:
-		// A deletion or patch of listed documents, which may be in any shards. It commits in the default shard even for
-		// one owner, because nodes of every release look there for a retry's idempotency key.
+		// A deletion or patch of listed documents, which may be in any shards. It always commits in the same one, so
+		// that a retry finds the idempotency key.
 		commitShard := Default
 		if !owner.IsZero() {
 			var err error

@@ -229,6 +229,9 @@ func (rt *router) handleWrongShard(
 	o := p.operations[r.GetFailedOperation()]
 	at := o.route
 	switch {
+	case p.oldKey == oldKeyChecking:
+		p.oldKey = oldKeyAbsent
+		return true, rt.buildOperations(ctx, p)
 	case at == nil:
 		// The operation concerns many documents or all shards. Plan from scratch, with a newer catalog.
 		if err := rt.syncer.refreshAfterPause(ctx); err != nil {
@@ -240,7 +243,7 @@ func (rt *router) handleWrongShard(
 		// catalog whether the slot still migrates. It doesn't check that for a single deletion, which therefore starts
 		// over.
 		keepsMigrating := p.ownerMigrating && p.cmd.GetBatch() != nil
-		*p = plan{cmd: p.cmd, ownerMigrating: r.GetMove() != 0 || keepsMigrating}
+		*p = plan{cmd: p.cmd, oldKey: p.oldKey, ownerMigrating: r.GetMove() != 0 || keepsMigrating}
 		return true, rt.buildOperations(ctx, p)
 	case r.GetMove() != 0 && at.shard(rt.catalog.current()) != at.target(rt.catalog.current()):
 		// The slot is migrating and its source shard doesn't have the document: go to the target shard. The result also
@@ -330,6 +333,11 @@ func (rt *router) attempt(ctx context.Context, w contract.Write, p *plan, st *st
 	clientOps := make([]int, len(p.operations))
 	for i := range p.operations {
 		mutations[i], shardOfOp[i] = p.routed(catalog, i)
+		if at := p.operations[i].route; at != nil && at.redirect != nil && catalog.GetLevel() >= command.CatalogLevel {
+			// Not the redirect's own index, which in a transaction is that of the commit-record shard.
+			source := shardOf(catalog, at.slot)
+			mutations[i].Place.After = &command.Position{Shard: source, Index: rt.client.knownIndex(source)}
+		}
 		clientOps[i] = p.operations[i].clientOp
 	}
 	// Several operations for one client mutation need a transaction even in one shard, because only Commit merges their

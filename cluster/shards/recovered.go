@@ -166,6 +166,8 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 	next := &command.Catalog{
 		Version: version, Shards: offered.GetShards(),
 		Slots: offered.GetSlots(), Next: offered.GetNext(), Move: offered.GetMove(),
+		Level:           max(offered.GetLevel(), current.GetLevel()),
+		OldKeysExpireMs: max(offered.GetOldKeysExpireMs(), current.GetOldKeysExpireMs()),
 	}
 	// For ids and members, this shard's own entries take precedence over the copy. A removal stays.
 	for _, shard := range slices.Concat(current.GetShards(), []*command.Shard{cs.describeShard(g)}) {

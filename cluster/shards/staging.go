@@ -17,8 +17,8 @@ import (
 // returns CHUNKS_NEEDED. The router then stages the snippets in that shard, and repeats the put with a reference to
 // them. So a put that is redirected, replayed or fails its condition never sends its snippets.
 
-// routingBytes is the most that routing adds to a command, as command.Place.
-const routingBytes = 64
+// routingBytes is the most that routing adds to a command, as command.Place with the name of a shard.
+const routingBytes = 256
 
 // staging has the snippets of one large put, and knows where they are staged.
 type staging struct {

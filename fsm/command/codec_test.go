@@ -189,8 +189,11 @@ func level10Commands() []*Command {
 		ServingGeneration: 5, WaitingGeneration: 7, Backdated: true, Snippets: []*MovedSnippet{{Waiting: waiting}},
 		Document: &PutDocument{SavedMs: 8},
 	}
-	var out []*Command
+	place := &Place{After: &Position{Shard: "b", Index: 9}, InOwnerSlot: true}
+	catalog := &Catalog{Level: 10, OldKeysExpireMs: 9}
+	out := []*Command{{Op: &Command_SetCatalog{SetCatalog: &SetCatalog{Catalog: catalog}}}}
 	for _, m := range []*Mutation{
+		{Place: place, Op: &Mutation_DeleteDocuments{DeleteDocuments: &DeleteDocuments{}}},
 		{Op: &Mutation_PutCollection{PutCollection: &PutCollection{ModelChange: step}}},
 		{Op: &Mutation_PatchDocument{PatchDocument: &PatchDocument{Id: "d", SavedMs: proto.Int64(8)}}},
 		{Op: &Mutation_SetVectors{SetVectors: &SetVectors{CollectionId: 3, Space: 4}}},

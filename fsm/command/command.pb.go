@@ -4888,9 +4888,13 @@ type Place struct {
 	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // for a creation: the version of the id index entry that points at this slot
 	FencedVersion  uint64                 `protobuf:"varint,5,opt,name=fenced_version,json=fencedVersion,proto3" json:"fenced_version,omitempty"`      // the id's index entries up to this version are fenced, and may be replaced
 	// While the slot is arriving here, the router tries the old shard first. These are from that shard's WRONG_SHARD.
-	Move          uint64 `protobuf:"varint,3,opt,name=move,proto3" json:"move,omitempty"`                               // Result.move
-	Revision      uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`                       // Result.current_revision: a new document gets a higher revision
-	IdReleased    bool   `protobuf:"varint,6,opt,name=id_released,json=idReleased,proto3" json:"id_released,omitempty"` // the transaction has released the id or deleted the collection: skip the id index check
+	Move       uint64 `protobuf:"varint,3,opt,name=move,proto3" json:"move,omitempty"`                               // Result.move
+	Revision   uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`                       // Result.current_revision: a new document gets a higher revision
+	IdReleased bool   `protobuf:"varint,6,opt,name=id_released,json=idReleased,proto3" json:"id_released,omitempty"` // the transaction has released the id or deleted the collection: skip the id index check
+	// The old shard's WRONG_SHARD, or a later entry of that shard. A new document depends on it.
+	After *Position `protobuf:"bytes,100,opt,name=after,proto3" json:"after,omitempty"`
+	// For a deletion or patch of listed documents: the shard must have the slot of the command's scope.
+	InOwnerSlot   bool `protobuf:"varint,101,opt,name=in_owner_slot,json=inOwnerSlot,proto3" json:"in_owner_slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4963,6 +4967,20 @@ func (x *Place) GetRevision() uint64 {
 func (x *Place) GetIdReleased() bool {
 	if x != nil {
 		return x.IdReleased
+	}
+	return false
+}
+
+func (x *Place) GetAfter() *Position {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *Place) GetInOwnerSlot() bool {
+	if x != nil {
+		return x.InOwnerSlot
 	}
 	return false
 }
@@ -6417,6 +6435,10 @@ type Catalog struct {
 	Slots   []byte                 `protobuf:"bytes,3,opt,name=slots,proto3" json:"slots,omitempty"`      // 256 bytes: for each slot, the index in shards of the shard that has it
 	Next    []byte                 `protobuf:"bytes,7,opt,name=next,proto3" json:"next,omitempty"`        // like slots, for when the current move has ended
 	Move    uint64                 `protobuf:"varint,8,opt,name=move,proto3" json:"move,omitempty"`       // the number of the latest move: see SetSlots.move
+	Level   uint32                 `protobuf:"varint,100,opt,name=level,proto3" json:"level,omitempty"`   // the format level that all shards have reached; 0 while that is below 10
+	// Below level 10, the default shard stores the idempotency keys of all deletions and patches of listed documents.
+	// Those keys have expired at this time, in Unix milliseconds. It is 0 if the first catalog had a level.
+	OldKeysExpireMs int64 `protobuf:"varint,101,opt,name=old_keys_expire_ms,json=oldKeysExpireMs,proto3" json:"old_keys_expire_ms,omitempty"`
 	// The remaining fields are set only in the copies that nodes of other shards keep.
 	ClusterId     string       `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Tokens        []*Token     `protobuf:"bytes,5,rep,name=tokens,proto3" json:"tokens,omitempty"`
@@ -6487,6 +6509,20 @@ func (x *Catalog) GetNext() []byte {
 func (x *Catalog) GetMove() uint64 {
 	if x != nil {
 		return x.Move
+	}
+	return 0
+}
+
+func (x *Catalog) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+func (x *Catalog) GetOldKeysExpireMs() int64 {
+	if x != nil {
+		return x.OldKeysExpireMs
 	}
 	return 0
 }
@@ -7247,7 +7283,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04base\x18\n" +
 	" \x01(\x04R\x04base\x12\x14\n" +
 	"\x05since\x18\v \x01(\x04R\x05since\x12\x16\n" +
-	"\x06closed\x18\f \x01(\bR\x06closed\"\xbd\x01\n" +
+	"\x06closed\x18\f \x01(\bR\x06closed\"\x94\x02\n" +
 	"\x05Place\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12(\n" +
 	"\x10id_entry_version\x18\x02 \x01(\x04R\x0eidEntryVersion\x12%\n" +
@@ -7255,7 +7291,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04move\x18\x03 \x01(\x04R\x04move\x12\x1a\n" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1f\n" +
 	"\vid_released\x18\x06 \x01(\bR\n" +
-	"idReleased\"d\n" +
+	"idReleased\x121\n" +
+	"\x05after\x18d \x01(\v2\x1b.snipdb.command.v1.PositionR\x05after\x12\"\n" +
+	"\rin_owner_slot\x18e \x01(\bR\vinOwnerSlot\"d\n" +
 	"\tReleaseID\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x10id_entry_version\x18\x02 \x01(\x04R\x0eidEntryVersion\x12\x1d\n" +
@@ -7373,13 +7411,15 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x03row\x18\x03 \x01(\fR\x03row\"B\n" +
 	"\n" +
 	"SetCatalog\x124\n" +
-	"\acatalog\x18\x01 \x01(\v2\x1a.snipdb.command.v1.CatalogR\acatalog\"\xe2\x02\n" +
+	"\acatalog\x18\x01 \x01(\v2\x1a.snipdb.command.v1.CatalogR\acatalog\"\xa5\x03\n" +
 	"\aCatalog\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x120\n" +
 	"\x06shards\x18\x02 \x03(\v2\x18.snipdb.command.v1.ShardR\x06shards\x12\x14\n" +
 	"\x05slots\x18\x03 \x01(\fR\x05slots\x12\x12\n" +
 	"\x04next\x18\a \x01(\fR\x04next\x12\x12\n" +
-	"\x04move\x18\b \x01(\x04R\x04move\x12\x1d\n" +
+	"\x04move\x18\b \x01(\x04R\x04move\x12\x14\n" +
+	"\x05level\x18d \x01(\rR\x05level\x12+\n" +
+	"\x12old_keys_expire_ms\x18e \x01(\x03R\x0foldKeysExpireMs\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x120\n" +
 	"\x06tokens\x18\x05 \x03(\v2\x18.snipdb.command.v1.TokenR\x06tokens\x12=\n" +
@@ -7641,40 +7681,41 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	51,  // 81: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
 	13,  // 82: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
 	11,  // 83: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
-	59,  // 84: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
-	13,  // 85: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
-	6,   // 86: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	63,  // 87: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
-	62,  // 88: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
-	6,   // 89: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	50,  // 90: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
-	62,  // 91: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	62,  // 92: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
-	70,  // 93: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	72,  // 94: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	59,  // 95: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
-	15,  // 96: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	73,  // 97: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	14,  // 98: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	74,  // 99: snipdb.command.v1.MovedSnippet.waiting:type_name -> snipdb.command.v1.WaitingVector
-	73,  // 100: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	77,  // 101: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	79,  // 102: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	80,  // 103: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	49,  // 104: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	42,  // 105: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	11,  // 106: snipdb.command.v1.Catalog.default_quota:type_name -> snipdb.command.v1.Quota
-	40,  // 107: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,   // 108: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	4,   // 109: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
-	6,   // 110: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
-	82,  // 111: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
-	13,  // 112: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
-	113, // [113:113] is the sub-list for method output_type
-	113, // [113:113] is the sub-list for method input_type
-	113, // [113:113] is the sub-list for extension type_name
-	113, // [113:113] is the sub-list for extension extendee
-	0,   // [0:113] is the sub-list for field type_name
+	62,  // 84: snipdb.command.v1.Place.after:type_name -> snipdb.command.v1.Position
+	59,  // 85: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	13,  // 86: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
+	6,   // 87: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	63,  // 88: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	62,  // 89: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	6,   // 90: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	50,  // 91: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
+	62,  // 92: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	62,  // 93: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
+	70,  // 94: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	72,  // 95: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	59,  // 96: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
+	15,  // 97: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	73,  // 98: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	14,  // 99: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	74,  // 100: snipdb.command.v1.MovedSnippet.waiting:type_name -> snipdb.command.v1.WaitingVector
+	73,  // 101: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	77,  // 102: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	79,  // 103: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	80,  // 104: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	49,  // 105: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	42,  // 106: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	11,  // 107: snipdb.command.v1.Catalog.default_quota:type_name -> snipdb.command.v1.Quota
+	40,  // 108: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,   // 109: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	4,   // 110: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	6,   // 111: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
+	82,  // 112: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
+	13,  // 113: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
+	114, // [114:114] is the sub-list for method output_type
+	114, // [114:114] is the sub-list for method input_type
+	114, // [114:114] is the sub-list for extension type_name
+	114, // [114:114] is the sub-list for extension extendee
+	0,   // [0:114] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }

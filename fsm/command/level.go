@@ -96,6 +96,11 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.PatchDocument.saved_ms":           BackdatedLevel,
 	"snipdb.command.v1.MovedDocument.backdated":          BackdatedLevel,
 	"snipdb.command.v1.MovedSnippet.waiting":             GenerationsLevel,
+
+	"snipdb.command.v1.Catalog.level":              CatalogLevel,
+	"snipdb.command.v1.Catalog.old_keys_expire_ms": CatalogLevel,
+	"snipdb.command.v1.Place.after":                CatalogLevel,
+	"snipdb.command.v1.Place.in_owner_slot":        CatalogLevel,
 }
 
 // These repeat storage.ShardsLevel and storage.IDReassignmentLevel.
@@ -151,6 +156,10 @@ const GenerationsLevel = 10
 
 // BackdatedLevel is the format level from which a document records that it is an unchanged copy, with its own time.
 const BackdatedLevel = 10
+
+// CatalogLevel is the format level from which the catalog records the level of all shards. Once it does, routers set
+// Place.After and Place.InOwnerSlot.
+const CatalogLevel = 10
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

@@ -80,6 +80,7 @@ func (s *sweeps) put(end sweepCursor) {
 
 // sweepPage holds the documents that one request of a sweep has found.
 type sweepPage struct {
+	owner     snippet.Owner // of all documents, if the query names one
 	documents []*command.FoundDocument
 	more      bool // there may be others
 	end       sweepCursor
@@ -96,7 +97,7 @@ func (o *Operation) findDocuments(
 		return nil, err
 	}
 	defer v.Close()
-	found := &sweepPage{}
+	found := &sweepPage{owner: q.Owner}
 	o.ByFilter = true
 	o.Found = OwnerCounts{}
 	coll, err := v.Collection(o.Collection)
@@ -194,7 +195,7 @@ func (o *Operation) PatchByFilter(
 
 // proposeFound proposes the change of the documents that a sweep has found, and advances the sweep.
 func (o *Operation) proposeFound(ctx context.Context, m *command.Mutation, found *sweepPage) (*command.Result, error) {
-	result, err := o.Propose(ctx, m, snippet.Owner{})
+	result, err := o.Propose(ctx, m, found.owner)
 	if err == nil {
 		o.advanceSweep(found, result)
 	}

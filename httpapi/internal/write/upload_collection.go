@@ -149,7 +149,11 @@ func (u *upload) Batch(ctx context.Context, puts []*importer.Document, deletes [
 // Delete undoes the creation of documents. If all steps so far were replays, the first attempt has come this far too,
 // and has deleted those that are missing.
 func (u *upload) Delete(ctx context.Context, docs []loader.Stored) (int, error) {
-	deleted, err := u.deleteUnchanged(ctx, docs)
+	var owner snippet.Owner
+	if !u.namesOtherOwners() {
+		owner = u.uploader()
+	}
+	deleted, err := u.deleteUnchanged(ctx, docs, owner)
 	if err == nil && !u.fresh {
 		return len(docs), nil
 	}

@@ -68,7 +68,7 @@ func (u *upload) handleStale(ctx context.Context) error {
 	found, err := u.findStale(ctx)
 	deleted := 0
 	if err == nil && u.file.Sync && u.result.Failed == 0 {
-		deleted, err = u.deleteUnchanged(ctx, found.stale)
+		deleted, err = u.deleteUnchanged(ctx, found.stale, found.owner)
 	}
 	u.result.Deleted += deleted
 	u.result.Stale = len(found.stale) - deleted
@@ -111,6 +111,8 @@ type staleFinder struct {
 	seen   map[string]bool
 
 	stale []loader.Stored
+	// owner has all documents that were judged. It is zero unless that is the uploader.
+	owner snippet.Owner
 	// unproven counts the documents that would be stale if they were known to be from the uploader's file.
 	unproven int
 	// byBatch has those of them that are from one of upload.earlierBatches.
@@ -121,6 +123,7 @@ type staleFinder struct {
 func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	f := &staleFinder{
 		u:       u,
+		owner:   u.uploader(),
 		beganMs: cmp.Or(u.firstWriteMs, time.Now().UnixMilli()),
 		inFile:  make(map[snippet.Key]bool, len(u.items)),
 		seen:    map[string]bool{},
@@ -224,6 +227,9 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 		return false
 	}
 	f.seen[key] = true
+	if owner != f.owner {
+		f.owner = snippet.Owner{}
+	}
 	if name, ok := uploaderIn(doc.Metadata); ok {
 		return name == f.u.uploaderName()
 	}
@@ -235,7 +241,10 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 }
 
 // deleteUnchanged deletes documents unless they have changed. That is safe to repeat, so it needs no idempotency keys.
-func (u *upload) deleteUnchanged(ctx context.Context, docs []loader.Stored) (deleted int, err error) {
+// If they all have one owner, naming it keeps other shards out of the write.
+func (u *upload) deleteUnchanged(
+	ctx context.Context, docs []loader.Stored, owner snippet.Owner,
+) (deleted int, err error) {
 	for some := range slices.Chunk(docs, snippet.MaxOwnerDelete) {
 		deletion := &command.DeleteDocuments{}
 		for _, doc := range some {
@@ -243,6 +252,7 @@ func (u *upload) deleteUnchanged(ctx context.Context, docs []loader.Stored) (del
 		}
 		op := &command.Mutation_DeleteDocuments{DeleteDocuments: deletion}
 		p := NewProposal(u.o.NewBuilder(ctx), &command.Mutation{Collection: u.o.Collection, Op: op})
+		p.limitTo(owner)
 		result, err := u.submit(ctx, p)
 		if err == nil {
 			err = apierr.Refusal(result, false)

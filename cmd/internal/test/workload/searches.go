@@ -32,7 +32,7 @@ func (w *worker) search() {
 			return nil, meta, err
 		}
 		// A local search may meet a moving document in both shards. It shows it once, but BM25 counts both copies.
-		mayCountTwice := w.load.o.Shards && o.Level == client.LevelLocal
+		mayCountTwice := w.load.o.Shards && o.Level == client.LevelLocal || w.load.o.OldShards
 		return seeHits(in, r.Hits, o.Key, mayCountTwice), meta, nil
 	})
 }

@@ -1,0 +1,85 @@
+package shards
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// heldMigration moves nothing until finish is called. The owner's slot is leaving the source, with the document "old".
+type heldMigration struct {
+	source, target *node
+	owner          string
+	released       atomic.Bool
+}
+
+// startHeldMigration calls before while the source is the only shard.
+func startHeldMigration(t *testing.T, before func(source *node, owner string)) *heldMigration {
+	m := &heldMigration{owner: "a"}
+	for shardOf(catalogOf(t, "b"), ownerSlot("c", m.owner)) != "b" {
+		m.owner += "a"
+	}
+	hold := func(n *node) {
+		n.bootstrap()
+		n.intercept = func(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
+			parts := c.GetPrepare().GetMutations()
+			moves := len(parts) > 0 && parts[0].GetMoveAway() != nil || c.GetMoveKeys() != nil
+			if moves && !m.released.Load() {
+				return nil, &contract.NotAppliedError{Cause: contract.ErrNoLeader}
+			}
+			c.ProposedMs = max(1, c.GetProposedMs())
+			return n.apply(c)
+		}
+	}
+	m.source = startNodeWith(t, Default, hold)
+	m.source.result(ownersWrite("a key that has to move", m.owner, put("old", "text", m.owner)))
+	before(m.source, m.owner)
+	m.target = startNodeWith(t, "b", hold, m.source)
+	eventually(t, "the migration begins", func() error {
+		if m.source.position().Leaving == nil || !migrating(m.target.shards.catalog.current()) {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	return m
+}
+
+func (m *heldMigration) finish() {
+	m.released.Store(true)
+	awaitBalanced(m.source.tb, []*node{m.source, m.target})
+}
+
+func (n *node) position() readPosition {
+	v, _ := n.collection()
+	defer v.Close()
+	return readPositionOf(v, "c")
+}
+
+// A document is deleted in the source and created again in the target, without a transaction between the two. A view of
+// the source that still has it must count as lagging, or searches and counts would include both.
+func TestNoReadHasADeletedDocumentBesideItsSuccessor(t *testing.T) {
+	t.Parallel()
+	for name, finishFirst := range map[string]bool{"during the migration": false, "after it": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := startHeldMigration(t, func(*node, string) {})
+			stale := m.source.position()
+			deletion := &command.Mutation_DeleteDocument{DeleteDocument: &command.DeleteDocument{Id: "old"}}
+			m.source.result(ownersWrite("delete", m.owner, &command.Mutation{Op: deletion}))
+			if finishFirst {
+				m.finish()
+			}
+			m.source.propose(put("old", "again", m.owner))
+			if m.target.documents() != 1 {
+				t.Fatal("the target lacks the new document")
+			}
+			behind := laggingShards(map[string]readPosition{Default: stale, "b": m.target.position()})
+			if behind[Default] <= stale.Index {
+				t.Errorf("the source's view at %d is accepted: %v", stale.Index, behind)
+			}
+		})
+	}
+}

@@ -1,0 +1,51 @@
+package shards
+
+import (
+	"time"
+
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// oldKeyCheck is the state of a write's search for its idempotency key in the default shard, where an attempt from
+// before command.CatalogLevel has left it.
+type oldKeyCheck int
+
+const (
+	oldKeyUnchecked oldKeyCheck = iota
+	oldKeyChecking              // the next attempt goes to the default shard
+	oldKeyAbsent
+)
+
+// planInOwnerSlot adds the operations for the client's mutation i, which deletes or patches listed documents of the
+// command's scope. They can only be in that owner's slot, so no other shard takes part. See "Writes of listed
+// documents" in PROTOCOLS.md.
+func (p *plan) planInOwnerSlot(c *command.Catalog, i int, m *command.Mutation) {
+	add := func(shard string, place *command.Place) {
+		part := &command.Mutation{Collection: p.collection, Condition: m.GetCondition(), Place: place, Op: m.GetOp()}
+		p.operations = append(p.operations, operation{mutation: part, clientOp: i, shard: shard})
+	}
+	slot := command.Slot(p.collection, command.OwnerKey(ownerOf(p.cmd.GetScope())))
+	source := shardOf(c, slot)
+	target := targetOf(c, slot)
+	mayHaveOldKey := i == 0 && p.cmd.GetIdempotency() != nil && time.Now().UnixMilli() < c.GetOldKeysExpireMs()
+	switch {
+	case mayHaveOldKey && source != Default && p.oldKey != oldKeyAbsent:
+		// The shard replays the result or refuses. Without a migration number, it also refuses for an arriving slot.
+		p.oldKey = oldKeyChecking
+		add(Default, &command.Place{InOwnerSlot: true})
+	case p.ownerMigrating && source != target:
+		// The target commits. The source locks all of the ids, so none of the documents moves meanwhile.
+		add(target, &command.Place{InOwnerSlot: true, Move: c.GetMove()})
+		if listedDocuments(m) > 0 { // a participant refuses a part that names nothing
+			add(source, &command.Place{Move: c.GetMove()})
+		}
+	default:
+		// Try the source first even if the slot is migrating: it may hold the result of an earlier attempt.
+		add(source, &command.Place{InOwnerSlot: true, Move: c.GetMove()})
+	}
+}
+
+func listedDocuments(m *command.Mutation) int {
+	deletion := m.GetDeleteDocuments()
+	return len(deletion.GetIds()) + len(deletion.GetDocuments()) + len(m.GetPatchDocuments().GetDocuments())
+}

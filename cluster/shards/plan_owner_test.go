@@ -1,0 +1,147 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+func ownersWrite(key, owner string, m *command.Mutation) *command.Command {
+	m.Collection = "c"
+	return &command.Command{
+		Idempotency: &command.Idempotency{Key: key, RequestHash: []byte{1}},
+		Scope:       &command.Owner{Type: "agent", Id: owner},
+		Op:          &command.Command_Mutation{Mutation: m},
+	}
+}
+
+func ownersDeletion(key, owner string, ids ...string) *command.Command {
+	op := &command.Mutation_DeleteDocuments{DeleteDocuments: &command.DeleteDocuments{Ids: ids}}
+	return ownersWrite(key, owner, &command.Mutation{Op: op})
+}
+
+// wantChanged sends a client's command, checks how many documents it reports, and returns whether that was a replay.
+func (n *node) wantChanged(c *command.Command, want uint32) (replayed bool) {
+	n.tb.Helper()
+	r, err := n.shards.ProposeFor(n.tb.Context(), contract.Write{Operations: 1}, c)
+	if err != nil || !r.GetOutcome().Applied() || r.GetUpdated() != want {
+		n.tb.Fatalf("%v: %v, %v; want %d documents", c, r, err, want)
+	}
+	return r.GetReplayed()
+}
+
+func bootstrapBelowCatalogLevel(n *node) {
+	n.level = command.CatalogLevel - 1
+	n.bootstrap()
+}
+
+func (n *node) raiseToCatalogLevel() {
+	n.tb.Helper()
+	in := &command.SetLevel{Level: command.CatalogLevel, Release: "test"}
+	_, err := n.apply(&command.Command{Op: &command.Command_SetLevel{SetLevel: in}})
+	must(n.tb, err)
+}
+
+func TestAnOwnersListedDocumentsNeedNoOtherShard(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	b := all[1]
+	owners := b.ownersIn("b", 2)
+	id := b.idIn(Default)
+	revision := b.propose(put(id, "text", owners[0])).GetDocument().GetRevision()
+	b.propose(put("another's", "text", owners[1]))
+	must(t, all[0].close(context.Background()))
+	defer all[0].open()
+
+	patch := &command.Mutation_PatchDocuments{PatchDocuments: &command.PatchDocuments{
+		Documents: []*command.FoundDocument{{Id: id, Revision: revision}}, MetadataPatch: []byte(`{"a":1}`),
+	}}
+	b.wantChanged(ownersWrite("patch", owners[0], &command.Mutation{Op: patch}), 1)
+	b.wantChanged(ownersDeletion("delete", owners[0], id, "another's", "missing"), 1)
+	b.wantChanged(ownersDeletion("nothing", owners[0]), 0)
+}
+
+func TestAnOwnersDeletionIsAppliedOnceAcrossAnUpgrade(t *testing.T) {
+	t.Parallel()
+	first := startNode(t, Default)
+	b := startNodeWith(t, "b", bootstrapBelowCatalogLevel, first)
+	awaitBalanced(t, []*node{first, b})
+	owner := b.ownersIn("b", 1)[0]
+	b.propose(put("d", "first", owner))
+	b.wantChanged(ownersDeletion("before", owner, "d"), 1)
+
+	b.raiseToCatalogLevel()
+	eventually(t, "the catalog has the level", func() error {
+		if b.shards.catalog.current().GetLevel() == 0 {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	b.propose(put("d", "second", owner))
+	if b.wantChanged(ownersDeletion("after", owner, "d"), 1) {
+		t.Error("a new request was replayed")
+	}
+	b.propose(put("d", "third", owner))
+	for _, key := range []string{"before", "after"} {
+		if !b.wantChanged(ownersDeletion(key, owner, "d"), 1) {
+			t.Fatalf("the request from %s the upgrade was applied again", key)
+		}
+	}
+
+	// This is the default shard's part from a router that doesn't know the level yet.
+	r, err := first.apply(ownersDeletion("after", owner))
+	must(t, err)
+	if r.GetOutcome() != command.Outcome_WRONG_SHARD {
+		t.Errorf("a stale router gets %v", r)
+	}
+
+	expired := proto.CloneOf(b.shards.catalog.current())
+	expired.OldKeysExpireMs -= fsm.IdempotencyRetentionMs
+	p := &plan{cmd: ownersDeletion("later", owner, "d"), collection: "c"}
+	p.planInOwnerSlot(expired, 0, p.cmd.GetMutation())
+	if p.operations[0].shard != "b" || keyRetention != fsm.IdempotencyRetentionMs*time.Millisecond {
+		t.Errorf("after %v, the write goes to %s", keyRetention, p.operations[0].shard)
+	}
+}
+
+func TestAnOldShardJoinsOnlyAfterItsUpgrade(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	c := startNodeWith(t, "c", bootstrapBelowCatalogLevel, all...)
+	eventually(t, "the shard is rejected", func() error {
+		if why := fmt.Sprint(c.shards.catalog.excluded()); !strings.Contains(why, "upgrade all its nodes") {
+			return errors.New(why)
+		}
+		return nil
+	})
+	c.raiseToCatalogLevel()
+	awaitBalanced(t, append(all, c))
+}
+
+func TestAnOwnersDeletionIsAppliedOnceAcrossAMigration(t *testing.T) {
+	t.Parallel()
+	m := startHeldMigration(t, func(source *node, owner string) {
+		source.wantChanged(ownersDeletion("before", owner, "new"), 0)
+	})
+	m.target.propose(put("new", "in the target", m.owner))
+	m.target.wantChanged(ownersDeletion("before", m.owner, "new"), 0)
+	m.target.wantChanged(ownersDeletion("nothing", m.owner), 0)
+	m.target.wantChanged(ownersDeletion("during", m.owner, "old", "new"), 2)
+	m.target.propose(put("new", "again", m.owner))
+	m.target.wantChanged(ownersDeletion("during", m.owner, "old", "new"), 2)
+	m.finish()
+	m.target.wantChanged(ownersDeletion("before", m.owner, "new"), 0)
+	m.target.wantChanged(ownersDeletion("during", m.owner, "old", "new"), 2)
+	if got := m.source.read(contract.Linearizable, "new"); got != "again" {
+		t.Errorf("the later document is %q", got)
+	}
+}
