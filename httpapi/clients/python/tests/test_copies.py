@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import pickle
 from copy import deepcopy
-from dataclasses import asdict, replace
+from dataclasses import asdict, make_dataclass, replace
 from datetime import datetime, timezone
+from inspect import signature
 from typing import Any
 from uuid import uuid4
 
@@ -52,10 +54,23 @@ def test_a_copy_keeps_its_times(db: Any, source: Any, endpoints: list[str], read
     assert times_in(target, endpoints) == times_in(source, endpoints)
 
 
-def test_the_pickled_state_of_an_older_client() -> None:
-    doc = snipdb.Document("n1")
-    del doc.original_times
-    assert replace(deepcopy(doc), id="n2").original_times is None
+@pytest.mark.parametrize("protocol", range(2, pickle.HIGHEST_PROTOCOL + 1))
+def test_pickles_pass_between_releases(monkeypatch: pytest.MonkeyPatch, protocol: int) -> None:
+    doc = snipdb.Document("n1", ["text"], original_times=TIMES)
+    saved = pickle.dumps(doc, protocol)
+    assert pickle.loads(saved).original_times == TIMES  # noqa: S301
+
+    older = make_dataclass("Document", [name for name in asdict(doc) if name != "original_times"], slots=True)
+    older.__module__ = snipdb.Document.__module__
+    with monkeypatch.context() as patch:
+        patch.setattr(f"{older.__module__}.Document", older)
+        saved_by_older = pickle.dumps(pickle.loads(saved), protocol)  # noqa: S301
+    assert pickle.loads(saved_by_older) == doc  # noqa: S301
+    assert pickle.loads(saved_by_older).original_times is None  # noqa: S301
+
+
+def test_the_constructor_shows_its_parameters() -> None:
+    assert [*signature(snipdb.Document).parameters][:2] == ["id", "texts"]
 
 
 def test_recall_lists_copies_by_their_times(source: Any) -> None:

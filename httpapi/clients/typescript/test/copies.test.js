@@ -105,3 +105,13 @@ test("after an older shard's refusal, only a write in doubt keeps its key", asyn
     assert.equal(keys[0] === keys.at(-1), inDoubt);
   }
 });
+
+test("the nodes ignore this client's fields, which an older one sends along", withNodes, async () => {
+  const { originalOwner, originalTimes, ...doc } = await (await newSource()).get("n1");
+  const echoed = { ...doc, revision: undefined, original_owner: originalOwner, original_times: originalTimes };
+  const target = newCollection();
+  await target.put(echoed);
+  await target.putMany([{ ...echoed, id: "n2" }]);
+  await target.batch([{ ...echoed, id: "n3", op: "put" }]);
+  assert.equal(await target.count(), 3);
+});

@@ -7,10 +7,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import InitVar, dataclass, field, fields
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, SupportsIndex, TypeAlias, TypedDict
 from uuid import UUID
 
 from ._values import identifier
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
 
 Metadata: TypeAlias = dict[str, Any]
 Vector: TypeAlias = Sequence[float]
@@ -25,8 +28,29 @@ class Owner(NamedTuple):
     id: str
 
 
+class _PicklesTimes:
+    """Pickles original_times as an argument of __new__. Older clients ignore that, but refuse an unknown slot.
+
+    It is a base class, because a __new__ in Document would hide the constructor's signature.
+    """
+
+    __slots__ = ()
+
+    def __new__(cls, times: object = None, /, *_args: object, **_kwargs: object) -> Self:
+        doc = super().__new__(cls)
+        object.__setattr__(doc, "original_times", times if isinstance(times, dict) else None)  # or it is an id
+        return doc
+
+    def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
+        reduced = super().__reduce_ex__(protocol)
+        match reduced:
+            case (create, (cls,), (of_subclass, {"original_times": times, **slots}), *rest):
+                return create, (cls, times), (of_subclass, slots), *rest
+        return reduced  # a subclass pickles in its own way
+
+
 @dataclass(slots=True)
-class Document:
+class Document(_PicklesTimes):
     id: str
     texts: list[str] = field(default_factory=list)
     """Each is searched, and has a vector, on its own."""
@@ -41,18 +65,12 @@ class Document:
     created_at: datetime | None = None
     updated_at: datetime | None = None
     expires_at: datetime | None = None
-    original_times: dict[str, str] | None = field(default=None, repr=False, compare=False)
+    original_times: dict[str, str] | None = field(default=None, repr=False, compare=False, kw_only=True)
     """Lets put_many give a copy the time of the last change. It counts while `created_at` is as it was read."""
 
     @property
     def text(self) -> str:
         return "\n\n".join(self.texts)
-
-    def __setstate__(self, state: tuple[dict[str, Any] | None, dict[str, Any]]) -> None:
-        """Load a pickle. That of an older client lacks original_times."""
-        of_subclass, slots = state
-        for name, value in {"original_times": None, **(of_subclass or {}), **slots}.items():
-            setattr(self, name, value)
 
 
 @dataclass(slots=True)
