@@ -15,6 +15,7 @@ func TestKeysOfTheMetadataKeepTheirNames(t *testing.T) {
 		{"a title", "f.json", fmt.Sprintf(chroma, `{"title":"T"}`), `a|T|x|{"title":"T"}`, ""},
 		{"a payload's title", "f.json", `[{"id":1,"payload":{"text":"x","name":"T"}}]`, `1|T|x|{"name":"T"}`, ""},
 		{"a bookmark", "f.json", `[{"id":"a","content":"x","saved_at":"2024-05-01T00:00:00Z"}]`, `{"saved_at":`, ""},
+		{"a car", "f.json", `[{"id":"a","content":"x","original_owner":"Bo"}]`, `{"original_owner":"Bo"}`, ""},
 		{"a clash", "f.json", `[{"id":"a","text":"x","n":1,"metadata":{"n":2}}]`, `{"n":1,"n_2":2}`, `as "n_2"`},
 		{"a column", "f.csv", "id,title,content,metadata\n1,T,x,\"{\"\"title\"\":\"\"U\"\"}\"\n",
 			`{"title":"U","title_2":"U"}`, "to_jsonb"},

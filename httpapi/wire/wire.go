@@ -229,11 +229,11 @@ type DocumentInput struct {
 	SavedAt *Time `json:"saved_at,omitempty"`
 	// ExpiresAt is when the document expires. Absent: never.
 	ExpiresAt *Time `json:"expires_at,omitempty"`
-	// OriginalOwner is ignored. The TypeScript client adds it to the documents that it reads, and an older one sends
-	// it along when it puts such a document.
-	OriginalOwner string `json:"original_owner,omitempty"`
-	// OriginalTimes is ignored, like original_owner.
-	OriginalTimes json.RawMessage `json:"original_times,omitempty"`
+	// SnipdbOwner is ignored. The TypeScript client adds it to the documents that it reads, and an older one sends
+	// it along when it puts such a document. The prefix keeps it apart from the fields of users' files.
+	SnipdbOwner string `json:"snipdb_owner,omitempty"`
+	// SnipdbTimes is ignored, like snipdb_owner.
+	SnipdbTimes json.RawMessage `json:"snipdb_times,omitempty"`
 }
 
 // SnippetInput is one snippet of a request. At most one of Vector and

@@ -20,7 +20,7 @@ const copyWarning = "a copy of another owner's document is stored under the owne
 const changedOwnerWarning = "a copy whose owner was changed is stored under that owner, and not under the owner of this collection. To confirm " +
     'that, name it as a pair, such as owner: ["user", "ben"]';
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
-const clientFields = ["originalOwner", "originalTimes"];
+const clientFields = ["snipdbOwner", "snipdbTimes"];
 function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
     const id = (0, values_js_1.idOf)(givenID ?? (0, ids_js_1.newID)());
     if (rest.snippetCount && read.length === 0 && !content) {
@@ -52,8 +52,8 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     }
     return { id, fields: { ...timesOfCopy(rest, fields), ...fields }, bytes };
 }
-function timesOfCopy({ originalTimes }, fields) {
-    const { created_at: createdAt = "", ...times } = originalTimes ?? {};
+function timesOfCopy({ snipdbTimes }, fields) {
+    const { created_at: createdAt = "", ...times } = snipdbTimes ?? {};
     return Date.parse(createdAt) === Date.parse(fields["created_at"]) ? times : undefined;
 }
 function partsOf(snippets) {
@@ -80,7 +80,7 @@ const omitsVectors = ({ snippets = [], vector, vectors }) => !vector && !vectors
 exports.omitsVectors = omitsVectors;
 const readOwners = new WeakMap();
 const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
-function storedOwner({ owner, originalOwner, updatedAt, snippetCount }, ofCollection, warner) {
+function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, ofCollection, warner) {
     const given = ownerOf(owner);
     if (!given || !ofCollection)
         return given ?? ofCollection;
@@ -91,7 +91,7 @@ function storedOwner({ owner, originalOwner, updatedAt, snippetCount }, ofCollec
         return read.owner === owner && read.key === keyOf(given) ? ofCollection : given;
     if (snippetCount === undefined || Array.isArray(owner))
         return given;
-    const changed = originalOwner !== undefined && originalOwner !== keyOf(given);
+    const changed = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
     warner?.warnOnce(changed ? changedOwnerWarning : copyWarning);
     return changed ? given : ofCollection;
 }
@@ -109,7 +109,7 @@ function fromJSON(json) {
     }
     const { updatedAt, owner, snippetCount } = shown;
     if (updatedAt && snippetCount !== undefined) {
-        shown["originalOwner"] = keyOf(owner);
+        shown["snipdbOwner"] = keyOf(owner);
         readOwners.set(updatedAt, { owner, key: keyOf(owner) });
     }
     return shown;
@@ -118,11 +118,11 @@ function documentOf({ renewed_at, saved_at, ...json }) {
     const doc = fromJSON({ snippets: [], ...json });
     doc.content = contentOf(doc.snippets);
     if (renewed_at || saved_at) {
-        doc.originalTimes = { created_at: json["created_at"] };
+        doc.snipdbTimes = { created_at: json["created_at"] };
         if (renewed_at)
-            doc.originalTimes.renewed_at = renewed_at;
+            doc.snipdbTimes.renewed_at = renewed_at;
         if (saved_at)
-            doc.originalTimes.saved_at = saved_at;
+            doc.snipdbTimes.saved_at = saved_at;
     }
     return doc;
 }

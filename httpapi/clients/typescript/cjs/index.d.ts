@@ -317,9 +317,9 @@ export interface Stored<Meta extends object = Record<string, unknown>> {
   metadata: Meta;
   owner?: Owner;
   /** Lets `put` tell whether the `owner` of a copy was changed. It is never sent. */
-  originalOwner?: string;
+  snipdbOwner?: string;
   /** Lets `put` give a copy the time of the last change. It counts while `createdAt` is as it was read. */
-  originalTimes?: Record<string, string>;
+  snipdbTimes?: Record<string, string>;
   createdAt: Date;
   updatedAt: Date;
   expiresAt?: Date;

@@ -21,7 +21,7 @@ const changedOwnerWarning =
 // The read-only fields of a document.
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 // The fields of a document that only this client knows.
-const clientFields = ["originalOwner", "originalTimes"];
+const clientFields = ["snipdbOwner", "snipdbTimes"];
 
 /**
  * Returns the id of a document, and its other fields under the API's names. `bytes` is about the size of its
@@ -67,11 +67,11 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
 /**
  * Returns the renewed_at and saved_at with which a document was read, unless the program has dated it anew.
  *
- * @param {{ originalTimes?: Record<string, string>, title?: string }} doc
+ * @param {{ snipdbTimes?: Record<string, string>, title?: string }} doc
  * @param {Record<string, any>} fields
  */
-function timesOfCopy({ originalTimes }, fields) {
-  const { created_at: createdAt = "", ...times } = originalTimes ?? {};
+function timesOfCopy({ snipdbTimes }, fields) {
+  const { created_at: createdAt = "", ...times } = snipdbTimes ?? {};
   return Date.parse(createdAt) === Date.parse(fields["created_at"]) ? times : undefined;
 }
 
@@ -116,7 +116,7 @@ export const omitsVectors = ({ snippets = [], vector, vectors }) =>
   !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
 
 /**
- * The owner with which each document was read: the object, and its key at that time. Unlike `originalOwner`, this
+ * The owner with which each document was read: the object, and its key at that time. Unlike `snipdbOwner`, this
  * shows whether a program has named the same owner again. It is found by the document's `updatedAt`, because a copy
  * such as `{ ...doc, title }` shares that object.
  *
@@ -131,11 +131,11 @@ const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURICompon
  * Returns the owner under which a document is stored: the one that the program has given it, else the collection's,
  * else the one with which it was read.
  *
- * @param {{ owner?: OwnerInput, originalOwner?: string, updatedAt?: Date, snippetCount?: number }} doc
+ * @param {{ owner?: OwnerInput, snipdbOwner?: string, updatedAt?: Date, snippetCount?: number }} doc
  * @param {Owner | undefined} ofCollection
  * @param {Warner} [warner]
  */
-function storedOwner({ owner, originalOwner, updatedAt, snippetCount }, ofCollection, warner) {
+function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, ofCollection, warner) {
   const given = ownerOf(owner);
   if (!given || !ofCollection) return given ?? ofCollection;
   if (keyOf(given) === keyOf(ofCollection)) return given;
@@ -144,7 +144,7 @@ function storedOwner({ owner, originalOwner, updatedAt, snippetCount }, ofCollec
   // Only a document that was read has a snippetCount, and no owner is read as a pair.
   if (snippetCount === undefined || Array.isArray(owner)) return given;
   // This is a deep copy, as from JSON. One that an older client has saved doesn't show whether its owner was changed.
-  const changed = originalOwner !== undefined && originalOwner !== keyOf(given);
+  const changed = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
   warner?.warnOnce(changed ? changedOwnerWarning : copyWarning);
   return changed ? given : ofCollection;
 }
@@ -167,7 +167,7 @@ export function fromJSON(json) {
   const { updatedAt, owner, snippetCount } = shown;
   if (updatedAt && snippetCount !== undefined) {
     // A string, because a clone would keep sharing an object with `owner`, and so follow its changes.
-    shown["originalOwner"] = keyOf(owner);
+    shown["snipdbOwner"] = keyOf(owner);
     readOwners.set(updatedAt, { owner, key: keyOf(owner) });
   }
   return shown;
@@ -182,9 +182,9 @@ export function documentOf({ renewed_at, saved_at, ...json }) {
   const doc = fromJSON({ snippets: [], ...json }); // one without texts has no snippets
   doc.content = contentOf(doc.snippets);
   if (renewed_at || saved_at) {
-    doc.originalTimes = { created_at: json["created_at"] };
-    if (renewed_at) doc.originalTimes.renewed_at = renewed_at;
-    if (saved_at) doc.originalTimes.saved_at = saved_at;
+    doc.snipdbTimes = { created_at: json["created_at"] };
+    if (renewed_at) doc.snipdbTimes.renewed_at = renewed_at;
+    if (saved_at) doc.snipdbTimes.saved_at = saved_at;
   }
   return doc;
 }

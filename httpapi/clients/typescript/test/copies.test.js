@@ -107,8 +107,8 @@ test("after an older shard's refusal, only a write in doubt keeps its key", asyn
 });
 
 test("the nodes ignore this client's fields, which an older one sends along", withNodes, async () => {
-  const { originalOwner, originalTimes, ...doc } = await (await newSource()).get("n1");
-  const echoed = { ...doc, revision: undefined, original_owner: originalOwner, original_times: originalTimes };
+  const { snipdbOwner, snipdbTimes, ...doc } = await (await newSource()).get("n1");
+  const echoed = { ...doc, revision: undefined, snipdb_owner: snipdbOwner, snipdb_times: snipdbTimes };
   const target = newCollection();
   await target.put(echoed);
   await target.putMany([{ ...echoed, id: "n2" }]);

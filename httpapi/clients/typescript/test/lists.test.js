@@ -85,7 +85,7 @@ withDocuments("a named owner is never replaced silently", 1, async (guest, t) =>
   await account.put(doc);
   await account.put(structuredClone(await account.get(0)));
   assert.equal(warn.mock.callCount(), 0);
-  const savedByAnOlderClient = { ...structuredClone(doc), originalOwner: undefined };
+  const savedByAnOlderClient = { ...structuredClone(doc), snipdbOwner: undefined };
   assert.equal((await account.put({ ...savedByAnOlderClient, owner })).owner.id, "ana");
   assert.match(warn.mock.calls[0].arguments[0], /as a pair/);
   assert.equal((await account.put({ ...doc, updatedAt: undefined })).owner.id, "ana");
@@ -117,7 +117,7 @@ withDocuments("a deep copy whose owner was changed goes to that owner", 1, async
   }
   assert.deepEqual(await guest.get(0), doc);
   assert.match(warn.mock.calls[0].arguments[0], /owner was changed/);
-  await guest.update(0, ({ title, originalOwner }) => ({ title, originalOwner })); // a node would refuse the field
+  await guest.update(0, ({ title, snipdbOwner }) => ({ title, snipdbOwner })); // a node would refuse the field
 });
 
 withDocuments("a deletion ignores only options that can't restrict it", 40, async (notes, t) => {
