@@ -17,9 +17,8 @@ const catalogKey = "catalog"
 // Catalog returns the catalog of the shards, or nil. The caller must not change it.
 func (f *FSM) Catalog() *command.Catalog { return f.now.Load().sys.catalog }
 
-// setCatalog replaces the catalog, whose content only package cluster/shards interprets. The version must rise, so of
-// two concurrent changes to the same version the second is refused. After a recovery the version may rise by more than
-// one.
+// setCatalog replaces the catalog, which package cluster/shards builds. The version must rise, so of two concurrent
+// changes to the same version the second is refused. After a recovery the version may rise by more than one.
 func (x *execution) setCatalog(c *command.Catalog) (*command.Result, error) {
 	if now := x.sys.catalog.GetVersion(); c.GetVersion() <= now {
 		return nil, refuse(command.Outcome_WRITE_CONFLICT, "the catalog has version %d now: retry", now)

@@ -67,13 +67,17 @@ func (c *change) checkOwnerSlot(m *command.Mutation) error {
 	if !listsDocuments || c.scope.IsZero() {
 		return nil
 	}
-	// A router with a stale catalog still commits such a write in the default shard, which alone has the catalog.
-	storesResult := c.operation == 0 && !c.sharding.participant
-	fenced := storesResult && c.sys.catalog.GetLevel() >= command.CatalogLevel
-	if !c.hint.GetInOwnerSlot() && !fenced {
-		return nil
+	ownerSlot := c.documentSlot(c.scope, "")
+	if c.hint.GetInOwnerSlot() {
+		return c.wrongShard(ownerSlot, c.hint.GetMove())
 	}
-	return c.wrongShard(c.documentSlot(c.scope, ""), c.hint.GetMove())
+	// A router with a stale catalog still commits such a write in the default shard, which alone has the catalog. It
+	// hasn't tried the old shard of an arriving slot, so its migration number proves nothing.
+	storesResult := c.operation == 0 && !c.sharding.participant
+	if storesResult && c.sys.catalog.GetLevel() >= command.CatalogLevel {
+		return c.wrongShard(ownerSlot, 0)
+	}
+	return nil
 }
 
 // dependOnOldShard is called for a new document. If its slot is arriving, the old shard may just have deleted one with

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -99,5 +100,28 @@ func TestLongSweepsEnd(t *testing.T) {
 		if !result.GetMore() {
 			return
 		}
+	}
+}
+
+// The scope takes a write of listed documents to the owner's shard.
+func TestWritesOfOneOwnersListedDocumentsHaveAScope(t *testing.T) {
+	n := startNode(t, nil)
+	var scopes []string
+	n.onPropose = func(_ context.Context, c *command.Command) error {
+		if m := c.GetMutation(); m.GetDeleteDocuments() != nil || m.GetPatchDocuments() != nil {
+			scopes = append(scopes, c.GetScope().GetId())
+		}
+		return nil
+	}
+	const docs, ana = "/v1/collections/c/docs?", "&owner_type=user&owner_id=ana"
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", "{}")
+	n.upload(t, "name=a.csv&sync=true"+ana, "id,text\n1,one\n2,two\n")
+	n.upload(t, "name=a.csv&sync=true"+ana, "id,text\n1,one\n")
+	n.want(t, 200, nil, "PATCH", docs+"metadata.k=v"+ana, `{"metadata":{"a":1}}`)
+	n.want(t, 200, nil, "DELETE", docs+"metadata.k=v"+ana, "")
+	n.want(t, 200, nil, "DELETE", docs+"id=1"+ana, "")
+	n.want(t, 200, nil, "DELETE", docs+"metadata.k=v", "")
+	if got := strings.Join(scopes, ","); got != "ana,ana,ana,ana," {
+		t.Errorf("the scopes are %q", got)
 	}
 }

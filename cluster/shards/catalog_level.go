@@ -14,20 +14,33 @@ import (
 // Each shard raises its format level on its own. The catalog records the level that all have reached, so that a router
 // knows it without an RPC, and also while a shard is down.
 
-// keyRetention repeats fsm.IdempotencyRetentionMs.
-const keyRetention = 24 * time.Hour
+const (
+	// keyRetention repeats fsm.IdempotencyRetentionMs.
+	keyRetention = 24 * time.Hour
+	// levelCheckInterval is how often the shards are asked for their levels during an upgrade.
+	levelCheckInterval = time.Second
+)
 
-// recordLevel runs on the leader of the default shard, and raises the catalog's level once all shards have its own.
+// recordLevelLoop calls recordLevel on the leader of the default shard, until ctx ends.
+func (cs *catalogSyncer) recordLevelLoop(ctx context.Context) {
+	for cs.o.Name == Default && awaitTick(ctx, levelCheckInterval) {
+		if g, err := cs.client.servingGroup(); err == nil && g.Leader().Self && cs.catalog.several() {
+			_ = cs.recordLevel(ctx) // the status shows which shard is old or down
+		}
+	}
+}
+
+// recordLevel raises the catalog's level to that of this node's shard. It fails unless all shards have that level.
 func (cs *catalogSyncer) recordLevel(ctx context.Context) error {
 	current := cs.catalog.current() // read first: if a shard joins during the check, updateCatalog changes nothing
 	level, _ := cs.o.State.Level()
 	if level < command.CatalogLevel || level <= current.GetLevel() {
 		return nil
 	}
-	asking, cancel := context.WithTimeout(ctx, rpcTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if upgraded := cs.client.requireLevel(asking, level) == nil; !upgraded {
-		return nil // the status shows which shard is old or down
+	if err := cs.client.requireLevel(ctx, level); err != nil {
+		return err
 	}
 	next := proto.CloneOf(current)
 	next.Version++

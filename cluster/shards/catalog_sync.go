@@ -229,10 +229,7 @@ func (cs *catalogSyncer) syncOnce(ctx context.Context) error {
 		err = cs.assignOwnSlots(ctx, cs.catalog.current())
 		if err == nil && cs.o.Name == Default {
 			level, _ := cs.o.State.Level()
-			if err := cs.updateShardEntry(ctx, cs.describeShard(g), cs.migration.lastCompleted(), level); err != nil {
-				return err
-			}
-			return cs.recordLevel(ctx)
+			return cs.updateShardEntry(ctx, cs.describeShard(g), cs.migration.lastCompleted(), level)
 		}
 	}
 	// Each RPC of refresh has a timeout of its own. With one for all, addresses that drop packets could use it up

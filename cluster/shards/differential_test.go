@@ -320,7 +320,7 @@ func (d *differential) propose(n *node, from contract.Write, c *command.Command)
 	switch m := d.current.command.GetMutation(); {
 	case d.current.fate == commandApplied:
 		d.apply(n, c, w)
-	case m.GetDeleteOwner() != nil || listedDocuments(m) > 0 && d.current.command.GetScope() == nil:
+	case m.GetDeleteOwner() != nil || countListed(m) > 0 && d.current.command.GetScope() == nil:
 		// The router names the documents that exist now. Later, the reference would find others.
 	case d.current.fate == commandDelayed:
 		d.delayed = append(d.delayed, delayedCommand{n, c, w})

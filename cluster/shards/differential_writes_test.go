@@ -116,7 +116,7 @@ func (g *writeGenerator) command(number int) *command.Command {
 		}
 		c.Op = &command.Command_Mutation{Mutation: g.mutation(collection)}
 	}
-	if g.chance(5) || listedDocuments(c.GetMutation()) > 0 && g.chance(2) {
+	if g.chance(5) || countListed(c.GetMutation()) > 0 && g.chance(2) {
 		c.Scope = g.owner()
 		if deletion := c.GetMutation().GetDeleteOwner(); deletion != nil {
 			deletion.Owner = c.GetScope() // the API refuses any other owner

@@ -103,6 +103,7 @@ func (mg *migrator) migrateLoop(ctx context.Context) {
 type scan struct {
 	move  uint64 // the number of the migration
 	after []byte // where the scan continues; nil at the start
+	ended bool   // the scan is complete, and isn't repeated if a later step fails
 	moved uint64 // documents moved so far
 	total uint64 // an estimate of the documents to move
 	// conflicts counts the consecutive steps that have failed because of a client's write. See stepSize.
@@ -153,13 +154,12 @@ func (mg *migrator) migrate(ctx context.Context, g Group) error {
 		*pass = scan{move: number, closed: closed, total: documents * leaving / max(all, 1)}
 	}
 	defer mg.remaining.Store(0)
-	for end := false; !end; {
+	for !pass.ended {
 		if !g.Leader().Self || mg.catalog.current().GetMove() != number { // a removal of a shard ends a migration early
 			return nil
 		}
 		begun := time.Now()
-		var err error
-		end, err = mg.migrateStep(ctx, g, pass)
+		end, err := mg.migrateStep(ctx, g, pass)
 		if err != nil {
 			return err
 		}
@@ -169,6 +169,7 @@ func (mg *migrator) migrate(ctx context.Context, g Group) error {
 			}
 			pass.closed = false
 		}
+		pass.ended = end
 		mg.remaining.Store(pass.total - min(pass.moved, pass.total))
 		contract.Pause(ctx, pauseFactor*time.Since(begun))
 	}

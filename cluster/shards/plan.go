@@ -18,9 +18,9 @@ type plan struct {
 	collection string
 	operations []operation       // what the next attempt sends, in order
 	routes     map[string]*route // by id, for the documents as they are before the command
-	// ownerMigrating is true once a shard has refused to change many documents of an owner because the owner's slot is
-	// migrating. They are then changed in both shards: see planMany.
-	ownerMigrating bool
+	// ownerLeavingIn is the number of the migration in which a shard has refused to change many documents of an owner,
+	// because the owner's slot is leaving it; otherwise 0. See inTwoShards.
+	ownerLeavingIn uint64
 	oldKey         oldKeyCheck
 	remoteCreate   bool // the result of mayCreateRemotely
 	first          firstOperation
@@ -228,9 +228,7 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 	ownerSlot := command.Slot(p.collection, command.OwnerKey(owner))
 	deletesOwner := m.GetDeleteOwner() != nil
 	inBatch := p.cmd.GetBatch() != nil
-	inTwoShards := p.ownerMigrating && shardOf(c, ownerSlot) != targetOf(c, ownerSlot)
-	// While its slot migrates, an owner's deletion that is not part of a batch names the documents by id.
-	byIDs := p.ownerMigrating && !inBatch
+	inTwoShards := p.inTwoShards(c, ownerSlot)
 	switch {
 	case deletesOwner && inBatch && inTwoShards:
 		// Delete by owner in both shards. A list of ids would be wrong here, because earlier mutations of the batch may
@@ -238,7 +236,7 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 		part := &command.Mutation{Collection: p.collection, Place: &command.Place{Move: c.GetMove()}, Op: m.GetOp()}
 		add(targetOf(c, ownerSlot), part)
 		add(shardOf(c, ownerSlot), part)
-	case deletesOwner && !byIDs:
+	case deletesOwner && !inTwoShards:
 		// Try the source shard first even if the slot is migrating: it may hold the result of an earlier attempt under
 		// the idempotency key.
 		add(shardOf(c, ownerSlot), m)
@@ -250,7 +248,7 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 		// A deletion or patch of listed documents, which may be in any shards. It always commits in the same one, so
 		// that a retry finds the idempotency key.
 		commitShard := Default
-		if !owner.IsZero() {
+		if !owner.IsZero() { // its slot is migrating
 			var err error
 			m, err = rt.deleteOwnerByIDs(ctx, m)
 			if err != nil {
@@ -258,11 +256,14 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 			}
 			// The target shard commits, so that a repeated request finds the idempotency key both during and after the
 			// migration.
-			commitShard = targetOf(rt.catalog.current(), ownerSlot)
+			commitShard = targetOf(c, ownerSlot)
 		}
-		parts, err := rt.split(ctx, m, commitShard)
+		parts, err := rt.split(ctx, c, m, commitShard)
 		if err != nil {
 			return err
+		}
+		if deletesOwner && c.GetLevel() >= command.CatalogLevel {
+			parts[commitShard].Place.InOwnerSlot = true // or the default shard takes this for a stale router's
 		}
 		add(commitShard, parts[commitShard]) // first, because the shard of the first operation has the commit record
 		for _, name := range liveShards(rt.catalog.current()) {
@@ -272,6 +273,12 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 		}
 	}
 	return nil
+}
+
+// inTwoShards reports whether a write of many documents of an owner goes to both shards of the owner's migrating slot.
+// The source must have refused it during this migration, which proves that it has no result under the idempotency key.
+func (p *plan) inTwoShards(c *command.Catalog, ownerSlot byte) bool {
+	return shardOf(c, ownerSlot) != targetOf(c, ownerSlot) && p.ownerLeavingIn == c.GetMove()
 }
 
 // owner returns the owner that the request gives for a mutation's document, in the put or as the command's scope. It is

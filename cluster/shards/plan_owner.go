@@ -26,17 +26,16 @@ func (p *plan) planInOwnerSlot(c *command.Catalog, i int, m *command.Mutation) {
 	}
 	slot := command.Slot(p.collection, command.OwnerKey(ownerOf(p.cmd.GetScope())))
 	source := shardOf(c, slot)
-	target := targetOf(c, slot)
 	mayHaveOldKey := i == 0 && p.cmd.GetIdempotency() != nil && time.Now().UnixMilli() < c.GetOldKeysExpireMs()
 	switch {
 	case mayHaveOldKey && source != Default && p.oldKey != oldKeyAbsent:
 		// The shard replays the result or refuses. Without a migration number, it also refuses for an arriving slot.
 		p.oldKey = oldKeyChecking
 		add(Default, &command.Place{InOwnerSlot: true})
-	case p.ownerMigrating && source != target:
+	case p.inTwoShards(c, slot):
 		// The target commits. The source locks all of the ids, so none of the documents moves meanwhile.
-		add(target, &command.Place{InOwnerSlot: true, Move: c.GetMove()})
-		if listedDocuments(m) > 0 { // a participant refuses a part that names nothing
+		add(targetOf(c, slot), &command.Place{InOwnerSlot: true, Move: c.GetMove()})
+		if countListed(m) > 0 { // a participant refuses a part that names nothing
 			add(source, &command.Place{Move: c.GetMove()})
 		}
 	default:
@@ -45,7 +44,7 @@ func (p *plan) planInOwnerSlot(c *command.Catalog, i int, m *command.Mutation) {
 	}
 }
 
-func listedDocuments(m *command.Mutation) int {
+func countListed(m *command.Mutation) int {
 	deletion := m.GetDeleteDocuments()
 	return len(deletion.GetIds()) + len(deletion.GetDocuments()) + len(m.GetPatchDocuments().GetDocuments())
 }

@@ -145,3 +145,48 @@ func TestAnOwnersDeletionIsAppliedOnceAcrossAMigration(t *testing.T) {
 		t.Errorf("the later document is %q", got)
 	}
 }
+
+// The source of a migration may have the result, unless it has refused the write during this very migration.
+func TestARefusalHoldsOnlyForItsMigration(t *testing.T) {
+	t.Parallel()
+	m := startHeldMigration(t, func(*node, string) {})
+	router := m.source.shards.migration.writes
+	move := router.catalog.current().GetMove()
+	byIDs := ownersDeletion("key", m.owner, "old")
+	whole := &command.Mutation_DeleteOwner{DeleteOwner: &command.DeleteOwner{Owner: byIDs.GetScope()}}
+	for _, c := range []*command.Command{byIDs, ownersWrite("key", m.owner, &command.Mutation{Op: whole})} {
+		for refusedIn, want := range map[uint64]string{move - 1: Default, move: "b"} {
+			p, err := router.newPlan(t.Context(), c)
+			must(t, err)
+			_, err = router.handleWrongShard(t.Context(), contract.Write{}, p, &command.Result{Move: refusedIn})
+			must(t, err)
+			if got := p.operations[0].shard; got != want {
+				t.Errorf("%v, refused in migration %d of %d, commits in %s", c, refusedIn, move, got)
+			}
+		}
+	}
+}
+
+func TestAStaleRouterIsFencedWhileTheSlotArrivesInDefault(t *testing.T) {
+	t.Parallel()
+	m := startHeldMigration(t, func(*node, string) {})
+	m.finish()
+	m.released.Store(false)
+	drain := func(_ context.Context, c *command.Catalog) (*command.Catalog, error) { return beginDrain(c, "b") }
+	must(t, m.source.shards.syncer.changeCatalog(t.Context(), drain))
+	eventually(t, "the slot comes back", func() error {
+		if m.source.position().Arriving == nil {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	stale := ownersDeletion("stale", m.owner, "old")
+	stale.GetMutation().Place = &command.Place{Move: m.source.state.Catalog().GetMove()}
+	r, err := m.source.apply(stale)
+	must(t, err)
+	if r.GetOutcome() != command.Outcome_WRONG_SHARD {
+		t.Errorf("got %v", r)
+	}
+	whole := &command.Mutation_DeleteOwner{DeleteOwner: &command.DeleteOwner{Owner: stale.GetScope()}}
+	m.source.wantChanged(ownersWrite("current", m.owner, &command.Mutation{Op: whole}), 1)
+}

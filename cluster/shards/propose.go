@@ -238,12 +238,9 @@ func (rt *router) handleWrongShard(
 			return false, err
 		}
 		// Only the source of a migrating slot refuses with a migration number. A target that doesn't know of the
-		// migration yet refuses without one, and so may the shard of another operation. A batch keeps ownerMigrating
-		// then, to save an attempt that the source would refuse again. That is safe, because planMany checks in the
-		// catalog whether the slot still migrates. It doesn't check that for a single deletion, which therefore starts
-		// over.
-		keepsMigrating := p.ownerMigrating && p.cmd.GetBatch() != nil
-		*p = plan{cmd: p.cmd, oldKey: p.oldKey, ownerMigrating: r.GetMove() != 0 || keepsMigrating}
+		// migration yet refuses without one, and so may the shard of another operation. The plan keeps its number
+		// then, to save an attempt that the source would refuse again.
+		*p = plan{cmd: p.cmd, oldKey: p.oldKey, ownerLeavingIn: max(p.ownerLeavingIn, r.GetMove())}
 		return true, rt.buildOperations(ctx, p)
 	case r.GetMove() != 0 && at.shard(rt.catalog.current()) != at.target(rt.catalog.current()):
 		// The slot is migrating and its source shard doesn't have the document: go to the target shard. The result also

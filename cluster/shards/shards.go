@@ -216,6 +216,7 @@ func (s *Shards) Start(g Group) {
 		}
 		for _, loop := range []func(context.Context){
 			s.syncer.syncLoop,
+			s.syncer.recordLevelLoop,
 			s.txns.reportLossesLoop,
 			s.txns.resolveOrphansLoop,
 			s.migration.migrateLoop,

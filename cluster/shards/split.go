@@ -11,7 +11,7 @@ import (
 // Documents that don't exist are left out, as a single shard would skip them. commitShard always gets a mutation, even
 // an empty one.
 func (rt *router) split(
-	ctx context.Context, m *command.Mutation, commitShard string,
+	ctx context.Context, catalog *command.Catalog, m *command.Mutation, commitShard string,
 ) (map[string]*command.Mutation, error) {
 	deletion := m.GetDeleteDocuments()
 	patch := m.GetPatchDocuments()
@@ -20,7 +20,6 @@ func (rt *router) split(
 	for _, f := range found {
 		ids = append(ids, f.GetId())
 	}
-	catalog := rt.catalog.current()
 	locations, err := rt.reads.locateDocuments(ctx, m.GetCollection(), ids)
 	if err != nil {
 		return nil, err

@@ -46,7 +46,8 @@ func (w *Writer) assumeIDs(ctx context.Context, p *Proposal) (perOwner bool, err
 		return false, nil // the keys are the ids in both kinds of collections
 	}
 	if len(mutations[0].GetDeleteDocuments().GetIds()) > 0 && w.opts.Sharded() {
-		// The router leaves out the keys that it doesn't find, so no state machine would see that they are wrong.
+		// Until all shards have command.CatalogLevel, the router leaves out the keys that it doesn't find, so no state
+		// machine would see that they are wrong.
 		coll, err := query.CollectionAt(ctx, w.node, p.collection, contract.Linearizable)
 		return coll != nil && coll.IDsPerOwner, err
 	}
