@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import pickle
 from copy import deepcopy
 from dataclasses import asdict, make_dataclass, replace
@@ -28,6 +29,7 @@ READS = {
     "changes": lambda notes: [change.document for change in notes.changes() if change.document],
     "deepcopy": lambda notes: [deepcopy(notes.get("n1"))],
     "asdict": lambda notes: [snipdb.Document(**asdict(notes.get("n1")))],
+    "json": lambda notes: [through_json(notes.get("n1"))],
 }
 
 
@@ -36,6 +38,10 @@ def source(db: Any) -> Any:
     notes = db.collection(f"source-{uuid4()}")
     notes.put_many([{"id": "n1", "snippets": [{"content": "text"}], **TIMES}])
     return notes
+
+
+def through_json(doc: snipdb.Document) -> snipdb.Document:
+    return snipdb.Document(**json.loads(json.dumps(asdict(doc), default=datetime.isoformat)))
 
 
 def times_in(notes: Any, endpoints: list[str]) -> dict[str, str]:
@@ -136,3 +142,16 @@ def test_the_key_after_an_older_shards_refusal(monkeypatch: pytest.MonkeyPatch, 
         db.collection("notes").put_many([{"id": "n1", "snippets": [{"content": "t" * 900_000}] * 3, **TIMES}])
     assert len(keys) == (3 if in_doubt else 2)
     assert (keys[0] == keys[-1]) == in_doubt
+
+
+def test_the_owner_of_a_document_from_json_is_not_used_silently(endpoints: list[str]) -> None:
+    with snipdb.Client(endpoints) as db:
+        ben = db.collection(f"json-{uuid4()}", owner=("user", "ben"), ids="per_owner")
+        ben.put("n1", "text")
+        (doc,) = ben.list()
+        saved = through_json(doc)
+        ana = ben.for_owner(("user", "ana"))
+        with pytest.warns(RuntimeWarning, match="set its owner to None"):
+            ana.put_many([saved])
+        ana.put_many([replace(saved, owner=None)])
+        assert [copy.text for copy in ana.list()] == ["text"]

@@ -42,7 +42,8 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     let bytes = 0;
     for (const [i, text] of texts.entries()) {
         const numbers = given?.[i];
-        bytes += encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64;
+        const dimension = numbers ? (0, vectors_js_1.revivedVector)(numbers).length : 0;
+        bytes += encoder.encode(text).length + 4 * dimension + 64;
         const vectorFields = numbers && {
             vector_base64: (0, vectors_js_1.encodeVector)(numbers),
             model: model ?? read[i]?.model,

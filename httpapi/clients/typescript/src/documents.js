@@ -1,6 +1,6 @@
 import { newID } from "./ids.js";
 import { idOf, jsonOf } from "./values.js";
-import { decodeVector, encodeVector } from "./vectors.js";
+import { decodeVector, encodeVector, revivedVector } from "./vectors.js";
 
 /** @import { DocumentInput, Owner, OwnerInput, Snippet } from "./index.js" */
 /** @typedef {{ warnOnce(warning: string): void }} Warner */
@@ -52,7 +52,8 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   let bytes = 0;
   for (const [i, text] of texts.entries()) {
     const numbers = given?.[i];
-    bytes += encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64; // with what belongs to a snippet
+    const dimension = numbers ? revivedVector(numbers).length : 0;
+    bytes += encoder.encode(text).length + 4 * dimension + 64; // with what belongs to a snippet
     const vectorFields = numbers && {
       vector_base64: encodeVector(numbers),
       model: model ?? read[i]?.model,

@@ -3,9 +3,10 @@
 /**
  * Returns a vector as the API takes it: little-endian float32, in base64.
  *
- * @param {Vector} vector
+ * @param {Vector} given
  */
-export function encodeVector(vector) {
+export function encodeVector(given) {
+  const vector = revivedVector(given);
   // Float32Array would take null for 0, and a string for its characters.
   if (typeof vector !== "object" || !(vector?.length >= 0) || !Array.from(vector).every((n) => typeof n === "number")) {
     throw new TypeError("snipdb: a vector is a list of numbers");
@@ -14,6 +15,17 @@ export function encodeVector(vector) {
   let text = "";
   for (let i = 0; i < bytes.length; i += 8192) text += String.fromCharCode(...bytes.subarray(i, i + 8192));
   return btoa(text);
+}
+
+/**
+ * Returns a vector as it is, unless it is a typed array that JSON has turned into an object with the keys 0, 1, 2, …
+ *
+ * @param {Vector} vector
+ * @returns {Vector}
+ */
+export function revivedVector(vector) {
+  const keys = vector && vector.length === undefined ? Object.keys(vector) : [];
+  return keys.length > 0 && keys.every((key, i) => key === String(i)) ? Object.values(vector) : vector;
 }
 
 /** @param {string} text */

@@ -115,3 +115,12 @@ test("the nodes ignore this client's fields, which an older one sends along", wi
   await target.batch([{ ...echoed, id: "n3", op: "put" }]);
   assert.equal(await target.count(), 3);
 });
+
+test("a copy by JSON keeps its vectors", withNodes, async () => {
+  const notes = newCollection();
+  await notes.put({ id: "n1", content: "text", vector: [0, 1] });
+  const saved = JSON.stringify(await notes.get("n1", { vectors: true }));
+  await notes.put({ ...JSON.parse(saved), id: "n2" });
+  assert.deepEqual([...(await notes.get("n2", { vectors: true })).snippets[0].vector], [0, 1]);
+  await assert.rejects(notes.put({ content: "sparse", vector: { 0: 1, 7: 1 } }), /list of numbers/);
+});

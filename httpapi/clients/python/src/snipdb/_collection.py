@@ -113,6 +113,11 @@ COPY_WARNING = (
     'a pair, such as owner=("user", "ben")'
 )
 
+JSON_OWNER_WARNING = (
+    "a document from JSON is stored under the owner that it names, and not under that of this collection. To copy it, "
+    "set its owner to None"
+)
+
 OTHER_OWNER_WARNING = (
     "lines of an export are stored under the owners that they name, and not under that of this collection. To change "
     'their owner, remove their "owner"'
@@ -1303,6 +1308,10 @@ class Calls(FactCalls):
             return doc.owner
         if doc.owner != self.owner and owner_is_in_doubt(doc):
             self._cluster.warn_once(COPY_WARNING)
+        given: object = doc.owner
+        # JSON makes a list of an owner, whether or not the program has named it.
+        if doc.revision and isinstance(given, list) and tuple(given) != self.owner:
+            self._cluster.warn_once(JSON_OWNER_WARNING)
         return named_owner(doc)
 
     def _export_line(self, id: str, fields: dict[str, Any]) -> bytes:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import suppress
 from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple
 
@@ -33,7 +34,11 @@ class Version(NamedTuple):
 def times_of_copy(doc: Document) -> dict[str, str]:
     """Return the renewed_at and saved_at with which a Document was read, unless the program has dated it anew."""
     times = dict(doc.original_times or {})
-    return times if parse_time(times.pop("created_at", None)) == doc.created_at else {}
+    created_at: object = doc.created_at
+    if isinstance(created_at, str):  # the Document is from JSON
+        with suppress(ValueError):  # the node judges other forms
+            created_at = parse_time(created_at)
+    return times if parse_time(times.pop("created_at", None)) == created_at else {}
 
 
 def without_refused_time(put: bytes, detail: str) -> bytes | None:
