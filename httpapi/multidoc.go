@@ -171,7 +171,12 @@ func countDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	coll, err := c.countedCollection(v)
+	wholeCollection := !c.selects(q) && c.scope.IsZero()
+	open := c.openCollection // an owner's count must not need the other shards
+	if wholeCollection {
+		open = c.countedCollection
+	}
+	coll, err := open(v)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +189,6 @@ func countDocuments(c *call, v View) (*reply, error) {
 		return nil, apierr.Param(wire.ParamLimit, "needs group_by: it is the number of the most frequent values")
 	}
 	// The collection's own count is the answer, unless it may include documents that have expired.
-	wholeCollection := !c.selects(q) && c.scope.IsZero()
 	if wholeCollection && field == "" && coll.Expiring == 0 {
 		return &reply{status: http.StatusOK, body: wire.CountResult{Documents: int(coll.Documents), Exact: true}}, nil
 	}
