@@ -176,13 +176,13 @@ func (mg *migrator) migrate(ctx context.Context, g Group) error {
 	if len(migrationTargets(c, mg.o.Name)) == 0 {
 		return nil // the scan only served to reopen the shard, so there is nothing to report
 	}
+	if err := mg.linkTargets(ctx, c); err != nil {
+		return err
+	}
 	// A draining shard may be stopped once it has reported, and other shards could then not resolve their parts here.
 	draining := findShard(c, mg.o.Name).GetState() == command.ShardState_DRAINING
 	if draining && !mg.txns.awaitNoCommitRecords(ctx) {
 		return nil
-	}
-	if err := mg.linkTargets(ctx, c); err != nil {
-		return err
 	}
 	mg.completed.Store(number) // the next poll reports this to the default shard
 	mg.log.Info("all documents of the slots that this shard gives away have moved", "documents", pass.moved)
