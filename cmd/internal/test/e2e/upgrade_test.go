@@ -188,8 +188,7 @@ type rollingUpgrade struct {
 // startUpgrade starts a cluster of the old server, and its clients. Nodes that are added later run that server too.
 func startUpgrade(t *testing.T, old, next string, sharded bool) *rollingUpgrade {
 	args := []string{"--tick-interval", "1s"}
-	_, level := versionOf(t, old)
-	clients := workload.Options{Rate: 100, Mix: workload.Everything, Shards: true, OldShards: level < command.CatalogLevel}
+	clients := workload.Options{Rate: 100, Mix: workload.Everything, Shards: true}
 	if !sharded {
 		// With so short a log, the releases send each other snapshots. It would slow a slot migration down too much.
 		args = append(args, "--snapshot-log-bytes", "64KiB", "--trailing-log-bytes", "16KiB")
@@ -306,6 +305,9 @@ func (u *rollingUpgrade) useMixedShards(oldNode *proctest.Node) {
 		u.backUpBothShards(coordinator)
 	}
 
+	_, level := versionOf(t, u.old)
+	u.load.OldShardsMove.Store(level < command.CatalogLevel)
+	defer u.load.OldShardsMove.Store(false)
 	slotsBefore := u.slotsOfB()
 	c1 := u.cluster.AddShard("c", 1)[0]
 	slotsWithC := u.slotsOfB()

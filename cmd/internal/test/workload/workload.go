@@ -41,8 +41,6 @@ type Options struct {
 	Mix      Mix // nil means Everything
 	// Shards means that the nodes belong to several shards; see shards.go.
 	Shards bool
-	// OldShards means that slots move below command.CatalogLevel, where a search may count a deleted document.
-	OldShards bool
 	// Owners adds writers of collections with many owners (tenants.go), and consumers of change feeds (consumers.go).
 	// They are not part of the history. The cluster must be healthy when New is called.
 	Owners bool
@@ -58,6 +56,9 @@ type Options struct {
 
 // Workload is a set of clients.
 type Workload struct {
+	// OldShardsMove is set while slots move below command.CatalogLevel, where a search may count a deleted document.
+	OldShardsMove atomic.Bool
+
 	History *History       // of all calls
 	Admin   *client.Client // for calls that are not part of the history
 
