@@ -42,8 +42,10 @@ class Collection {
     #path;
     #owner;
     #settings;
-    constructor(transport, name, { owner, ...settings } = {}) {
+    #check;
+    constructor(transport, check, name, { owner, ...settings } = {}) {
         this.#transport = transport;
+        this.#check = check;
         this.#path = `/v1/collections/${inPath(name)}`;
         this.#owner = (0, documents_js_1.ownerOf)(owner);
         this.#name = name;
@@ -56,41 +58,44 @@ class Collection {
         return this.#owner && { ...this.#owner };
     }
     forOwner(owner) {
-        const other = new Collection(this.#transport, this.#name, { owner });
+        const other = new Collection(this.#transport, this.#check, this.#name, { owner });
         other.#settings = this.#settings;
         return other;
     }
     [Symbol.for("nodejs.util.inspect.custom")]() {
         return `Collection ${JSON.stringify({ name: this.#name, owner: this.#owner })}`;
     }
-    create(options) {
-        return this.#settings.create(options);
+    async create(options) {
+        return await this.#settings.create(this.#accepted("create", options));
     }
-    info(options) {
-        return this.#settings.info(options);
+    async info(options) {
+        return await this.#settings.info(this.#accepted("info", options));
     }
     async configure(settings, options) {
-        return await this.#whole("configure").change(settings, undefined, options);
+        return await this.#whole("configure").change(settings, undefined, this.#accepted("configure", options));
     }
     async reindex(analyzer, options) {
-        return await this.#whole("reindex").change({ analyzer }, "reindex", options);
+        return await this.#whole("reindex").change({ analyzer }, "reindex", this.#accepted("reindex", options));
     }
     async reembed(embedder, options) {
-        const { dropFirst, cancel, confirm, ...call } = options ?? {};
+        const { dropFirst, cancel, confirm, ...call } = this.#accepted("reembed", options);
         const chosen = Object.entries({ drop_first: dropFirst, cancel, confirm }).filter(([, value]) => value);
         const body = { embedder, ...Object.fromEntries(chosen) };
         return await this.#whole("reembed").change(body, "reembed", call);
     }
     async drop(options) {
-        return await this.#whole("drop").drop(options);
+        return await this.#whole("drop").drop(this.#accepted("drop", options));
+    }
+    #accepted(call, options) {
+        return this.#check.accepted(call, options, this.#owner);
     }
     #whole(call) {
         if (this.#owner)
             throw new TypeError(`snipdb: ${call} affects all owners; call it on the collection without one`);
         return this.#settings;
     }
-    put(doc, options) {
-        return this.#put(doc, options);
+    async put(doc, options) {
+        return await this.#put(doc, this.#accepted("put", options));
     }
     async #put(doc, { new: absent, ...options } = {}) {
         const stored = await this.#putInput((0, documents_js_1.inputOf)(doc, this.#owner, this.#transport), { absent, ...options });
@@ -236,7 +241,7 @@ class Collection {
         throw new errors_js_1.SnipdbError("others keep changing the document; try again", { code: "write_conflict", status: 409 });
     }
     async #exportedLine({ id, owner, updatedAt }, options) {
-        const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
+        const query = (0, conditions_js_1.queryOf)({ updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) }, owner);
         const withTimes = new URLSearchParams([...query, ["with_saved_at", "true"]]);
         const read = { path: "/export", consistency: "linearizable", asText: true, ...options };
         const { body } = await this.#call({ method: "GET", ...read, query: withTimes }).catch((error) => {
@@ -305,12 +310,13 @@ class Collection {
         if (line)
             await this.#keepTimes({ id, revision }, JSON.parse(line), undefined, timeout);
     }
-    async append(id, content, { vector, vectors, model, split, ...options } = {}) {
+    async append(id, content, options) {
+        const { vector, vectors, model, split, ...call } = this.#accepted("append", options);
         id = (0, values_js_1.idOf)(id);
         const { fields, bytes } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
         const body = { snippets: fields.snippets, split };
         const path = `/docs/${inPath(id)}/snippets`;
-        return await this.#storeTexts({ method: "POST", path, body, ...options }, id, bytes);
+        return await this.#storeTexts({ method: "POST", path, body, ...call }, id, bytes);
     }
     async #store({ wait, ...given }, check) {
         const request = { ...given, write: true, wait: wait === "embedded" };
@@ -322,7 +328,8 @@ class Collection {
             stored.embedded = status !== 202;
         return stored;
     }
-    async putMany(docs, { wait, ...options } = {}) {
+    async putMany(docs, options) {
+        const { wait, ...call } = this.#accepted("putMany", options);
         const ids = [];
         const errors = [];
         let waiting = [];
@@ -330,12 +337,12 @@ class Collection {
         let size = 0;
         const proxy = { maxChars: Infinity };
         await this.#settings.prepare().catch(errors_js_1.failBeforeWrite);
-        const embedder = wait && (await this.#settings.embedder(options));
+        const embedder = wait && (await this.#settings.embedder(call));
         const flush = async () => {
             const sent = waiting.map(({ id }) => id);
             const scope = waiting.every((doc) => this.#owns(doc)) ? this : this.forOwner(undefined);
             while (waiting.length > 0) {
-                const results = await this.#importWithin(proxy, waiting, options);
+                const results = await this.#importWithin(proxy, waiting, call);
                 for (const [i, result] of results.entries()) {
                     const { code, detail, status } = result;
                     if (result instanceof errors_js_1.SnipdbError)
@@ -347,7 +354,7 @@ class Collection {
             }
             size = 0;
             if (embedder)
-                await scope.#untilEmbedded(sent, options);
+                await scope.#untilEmbedded(sent, call);
         };
         for await (const doc of docs) {
             const input = (0, documents_js_1.inputOf)(doc, this.#owner, this.#transport);
@@ -359,7 +366,7 @@ class Collection {
                 if (waiting.length > 0)
                     await flush();
                 try {
-                    await this.#putInput(input, { wait, ...options });
+                    await this.#putInput(input, { wait, ...call });
                 }
                 catch (error) {
                     if (!refusesDocument(error))
@@ -377,18 +384,19 @@ class Collection {
             size += line.length + 1;
         }
         await flush();
-        await this.#warnOfLostVectors(hadVectors, options);
+        await this.#warnOfLostVectors(hadVectors, call);
         if (errors.length > 0)
             throw new errors_js_1.PutManyError(errors);
         return ids;
     }
-    async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync, wait, ...options } = {}) {
+    async putFile(file, options) {
+        const { name: given, owner, idPrefix, idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync, wait, ...call } = this.#accepted("putFile", options);
         if (typeof file !== "object")
             throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
-        name ??= (file).name;
+        const name = given ?? (file).name;
         if (!name)
             throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
-        const query = this.#filter({ owner });
+        const query = (0, conditions_js_1.queryOf)({ owner }, this.#owner);
         const fields = textFields?.join(",");
         const parameters = (0, documents_js_1.toJSON)({
             name, idPrefix, idField, titleField, textFields: fields, vectorField, ownerField, dates, decimals, sync,
@@ -396,7 +404,7 @@ class Collection {
         for (const [key, value] of Object.entries(parameters))
             if (value)
                 query.set(key, value);
-        const { result, refused, replaced } = await this.#upload(file, query, { ...options, wait: Boolean(wait) });
+        const { result, refused, replaced } = await this.#upload(file, query, { ...call, wait: Boolean(wait) });
         const doubt = replaced && !sync && !name.includes("/");
         const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
         const clash = (0, folder_js_1.nameClash)(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, doubt });
@@ -408,8 +416,9 @@ class Collection {
             throw refused;
         return result;
     }
-    async putFolder(folder, { skip, noIgnore, owner, idPrefix, wait, ...options } = {}) {
-        const query = this.#filter({ owner });
+    async putFolder(folder, options) {
+        const { skip, noIgnore, owner, idPrefix, wait, ...call } = this.#accepted("putFolder", options);
+        const query = (0, conditions_js_1.queryOf)({ owner }, this.#owner);
         query.set("in_folder", "true");
         query.set("all_ids", "true");
         if (idPrefix)
@@ -425,7 +434,7 @@ class Collection {
             query.set("name", name);
             let upload;
             try {
-                upload = await this.#upload(data, query, options);
+                upload = await this.#upload(data, query, call);
             }
             catch (error) {
                 if (!(0, folder_js_1.refusesFile)(error))
@@ -464,7 +473,7 @@ class Collection {
         (0, folder_js_1.warnOfFolderClashes)(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
         (0, folder_js_1.warnOfFolderClashes)(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
         if (wait && stored.documents > 0)
-            await this.#untilFilesEmbedded(written, options);
+            await this.#untilFilesEmbedded(written, call);
         if (errors.length > 0)
             throw new errors_js_1.PutManyError(errors);
         return stored;
@@ -481,18 +490,19 @@ class Collection {
         const byOwner = body.by_owner ?? [{ ids }];
         return { result, refused, replaced, byOwner };
     }
-    async batch(operations, { wait, ...options } = {}) {
+    async batch(operations, options) {
+        const { wait, ...call } = this.#accepted("batch", options);
         const { converted, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#owner, this.#transport);
         const body = { operations: converted };
         if (body.operations.length === 0)
             return [];
         try {
             const puts = converted.flatMap(({ doc }) => doc ?? []);
-            const request = { path: "/batch", body, wait: wait === "embedded", ...options };
+            const request = { path: "/batch", body, wait: wait === "embedded", ...call };
             const reply = await this.#sendPuts({ method: "POST", ...request }, puts);
             const { headers } = reply;
             warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
-            await this.#warnOfLostVectors(hadVectors, options);
+            await this.#warnOfLostVectors(hadVectors, call);
             return reply.body.results.map(({ id, revision = 0 }) => ({ id, revision }));
         }
         catch (error) {
@@ -584,6 +594,7 @@ class Collection {
         return results;
     }
     async get(ids, options) {
+        options = this.#accepted("get", options);
         return await ((0, values_js_1.isList)(ids) ? this.#getMany((0, values_js_1.idsOf)(ids), options) : this.#get((0, values_js_1.idOf)(ids), options));
     }
     async #get(id, { vectors, ...call } = {}) {
@@ -611,8 +622,10 @@ class Collection {
     #owns({ owner }) {
         return !this.#owner || (owner?.type === this.#owner.type && owner.id === this.#owner.id);
     }
-    async *list({ limit = Infinity, ...options } = {}) {
-        const { query, rest } = this.#listing(options);
+    async *list(options, misplaced) {
+        this.#check.refuseMisplaced("list", misplaced);
+        const { limit = Infinity, ...others } = this.#accepted("list", options);
+        const { query, rest } = this.#listing(others);
         query.set("limit", String(Math.min(limit, mostOfPage)));
         let left = limit;
         for await (const doc of this.#pages(query, rest)) {
@@ -621,8 +634,10 @@ class Collection {
                 return;
         }
     }
-    async page({ limit = defaultPage, ...options } = {}) {
-        const { query, rest } = this.#listing(options);
+    async page(options, misplaced) {
+        this.#check.refuseMisplaced("page", misplaced);
+        const { limit = defaultPage, ...others } = this.#accepted("page", options);
+        const { query, rest } = this.#listing(others);
         const documents = [];
         for (;;) {
             query.set("limit", String(Math.min(limit - documents.length, mostOfPage)));
@@ -633,9 +648,9 @@ class Collection {
             query.set("cursor", nextCursor);
         }
     }
-    #listing({ order, orderBy, cursor, partial, ...options }) {
+    #listing({ order, orderBy, cursor, partial, owners, ...options }) {
         const { conditions, rest } = (0, conditions_js_1.conditionsOf)(options);
-        const query = this.#filter(conditions);
+        const query = (0, conditions_js_1.queryOf)({ ...conditions, owners }, this.#owner);
         if (order)
             query.set("order", order);
         if (orderBy)
@@ -660,26 +675,27 @@ class Collection {
             query.set("with_snippets", "true");
         if (vectors)
             query.set("with_embeddings", "base64");
-        const request = { method: "GET", path: "/docs", query, ...call };
+        const request = { ...(0, conditions_js_1.selectingRead)("/docs", query), ...call };
         const { body } = await (query.has("id") ? this.#byID(request) : this.#call(request));
         if (body.missing_shards)
             onMissingShards?.(body.missing_shards);
         return { documents: body.items.map(documents_js_1.documentOf), nextCursor: body.next_cursor };
     }
-    async count(options) {
-        return ((await this.#count(undefined, options)).documents);
+    async count(options, misplaced) {
+        this.#check.refuseMisplaced("count", misplaced);
+        return ((await this.#count(undefined, this.#accepted("count", options))).documents);
     }
     async countBy(field, options) {
-        return (await this.#count(field, options)).groups ?? [];
+        return (await this.#count(field, this.#accepted("countBy", options))).groups ?? [];
     }
-    async #count(field, { limit, ...options } = {}) {
+    async #count(field, { limit, owners, ...options } = {}) {
         const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
-        const query = this.#filter(conditions);
+        const query = (0, conditions_js_1.queryOf)({ ...conditions, owners }, this.#owner);
         if (field !== undefined)
             query.set("group_by", field);
         if (field !== undefined && limit !== undefined)
             query.set("limit", String(limit));
-        const { body } = await this.#call({ method: "GET", path: "/count", query, ...call });
+        const { body } = await this.#call({ ...(0, conditions_js_1.selectingRead)("/count", query), ...call });
         if (body.exact)
             return body;
         const detail = `only ${body.documents} documents could be counted in time; give the call a longer timeout`;
@@ -687,14 +703,15 @@ class Collection {
     }
     async usage(options) {
         const total = { documents: 0, bytes: 0 };
-        for await (const { documents, bytes } of this.usageByOwner(options)) {
+        for await (const { documents, bytes } of this.usageByOwner(this.#accepted("usage", options))) {
             total.documents += documents;
             total.bytes += bytes;
         }
         return total;
     }
     async *usageByOwner(options) {
-        const query = this.#filter({});
+        options = this.#accepted("usageByOwner", options);
+        const query = (0, conditions_js_1.queryOf)({}, this.#owner);
         query.set("limit", String(mostOfPage));
         for (;;) {
             const { body } = await this.#call({ ...options, method: "GET", path: "/usage", query });
@@ -704,30 +721,19 @@ class Collection {
             query.set("cursor", body.next_cursor);
         }
     }
-    changes(options = {}) {
-        return (0, feed_js_1.changesOf)(this.#transport, this.#path, this.#filter({}), options);
+    async *changes(options) {
+        yield* (0, feed_js_1.changesOf)(this.#transport, this.#path, (0, conditions_js_1.queryOf)({}, this.#owner), this.#accepted("changes", options));
     }
-    #filter({ where, owner, ...times }) {
-        const query = new URLSearchParams();
-        if (where)
-            query.set("filter", (0, documents_js_1.filterOf)(where));
-        for (const [name, time] of Object.entries((0, documents_js_1.toJSON)(times)))
-            if (time)
-                query.set(name, new Date(time).toISOString());
-        for (const [name, value] of Object.entries((0, documents_js_1.ownerOf)(owner) ?? this.#owner ?? {})) {
-            query.set(`owner_${name}`, value);
-        }
-        return query;
-    }
-    async delete({ ids, ...options }, misplaced) {
-        (0, conditions_js_1.refuseMisplaced)((0, conditions_js_1.withoutUnrelated)(misplaced, this.#transport));
-        const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
-        if (Boolean(ids) === (0, conditions_js_1.selects)(conditions)) {
+    async delete(options, misplaced) {
+        this.#check.refuseMisplaced("delete", misplaced);
+        const { ids, ...others } = this.#accepted(options?.ids ? "delete by ids" : "delete", options);
+        const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(others);
+        const hasIDs = (ids ?? false) !== false;
+        if (hasIDs === (0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
         }
-        if (!ids) {
-            return await this.#delete(this.#filter(conditions), (0, conditions_js_1.callOptionsOf)((0, conditions_js_1.withoutUnrelated)(call, this.#transport)));
-        }
+        if (!hasIDs)
+            return await this.#delete((0, conditions_js_1.queryOf)(conditions, this.#owner), call);
         let deleted = 0;
         for (const query of inURLs((0, values_js_1.idsOf)(ids))) {
             try {
@@ -746,14 +752,14 @@ class Collection {
     #delete(query, options) {
         return this.#repeat({ method: "DELETE", query, ...options }, "deleted");
     }
-    async updateMany({ metadata, ...options }, misplaced) {
-        (0, conditions_js_1.refuseMisplaced)(misplaced);
-        const { conditions, rest } = (0, conditions_js_1.conditionsOf)(options);
-        const call = (0, conditions_js_1.callOptionsOf)(rest);
+    async updateMany(options, misplaced) {
+        this.#check.refuseMisplaced("updateMany", misplaced);
+        const { metadata, ...others } = this.#accepted("updateMany", options);
+        const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(others);
         if (!(0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
         }
-        const query = this.#filter(conditions);
+        const query = (0, conditions_js_1.queryOf)(conditions, this.#owner);
         return await this.#repeat({ method: "PATCH", query, body: (0, documents_js_1.toJSON)({ metadata }), ...call }, "updated");
     }
     async #repeat(request, counter) {
@@ -773,7 +779,8 @@ class Collection {
         }
         return total;
     }
-    async update(id, change, options = {}) {
+    async update(id, change, options) {
+        options = this.#accepted("update", options);
         id = (0, values_js_1.idOf)(id);
         if (typeof change !== "function") {
             if (!change || typeof change !== "object") {
@@ -821,20 +828,18 @@ class Collection {
         const input = ({ title, expiresAt, ...changes, id, metadata });
         return this.#put(input, { revision, ...options });
     }
-    async search(query, { where, owners, ids, recency, vector, vectors, timeout, signal, consistency, ...options } = {}) {
+    async search(query, options) {
+        const { owners, vector, vectors, timeout, signal, consistency, ...others } = this.#accepted("search", options);
         const call = { timeout, signal };
         await this.#settings.prepare();
         const numbers = typeof query === "string" ? vector : query;
         const body = {
             text: typeof query === "string" ? query : undefined,
             vector_base64: numbers && (0, vectors_js_1.encodeVector)(numbers),
-            owners: owners?.length ? owners.map(documents_js_1.ownerOf) : this.#owner && [this.#owner],
-            ids: ids && (0, values_js_1.idsOf)(ids),
-            recency: typeof recency === "number" ? `${recency}ms` : recency,
-            filter: where && JSON.parse((0, documents_js_1.filterOf)(where)),
+            owners: (0, conditions_js_1.ownersOf)(owners, this.#owner) ?? (this.#owner && [this.#owner]),
             with_embeddings: vectors,
             embeddings_base64: vectors,
-            ...(0, documents_js_1.toJSON)(options),
+            ...(0, conditions_js_1.rankingBody)(others),
         };
         const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
         const { hits, exact = true, warning, unembedded = 0 } = reply.body;
@@ -844,17 +849,20 @@ class Collection {
         const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
         return Object.defineProperties(hits.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
     }
-    async remember(text, { wait = "embedded", timeout, signal, ...options } = {}) {
-        const body = { text, owner: this.#owner, ...(0, facts_js_1.rememberBody)(options) };
+    async remember(text, options) {
+        const { wait = "embedded", timeout, signal, ...others } = this.#accepted("remember", options);
+        const body = { text, owner: this.#owner, ...(0, facts_js_1.rememberBody)(others) };
         const reply = await this.#create({ method: "POST", path: "/remember", body, wait: Boolean(wait), timeout, signal });
         return (0, facts_js_1.rememberedOf)(reply.body);
     }
-    async recall(text, { timeout, signal, consistency, ...options } = {}) {
-        const body = { text, owner: this.#owner, ...(0, facts_js_1.recallBody)(options) };
+    async recall(text, options) {
+        const { timeout, signal, consistency, ...others } = this.#accepted("recall", options);
+        const body = { text, ...(0, facts_js_1.recallBody)(others, this.#owner) };
         const reply = await this.#call({ method: "POST", path: "/recall", body, consistency, timeout, signal });
         return (0, facts_js_1.factsOf)(reply.body);
     }
-    async forget(ids, { timeout, signal, ...unknown } = {}) {
+    async forget(ids, options) {
+        const { timeout, signal, ...unknown } = this.#accepted("forget", options);
         const nothing = { forgotten: [], formerVersions: 0, kept: [], notFound: [], notes: [] };
         const body = { owner: this.#owner, ...(0, documents_js_1.toJSON)(unknown), ids: (0, values_js_1.idsOf)(ids) };
         if (body.ids.length === 0)
@@ -876,7 +884,7 @@ class Collection {
         return await this.#call({ ...request, shared });
     }
     #withOwner(query) {
-        return new URLSearchParams([...(query ?? []), ...this.#filter({})]);
+        return new URLSearchParams([...(query ?? []), ...(0, conditions_js_1.queryOf)({}, this.#owner)]);
     }
     async #sendPuts({ shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false }, ...request }, puts) {
         for (;;) {

@@ -1,11 +1,15 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
+exports.conditionNames = void 0;
 exports.conditionsOf = conditionsOf;
 exports.selects = selects;
-exports.withoutUnrelated = withoutUnrelated;
-exports.callOptionsOf = callOptionsOf;
-exports.refuseMisplaced = refuseMisplaced;
-const restrictions_js_1 = require("./restrictions.js");
+exports.ownersOf = ownersOf;
+exports.queryOf = queryOf;
+exports.selectingRead = selectingRead;
+exports.rankingBody = rankingBody;
+const documents_js_1 = require("./documents.js");
+const values_js_1 = require("./values.js");
+exports.conditionNames = Object.keys(conditionsOf({}).conditions);
 function conditionsOf({ where, owner, createdSince, createdBefore, updatedSince, updatedBefore, ...rest }) {
     return { conditions: { where, owner, createdSince, createdBefore, updatedSince, updatedBefore }, rest };
 }
@@ -19,31 +23,48 @@ function selects(conditions) {
     }
     return given.some(([, value]) => value);
 }
-const harmless = ["order", "orderBy", "texts", "vectors", "consistency", "partial", "onMissingShards"];
-const accepted = ["timeout", "signal", ...harmless];
-function withoutUnrelated(options, warner) {
-    const kept = [];
-    for (const [name, value] of Object.entries(options ?? {})) {
-        if (value === undefined || accepted.includes(name) || (0, restrictions_js_1.restricts)(name, value))
-            kept.push([name, value]);
-        else
-            warner.warnOnce(`delete has no option "${name}", and ignores it`);
+function ownersOf(owners, own) {
+    if (owners === undefined || owners === null || owners === false)
+        return undefined;
+    const list = (0, values_js_1.isList)(owners) ? Array.from(owners, (owner) => (0, documents_js_1.ownerOf)(owner)) : undefined;
+    if (!list?.every((owner) => owner !== undefined)) {
+        throw new TypeError('snipdb: owners is a list of owners, such as [["user", "ana"], ["team", "ops"]]');
     }
-    return Object.fromEntries(kept);
+    return list.length === 0 && own ? undefined : list;
 }
-function callOptionsOf({ timeout, signal, ...others }) {
-    for (const [name, value] of Object.entries(others)) {
-        if (value === undefined || harmless.includes(name))
-            continue;
-        const known = Object.keys(conditionsOf({}).conditions).join(", ");
-        throw new TypeError(`snipdb: a write by filter has no option "${name}"; its conditions are ${known}`);
-    }
-    return { timeout, signal };
+function queryOf({ where, owner, owners, ...times }, own) {
+    const query = new URLSearchParams();
+    if (where)
+        query.set("filter", (0, documents_js_1.filterOf)(where));
+    for (const [name, time] of Object.entries((0, documents_js_1.toJSON)(times)))
+        if (time)
+            query.set(name, new Date(time).toISOString());
+    const several = ownersOf(owners, own);
+    if (several)
+        query.set("owners", JSON.stringify(several));
+    const one = (0, documents_js_1.ownerOf)(owner) ?? (several ? undefined : own);
+    for (const [name, value] of Object.entries(one ?? {}))
+        query.set(`owner_${name}`, value);
+    return query;
 }
-function refuseMisplaced(argument) {
-    for (const [name, value] of Object.entries(argument ?? {})) {
-        if (value === undefined || accepted.includes(name))
-            continue;
-        throw new TypeError(`snipdb: this call takes one object, so "${name}" can't be in a second argument`);
-    }
+function selectingRead(path, query) {
+    if (!query.has("owners"))
+        return { method: "GET", path, query };
+    const inBody = ["owners", "filter"];
+    const fields = [...query].filter(([name]) => inBody.includes(name));
+    return {
+        method: "POST",
+        path: path === "/docs" ? "/list" : path,
+        query: new URLSearchParams([...query].filter(([name]) => !inBody.includes(name))),
+        body: Object.fromEntries(fields.map(([name, json]) => [name, JSON.parse(json)])),
+    };
+}
+function rankingBody({ where, filter, ids, recency, ...others }) {
+    const both = where && filter ? { $and: [where, filter] } : (filter ?? where);
+    return {
+        filter: both && JSON.parse((0, documents_js_1.filterOf)(both)),
+        ids: ids && (0, values_js_1.idsOf)(ids),
+        recency: typeof recency === "number" ? `${recency}ms` : recency,
+        ...(0, documents_js_1.toJSON)(others),
+    };
 }

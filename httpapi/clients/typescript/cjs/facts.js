@@ -4,6 +4,7 @@ exports.rememberBody = rememberBody;
 exports.rememberedOf = rememberedOf;
 exports.recallBody = recallBody;
 exports.factsOf = factsOf;
+const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
 const values_js_1 = require("./values.js");
 const tagsOf = (tags) => (typeof tags === "string" ? [tags] : tags);
@@ -20,14 +21,14 @@ function rememberedOf({ similar = [], lost, ...json }) {
     const result = (0, documents_js_1.fromJSON)({ replaced: [], inherited: {}, notes: [], ...json });
     return { ...result, similar: similar.map(documents_js_1.fromJSON), lost: lost && (0, documents_js_1.fromJSON)(lost) };
 }
-function recallBody({ where, tags, ids, recency, bySaved, ...others }) {
+function recallBody({ owner, owners, tags, bySaved, ...others }, own) {
+    const several = (0, conditions_js_1.ownersOf)(owners, own);
     return {
+        owner: (0, documents_js_1.ownerOf)(owner) ?? (several ? undefined : own),
+        owners: several,
         by_saved: bySaved || undefined,
-        filter: where && JSON.parse((0, documents_js_1.filterOf)(where)),
         tags: tagsOf(tags),
-        ids: ids && (0, values_js_1.idsOf)(ids),
-        recency: typeof recency === "number" ? `${recency}ms` : recency,
-        ...(0, documents_js_1.toJSON)(others),
+        ...(0, conditions_js_1.rankingBody)(others),
     };
 }
 function factsOf({ facts, more, next_cursor: nextCursor, warning, unembedded = 0, corrections = [] }) {

@@ -20,6 +20,11 @@ export interface SnipdbOptions {
   token?: string | undefined;
   /** How many milliseconds a call may take, including its retries. Default: 30,000. */
   timeout?: number;
+  /**
+   * Makes every unknown option a `TypeError`, which is recommended. Otherwise a call refuses the conditions that it
+   * can't obey, but only warns of an option such as `status`, and ignores it.
+   */
+  strict?: boolean | undefined;
   /** Replaces the global `fetch`, for example to use a proxy. */
   fetch?: typeof fetch;
   /** Are sent with every request. */
@@ -451,6 +456,7 @@ export interface Remembered<Meta extends object = Record<string, unknown>> {
 
 export interface RecallOptions<Meta extends object = Record<string, unknown>>
   extends ReadOptions,
+    OwnersOptions,
     Pick<SearchOptions<Meta>, "where" | "limit" | "minRelevance" | "recency" | "around" | "rerank">,
     Pick<SearchOptions<Meta>, "createdSince" | "createdBefore" | "updatedSince" | "updatedBefore"> {
   /** Only facts with all these tags. */
@@ -628,7 +634,16 @@ export interface FilterOptions<Meta extends object = Record<string, unknown>> {
   updatedBefore?: Date | string;
 }
 
-export interface CountOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, ReadOptions {}
+export interface OwnersOptions {
+  /**
+   * Only the documents of these owners, instead of the collection's owner. An empty list means the collection's owner,
+   * and is the error `invalid_field` if there is none.
+   */
+  owners?: readonly OwnerInput[];
+}
+
+export interface CountOptions<Meta extends object = Record<string, unknown>>
+  extends FilterOptions<Meta>, OwnersOptions, ReadOptions {}
 
 export interface DeleteOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, CallOptions {
   ids?: readonly ID[];
@@ -648,7 +663,8 @@ export interface Page<Meta extends object = Record<string, unknown>> {
   nextCursor: string | undefined;
 }
 
-export interface ListOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, GetOptions {
+export interface ListOptions<Meta extends object = Record<string, unknown>>
+  extends FilterOptions<Meta>, OwnersOptions, GetOptions {
   /** Default: `id`, or `updated_at` if that is filtered. */
   order?: "id" | "-id" | "created_at" | "-created_at" | "updated_at" | "-updated_at";
   /** Sorts by a metadata field instead: `due`, or `-priority` for the highest first. Missing values are last. */
@@ -666,9 +682,7 @@ export interface ListOptions<Meta extends object = Record<string, unknown>> exte
 }
 
 export interface SearchOptions<Meta extends object = Record<string, unknown>>
-  extends Omit<FilterOptions<Meta>, "owner">, GetOptions {
-  /** Only the documents of these owners. */
-  owners?: readonly OwnerInput[];
+  extends Omit<FilterOptions<Meta>, "owner">, OwnersOptions, GetOptions {
   /** 1 to 1,000. Default: 10. */
   limit?: number;
   offset?: number;

@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.restricts = restricts;
+exports.isCondition = isCondition;
 const anyOf = (...lines) => lines.join(" ").replaceAll(" ", "|");
 const stems = anyOf("limit ^max count offset cursor keep retain retention skip amount quantity sample preserv protect", "dry preview simulat pretend whatif noop only rehears", "uuid ids$ identifier prefix except exclu includ without", "owne user tenant agent scope namespace", "filter where meta query match condition criteri predicate select revision contains pattern regex", "before after since until created updated modified older newer oldest newest latest expir cutoff timestamp", "earlier later between within recent stale");
 const words = anyOf("n k max min top first last take most size cap num number page", "test testing trial fake mock check plan validate soft (no|not|dont|donot|never)delete", "id uid guid pk key doc document", "tag if unless not omit ignore search q", "time date age at from to start end range period window when ttl old asof", "second minute hour day week month year");
@@ -23,4 +24,13 @@ function restricts(name, value) {
     if (variants(joined).some((variant) => typos.has(variant)))
         return true;
     return restrictingStem.test(joined) || [joined, ...parts].some((word) => restrictingWord.test(word));
+}
+const shortConditions = ["id", "ids", "tags"];
+const longConditions = new Set([
+    "where", "filter", "metadata", "owner", "owners", "ownertype", "ownerid", "createdsince", "createdbefore",
+    "updatedsince", "updatedbefore", "savedsince", "savedbefore", "revision", "dryrun",
+].flatMap(variants));
+function isCondition(name) {
+    const plain = name.replaceAll("_", "").toLowerCase();
+    return shortConditions.includes(plain) || variants(plain).some((variant) => longConditions.has(variant));
 }

@@ -2,20 +2,26 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Snipdb = void 0;
 const collection_js_1 = require("./collection.js");
+const options_js_1 = require("./options.js");
 const settings_js_1 = require("./settings.js");
 const transport_js_1 = require("./transport.js");
 class Snipdb {
     #transport;
     #endpoints;
-    constructor({ endpoints, token, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry }) {
+    #check;
+    constructor(options) {
+        const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, strict = false } = options;
         this.#endpoints = [endpoints].flat();
-        token = token?.trim();
+        const token = options.token?.trim();
         this.#transport = new transport_js_1.Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
+        this.#check = new options_js_1.OptionCheck(strict, this.#transport);
+        this.#check.accepted("Snipdb", options);
     }
     [Symbol.for("nodejs.util.inspect.custom")]() {
         return `Snipdb ${JSON.stringify({ endpoints: this.#endpoints })}`;
     }
     async collections(options) {
+        options = this.#check.accepted("collections", options);
         const query = new URLSearchParams({ limit: "1000" });
         const found = [];
         for (;;) {
@@ -27,7 +33,7 @@ class Snipdb {
         }
     }
     collection(name, options) {
-        return new collection_js_1.Collection(this.#transport, name, options);
+        return new collection_js_1.Collection(this.#transport, this.#check, name, this.#check.accepted("collection", options));
     }
 }
 exports.Snipdb = Snipdb;

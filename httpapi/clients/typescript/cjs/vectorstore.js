@@ -4,6 +4,7 @@ exports.SnipdbVectorStore = void 0;
 const documents_1 = require("@langchain/core/documents");
 const math_1 = require("@langchain/core/utils/math");
 const vectorstores_1 = require("@langchain/core/vectorstores");
+const documents_js_1 = require("./documents.js");
 class SnipdbVectorStore extends vectorstores_1.VectorStore {
     FilterType = {};
     #collection;
@@ -29,8 +30,11 @@ class SnipdbVectorStore extends vectorstores_1.VectorStore {
             return { id: ids?.[i] ?? id, metadata, ...text };
         }));
     }
-    async delete({ ids, filter }) {
-        await this.#collection.delete(ids ? { ids } : { where: filter });
+    async delete({ ids, filter, ...others }) {
+        if ("where" in others)
+            throw new TypeError('snipdb: the conditions of a deletion are "ids" or "filter"');
+        const onlyIDs = ids && (ids.length === 0 || (0, documents_js_1.filterOf)(filter ?? {}) === "{}");
+        await this.#collection.delete({ ...others, ids, where: onlyIDs ? undefined : filter });
     }
     async similaritySearchVectorWithScore(query, k, filter) {
         const hits = await this.#search(query, { limit: k, where: filter });

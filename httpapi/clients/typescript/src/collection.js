@@ -1,8 +1,8 @@
 import { operationsOf } from "./batch.js";
-import { callOptionsOf, conditionsOf, refuseMisplaced, selects, withoutUnrelated } from "./conditions.js";
+import { conditionsOf, ownersOf, queryOf, rankingBody, selectingRead, selects } from "./conditions.js";
 import { dropRefusedTime, oldClusterWarning, timePatches } from "./copies.js";
 import {
-  documentOf, filterOf, fromJSON, inputOf, maxWriteBytes, merge, omitsVectors, ownerOf, partsOf, quotaBytes, toJSON,
+  documentOf, fromJSON, inputOf, maxWriteBytes, merge, omitsVectors, ownerOf, partsOf, quotaBytes, toJSON,
 } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, failBeforeWrite, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
@@ -18,11 +18,12 @@ import { encodeVector } from "./vectors.js";
 /**
  * @import {
  *   AppendOptions, CallOptions, Change, ChangesOptions, CollectionOptions, CollectionSettings, CountOptions,
- *   DeleteOptions, Document, DocumentInput, FeedEvent, FileOptions, FileResult, FilterOptions, FolderOptions,
+ *   DeleteOptions, Document, DocumentInput, FeedEvent, FileOptions, FileResult, FolderOptions,
  *   FolderResult, GetOptions, Hits, ID, ListOptions, Operation, Owner, OwnerInput, OwnerUsage, PutOptions, ReadOptions,
  *   Page, ReembedOptions, SearchOptions, Stored, UpdateManyOptions, Vector
  * } from "./index.js"
  * @import { Facts, Forgotten, RecallOptions, RememberOptions, Remembered } from "./index.js"
+ * @import { Call, OptionCheck } from "./options.js"
  * @import { Replaced, Times } from "./copies.js"
  * @import { Reply, Request, Transport, Write } from "./transport.js"
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
@@ -78,14 +79,17 @@ export class Collection {
   #path;
   #owner;
   #settings;
+  #check;
 
   /**
    * @param {Transport} transport
+   * @param {OptionCheck} check
    * @param {string} name
    * @param {CollectionOptions} [options]
    */
-  constructor(transport, name, { owner, ...settings } = {}) {
+  constructor(transport, check, name, { owner, ...settings } = {}) {
     this.#transport = transport;
+    this.#check = check;
     this.#path = `/v1/collections/${inPath(name)}`;
     this.#owner = ownerOf(owner);
     this.#name = name;
@@ -103,7 +107,7 @@ export class Collection {
   /** @param {OwnerInput | undefined} owner */
   forOwner(owner) {
     /** @type {Collection<Meta>} */
-    const other = new Collection(this.#transport, this.#name, { owner });
+    const other = new Collection(this.#transport, this.#check, this.#name, { owner });
     other.#settings = this.#settings;
     return other;
   }
@@ -114,13 +118,13 @@ export class Collection {
   }
 
   /** @param {CallOptions} [options] */
-  create(options) {
-    return this.#settings.create(options);
+  async create(options) {
+    return await this.#settings.create(this.#accepted("create", options));
   }
 
   /** @param {CallOptions} [options] */
-  info(options) {
-    return this.#settings.info(options);
+  async info(options) {
+    return await this.#settings.info(this.#accepted("info", options));
   }
 
   /**
@@ -128,7 +132,7 @@ export class Collection {
    * @param {CallOptions} [options]
    */
   async configure(settings, options) {
-    return await this.#whole("configure").change(settings, undefined, options);
+    return await this.#whole("configure").change(settings, undefined, this.#accepted("configure", options));
   }
 
   /**
@@ -136,7 +140,7 @@ export class Collection {
    * @param {CallOptions} [options]
    */
   async reindex(analyzer, options) {
-    return await this.#whole("reindex").change({ analyzer }, "reindex", options);
+    return await this.#whole("reindex").change({ analyzer }, "reindex", this.#accepted("reindex", options));
   }
 
   /**
@@ -144,7 +148,7 @@ export class Collection {
    * @param {ReembedOptions} [options]
    */
   async reembed(embedder, options) {
-    const { dropFirst, cancel, confirm, ...call } = options ?? {};
+    const { dropFirst, cancel, confirm, ...call } = this.#accepted("reembed", options);
     const chosen = Object.entries({ drop_first: dropFirst, cancel, confirm }).filter(([, value]) => value);
     const body = { embedder, ...Object.fromEntries(chosen) }; // older nodes refuse the fields, even if they are false
     return await this.#whole("reembed").change(body, "reembed", call);
@@ -152,7 +156,16 @@ export class Collection {
 
   /** @param {CallOptions} [options] */
   async drop(options) {
-    return await this.#whole("drop").drop(options);
+    return await this.#whole("drop").drop(this.#accepted("drop", options));
+  }
+
+  /**
+   * @template {object} Options
+   * @param {Call} call
+   * @param {Options | undefined} options
+   */
+  #accepted(call, options) {
+    return this.#check.accepted(call, options, this.#owner);
   }
 
   /** @param {string} call */
@@ -165,8 +178,8 @@ export class Collection {
    * @param {DocumentInput<Meta>} doc
    * @param {PutOptions & { new?: boolean }} [options]
    */
-  put(doc, options) {
-    return this.#put(doc, options);
+  async put(doc, options) {
+    return await this.#put(doc, this.#accepted("put", options));
   }
 
   /**
@@ -367,7 +380,7 @@ export class Collection {
    */
   async #exportedLine({ id, owner, updatedAt }, options) {
     // An export can't select by id, so it selects by the millisecond of the last change.
-    const query = this.#filter({ owner, updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) });
+    const query = queryOf({ updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) }, owner);
     const withTimes = new URLSearchParams([...query, ["with_saved_at", "true"]]);
     const read = { path: "/export", consistency: "linearizable", asText: true, ...options };
     const { body } = await this.#call({ method: "GET", ...read, query: withTimes }).catch((error) => {
@@ -460,12 +473,13 @@ export class Collection {
    * @param {string | readonly string[]} content
    * @param {AppendOptions} [options]
    */
-  async append(id, content, { vector, vectors, model, split, ...options } = {}) {
+  async append(id, content, options) {
+    const { vector, vectors, model, split, ...call } = this.#accepted("append", options);
     id = idOf(id);
     const { fields, bytes } = inputOf({ id, content, vector, vectors, model, split }, undefined);
     const body = { snippets: fields.snippets, split };
     const path = `/docs/${inPath(id)}/snippets`;
-    return await this.#storeTexts({ method: "POST", path, body, ...options }, id, bytes);
+    return await this.#storeTexts({ method: "POST", path, body, ...call }, id, bytes);
   }
 
   /**
@@ -490,7 +504,8 @@ export class Collection {
    * @param {Iterable<DocumentInput<Meta>> | AsyncIterable<DocumentInput<Meta>>} docs
    * @param {PutOptions} [options]
    */
-  async putMany(docs, { wait, ...options } = {}) {
+  async putMany(docs, options) {
+    const { wait, ...call } = this.#accepted("putMany", options);
     /** @type {string[]} */
     const ids = [];
     /** @type {SnipdbError[]} */
@@ -501,13 +516,13 @@ export class Collection {
     let size = 0;
     const proxy = { maxChars: Infinity };
     await this.#settings.prepare().catch(failBeforeWrite);
-    const embedder = wait && (await this.#settings.embedder(options));
+    const embedder = wait && (await this.#settings.embedder(call));
     const flush = async () => {
       const sent = waiting.map(({ id }) => id);
       // Without an owner, ids find the documents of all owners.
       const scope = waiting.every((doc) => this.#owns(doc)) ? this : this.forOwner(undefined);
       while (waiting.length > 0) {
-        const results = await this.#importWithin(proxy, waiting, options);
+        const results = await this.#importWithin(proxy, waiting, call);
         for (const [i, result] of results.entries()) {
           const { code, detail, status } = result;
           if (result instanceof SnipdbError) errors.push(result);
@@ -516,7 +531,7 @@ export class Collection {
         waiting = waiting.slice(results.length);
       }
       size = 0;
-      if (embedder) await scope.#untilEmbedded(sent, options);
+      if (embedder) await scope.#untilEmbedded(sent, call);
     };
     for await (const doc of docs) {
       const input = inputOf(doc, this.#owner, this.#transport);
@@ -527,7 +542,7 @@ export class Collection {
         // A put of its own has more time than an import, and can fall back to parts.
         if (waiting.length > 0) await flush();
         try {
-          await this.#putInput(input, { wait, ...options });
+          await this.#putInput(input, { wait, ...call });
         } catch (error) {
           if (!refusesDocument(error)) throw error;
           errors.push(amended(error, { id }));
@@ -541,7 +556,7 @@ export class Collection {
       size += line.length + 1;
     }
     await flush();
-    await this.#warnOfLostVectors(hadVectors, options);
+    await this.#warnOfLostVectors(hadVectors, call);
     if (errors.length > 0) throw new PutManyError(errors);
     return ids;
   }
@@ -551,20 +566,21 @@ export class Collection {
    * @param {FileOptions} [options]
    * @returns {Promise<FileResult>}
    */
-  async putFile(file, {
-    name, owner, idPrefix, idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync, wait,
-    ...options
-  } = {}) {
+  async putFile(file, options) {
+    const {
+    name: given, owner, idPrefix, idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync,
+    wait, ...call
+  } = this.#accepted("putFile", options);
     if (typeof file !== "object") throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
-    name ??= /** @type {Partial<File>} */ (file).name;
+    const name = given ?? /** @type {Partial<File>} */ (file).name;
     if (!name) throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
-    const query = this.#filter({ owner });
+    const query = queryOf({ owner }, this.#owner);
     const fields = textFields?.join(",");
     const parameters = toJSON({
       name, idPrefix, idField, titleField, textFields: fields, vectorField, ownerField, dates, decimals, sync,
     });
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
-    const { result, refused, replaced } = await this.#upload(file, query, { ...options, wait: Boolean(wait) });
+    const { result, refused, replaced } = await this.#upload(file, query, { ...call, wait: Boolean(wait) });
     // A name with a folder in it is unlikely to be that of two files.
     const doubt = replaced && !sync && !name.includes("/");
     const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
@@ -584,8 +600,9 @@ export class Collection {
    * @param {FolderOptions} [options]
    * @returns {Promise<FolderResult>}
    */
-  async putFolder(folder, { skip, noIgnore, owner, idPrefix, wait, ...options } = {}) {
-    const query = this.#filter({ owner });
+  async putFolder(folder, options) {
+    const { skip, noIgnore, owner, idPrefix, wait, ...call } = this.#accepted("putFolder", options);
+    const query = queryOf({ owner }, this.#owner);
     query.set("in_folder", "true");
     query.set("all_ids", "true");
     if (idPrefix) query.set("id_prefix", idPrefix);
@@ -604,7 +621,7 @@ export class Collection {
       query.set("name", name);
       let upload;
       try {
-        upload = await this.#upload(data, query, options);
+        upload = await this.#upload(data, query, call);
       } catch (error) {
         if (!refusesFile(error)) throw error;
         errors.push(amended(error, { id: name }));
@@ -637,7 +654,7 @@ export class Collection {
     }
     warnOfFolderClashes(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
     warnOfFolderClashes(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
-    if (wait && stored.documents > 0) await this.#untilFilesEmbedded(written, options);
+    if (wait && stored.documents > 0) await this.#untilFilesEmbedded(written, call);
     if (errors.length > 0) throw new PutManyError(errors);
     return stored;
   }
@@ -670,17 +687,18 @@ export class Collection {
    * @param {PutOptions} [options]
    * @returns {Promise<{ id: string, revision: number }[]>}
    */
-  async batch(operations, { wait, ...options } = {}) {
+  async batch(operations, options) {
+    const { wait, ...call } = this.#accepted("batch", options);
     const { converted, hadVectors } = operationsOf(operations, this.#owner, this.#transport);
     const body = { operations: converted };
     if (body.operations.length === 0) return [];
     try {
       const puts = converted.flatMap(({ doc }) => doc ?? []);
-      const request = { path: "/batch", body, wait: wait === "embedded", ...options };
+      const request = { path: "/batch", body, wait: wait === "embedded", ...call };
       const reply = await this.#sendPuts({ method: "POST", ...request }, puts);
       const { headers } = reply;
       warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
-      await this.#warnOfLostVectors(hadVectors, options);
+      await this.#warnOfLostVectors(hadVectors, call);
       return reply.body.results.map((/** @type {Stored} */ { id, revision = 0 }) => ({ id, revision }));
     } catch (error) {
       if (!(error instanceof SnipdbError) || error.operation === undefined) throw error;
@@ -822,6 +840,7 @@ export class Collection {
    * @param {GetOptions} [options]
    */
   async get(ids, options) {
+    options = this.#accepted("get", options);
     return await (isList(ids) ? this.#getMany(idsOf(ids), options) : this.#get(idOf(ids), options));
   }
 
@@ -860,9 +879,14 @@ export class Collection {
     return !this.#owner || (owner?.type === this.#owner.type && owner.id === this.#owner.id);
   }
 
-  /** @param {ListOptions<Meta>} [options] */
-  async *list({ limit = Infinity, ...options } = {}) {
-    const { query, rest } = this.#listing(options);
+  /**
+   * @param {ListOptions<Meta>} [options]
+   * @param {unknown} [misplaced]
+   */
+  async *list(options, misplaced) {
+    this.#check.refuseMisplaced("list", misplaced);
+    const { limit = Infinity, ...others } = this.#accepted("list", options);
+    const { query, rest } = this.#listing(others);
     query.set("limit", String(Math.min(limit, mostOfPage)));
     let left = limit;
     for await (const doc of this.#pages(query, rest)) {
@@ -871,9 +895,14 @@ export class Collection {
     }
   }
 
-  /** @param {ListOptions<Meta>} [options] */
-  async page({ limit = defaultPage, ...options } = {}) {
-    const { query, rest } = this.#listing(options);
+  /**
+   * @param {ListOptions<Meta>} [options]
+   * @param {unknown} [misplaced]
+   */
+  async page(options, misplaced) {
+    this.#check.refuseMisplaced("page", misplaced);
+    const { limit = defaultPage, ...others } = this.#accepted("page", options);
+    const { query, rest } = this.#listing(others);
     /** @type {Document<Meta>[]} */
     const documents = [];
     for (;;) {
@@ -890,9 +919,9 @@ export class Collection {
    *
    * @param {Omit<ListOptions<Meta>, "limit">} options
    */
-  #listing({ order, orderBy, cursor, partial, ...options }) {
+  #listing({ order, orderBy, cursor, partial, owners, ...options }) {
     const { conditions, rest } = conditionsOf(options);
-    const query = this.#filter(conditions);
+    const query = queryOf({ ...conditions, owners }, this.#owner);
     if (order) query.set("order", order);
     if (orderBy) query.set("order_by", orderBy);
     if (cursor) query.set("cursor", cursor);
@@ -924,16 +953,19 @@ export class Collection {
   async #page(query, { vectors = false, texts = true, onMissingShards, ...call } = {}) {
     if (texts || vectors) query.set("with_snippets", "true");
     if (vectors) query.set("with_embeddings", "base64");
-    /** @type {Request} */
-    const request = { method: "GET", path: "/docs", query, ...call };
+    const request = { ...selectingRead("/docs", query), ...call };
     const { body } = await (query.has("id") ? this.#byID(request) : this.#call(request));
     if (body.missing_shards) onMissingShards?.(body.missing_shards);
     return { documents: body.items.map(documentOf), nextCursor: body.next_cursor };
   }
 
-  /** @param {CountOptions<Meta>} [options] */
-  async count(options) {
-    return /** @type {number} */ ((await this.#count(undefined, options)).documents);
+  /**
+   * @param {CountOptions<Meta>} [options]
+   * @param {unknown} [misplaced]
+   */
+  async count(options, misplaced) {
+    this.#check.refuseMisplaced("count", misplaced);
+    return /** @type {number} */ ((await this.#count(undefined, this.#accepted("count", options))).documents);
   }
 
   /**
@@ -942,19 +974,19 @@ export class Collection {
    * @returns {Promise<{ value: unknown, documents: number }[]>}
    */
   async countBy(field, options) {
-    return (await this.#count(field, options)).groups ?? [];
+    return (await this.#count(field, this.#accepted("countBy", options))).groups ?? [];
   }
 
   /**
    * @param {string | undefined} field
    * @param {CountOptions<Meta> & { limit?: number }} [options]
    */
-  async #count(field, { limit, ...options } = {}) {
+  async #count(field, { limit, owners, ...options } = {}) {
     const { conditions, rest: call } = conditionsOf(options);
-    const query = this.#filter(conditions);
+    const query = queryOf({ ...conditions, owners }, this.#owner);
     if (field !== undefined) query.set("group_by", field);
     if (field !== undefined && limit !== undefined) query.set("limit", String(limit));
-    const { body } = await this.#call({ method: "GET", path: "/count", query, ...call });
+    const { body } = await this.#call({ ...selectingRead("/count", query), ...call });
     if (body.exact) return body;
     const detail = `only ${body.documents} documents could be counted in time; give the call a longer timeout`;
     throw new SnipdbError(detail, { code: "timeout" });
@@ -963,7 +995,7 @@ export class Collection {
   /** @param {ReadOptions} [options] */
   async usage(options) {
     const total = { documents: 0, bytes: 0 };
-    for await (const { documents, bytes } of this.usageByOwner(options)) {
+    for await (const { documents, bytes } of this.usageByOwner(this.#accepted("usage", options))) {
       total.documents += documents;
       total.bytes += bytes;
     }
@@ -975,7 +1007,8 @@ export class Collection {
    * @returns {AsyncGenerator<OwnerUsage, void, undefined>}
    */
   async *usageByOwner(options) {
-    const query = this.#filter({});
+    options = this.#accepted("usageByOwner", options);
+    const query = queryOf({}, this.#owner);
     query.set("limit", String(mostOfPage));
     for (;;) {
       const { body } = await this.#call({ ...options, method: "GET", path: "/usage", query });
@@ -989,38 +1022,23 @@ export class Collection {
    * @param {ChangesOptions} [options]
    * @returns {AsyncGenerator<FeedEvent<Meta>, void, undefined>}
    */
-  changes(options = {}) {
-    return changesOf(this.#transport, this.#path, this.#filter({}), options);
-  }
-
-  /**
-   * Returns the query that selects documents.
-   *
-   * @param {FilterOptions<object>} options
-   */
-  #filter({ where, owner, ...times }) {
-    const query = new URLSearchParams();
-    if (where) query.set("filter", filterOf(where));
-    for (const [name, time] of Object.entries(toJSON(times))) if (time) query.set(name, new Date(time).toISOString());
-    for (const [name, value] of Object.entries(ownerOf(owner) ?? this.#owner ?? {})) {
-      query.set(`owner_${name}`, value);
-    }
-    return query;
+  async *changes(options) {
+    yield* changesOf(this.#transport, this.#path, queryOf({}, this.#owner), this.#accepted("changes", options));
   }
 
   /**
    * @param {DeleteOptions<Meta>} options
    * @param {unknown} [misplaced]
    */
-  async delete({ ids, ...options }, misplaced) {
-    refuseMisplaced(withoutUnrelated(misplaced, this.#transport));
-    const { conditions, rest: call } = conditionsOf(options);
-    if (Boolean(ids) === selects(conditions)) {
+  async delete(options, misplaced) {
+    this.#check.refuseMisplaced("delete", misplaced);
+    const { ids, ...others } = this.#accepted(options?.ids ? "delete by ids" : "delete", options);
+    const { conditions, rest: call } = conditionsOf(others);
+    const hasIDs = (ids ?? false) !== false; // an id such as "" is an error, and no reason to delete by filter
+    if (hasIDs === selects(conditions)) {
       throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
     }
-    if (!ids) {
-      return await this.#delete(this.#filter(conditions), callOptionsOf(withoutUnrelated(call, this.#transport)));
-    }
+    if (!hasIDs) return await this.#delete(queryOf(conditions, this.#owner), call);
     let deleted = 0;
     for (const query of inURLs(idsOf(ids))) {
       try {
@@ -1047,14 +1065,14 @@ export class Collection {
    * @param {UpdateManyOptions<Meta>} options
    * @param {unknown} [misplaced]
    */
-  async updateMany({ metadata, ...options }, misplaced) {
-    refuseMisplaced(misplaced);
-    const { conditions, rest } = conditionsOf(options);
-    const call = callOptionsOf(rest);
+  async updateMany(options, misplaced) {
+    this.#check.refuseMisplaced("updateMany", misplaced);
+    const { metadata, ...others } = this.#accepted("updateMany", options);
+    const { conditions, rest: call } = conditionsOf(others);
     if (!selects(conditions)) {
       throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
     }
-    const query = this.#filter(conditions);
+    const query = queryOf(conditions, this.#owner);
     return await this.#repeat({ method: "PATCH", query, body: toJSON({ metadata }), ...call }, "updated");
   }
 
@@ -1087,7 +1105,8 @@ export class Collection {
    * @param {CallOptions} [options]
    * @returns {Promise<Stored<Meta>>}
    */
-  async update(id, change, options = {}) {
+  async update(id, change, options) {
+    options = this.#accepted("update", options);
     id = idOf(id);
     if (typeof change !== "function") {
       if (!change || typeof change !== "object") {
@@ -1143,20 +1162,18 @@ export class Collection {
    * @param {SearchOptions<Meta>} [options]
    * @returns {Promise<Hits<Meta>>}
    */
-  async search(query, { where, owners, ids, recency, vector, vectors, timeout, signal, consistency, ...options } = {}) {
+  async search(query, options) {
+    const { owners, vector, vectors, timeout, signal, consistency, ...others } = this.#accepted("search", options);
     const call = { timeout, signal };
     await this.#settings.prepare();
     const numbers = typeof query === "string" ? vector : query;
     const body = {
       text: typeof query === "string" ? query : undefined,
       vector_base64: numbers && encodeVector(numbers),
-      owners: owners?.length ? owners.map(ownerOf) : this.#owner && [this.#owner], // to the nodes, none means all
-      ids: ids && idsOf(ids),
-      recency: typeof recency === "number" ? `${recency}ms` : recency,
-      filter: where && JSON.parse(filterOf(where)),
+      owners: ownersOf(owners, this.#owner) ?? (this.#owner && [this.#owner]),
       with_embeddings: vectors,
       embeddings_base64: vectors,
-      ...toJSON(options),
+      ...rankingBody(others),
     };
     const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
     const { hits, exact = true, warning, unembedded = 0 } = reply.body;
@@ -1173,8 +1190,9 @@ export class Collection {
    * @param {RememberOptions<Meta>} [options]
    * @returns {Promise<Remembered<Meta>>}
    */
-  async remember(text, { wait = "embedded", timeout, signal, ...options } = {}) {
-    const body = { text, owner: this.#owner, ...rememberBody(options) };
+  async remember(text, options) {
+    const { wait = "embedded", timeout, signal, ...others } = this.#accepted("remember", options);
+    const body = { text, owner: this.#owner, ...rememberBody(others) };
     const reply = await this.#create({ method: "POST", path: "/remember", body, wait: Boolean(wait), timeout, signal });
     return rememberedOf(reply.body);
   }
@@ -1184,8 +1202,9 @@ export class Collection {
    * @param {RecallOptions<Meta>} [options]
    * @returns {Promise<Facts<Meta>>}
    */
-  async recall(text, { timeout, signal, consistency, ...options } = {}) {
-    const body = { text, owner: this.#owner, ...recallBody(options) };
+  async recall(text, options) {
+    const { timeout, signal, consistency, ...others } = this.#accepted("recall", options);
+    const body = { text, ...recallBody(others, this.#owner) };
     const reply = await this.#call({ method: "POST", path: "/recall", body, consistency, timeout, signal });
     return factsOf(reply.body);
   }
@@ -1195,7 +1214,8 @@ export class Collection {
    * @param {CallOptions} [options]
    * @returns {Promise<Forgotten>}
    */
-  async forget(ids, { timeout, signal, ...unknown } = {}) {
+  async forget(ids, options) {
+    const { timeout, signal, ...unknown } = this.#accepted("forget", options);
     const nothing = { forgotten: [], formerVersions: 0, kept: [], notFound: [], notes: [] };
     // The node refuses an unknown option, such as dryRun, which must not be ignored.
     const body = { owner: this.#owner, ...toJSON(unknown), ids: idsOf(ids) };
@@ -1228,7 +1248,7 @@ export class Collection {
 
   /** @param {URLSearchParams} [query] */
   #withOwner(query) {
-    return new URLSearchParams([...(query ?? []), ...this.#filter({})]);
+    return new URLSearchParams([...(query ?? []), ...queryOf({}, this.#owner)]);
   }
 
   /**

@@ -1,7 +1,10 @@
-import { restricts } from "./restrictions.js";
+// Turns the conditions of a call into those of a request. An empty list is sent as it is, and the node refuses it.
+import { filterOf, ownerOf, toJSON } from "./documents.js";
+import { idsOf, isList } from "./values.js";
 
-/** @import { CallOptions, FilterOptions } from "./index.js" */
-/** @import { Warner } from "./documents.js" */
+/** @import { FilterOptions, ID, Owner, OwnerInput, OwnersOptions } from "./index.js" */
+
+export const conditionNames = Object.keys(conditionsOf({}).conditions);
 
 /**
  * Separates the options that select documents from the others.
@@ -28,50 +31,68 @@ export function selects(conditions) {
   return given.some(([, value]) => value);
 }
 
-// A program may pass the same options to a list and to a deletion. These don't say which documents are meant.
-const harmless = ["order", "orderBy", "texts", "vectors", "consistency", "partial", "onMissingShards"];
-const accepted = ["timeout", "signal", ...harmless];
-
 /**
- * Returns the options of a deletion without those that can't restrict it, such as a rule's `description`, and warns of
- * them. Released programs pass such options.
+ * Returns the owners that a read names, or undefined if it is for the collection's owner, or for all.
  *
- * @param {unknown} options
- * @param {Warner} warner
- * @returns {CallOptions}
+ * @param {Iterable<OwnerInput> | undefined | null | false} owners
+ * @param {Owner | undefined} own the owner of the collection, for whom an empty list stands
  */
-export function withoutUnrelated(options, warner) {
-  const kept = [];
-  for (const [name, value] of Object.entries(options ?? {})) {
-    if (value === undefined || accepted.includes(name) || restricts(name, value)) kept.push([name, value]);
-    else warner.warnOnce(`delete has no option "${name}", and ignores it`);
+export function ownersOf(owners, own) {
+  if (owners === undefined || owners === null || owners === false) return undefined;
+  const list = isList(owners) ? Array.from(owners, (owner) => ownerOf(owner)) : undefined;
+  if (!list?.every((owner) => owner !== undefined)) {
+    throw new TypeError('snipdb: owners is a list of owners, such as [["user", "ana"], ["team", "ops"]]');
   }
-  return Object.fromEntries(kept);
+  return list.length === 0 && own ? undefined : list;
 }
 
 /**
- * Checks the options of a write by filter other than its conditions. If it ignored one such as `created_before` or
- * `limit`, it would change too much.
+ * Returns the query that selects documents. A read with `owners` in it must go through `selectingRead`.
  *
- * @param {CallOptions} options
+ * @param {FilterOptions<object> & OwnersOptions} conditions
+ * @param {Owner | undefined} own the owner of the collection, which applies unless the call names others
  */
-export function callOptionsOf({ timeout, signal, ...others }) {
-  for (const [name, value] of Object.entries(others)) {
-    if (value === undefined || harmless.includes(name)) continue;
-    const known = Object.keys(conditionsOf({}).conditions).join(", ");
-    throw new TypeError(`snipdb: a write by filter has no option "${name}"; its conditions are ${known}`);
-  }
-  return { timeout, signal };
+export function queryOf({ where, owner, owners, ...times }, own) {
+  const query = new URLSearchParams();
+  if (where) query.set("filter", filterOf(where));
+  for (const [name, time] of Object.entries(toJSON(times))) if (time) query.set(name, new Date(time).toISOString());
+  const several = ownersOf(owners, own);
+  if (several) query.set("owners", JSON.stringify(several));
+  const one = ownerOf(owner) ?? (several ? undefined : own);
+  for (const [name, value] of Object.entries(one ?? {})) query.set(`owner_${name}`, value);
+  return query;
 }
 
 /**
- * Refuses conditions in a second argument of a write by filter, where other calls have their options.
+ * Returns the request of a list or a count. The nodes take `owners` only in a body, where older ones refuse it.
  *
- * @param {unknown} argument
+ * @param {"/docs" | "/count"} path
+ * @param {URLSearchParams} query
+ * @returns {{ method: "GET" | "POST", path: string, query: URLSearchParams, body?: object }}
  */
-export function refuseMisplaced(argument) {
-  for (const [name, value] of Object.entries(argument ?? {})) {
-    if (value === undefined || accepted.includes(name)) continue;
-    throw new TypeError(`snipdb: this call takes one object, so "${name}" can't be in a second argument`);
-  }
+export function selectingRead(path, query) {
+  if (!query.has("owners")) return { method: "GET", path, query };
+  const inBody = ["owners", "filter"];
+  const fields = [...query].filter(([name]) => inBody.includes(name));
+  return {
+    method: "POST",
+    path: path === "/docs" ? "/list" : path,
+    query: new URLSearchParams([...query].filter(([name]) => !inBody.includes(name))),
+    body: Object.fromEntries(fields.map(([name, json]) => [name, JSON.parse(json)])),
+  };
+}
+
+/**
+ * Returns the fields that a search and a recall have in common, and the other options under the API's names.
+ *
+ * @param {{ where?: object, filter?: object, ids?: readonly ID[], recency?: number | string }} options
+ */
+export function rankingBody({ where, filter, ids, recency, ...others }) {
+  const both = where && filter ? { $and: [where, filter] } : (filter ?? where); // "filter" is the API's name
+  return {
+    filter: both && JSON.parse(filterOf(both)),
+    ids: ids && idsOf(ids),
+    recency: typeof recency === "number" ? `${recency}ms` : recency,
+    ...toJSON(others),
+  };
 }

@@ -1,8 +1,9 @@
 // The requests and results of an agent's memory. The nodes have the rules.
-import { filterOf, fromJSON, toJSON } from "./documents.js";
+import { ownersOf, rankingBody } from "./conditions.js";
+import { fromJSON, ownerOf, toJSON } from "./documents.js";
 import { idOf, idsOf } from "./values.js";
 
-/** @import { CallOptions, Facts, ReadOptions, RecallOptions, RememberOptions, Remembered } from "./index.js" */
+/** @import { CallOptions, Facts, Owner, ReadOptions, RecallOptions, RememberOptions, Remembered } from "./index.js" */
 
 /** @param {string | readonly string[] | undefined} tags */
 const tagsOf = (tags) => (typeof tags === "string" ? [tags] : tags);
@@ -27,15 +28,18 @@ export function rememberedOf({ similar = [], lost, ...json }) {
   return { ...result, similar: similar.map(fromJSON), lost: lost && fromJSON(lost) };
 }
 
-/** @param {Omit<RecallOptions<any>, keyof ReadOptions>} options */
-export function recallBody({ where, tags, ids, recency, bySaved, ...others }) {
+/**
+ * @param {Omit<RecallOptions<any>, keyof ReadOptions> & { owner?: Owner }} options
+ * @param {Owner | undefined} own the owner of the collection
+ */
+export function recallBody({ owner, owners, tags, bySaved, ...others }, own) {
+  const several = ownersOf(owners, own);
   return {
+    owner: ownerOf(owner) ?? (several ? undefined : own),
+    owners: several,
     by_saved: bySaved || undefined, // older nodes refuse the field, even if it is false
-    filter: where && JSON.parse(filterOf(where)),
     tags: tagsOf(tags),
-    ids: ids && idsOf(ids),
-    recency: typeof recency === "number" ? `${recency}ms` : recency,
-    ...toJSON(others),
+    ...rankingBody(others),
   };
 }
 

@@ -1,4 +1,4 @@
-// The MCP server has the same lists, and ../../option-names.json tests both.
+// The MCP server has the same lists for `restricts`, and ../../option-names.json tests both.
 
 /** @param {string[]} lines of alternatives, separated by spaces */
 const anyOf = (...lines) => lines.join(" ").replaceAll(" ", "|");
@@ -57,4 +57,21 @@ export function restricts(name, value) {
   if (aboutRequest.test(joined)) return false;
   if (variants(joined).some((variant) => typos.has(variant))) return true;
   return restrictingStem.test(joined) || [joined, ...parts].some((word) => restrictingWord.test(word));
+}
+
+// The conditions of the client and of the HTTP API, and a dry run. Short names would have too many typos.
+const shortConditions = ["id", "ids", "tags"];
+const longConditions = new Set([
+  "where", "filter", "metadata", "owner", "owners", "ownertype", "ownerid", "createdsince", "createdbefore",
+  "updatedsince", "updatedbefore", "savedsince", "savedbefore", "revision", "dryrun",
+].flatMap(variants));
+
+/**
+ * Reports whether an option has the name of a condition, in any case, with or without underscores, or with one typo.
+ *
+ * @param {string} name
+ */
+export function isCondition(name) {
+  const plain = name.replaceAll("_", "").toLowerCase();
+  return shortConditions.includes(plain) || variants(plain).some((variant) => longConditions.has(variant));
 }

@@ -1,4 +1,5 @@
 import { Collection } from "./collection.js";
+import { OptionCheck } from "./options.js";
 import { infoOf } from "./settings.js";
 import { Transport } from "./transport.js";
 
@@ -8,12 +9,16 @@ import { Transport } from "./transport.js";
 export class Snipdb {
   #transport;
   #endpoints;
+  #check;
 
   /** @param {SnipdbOptions} options */
-  constructor({ endpoints, token, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry }) {
+  constructor(options) {
+    const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, strict = false } = options;
     this.#endpoints = [endpoints].flat();
-    token = token?.trim(); // files with a token end with a line break
+    const token = options.token?.trim(); // files with a token end with a line break
     this.#transport = new Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
+    this.#check = new OptionCheck(strict, this.#transport);
+    this.#check.accepted("Snipdb", options);
   }
 
   /** What console.log shows in Node.js. */
@@ -23,6 +28,7 @@ export class Snipdb {
 
   /** @param {CallOptions} [options] */
   async collections(options) {
+    options = this.#check.accepted("collections", options);
     const query = new URLSearchParams({ limit: "1000" });
     /** @type {CollectionInfo[]} */
     const found = [];
@@ -41,6 +47,6 @@ export class Snipdb {
    * @returns {Collection<Meta>}
    */
   collection(name, options) {
-    return new Collection(this.#transport, name, options);
+    return new Collection(this.#transport, this.#check, name, this.#check.accepted("collection", options));
   }
 }

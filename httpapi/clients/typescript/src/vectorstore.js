@@ -1,6 +1,7 @@
 import { Document } from "@langchain/core/documents";
 import { maximalMarginalRelevance } from "@langchain/core/utils/math";
 import { VectorStore } from "@langchain/core/vectorstores";
+import { filterOf } from "./documents.js";
 
 /**
  * @import { DocumentInterface } from "@langchain/core/documents"
@@ -57,8 +58,11 @@ export class SnipdbVectorStore extends VectorStore {
   }
 
   /** @param {DeleteParams} params */
-  async delete({ ids, filter }) {
-    await this.#collection.delete(ids ? { ids } : { where: filter });
+  async delete({ ids, filter, ...others }) {
+    if ("where" in others) throw new TypeError('snipdb: the conditions of a deletion are "ids" or "filter"');
+    // The collection refuses ids together with a filter, and judges the other options.
+    const onlyIDs = ids && (ids.length === 0 || filterOf(filter ?? {}) === "{}");
+    await this.#collection.delete({ ...others, ids, where: onlyIDs ? undefined : filter });
   }
 
   /**

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import warnings
 from asyncio import to_thread
 from collections.abc import Sequence
 from importlib.util import find_spec
@@ -54,6 +55,10 @@ NO_TEXT = " "  # of a node without one, such as an image
 BY_WORDS = (VectorStoreQueryMode.TEXT_SEARCH, VectorStoreQueryMode.SPARSE)
 BY_BOTH = (VectorStoreQueryMode.HYBRID, VectorStoreQueryMode.SEMANTIC_HYBRID)
 BY_VECTOR = (VectorStoreQueryMode.DEFAULT, VectorStoreQueryMode.MMR)
+CONDITIONS = (
+    "ids", "node_ids", "doc_ids", "filter", "filters", "where", "owner", "owners", "created_since", "created_before",
+    "updated_since", "updated_before",
+)  # fmt: skip
 
 
 class SnipdbVectorStore(BasePydanticVectorStore):
@@ -99,10 +104,14 @@ class SnipdbVectorStore(BasePydanticVectorStore):
             docs = [doc for doc in docs if doc.id in wanted.get(doc.owner, ())]
         return [_node(doc.metadata, doc.text) for doc in docs]
 
-    def delete(self, ref_doc_id: str, **_: Any) -> None:
+    def delete(self, ref_doc_id: str, **unknown: Any) -> None:
+        _check_unknown("delete", unknown, deletes_all=False)
         self._collection.delete(where={"ref_doc_id": ref_doc_id})
 
-    def delete_nodes(self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None, **_: Any) -> None:
+    def delete_nodes(
+        self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None, **unknown: Any
+    ) -> None:
+        _check_unknown("delete_nodes", unknown, deletes_all=node_ids is None and not _where(filters))
         if node_ids is not None and filters is None:
             self._collection.delete(node_ids)
             return
@@ -184,6 +193,17 @@ class SnipdbVectorStore(BasePydanticVectorStore):
             if wanted is None or doc.id in wanted:
                 found.setdefault(doc.owner, set()).add(doc.id)
         return found
+
+
+def _check_unknown(call: str, unknown: dict[str, Any], *, deletes_all: bool) -> None:
+    """Refuse the arguments without which a deletion would delete too much. LlamaIndex also passes on unrelated ones."""
+    for name, value in unknown.items():
+        if value is None:
+            continue
+        if deletes_all or name in CONDITIONS:
+            raise TypeError(f"{call} has no argument {name!r}. Select nodes with delete_nodes(node_ids, filters)")
+        if name != "delete_from_docstore":  # which is meant for the index
+            warnings.warn(f"snipdb: {call} has no argument {name!r}, and ignores it", RuntimeWarning, stacklevel=3)
 
 
 def _score(hit: snipdb.Hit, query: VectorStoreQuery) -> float:

@@ -14,7 +14,8 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
 from ._calls import Callback, Reply, Send, Steps
 from ._cluster import Cluster
-from ._collection import Calls, Consistency, Documents, OwnerPair
+from ._collection import Calls, Consistency, Documents
+from ._conditions import OwnerPair
 from ._data import CollectionInfo, Document, Id, Ids, Quota
 from ._http import AsyncConnections, Connections, ResponseReader, options, request
 from ._settings import Settings, list_collections

@@ -8,7 +8,7 @@ import os
 import random
 import warnings
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import date, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from threading import Event
 from time import monotonic
@@ -16,6 +16,19 @@ from typing import IO, Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
 from ._cluster import Cluster, log, warn
+from ._conditions import (
+    OwnerPair,
+    Where,
+    chosen_owner,
+    id_portions,
+    named_owners,
+    owner_query,
+    owners_in_body,
+    read_query,
+    time_conditions,
+    where_json,
+    write_query,
+)
 from ._copies import OLD_CLUSTER_WARNING, Version, time_patches, times_of_copy, without_refused_time
 from ._data import (
     Change,
@@ -63,12 +76,10 @@ from ._update_queue import UpdateTicket
 from ._values import as_mapping, identifier, json_value
 
 Documents: TypeAlias = list[Document]
-Where: TypeAlias = Mapping[str, Any]
 Consistency: TypeAlias = Literal["session", "local", "linearizable"]
 Order: TypeAlias = Literal["id", "-id", "created_at", "-created_at", "updated_at", "-updated_at"]
 Vectors: TypeAlias = Vector | Sequence[Vector | None]
 Given: TypeAlias = Mapping[str, Any] | Document | tuple[Id, str]
-OwnerPair: TypeAlias = Sequence[Id]
 
 PUT_FIELDS = {"text", "title", "metadata", "vectors", "model", "owner", "created_at", "expires_at", "split"}
 OPERATION_FIELDS = {
@@ -79,10 +90,6 @@ OPERATION_FIELDS = {
 }
 
 MAX_PAGE = 1000  # documents of a listing
-
-# One request for documents by id. Proxies refuse a first line of more than 8 KiB.
-MAX_IDS = 1000
-MAX_IDS_BYTES = 6000
 
 # A put gets the client's timeout once for each BYTES_PER_TIMEOUT. At MAX_TIMEOUT_FACTOR, an attempt has a minute by
 # default, which is the most that nodes allow.
@@ -351,7 +358,12 @@ class Calls(FactCalls):
         query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
         query |= {"vector_field": vector_field, "owner_field": owner_field}
         query |= {"dates": dates, "decimals": decimals, "wait": "embedded" if wait else None}
-        query = given(query) | self._filter(None, owner) | {"name": name} | ({"sync": "true"} if sync else {})
+        query = (
+            given(query)
+            | owner_query(chosen_owner(owner, self.owner))
+            | {"name": name}
+            | ({"sync": "true"} if sync else {})
+        )
         result, failed, raw = yield from self._upload(data, query)
         source = Path(path) if isinstance(path, str | os.PathLike) else None
         scope = (self.name, as_owner(owner) or self.owner)
@@ -388,7 +400,11 @@ class Calls(FactCalls):
         Records with the same id of their own, as in two CSV files, also replace each other, with a RuntimeWarning;
         `snipctl import` keeps both.
         """
-        query = given({"id_prefix": id_prefix}) | self._filter(None, owner) | {"in_folder": "true", "all_ids": "true"}
+        query = (
+            given({"id_prefix": id_prefix})
+            | owner_query(chosen_owner(owner, self.owner))
+            | {"in_folder": "true", "all_ids": "true"}
+        )
         result = FolderResult()
         errors: list[Error] = []
         file_of: dict[tuple[Owner | None, str], str] = {}  # by a document's owner and id
@@ -485,7 +501,7 @@ class Calls(FactCalls):
                 raise
             return found if self.owner in (None, found.owner) else None
         documents: list[Document] = []
-        for some in _portions(as_ids(ids)):
+        for some in id_portions(as_ids(ids)):
             portion = query | {"id": some} | ({"with_snippets": "true"} if texts or vectors else {})
             while True:
                 page = yield from self._read_by_id("/docs", portion)
@@ -511,15 +527,16 @@ class Calls(FactCalls):
         All documents of an owner are deleted if the call names the owner, and no filter. If ids are per owner and
         the collection was opened without an owner, ids mean the documents without an owner.
         """
-        query = self._selection(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        times = time_conditions(created_since, created_before, updated_since, updated_before)
+        query = write_query(self.owner, where, owner, times)
         if (ids is None) == (query is None):
             raise ValueError("say which documents to delete: by ids, or by where, an owner or a time, but not both")
         if query is not None:
             return (yield from self._delete(query))
         deleted = 0
-        for some in _portions(as_ids(ids)):
+        for some in id_portions(as_ids(ids)):
             try:
-                deleted += yield from self._delete({"id": some, **_owner_query(self.owner)})
+                deleted += yield from self._delete({"id": some, **owner_query(self.owner)})
             except Error as error:  # noqa: PERF203
                 if not _refuses_owner(error):
                     raise
@@ -569,18 +586,18 @@ class Calls(FactCalls):
         """
         if not isinstance(text, str | None):
             raise TypeError(f"search for a text, or for vector=…, not for {type(text).__name__}")
-        owners = None if owners is None else [*owners]
-        if not owners and self.owner:  # to the nodes, no owners means all
-            owners = [self.owner]
+        named = named_owners(owners, self.owner)
+        if named is None and self.owner:
+            named = [owner_json(self.owner)]
         body: dict[str, Any] = {
             "text": text,
             "vector_base64": None if vector is None else to_base64(vector),
-            "filter": None if where is None else _where(where) or None,
+            "filter": None if where is None else where_json(where) or None,
             "limit": limit,
             "offset": offset,
             "min_relevance": min_relevance,
             "min_similarity": min_similarity,
-            "owners": None if owners is None else [owner_json(owner) for owner in owners],
+            "owners": named,
             "ids": None if ids is None else as_ids(ids),
             "updated_since": updated_since,
             "updated_before": updated_before,
@@ -669,7 +686,8 @@ class Calls(FactCalls):
 
         A None removes a field. where={} means all documents. It isn't atomic, and can be repeated after a failure.
         """
-        query = self._selection(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        times = time_conditions(created_since, created_before, updated_since, updated_before)
+        query = write_query(self.owner, where, owner, times)
         if query is None:
             raise ValueError("say which documents to change: where, or owner, or a time; where={} means all")
         return (yield from self._repeat("PATCH", query, "updated", {"metadata": json_value(metadata, "metadata")}))
@@ -681,6 +699,7 @@ class Calls(FactCalls):
         order: Order | None = None,
         order_by: str | None = None,
         owner: OwnerPair | None = None,
+        owners: Iterable[OwnerPair] | None = None,
         created_since: datetime | None = None,
         created_before: datetime | None = None,
         updated_since: datetime | None = None,
@@ -695,13 +714,17 @@ class Calls(FactCalls):
     ) -> Iterator[Steps[Iterable[Document]]]:
         """Go through all documents that match a filter, or those after the `cursor` of a page.
 
+        `owners` reads the documents of several owners, instead of the collection's. An empty list means the
+        collection's owner, and is the error "invalid_field" if there is none.
+
         Instead of `order`, `order_by` sorts by a field of the metadata: "due", or "-priority" for the highest first.
         Documents without a value are last. Without texts it is quicker.
 
         With `partial`, shards that are down are left out. For each page that lacks some, their names are logged and
         given to `on_missing_shards`.
         """
-        query = self._filter(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        times = time_conditions(created_since, created_before, updated_since, updated_before)
+        query = read_query(self.owner, where, owner, owners, times)
         query |= _listing(order, order_by, texts=texts, vectors=vectors, partial=partial) | _level(consistency)
         left = math.inf if limit is None else limit
         more = True
@@ -724,6 +747,7 @@ class Calls(FactCalls):
         order: Order | None = None,
         order_by: str | None = None,
         owner: OwnerPair | None = None,
+        owners: Iterable[OwnerPair] | None = None,
         created_since: datetime | None = None,
         created_before: datetime | None = None,
         updated_since: datetime | None = None,
@@ -740,7 +764,8 @@ class Calls(FactCalls):
 
         For the next page, pass `next_cursor` of the result as `cursor`, with the same filter, times and order.
         """
-        query = self._filter(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        times = time_conditions(created_since, created_before, updated_since, updated_before)
+        query = read_query(self.owner, where, owner, owners, times)
         query |= _listing(order, order_by, texts=texts, vectors=vectors, partial=partial) | _level(consistency)
         page = yield from self._page(query, limit, cursor, on_missing_shards)
         while page.next_cursor and len(page.documents) < limit:  # a node may end a page early
@@ -753,6 +778,7 @@ class Calls(FactCalls):
         where: Where | None = None,
         *,
         owner: OwnerPair | None = None,
+        owners: Iterable[OwnerPair] | None = None,
         created_since: datetime | None = None,
         created_before: datetime | None = None,
         updated_since: datetime | None = None,
@@ -760,7 +786,8 @@ class Calls(FactCalls):
         consistency: Consistency | None = None,
     ) -> Steps[int]:
         """Count the documents that match a filter."""
-        query = self._filter(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        times = time_conditions(created_since, created_before, updated_since, updated_before)
+        query = read_query(self.owner, where, owner, owners, times)
         return int((yield from self._count(query | _level(consistency)))["documents"])
 
     def count_by(
@@ -769,6 +796,7 @@ class Calls(FactCalls):
         where: Where | None = None,
         *,
         owner: OwnerPair | None = None,
+        owners: Iterable[OwnerPair] | None = None,
         created_since: datetime | None = None,
         created_before: datetime | None = None,
         updated_since: datetime | None = None,
@@ -781,7 +809,8 @@ class Calls(FactCalls):
         `limit` keeps the first 1 to 1,000 of any number of values. Without it, more than 1,000 values are the error
         "limit_exceeded".
         """
-        query = self._filter(where, owner, _times(created_since, created_before, updated_since, updated_before))
+        times = time_conditions(created_since, created_before, updated_since, updated_before)
+        query = read_query(self.owner, where, owner, owners, times)
         result = yield from self._count(query | given({"group_by": field, "limit": limit}) | _level(consistency))
         return [(group["value"], group["documents"]) for group in result.get("groups", ())]
 
@@ -796,7 +825,7 @@ class Calls(FactCalls):
 
     def usage_by_owner(self, *, consistency: Consistency | None = None) -> Iterator[Steps[Iterable[Usage]]]:
         """Go through the owners that have documents, with what each of them stores."""
-        query = {"limit": MAX_PAGE, **_owner_query(self.owner), **_level(consistency)}
+        query = {"limit": MAX_PAGE, **owner_query(self.owner), **_level(consistency)}
         more = True
 
         def page() -> Steps[Iterable[Usage]]:
@@ -834,7 +863,7 @@ class Calls(FactCalls):
             raise TypeError(f"a cursor is a text, such as the cursor of a Change, not {cursor!r:.100}")
         if not 0 < max_wait < math.inf:
             raise ValueError(f"max_wait must be more than 0 seconds, not {max_wait}")
-        query = _owner_query(self.owner) | _vectors(vectors) | _level(consistency)
+        query = owner_query(self.owner) | _vectors(vectors) | _level(consistency)
         feed = Feed(self._cluster, self._path, query, cursor or "", max_wait if follow else 0)
 
         def report(function: Callable[[str], object]) -> Steps[Iterable[Change]]:
@@ -876,6 +905,8 @@ class Calls(FactCalls):
         return result
 
     def _read(self, path: str, query: dict[str, Any], body: object = None) -> Steps[Any]:
+        if "owners" in query:
+            path, query, body = owners_in_body(path, query)
         request = Request("GET" if body is None else "POST", self._path + path, query=query, body=body)
         reply = yield from self._cluster.call(request)
         return json.loads(reply.body)
@@ -893,7 +924,7 @@ class Calls(FactCalls):
         """
         if request.write:
             yield from self._settings.prepare()
-        plain, request.query = request.query, request.query | _owner_query(self.owner)
+        plain, request.query = request.query, request.query | owner_query(self.owner)
         try:
             return (yield from self._cluster.call(request))
         except Error as error:
@@ -1059,8 +1090,8 @@ class Calls(FactCalls):
             if found is None:
                 return None
             # An export can't select by id, so it selects by the millisecond of the last change.
-            times = _times(None, None, found.updated_at, found.updated_at + timedelta(milliseconds=1))
-            query = times | _owner_query(found.owner) | _level("linearizable")
+            times = time_conditions(None, None, found.updated_at, found.updated_at + timedelta(milliseconds=1))
+            query = times | owner_query(found.owner) | _level("linearizable")
             try:
                 lines = yield from self._export(query | {"with_saved_at": "true"})
             except Error as error:
@@ -1162,7 +1193,7 @@ class Calls(FactCalls):
     def _warn_of_lost_vectors(self, written: set[tuple[Owner | None, str]]) -> Steps[None]:
         """Read back documents that were put without the vectors they had: a copy loses them, the original doesn't."""
         try:
-            for some in _portions([id for _, id in written]):
+            for some in id_portions([id for _, id in written]):
                 found = yield from self.get(some)
                 if any(doc.texts and not doc.embedded and (doc.owner, doc.id) in written for doc in found):
                     if not (yield from self._settings.embedder()):
@@ -1218,7 +1249,9 @@ class Calls(FactCalls):
         if op not in OPERATION_FIELDS:
             raise ValueError(f'"op" is one of {", ".join(OPERATION_FIELDS)}, not {op!r}')
         id = new_id() if id is None and op == "put" else identifier(id)
-        owner = fields.pop("owner", None) or self.owner
+        owner = fields.pop("owner", None)
+        if op != "put":  # for which the owner is no condition
+            owner = chosen_owner(owner, self.owner)
         if unknown := fields.keys() - OPERATION_FIELDS[op]:
             raise ValueError(f"the {op} of {id!r} can't have {', '.join(sorted(unknown))}")
         if revision is not None and not revision:  # the nodes would take it for no condition
@@ -1343,48 +1376,10 @@ class Calls(FactCalls):
             if not result["more"]:
                 return int(total)
 
-    def _filter(
-        self, where: Where | None, owner: OwnerPair | None, times: Mapping[str, Any] | None = None
-    ) -> dict[str, Any]:
-        query = _owner_query(owner or self.owner)
-        if where is not None and (conditions := _where(where)):
-            query["filter"] = to_json(conditions)
-        return query | {name: time for name, time in (times or {}).items() if time}
-
-    def _selection(self, where: Where | None, owner: OwnerPair | None, times: dict[str, Any]) -> dict[str, Any] | None:
-        """Return the query of a write by filter, or None if there is no condition.
-
-        Unlike a read, it sends an empty filter or time, which may be an unset variable, for the nodes to judge.
-        """
-        owner = as_owner(owner)  # refuses one such as "", which _filter would leave out
-        if where is None and owner is None and not times:
-            return None
-        return self._filter(None, owner) | times | ({} if where is None else {"filter": to_json(_where(where))})
-
-
-def _times(
-    created_since: datetime | None,
-    created_before: datetime | None,
-    updated_since: datetime | None,
-    updated_before: datetime | None,
-) -> dict[str, Any]:
-    times = {
-        "created_since": created_since, "created_before": created_before,
-        "updated_since": updated_since, "updated_before": updated_before,
-    }  # fmt: skip
-    for name, time in times.items():
-        if type(time) is date or isinstance(time, timedelta):
-            raise TypeError(f"{name} is a datetime, such as datetime.now() - timedelta(days=90), not {time!r}")
-    return {name: json_value(time, name, allow_missing=False) for name, time in given(times).items()}
-
 
 def _listing(order: Order | None, order_by: str | None, *, texts: bool, vectors: bool, partial: bool) -> dict[str, Any]:
     query = given({"order": order or None, "order_by": order_by, "partial": "true" if partial else None})
     return query | ({"with_snippets": "true", **_vectors(vectors)} if texts or vectors else {})
-
-
-def _owner_query(owner: OwnerPair | None) -> dict[str, Any]:
-    return {f"owner_{name}": value for name, value in owner_json(owner).items()} if owner else {}
 
 
 def _refuses_owner(error: Error) -> bool:
@@ -1394,10 +1389,6 @@ def _refuses_owner(error: Error) -> bool:
 
 def _lacks_vectors(line: Mapping[str, Any]) -> bool:
     return any(not text.keys() & {"vector", "vector_base64"} for text in line["snippets"])
-
-
-def _where(where: Where) -> Any:
-    return json_value(where, "where", allow_missing=False)
 
 
 def _doc(id: str) -> str:
@@ -1424,21 +1415,6 @@ def _vectors(wanted: bool) -> dict[str, Any]:  # noqa: FBT001
 
 def _level(consistency: Consistency | None) -> dict[str, Any]:
     return {"consistency": consistency} if consistency else {}
-
-
-def _portions(ids: list[str]) -> Iterator[list[str]]:
-    """Split ids so that each part fits into the address of a request."""
-    some: list[str] = []
-    size = 0
-    for id in dict.fromkeys(ids):
-        length = len("&id=" + quoted(id))
-        if some and (size + length > MAX_IDS_BYTES or len(some) == MAX_IDS):
-            yield some
-            some, size = [], 0
-        some.append(id)
-        size += length
-    if some:
-        yield some
 
 
 def _parts(texts: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:

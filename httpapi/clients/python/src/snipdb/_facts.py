@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 from ._calls import Request, Steps
 from ._cluster import Cluster, log
+from ._conditions import OwnerPair, named_owners
 from ._data import Correction, Id, Metadata, Owner, as_ids, owner_json, owner_of, parse_time
 from ._settings import Settings, given
 from ._values import identifier, json_value
@@ -146,6 +147,7 @@ class FactCalls:
         tags: str | Iterable[str] | None = None,
         where: Mapping[str, Any] | None = None,
         ids: Id | Iterable[Id] | None = None,
+        owners: Iterable[OwnerPair] | None = None,
         history: bool = False,
         limit: int | None = None,
         cursor: str | None = None,
@@ -174,6 +176,7 @@ class FactCalls:
             tags=_tags(tags),
             filter=where,
             ids=None if ids is None else as_ids(ids),
+            owners=named_owners(owners, self.owner),
             history=history or None,
             limit=limit,
             cursor=cursor,
@@ -219,7 +222,8 @@ class FactCalls:
         )
 
     def _fact_body(self, **fields: object) -> dict[str, Any]:
-        fields["owner"] = owner_json(self.owner) if self.owner else None
+        if self.owner and fields.get("owners") is None:
+            fields["owner"] = owner_json(self.owner)
         return {name: json_value(value, name, allow_missing=False) for name, value in given(fields).items()}
 
 

@@ -1,0 +1,185 @@
+// Which options each call has, and what happens to others. Every call passes its options through an OptionCheck.
+import { conditionNames } from "./conditions.js";
+import { isObject, ownerOf } from "./documents.js";
+import { isCondition, restricts } from "./restrictions.js";
+
+/** @import { Owner } from "./index.js" */
+/** @import { Warner } from "./documents.js" */
+
+/**
+ * What a client that isn't strict does with an unknown option: it throws, warns, says nothing, or lets the node judge.
+ *
+ * @typedef {"refuse" | "warn" | "ignore" | "send"} Verdict
+ * @typedef {(name: string, value: unknown) => Verdict} Rule
+ */
+
+const common = ["timeout", "signal"];
+const read = [...common, "consistency"];
+const write = [...common, "wait"];
+const presentation = ["order", "orderBy", "texts", "vectors", "partial", "onMissingShards"];
+const paging = ["limit", "cursor"];
+const counting = [...read, ...conditionNames, "owners"];
+const ranking = ["ids", "limit", "minRelevance", "recency", "around", "rerank"];
+const upload = [...write, "owner", "forceOwner", "metadata", "expiresAt", "idPrefix"];
+const settings = ["embedder", "analyzer", "metric", "dimension", "approximate", "alpha", "rerank", "quota"];
+// A program may pass the same options to a list and to another call. These don't say which documents are meant.
+const harmless = [...read, ...presentation];
+// In the options of a write, these describe a document and select none.
+const documentFields = ["id", "metadata", "tags"];
+
+/** @type {Rule} The node refuses the fields of a body that it doesn't know. */
+const leaveToNode = (_, value) => (value === null ? "ignore" : "send");
+
+/** @type {Rule} */
+function refuseConditions(name, value) {
+  if (value === null || value === false || harmless.includes(name) || paging.includes(name)) return "ignore";
+  return isCondition(name) ? "refuse" : "warn";
+}
+
+/** @type {Rule} */
+const forWrite = (name, value) => (documentFields.includes(name) ? "warn" : refuseConditions(name, value));
+
+/** @type {Rule} The node sees the settings only at the first write, which is too late for a misspelt owner. */
+const forSettings = (name, value) => (forWrite(name, value) === "refuse" ? "refuse" : "send");
+
+/** @type {Rule} Released programs pass labels to a deletion, such as a rule's `description`. */
+function allowLabels(name, value) {
+  if (harmless.includes(name)) return "ignore";
+  return restricts(name, value) || isCondition(name) ? "refuse" : "warn";
+}
+
+/** @type {Rule} */
+const allowNone = (name) => (harmless.includes(name) ? "ignore" : "refuse");
+
+/** @satisfies {Record<string, [known: string[], others: Rule]>} */
+const calls = {
+  Snipdb: [["endpoints", "token", "timeout", "fetch", "headers", "onRetry", "strict"], () => "ignore"],
+  collections: [read, refuseConditions],
+  collection: [[...settings, "owner", "ids", "createCollection"], forSettings],
+  create: [[...common, "revision", "absent"], forWrite],
+  info: [common, refuseConditions],
+  configure: [[...common, "revision"], forWrite],
+  reindex: [[...common, "revision"], refuseConditions],
+  reembed: [[...common, "revision", "dropFirst", "cancel", "confirm"], refuseConditions],
+  drop: [[...common, "revision"], refuseConditions],
+  put: [[...write, "new", "revision", "absent"], forWrite],
+  append: [[...write, "vector", "vectors", "model", "split", "revision"], forWrite],
+  putMany: [write, forWrite],
+  putFile: [
+    [...upload, "name", "idField", "titleField", "textFields", "vectorField", "ownerField", "dates", "decimals",
+      "sync"],
+    forWrite,
+  ],
+  putFolder: [[...upload, "skip", "noIgnore"], forWrite],
+  batch: [write, forWrite],
+  update: [[...write, "revision", "vectors"], forWrite],
+  updateMany: [[...common, ...conditionNames, "metadata"], allowNone],
+  delete: [[...common, ...conditionNames, "ids"], allowLabels],
+  "delete by ids": [[...common, ...conditionNames, "ids"], refuseConditions],
+  get: [[...read, "vectors", "texts"], refuseConditions],
+  list: [[...counting, ...presentation, ...paging], refuseConditions],
+  page: [[...counting, ...presentation, ...paging], refuseConditions],
+  count: [counting, refuseConditions],
+  countBy: [[...counting, "limit"], refuseConditions],
+  usage: [read, refuseConditions],
+  usageByOwner: [read, refuseConditions],
+  changes: [[...read, "vectors", "cursor", "follow", "onCaughtUp", "maxWait"], refuseConditions],
+  search: [
+    [...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
+      "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "understand", "partial", "highlight", "approximate",
+      "exact"],
+    leaveToNode,
+  ],
+  remember: [[...write, "replaces", "title", "tags", "metadata", "days", "id", "new"], leaveToNode],
+  recall: [
+    [...counting, ...ranking, "tags", "bySaved", "savedSince", "savedBefore", "history", "cursor", "allSnippets",
+      "maxTextBytes"],
+    leaveToNode,
+  ],
+  forget: [common, leaveToNode],
+};
+
+/** @typedef {keyof typeof calls} Call */
+
+export class OptionCheck {
+  #strict;
+  #warner;
+
+  /**
+   * @param {boolean} strict every unknown option is refused
+   * @param {Warner} warner
+   */
+  constructor(strict, warner) {
+    this.#strict = strict;
+    this.#warner = warner;
+  }
+
+  /**
+   * Returns the options that a call is to use, or throws a TypeError. The ignored ones are left out, so that an option
+   * such as `query` can't replace a part of the request.
+   *
+   * @template {object} Options
+   * @param {Call} call
+   * @param {Options | undefined} options
+   * @param {Owner} [owner] of the collection
+   * @returns {Options}
+   */
+  accepted(call, options, owner) {
+    const [known, rule] = calls[call];
+    /** @type {any} */
+    const accepted = {};
+    // A known option may also be inherited, or a getter of a class.
+    for (const name of new Set([...known, ...Object.keys(options ?? {})])) {
+      const value = /** @type {any} */ (options)?.[name];
+      if (value === undefined) continue;
+      if (known.includes(name)) {
+        accepted[name] = value;
+        continue;
+      }
+      const isRedundant = name === "owner" && isSameOwner(value, owner);
+      const verdict = this.#judge(call, name, isRedundant ? "ignore" : rule(name, value));
+      if (verdict === "send") accepted[name] = value;
+      if (verdict !== "refuse") continue;
+      const advice = name === "owner" ? "; for one owner's documents, use forOwner" : "";
+      throw new TypeError(`snipdb: ${call} has no option "${name}"; it has ${known.join(", ")}${advice}`);
+    }
+    return accepted;
+  }
+
+  /**
+   * Refuses conditions in the second argument of a call that has only one. Other calls have their options there.
+   *
+   * @param {Call} call
+   * @param {unknown} argument
+   */
+  refuseMisplaced(call, argument) {
+    const [, rule] = calls[call];
+    for (const [name, value] of Object.entries(argument ?? {})) {
+      if (value === undefined || this.#judge(call, name, rule(name, value)) !== "refuse") continue;
+      throw new TypeError(`snipdb: ${call} takes one object, so "${name}" can't be in a second argument`);
+    }
+  }
+
+  /**
+   * Returns the final verdict on an unknown option, and shows its warning.
+   *
+   * @param {Call} call
+   * @param {string} name
+   * @param {Verdict} lenient
+   */
+  #judge(call, name, lenient) {
+    if (this.#strict) return "refuse";
+    if (lenient === "warn") {
+      const advice = "To refuse unknown options, create the client with strict: true";
+      this.#warner.warnOnce(`${call} has no option "${name}", and ignores it. ${advice}`);
+    }
+    return lenient;
+  }
+}
+
+/**
+ * @param {any} value
+ * @param {Owner | undefined} owner
+ */
+const isSameOwner = (value, owner) =>
+  (isObject(value) || Array.isArray(value)) && JSON.stringify(ownerOf(value)) === JSON.stringify(owner);
