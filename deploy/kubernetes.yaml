@@ -93,6 +93,13 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: snipdb}
+          preferredDuringSchedulingIgnoredDuringExecution: # a shard in three zones survives the loss of one
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: snipdb}
+                  matchExpressions: [{key: shard, operator: DoesNotExist}]
       containers:
         - name: snipdb
           image: registry.example.com/snipdb:VERSION
