@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
 )
@@ -19,9 +21,9 @@ const (
 	// lowDiskFactor multiplies the timeouts of a follower with a low disk, so that others stand for
 	// election first.
 	lowDiskFactor = 3
-	// A leader with a low disk hands over at once. If it is elected again, it waits for
+	// A leader with a low or slow disk hands over at once. If it is elected again, it waits for
 	// firstTransferWait election timeouts before the next transfer, then twice as long, up to
-	// longestTransferWait. When the disk has had space for that long, the wait starts from 0.
+	// longestTransferWait. When it has needed no transfer for twice its last wait, the wait starts from 0.
 	firstTransferWait   = 10
 	longestTransferWait = 5 * time.Minute
 )
@@ -34,7 +36,7 @@ func isNoSpace(err error) bool {
 	return err != nil && strings.Contains(err.Error(), errNoSpace.Error())
 }
 
-// diskRole makes a leader with a low disk hand over.
+// diskRole makes a leader hand over if its disk is low, or much slower than the disks of a majority.
 type diskRole struct {
 	o          Options
 	log        *slog.Logger
@@ -43,6 +45,7 @@ type diskRole struct {
 	roster     *roster
 	leadership *leadership
 	gate       *admission.Gate
+	disk       *timedStore
 
 	// Only run uses the fields below.
 	notBefore time.Time     // the earliest time of the next transfer
@@ -73,7 +76,8 @@ func (d *diskRole) run(ctx context.Context) {
 		} else {
 			d.gate.SetVoters(false, false)
 		}
-		if mayLead && !anyFull { // otherwise the gate must learn soon that there is space again
+		// The gate must learn soon that there is space again, and a node whose disk hangs only seems idle.
+		if mayLead && !anyFull && d.disk.waiting() == 0 {
 			d.waitWhileIdle(ctx, applied)
 		}
 	}
@@ -90,11 +94,12 @@ func (d *diskRole) waitWhileIdle(ctx context.Context, index uint64) {
 	d.replica.waitForEntry(ctx, index)
 }
 
-// look asks the voters about their disks, tells the gate, and hands over to one with space if this
-// node's disk is low. It reports whether a voter's disk is full.
+// look asks the voters about their disks, tells the gate, and hands over if this node's disk is low or
+// slow. It reports whether a voter's disk is full.
 func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyFull bool) {
 	others := d.replica.otherVoters()
-	commit := d.replica.commitIndex()
+	syncs := d.disk.recent() // first, so that a stall of all disks shows in the others' times too
+	progress := d.roster.progress(ctx, others)
 	full, room, canLead := 0, 0, false
 	count := func(isFull bool) {
 		if isFull {
@@ -105,15 +110,59 @@ func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyFull
 	}
 	// A write can't rely on a voter that doesn't answer, but such a voter alone is no reason to
 	// refuse writes.
-	for _, p := range d.roster.progress(ctx, others) {
+	for _, p := range progress {
 		count(p.DiskFull)
-		canLead = canLead || !p.DiskLow && !p.DiskFull && !p.Diverged && d.replica.keepsUp(p, commit)
+		canLead = canLead || p.canLead()
 	}
 	count(d.gate.Disk().Full)
 	voters := len(others) + 1
 	d.gate.SetVoters(full > 0 && room < voters/2+1, canLead)
-	d.handOverIfLow(ctx, isLow, canLead, now)
+	if successor := fasterLeader(syncs, others, progress); successor != nil && !isLow {
+		d.handOverToFaster(ctx, *successor, now)
+	} else {
+		d.handOverIfLow(ctx, isLow, canLead, now)
+	}
 	return full > 0
+}
+
+// fasterLeader returns the voter that should take over from a leader with these sync times, or nil. The voters with
+// much faster disks must be a majority, because writes would otherwise still wait for a slow disk.
+func fasterLeader(leader syncTimes, others []raft.Server, progress map[raft.ServerID]progressResponse) *raft.Server {
+	var best *raft.Server
+	faster := 0
+	for i, s := range others {
+		p := progress[s.ID]
+		if !p.keepsUp || p.DiskFull || !leader.isMuchSlowerThan(p.Syncs) {
+			continue
+		}
+		faster++
+		if p.canLead() && (best == nil || p.leadsBetter(progress[best.ID])) {
+			best = &others[i]
+		}
+	}
+	if voters := len(others) + 1; faster <= voters/2 {
+		return nil
+	}
+	return best
+}
+
+// handOverToFaster transfers the leadership away from a slow disk, if the last transfer is long enough ago.
+func (d *diskRole) handOverToFaster(ctx context.Context, to raft.Server, now time.Time) {
+	if !d.beginTransfer(now) {
+		return
+	}
+	d.log.Warn("the disk is slow: the leadership goes to a node with a faster one", "peer", string(to.ID),
+		"sync", d.disk.recent().typical().Round(time.Millisecond).String())
+	if d.disk.waiting() < syncSampleTime {
+		d.leadership.transferLeadershipTo(ctx, string(to.ID))
+		return
+	}
+	// The write that hangs may block Raft's main loop, which then starts no transfer. But the log can't grow either,
+	// so the successor has all entries, and only the transfer's last step is needed.
+	request := timeoutNowRequest(d.replica.id, d.roster.self.RaftAddr)
+	if err := d.replica.inbox.Load().TimeoutNow(to.ID, to.Address, request, new(raft.TimeoutNowResponse)); err != nil {
+		d.log.Warn("the leadership was not handed over", "error", err)
+	}
 }
 
 // handOverIfLow transfers the leadership if this node's disk is low, another voter can lead, and the last transfer is
@@ -122,7 +171,7 @@ func (d *diskRole) handOverIfLow(ctx context.Context, isLow, canLead bool, now t
 	switch {
 	case !isLow:
 		d.logged = false
-		if now.After(d.notBefore) {
+		if now.Sub(d.notBefore) >= d.wait/2 {
 			d.wait = 0
 		}
 		return
@@ -132,18 +181,27 @@ func (d *diskRole) handOverIfLow(ctx context.Context, isLow, canLead bool, now t
 		}
 		d.logged = true
 		return
-	case now.Before(d.notBefore) || d.leadership.membership.ready() != nil:
+	}
+	if !d.beginTransfer(now) {
 		return
+	}
+	d.logged = false
+	d.log.Warn("the data disk is low: the leadership goes to a node with space")
+	d.leadership.transferLeadership(ctx)
+}
+
+// beginTransfer reports whether a transfer may begin now. If so, it counts the transfer and backs off exponentially.
+func (d *diskRole) beginTransfer(now time.Time) bool {
+	if now.Before(d.notBefore) || d.leadership.membership.ready() != nil {
+		return false
 	}
 	if d.wait == 0 {
 		d.wait = firstTransferWait * d.o.ElectionTimeout
 	}
 	d.notBefore = now.Add(d.wait)
 	d.wait = min(2*d.wait, longestTransferWait)
-	d.logged = false
-	d.log.Warn("the data disk is low: the leadership goes to a node with space")
 	d.metrics.diskTransfers.Inc()
-	d.leadership.transferLeadership(ctx)
+	return true
 }
 
 // diskError is what the status says while the disk is low.

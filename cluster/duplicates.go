@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 )
 
 // Two nodes may have the same id, because a directory was copied or an id was used twice by
@@ -50,7 +51,7 @@ func (r *roster) mayReplace(ctx context.Context, s raft.Server, by string, fresh
 	if id == r.self.ID {
 		return r.foundDuplicate(by)
 	}
-	asked, cancel := context.WithTimeout(ctx, pollTimeout)
+	asked, cancel := poll.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	var resp progressResponse
 	err := r.call(asked, s.Address, routeProgress, &progressRequest{Duplicate: by}, &resp)
@@ -129,7 +130,7 @@ func (r *roster) isCopyOf(addr string) bool {
 // election. They reach the other one, so this one must end. While a leader sends heartbeats to this
 // node, the address is right, so this is checked only without a leader.
 func (r *roster) checkOwnAddress(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	ctx, cancel := poll.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	var resp progressResponse
 	req := &progressRequest{Duplicate: r.self.RaftAddr, Process: r.process}

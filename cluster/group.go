@@ -45,6 +45,7 @@ type Group struct {
 	started  time.Time
 
 	// The other parts, from the bottom up: each uses only those before it.
+	disk       *timedStore
 	entries    *raftlog.Log
 	votes      *raftlog.Votes
 	endpoint   *peers.Endpoint
@@ -99,12 +100,14 @@ func (h *Host) OpenGroup(ctx context.Context, o Options, p Parts) (*Group, error
 // openFiles opens the log, the identity and the votes.
 func (g *Group) openFiles() (err error) {
 	o := raftlog.Options{
-		WriteLimit: g.o.LogWriteLimit,
-		Fatal:      g.host.o.Fatal,
-		OutOfSpace: g.host.o.OutOfSpace,
-		Registerer: GroupRegisterer(g.host.o.Registerer, g.o.Name),
+		WriteLimit:  g.o.LogWriteLimit,
+		Fatal:       g.host.o.Fatal,
+		OutOfSpace:  g.host.o.OutOfSpace,
+		KeepWaiting: g.keepWaitingForDisk,
+		Registerer:  GroupRegisterer(g.host.o.Registerer, g.o.Name),
 	}
-	if g.entries, err = raftlog.Open(g.parts.Log, o); err != nil {
+	g.disk = &timedStore{Store: g.parts.Log}
+	if g.entries, err = raftlog.Open(g.disk, o); err != nil {
 		return errors.Join(err, g.parts.Log.Close())
 	}
 	if g.identity, err = openIdentity(g.o.DataDir, g.host.o.NodeID); err != nil {
@@ -203,7 +206,7 @@ func (g *Group) build() {
 	}
 	g.diskRole = &diskRole{
 		o: g.o, log: g.log, metrics: g.metrics, replica: g.replica, roster: g.roster,
-		leadership: g.leadership, gate: g.gate,
+		leadership: g.leadership, gate: g.gate, disk: g.disk,
 	}
 	g.presence = &presence{
 		o: g.o, host: g.host, log: g.log, state: g.state, identity: g.identity, replica: g.replica,

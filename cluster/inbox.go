@@ -33,10 +33,31 @@ type inbox struct {
 	askCommit func() bool
 	// installBegins is called when Raft gets a snapshot. It may be nil.
 	installBegins func()
+	window        *applyWindow
+
+	// Only run uses the fields below.
+	last lastAppend
+	// heard is when the leader that sent last.request has last sent anything.
+	heard time.Time
+	// granted is the commit index that Raft has got with last.request. It is lower if the window was full.
+	granted uint64
+	// newest describes the entries that came with last.request. Raft may not have stored them yet.
+	newest []entrySize
+	// quiet fires askCommitAfter after a request that has left entries uncommitted.
+	quiet *time.Timer
+	// delayed is an append that waits for the state machine, at most until overdue fires. Both are nil if none waits.
+	delayed *raft.RPC
+	overdue <-chan time.Time
 }
 
-func newInbox(t *transport, admit func(raft.RPC) bool) *inbox {
-	return &inbox{transport: t, requests: make(chan raft.RPC), admit: admit, commits: make(chan namedCommit, 1)}
+func newInbox(t *transport, admit func(raft.RPC) bool, window *applyWindow) *inbox {
+	return &inbox{
+		transport: t,
+		requests:  make(chan raft.RPC),
+		admit:     admit,
+		commits:   make(chan namedCommit, 1),
+		window:    window,
+	}
 }
 
 // Consumer is where Raft takes its requests from.
@@ -54,68 +75,142 @@ func (b *inbox) tellCommit(c namedCommit) {
 
 // run passes requests to Raft until the context ends.
 func (b *inbox) run(ctx context.Context) {
-	var last lastAppend
-	quiet := time.NewTimer(askCommitAfter)
-	defer quiet.Stop()
+	b.quiet = time.NewTimer(askCommitAfter)
+	defer b.quiet.Stop()
 	for {
-		var rpc raft.RPC
-		var snapshot *install
+		var windowMoved <-chan struct{} // stays nil on a node that keeps up, which needn't wake for each batch
+		if b.delayed != nil || b.withholdsCommit() {
+			windowMoved = b.window.moved
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case rpc = <-b.transport.Consumer():
-			if !b.admit(rpc) {
-				continue
+		case rpc := <-b.transport.Consumer():
+			b.receive(ctx, rpc)
+		case <-windowMoved:
+			if !b.window.isBacklogged() {
+				b.passDelayed(ctx)
 			}
-			switch request := rpc.Command.(type) {
-			case *raft.AppendEntriesRequest:
-				last.pass(request)
-				if last.uncommitted() { // otherwise each heartbeat would wake an idle node twice
-					quiet.Reset(askCommitAfter)
-				}
-			case *raft.InstallSnapshotRequest:
-				snapshot = newInstall(&rpc, request)
-				if b.installBegins != nil {
-					b.installBegins()
-				}
-			}
-		case <-quiet.C:
+		case <-b.overdue:
+			b.passDelayed(ctx)
+		case <-b.quiet.C:
 			// A consumer that is between two requests may begin to wait before the leader's next request comes.
-			if last.uncommitted() && b.askCommit != nil && !b.askCommit() && time.Since(last.told) < 10*askCommitAfter {
-				quiet.Reset(askCommitAfter)
+			unwatched := b.last.uncommitted() && b.askCommit != nil && !b.askCommit()
+			if unwatched && time.Since(b.last.told) < 10*askCommitAfter {
+				b.quiet.Reset(askCommitAfter)
 			}
-			continue
 		case commit := <-b.commits:
-			if last.uncommitted() {
-				quiet.Reset(askCommitAfter)
+			if b.last.uncommitted() {
+				b.quiet.Reset(askCommitAfter)
 			}
-			a := last.repeat(commit)
-			if a == nil {
-				continue
+			if b.last.repeat(commit) != nil {
+				b.grantCommit(ctx)
 			}
-			rpc = raft.RPC{Command: a, RespChan: make(chan raft.RPCResponse, 1)} // ignored
 		}
-		select {
-		case b.requests <- rpc:
-			b.install.Store(snapshot) // Raft handles one request at a time, so an earlier install has ended
-		case <-ctx.Done():
+		// Raft takes each request as a sign of life. So if the leader has fallen silent, repeating its request would
+		// put off the election.
+		if b.withholdsCommit() && time.Since(b.heard) < b.o.Timeout/6 {
+			b.grantCommit(ctx)
+		}
+	}
+}
+
+// receive passes on a request of another node, or delays it.
+//
+// Delaying appends is backpressure: it keeps the log from running far ahead of the state, which this node would have
+// to make up for if it were elected. Heartbeats and votes overtake the delayed append. It passes well before the
+// leader's timeout in any case, because the window bounds the memory without its help.
+func (b *inbox) receive(ctx context.Context, rpc raft.RPC) {
+	a, isAppend := rpc.Command.(*raft.AppendEntriesRequest)
+	if isAppend && a.Term >= b.last.request.Term {
+		b.heard = time.Now()
+	}
+	if isAppend && len(a.Entries) > 0 {
+		b.passDelayed(ctx) // its sender has given up, or has been replaced
+		if b.window.isBacklogged() {
+			b.delayed = new(rpc)
+			b.overdue = time.After(b.o.Timeout / 3)
 			return
 		}
+	}
+	b.pass(ctx, rpc)
+}
+
+// passDelayed passes on the delayed append, if there is one.
+func (b *inbox) passDelayed(ctx context.Context) {
+	if b.delayed != nil {
+		b.pass(ctx, *b.delayed)
+		b.delayed, b.overdue = nil, nil
+	}
+}
+
+// pass gives Raft a request of another node, unless it is refused.
+func (b *inbox) pass(ctx context.Context, rpc raft.RPC) {
+	if !b.admit(rpc) {
+		return
+	}
+	var snapshot *install
+	switch request := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		b.last.pass(request)
+		if !isHeartbeat(request) {
+			b.newest = sizesOf(request.Entries)
+			b.granted = b.window.limit(request.LeaderCommitIndex, b.newest)
+			request.LeaderCommitIndex = b.granted
+		}
+		if b.last.uncommitted() { // otherwise each heartbeat would wake an idle node twice
+			b.quiet.Reset(askCommitAfter)
+		}
+	case *raft.InstallSnapshotRequest:
+		snapshot = newInstall(&rpc, request)
+		if b.installBegins != nil {
+			b.installBegins()
+		}
+	}
+	b.send(ctx, rpc, snapshot)
+}
+
+// withholdsCommit reports whether more entries are committed than Raft was told.
+func (b *inbox) withholdsCommit() bool { return b.granted < b.last.request.LeaderCommitIndex }
+
+// grantCommit raises Raft's commit index as far as the window allows, by repeating the leader's last request. See
+// lastAppend for why that is safe.
+func (b *inbox) grantCommit(ctx context.Context) {
+	request := b.last.request
+	request.LeaderCommitIndex = b.window.limit(request.LeaderCommitIndex, b.newest)
+	if request.LeaderCommitIndex <= b.granted {
+		return
+	}
+	b.granted = request.LeaderCommitIndex
+	b.send(ctx, raft.RPC{Command: &request, RespChan: make(chan raft.RPCResponse, 1)}, nil) // nobody needs the response
+}
+
+// send waits until Raft takes a request. snapshot is the install that the request begins, or nil.
+func (b *inbox) send(ctx context.Context, rpc raft.RPC, snapshot *install) {
+	select {
+	case b.requests <- rpc:
+		b.install.Store(snapshot) // Raft handles one request at a time, so an earlier install has ended
+	case <-ctx.Done():
 	}
 }
 
 // timeoutNow makes Raft start an election now, without a pre-vote, by the request that
 // the library uses for a leadership transfer.
 func (b *inbox) timeoutNow(ctx context.Context, id, addr string) {
-	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax,
-		ID:              []byte(id),
-		Addr:            []byte(addr),
-	}}
+	request := timeoutNowRequest(id, addr)
 	select {
 	case b.requests <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
 	case <-ctx.Done(): // Raft starts an election later by itself
 	}
+}
+
+// timeoutNowRequest returns that request from the node with an id and an address.
+func timeoutNowRequest(id, addr string) *raft.TimeoutNowRequest {
+	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax,
+		ID:              []byte(id),
+		Addr:            []byte(addr),
+	}}
 }
 
 // namedCommit is a commit index that the leader of a term has named.

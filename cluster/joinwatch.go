@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -131,7 +132,7 @@ func (w *joinWatch) poll(ctx context.Context, hurry bool) joinView {
 		}
 	}
 	responses := make(chan response, len(urls))
-	ctx, cancel := context.WithTimeout(ctx, joinPollTimeout)
+	ctx, cancel := poll.WithTimeout(ctx, joinPollTimeout)
 	defer cancel()
 	for _, url := range urls {
 		go func() {

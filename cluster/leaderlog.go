@@ -31,6 +31,14 @@ type leaderLog struct {
 	snapshots *snapshots
 	// notices is told of new entries.
 	notices *notices
+	// awaitRoom is applyWindow.awaitRoom.
+	awaitRoom func(index uint64)
+}
+
+// GetLog keeps a new leader from reading a long unapplied log into memory at once.
+func (l leaderLog) GetLog(index uint64, entry *raft.Log) error {
+	l.awaitRoom(index)
+	return l.Log.GetLog(index, entry)
 }
 
 func (l leaderLog) StoreLogs(entries []*raft.Log) error {

@@ -227,14 +227,17 @@ func (l *leadership) logLeader(news *leaderNews) {
 
 // transferLeadership gives the leadership to another voter, if this node leads and there is one. If that fails,
 // the library may refuse all writes (hashicorp/raft #696): see proposals.watchTransfer.
-func (l *leadership) transferLeadership(ctx context.Context) {
+func (l *leadership) transferLeadership(ctx context.Context) { l.transferLeadershipTo(ctx, "") }
+
+// transferLeadershipTo is transferLeadership to a certain voter, or to the best one if the id is "".
+func (l *leadership) transferLeadershipTo(ctx context.Context, id string) {
 	if !l.replica.leads() || len(l.replica.otherVoters()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.o.ElectionTimeout+time.Second)
 	defer cancel()
 	failpoint.Hit(failpoint.HandOverBefore)
-	if err := l.membership.transfer(ctx, ""); err != nil && !errors.Is(err, context.Canceled) {
+	if err := l.membership.transfer(ctx, id); err != nil && !errors.Is(err, context.Canceled) {
 		l.log.Warn("the leadership was not handed over", "error", err)
 	}
 	failpoint.Hit(failpoint.HandOverAfter)

@@ -383,8 +383,9 @@ func (m *membership) promote(ctx context.Context, id string) error {
 	if !ok {
 		return refused("node %s does not answer: it gets no vote", id)
 	}
-	if commit := r.CommitIndex(); !m.replica.keepsUp(p, commit) {
-		return refused("node %s has applied %d of %d entries: wait until it has caught up", id, p.Applied, commit)
+	if !p.keepsUp {
+		return refused("node %s has applied %d of %d entries: wait until it has caught up", id, p.Applied,
+			r.CommitIndex())
 	}
 	if row, _ := m.roster.row(id); row.Learner {
 		row.Learner = false
@@ -411,11 +412,10 @@ func (m *membership) promoteReady(ctx context.Context, since map[raft.ServerID]t
 		clear(since)
 		return
 	}
-	commit := m.replica.commitIndex() // read it first, so that later entries don't count
 	progress := m.roster.progress(ctx, candidates)
 	for _, s := range candidates {
 		p, ok := progress[s.ID]
-		if !ok || p.Diverged || !m.replica.keepsUp(p, commit) {
+		if !ok || p.Diverged || !p.keepsUp {
 			delete(since, s.ID)
 			continue
 		}

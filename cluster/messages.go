@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/loghold"
@@ -94,13 +95,33 @@ type progressResponse struct {
 	Level uint32 `json:"level"`
 	// Readers says how much of the log the node's backups need.
 	Readers loghold.Positions `json:"readers,omitzero"`
+	// Syncs says how fast the node's disk is.
+	Syncs syncTimes `json:"syncs_ns,omitempty"`
+
+	// roundTrip is how long the caller has waited for this response.
+	roundTrip time.Duration
+	// keepsUp is the caller's verdict of replica.keepsUp.
+	keepsUp bool
 }
 
-// leadsBetter reports whether the node would be the better leader: its disk has space, or it has
-// applied more.
+// canLead reports whether the node could take writes at once if it led.
+func (p progressResponse) canLead() bool {
+	return p.keepsUp && !p.DiskLow && !p.DiskFull && !p.Diverged
+}
+
+// leadsBetter reports whether the node would be the better leader: its disk has space, the other node is slow or
+// far, or it has applied more.
 func (p progressResponse) leadsBetter(other progressResponse) bool {
 	if p.DiskLow != other.DiskLow {
 		return other.DiskLow
+	}
+	latency := p.roundTrip + p.Syncs.typical()
+	otherLatency := other.roundTrip + other.Syncs.typical()
+	if p.keepsUp && isMuchSlower(otherLatency, latency) {
+		return true
+	}
+	if other.keepsUp && isMuchSlower(latency, otherLatency) {
+		return false
 	}
 	return p.Applied > other.Applied
 }

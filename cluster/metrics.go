@@ -83,7 +83,7 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 		appendsRefused: counter("appends_refused_total",
 			"Requests with entries of the leader that this node refused because its disk is nearly full."),
 		diskTransfers: counter("disk_hand_overs_total",
-			"How often this node, as leader, gave the leadership away because its disk was low."),
+			"How often this node, as leader, gave the leadership away because its disk was low or slow."),
 	}
 	m.showAll()
 	return m

@@ -42,7 +42,7 @@ type Options struct {
 	// hash of their state. They compare the hashes twice as often. Default 10 s.
 	TickInterval time.Duration
 	// LogWriteLimit is how long one write to the log may take. Then the process ends itself,
-	// because a leader with a hung disk must be replaced. Default 10 s.
+	// because a leader with a hung disk must be replaced. A node without other voters waits on. Default 10 s.
 	LogWriteLimit time.Duration
 	// PromoteAfter is how long a new node must have kept up to get a vote. Default 3 s.
 	PromoteAfter time.Duration

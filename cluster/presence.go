@@ -12,6 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
@@ -108,7 +109,7 @@ func (p *presence) announce(ctx context.Context) {
 	if id != "" && p.announceAt(ctx, addr) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*pollTimeout) // a member may ask another node in turn
+	ctx, cancel := poll.WithTimeout(ctx, 2*pollTimeout) // a member may ask another node in turn
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, s := range p.replica.servers() {

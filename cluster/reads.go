@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 )
 
 const (
@@ -185,7 +186,7 @@ func (g *reads) join(ctx context.Context) (*round, error) {
 // paused.
 func (g *reads) ask(ctx context.Context, r *round) {
 	limit := g.o.HeartbeatTimeout
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := poll.WithTimeout(ctx, limit)
 	defer cancel()
 	r.sent = time.Now()
 	kind := "leader"

@@ -63,6 +63,21 @@ func (r *replica) keepsUp(p progressResponse, commit uint64) bool {
 	return r.entries.BytesSince(p.Applied) <= later+promoteGap
 }
 
+// leaderEntry returns an entry of the log with which this node leads a term. It returns nil beyond the end of the log,
+// and once the term is over.
+func (r *replica) leaderEntry(term, index uint64) *raft.Log {
+	instance := r.raft.Load()
+	entry := new(raft.Log)
+	if instance == nil || index > instance.LastIndex() || r.entries.GetLog(index, entry) != nil {
+		return nil
+	}
+	// The term is checked last, because Raft raises it before it takes another leader's entries.
+	if instance.CurrentTerm() != term {
+		return nil
+	}
+	return entry
+}
+
 // leader returns the leader, which may be this node, or "" if none is known.
 func (r *replica) leader() (id string, addr raft.ServerAddress) {
 	instance := r.raft.Load()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -224,20 +225,24 @@ func (r *roster) call(ctx context.Context, to raft.ServerAddress, route string, 
 // progress asks servers for their positions, all at the same time. Those that don't answer in time
 // are left out.
 func (r *roster) progress(ctx context.Context, servers []raft.Server) map[raft.ServerID]progressResponse {
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	ctx, cancel := poll.WithTimeout(ctx, pollTimeout)
 	defer cancel()
+	commit := r.replica.commitIndex() // read it first, so that later entries don't count
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	answers := map[raft.ServerID]progressResponse{}
 	for _, s := range servers {
 		wg.Go(func() {
 			var resp progressResponse
+			sent := time.Now()
 			if string(s.ID) == r.self.ID {
 				resp.Applied, _ = r.state.Applied()
 				_, resp.Level = r.state.Level()
 			} else if err := r.call(ctx, s.Address, routeProgress, &progressRequest{}, &resp); err != nil {
 				return
 			}
+			resp.roundTrip = time.Since(sent)
+			resp.keepsUp = r.replica.keepsUp(resp, commit)
 			mu.Lock()
 			defer mu.Unlock()
 			answers[s.ID] = resp

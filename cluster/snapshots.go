@@ -230,9 +230,10 @@ func (g guardedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 // guardedState is the state machine for Raft. Its Restore refuses old snapshots.
 type guardedState struct {
 	StateMachine
-	store raft.SnapshotStore
-	log   *raftlog.Log
-	fatal func(error)
+	store  raft.SnapshotStore
+	log    *raftlog.Log
+	fatal  func(error)
+	window *applyWindow
 	// delivered is the index of the last entry that Raft has delivered since its start.
 	delivered atomic.Uint64
 
@@ -243,8 +244,10 @@ type guardedState struct {
 
 // ApplyBatch applies entries that are durable here: see leaderLog.
 func (s *guardedState) ApplyBatch(entries []*raft.Log) []any {
-	s.delivered.Store(entries[len(entries)-1].Index)
-	s.log.AwaitSync(entries[len(entries)-1].Index)
+	last := entries[len(entries)-1].Index
+	s.delivered.Store(last)
+	defer s.window.slideTo(last)
+	s.log.AwaitSync(last)
 	return s.StateMachine.ApplyBatch(entries)
 }
 
@@ -258,7 +261,12 @@ func (s *guardedState) Restore(rc io.ReadCloser) error {
 		return fmt.Errorf("cluster: the snapshot at %d is outdated: %d is already applied", index, applied)
 	}
 	s.countInstall()
-	return s.StateMachine.Restore(rc)
+	if err := s.StateMachine.Restore(rc); err != nil {
+		return err
+	}
+	restored, _ := s.Applied()
+	s.window.slideTo(restored)
+	return nil
 }
 
 // snapshotIndexOf returns the index of the snapshot that a reader reads. Raft wraps the readers.

@@ -182,7 +182,7 @@ func (d *disk) guarded() (*guardedState, *error) {
 	var fatal error
 	log, err := raftlog.Open(d.parts.Log, raftlog.Options{})
 	must(d.t, err)
-	return &guardedState{StateMachine: d.sm, store: d.parts.Snapshots, log: log,
+	return &guardedState{StateMachine: d.sm, store: d.parts.Snapshots, log: log, window: newApplyWindow(nil),
 		fatal: func(err error) { fatal = err }}, &fatal
 }
 

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// maxAppendEntries bounds one AppendEntries request and one batch of the state
-	// machine: 16 entries of 2 MiB are 32 MiB.
+	// maxAppendEntries is how many entries Raft reads at once, for a batch of the state machine or for a request:
+	// 16 entries of 2 MiB are 32 MiB. The transport then sizes the request by bytes.
 	maxAppendEntries = 16
 	// neverSnapshot disables the library's own schedule, which counts entries.
 	neverSnapshot = 1 << 62
@@ -166,6 +166,7 @@ func (g *Group) startRaft() error {
 		Restoring:  g.roster.isRestoring,
 		OutOfSpace: g.host.o.OutOfSpace,
 		Durable:    g.entries.Durable,
+		Entry:      g.replica.leaderEntry,
 		Contacts:   newContacts(g.log, g.o.HeartbeatTimeout),
 		Logger:     g.host.o.Logger,
 	})
@@ -174,7 +175,8 @@ func (g *Group) startRaft() error {
 		fencing: g.fencing,
 		gate:    g.gate, entries: g.entries, snapshots: g.parts.Snapshots,
 	}
-	inbox := newInbox(transport, filter.admit)
+	window := newApplyWindow(g.replica)
+	inbox := newInbox(transport, filter.admit, window)
 	inbox.askCommit = g.askCommitIfWatched
 	inbox.installBegins = g.reads.installBegins
 	entries := leaderLog{
@@ -183,10 +185,11 @@ func (g *Group) startRaft() error {
 		alone:     g.replica.isAlone,
 		snapshots: g.snapshots,
 		notices:   notices,
+		awaitRoom: func(index uint64) { window.awaitRoom(transport.ctx, index) },
 	}
 	cache := &logCache{LogStore: entries}
 	state := &guardedState{StateMachine: g.state, store: g.parts.Snapshots, log: g.entries,
-		fatal: g.host.o.Fatal}
+		fatal: g.host.o.Fatal, window: window}
 	g.snapshots.delivered = &state.delivered
 	snapshots := guardedSnapshots{SnapshotStore: g.parts.Snapshots, leads: g.replica.leads,
 		diverged: g.check.Diverged, hold: g.snapshots.hold}
@@ -194,6 +197,7 @@ func (g *Group) startRaft() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("cluster: start raft: %w", err), inbox.Close())
 	}
+	window.slideTo(r.AppliedIndex())
 	g.replica.inbox.Store(inbox)
 	g.replica.raft.Store(r)
 	g.tasks.run(inbox.run)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -117,6 +118,7 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 		CommitIndex: g.replica.commitIndex(),
 		Leader:      g.Leader().ID,
 		Embedders:   g.parts.Embedders,
+		SyncSeconds: g.disk.recent().typical().Seconds(),
 	}
 	if g.parts.EmbedderErrors != nil {
 		s.EmbedderErrors = g.parts.EmbedderErrors()
@@ -131,6 +133,10 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 		}
 	}
 	s.AppliedIndex, _ = state.Applied()
+	s.StalenessSeconds = g.reads.staleness()
+	if s.StalenessSeconds < 0 { // it hasn't been up to date since its start
+		s.StalenessSeconds = time.Since(g.started).Seconds()
+	}
 	newest, err := newestSnapshot(g.parts.Snapshots)
 	note(err)
 	if newest != nil {
@@ -173,7 +179,7 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 // Status returns the status of all members. It asks them at the same time. One that doesn't answer
 // within pollTimeout is unreachable.
 func (g *Group) Status(ctx context.Context) (*wire.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	ctx, cancel := poll.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	local := g.LocalStatus()
 	status := &wire.Status{
@@ -275,6 +281,7 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		DiskLow:   !g.gate.MayLead(),
 		DiskFull:  g.gate.Disk().Full || g.host.o.OutOfSpace(),
 		Level:     level,
+		Syncs:     g.disk.recent(),
 		Readers:   g.LogHold().Positions(),
 	}, nil
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 )
 
 // tasks are the goroutines of a group.
@@ -35,7 +37,7 @@ func (t *tasks) run(f func(ctx context.Context)) {
 // tell makes a call to another node in the background. Its result doesn't matter.
 func (t *tasks) tell(f func(ctx context.Context)) {
 	t.run(func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+		ctx, cancel := poll.WithTimeout(ctx, pollTimeout)
 		defer cancel()
 		f(ctx)
 	})

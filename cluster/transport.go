@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
 const (
@@ -20,6 +22,9 @@ const (
 	// long before Raft gets the error.
 	returnPoll = 100 * time.Millisecond
 	returnWait = time.Minute
+	// maxAppendBytes bounds the entries of one request. Only one request is in flight, so a follower gets that much
+	// for each round trip and sync.
+	maxAppendBytes = 8 << 20
 )
 
 // transportOptions configure the Raft transport.
@@ -41,7 +46,9 @@ type transportOptions struct {
 	// OutOfSpace reports whether writes of this node wait for disk space.
 	OutOfSpace func() bool
 	// Durable returns an index, or the last entry before it that is durable here.
-	Durable  func(index uint64) uint64
+	Durable func(index uint64) uint64
+	// Entry returns an entry of the log with which this node leads a term, or nil.
+	Entry    func(term, index uint64) *raft.Log
 	Contacts *contacts
 	Logger   *slog.Logger // for the library
 }
@@ -56,6 +63,7 @@ type transportOptions struct {
 //     allow for that.
 //   - A node that comes back gets entries at once, although Raft doubles its pause after each
 //     failure, up to 10 s. See AppendEntries.
+//   - A request is bounded by bytes, not by the number of its entries. See resize.
 //   - A snapshot may take as long as it makes progress. See InstallSnapshot.
 //   - An idle leader doesn't repeat its commit index all the time. See notices.
 type transport struct {
@@ -68,6 +76,8 @@ type transport struct {
 	stopWaiting context.CancelFunc
 	// installing has the nodes to which a snapshot is being sent.
 	installing sync.Map
+	// probing has the nodes that haven't accepted their last request with entries.
+	probing sync.Map
 }
 
 // Raft silently does without these interfaces if they are missing.
@@ -107,6 +117,7 @@ func (t *transport) AppendEntries(
 		}
 		t.await(id, target, func() bool { return !t.o.OutOfSpace() })
 	}
+	t.resize(id, args)
 	args.LeaderCommitIndex = t.o.Durable(args.LeaderCommitIndex) // see leaderLog
 	if t.o.Notices.answer(t.ctx, target, args, resp) {
 		return nil
@@ -114,6 +125,13 @@ func (t *transport) AppendEntries(
 	start := time.Now()
 	err := t.recordContact(id, func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
 	t.o.Notices.sent(target, args, start, resp, err)
+	switch {
+	case len(args.Entries) == 0:
+	case err == nil && resp.Success:
+		t.probing.Delete(id)
+	default:
+		t.probing.Store(id, true)
+	}
 	switch {
 	case isHeartbeat(args):
 	case err == nil:
@@ -124,6 +142,33 @@ func (t *transport) AppendEntries(
 		t.await(id, target, func() bool { return t.answers(target) })
 	}
 	return err
+}
+
+// resize cuts or fills a request to maxAppendBytes. Raft takes the follower's new position from the request after it
+// was sent, so it goes on after the last entry here.
+func (t *transport) resize(id raft.ServerID, a *raft.AppendEntriesRequest) {
+	var bytes uint64
+	for i, entry := range a.Entries {
+		bytes += raftlog.EntrySize(entry)
+		if bytes > maxAppendBytes && i > 0 {
+			a.Entries = slices.Delete(a.Entries, i, len(a.Entries))
+			return
+		}
+	}
+	if len(a.Entries) < maxAppendEntries {
+		return // the follower keeps up
+	}
+	if _, probing := t.probing.Load(id); probing {
+		return // Raft is looking for the entry at which the logs match, or the last request was too much for the node
+	}
+	for {
+		entry := t.o.Entry(a.Term, a.Entries[len(a.Entries)-1].Index+1)
+		if entry == nil || bytes+raftlog.EntrySize(entry) > maxAppendBytes {
+			return
+		}
+		bytes += raftlog.EntrySize(entry)
+		a.Entries = append(a.Entries, entry)
+	}
 }
 
 // RequestVote asks for a vote.
@@ -157,8 +202,10 @@ func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 		a.LeaderCommitIndex == 0
 }
 
+// answers reports whether a node accepts a connection. The timeout, 2 s by default, allows for the three round trips of
+// a far node with TLS. A longer one would sit out TCP's growing pauses after a lost SYN.
 func (t *transport) answers(target raft.ServerAddress) bool {
-	c, err := t.streams.Dial(target, returnPoll)
+	c, err := t.streams.Dial(target, t.o.Timeout*2/3)
 	if err != nil {
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -194,5 +195,73 @@ func TestACommitNoticeIsNotRepeatedAtOnce(t *testing.T) {
 	}
 	if measured != 5 {
 		t.Errorf("%d requests were measured, want the 5 notices that were sent", measured)
+	}
+}
+
+// This also holds the library to taking a follower's position from the request as it was sent. Otherwise it would skip
+// the entries that were cut off, or send the added ones again.
+func TestAFollowerThatIsBehindGetsRequestsBoundedByBytes(t *testing.T) {
+	c := newTestCluster(t)
+	var appends, largest atomic.Uint64
+	c.opts = func(id string, o *nodeOptions) {
+		o.useDefaultTimers()
+		o.Learner = id == "n2"
+	}
+	c.start("n1", 1)
+	for range 1000 {
+		c.write("small", "x")
+	}
+	for range 24 {
+		c.write("large", strings.Repeat("x", 1<<20))
+	}
+	c.write("d", "last")
+	c.parts = func(_ string, p *Parts) {
+		p.Log = watchedLog{Store: p.Log, appended: func(entries []*raft.Log) {
+			var bytes uint64
+			for _, entry := range sizesOf(entries) {
+				bytes += entry.bytes
+			}
+			appends.Add(1)
+			largest.Store(max(largest.Load(), bytes))
+		}}
+	}
+	c.start("n2", 0, "n1").waitTitle(t, "last")
+	if appends.Load() > 12 || largest.Load() > maxAppendBytes {
+		t.Errorf("the follower got %d requests of up to %d bytes", appends.Load(), largest.Load())
+	}
+}
+
+func TestAFormerLeaderAddsNoEntriesToARequest(t *testing.T) {
+	c := newTestCluster(t)
+	n := c.start("n1", 1)
+	written := c.write("d", "x")
+	if n.replica.leaderEntry(written.GetTerm(), written.GetIndex()) == nil {
+		t.Error("the leader doesn't get its own entry")
+	}
+	if n.replica.leaderEntry(written.GetTerm()-1, written.GetIndex()) != nil {
+		t.Error("the leader of an earlier term gets the entry")
+	}
+}
+
+// farStreams fail unless a connection may take three round trips of 300 ms.
+type farStreams struct{ raft.StreamLayer }
+
+func (s farStreams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	if timeout < 900*time.Millisecond {
+		return nil, context.DeadlineExceeded
+	}
+	return s.StreamLayer.Dial(address, timeout)
+}
+
+func TestAFarNodeIsFoundToBeBack(t *testing.T) {
+	far := startStreams(t, "n2", "c1", "127.0.0.1:0")
+	o := testTransport()
+	o.Timeout = 2 * DefaultOptions().HeartbeatTimeout
+	receiver := newTransport(far, o)
+	t.Cleanup(func() { _ = receiver.Close() })
+	sender := newTransport(farStreams{startStreams(t, "n1", "c1", "127.0.0.1:0")}, o)
+	t.Cleanup(func() { _ = sender.Close() })
+	if !sender.answers(raft.ServerAddress(far.endpoint.Addr())) {
+		t.Error("the node counts as away")
 	}
 }

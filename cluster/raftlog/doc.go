@@ -13,8 +13,8 @@
 //
 //   - L1: Entries are written in ascending order above the last one.
 //   - L2: The log has no gap: entries behind one replace all before it, which a snapshot has.
-//   - L3: Errors and slow writes end the process, and raft never sees the late
-//     result of a slow one.
+//   - L3: Errors end the process, and so do slow writes, unless Options.KeepWaiting
+//     says otherwise. raft sees neither the error nor a late result.
 //   - L4: The size of everything above an index is known without I/O.
 //   - L5: The term and the candidate of a vote change in one transaction.
 package raftlog

@@ -25,7 +25,10 @@ type Options struct {
 	// OutOfSpace says that writes wait for free space, which is not the disk's
 	// fault: that time doesn't count. nil: never.
 	OutOfSpace func() bool
-	Registerer prometheus.Registerer
+	// KeepWaiting is asked each time that a write has taken another WriteLimit. If it returns true, the process
+	// doesn't end. nil: never.
+	KeepWaiting func(operation string) bool
+	Registerer  prometheus.Registerer
 }
 
 // errStopped is what a store answers after Fatal was called.
@@ -33,11 +36,13 @@ var errStopped = errors.New("raftlog: the store has failed and takes no more wor
 
 // guard makes a store fail-stop; see the package comment for the reasons.
 type guard struct {
-	what       string
-	limit      time.Duration
-	fatal      func(error)
-	outOfSpace func() bool
-	state      atomic.Int32
+	what        string
+	limit       time.Duration
+	fatal       func(error)
+	outOfSpace  func() bool
+	keepWaiting func(operation string) bool
+	state       atomic.Int32
+	failing     sync.Once
 }
 
 const (
@@ -46,12 +51,15 @@ const (
 )
 
 func newGuard(what string, o Options) *guard {
-	g := &guard{what: what, limit: o.WriteLimit, fatal: o.Fatal, outOfSpace: o.OutOfSpace}
+	g := &guard{what: what, limit: o.WriteLimit, fatal: o.Fatal, outOfSpace: o.OutOfSpace, keepWaiting: o.KeepWaiting}
 	if g.limit <= 0 {
 		g.limit = defaultWriteLimit
 	}
 	if g.outOfSpace == nil {
 		g.outOfSpace = func() bool { return false }
+	}
+	if g.keepWaiting == nil {
+		g.keepWaiting = func(string) bool { return false }
 	}
 	if g.fatal == nil {
 		g.fatal = func(error) {}
@@ -62,15 +70,13 @@ func newGuard(what string, o Options) *guard {
 // do runs one write under a watchdog.
 func (g *guard) do(operation string, write func() error) error {
 	if g.state.Load() == guardFailed {
+		g.fail(errStopped)
 		return errStopped
 	}
-	w := startWatchdog(g.limit, g.outOfSpace, func() {
-		g.fail(fmt.Errorf("raftlog: %s: %s: the disk did not answer in %v: check the disk; this node "+
-			"restarts without loss",
-			g.what, operation, g.limit))
-	})
+	w := startWatchdog(g, operation)
 	err := write()
 	if !w.stop() {
+		g.timedOut(operation)
 		return errStopped // too late, whatever the result
 	}
 	if err != nil {
@@ -80,12 +86,20 @@ func (g *guard) do(operation string, write func() error) error {
 	return err
 }
 
-// fail calls Fatal once, unless the store is being closed: then the error is
-// that of a late reader.
+func (g *guard) timedOut(operation string) {
+	g.fail(fmt.Errorf("raftlog: %s: %s: the disk did not answer in %v: check the disk; this node "+
+		"restarts without loss", g.what, operation, g.limit))
+}
+
+// fail calls Fatal once, unless the store is being closed: then the error is that of a late reader.
+//
+// All callers block while Fatal ends the process. If one of them returned its error meanwhile, raft would panic.
 func (g *guard) fail(err error) {
-	if g.state.CompareAndSwap(0, guardFailed) {
-		g.fatal(err)
-	}
+	g.failing.Do(func() {
+		if g.state.CompareAndSwap(0, guardFailed) {
+			g.fatal(err)
+		}
+	})
 }
 
 // stop must be called before the store is closed.
@@ -99,9 +113,9 @@ const watchdogTicks = 10
 // that was stopped for a while (SIGSTOP, a migrating virtual machine) comes
 // back one tick older and doesn't mistake its pause for a hung disk.
 type watchdog struct {
-	step       time.Duration
-	expired    func()
-	outOfSpace func() bool
+	step      time.Duration
+	guard     *guard
+	operation string
 
 	mu    sync.Mutex // guards what follows
 	timer *time.Timer
@@ -109,8 +123,8 @@ type watchdog struct {
 	done  bool
 }
 
-func startWatchdog(limit time.Duration, outOfSpace func() bool, expired func()) *watchdog {
-	w := &watchdog{step: limit / watchdogTicks, expired: expired, outOfSpace: outOfSpace}
+func startWatchdog(g *guard, operation string) *watchdog {
+	w := &watchdog{step: g.limit / watchdogTicks, guard: g, operation: operation}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(w.step, w.tick)
@@ -124,7 +138,10 @@ func (w *watchdog) tick() {
 		return
 	}
 	w.ticks++
-	if w.outOfSpace() {
+	if w.guard.outOfSpace() {
+		w.ticks = 0
+	}
+	if w.ticks == watchdogTicks && w.guard.keepWaiting(w.operation) {
 		w.ticks = 0
 	}
 	if w.ticks < watchdogTicks {
@@ -134,7 +151,7 @@ func (w *watchdog) tick() {
 	}
 	w.done = true
 	w.mu.Unlock()
-	w.expired()
+	w.guard.timedOut(w.operation)
 }
 
 // stop returns false if the watchdog has expired.

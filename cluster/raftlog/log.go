@@ -278,6 +278,13 @@ func (l *Log) BytesSince(index uint64) uint64 {
 	return l.sizes.since(index)
 }
 
+// BytesBetween is the size of the entries above one index, up to and including another.
+func (l *Log) BytesBetween(after, through uint64) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sizes.since(after) - l.sizes.since(max(after, through))
+}
+
 // EntriesIn returns how many of the newest entries fit into so many bytes.
 func (l *Log) EntriesIn(bytes uint64) uint64 {
 	l.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -211,7 +212,7 @@ func (s *Search) joinCluster(
 
 // poll asks all join addresses at once who they are.
 func (s *Search) poll(ctx context.Context) (pollResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
+	ctx, cancel := poll.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
 	type answer struct {
 		id  wire.Identity

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/poll"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -330,7 +331,7 @@ var errScheme = errors.New("it runs a release that computes the hash in another 
 
 // ask asks all members at once. This node's own answer is the first.
 func (c *Check) ask(ctx context.Context) []answer {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := poll.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	own := c.Marks()
 	answers := []answer{{marks: own}}

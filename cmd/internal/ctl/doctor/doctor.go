@@ -55,6 +55,9 @@ const (
 	// writes a second. With 100 ms, a slow write comes close to the election timeout.
 	fsyncWarn = 10 * time.Millisecond
 	fsyncFail = 100 * time.Millisecond
+	// A leader hands over above logSyncWarn, and a follower misses heartbeats above logSyncFail.
+	logSyncWarn = 100 * time.Millisecond
+	logSyncFail = 1500 * time.Millisecond
 	// No disk that survives a power loss is faster.
 	fsyncTooFast = 15 * time.Microsecond
 
@@ -81,7 +84,10 @@ const (
 	// How long after the last start of a node the versions may differ.
 	upgradeTime = 24 * time.Hour
 
-	// How many entries a node may be behind. Its reads are outdated by as much.
+	// How long a node may be behind. Its local reads are outdated by as much.
+	stalenessWarn = 5 * time.Second
+	stalenessFail = time.Minute
+	// The same in entries, for nodes of older releases, which don't report a time.
 	lagWarn = 1000
 	lagFail = 100_000
 )
@@ -197,6 +203,9 @@ func nodeChecks(n wire.NodeStatus) []Check {
 			"The node's data differs from the others'; see `snipctl check consistency`. "+
 				"Stop a diverged node, empty its data directory and start it again."),
 	}
+	if n.SyncSeconds > 0 {
+		checks = append(checks, diskSpeedCheck(n))
+	}
 	checks = append(checks, refusals(n)...)
 	if n.StaleCatalog {
 		checks = append(checks, newCheck("catalog", n.ID, Fail, "stale: the node can't reach shard default",
@@ -228,8 +237,26 @@ func lagCheck(n wire.NodeStatus) Check {
 		}
 		return newCheck(name, n.ID, Warn, found, "Don't stop another node until it has the data: `snipctl wait`.")
 	}
-	return newCheck(name, n.ID, judge(n.Lag > lagFail, n.Lag > lagWarn), fmt.Sprintf("%d entries", n.Lag),
-		"The node can't keep up with the leader. Check its disk, CPU and storage stalls.")
+	found := fmt.Sprintf("%d entries", n.Lag)
+	verdict := judge(n.Lag > lagFail, n.Lag > lagWarn)
+	if n.Lag > 0 && n.StalenessSeconds > 0 {
+		found += fmt.Sprintf("; it was last up to date %.1f s ago", n.StalenessSeconds)
+		verdict = judge(n.StalenessSeconds > stalenessFail.Seconds(), n.StalenessSeconds > stalenessWarn.Seconds())
+	}
+	return newCheck(name, n.ID, verdict, found,
+		"The node can't keep up with the leader. Check its disk, CPU and storage stalls, and its link to the leader.")
+}
+
+// diskSpeedCheck judges the syncs of a running node. They may be large, so the limits are above those for a directory.
+func diskSpeedCheck(n wire.NodeStatus) Check {
+	verdict := judge(n.SyncSeconds > logSyncFail.Seconds(), n.SyncSeconds > logSyncWarn.Seconds())
+	found := fmt.Sprintf("a sync of the log takes %.1f ms", 1000*n.SyncSeconds)
+	if verdict != OK {
+		found = "slow: " + found
+	}
+	return newCheck("disk speed", n.ID, verdict, found,
+		"Writes wait for this disk whenever the majority needs the node. Check whether the volume is throttled, "+
+			"out of burst credits, or shared with another program.")
 }
 
 // refusesDisk is the reason of a node that refuses writes because its disk is nearly full.

@@ -351,3 +351,23 @@ func TestWritesOverARateLimitAreCounted(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestLagIsJudgedInSecondsAndASlowDiskIsNamed(t *testing.T) {
+	for _, c := range []struct {
+		name, check string
+		node        wire.NodeStatus
+		want        Verdict
+	}{
+		{"many entries of the last moment", "lag", wire.NodeStatus{Lag: 5000, StalenessSeconds: 1.5}, OK},
+		{"few entries for a while", "lag", wire.NodeStatus{Lag: 3, StalenessSeconds: 20}, Warn},
+		{"few entries for long", "lag", wire.NodeStatus{Lag: 30, StalenessSeconds: 200}, Fail},
+		{"no leader, but nothing is missing", "lag", wire.NodeStatus{StalenessSeconds: 200}, OK},
+		{"a network disk", "disk speed", wire.NodeStatus{SyncSeconds: 0.02}, OK},
+		{"a throttled disk", "disk speed", wire.NodeStatus{SyncSeconds: 0.5}, Warn},
+		{"a hung disk", "disk speed", wire.NodeStatus{SyncSeconds: 30}, Fail},
+	} {
+		if got := find(t, nodeChecks(c.node), c.check, ""); got.Verdict != c.want {
+			t.Errorf("%s: %+v, want %s", c.name, got, c.want)
+		}
+	}
+}

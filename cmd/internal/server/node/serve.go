@@ -409,9 +409,13 @@ func (s *server) serveAPI() error {
 	return nil
 }
 
+// fatalLogTimeout bounds the wait for the last line of the log, which may be on the very disk that hangs.
+const fatalLogTimeout = 5 * time.Second
+
 // fatal ends the process when going on could lose or fork data. It doesn't close
 // anything: the next start checks what is on disk.
 func (s *server) fatal(err error) {
+	time.AfterFunc(fatalLogTimeout, func() { os.Exit(1) })
 	s.log.Error("exiting to protect the data", "error", err)
 	os.Exit(1)
 }

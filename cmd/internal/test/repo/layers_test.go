@@ -102,8 +102,9 @@ var mayImport = map[string][]string{
 	"cluster/internal/peers":      {"cluster/fair", "cluster/contract", "cluster/certs"},
 	"cluster/admission":           {"cluster/fair", "cluster/contract"},
 	"cluster/internal/loghold":    {"cluster/contract", "cluster/raftlog"},
-	"cluster/internal/statecheck": {"cluster/contract", "httpapi/wire"},
-	"cluster/internal/bootstrap":  {"cluster/contract", "httpapi/wire"},
+	"cluster/internal/poll":       {},
+	"cluster/internal/statecheck": {"cluster/contract", "cluster/internal/poll", "httpapi/wire"},
+	"cluster/internal/bootstrap":  {"cluster/contract", "cluster/internal/poll", "httpapi/wire"},
 	"cluster/internal/outbox":     {"cluster/fair", "cluster/contract", "cluster/internal/peers", "fsm/command"},
 	"cluster/shards": {
 		"cluster/fair",
@@ -119,7 +120,7 @@ var mayImport = map[string][]string{
 	"cluster": {
 		"cluster/fair",
 		"cluster/contract", "cluster/raftlog", "cluster/internal/peers", "cluster/admission", "cluster/internal/statecheck", "cluster/internal/bootstrap",
-		"cluster/internal/loghold",
+		"cluster/internal/loghold", "cluster/internal/poll",
 		"cluster/internal/outbox",
 		"fsm/command", "storage/failpoint", "storage/atomicfile", "httpapi/wire",
 	},

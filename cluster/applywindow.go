@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"context"
+	"iter"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/raftlog"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+const (
+	// applyWindowBytes bounds the entries that a follower has queued for its state machine. Most of them share their
+	// memory with the log cache.
+	applyWindowBytes = logCacheBytes
+	// applyWindowEntries is the number of batches that Raft's queue holds. A batch may be a single entry.
+	applyWindowEntries = 128
+	// replayWindowBytes is the bound for a new leader. It exceeds the largest batch, because the state machine gets
+	// nothing of a batch until Raft has read all of it.
+	replayWindowBytes = (maxAppendEntries + 1) * command.MaxEntryBytes
+	// replayPoll is how often a new leader checks whether there is room for the next entry.
+	replayPoll = 5 * time.Millisecond
+)
+
+// emptyEntryBytes is the size of a no-op or a barrier. The state machine never gets these, so nothing may wait for
+// them to be applied.
+var emptyEntryBytes = raftlog.EntrySize(new(raft.Log))
+
+// applyWindow is sliding-window flow control between Raft and the state machine (invariant G8).
+//
+// As soon as Raft knows that entries are committed, it reads them all into a queue in memory. That queue takes up to
+// 4 GiB, and when it is full, Raft's main loop blocks and answers no heartbeat. So the entries beyond the window are
+// left on the disk:
+//
+//   - A follower tells its Raft a lower commit index than the leader's (limit), and raises it as entries are applied.
+//   - A leader's Raft computes the commit index itself, so its reads of the log wait instead (awaitRoom). A leader
+//     sends its heartbeats from other goroutines.
+type applyWindow struct {
+	replica *replica
+	// start is the last entry that has left Raft's queue. After a restart it is below the applied index, because Raft
+	// delivers everything since its snapshot again.
+	start atomic.Uint64
+	// moved wakes the inbox when start has changed.
+	moved chan struct{}
+}
+
+func newApplyWindow(r *replica) *applyWindow {
+	return &applyWindow{replica: r, moved: make(chan struct{}, 1)}
+}
+
+// slideTo notes that the state machine has finished with the entries up to an index.
+func (w *applyWindow) slideTo(index uint64) {
+	w.start.Store(index)
+	select {
+	case w.moved <- struct{}{}:
+	default:
+	}
+}
+
+// entrySize stands for an entry without holding on to its memory.
+type entrySize struct{ index, bytes uint64 }
+
+func sizesOf(entries []*raft.Log) []entrySize {
+	sizes := make([]entrySize, len(entries))
+	for i, entry := range entries {
+		sizes[i] = entrySize{index: entry.Index, bytes: raftlog.EntrySize(entry)}
+	}
+	return sizes
+}
+
+// limit returns a commit index, or the last entry of the window if that is lower. The incoming entries are about to
+// become the end of the log.
+func (w *applyWindow) limit(commit uint64, incoming []entrySize) uint64 {
+	var entries, bytes uint64
+	for index, size := range w.unapplied(incoming) {
+		if index > commit {
+			break
+		}
+		if size == emptyEntryBytes {
+			continue
+		}
+		entries++
+		bytes += size
+		switch {
+		case bytes > applyWindowBytes:
+			return index - 1
+		case entries == applyWindowEntries:
+			// The window moves by whole batches, which are cheaper to apply than single entries.
+			return index - index%maxAppendEntries
+		}
+	}
+	return commit
+}
+
+// unapplied yields the index and the size of each entry after start, first from the log and then the incoming ones.
+func (w *applyWindow) unapplied(incoming []entrySize) iter.Seq2[uint64, uint64] {
+	return func(yield func(index, size uint64) bool) {
+		log := w.replica.entries
+		start := w.start.Load()
+		first, _ := log.FirstIndex() // an error of the log ends the process
+		last, _ := log.LastIndex()
+		if len(incoming) > 0 {
+			last = min(last, incoming[0].index-1)
+		}
+		for index := max(first, start+1); index <= last; index++ {
+			if !yield(index, log.BytesBetween(index-1, index)) {
+				return
+			}
+		}
+		for _, entry := range incoming {
+			if entry.index > start && !yield(entry.index, entry.bytes) {
+				return
+			}
+		}
+	}
+}
+
+// isBacklogged reports whether the log reaches beyond the window while the state machine has entries to apply. Without
+// such entries, waiting would make no room: only the leader's next request can commit more.
+func (w *applyWindow) isBacklogged() bool {
+	log := w.replica.entries
+	start := w.start.Load()
+	if log.BytesSince(start) <= applyWindowBytes {
+		return false
+	}
+	commit := w.replica.commitIndex()
+	return commit > start && log.BytesBetween(start, commit) > (commit-start)*emptyEntryBytes
+}
+
+// awaitRoom waits while Raft is queueing committed entries and this one lies too far ahead, or until the context ends.
+func (w *applyWindow) awaitRoom(ctx context.Context, index uint64) {
+	r := w.replica.raft.Load()
+	isBeingQueued := r != nil && r.AppliedIndex() < index && index <= r.CommitIndex()
+	if !isBeingQueued {
+		return
+	}
+	for w.replica.entries.BytesBetween(w.start.Load(), index) > replayWindowBytes && contract.Pause(ctx, replayPoll) {
+	}
+}

@@ -1,0 +1,155 @@
+package cluster
+
+import (
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/raftlog"
+)
+
+// windowOver returns a window at the beginning of a log whose entries have that much data.
+func windowOver(t *testing.T, runs ...[2]int) *applyWindow {
+	t.Helper()
+	log, err := raftlog.Open(openTestLog(t, t.TempDir()), raftlog.Options{})
+	must(t, err)
+	t.Cleanup(func() { must(t, log.Close()) })
+	var entries []*raft.Log
+	for _, run := range runs {
+		count, data := run[0], make([]byte, run[1])
+		for range count {
+			entries = append(entries, &raft.Log{Index: uint64(len(entries) + 1), Data: data})
+		}
+	}
+	must(t, log.StoreLogs(entries))
+	return newApplyWindow(&replica{entries: log})
+}
+
+func TestTheWindowLimitsTheCommitIndex(t *testing.T) {
+	const far = 1 << 50
+	for _, c := range []struct {
+		name         string
+		log          [][2]int
+		incoming     []entrySize
+		commit, want uint64
+	}{
+		{"a node that keeps up", [][2]int{{5, 100}}, []entrySize{{6, 100}}, 6, 6},
+		{"large entries", [][2]int{{10, 2e6}}, nil, 10, 8},
+		{"small entries", [][2]int{{500, 10}}, nil, 500, 128},
+		{"no-ops take no room", [][2]int{{500, 0}, {1, 10}}, nil, 501, 501},
+		{"incoming entries count", [][2]int{{7, 2e6}}, []entrySize{{8, 2e6}, {9, 2e6}}, 9, 8},
+		{"entries that will be replaced don't count", [][2]int{{10, 2e6}}, []entrySize{{9, 100}}, 9, 9},
+		{"entries after a snapshot", nil, []entrySize{{far, 100}}, far, far},
+	} {
+		w := windowOver(t, c.log...)
+		if got := w.limit(c.commit, c.incoming); got != c.want {
+			t.Errorf("%s: the commit index is %d, want %d", c.name, got, c.want)
+		}
+		if w.isBacklogged() {
+			t.Errorf("%s: appends wait although nothing is committed", c.name)
+		}
+	}
+}
+
+// A follower's state machine hangs. The follower stores entries all the same, so Raft's main loop is alive, but it
+// keeps few of them in memory. After a restart with that log, the same holds.
+func TestAFollowerQueuesOnlyAWindowOfEntries(t *testing.T) {
+	for name, load := range map[string]struct{ entries, bytes int }{"large": {30, 1 << 20}, "small": {3000, 1}} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestCluster(t)
+			c.opts = func(id string, o *nodeOptions) { o.Learner = id == "n2" }
+			c.start("n1", 1)
+			follower := c.start("n2", 0, "n1")
+			c.allReady()
+			release := follower.sm.setHold()
+			t.Cleanup(release)
+			for i := range load.entries {
+				c.write("filler", strings.Repeat("x", load.bytes)+strconv.Itoa(i))
+			}
+			checkBound := func(title string) {
+				last := c.write("d", title).GetIndex()
+				waitFor(t, "the follower has the log", func() bool { return follower.replica.raft.Load().LastIndex() >= last })
+				applied, _ := follower.sm.Applied()
+				if queued := follower.entries.BytesBetween(applied, follower.replica.commitIndex()); queued > applyWindowBytes {
+					t.Errorf("%s: %d bytes are queued", title, queued)
+				}
+				release()
+				follower.waitTitle(t, title)
+			}
+			checkBound("running")
+
+			c.stop("n2")
+			follower.sm = newMachine() // as after a power cut
+			release = follower.sm.setHold()
+			t.Cleanup(release)
+			c.start("n2", 0, "n1")
+			checkBound("restarted")
+		})
+	}
+}
+
+// watchedLog calls functions for the reads and the appends of a log. They may be nil.
+type watchedLog struct {
+	raftlog.Store
+	read     func(index uint64)
+	appended func(entries []*raft.Log)
+}
+
+func (l watchedLog) GetLog(index uint64, entry *raft.Log) error {
+	if l.read != nil {
+		l.read(index)
+	}
+	return l.Store.GetLog(index, entry)
+}
+
+func (l watchedLog) StoreLogs(entries []*raft.Log) error {
+	if l.appended != nil {
+		l.appended(entries)
+	}
+	return l.Store.StoreLogs(entries)
+}
+
+func TestANewLeaderReadsALongLogAsItIsApplied(t *testing.T) {
+	const entryBytes, window = 1 << 20, replayWindowBytes >> 20
+	c := newTestCluster(t)
+	n := c.start("n1", 1)
+	first := c.write("d", "first").GetIndex()
+	for range window + 20 {
+		c.write("filler", strings.Repeat("x", entryBytes))
+	}
+	c.write("d", "last")
+	c.stop("n1")
+
+	n.sm = newMachine()
+	release := n.sm.setHold()
+	t.Cleanup(release)
+	var readsInside, readsBeyond atomic.Int32 // Raft reads each entry once at its start, and again to apply it
+	c.parts = func(_ string, p *Parts) {
+		p.Log = watchedLog{Store: p.Log, read: func(index uint64) {
+			applied, _ := n.sm.Applied()
+			switch {
+			case index == first+window-2:
+				readsInside.Add(1)
+			case index == first+window+5 && applied == 0:
+				readsBeyond.Add(1)
+			}
+		}}
+	}
+	c.start("n1", 1)
+	waitFor(t, "Raft fills the window", func() bool { return readsInside.Load() == 2 })
+	rounds := func() uint64 {
+		n.reads.mu.Lock()
+		defer n.reads.mu.Unlock()
+		return n.reads.rounds
+	}
+	before := rounds()
+	waitFor(t, "the node has run on for a while", func() bool { return rounds() > before+3 })
+	release()
+	n.waitTitle(t, "last")
+	if readsBeyond.Load() != 1 {
+		t.Error("an entry beyond the window was queued before anything was applied")
+	}
+}

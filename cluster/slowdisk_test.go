@@ -1,0 +1,123 @@
+package cluster
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// syncsOf returns the times of a fast disk whose newest syncs took so many milliseconds.
+func syncsOf(count int, ms time.Duration) syncTimes {
+	fast := slices.Repeat(syncTimes{2 * time.Millisecond}, keptSyncs-count)
+	return append(slices.Repeat(syncTimes{ms * time.Millisecond}, count), fast...)
+}
+
+func TestALeaderHandsOverOnlyToAMuchFasterMajority(t *testing.T) {
+	type voters = []progressResponse
+	with := func(s syncTimes) progressResponse { return progressResponse{Syncs: s, keepsUp: true} }
+	fast, slow := with(syncsOf(0, 0)), with(syncsOf(6, 500))
+	far, low, behind := fast, fast, fast
+	far.roundTrip = 300 * time.Millisecond
+	low.DiskLow = true
+	behind.keepsUp = false
+	recovered := with(append(syncTimes{time.Millisecond}, syncsOf(10, 3000)...))
+	for _, c := range []struct {
+		name   string
+		leader syncTimes
+		others voters
+		want   raft.ServerID
+	}{
+		{"it crawls", slow.Syncs, voters{fast, fast}, "0"},
+		{"it hangs", syncsOf(1, 3000), voters{fast, fast}, "0"},
+		{"another disk has just recovered", syncsOf(1, 3000), voters{fast, recovered}, "0"},
+		{"a near voter is preferred", slow.Syncs, voters{far, fast}, "1"},
+		{"a voter without space can't lead", slow.Syncs, voters{low, fast}, "1"},
+		{"three of five are faster", slow.Syncs, voters{slow, fast, fast, fast}, "1"},
+		{"a short stall", syncsOf(1, 2900), voters{fast, fast}, ""},
+		{"a few large entries", syncsOf(4, 500), voters{fast, fast}, ""},
+		{"it has recovered", recovered.Syncs, voters{fast, fast}, ""},
+		{"slower, but fast enough", syncsOf(keptSyncs, 90), voters{fast, fast}, ""},
+		{"all have just become slow", slow.Syncs, voters{with(syncsOf(4, 400)), with(syncsOf(5, 400))}, ""},
+		{"all hang", syncsOf(1, 3000), voters{with(syncsOf(1, 2900)), with(syncsOf(1, 2900))}, ""},
+		{"two of three are slow", slow.Syncs, voters{slow, fast}, ""},
+		{"the majority needs this disk anyway", slow.Syncs, voters{behind, fast}, ""},
+		{"one of two voters", slow.Syncs, voters{fast}, ""},
+		{"an older release", slow.Syncs, voters{with(nil), fast}, ""},
+	} {
+		var servers []raft.Server
+		progress := map[raft.ServerID]progressResponse{}
+		for i, p := range c.others {
+			id := raft.ServerID(strconv.Itoa(i))
+			servers = append(servers, raft.Server{ID: id})
+			progress[id] = p
+		}
+		var got raft.ServerID
+		if successor := fasterLeader(c.leader, servers, progress); successor != nil {
+			got = successor.ID
+		}
+		if got != c.want {
+			t.Errorf("%s: the successor is %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestALeaderWithAnIllDiskHandsOver(t *testing.T) {
+	for _, illness := range []string{"crawls", "sync hangs", "write hangs"} {
+		t.Run(illness, func(t *testing.T) {
+			c := newTestCluster(t)
+			held := map[string]*fullDisk{"n1": newFullDisk(), "n2": newFullDisk(), "n3": newFullDisk()}
+			c.opts = func(_ string, o *nodeOptions) {
+				o.useDefaultTimers()
+				o.LogWriteLimit = time.Hour
+				o.TickInterval = time.Hour
+			}
+			c.parts = func(id string, p *Parts) {
+				if illness == "write hangs" {
+					p.Log = watchedLog{Store: p.Log, appended: func([]*raft.Log) { held[id].wait() }}
+				} else {
+					p.Log = slowSync{p.Log, held[id]}
+				}
+			}
+			c.three()
+			ill := c.leader()
+			ill.holdClientWrites(t)() // the nodes' own commands are done
+			if illness == "crawls" {
+				ill.disk.mu.Lock()
+				ill.disk.times = syncsOf(6, 500)
+				ill.disk.mu.Unlock()
+			} else {
+				held[ill.id].set(true)
+				t.Cleanup(func() { held[ill.id].set(false) })
+				go func() { _, _ = ill.Propose(t.Context(), put("stuck", "x")) }()
+			}
+			_, err := c.leader(ill.id).Propose(t.Context(), put("d", "after"))
+			must(t, err)
+			held[ill.id].set(false)
+			ill.waitTitle(t, "after")
+		})
+	}
+}
+
+// The harness fails the test if the node calls Fatal.
+func TestTheOnlyVoterWaitsForItsDisk(t *testing.T) {
+	const limit = 50 * time.Millisecond
+	c := newTestCluster(t)
+	held := newFullDisk()
+	c.opts = func(_ string, o *nodeOptions) { o.LogWriteLimit = limit }
+	c.parts = func(_ string, p *Parts) { p.Log = slowSync{p.Log, held} }
+	n := c.start("n1", 1)
+	c.allReady()
+	held.set(true)
+	t.Cleanup(func() { held.set(false) })
+	outcome := make(chan error, 1)
+	go func() {
+		_, err := n.Propose(t.Context(), put("d", "x"))
+		outcome <- err
+	}()
+	waitFor(t, "the status shows the wait", func() bool { return n.LocalStatus().SyncSeconds > 10*limit.Seconds() })
+	held.set(false)
+	must(t, <-outcome)
+}
