@@ -1,14 +1,18 @@
 package httpapi
 
 import (
+	"context"
 	_ "embed"
 	"fmt"
 	"net/http"
+	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -23,13 +27,26 @@ func getLive(c *call) (*reply, error) {
 	return &reply{status: http.StatusOK, body: wire.Ready{Status: "ok", Node: c.s.backend.NodeID()}}, nil
 }
 
-// getReady reports whether the node can serve.
+// maxReadyWait bounds the wait of /readyz for a consistency. It is short because the route needs no token or permit.
+const maxReadyWait = time.Second
+
+// readyParams make /readyz wait as a read would.
+var readyParams = []string{wire.ParamConsistency, wire.ParamMinIndex, wire.ParamMaxStaleness}
+
+// getReady reports whether the node can serve. With readyParams, its time shows a client how far behind the node is.
 func getReady(c *call) (*reply, error) {
+	want, err := c.consistency()
+	if err != nil {
+		return nil, err
+	}
 	ready := wire.Ready{Status: "ok", Node: c.s.backend.NodeID(), Role: string(c.s.role())}
 	if n := c.s.backend.Loading(); n > 0 {
 		ready.Loading = fmt.Sprintf("the vectors of %d collections; their first searches by vector wait for them", n)
 	}
-	err := c.s.backend.Ready()
+	err = c.s.backend.Ready()
+	if err == nil && slices.ContainsFunc(readyParams, c.params.Has) {
+		err = c.awaitConsistency(want)
+	}
 	if err == nil {
 		return &reply{status: http.StatusOK, body: ready}, nil
 	}
@@ -41,6 +58,18 @@ func getReady(c *call) (*reply, error) {
 	}
 	c.g.Writer.Header().Set("Retry-After", "1")
 	return &reply{status: http.StatusServiceUnavailable, body: ready}, nil
+}
+
+// awaitConsistency waits until this node could serve a read with that consistency, for at most maxReadyWait.
+func (c *call) awaitConsistency(want contract.Consistency) error {
+	ctx, cancel := context.WithTimeout(c.ctx(), maxReadyWait)
+	defer cancel()
+	v, _, err := c.s.backend.View(ctx, want)
+	if err != nil {
+		return query.Waited(want, err)
+	}
+	v.Close()
+	return nil
 }
 
 // role returns what this node is, as far as it knows.

@@ -105,7 +105,8 @@ var routes = []route{
 	{Method: "DELETE", Path: "/v1/tokens/:token", Kind: byProposal, Class: classAdmin, Serve: revokeToken},
 
 	{Method: "GET", Path: "/livez", Kind: onThisNode, Class: classHealth, Role: roleNone, Serve: getLive},
-	{Method: "GET", Path: "/readyz", Kind: onThisNode, Class: classHealth, Role: roleNone, Serve: getReady},
+	{Method: "GET", Path: "/readyz", Kind: onThisNode, Class: classHealth, Role: roleNone, Serve: getReady,
+		Params: readyParams},
 	{Method: "GET", Path: "/metrics", Kind: onThisNode, Class: classHealth, Role: roleRead, Whole: true, Serve: getMetrics, Params: []string{"name[]"}},
 	{Method: "GET", Path: "/openapi.json", Kind: onThisNode, Class: classHealth, Role: roleNone, Serve: getOpenAPI},
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -385,6 +386,20 @@ func TestHealth(t *testing.T) {
 	}
 	n.want(t, 200, nil, "GET", "/livez", "")
 	n.want(t, 404, nil, "GET", "/metrics", "") // no gatherer was given
+}
+
+func TestReadinessWaitsForAConsistencyOnlyIfAsked(t *testing.T) {
+	n := startNode(t, nil)
+	index := n.want(t, 201, nil, "PUT", "/v1/collections/c", "").header.Get(wire.HeaderIndex)
+	n.want(t, 200, nil, "GET", "/readyz?consistency=session&min_index="+index, "")
+	n.want(t, 503, nil, "GET", "/readyz?min_index=999&timeout=10ms", "")
+	n.onView = func(ctx context.Context, _ contract.Consistency) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	n.want(t, 200, nil, "GET", "/readyz", "")
+	n.want(t, 503, nil, "GET", "/readyz?consistency=linearizable&timeout=10ms", "")
+	n.want(t, 400, nil, "GET", "/readyz?consistency=bounded", "")
 }
 
 func TestUnknownRoutesAndMethods(t *testing.T) {

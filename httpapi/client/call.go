@@ -313,6 +313,8 @@ type failure struct {
 	sent bool
 	// timeout is set if the attempt timed out.
 	timeout bool
+	// took is the duration of the attempt.
+	took time.Duration
 	// partial is set if an import failed midway. Lines without a result may have
 	// been applied, whatever the error of one line says.
 	partial bool
@@ -326,9 +328,13 @@ func (r *request) lost(ep *endpoint, cause error, sent bool) *failure {
 }
 
 // attempt sends the request to one node, once.
-func (c *core) attempt(ctx context.Context, ep *endpoint, r *request) (*answer, *failure) {
+func (c *core) attempt(ctx context.Context, ep *endpoint, r *request) (_ *answer, fail *failure) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.AttemptTimeout+r.wait)
 	defer cancel()
+	ctx, abandon := context.WithCancelCause(ctx)
+	defer abandon(nil)
+	end := c.watch(ep, r, abandon)
+	defer func() { end(fail) }()
 	resp, fail := c.open(ctx, ep, r)
 	if fail != nil {
 		return nil, fail

@@ -260,6 +260,9 @@ type scriptedNodes struct {
 }
 
 func (n *scriptedNodes) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "/readyz" { // a probe
+		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+	}
 	body, _ := io.ReadAll(r.Body)
 	if trace := httptrace.ContextClientTrace(r.Context()); trace != nil {
 		trace.WroteHeaders()

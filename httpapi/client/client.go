@@ -90,7 +90,7 @@ func (c *Client) WithToken(token string) *Client {
 	return &Client{core: &shared, session: c.session}
 }
 
-// Close closes idle connections. Calls in progress complete; new ones return ErrClosed.
+// Close ends probes and closes idle connections. Calls in progress complete; new ones return ErrClosed.
 // Close BulkWriters first, or their requests are cancelled. Calling Close twice is safe.
 func (c *Client) Close() {
 	c.core.cancel()

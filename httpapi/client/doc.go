@@ -1,6 +1,6 @@
 // Package client is the Go client for snipdb's HTTP API. It sends writes to the
-// leader, which it discovers, and spreads reads over all nodes. The clients for
-// Python and TypeScript are in the folder httpapi/clients.
+// leader, which it discovers, and spreads reads over the nodes that respond quickly.
+// The clients for Python and TypeScript are in the folder httpapi/clients.
 //
 // # What an error means
 //

@@ -104,7 +104,11 @@ func (c *Client) Export(
 		if err != nil {
 			return sum, err
 		}
-		resp, fail := c.core.open(ctx, ep, r)
+		// Only the wait for the header is watched, because an export can't resume at another node.
+		attempt, abandon := context.WithCancelCause(ctx)
+		end := c.core.watch(ep, r, abandon)
+		resp, fail := c.core.open(attempt, ep, r)
+		end(fail)
 		t.attempts++
 		if fail != nil {
 			if t.again(ctx, ep, fail) {

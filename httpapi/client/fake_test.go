@@ -144,6 +144,9 @@ func (c *fakeCluster) requests() []sent {
 }
 
 func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/readyz" && len(n.c.nodes) > 1 {
+		return // a probe, which a busy machine can cause at any time
+	}
 	isImport := strings.HasSuffix(r.URL.Path, "/import")
 	var body []byte
 	if !isImport {

@@ -130,6 +130,8 @@ func (c *core) importAttempt(
 	defer cancel(nil)
 	watchdog := time.AfterFunc(c.opts.Timeout, func() { cancel(errStalled) })
 	defer watchdog.Stop()
+	end := c.watch(ep, r, cancel)
+	defer func() { end(fail) }()
 	failed := func(f *failure) *failure {
 		f.partial = f.sent && f.err.Status == 0
 		if f.timeout && context.Cause(ctx) != nil {

@@ -6,14 +6,6 @@ import (
 	"net/url"
 	"strings"
 	"sync"
-	"time"
-)
-
-// After a failure, a node is avoided for a time that doubles with each consecutive
-// failure. Then a single call probes it before others use it again.
-const (
-	firstPause = 200 * time.Millisecond
-	maxPause   = 5 * time.Second
 )
 
 // endpoint is one node. All fields but url are guarded by the pool's mutex.
@@ -25,11 +17,7 @@ type endpoint struct {
 	// learned endpoints were discovered, not configured. They are used for writes to
 	// the leader but not for reads.
 	learned bool
-	// fails counts consecutive failures. The node is avoided until downUntil. probing
-	// is set while one call checks whether it is back.
-	fails     int
-	downUntil time.Time
-	probing   bool
+	health
 }
 
 // pool tracks the known nodes and which one leads. Its methods do no I/O.
@@ -107,79 +95,10 @@ func (p *pool) pinned(text string) (*endpoint, error) {
 	return &endpoint{url: base}, nil
 }
 
-// pick chooses the node for an attempt: for writes the leader if known, otherwise the
-// next node that is up and that this call has not just tried.
-func (p *pool) pick(write bool, tried map[*endpoint]bool) *endpoint {
+// identify records the node id that a response of the endpoint has named.
+func (p *pool) identify(e *endpoint, node string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := time.Now()
-	if l := p.leader; write && l != nil && !tried[l] && !l.downUntil.After(now) {
-		return l
-	}
-	p.next++
-	var best *endpoint
-	for i := range p.list {
-		e := p.list[(p.next+i)%len(p.list)]
-		if tried[e] || e.learned && !write {
-			continue
-		}
-		if !e.downUntil.After(now) {
-			if e.fails > 0 {
-				// This call probes the node; others keep avoiding it.
-				e.downUntil, e.probing = now.Add(pause(e.fails)), true
-			}
-			return e
-		}
-		// If no node is up, use the one that is due first.
-		if best == nil || e.downUntil.Before(best.downUntil) {
-			best = e
-		}
-	}
-	if best != nil {
-		return best
-	}
-	return p.list[p.next%len(p.list)]
-}
-
-// untried reports whether there is a node that is up and not in tried.
-func (p *pool) untried(write bool, tried map[*endpoint]bool) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	for _, e := range p.list {
-		if !tried[e] && (write || !e.learned) && !e.downUntil.After(now) {
-			return true
-		}
-	}
-	return false
-}
-
-func pause(fails int) time.Duration {
-	return min(firstPause<<min(fails-1, 10), maxPause)
-}
-
-// down records that the node failed.
-func (p *pool) down(e *endpoint) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	if e.probing || !e.downUntil.After(now) {
-		// Calls that fail at the same time count as one failure.
-		e.fails++
-	}
-	e.probing = false
-	d := pause(e.fails)
-	e.downUntil = now.Add(d/2 + rand.N(d/2+1))
-	if p.leader == e {
-		p.leader = nil
-	}
-}
-
-// up records a response from the node with that id.
-func (p *pool) up(e *endpoint, node string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	e.fails, e.downUntil, e.probing = 0, time.Time{}, false
 	if node != "" {
 		e.node = node
 	}

@@ -67,14 +67,16 @@ func (t *retryState) pick() (*endpoint, error) {
 	if t.r.pin != "" {
 		return t.c.pool.pinned(t.r.pin)
 	}
-	return t.c.pool.pick(t.r.kind == kindWrite, t.tried), nil
+	ep, due := t.c.pool.pick(t.r.kind == kindWrite, t.tried)
+	t.c.startProbes(due, t.r)
+	return ep, nil
 }
 
 // succeeded updates the pool from the header of a successful response.
 func (t *retryState) succeeded(ep *endpoint, h http.Header) {
 	p, node := t.c.pool, h.Get(wire.HeaderNode)
 	follower := h.Get(wire.HeaderForwardedBy)
-	p.up(ep, cmp.Or(follower, node))
+	p.identify(ep, cmp.Or(follower, node))
 	switch {
 	case t.r.kind != kindWrite:
 	case follower == "":
@@ -91,7 +93,7 @@ type verdict struct {
 	elsewhere bool // another node may succeed, so try it without delay
 	election  bool // no leader or not ready: temporary, so use the short delay
 	maybe     bool // the request may have been applied
-	down      bool // avoid the node for a while
+	down      bool // avoid the node until it passes a probe
 }
 
 // judge decides whether and how a failed attempt is retried.
@@ -108,7 +110,7 @@ func (t *retryState) judge(f *failure) verdict {
 		refused := code != "" // by the node; a proxy may have kept the request for long
 		return verdict{
 			again: again, maybe: maybe, elsewhere: true,
-			free: refused, election: refused, down: code == wire.CodeDiverged,
+			free: refused, election: refused, down: r.kind == kindRead || code == wire.CodeDiverged,
 		}
 	case wire.RetryPause:
 		free := code == wire.CodeOutcomeUnknown && t.firstLoss()
@@ -221,16 +223,18 @@ func (t *retryState) noneTrusted(ep *endpoint, f *failure) bool {
 func (t *retryState) learn(ctx context.Context, ep *endpoint, f *failure, v verdict) {
 	p := t.c.pool
 	t.tried[ep] = true
-	switch {
-	case f.err.Status == 0:
-		// If the caller's context ended, the node is not to blame.
-		if v.down && ctx.Err() == nil {
-			p.down(ep)
+	p.identify(ep, cmp.Or(f.header.Get(wire.HeaderForwardedBy), f.header.Get(wire.HeaderNode)))
+	// If the caller's context ended, the node is not to blame.
+	if v.down && ctx.Err() == nil {
+		var wasted time.Duration
+		if f.timeout && f.sent || f.err.Problem.Code == wire.CodeBehind {
+			wasted = f.took
 		}
-	case v.down:
-		p.down(ep)
-	default:
-		p.up(ep, cmp.Or(f.header.Get(wire.HeaderForwardedBy), f.header.Get(wire.HeaderNode)))
+		p.failed(ep, wasted)
+		if f.timeout && f.sent || errors.Is(f.err.Cause, errAbandoned) {
+			// A NAT that has forgotten this connection has forgotten the idle ones too, and each would cost a retry.
+			t.c.http.CloseIdleConnections()
+		}
 	}
 	if v.election {
 		p.notLeader(ep)

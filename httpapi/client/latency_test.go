@@ -1,0 +1,214 @@
+package client
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httptrace"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// illness is how a node of a timedCluster behaves.
+type illness struct {
+	distance  time.Duration // delays every response
+	lag       time.Duration // delays whatever has a min_index
+	work      time.Duration // delays everything but probes
+	old       bool          // /readyz takes no parameters
+	forgotten bool          // calls hang until the idle connections are closed
+}
+
+// timedCluster is the transport to the nodes a, b and c, on the clock of a synctest bubble.
+type timedCluster struct {
+	mu     sync.Mutex
+	nodes  map[string]illness
+	calls  map[string]int // by node
+	keys   map[string]bool
+	probes int
+}
+
+func withTimedCluster(t *testing.T, test func(*testing.T, *timedCluster, *Client)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &timedCluster{nodes: map[string]illness{}}
+		c.set("", illness{})
+		test(t, c, mustNew(t, []string{"a", "b", "c"}, Options{HTTPClient: &http.Client{Transport: c}}))
+	})
+}
+
+// set changes the nodes whose letters are given, and resets the counts.
+func (c *timedCluster) set(nodes string, ill illness) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, node := range nodes {
+		c.nodes[string(node)] = ill
+	}
+	c.calls = map[string]int{}
+	c.keys = map[string]bool{}
+}
+
+func (c *timedCluster) CloseIdleConnections() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for node, ill := range c.nodes {
+		ill.forgotten = false
+		c.nodes[node] = ill
+	}
+}
+
+func (c *timedCluster) RoundTrip(r *http.Request) (*http.Response, error) {
+	httptrace.ContextClientTrace(r.Context()).WroteHeaders()
+	isProbe := r.URL.Path == "/readyz"
+	c.mu.Lock()
+	ill := c.nodes[r.URL.Host]
+	wait := ill.distance
+	if isProbe {
+		c.probes++
+	} else {
+		c.calls[r.URL.Host]++
+		c.keys[r.Header.Get(wire.HeaderIdempotencyKey)] = true
+		wait += ill.work
+	}
+	c.mu.Unlock()
+	w := httptest.NewRecorder()
+	timeout, _ := time.ParseDuration(r.Header.Get(wire.HeaderTimeout))
+	switch {
+	case ill.forgotten && !isProbe:
+		wait = time.Hour
+	case !r.URL.Query().Has(wire.ParamMinIndex):
+	case ill.old && isProbe:
+		w.WriteHeader(http.StatusBadRequest)
+	case ill.lag > timeout:
+		wait += timeout
+		writeProblem(w, wire.CodeBehind, "", 0, "")
+	default:
+		wait += ill.lag
+	}
+	if !sleep(r.Context(), wait) {
+		return nil, context.Cause(r.Context())
+	}
+	if w.Code == http.StatusOK {
+		_, _ = io.WriteString(w, `{"id":"d","line":1,"status":200}`+"\n")
+	}
+	return w.Result(), nil
+}
+
+// timeReads makes session reads, 100 ms apart, and returns the sum of their times.
+func timeReads(t *testing.T, cl *Client, count int) (sum time.Duration) {
+	t.Helper()
+	for range count {
+		begun := time.Now()
+		if _, _, err := cl.GetDocument(t.Context(), "c", "d", WithConsistency(AtIndex(7))); err != nil {
+			t.Fatal(err)
+		}
+		sum += time.Since(begun)
+		time.Sleep(100 * time.Millisecond) // on the clock of the test
+	}
+	return sum
+}
+
+func TestReadsAvoidAnIllNodeUntilItRecovers(t *testing.T) {
+	for name, test := range map[string]struct {
+		illness
+		cost time.Duration
+	}{
+		"frozen":             {illness{distance: time.Hour}, 2200 * time.Millisecond},
+		"frozen and old":     {illness{distance: time.Hour, old: true}, 2200 * time.Millisecond},
+		"far":                {illness{distance: 80 * time.Millisecond}, 160 * time.Millisecond},
+		"far and old":        {illness{distance: 80 * time.Millisecond, old: true}, 160 * time.Millisecond},
+		"a little behind":    {illness{lag: 300 * time.Millisecond}, 600 * time.Millisecond},
+		"far behind":         {illness{lag: time.Hour}, 2200 * time.Millisecond},
+		"far behind and old": {illness{lag: time.Hour, old: true}, 10 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTimedCluster(t, func(t *testing.T, c *timedCluster, cl *Client) {
+				c.set("a", test.illness)
+				if took := timeReads(t, cl, 290); took > test.cost || min(c.calls["b"], c.calls["c"]) < 140 {
+					t.Errorf("the reads took %v, and went to %v", took, c.calls)
+				}
+				c.set("a", illness{})
+				timeReads(t, cl, 60)
+				if c.calls["a"] < 10 {
+					t.Errorf("after the recovery, the reads went to %v", c.calls)
+				}
+			})
+		})
+	}
+}
+
+func TestEqualNodesShareReadsAndAreNotLeft(t *testing.T) {
+	for name, ill := range map[string]illness{
+		"healthy":       {distance: time.Millisecond},
+		"far":           {distance: 300 * time.Millisecond},
+		"busy":          {distance: 4 * time.Second},
+		"long searches": {work: 8 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTimedCluster(t, func(t *testing.T, c *timedCluster, cl *Client) {
+				c.set("abc", ill)
+				took := timeReads(t, cl, 90)
+				if took != 90*(ill.distance+ill.work) || min(c.calls["a"], c.calls["b"], c.calls["c"]) < 25 {
+					t.Errorf("the reads took %v, and went to %v", took, c.calls)
+				}
+				if name == "healthy" && c.probes > 0 {
+					t.Errorf("%d probes were sent", c.probes)
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyRepeatableWritesLeaveASilentLeader(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, c *timedCluster, cl *Client) {
+		freezeLeader := func() time.Time {
+			c.set("abc", illness{})
+			if _, err := put(cl); err != nil {
+				t.Fatal(err)
+			}
+			c.set(strings.TrimPrefix(cl.Leader(), "http://"), illness{distance: time.Hour})
+			return time.Now()
+		}
+		begun := freezeLeader()
+		if _, err := put(cl); err != nil || time.Since(begun) > 3*time.Second || len(c.keys) != 1 {
+			t.Errorf("a put took %v, with the keys %v: %v", time.Since(begun), c.keys, err)
+		}
+		begun = freezeLeader()
+		_, err := cl.Import(t.Context(), "c", strings.NewReader(`{"id":"d"}`), ImportOptions{})
+		if err != nil || time.Since(begun) > 3*time.Second {
+			t.Errorf("an import took %v: %v", time.Since(begun), err)
+		}
+		begun = freezeLeader()
+		_, _, err = cl.PutDocument(t.Context(), "c", "d", content("x"), WithoutIdempotencyKey())
+		if !OutcomeUnknown(err) || time.Since(begun) != DefaultTimeout/3 || len(c.calls) != 1 {
+			t.Errorf("a put without a key took %v, and went to %v: %v", time.Since(begun), c.calls, err)
+		}
+	})
+}
+
+func TestCallsWithShortDeadlinesFindAFrozenNode(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, c *timedCluster, cl *Client) {
+		c.set("a", illness{distance: time.Hour})
+		for range 300 {
+			ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
+			_, _, _ = cl.GetDocument(ctx, "c", "d")
+			cancel()
+		}
+		if c.calls["a"] > 5 {
+			t.Errorf("the reads went to %v", c.calls)
+		}
+	})
+}
+
+func TestForgottenConnectionsCostOneRetry(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, c *timedCluster, cl *Client) {
+		c.set("abc", illness{forgotten: true})
+		if took := timeReads(t, cl, 10); took != DefaultTimeout/3 {
+			t.Errorf("the reads took %v", took)
+		}
+	})
+}

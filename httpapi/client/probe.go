@@ -1,0 +1,102 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+const (
+	// requestPatience is how long a request waits before its node is probed, and between further probes.
+	requestPatience = 500 * time.Millisecond
+	// pollPatience replaces requestPatience for a long poll, which is expected to wait.
+	pollPatience = 3 * time.Second
+	// reviewsPerPatience is how often a waiting request looks at the probes' results within that time.
+	reviewsPerPatience = 5
+	// maxProbeBytes is how much of a probe's response is read, so that its connection can be reused.
+	maxProbeBytes = 64 << 10
+)
+
+var errAbandoned = errors.New("the node is silent or not ready, and another node is ready")
+
+// startProbes probes nodes in the background, with the consistency of r. Close cancels the probes.
+func (c *core) startProbes(nodes []*endpoint, r *request) {
+	for _, ep := range nodes {
+		query := url.Values{}
+		for _, name := range []string{wire.ParamConsistency, wire.ParamMinIndex, wire.ParamMaxStaleness} {
+			if r.query.Has(name) {
+				query.Set(name, r.query.Get(name))
+			}
+		}
+		go func() { c.pool.probed(ep, c.probe(ep, query)) }()
+	}
+}
+
+// probe returns how long a node takes to get ready for a read with that consistency, or failing, or silent.
+func (c *core) probe(ep *endpoint, consistency url.Values) time.Duration {
+	ctx, cancel := context.WithTimeout(c.ctx, probeTimeout)
+	defer cancel()
+	begun := time.Now()
+	req, err := c.newRequest(ctx, ep, &request{method: http.MethodGet, path: "/readyz", query: consistency})
+	if err != nil {
+		return silent
+	}
+	resp, _, err := c.send(req)
+	if err != nil {
+		return silent
+	}
+	_, _ = io.CopyN(io.Discard, resp.Body, maxProbeBytes)
+	_ = resp.Body.Close()
+	switch {
+	case resp.StatusCode == http.StatusBadRequest && len(consistency) > 0: // a node of an older release
+		return c.probe(ep, nil)
+	case resp.StatusCode >= http.StatusInternalServerError:
+		return failing
+	}
+	return time.Since(begun)
+}
+
+// watch is the failure detector of one attempt. While the attempt waits, it has the node probed, and calls abandon if
+// the request should go elsewhere. Call end with the attempt's failure, or nil, to record what the attempt has shown.
+func (c *core) watch(ep *endpoint, r *request, abandon context.CancelCauseFunc) (end func(*failure)) {
+	begun := time.Now()
+	patience := requestPatience
+	if r.isLongPoll() {
+		patience = pollPatience
+	}
+	waiting, stop := context.WithCancel(context.Background())
+	// Nearly every attempt ends before the timer fires, so the goroutine rarely starts.
+	timer := time.AfterFunc(patience, func() {
+		for r.pin == "" && waiting.Err() == nil {
+			leave, due := c.pool.review(ep, r.kind == kindWrite, patience)
+			c.startProbes(due, r)
+			if leave && r.repeatable() {
+				abandon(errAbandoned)
+				return
+			}
+			sleep(waiting, patience/reviewsPerPatience)
+		}
+	})
+	return func(f *failure) {
+		timer.Stop()
+		stop()
+		took := time.Since(begun)
+		if f != nil {
+			f.took = took
+		}
+		served := f == nil || f.err.Status != 0 && f.err.Status < http.StatusInternalServerError
+		if served && r.kind != kindNode { // a node that is behind still reports its own status at once
+			c.pool.served(ep, took)
+		}
+		if r.kind == kindRead && !r.isLongPoll() {
+			c.pool.waited(ep, took)
+		}
+	}
+}
+
+func (r *request) isLongPoll() bool { return r.kind == kindRead && r.wait > 0 }
