@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
@@ -68,6 +69,7 @@ func (c *call) file() (write.File, error) {
 		Sync:        c.query.sync,
 		InFolder:    c.query.inFolder,
 		AllIDs:      c.query.allIDs,
+		ForceOwner:  c.query.forceOwner,
 	}
 	if f.Name == "" {
 		return f, apierr.Param(wire.ParamName, "is missing; the file's name, such as notes.md, tells its format and id")
@@ -84,7 +86,58 @@ func (c *call) file() (write.File, error) {
 	if fields := c.params.Get(wire.ParamTextFields); fields != "" {
 		f.TextFields = strings.Split(fields, ",")
 	}
-	owner, err := c.owner()
-	f.Owner = renderOwner(owner)
+	var err error
+	if f.Metadata, err = c.fileMetadata(); err != nil {
+		return f, err
+	}
+	if f.ExpiresAt, err = c.fileExpiry(); err != nil {
+		return f, err
+	}
+	f.Owner, err = c.fileOwner()
 	return f, err
+}
+
+// fileOwner returns the owner of an upload, or nil. No error has force_owner as its field, because clients take such
+// an error for an older node's, and upload without the parameter.
+func (c *call) fileOwner() (*wire.Owner, error) {
+	owner, err := c.owner()
+	switch {
+	case err != nil:
+		return nil, err
+	case c.query.forceOwner && owner.IsZero():
+		return nil, apierr.Param(wire.ParamOwnerType, "and %s are needed with %s",
+			wire.ParamOwnerID, wire.ParamForceOwner)
+	case c.query.forceOwner && c.params.Get(wire.ParamOwnerField) != "":
+		return nil, apierr.Param(wire.ParamOwnerField, "lets the file name the owners; leave it out, or leave out %s",
+			wire.ParamForceOwner)
+	}
+	return renderOwner(owner), nil
+}
+
+// fileMetadata returns the fields that all documents of an upload get.
+func (c *call) fileMetadata() (fields map[string]json.RawMessage, _ error) {
+	if !c.params.Has(wire.ParamMetadata) {
+		return nil, nil
+	}
+	raw := []byte(c.params.Get(wire.ParamMetadata))
+	if json.Unmarshal(raw, &fields) != nil {
+		return nil, apierr.Param(wire.ParamMetadata, `must be a JSON object, such as {"project":"apollo"}`)
+	}
+	if _, err := snippet.CanonicalMetadata(wire.ParamMetadata, raw); err != nil {
+		return nil, apierr.BadParameter(wire.ParamMetadata, err)
+	}
+	return fields, nil
+}
+
+// fileExpiry returns when all documents of an upload expire, or nil. It takes the same times as a put.
+func (c *call) fileExpiry() (*wire.Time, error) {
+	if !c.params.Has(wire.ParamExpiresAt) {
+		return nil, nil
+	}
+	at, err := time.Parse(time.RFC3339Nano, c.params.Get(wire.ParamExpiresAt))
+	if year := at.UTC().Year(); err != nil || year < 1971 || year > 9999 {
+		return nil, apierr.Param(wire.ParamExpiresAt,
+			"must be a time in the years 1971 to 9999, such as 2030-01-31T12:00:00Z; write + as %%2B")
+	}
+	return &wire.Time{Time: at}, nil
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -124,7 +125,8 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 			if stored := n.ownersAndIDs(t); stored != tt.want {
 				t.Errorf("the collection has %s, want %s", stored, tt.want)
 			}
-			notes := strings.Join(got.Notes, "\n")
+			isAboutOwner := func(note string) bool { return strings.Contains(note, overruled) }
+			notes := strings.Join(slices.DeleteFunc(got.Notes, isAboutOwner), "\n")
 			wrongNotes := !strings.Contains(notes, tt.note) || tt.note == "" && notes != ""
 			if got.Deleted != tt.deleted || got.Stale+got.Failed != 0 || wrongNotes {
 				t.Errorf("got %+v", got)

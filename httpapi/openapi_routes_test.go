@@ -103,7 +103,7 @@ var operations = map[string]operation{
 	},
 	"POST /v1/collections/{collection}/files": {
 		status: []int{200, 202}, in: "", out: wire.FileResult{},
-		codes: documentCodes + "invalid_file owner_conflict rate_limited",
+		codes: documentCodes + "invalid_file owner_conflict query_too_long rate_limited",
 	},
 	"GET /v1/collections/{collection}/usage": {
 		status: []int{200}, out: wire.UsageList{}, codes: "not_found",
@@ -203,6 +203,8 @@ var parameterSchemas = map[string]object{
 	wire.ParamResults:        schemaRef("ImportResults"),
 	wire.ParamStopOnError:    flagSchema,
 	wire.ParamAllIDs:         flagSchema,
+	wire.ParamForceOwner:     flagSchema,
+	wire.ParamExpiresAt:      timeSchema,
 	wire.ParamInFolder:       flagSchema,
 	wire.ParamSync:           flagSchema,
 	wire.ParamTimeout:        durationSchema,

@@ -361,6 +361,9 @@ func componentName(parameter object) string {
 	if parameter["name"] == wire.ParamName { // name-query is name[] of the metrics
 		return "file-name-query"
 	}
+	if parameter["name"] == wire.ParamMetadata && parameter["style"] == nil { // metadata-query is the filter
+		return "file-metadata-query"
+	}
 	return strings.TrimSuffix(parameter["name"].(string), "[]") + "-" + parameter["in"].(string)
 }
 

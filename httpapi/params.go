@@ -48,6 +48,7 @@ type parsedQuery struct {
 	sync          bool
 	inFolder      bool
 	allIDs        bool
+	forceOwner    bool
 	errorsOnly    bool
 	julepVectors  bool
 	// existingCollection forbids a write to create its collection.
@@ -119,6 +120,8 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.inFolder, err = parseWord(name, text, flagWords)
 	case wire.ParamAllIDs:
 		q.allIDs, err = parseWord(name, text, flagWords)
+	case wire.ParamForceOwner:
+		q.forceOwner, err = parseWord(name, text, flagWords)
 	case wire.ParamSync:
 		q.sync, err = parseWord(name, text, flagWords)
 	case wire.ParamDimension:

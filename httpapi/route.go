@@ -149,7 +149,7 @@ var (
 		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
 		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,
 		wire.ParamDates, wire.ParamDecimals, wire.ParamInFolder, wire.ParamAllIDs,
-		wire.ParamVectorField, wire.ParamOwnerField,
+		wire.ParamVectorField, wire.ParamOwnerField, wire.ParamForceOwner, wire.ParamMetadata, wire.ParamExpiresAt,
 	}
 	changesParams = []string{
 		wire.ParamCursor, wire.ParamMaxWait, wire.ParamLimit, wire.ParamOwnerType, wire.ParamOwnerID,

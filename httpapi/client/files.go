@@ -2,8 +2,12 @@ package client
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"net/http"
+	"net/url"
 	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -13,7 +17,8 @@ type File struct {
 	// Name tells the format, and is the id of a document that has none. It may be a path.
 	Name string
 	Data []byte
-	// Owner is the default for documents that name no owner.
+	// Owner is the default for documents that name no owner. A file can name any owner, so add ForceOwner unless you
+	// trust the file.
 	Owner *wire.Owner
 	// IDPrefix is put in front of every id.
 	IDPrefix string
@@ -28,19 +33,68 @@ type File struct {
 	// Dates ("day-first", "month-first") and Decimals ("point", "comma") say how a table's ambiguous values, such as
 	// 01/02/2024 and 1,234, are read. "text" keeps them as they are.
 	Dates, Decimals string
+	// ForceOwner stores all documents under Owner, or under the token's owner, whatever the file says. The option
+	// OwnedBy implies it, unless OwnerField is set.
+	ForceOwner bool
+	// Metadata is a JSON object whose fields every document gets. They replace the file's fields of the same names.
+	Metadata json.RawMessage
+	// ExpiresAt is when all documents expire. If it is zero, the file decides.
+	ExpiresAt time.Time
 }
+
+// ownerNotForced is the warning about a node that doesn't know force_owner.
+const ownerNotForced = "a node is too old to force the owner of an upload, so documents that name an owner are " +
+	"stored under that owner; upgrade the cluster, or upload untrusted files with a token for one owner"
 
 // ImportFile has a node parse a file and store its documents. Some of them may be refused without an error: check the
 // result's Failed. A file that is slow to parse or store needs a longer Options.AttemptTimeout, of up to a minute.
+//
+// With OwnedBy or File.ForceOwner, the upload changes only that owner's documents. A node that is too old for that gets
+// the file anyway, with a warning. A node that is too old for File.Metadata or File.ExpiresAt refuses the upload.
 func (c *Client) ImportFile(
 	ctx context.Context, coll string, f File, opts ...WriteOption,
 ) (*wire.FileResult, Meta, error) {
+	upload := func() (*wire.FileResult, Meta, error) {
+		r := &request{
+			method: http.MethodPost, path: path("collections", coll, "files"), query: f.values(), keyed: true,
+			body: f.Data, contentType: wire.TypeFile,
+		}
+		return send[wire.FileResult](ctx, c, r, nil, opts)
+	}
+	if writeConfig(opts).owner != nil && f.OwnerField == "" {
+		f.ForceOwner = true
+	}
+	result, meta, err := upload()
+	if !refusesForceOwner(err) {
+		return result, meta, err
+	}
+	f.ForceOwner = false
+	c.core.warnings.report(ownerNotForced, c.core.opts.OnWarning)
+	result, meta, err = upload()
+	if err == nil {
+		result.Notes = append(result.Notes, ownerNotForced)
+	}
+	return result, meta, err
+}
+
+// refusesForceOwner reports whether an older node has refused that parameter, and no attempt has stored anything.
+func refusesForceOwner(err error) bool {
+	refused, ok := errors.AsType[*Error](err)
+	if !ok || OutcomeUnknown(err) {
+		return false
+	}
+	return refused.Problem.Code == wire.CodeInvalidParameter && refused.Problem.Field == wire.ParamForceOwner
+}
+
+// values returns the query parameters of the upload.
+func (f *File) values() url.Values {
 	query := Filter{Owner: f.Owner}.values()
 	for name, value := range map[string]string{
 		wire.ParamName: f.Name, wire.ParamIDPrefix: f.IDPrefix, wire.ParamIDField: f.IDField,
 		wire.ParamTitleField: f.TitleField, wire.ParamTextFields: strings.Join(f.TextFields, ","),
 		wire.ParamDates: f.Dates, wire.ParamDecimals: f.Decimals,
 		wire.ParamVectorField: f.VectorField, wire.ParamOwnerField: f.OwnerField,
+		wire.ParamMetadata: string(f.Metadata),
 	} {
 		if value != "" {
 			query.Set(name, value)
@@ -49,9 +103,11 @@ func (c *Client) ImportFile(
 	if f.Sync {
 		query.Set(wire.ParamSync, "true")
 	}
-	r := &request{
-		method: http.MethodPost, path: path("collections", coll, "files"), query: query, keyed: true,
-		body: f.Data, contentType: wire.TypeFile,
+	if f.ForceOwner {
+		query.Set(wire.ParamForceOwner, "true")
 	}
-	return send[wire.FileResult](ctx, c, r, nil, opts)
+	if !f.ExpiresAt.IsZero() {
+		query.Set(wire.ParamExpiresAt, f.ExpiresAt.UTC().Format(time.RFC3339Nano))
+	}
+	return query
 }

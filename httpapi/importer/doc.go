@@ -38,6 +38,8 @@
 //	column_types.go              PostgreSQL's JSON, arrays and booleans in CSV
 //	header*.go, sheet*.go        the header of a table, and records from Excel's sheets
 //	record.go, row.go, ids.go    the document of a record, and its id
+//	extended.go                  a document of the HTTP API that has further keys
+//	owner.go                     the caller's owner in place of the file's
 //	vectors.go, columns.go       its vector and its owner, and the note on what each column became
 //	split.go, chunk.go           splitting a text into snippets, and a document into writes
 //	metadata.go                  SetMetadata

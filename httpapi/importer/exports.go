@@ -115,6 +115,17 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 	if hasSnippets && nativeErr != nil && f.isNative() {
 		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
 	}
+	mayHaveInner := true
+	if in.isOneDocument(f) {
+		extended, err := in.extendedRecord(raw, f, givenID, depth)
+		if err != nil {
+			return fail(err)
+		}
+		if extended != nil {
+			return []record{*extended}
+		}
+		mayHaveInner = string(snippets.json) == "[]"
+	}
 	rec.takenID = f.find(idNames, isID)
 	if in.OwnerField != "" {
 		rec.unlifted = maps.Clone(f)
@@ -143,7 +154,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 	if lists := columnsOf(f).records(); len(lists) > 0 {
 		return lists
 	}
-	if depth < maxNesting {
+	if mayHaveInner && depth < maxNesting {
 		// An object with a title, such as a chat, passes its id and time on. The untitled objects between it and its
 		// messages don't.
 		isChat := f.find(titleNames, isScalar) != ""
@@ -179,7 +190,7 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 		return nil, nil
 	}
 	var doc wire.DocumentInput
-	err = json.Unmarshal(raw, &doc, json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true))
+	err = json.Unmarshal(raw, &doc, strictly)
 	if err != nil {
 		return nil, err
 	}

@@ -72,6 +72,8 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 		switch {
 		case errors.As(item.Err, &stopped):
 			return nil, stopped.error
+		case errors.Is(item.Err, ErrIDCollision):
+			return nil, item.Err
 		case errors.Is(item.Err, ErrSkip):
 			f.remarks.LeaveOut("records without a text", 1)
 		case item.Err != nil && len(result.Failures) == maxFailures:

@@ -92,8 +92,10 @@ func (o *Options) Key(id string, owner *wire.Owner) string {
 }
 
 // uniqueID returns the id under which a document is stored, so that it replaces no other document of the import. If
-// another file has the id, it becomes "PATH#ID".
-func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number int) (string, error) {
+// another file has the id, it becomes "PATH#ID". namedOwner is the document's owner as the file has it, or nil.
+func (f *files) uniqueID(
+	in *input, rec *record, doc *wire.DocumentInput, namedOwner *wire.Owner, number int,
+) (string, error) {
 	id := doc.ID
 	key := func(id string) string { return f.Key(id, doc.Owner) }
 	canBeNumbered := in.path != "" || in.Prefix != ""
@@ -110,9 +112,15 @@ func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number
 		id = qualified
 		first, taken = f.seen.find(key(id))
 	}
-	owner := cmp.Or(doc.Owner, f.Owner)
+	owner := cmp.Or(namedOwner, f.Owner)
+	if f.ForceOwner { // an export may have one id both without an owner and with the caller's
+		owner = namedOwner
+	}
 	switch {
 	case !taken:
+	case f.ForceOwner && hashOwner(owner) != first.owner:
+		return id, fmt.Errorf("documents %d and %d have the id %.100q and different owners, so %w",
+			first.number, number, id, ErrIDCollision)
 	case rec.nested && canBeNumbered:
 		in.Note(`the id is "PATH:NUMBER", because another part of the file has the same id`)
 		id = FitID(in.numberedID(rec))

@@ -707,7 +707,11 @@ func (f *files) record(in *input, rec record) bool {
 		item.Lines = rec.lines
 	}
 	if item.Err == nil {
-		item.Doc.ID, item.Err = f.uniqueID(in, &rec, &item.Doc, item.Number)
+		namedOwner := item.Doc.Owner
+		if f.ForceOwner {
+			in.forceOwner(&item.Doc)
+		}
+		item.Doc.ID, item.Err = f.uniqueID(in, &rec, &item.Doc, namedOwner, item.Number)
 	}
 	failed := item.Err != nil && !errors.Is(item.Err, ErrSkip)
 	if failed && rec.line > 0 && !f.single { // in a single file, the item's number is its line

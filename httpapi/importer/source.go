@@ -136,6 +136,8 @@ type Options struct {
 	// Owner is then the owner that the caller gives to documents which name none.
 	IDsPerOwner bool
 	Owner       *wire.Owner
+	// ForceOwner replaces the owners that documents name by Owner, which must be set. See also ErrIDCollision.
+	ForceOwner bool
 	// SavedAt returns the saved_at for a line of an export that lacks it, or nil. It gets the id and the owner as the
 	// line has them. It may be nil.
 	SavedAt func(id string, owner *wire.Owner) *wire.Time
@@ -150,6 +152,9 @@ func (o *Options) check() error {
 	}
 	if ownerType, field := o.ownerField(); o.OwnerField != "" && (ownerType == "" || field == "") {
 		return errors.New("importer: --owner-field must be FIELD or TYPE/FIELD, such as agent/agent_id")
+	}
+	if o.ForceOwner && (o.Owner == nil || o.OwnerField != "") {
+		return errors.New("importer: --force-owner needs --owner, and can't be combined with --owner-field")
 	}
 	if o.Kind != "" && kindNamed(o.Kind) == nil {
 		return fmt.Errorf("importer: there is no kind of file %q; there are %s", o.Kind, strings.Join(Kinds(), ", "))

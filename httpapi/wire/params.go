@@ -50,6 +50,9 @@ const (
 	ParamDecimals       = "decimals"       // upload: the decimal mark of tables
 	ParamInFolder       = "in_folder"      // upload: skip the file if the import of a folder would
 	ParamAllIDs         = "all_ids"        // upload: list the ids of all stored documents
+	ParamForceOwner     = "force_owner"    // upload: all documents get the request's owner, whatever the file says
+	ParamMetadata       = "metadata"       // upload: a JSON object whose fields every document gets
+	ParamExpiresAt      = "expires_at"     // upload: when the documents expire, RFC 3339
 	ParamSync           = "sync"           // upload: delete the documents that only an earlier file with the name has
 	// ParamAfterOwnerType and ParamAfterOwnerID name the owner of the document in ParamAfter, if ids are per owner.
 	ParamAfterOwnerType = "after_owner_type"

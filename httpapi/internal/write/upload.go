@@ -3,6 +3,7 @@ package write
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -20,6 +21,7 @@ import (
 //
 //   - upload.go: a child process parses the whole file, so a file that can't be read stores nothing. upload_fit.go cuts
 //     the snippets that are too long for the collection's model.
+//   - upload_caller.go applies and checks what the request says about metadata, expiry and owner.
 //   - upload_replaced.go compares the file with what it is going to replace.
 //   - upload_store.go stores the documents in steps, and upload_quota.go deals with those that a quota refuses.
 //   - upload_stale.go counts or deletes what an earlier version of the file has left. upload_owners.go tells its
@@ -41,6 +43,12 @@ type File struct {
 	Data []byte
 	// Owner is the owner of documents that name none; may be nil.
 	Owner *wire.Owner
+	// ForceOwner gives Owner to all documents, and leaves the documents of other owners alone.
+	ForceOwner bool
+	// Metadata has fields that replace the fields of the same names in each document.
+	Metadata map[string]json.RawMessage
+	// ExpiresAt replaces the expiry of each document, unless it is nil.
+	ExpiresAt *wire.Time
 	// IDPrefix goes before all ids. The others name the fields of a table or of records; empty: they are guessed.
 	IDPrefix, IDField, TitleField string
 	TextFields                    []string
@@ -65,6 +73,9 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 		u.result.IDs = []string{} // the response has an empty list, not null
 		return &u.result, nil
 	}
+	if err := u.checkForcedIDs(ctx); err != nil {
+		return nil, err
+	}
 	if err := u.findMark(ctx); err != nil {
 		return nil, err
 	}
@@ -81,6 +92,7 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 		return nil, u.nothingStored()
 	}
 	u.result.Notes = append(u.result.Notes, u.result.Explain()...)
+	u.noteOverruled()
 	if err := u.handleStale(ctx); err != nil {
 		return nil, err
 	}
@@ -119,6 +131,10 @@ type upload struct {
 	quotas     map[snippet.Owner]quotaRefusals
 	// overQuota has the documents that a quota has kept out.
 	overQuota []*importer.Document
+	// forcedIDs has, with File.ForceOwner, the ids of the documents for which the file names an owner.
+	forcedIDs []snippet.Key
+	// overruled counts the stored documents that have another owner than the uploader.
+	overruled int
 	// ownIDs is set if the file has ids that are not made of its name.
 	ownIDs bool
 	// marked is set if the file's earlier version has the mark of upload_stale.go.
@@ -159,6 +175,7 @@ func (u *upload) parse(ctx context.Context) error {
 	}
 	options.IDsPerOwner = coll != nil && coll.IDsPerOwner
 	options.Owner = f.Owner
+	options.ForceOwner = f.ForceOwner
 	if f.AllIDs && options.IDsPerOwner {
 		u.byOwner = map[snippet.Owner]int{}
 	}
@@ -172,6 +189,7 @@ func (u *upload) parse(ctx context.Context) error {
 	}
 	for i := range u.items {
 		first := &u.items[i].Document.First
+		u.addForcedID(first)
 		first.Owner = cmp.Or(first.Owner, f.Owner)
 		// The rows of the first step may all lack their vectors. One with a model may be an embedder's.
 		if s := first.Snippets; len(s) > 0 && s[0].Model == "" && len(s[0].Vector)+len(s[0].VectorBase64) > 0 {
@@ -192,6 +210,7 @@ func (u *upload) ownerOf(named *wire.Owner) snippet.Owner {
 
 // keep adds an item, within the node's memory for uploads.
 func (u *upload) keep(ctx context.Context, item parser.Item) error {
+	u.file.overlay(&item.Document) // first, because each copy of the metadata takes memory
 	memory := u.o.w.opts.Memory
 	u.used += item.Document.Bytes + int64(len(item.Problem)) + itemOverhead
 	if limit := memory.FileLimit(); u.used > limit {

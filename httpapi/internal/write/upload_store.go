@@ -295,6 +295,9 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 	}
 	h := sha256.New()
 	h.Write(u.o.Idempotency.GetRequestHash())
+	if len(u.forcedIDs) > 0 { // the request's hash leaves the parameter out, because it matters only for such a file
+		h.Write([]byte(wire.ParamForceOwner))
+	}
 	for _, m := range mutationsOf(cmd) {
 		fmt.Fprintf(h, "%q", string(m.DocumentKey()))
 		for _, s := range m.GetPutDocument().GetSnippets() {
@@ -316,6 +319,9 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 func (u *upload) stored(doc *importer.Document) {
 	u.result.Documents++
 	u.result.Snippets += doc.Snippets
+	if u.namesOtherOwner(doc) {
+		u.overruled++
+	}
 	if u.file.AllIDs || len(u.result.IDs) < maxListedIDs {
 		u.result.IDs = append(u.result.IDs, doc.First.ID)
 	}

@@ -1,0 +1,142 @@
+package httpapi
+
+import (
+	"archive/zip"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+const (
+	asGuest     = "&owner_type=user&owner_id=guest"
+	forcedGuest = asGuest + "&force_owner=true"
+	// overruled is a part of the note about a file that has named another owner than the request.
+	overruled = "because the file names their owner"
+)
+
+func zipped(t *testing.T, name, content string) string {
+	t.Helper()
+	var out strings.Builder
+	archive := zip.NewWriter(&out)
+	file, err := archive.Create(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	io.WriteString(file, content)
+	archive.Close()
+	return out.String()
+}
+
+func (n *node) wantOwnersAndIDs(t *testing.T, want string) {
+	t.Helper()
+	if got := n.ownersAndIDs(t); got != want {
+		t.Errorf("the collection has %q, want %q", got, want)
+	}
+}
+
+func TestAForcedOwnerLeavesOtherOwnersAlone(t *testing.T) {
+	const ann = `"owner":{"type":"user","id":"ann"}`
+	const page = "---\nowner: {type: user, id: ann}\n---\nOne day.\n"
+	n := startNode(t, nil)
+	for name, file := range map[string]string{
+		"a.md":          page,
+		"a.zip":         zipped(t, "a.md", page),
+		"rows.jsonl":    ownedRows("ann/a.md"),
+		"export.ndjson": `{"id":"a.md",` + ann + `,"snippets":[{"content":"One day."}]}`,
+		"edited.ndjson": `{"id":"a.md",` + ann + `,"snippets":[{"content":"One day."}],"remarks":1}`,
+	} {
+		for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+			n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+ids+`"}`)
+			var before, after wire.Document
+			n.want(t, 201, &before, "PUT", "/v1/collections/c/docs/a.md", `{`+ann+`,"content":"Three months."}`)
+			query := "sync=true&name=" + name + forcedGuest
+			if ids == wire.IDsGlobal {
+				n.want(t, 409, nil, "POST", filesPath+"?"+query, file)
+				n.wantOwnersAndIDs(t, "ann/a.md")
+			} else {
+				if got := n.upload(t, query, file); !strings.Contains(fmt.Sprint(got.Notes), "names another owner") {
+					t.Errorf("%s: the notes are %q", name, got.Notes)
+				}
+				n.wantOwnersAndIDs(t, "ann/a.md guest/a.md")
+			}
+			n.want(t, 200, &after, "GET", "/v1/collections/c/docs/a.md?owner_type=user&owner_id=ann", "")
+			if after.Revision != before.Revision {
+				t.Errorf("%s with ids %s has changed ann's document", name, ids)
+			}
+			n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
+		}
+	}
+}
+
+func TestAnUploadIsRefusedWholeIfItsCallerCannotBeObeyed(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=f.jsonl", ownedRows("ann/taken"))
+	for _, tt := range []struct {
+		query, rows, field string
+		status             int
+	}{
+		{forcedGuest, "-/new ann/a bob/a", "", 422},
+		{forcedGuest, "-/new -/a guest/a", "", 422},
+		{forcedGuest, "-/new ann/taken", "", 409},
+		{"&force_owner=true", "-/new", "owner_type", 400},
+		{forcedGuest + "&owner_field=id", "-/new", "owner_field", 400},
+		{"&metadata=", "-/new", "metadata", 400},
+		{"&metadata=[1]", "-/new", "metadata", 400},
+		{"&expires_at=", "-/new", "expires_at", 400},
+		{"&expires_at=1970-01-01T00:00:00Z", "-/new", "expires_at", 400},
+	} {
+		var got wire.Problem
+		n.want(t, tt.status, &got, "POST", filesPath+"?name=f.jsonl"+tt.query, ownedRows(tt.rows))
+		if got.Field != tt.field || got.Outcome != "not_applied" {
+			t.Errorf("%s with %s: got %+v", tt.query, tt.rows, got)
+		}
+		n.wantOwnersAndIDs(t, "ann/taken")
+	}
+}
+
+func TestAForcedSyncDeletesOnlyTheCallersDocuments(t *testing.T) {
+	n := startNode(t, nil)
+	got := n.upload(t, "name=f.jsonl&sync=true"+asGuest, ownedRows("ann/a -/b"))
+	if !strings.Contains(fmt.Sprint(got.Notes), overruled+": 1") {
+		t.Errorf("the notes are %q", got.Notes)
+	}
+	n.upload(t, "name=f.jsonl&sync=true"+forcedGuest, ownedRows("ann/c"))
+	n.wantOwnersAndIDs(t, "ann/a guest/c")
+
+	// The continuation of a text is found by its id, whoever owns it.
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/t.md%232", `{"owner":{"type":"user","id":"ann"},"content":"x",
+		"metadata":{"path":"t.md","format":"markdown","_upload":"t.md","_upload_by":"user/guest"}}`)
+	n.upload(t, "name=t.md&sync=true"+forcedGuest, "A text.")
+	n.wantOwnersAndIDs(t, "ann/a guest/c guest/t.md ann/t.md#2")
+}
+
+func TestARetryMayAddForceOwnerUnlessTheFileNamesOwners(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=f.jsonl"+asGuest, ownedRows("-/a"), "Idempotency-Key", "first")
+	n.upload(t, "name=f.jsonl"+asGuest, ownedRows("ann/b"), "Idempotency-Key", "second")
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/a", "")
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/b", "")
+	n.upload(t, "name=f.jsonl"+forcedGuest, ownedRows("-/a"), "Idempotency-Key", "first")
+	n.want(t, 422, nil, "POST", filesPath+"?name=f.jsonl"+forcedGuest, ownedRows("ann/b"), "Idempotency-Key", "second")
+	n.wantOwnersAndIDs(t, "")
+}
+
+func TestTheMetadataAndExpiryOfAnUploadWinOverTheFiles(t *testing.T) {
+	n := startNode(t, nil)
+	metadata := url.QueryEscape(`{"access":{"hr":true},"n":18446744073709551615,"readers":null}`)
+	n.upload(t, "name=f.jsonl&sync=true&expires_at=2990-01-01T00:00:00Z&metadata="+metadata,
+		`{"id":"a","content":"x","expires_at":"2999-01-01T00:00:00Z","metadata":{"access":{"all":true},"z":1}}
+		{"id":"b","text":"y","readers":["all"],"z":1}`)
+	const want = `{"_upload":"f.jsonl","access":{"hr":true},"n":18446744073709551615,"readers":null,"z":1}`
+	for _, id := range []string{"a", "b"} {
+		var doc wire.Document
+		n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/"+id, "")
+		if string(doc.Metadata) != want || doc.ExpiresAt == nil || doc.ExpiresAt.Year() != 2990 {
+			t.Errorf("%s has %s, and expires at %v", id, doc.Metadata, doc.ExpiresAt)
+		}
+	}
+}

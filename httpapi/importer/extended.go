@@ -1,0 +1,155 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// An object with "id" and "snippets" is one document, even if it has keys that the HTTP API doesn't know. Examples are
+// a line of an export to which a script has added a key, and the response to a GET. The further keys become metadata.
+
+// strictly makes a decoder accept only the fields of the HTTP API.
+var strictly = json.JoinOptions(json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true))
+
+// vectorFields are the fields of wire.SnippetInput besides the text, as normalizeName returns them.
+var vectorFields = []string{"vector", "vectorbase64", "model", "embeddedby", "embeddedfrom"}
+
+// isOneDocument reports whether an object has an id and a list of snippets. A user who names the field with the text
+// asks for a document for each object that has this field.
+func (in *input) isOneDocument(f fields) bool {
+	return len(in.Text) == 0 && isID(f["id"]) && f["snippets"].json.Kind() == '['
+}
+
+// extendedRecord returns the record of an object for which isOneDocument is true. f has the fields of raw. The result
+// is nil if the snippets aren't the object's text, so that it is read like any other record.
+func (in *input) extendedRecord(raw jsontext.Value, f fields, givenID string, depth int) (*record, error) {
+	var members map[string]jsontext.Value // unlike f, they keep the texts byte for byte
+	if err := json.Unmarshal(raw, &members); err != nil {
+		return nil, notDocument(err)
+	}
+	var list []jsontext.Value
+	if err := json.Unmarshal(members["snippets"], &list); err != nil {
+		return nil, notDocument(err)
+	}
+	hasAPISnippets := json.Unmarshal(members["snippets"], new([]wire.SnippetInput), strictly) == nil
+	isExport := hasAPISnippets && isScalar(f["created_at"])
+	// Other programs have snippets as excerpts beside a text. In an export, a key such as "review" is only a remark.
+	hasOtherText := in.findText(f, hasText)
+	snippetsAreText := isExport || !hasOtherText
+	if len(list) == 0 { // only an export has documents without any text
+		snippetsAreText = isExport && !hasOtherText && len(f.prose(sentenceWords)) == 0
+	}
+	if !snippetsAreText {
+		return nil, nil
+	}
+	snippets, err := in.extendedSnippets(list)
+	if snippets == nil {
+		return nil, err
+	}
+	delete(members, "snippets")
+	doc := takeKnownMembers(members)
+	doc.Snippets = snippets
+	doc.ID = cmp.Or(doc.ID, f["id"].plain()) // the id may be a number
+	delete(members, "id")
+	exported := isExport && depth == 0
+	if exported && doc.SavedAt == nil && in.SavedAt != nil {
+		doc.SavedAt = in.SavedAt(doc.ID, doc.Owner)
+	}
+
+	id, idErr := f.nameOf(in.ID, "--id", nil, isID)
+	title, titleErr := f.nameOf(in.Title, "--title", nil, hasText)
+	if err := cmp.Or(idErr, titleErr); err != nil {
+		return nil, err
+	}
+	if id != "" {
+		givenID = f[id].plain()
+	}
+	if givenID != "" && givenID != doc.ID {
+		members["id"], _ = json.Marshal(doc.ID) // it was decoded from JSON
+		doc.ID = givenID
+	}
+	if title != "" {
+		doc.Title = cutTitle(f[title].plain())
+	}
+	return &record{doc: &doc, exported: exported, nested: depth > 0}, in.addToMetadata(&doc, members)
+}
+
+// extendedSnippets returns the snippets of a list, or nil if an element isn't an object with a text.
+func (in *input) extendedSnippets(list []jsontext.Value) ([]wire.SnippetInput, error) {
+	snippets := make([]wire.SnippetInput, len(list))
+	unknown := 0
+	for i, raw := range list {
+		if raw.Kind() != '{' {
+			return nil, nil
+		}
+		if json.Unmarshal(raw, &snippets[i], strictly) == nil {
+			continue
+		}
+		f, _ := jsonFields(raw) // the enclosing object has been decoded
+		text := f.find(textNames, func(value) bool { return true })
+		if text == "" {
+			return nil, nil
+		}
+		if err := json.Unmarshal(raw, &snippets[i], json.MatchCaseInsensitiveNames(true)); err != nil {
+			return nil, fmt.Errorf("snippet %d: %w", i, notDocument(err))
+		}
+		snippets[i].Content = cmp.Or(snippets[i].Content, f[text].plain())
+		for name := range f {
+			if name != text && !slices.Contains(vectorFields, normalizeName(name)) {
+				unknown++
+			}
+		}
+	}
+	in.LeaveOut("fields of snippets other than their texts and vectors", unknown)
+	return snippets, nil
+}
+
+// takeKnownMembers removes the members that have a name and a type of the HTTP API, and returns them as a document.
+func takeKnownMembers(members map[string]jsontext.Value) (doc wire.DocumentInput) {
+	// Without created_at, saved_at is another program's field.
+	taken := map[string]bool{"snippets": true, "savedat": members["created_at"] == nil}
+	// In reverse order, the API's own spelling "title" comes before "Title", and wins.
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(members))) {
+		alone, err := json.Marshal(map[string]jsontext.Value{name: members[name]})
+		extended := doc // a decoder that fails may have set a part of the field
+		if err == nil && !taken[normalizeName(name)] && json.Unmarshal(alone, &extended, strictly) == nil {
+			doc = extended
+			taken[normalizeName(name)] = true
+			delete(members, name)
+		}
+	}
+	return doc
+}
+
+// addToMetadata adds members to a document's metadata. A name that is taken gets "_2" or a higher number after it.
+func (in *input) addToMetadata(doc *wire.DocumentInput, members map[string]jsontext.Value) (err error) {
+	if len(members) == 0 {
+		return nil
+	}
+	metadata := map[string]jsontext.Value{}
+	if len(doc.Metadata) > 0 && string(doc.Metadata) != "null" {
+		if err := json.Unmarshal(doc.Metadata, &metadata); err != nil {
+			return fmt.Errorf("its metadata must be an object: %w", notDocument(err))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		free := name
+		for n := 2; metadata[free] != nil; n++ {
+			free = fmt.Sprintf("%s_%d", name, n)
+		}
+		metadata[free] = members[name]
+		if free != name {
+			in.Note(fmt.Sprintf("the key %.60q is stored as %.60q, because the metadata has its name", name, free))
+		}
+	}
+	in.Note(`keys beside "id" and "snippets" are stored as metadata, unless they have the form of the HTTP API`)
+	doc.Metadata, err = json.Marshal(metadata, json.Deterministic(true))
+	return err
+}

@@ -1,0 +1,65 @@
+package importer
+
+import (
+	"errors"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// This file implements Options.ForceOwner, with which the caller decides whose a file's documents are.
+
+// ErrIDCollision is the error of an item that would replace an earlier item of its file, because Options.ForceOwner
+// gives both the same owner. ReadFile fails with it.
+var ErrIDCollision = errors.New("their ids would collide under one owner; use a file with the documents of one owner")
+
+// syncMarks are the metadata fields by which an upload or an import finds the documents of a file's earlier version.
+var syncMarks = []string{"_upload", "_upload_by", "_import"}
+
+// forceOwner replaces the owner that a document names by the caller's.
+func (in *input) forceOwner(doc *wire.DocumentInput) {
+	namesCaller := doc.Owner != nil && *doc.Owner == *in.Owner
+	if doc.Owner != nil && !namesCaller {
+		// Unlike Note, this counts even if the file has caused too many other notes.
+		in.Notes["a document is stored under "+ownerName(in.Owner)+", although the file names another owner"]++
+		doc.Owner = in.Owner
+	}
+	// An owner's own export keeps its marks, so that the owner's next sync recognises the documents. Any other mark
+	// would make the sync of an unrelated file treat the document as its own.
+	if !namesCaller || isMarkedForOther(doc.Metadata, ownerName(in.Owner)) {
+		in.dropSyncMarks(doc)
+	}
+}
+
+func ownerName(owner *wire.Owner) string { return owner.Type + "/" + owner.ID }
+
+// isMarkedForOther reports whether metadata claims to come from an upload or an import that wasn't for this owner.
+func isMarkedForOther(metadata []byte, owner string) bool {
+	var marks struct {
+		Uploader *string `json:"_upload_by"`
+		Import   *struct {
+			Owner string `json:"owner,case:ignore"`
+		} `json:"_import"`
+	}
+	if json.Unmarshal(metadata, &marks) != nil {
+		return true
+	}
+	return marks.Uploader != nil && *marks.Uploader != owner || marks.Import != nil && marks.Import.Owner != owner
+}
+
+func (in *input) dropSyncMarks(doc *wire.DocumentInput) {
+	var metadata map[string]jsontext.Value
+	if json.Unmarshal(doc.Metadata, &metadata) != nil {
+		return // the document has no metadata, or the node refuses it
+	}
+	before := len(metadata)
+	for _, name := range syncMarks {
+		delete(metadata, name)
+	}
+	if dropped := before - len(metadata); dropped > 0 {
+		in.LeaveOut("marks of other uploads and imports (_upload, _upload_by, _import)", dropped)
+		doc.Metadata, _ = json.Marshal(metadata, json.Deterministic(true)) // the values have just been decoded
+	}
+}

@@ -1,0 +1,78 @@
+package write
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// This file has what the caller of an upload decides instead of the file: metadata, the expiry, and the owner. The
+// importer applies File.ForceOwner itself, because the owners decide which ids are duplicates.
+
+// overlay gives a document the request's metadata and expiry.
+func (f *File) overlay(doc *importer.Document) {
+	if f.ExpiresAt != nil {
+		doc.First.ExpiresAt = f.ExpiresAt
+	}
+	if len(f.Metadata) == 0 {
+		return
+	}
+	var own map[string]json.RawMessage
+	if len(doc.First.Metadata) > 0 && json.Unmarshal(doc.First.Metadata, &own) != nil {
+		return // the metadata isn't an object, so the document is refused
+	}
+	merged := map[string]json.RawMessage{}
+	maps.Copy(merged, own)
+	maps.Copy(merged, f.Metadata)
+	var out bytes.Buffer
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(merged) // all values have been decoded from JSON
+	doc.Bytes += int64(out.Len() - len(doc.First.Metadata))
+	doc.First.Metadata = out.Bytes()
+}
+
+// checkForcedIDs refuses a file such as a colleague's export, whose documents can't get the request's owner because
+// ids are global and the originals exist. The state machine protects those originals anyway. The check only keeps the
+// rest of such a file from being stored.
+func (u *upload) checkForcedIDs(ctx context.Context) error {
+	if u.options.IDsPerOwner {
+		return nil
+	}
+	for keys := range slices.Chunk(u.forcedIDs, FileBatchDocuments) {
+		err := u.lookUp(ctx, keys, func(stored storedDocument) error {
+			if stored.Owner == u.uploader() {
+				return nil
+			}
+			return apierr.New(wire.CodeOwnerConflict, "", "nothing of the file %.200q is stored: the id %q is taken "+
+				"by a document of another owner or none; set %s, or use a collection with ids per owner",
+				u.file.Name, stored.Key().ID(), wire.ParamIDPrefix)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addForcedID records a document for which the file has named an owner. Call it before the default owner is set.
+func (u *upload) addForcedID(doc *wire.DocumentInput) {
+	if u.file.ForceOwner && doc.Owner != nil && snippet.ValidateID("id", doc.ID) == nil {
+		u.forcedIDs = append(u.forcedIDs, snippet.Key(doc.ID))
+	}
+}
+
+// noteOverruled tells a caller who has named an owner that the file has named others.
+func (u *upload) noteOverruled() {
+	if u.overruled > 0 && u.file.Owner != nil && u.file.OwnerField == "" {
+		u.note("documents are stored under another owner than %s, because the file names their owner: %d; "+
+			"%s=true gives all documents the request's owner", u.uploaderName(), u.overruled, wire.ParamForceOwner)
+	}
+}
