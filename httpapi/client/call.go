@@ -195,7 +195,11 @@ func send[T any](ctx context.Context, c *Client, r *request, in any, opts []Writ
 		}
 	}
 	r.wait = time.Duration(len(r.body)>>20) * timePerMiB
-	return call[T](ctx, c, r)
+	out, meta, err := call[T](ctx, c, r)
+	if err == nil && cfg.waitEmbedded {
+		c.warnIfUnembedded(&meta)
+	}
+	return out, meta, err
 }
 
 // timePerMiB extends the timeouts of a write with a large body.

@@ -162,9 +162,9 @@ func WithoutIdempotencyKey() WriteOption {
 // It lets RemoveShard give up a shard. Other calls ignore it.
 func Force() WriteOption { return writeOption(func(cfg *callConfig) { cfg.force = true }) }
 
-// WaitEmbedded makes a write return only when its texts have their vectors, so that vector searches find them. If the
-// call times out first, or the collection has no embedder, the write is still stored and Meta.Status is 202.
-// Without an embedder, there is also a warning: see Options.OnWarning.
+// WaitEmbedded makes a write return only when its texts have their vectors, so that vector searches find them. If
+// Options.AttemptTimeout ends first, or the collection has no embedder, the write is still stored. Meta.Status is then
+// 202, and there is a warning: see Options.OnWarning.
 func WaitEmbedded() WriteOption {
 	return writeOption(func(cfg *callConfig) { cfg.waitEmbedded = true })
 }
@@ -222,8 +222,8 @@ type Meta struct {
 	Replayed bool
 	// Vectors counts the vectors of a write that the collection could not simply take.
 	Vectors wire.VectorReport
-	// Warning is set if the call expected vectors of texts, but the collection has no embedder, or if OrderBy
-	// seems to be meant as Order. It says what to do.
+	// Warning is set if the call expected vectors of texts, but the collection has no embedder, if WaitEmbedded has
+	// ended early, or if OrderBy seems to be meant as Order. It says what to do.
 	Warning string
 	// Attempts is the number of requests sent, Endpoint where the last one went.
 	Attempts int
