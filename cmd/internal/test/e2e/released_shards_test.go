@@ -19,6 +19,7 @@ const (
 	secondRelease = "8bf4aba"
 	thirdRelease  = "f7ad437"
 	fifthRelease  = "e9a9273"
+	sixthRelease  = "83f7802"
 )
 
 // startRelease starts a cluster of one node that runs the given server. Nodes that are added run these sources.

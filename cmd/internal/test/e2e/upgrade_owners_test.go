@@ -185,6 +185,7 @@ func TestUpgradeOfAKilledNode(t *testing.T) {
 	skipIfShort(t)
 	servers := map[string]string{
 		"last":        proctest.Released(t),
+		sixthRelease:  proctest.Release(t, sixthRelease),
 		fifthRelease:  proctest.Release(t, fifthRelease),
 		thirdRelease:  proctest.Release(t, thirdRelease),
 		secondRelease: proctest.Release(t, secondRelease),

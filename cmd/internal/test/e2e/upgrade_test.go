@@ -305,9 +305,6 @@ func (u *rollingUpgrade) useMixedShards(oldNode *proctest.Node) {
 		u.backUpBothShards(coordinator)
 	}
 
-	_, level := versionOf(t, u.old)
-	u.load.OldShardsMove.Store(level < command.CatalogLevel)
-	defer u.load.OldShardsMove.Store(false)
 	slotsBefore := u.slotsOfB()
 	c1 := u.cluster.AddShard("c", 1)[0]
 	slotsWithC := u.slotsOfB()

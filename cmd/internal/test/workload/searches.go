@@ -27,15 +27,13 @@ func (w *worker) search() {
 		in.WithEmbeddings = true
 	}
 	w.look(o, func(ctx context.Context, opts []client.ReadOption) (*Seen, client.Meta, error) {
-		movedAtStart := w.load.OldShardsMove.Load()
 		r, meta, err := w.session.Search(ctx, Registers, in, opts...)
 		if err != nil {
 			return nil, meta, err
 		}
 		// A local search may meet a moving document in both shards. It shows it once, but BM25 counts both copies.
 		mayCountTwice := w.load.o.Shards && o.Level == client.LevelLocal
-		oldShardsMoved := movedAtStart || w.load.OldShardsMove.Load()
-		return seeHits(in, r.Hits, o.Key, mayCountTwice || oldShardsMoved), meta, nil
+		return seeHits(in, r.Hits, o.Key, mayCountTwice), meta, nil
 	})
 }
 

@@ -56,9 +56,6 @@ type Options struct {
 
 // Workload is a set of clients.
 type Workload struct {
-	// OldShardsMove is set while slots move below command.CatalogLevel, where a search may count a deleted document.
-	OldShardsMove atomic.Bool
-
 	History *History       // of all calls
 	Admin   *client.Client // for calls that are not part of the history
 
