@@ -134,6 +134,8 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
 	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document")
 	f.Var(&fl.owner, "owner", "owner of documents that don't name one, as TYPE/ID")
+	f.BoolVar(&fl.ForceOwner, "force-owner", false,
+		"give --owner also to documents that name another, and change nothing of other owners")
 	f.BoolVar(&fl.wait, "wait", false,
 		"wait until the texts can be found by meaning; --wait=false for never (default: at a terminal)")
 	f.BoolVarP(&fl.quiet, "quiet", "q", false, "don't show progress")
@@ -231,6 +233,10 @@ func (fl *importFlags) check(j *ingest.Job, args []string) (err error) {
 		return usagef("--sync continues by itself; leave out --continue-from")
 	case fl.sync && fl.onlyMissing:
 		return usagef("--sync and --watch replace and delete documents; leave them out, or --only-missing")
+	case fl.ForceOwner && j.Options.Owner == nil:
+		return usagef("--force-owner needs --owner")
+	case fl.ForceOwner && fl.OwnerField != "":
+		return usagef("give either --force-owner or --owner-field")
 	case fl.force && !fl.sync:
 		return usagef("--force needs --sync")
 	case fl.watch && fl.dryRun:

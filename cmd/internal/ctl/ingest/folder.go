@@ -94,6 +94,9 @@ func (s *folderSync) listImported(ctx context.Context) (all []*storedDocument, e
 
 // isForSameOwner reports whether the import that wrote a document may have been for the same owner as this one.
 func (s *folderSync) isForSameOwner(doc *wire.Document, from origin) bool {
+	if isOffLimits(&s.options, doc) {
+		return false
+	}
 	if from.Owner != s.origin.Owner {
 		// One of the two imports may have left it to its token to name the owner. Then the document's owner tells,
 		// unless it is from the file.

@@ -84,10 +84,19 @@ func (j *Job) Open(o importer.Options) (importer.Source, error) {
 	return importer.Open(j.Name, o)
 }
 
+// canReadTwice reports whether the source is a file or a folder, and not a pipe.
+func (j *Job) canReadTwice() bool {
+	info, err := os.Stat(j.Name)
+	return j.Name != "-" && err == nil && (info.IsDir() || info.Mode().IsRegular())
+}
+
 // Import writes all documents of the source. The report is nil if it hasn't begun.
 func (j *Job) Import(ctx context.Context) (*Report, error) {
 	o, err := j.collectionOptions(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := j.checkCollisions(ctx, o); err != nil {
 		return nil, err
 	}
 	source, err := j.Open(o)
@@ -126,6 +135,9 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	begin := time.Now()
 	o, err := j.collectionOptions(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := j.checkCollisions(ctx, o); err != nil {
 		return nil, err
 	}
 	from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)

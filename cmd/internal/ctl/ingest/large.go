@@ -41,7 +41,9 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 // that they belong to, also without --sync. A sync judges the documents with an origin itself, so it passes withOrigin
 // false.
 func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) error {
-	mayDelete := func(_ string, doc *wire.Document) bool { return withOrigin || originOf(doc).Source == "" }
+	mayDelete := func(_ string, doc *wire.Document) bool {
+		return !isOffLimits(&r.options, doc) && (withOrigin || originOf(doc).Source == "")
+	}
 	stale, err := r.loader.StaleParts(ctx, r.report.failedFiles, mayDelete)
 	if err != nil {
 		return fmt.Errorf("look for the continuations of earlier versions: %w", err)

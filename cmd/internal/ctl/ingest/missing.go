@@ -220,15 +220,16 @@ func (w *missingWriter) create(ctx context.Context, doc *importer.Document) erro
 // createInParts is create for a document that no single request can carry. If a part is refused, the others are deleted
 // again, or the next import would not find the document missing.
 func (w *missingWriter) createInParts(ctx context.Context, doc *importer.Document) error {
-	last, err := w.putAndAppend(ctx, doc, 0, w.countVectors)
-	if last == 0 {
+	parts := &partWriter{run: w.importRun, doc: doc, count: w.countVectors}
+	err := parts.write(ctx)
+	if !parts.begun {
 		return err
 	}
 	w.note(writtenInParts)
 	if err != nil {
-		return w.undo(ctx, &doc.First, storedVersion{}, last, err)
+		return parts.undo(ctx, storedVersion{}, err)
 	}
-	w.keepTimes(ctx, &doc.First, nil, last)
+	parts.finish(ctx, &doc.First, nil)
 	return nil
 }
 

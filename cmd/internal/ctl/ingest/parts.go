@@ -27,6 +27,12 @@ const writtenInParts = "it is written in parts and not atomically, because it is
 // maxPartAttempts is how often the stored version is read, if others keep changing it before the first part.
 const maxPartAttempts = 5
 
+// An undo may take undoTimeout, which outlasts an election or a restart, and undoTimePerMiB for the stored version.
+const (
+	undoTimeout    = time.Minute
+	undoTimePerMiB = 5 * time.Second
+)
+
 // storedVersion is a document as an export has it. The revision is 0 if there is none.
 type storedVersion struct {
 	revision uint64
@@ -48,15 +54,16 @@ func (r *importRun) putInParts(ctx context.Context, doc *importer.Document) (cre
 		if err != nil {
 			return 0, err
 		}
-		last, err := r.putAndAppend(ctx, &parts, old.revision, r.countVectors)
+		w := &partWriter{run: r, doc: &parts, revision: old.revision, count: r.countVectors}
+		err = w.write(ctx)
 		switch code := client.CodeOf(err); {
 		case err == nil && old.revision == 0:
-			return r.keepTimes(ctx, &doc.First, nil, last), nil
+			return w.finish(ctx, &doc.First, nil), nil
 		case err == nil:
-			r.keepTimes(ctx, new(doc.Whole()), &old, last)
+			w.finish(ctx, new(doc.Whole()), &old)
 			return 0, nil
-		case last != 0:
-			return 0, r.undo(ctx, &doc.First, old, last, err)
+		case w.begun:
+			return 0, w.undo(ctx, old, err)
 		case attempt == maxPartAttempts, code != wire.CodeRevisionMismatch && code != wire.CodeAlreadyExists:
 			return 0, err
 		}
@@ -99,88 +106,53 @@ func quotaBytes(snippets []wire.SnippetInput) (n int64) {
 	return n
 }
 
-// putAndAppend replaces a revision, or creates the document if that is 0. It returns the last revision that it has
-// written, also with an error.
-func (r *importRun) putAndAppend(
-	ctx context.Context, doc *importer.Document, revision uint64, count func(wire.VectorReport),
-) (last uint64, _ error) {
-	condition := client.IfAbsent()
-	if revision != 0 {
-		condition = client.IfMatch(revision)
-	}
-	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.First, condition)
-	if err != nil {
-		return 0, err
-	}
-	count(meta.Vectors)
-	last = stored.Revision
-	owner := remote.KeyOwner(r.keyOf(&doc.First))
-	index := len(doc.First.Snippets)
-	for _, group := range doc.Rest {
-		operations := make([]wire.Operation, len(group))
-		for i := range group {
-			at := index + i
-			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
+// undo takes back the parts, unless another writer has changed the texts. It returns the failure of the next part, with
+// what is stored now.
+func (w *partWriter) undo(ctx context.Context, old storedVersion, failure error) error {
+	interrupted := ctx.Err() != nil
+	timeout := undoTimeout + time.Duration(importer.Item{Doc: old.doc}.Size()>>20)*undoTimePerMiB
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // an interrupt must not cost the text
+	defer cancel()
+	id := w.doc.First.ID
+	err := w.whileOwn(ctx, func() error {
+		if old.revision != 0 {
+			return w.run.putBack(ctx, old.doc, w.revision)
 		}
-		operations[0].IfRevision = last // so that two writers' texts can't be mixed
-		batch, meta, err := r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner))
-		if err != nil {
-			return last, err
-		}
-		count(meta.Vectors)
-		for _, result := range batch.Results {
-			last = max(last, result.Revision)
-		}
-		index += len(group)
+		_, err := w.run.cl.DeleteDocument(ctx, w.run.name, id, client.IfMatch(w.revision), w.owner())
+		return err
+	})
+	if err == nil {
+		return fmt.Errorf("%w; the earlier parts were undone", failure)
 	}
-	return last, nil
+	damage := fmt.Sprintf("only the beginning of %s may be stored, because its parts couldn't be undone: %s",
+		id, remote.Message(err))
+	if interrupted { // the import then reports the interrupt instead of this error
+		w.run.note(damage)
+	}
+	return fmt.Errorf("%w; %s", failure, damage)
 }
 
-// undo takes back the parts of a document up to the revision last. It returns the failure of the next part, with what
-// is stored now. If that part was applied after all, or somebody else has written since, the condition fails.
-func (r *importRun) undo(
-	ctx context.Context, doc *wire.DocumentInput, old storedVersion, last uint64, failure error,
-) error {
-	ctx = context.WithoutCancel(ctx) // an interrupt must not cost the text; each request has its timeout
-	var err error
-	if old.revision == 0 {
-		owner := remote.KeyOwner(r.keyOf(doc))
-		_, err = r.cl.DeleteDocument(ctx, r.name, doc.ID, client.IfMatch(last), client.OwnedBy(owner))
-	} else {
-		err = r.putBack(ctx, old.doc, last)
-	}
-	if err != nil {
-		return fmt.Errorf("%w; only the beginning of %s may be stored, because its parts couldn't be undone: %s",
-			failure, doc.ID, remote.Message(err))
-	}
-	return fmt.Errorf("%w; the earlier parts were undone", failure)
-}
-
-// putBack writes a stored version again, with its time.
-func (r *importRun) putBack(ctx context.Context, old wire.DocumentInput, last uint64) error {
+// putBack replaces a revision by a stored version, with its times.
+func (r *importRun) putBack(ctx context.Context, old wire.DocumentInput, revision uint64) error {
 	text := old
 	text.SavedAt = nil // during an upgrade, the next node may refuse the field, which must not cost the text
-	last, err := r.putWholeOrInParts(ctx, text, last)
+	stored, _, err := r.cl.PutDocument(ctx, r.name, text.ID, text, client.IfMatch(revision))
 	if err == nil {
-		r.keepTimes(ctx, &old, nil, last)
-	}
-	return err
-}
-
-// putWholeOrInParts replaces a revision, and returns the new one.
-func (r *importRun) putWholeOrInParts(ctx context.Context, doc wire.DocumentInput, revision uint64) (uint64, error) {
-	stored, _, err := r.cl.PutDocument(ctx, r.name, doc.ID, doc, client.IfMatch(revision))
-	if err == nil {
-		return stored.Revision, nil
+		r.keepTimes(ctx, &old, nil, stored.Revision)
 	}
 	if !isTooLarge(err) {
-		return 0, err
+		return err
 	}
-	parts, err := importer.Item{Doc: doc}.Divide()
+	parts, err := importer.Item{Doc: text}.Divide()
 	if err != nil {
-		return 0, err
+		return err
 	}
-	return r.putAndAppend(ctx, &parts, revision, func(wire.VectorReport) {})
+	w := &partWriter{run: r, doc: &parts, revision: revision, count: func(wire.VectorReport) {}}
+	if err := w.write(ctx); err != nil {
+		return err
+	}
+	w.finish(ctx, &old, nil)
+	return nil
 }
 
 // readStored returns the version that a put of doc would replace. Only an export has all that a put needs, but it has

@@ -97,6 +97,7 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 		in.Embedder = flags.Embedder
 		in.Dimension = nil // it is that embedder's
 	}
+	j.fitToVectors(&in)
 	quota := in.Quota
 	in.Quota = nil
 	err = j.createLike(ctx, in, flags.Embedder == nil)
@@ -114,6 +115,44 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 			name, err)
 	}
 	return nil
+}
+
+// fitToVectors adapts the settings of an export whose vectors have been replaced by longer or shorter ones.
+func (j *Job) fitToVectors(in *wire.CollectionInput) {
+	if in.Dimension == nil || *in.Dimension == 0 {
+		return
+	}
+	dimension := dimensionOf(j.firstWithVector())
+	if dimension == 0 || dimension == *in.Dimension {
+		return
+	}
+	fmt.Fprintf(j.Stderr, "warning: the export's vectors don't have the dimension %d of its settings, so the "+
+		"collection gets the dimension %d, and no embedder\n", *in.Dimension, dimension)
+	in.Dimension = &dimension
+	in.Embedder = new("")
+}
+
+// firstWithVector returns the export's first snippet with a vector, or the zero value. The import reports errors.
+func (j *Job) firstWithVector() wire.SnippetInput {
+	source, err := j.Open(j.Options)
+	if err != nil {
+		return wire.SnippetInput{}
+	}
+	for item := range source.Items {
+		for _, s := range item.Doc.Snippets {
+			if dimensionOf(s) > 0 {
+				return s
+			}
+		}
+	}
+	return wire.SnippetInput{}
+}
+
+// dimensionOf returns the length of a snippet's vector, or 0 if it has none.
+func dimensionOf(s wire.SnippetInput) int {
+	const float32Bytes = 4
+	raw, _ := wire.DecodeBase64(s.VectorBase64) // the node reports a damaged vector
+	return cmp.Or(len(s.Vector), len(raw)/float32Bytes)
 }
 
 // createLike creates the collection with an export's settings. If this cluster lacks the models that they name, it

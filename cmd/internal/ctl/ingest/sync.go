@@ -305,6 +305,9 @@ func (s *folderSync) isTaken(
 	if holder == nil {
 		return false, nil
 	}
+	if isOffLimits(&s.options, holder) {
+		return true, nil
+	}
 	from := originOf(holder)
 	if from.Source != "" { // the holder belongs to another folder, unless this run has written it
 		return from.Source != s.origin.Source || from.Folder != s.origin.Folder, nil

@@ -46,6 +46,17 @@ func lastChange(doc *wire.DocumentInput) *wire.Time {
 	return cmp.Or(doc.SavedAt, doc.RenewedAt, doc.CreatedAt)
 }
 
+// finish calls keepTimes after the last part, and returns the revision. A patch between the parts counts as a later
+// write, whose times stay. Only the expiry of a former version needs correcting even then.
+func (w *partWriter) finish(ctx context.Context, doc *wire.DocumentInput, old *storedVersion) uint64 {
+	mark := []byte(`"_snipdb_replaced_text"`)
+	isFormerVersion := bytes.Contains(doc.Metadata, mark) || old != nil && bytes.Contains(old.doc.Metadata, mark)
+	if w.patched && !isFormerVersion {
+		return w.revision
+	}
+	return w.run.keepTimes(ctx, doc, old, w.revision)
+}
+
 // keepTimes gives a revision the times that it would have if doc had replaced old in one put. old is nil for a new
 // document and for an undo. It returns the revision after that. The texts are stored, so a failure is only noted.
 func (r *importRun) keepTimes(

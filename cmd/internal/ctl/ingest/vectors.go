@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"os"
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/client"
@@ -46,8 +45,7 @@ func (j *Job) createForOwnVectors(ctx context.Context, settings wire.CollectionI
 // firstDimension returns the dimension of the vector with which the source begins, after any nulls. It returns 0 if
 // there is none, and for a pipe, which can't be read twice. The import itself reports errors.
 func (j *Job) firstDimension() int {
-	info, err := os.Stat(j.Name)
-	if j.Name == "-" || err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+	if !j.canReadTwice() {
 		return 0
 	}
 	source, err := j.Open(j.Options)

@@ -1,0 +1,48 @@
+package ingest_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/foldertest"
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// wantOwnedTexts checks the owner and the first text of all documents.
+func wantOwnedTexts(f *foldertest.Folder, want string) {
+	f.T.Helper()
+	var got []string
+	list := nodetest.Request(f.T, "GET", f.URL()+"/docs?with_snippets=true", "")
+	for _, doc := range nodetest.Decode[wire.DocumentList](f.T, list).Items {
+		got = append(got, fmt.Sprint(doc.Owner.ID, ":", doc.Snippets[0].Content))
+	}
+	slices.Sort(got)
+	if strings.Join(got, " ") != want {
+		f.T.Errorf("the collection has %v, want %s", got, want)
+	}
+}
+
+func TestAForcedOwnerLeavesOtherOwnersAlone(t *testing.T) {
+	t.Parallel()
+	run := startFolderTests(t)
+	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+		run(ids, func(f *foldertest.Folder) {
+			flags := []string{"--ids", ids, "--owner", "agent/guest", "--sync"}
+			f.Write("a.jsonl", exportLine("a", "team", "one")+"\n"+exportLine("b", "team", "two"))
+			wantText(f.T, importFolder(f, flags...).Messages, "--force-owner")
+
+			flags = append(flags, "--force-owner")
+			f.Write("a.jsonl", exportLine("a", "team", "one"))
+			wantText(f.T, importFolder(f, flags...).Messages, "stored under agent/guest")
+			wantOwnedTexts(f, "guest:one team:one team:two")
+
+			f.Write("a.jsonl", exportLine("a", "team", "three")+"\n"+exportLine("a", "guest", "four"))
+			wantText(f.T, importFolder(f, flags...).Messages, "nothing is imported", "collide")
+			wantText(f.T, importFolder(f, "--owner", "agent/guest", "--force-owner").Messages, "nothing is imported")
+			wantOwnedTexts(f, "guest:one team:one team:two")
+		})
+	}
+}
