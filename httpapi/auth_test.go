@@ -350,6 +350,10 @@ func TestOwnerToken(t *testing.T) {
 	n.want(t, 403, nil, "PUT", docs+"/new", `{"owner":{"type":"agent","id":"bob"}}`, own...)
 	search := "/v1/collections/notes/search"
 	n.want(t, 403, nil, "POST", search, `{"text":"apple","owners":[{"type":"agent","id":"bob"}]}`, own...)
+	for _, route := range []string{"/list", "/count", "/recall"} {
+		n.want(t, 403, nil, "POST", notesPath+route, `{"owners":[`+bobJSON+`,`+annJSON+`]}`, other...)
+		n.want(t, 200, nil, "POST", notesPath+route, `{"owners":[`+bobJSON+`,`+bobJSON+`]}`, other...)
+	}
 
 	// Another owner's texts change neither hits nor scores.
 	find := func() wire.SearchResult {

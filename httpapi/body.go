@@ -22,11 +22,14 @@ var (
 		{Name: "embeddings", Max: snippet.MaxSnippets},
 	}
 	searchLists = []jsonbody.Limit{
-		{Name: "owners", Max: snippet.MaxSearchOwners},
+		ownerList,
 		{Name: "ids", Max: snippet.MaxSearchIDs},
 	}
+	ownerList = jsonbody.Limit{Name: "owners", Max: snippet.MaxSearchOwners}
 	idList    = jsonbody.Limit{Name: "ids", Max: snippet.MaxPage}
-	factLists = []jsonbody.Limit{idList, {Name: "tags", Max: facts.MaxTags}, {Name: "replaces", Max: facts.MaxReplaces}}
+	factLists = []jsonbody.Limit{
+		idList, ownerList, {Name: "tags", Max: facts.MaxTags}, {Name: "replaces", Max: facts.MaxReplaces},
+	}
 )
 
 // readBody reads the whole body into c.body, within the route's limit and the

@@ -15,7 +15,7 @@ import (
 // Each route that takes ids or a filter in its query has a body form: a POST route with these two in a JSON body, for
 // values that are too long for a URL. The body form is translated into the query form before the handler runs. So both
 // forms share their handler, their cursors, their sweeps and their idempotency hash, and a client may switch between
-// them in a retry.
+// them in a retry. Only the body forms of a list and a count can name several owners.
 
 // bodyForm describes the query form that a route stands for.
 type bodyForm struct {
@@ -26,10 +26,10 @@ type bodyForm struct {
 }
 
 var (
-	listForm   = &bodyForm{http.MethodGet, "docs", translateSelection}
+	listForm   = &bodyForm{http.MethodGet, "docs", translateList}
 	deleteForm = &bodyForm{http.MethodDelete, "docs", translateSelection}
 	patchForm  = &bodyForm{http.MethodPatch, "docs", translatePatch}
-	countForm  = &bodyForm{http.MethodGet, "count", translateFilter}
+	countForm  = &bodyForm{http.MethodGet, "count", translateCount}
 	exportForm = &bodyForm{http.MethodGet, "export", translateFilter}
 )
 
@@ -65,16 +65,32 @@ func translateSelection(c *call) ([]byte, error) {
 	if err := c.decode(&in, idList); err != nil {
 		return nil, err
 	}
-	if in.IDs.Present {
-		ids := in.IDs.Value
-		// Neither an empty list nor null may select all documents.
-		if len(ids) == 0 || len(ids) > snippet.MaxPage {
-			return nil, apierr.Field("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(ids))
-		}
-		c.params[wire.ParamID] = ids
+	c.setFilter(in.Filter)
+	return nil, c.setIDs(in.IDs)
+}
+
+func translateList(c *call) ([]byte, error) {
+	var in struct {
+		wire.ListInput
+		IDs jsonbody.Optional[[]string] `json:"ids"`
+	}
+	if err := c.decode(&in, idList, ownerList); err != nil {
+		return nil, err
+	}
+	if err := c.setOwners(in.Owners); err != nil {
+		return nil, err
 	}
 	c.setFilter(in.Filter)
-	return nil, nil
+	return nil, c.setIDs(in.IDs)
+}
+
+func translateCount(c *call) ([]byte, error) {
+	var in wire.CountInput
+	if err := c.decode(&in, ownerList); err != nil {
+		return nil, err
+	}
+	c.setFilter(in.Filter)
+	return nil, c.setOwners(in.Owners)
 }
 
 func translateFilter(c *call) ([]byte, error) {
@@ -94,6 +110,19 @@ func translatePatch(c *call) ([]byte, error) {
 		return nil, nil
 	}
 	return fmt.Appendf(nil, `{"metadata":%s}`, in.Metadata), nil
+}
+
+func (c *call) setIDs(given jsonbody.Optional[[]string]) error {
+	if !given.Present {
+		return nil
+	}
+	ids := given.Value
+	// Neither an empty list nor null may select all documents.
+	if len(ids) == 0 || len(ids) > snippet.MaxPage {
+		return apierr.Field("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(ids))
+	}
+	c.params[wire.ParamID] = ids
+	return nil
 }
 
 func (c *call) setFilter(filter json.RawMessage) {

@@ -52,6 +52,8 @@ type call struct {
 	// documentOwner is the owner whose documents a request by id or ids means, from the query or else the token. Zero
 	// means any owner, or with ids per owner the ownerless document.
 	documentOwner snippet.Owner
+	// owners has the owners of a list or a count that names several, sorted. The request then has no single owner.
+	owners []snippet.Owner
 
 	// write is set for a request that changes something.
 	write *write.Operation

@@ -11,7 +11,6 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // rememberFact stores a fact in place of those that it replaces, and responds with similar ones.
@@ -54,8 +53,7 @@ func recallFacts(c *call) (_ *reply, err error) {
 	if err := c.decode(&in, factLists...); err != nil {
 		return nil, err
 	}
-	in.Owner, err = c.ownerOfFacts(in.Owner)
-	if err != nil {
+	if err := c.setOwnersOfRecall(&in); err != nil {
 		return nil, err
 	}
 	want, err := c.consistency()
@@ -119,15 +117,8 @@ func (c *call) ownerOfFacts(given *wire.Owner) (*wire.Owner, error) {
 	if given == nil {
 		return renderOwner(c.scope), nil
 	}
-	owner := snippet.Owner{Type: given.Type, ID: given.ID}
-	if owner.IsZero() {
-		return nil, apierr.Field("owner", "needs a type and an id")
-	}
-	if err := snippet.ValidateOwner("owner", owner); err != nil {
-		return nil, err
-	}
-	c.activity.For(owner)
-	return given, c.allowOwner(owner)
+	_, err := c.checkOwner("owner", *given)
+	return given, err
 }
 
 // failure returns an error of package facts as the request's.

@@ -157,8 +157,11 @@ func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPag
 	if err := s.c.allowOwner(list.Owner); err != nil {
 		return nil, err
 	}
+	for _, owner := range q.Owners { // setOwnersOfRecall has checked them
+		list.Owners = append(list.Owners, snippet.Owner{Type: owner.Type, ID: owner.ID})
+	}
 	idsAreUnique := !s.coll.IDsPerOwner || !list.Owner.IsZero()
-	if len(q.IDs) > 0 && idsAreUnique {
+	if len(q.IDs) > 0 && idsAreUnique && q.Owners == nil {
 		return s.lookUp(ctx, query.Lookup{Owner: list.Owner, NowMs: list.NowMs}, q.IDs)
 	}
 	list.IDs = slices.Sorted(slices.Values(q.IDs))

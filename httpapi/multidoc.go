@@ -30,7 +30,7 @@ func getByIDs(c *call, v View) (*reply, error) {
 	}
 	w := newContentWriter(c, v, coll, wire.TypeJSON)
 	w.text(`{"items":[`)
-	if coll.IDsPerOwner && c.documentOwner.IsZero() {
+	if c.owners != nil || coll.IDsPerOwner && c.documentOwner.IsZero() {
 		place, err = w.writeAllOwners(ids, place)
 	} else {
 		place, err = w.writeByIDs(ids, place.next)
@@ -154,7 +154,7 @@ func patchDocuments(c *call) (*reply, error) {
 // selects reports whether a request has any condition that selects documents.
 func (c *call) selects(q snippet.ListQuery) bool {
 	// q.Owner can't tell, because a token for one owner sets it without any parameter.
-	byOwner := c.params.Has(wire.ParamOwnerType)
+	byOwner := c.params.Has(wire.ParamOwnerType) || c.owners != nil
 	return hasConditions(q) || byOwner
 }
 

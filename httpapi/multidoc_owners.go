@@ -13,7 +13,7 @@ import (
 )
 
 // A multi-get that names no owner returns the documents of all owners. With ids per owner, each id then stands for any
-// number of documents, which are found by a listing.
+// number of documents, which are found by a listing. So are those of a multi-get that names several owners.
 
 // idsPlace is a position in the response to a multi-get.
 type idsPlace struct {
@@ -81,8 +81,9 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 		w.c.rows.Release() // of the page that this one replaces
 		var err error
 		page, err = query.Documents(w.c.ctx(), w.view, w.coll, snippet.ListQuery{
-			IDs:   slices.Sorted(slices.Values(ids[from.next : from.next+count])),
-			After: string(from.after), Order: snippet.ByID, Limit: snippet.MaxPage, NowMs: w.c.nowMs(),
+			IDs:    slices.Sorted(slices.Values(ids[from.next : from.next+count])),
+			Owners: w.c.owners,
+			After:  string(from.after), Order: snippet.ByID, Limit: snippet.MaxPage, NowMs: w.c.nowMs(),
 		})
 		if err != nil {
 			return from, err

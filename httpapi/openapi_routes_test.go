@@ -82,12 +82,12 @@ var operations = map[string]operation{
 		status: []int{200}, out: wire.ChangeList{}, codes: "not_found cursor_expired",
 	},
 	"POST /v1/collections/{collection}/list": {
-		status: []int{200}, in: wire.SelectionInput{}, out: wire.DocumentList{},
+		status: []int{200}, in: wire.ListInput{}, out: wire.DocumentList{},
 		codes: "not_found invalid_field",
 	},
 	"POST /v1/collections/{collection}/count": {
-		status: []int{200}, in: wire.FilterInput{}, out: wire.CountResult{},
-		codes: "not_found limit_exceeded",
+		status: []int{200}, in: wire.CountInput{}, out: wire.CountResult{},
+		codes: "not_found invalid_field limit_exceeded",
 	},
 	"POST /v1/collections/{collection}/export": {
 		status: []int{200}, in: wire.FilterInput{}, out: wire.DocumentInput{}, media: wire.TypeNDJSON,
@@ -187,7 +187,7 @@ var parameterSchemas = map[string]object{
 	wire.HeaderTimeout:       durationSchema,
 	wire.ParamConsistency:    schemaRef("ConsistencyLevel"),
 	wire.ParamDimension:      {"type": "integer", "minimum": 1, "maximum": snippet.MaxDimension},
-	wire.ParamID + "-query":  {"type": "array", "items": textSchema, "maxItems": snippet.MaxPage},
+	wire.ParamID + "-query":  idsSchema,
 	wire.ParamDates:          oneOf("day-first", "month-first", "text"),
 	wire.ParamDecimals:       oneOf("point", "comma", "text"),
 	wire.ParamWait:           oneOf("embedded"),
@@ -218,4 +218,11 @@ var parameterSchemas = map[string]object{
 
 	wire.ParamCreateCollection: flagSchema,
 	wire.ParamMaxWait:          durationSchema,
+}
+
+// idsSchema describes ids in a query.
+var idsSchema = object{
+	"type": "array", "items": textSchema, "maxItems": snippet.MaxPage,
+	"description": "A query can't express an empty list, so the request then covers all ids. " +
+		"Send a list that may be empty to POST /v1/collections/{c}/list or /delete, which refuse an empty one.",
 }

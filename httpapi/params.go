@@ -385,6 +385,7 @@ func (c *call) filter() (q snippet.ListQuery, err error) {
 	if q.Owner, err = c.owner(); err != nil {
 		return q, err
 	}
+	q.Owners = c.owners
 	q.CreatedSince, q.CreatedBefore = c.query.createdSince, c.query.createdBefore
 	q.UpdatedSince, q.UpdatedBefore, q.NowMs = c.query.updatedSince, c.query.updatedBefore, c.nowMs()
 	filter := []byte(c.params.Get(wire.ParamFilter))

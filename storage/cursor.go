@@ -17,7 +17,7 @@ import (
 // base64url without padding:
 //
 //	1 byte   version
-//	8 bytes  binding: hash of collection, owner, filter and order
+//	8 bytes  binding: hash of collection, owners, filter and order
 //	n bytes  place: the last document's key, or its time and first ordinal (16 bytes, as in the key), or its place in
 //	         a snippet.FieldOrder
 //	4 bytes  CRC-32C of all before, big-endian
@@ -67,6 +67,10 @@ func binding(coll uint32, q *snippet.ListQuery) []byte {
 		field(strconv.FormatInt(*bound, 10))
 	}
 	field(q.Filter.String())
+	for _, owner := range q.Owners {
+		field(owner.Type)
+		field(owner.ID)
+	}
 	return h.Sum(nil)[:cursorBinding]
 }
 

@@ -53,6 +53,7 @@
 //	view.go        reading by key; settled.go has what the views between two commits share
 //	list.go        listings of documents, with cursor.go; list_turns.go has how they wait for CPU time
 //	list_field.go  listings in the order of a metadata field
+//	list_owners.go listings of several owners
 //	fields.go      the stored field index
 //	feedrows.go    the change feed
 //	usage.go       what each owner stores

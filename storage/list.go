@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -110,6 +111,8 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 		all, owned = listUpdated, listOwnerUpdated
 	}
 	switch {
+	case len(q.Owners) > 0: // mergedRows adds each owner to the prefix
+		l.prefix = appendListingPrefix(nil, coll, owned)
 	case !q.Owner.IsZero():
 		l.prefix = snippet.AppendOwner(appendListingPrefix(nil, coll, owned), q.Owner)
 	case byID(q.Order):
@@ -152,6 +155,9 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 // page reads the page. It begins with a scan, which is the quickest way for a filter that keeps many documents. If the
 // filter keeps few, it goes on with the matches of an index.
 func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error) {
+	if len(l.q.IDs) > 0 && len(l.q.Owners) > 0 {
+		return l.pageOfOwnedIDs(ctx, s)
+	}
 	if len(l.q.IDs) > 0 {
 		return l.pageOfRanges(ctx, s)
 	}
@@ -217,6 +223,17 @@ func idRange(prefix []byte, id string) (lo, hi []byte) {
 	return append(bytes.Clone(prefix), id...), append(bytes.Clone(prefix), snippet.KeysEnd(id)...)
 }
 
+// rows yields the rows of the listing between l.lo and l.hi, as session.rows does.
+func (l *listing) rows(ctx context.Context, s session, flags int, failed *error) iter.Seq2[[]byte, []byte] {
+	switch {
+	case len(l.q.Owners) > 0:
+		return l.mergedRows(ctx, s, flags, failed)
+	case l.cf == cfListing:
+		return s.listingRows(ctx, l.lo, l.hi, flags, l.q.BySaved, failed)
+	}
+	return s.rows(ctx, l.cf, l.lo, l.hi, flags, failed)
+}
+
 // pager fills a page with documents that come in the order of the listing.
 type pager struct {
 	*listing
@@ -280,11 +297,7 @@ const (
 
 // scan fills the page by scanning the listing. done is false if it has given up.
 func (p *pager) scan(ctx context.Context, s session, mayGiveUp bool) (done bool, err error) {
-	rows := s.rows(ctx, p.cf, p.lo, p.hi, p.flags, &err)
-	if p.cf == cfListing {
-		rows = s.listingRows(ctx, p.lo, p.hi, p.flags, p.q.BySaved, &err)
-	}
-	for key, value := range rows {
+	for key, value := range p.rows(ctx, s, p.flags, &err) {
 		if mayGiveUp && p.missed > missesAtFirst+missesPerMatch*len(p.page.Documents) && !p.tied(key) {
 			return false, nil
 		}

@@ -85,7 +85,7 @@ func (l *listing) offerPlaces(ctx context.Context, s session, first *firstPlaces
 }
 
 // offerScanned is offerPlaces without the filter index. It reads the few candidates that a stored index names, or else
-// all documents of the owner or of the collection.
+// all documents of the owners or of the collection.
 func (l *listing) offerScanned(ctx context.Context, s session, first *firstPlaces) error {
 	ids, err := s.candidateIDs(ctx, l.coll, l.selector, fewDocuments)
 	if err != nil {
@@ -97,7 +97,7 @@ func (l *listing) offerScanned(ctx context.Context, s session, first *firstPlace
 			return nil
 		})
 	}
-	for key, value := range s.rows(ctx, l.cf, l.lo, l.hi, scanPast, &err) {
+	for key, value := range l.rows(ctx, s, scanPast, &err) {
 		d, err := l.document(s, key[len(l.prefix):], value)
 		if err != nil {
 			return err

@@ -91,9 +91,14 @@ func (v *view) count(ctx context.Context, shard string, in *countRequest) (*coun
 	}
 	remote.mu.Lock()
 	defer remote.mu.Unlock()
-	request := &readRequest{Collection: v.collection, Count: in}
-	if needsV2(&in.Query) {
-		request = &readRequest{Collection: v.collection, CountV2: in}
+	request := &readRequest{Collection: v.collection}
+	switch {
+	case needsV3(&in.Query):
+		request.CountV3 = in
+	case needsV2(&in.Query):
+		request.CountV2 = in
+	default:
+		request.Count = in
 	}
 	out, err := remote.call(ctx, request)
 	if err != nil {

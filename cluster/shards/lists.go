@@ -179,10 +179,7 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 		q.Cursor = ""
 	}
 	in.ListQuery = q
-	var owners []snippet.Owner
-	if !q.Owner.IsZero() {
-		owners = []snippet.Owner{q.Owner}
-	}
+	owners := q.Selector().Owners
 	for {
 		names := v.reads.catalog.shardsOfOwners(v.collection, owners)
 		names = v.reads.availableShards(ctx, v.partial, v.want, names)
@@ -223,9 +220,14 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 	}
 	remote.mu.Lock()
 	defer remote.mu.Unlock()
-	request := &readRequest{Collection: v.collection, List: in}
-	if needsV2(&in.ListQuery) {
-		request = &readRequest{Collection: v.collection, ListV2: in}
+	request := &readRequest{Collection: v.collection}
+	switch {
+	case needsV3(&in.ListQuery):
+		request.ListV3 = in
+	case needsV2(&in.ListQuery):
+		request.ListV2 = in
+	default:
+		request.List = in
 	}
 	out, err := remote.call(ctx, request)
 	if err != nil {
@@ -236,6 +238,9 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 	}
 	return out.List, nil
 }
+
+// needsV3 reports whether a query has something that not all releases of format level 10 know.
+func needsV3(q *snippet.ListQuery) bool { return len(q.Owners) > 0 }
 
 // needsV2 reports whether a query has something that the releases before format level 9 don't know.
 func needsV2(q *snippet.ListQuery) bool {

@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -95,11 +96,18 @@ type readRequest struct {
 	// that a deletion would find too much. Such a node ignores these fields as a whole, and sends no result.
 	ListV2  *listRequest  `json:"list_v2,omitempty"`
 	CountV2 *countRequest `json:"count_v2,omitempty"`
+	// ListV3 and CountV3 do the same for a query with several owners (needsV3).
+	ListV3  *listRequest  `json:"list_v3,omitempty"`
+	CountV3 *countRequest `json:"count_v3,omitempty"`
 	// Feed reads the change feed, always from a new view.
 	Feed *feed.Query `json:"feed,omitempty"`
 	// Usage reads a page of the owners' usage.
 	Usage *snippet.UsageQuery `json:"usage,omitempty"`
 }
+
+// list and count return the request's operation in any of its versions, or nil.
+func (in *readRequest) list() *listRequest   { return cmp.Or(in.List, in.ListV2, in.ListV3) }
+func (in *readRequest) count() *countRequest { return cmp.Or(in.Count, in.CountV2, in.CountV3) }
 
 // readResponse has the id of the view, its position, and the result of the operation. After a request for a Document,
 // only the Index of the position is set.

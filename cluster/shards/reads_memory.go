@@ -28,7 +28,7 @@ func chargeResponse(ctx context.Context, response []byte) error {
 // asksForRows reports whether the response may be large. Other reads must not fail for lack of memory: a probe would
 // take that for a missing shard.
 func (in *readRequest) asksForRows() bool {
-	return in.Limit > 0 || len(in.Locate) > 0 || in.List != nil || in.ListV2 != nil || in.Feed != nil
+	return in.Limit > 0 || len(in.Locate) > 0 || in.list() != nil || in.Feed != nil
 }
 
 // repeatedMetadata returns the bytes of metadata that hits share in memory, and that a response repeats for each.

@@ -200,14 +200,14 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	case len(in.Locate) > 0:
 		out.Located, err = locate(ctx, v, in.Collection, in.Locate, in.Slots, maxReadBytes)
 		return err
-	case in.Count != nil, in.CountV2 != nil:
-		out.Count, err = countShard(ctx, v, in.Collection, cmp.Or(in.Count, in.CountV2))
+	case in.count() != nil:
+		out.Count, err = countShard(ctx, v, in.Collection, in.count())
 		return err
 	case in.Usage != nil:
 		out.Usage, err = shardUsage(ctx, v, in.Collection, *in.Usage)
 		return err
-	case in.List != nil, in.ListV2 != nil:
-		out.List, err = listShard(ctx, v, shard, in.Collection, cmp.Or(in.List, in.ListV2))
+	case in.list() != nil:
+		out.List, err = listShard(ctx, v, shard, in.Collection, in.list())
 		return err
 	}
 	if in.Document != "" && in.Limit == 0 {

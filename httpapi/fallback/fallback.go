@@ -43,7 +43,7 @@ func Recall(
 	if in.BySaved && refusesField(err) {
 		out, meta, err = cl.Recall(ctx, collection, byLastChange(in), opts...)
 	}
-	if !lacksRoute(err) {
+	if !lacksRoute(err) || in.Owners != nil { // a node without the route can't list several owners either
 		return out, meta.Warning, err
 	}
 	s := &store{cl: cl, collection: collection, reads: opts}

@@ -56,9 +56,11 @@ type RecallInput struct {
 	// Text is a question, without operators. Absent: the facts are listed, the last changed first.
 	Text string `json:"text,omitempty"`
 	// IDs lists these documents, up to 1,000. It can't be combined with text, limit or cursor.
-	IDs []string `json:"ids,omitempty"`
+	IDs []string `json:"ids,omitzero"`
 	// Owner keeps the facts of one owner. A token for one owner implies it.
 	Owner *Owner `json:"owner,omitempty"`
+	// Owners keeps the facts of 1 to 1,000 owners. It excludes owner.
+	Owners []Owner `json:"owners,omitzero"`
 	// Tags keeps the facts that have all these tags.
 	Tags   []string        `json:"tags,omitempty"`
 	Filter json.RawMessage `json:"filter,omitempty"`

@@ -26,11 +26,11 @@ type SearchInput struct {
 	Understand *bool `json:"understand,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`
-	// Owners limits the search to their snippets. Absent: all snippets.
-	Owners []Owner         `json:"owners,omitempty"`
+	// Owners limits the search to their snippets. Absent: all snippets. A node refuses an empty list.
+	Owners []Owner         `json:"owners,omitzero"`
 	Filter json.RawMessage `json:"filter,omitempty"`
-	// IDs limits the search to these documents, up to 10,000. Absent: all documents.
-	IDs []string `json:"ids,omitempty"`
+	// IDs limits the search to these documents, up to 10,000. Absent: all documents. A node refuses an empty list.
+	IDs []string `json:"ids,omitzero"`
 	// UpdatedSince and UpdatedBefore limit the search to documents last changed at or after UpdatedSince, and before
 	// UpdatedBefore.
 	UpdatedSince  *Time `json:"updated_since,omitempty"`

@@ -80,6 +80,7 @@ func (s *Search) Selector() *Selector {
 // Selector returns the conditions of a listing.
 func (q *ListQuery) Selector() *Selector {
 	s := &Selector{
+		Owners:  q.Owners,
 		Filter:  q.Filter,
 		Created: Period{q.CreatedSince, q.CreatedBefore},
 		Updated: Period{q.UpdatedSince, q.UpdatedBefore},

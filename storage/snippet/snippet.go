@@ -294,6 +294,9 @@ const (
 type ListQuery struct {
 	// Owner, when not zero, keeps the documents of that owner only.
 	Owner Owner
+	// Owners, if not empty, keeps the documents of these owners. It must be sorted by CompareOwners and without
+	// duplicates, and needs a zero Owner.
+	Owners []Owner `json:",omitempty"`
 	// Filter, when not nil, keeps documents by their metadata.
 	Filter *Filter
 	// UpdatedSince and UpdatedBefore keep documents whose last change was at
@@ -314,8 +317,8 @@ type ListQuery struct {
 	// After begins a listing by id behind that document key, whether it exists or not. It
 	// is for a listing without a cursor.
 	After string
-	// IDs, if not empty, keeps the documents that have one of these ids, whatever their owners. It must be sorted and
-	// without duplicates, and needs the order ByID and no Owner.
+	// IDs, if not empty, keeps the documents that have one of these ids. It must be sorted and without duplicates,
+	// and needs the order ByID and no Owner. It can be combined with Owners.
 	IDs []string `json:",omitempty"`
 	// Partition is that of a count by a field (see Count). Listings ignore it.
 	Partition *Partition `json:",omitempty"`

@@ -59,7 +59,8 @@ type Access struct {
 
 // Query selects documents: by IDs, or else by the other conditions.
 type Query struct {
-	Owner                       *wire.Owner // nil: everybody's
+	Owner                       *wire.Owner  // nil: everybody's
+	Owners                      []wire.Owner // those of a recall, in place of Owner
 	IDs                         []string
 	Filter                      json.RawMessage
 	UpdatedSince, UpdatedBefore *wire.Time

@@ -104,7 +104,7 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 	case r.in.Text != "" || r.in.Limit != nil || r.in.Cursor != "":
 		return invalid("ids", "can't be combined with text, limit or cursor")
 	}
-	docs, err := r.m.list(ctx, Query{Owner: r.in.Owner, IDs: ids})
+	docs, err := r.m.list(ctx, Query{Owner: r.in.Owner, Owners: r.in.Owners, IDs: ids})
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 // complete list has no cursor.
 func (r *recallCall) listNewest(ctx context.Context) error {
 	q := Query{
-		Owner: r.in.Owner, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
+		Owner: r.in.Owner, Owners: r.in.Owners, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
 		UpdatedSince: r.conditions.updatedSince(), UpdatedBefore: r.in.UpdatedBefore,
 	}
 	if r.in.BySaved { // the store bounds only the time of the order, and excludes checks the other

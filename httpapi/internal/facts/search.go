@@ -102,7 +102,7 @@ func (r *recallCall) search(ctx context.Context) error {
 func (r *recallCall) plan(ctx context.Context) ([]wire.SearchInput, error) {
 	in := &r.in
 	wide := wire.SearchInput{
-		Text: in.Text, Syntax: "plain",
+		Text: in.Text, Syntax: "plain", Owners: in.Owners,
 		MinRelevance: in.MinRelevance, Recency: in.Recency, Around: in.Around, Rerank: in.Rerank,
 	}
 	if !in.AllSnippets {
@@ -124,7 +124,7 @@ func (r *recallCall) plan(ctx context.Context) ([]wire.SearchInput, error) {
 	if r.conditions.keepAll() {
 		return []wire.SearchInput{asked, narrow}, nil
 	}
-	links, err := r.m.store.List(ctx, Query{Owner: in.Owner, Filter: withLink, Limit: 1})
+	links, err := r.m.store.List(ctx, Query{Owner: in.Owner, Owners: in.Owners, Filter: withLink, Limit: 1})
 	if err != nil {
 		return nil, err
 	}

@@ -97,6 +97,25 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		}
 	}
 	compare("during the upgrade")
+	var allButOne []wire.Owner
+	for i := range owners - 1 {
+		allButOne = append(allButOne, owner(i))
+	}
+	// readOwners returns how many reads of several owners were refused. All others must keep to the owners.
+	readOwners := func() (refusals int) {
+		for _, n := range []*proctest.Node{old, current} {
+			for _, route := range []string{"/list?limit=200&", "/count?", "/count?group_by=n&", "/recall?"} {
+				found, refused := readOfOwners(t, n, collection+route, allButOne)
+				if refused {
+					refusals++
+				} else if found != 105 {
+					t.Errorf("%s at %s finds %d documents of the owners' 105", route, n.ID, found)
+				}
+			}
+		}
+		return refusals
+	}
+	t.Logf("during the upgrade, %d reads of several owners were refused", readOwners())
 	writeOldCollection(old)
 	wantUsageOfARecount(t, current)
 
@@ -105,7 +124,34 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	old.Start()
 	old.WaitReady()
 	compare("after the upgrade")
+	if refusals := readOwners(); refusals > 0 {
+		t.Errorf("after the upgrade, %d reads of several owners were refused", refusals)
+	}
 	wantOwnerFeaturesWork(t, current, old)
+}
+
+// readOfOwners returns how many documents a list, a count or a recall finds, or that an older node has refused it.
+func readOfOwners(t *testing.T, n *proctest.Node, path string, owners []wire.Owner) (found int, refused bool) {
+	body := map[string]any{"owners": owners}
+	if strings.Contains(path, "/recall") {
+		body["limit"] = 200
+	}
+	response, err := n.Do(t.Context(), http.MethodPost, path+"consistency=linearizable", body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if response.Status != http.StatusOK {
+		problem := response.Problem()
+		return 0, problem.Code == wire.CodeInvalidJSON || strings.Contains(problem.Detail, "older release")
+	}
+	var result struct {
+		Items, Facts []json.RawMessage
+		Documents    int
+	}
+	if err := json.Unmarshal(response.Body, &result); err != nil {
+		t.Fatal(err)
+	}
+	return len(result.Items) + len(result.Facts) + result.Documents, false
 }
 
 // A shard of the second release lacks the routes to be searched or backed up together with one of these sources. Such
