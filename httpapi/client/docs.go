@@ -56,15 +56,18 @@ func (c *Client) GetDocument(ctx context.Context, coll, id string, opts ...ReadO
 	return read[wire.Document](ctx, c, docPath(coll, id), nil, opts)
 }
 
-// Filter selects documents. They must match all fields that are set.
+// Filter selects documents. They must match all fields that are set. A nil list is not set, whereas an empty list
+// matches nothing: see Only.
 type Filter struct {
 	// IDs selects these documents, up to 1,000, for ListDocuments, in this order, and for
-	// DeleteDocuments. It can't be combined with other fields, except Owner. If ids are per owner
-	// and Owner is nil, a listing has these ids of all owners, and a deletion deletes only
+	// DeleteDocuments. It can't be combined with other fields, except Owner or Owners. If ids are
+	// per owner and both are nil, a listing has these ids of all owners, and a deletion deletes only
 	// ownerless documents.
 	IDs []string
 	// Owner selects the documents of one owner.
 	Owner *wire.Owner
+	// Owners selects the documents of up to 1,000 owners, in place of Owner. Only lists and counts take it.
+	Owners []wire.Owner
 	// Match is a JSON filter on metadata, as in a search: {"year":{"$gte":2020}}.
 	Match string
 	// Metadata selects documents by exact values of metadata fields.
@@ -76,6 +79,7 @@ type Filter struct {
 	CreatedSince, CreatedBefore time.Time
 }
 
+// values returns the query parameters, which can express neither Owners nor an empty list: see conditions.go.
 func (f Filter) values() url.Values {
 	v := url.Values{}
 	if len(f.IDs) > 0 {
@@ -155,7 +159,7 @@ func (q ListQuery) values() url.Values {
 func (c *Client) ListDocuments(
 	ctx context.Context, coll string, q ListQuery, opts ...ReadOption,
 ) (*wire.DocumentList, Meta, error) {
-	return read[wire.DocumentList](ctx, c, path("collections", coll, "docs"), q.values(), opts)
+	return readMatching(ctx, c, coll, "docs", q.Filter, q.values(), opts, &wire.DocumentList{Items: []wire.Document{}})
 }
 
 // PatchDocument changes the title or merges metadata (RFC 7396).
@@ -173,11 +177,11 @@ func (c *Client) DeleteDocument(ctx context.Context, coll, id string, opts ...Wr
 
 // DeleteDocuments deletes the documents that match the filter, up to a limit per
 // call: call it again while the result has More set, or use DeleteMatching. An empty filter is an error.
+// Pass a selection of ids through Only: with nil IDs and an owner, all documents of that owner match.
 func (c *Client) DeleteDocuments(
 	ctx context.Context, coll string, f Filter, opts ...WriteOption,
 ) (*wire.DeleteDocumentsResult, Meta, error) {
-	r := &request{method: http.MethodDelete, path: path("collections", coll, "docs"), query: f.values(), keyed: true}
-	return send[wire.DeleteDocumentsResult](ctx, c, r, nil, opts)
+	return writeMatching[wire.DeleteDocumentsResult](ctx, c, http.MethodDelete, coll, f, nil, opts)
 }
 
 // DeleteOwner deletes the documents of an owner. Like DeleteDocuments, it must be
@@ -334,18 +338,22 @@ func (c *Client) DeleteCollection(ctx context.Context, coll string, opts ...Writ
 }
 
 // Search finds snippets by text, by vector or by both. Set in.WithEmbeddings to get
-// the vectors of the hits.
+// the vectors of the hits. Pass in.Owners and in.IDs through Only if they may be nil.
 func (c *Client) Search(
 	ctx context.Context, coll string, in wire.SearchInput, opts ...ReadOption,
-) (*wire.SearchResult, Meta, error) {
+) (_ *wire.SearchResult, _ Meta, err error) {
 	cfg := readConfig(opts)
 	if cfg.embeddings != "" {
 		return nil, Meta{}, errors.New("client: Search does not take WithEmbeddings: set SearchInput.WithEmbeddings")
 	}
+	in.Owners, err = cfg.ownersBeside(in.Owners)
+	if err != nil {
+		return nil, Meta{}, err
+	}
+	if isEmptyList(in.Owners) || isEmptyList(in.IDs) {
+		return &wire.SearchResult{Hits: []wire.Hit{}, Exact: true}, Meta{}, nil
+	}
 	if cfg.owner != nil {
-		if len(in.Owners) > 0 {
-			return nil, Meta{}, errors.New("client: Search takes either OwnedBy or SearchInput.Owners")
-		}
 		in.Owners = []wire.Owner{*cfg.owner}
 	}
 	r := &request{

@@ -126,10 +126,11 @@ func ExampleClient_Search() {
 	db, stop := exampleClient()
 	defer stop()
 
+	agents := []wire.Owner{{Type: "agent", ID: "a1"}}
 	// With both a text and a vector, the two rankings are combined.
 	found, _, err := db.Search(context.Background(), "notes", wire.SearchInput{
 		Text:   `paragraph "first paragraph" -draft`,
-		Owners: []wire.Owner{{Type: "agent", ID: "a1"}},
+		Owners: client.Only(agents), // without agents, nothing is found
 		Filter: json.RawMessage(`{"lang": "en"}`),
 	})
 	if err != nil {

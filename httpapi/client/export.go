@@ -62,6 +62,12 @@ func (c *Client) Export(
 	if cfg.embeddings != "" {
 		return sum, errors.New("client: Export does not take WithEmbeddings: it always includes the vectors")
 	}
+	if query.Owners != nil {
+		return sum, errOwners
+	}
+	if isEmptyList(query.IDs) {
+		return sum, nil
+	}
 	q := query.values()
 	if query.After != "" {
 		q.Set(wire.ParamAfter, query.After)

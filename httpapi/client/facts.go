@@ -19,7 +19,7 @@ func (c *Client) Remember(
 }
 
 // Recall searches the current facts, or lists them if there is no text. A match of a former version counts for its
-// successor. A collection that doesn't exist has no facts.
+// successor. A collection that doesn't exist has no facts. Pass in.Owners and in.IDs through Only if they may be nil.
 func (c *Client) Recall(
 	ctx context.Context, coll string, in wire.RecallInput, opts ...ReadOption,
 ) (_ *wire.RecallResult, _ Meta, err error) {
@@ -30,6 +30,13 @@ func (c *Client) Recall(
 	in.Owner, err = cfg.ownerOr(in.Owner)
 	if err != nil {
 		return nil, Meta{}, err
+	}
+	in.Owners, err = cfg.ownersBeside(in.Owners)
+	if err != nil {
+		return nil, Meta{}, err
+	}
+	if isEmptyList(in.Owners) || isEmptyList(in.IDs) {
+		return &wire.RecallResult{Facts: []wire.Fact{}}, Meta{}, nil
 	}
 	r := &request{
 		method: http.MethodPost,

@@ -15,8 +15,7 @@ import (
 func (c *Client) PatchDocuments(
 	ctx context.Context, coll string, f Filter, in wire.MetadataPatch, opts ...WriteOption,
 ) (*wire.PatchDocumentsResult, Meta, error) {
-	r := &request{method: http.MethodPatch, path: path("collections", coll, "docs"), query: f.values(), keyed: true}
-	return send[wire.PatchDocumentsResult](ctx, c, r, in, opts)
+	return writeMatching[wire.PatchDocumentsResult](ctx, c, http.MethodPatch, coll, f, in, opts)
 }
 
 // PatchMatching repeats PatchDocuments until all matching documents have the patch, and returns how many it has
@@ -75,7 +74,7 @@ func (c *Client) CountDocuments(
 	if groupBy != "" {
 		q.Set(wire.ParamGroupBy, groupBy)
 	}
-	return read[wire.CountResult](ctx, c, path("collections", coll, "count"), q, opts)
+	return readMatching(ctx, c, coll, "count", f, q, opts, &wire.CountResult{Exact: true})
 }
 
 // CountMostFrequent is CountDocuments for a field with any number of values. The result has the most frequent limit of
@@ -86,7 +85,7 @@ func (c *Client) CountMostFrequent(
 	q := f.values()
 	q.Set(wire.ParamGroupBy, groupBy)
 	q.Set(wire.ParamLimit, strconv.Itoa(limit))
-	return read[wire.CountResult](ctx, c, path("collections", coll, "count"), q, opts)
+	return readMatching(ctx, c, coll, "count", f, q, opts, &wire.CountResult{Exact: true})
 }
 
 // AppendSnippets adds snippets to the end of a document. Concurrent appends are safe.

@@ -41,7 +41,7 @@ func TestOwnersAndNoCreateInRequests(t *testing.T) {
 	cl.UpdateOwnedDocument(ctx, "c", owner, "d", func(*wire.Document) (wire.DocumentPatch, error) {
 		return wire.DocumentPatch{}, nil
 	})
-	cl.Search(ctx, "c", wire.SearchInput{}, by)
+	cl.Search(ctx, "c", wire.SearchInput{Owners: []wire.Owner{}}, by)
 	cl.ListUsage(ctx, "c", UsageQuery{Owner: owner, Limit: 1, Cursor: "x"})
 	sent("GET docs/d?"+query, "PATCH docs/d?"+query+"{}", `POST search? {"owners":[{"type":"t","id":"o"}]}`,
 		"GET usage?cursor=x&limit=1&"+query)
