@@ -220,6 +220,7 @@ func (a *app) docList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list COLLECTION", Short: "List documents"}
 	read.add(cmd, client.LevelLinearizable)
 	filter.add(cmd)
+	addOwners(cmd)
 	f := cmd.Flags()
 	f.StringVar(&order, "order", "", "sort by id (default), created_at or updated_at; prefix with - to reverse")
 	f.StringVar(&orderBy, "order-by", "", "sort by this metadata field instead; prefix with - for the highest first")
@@ -231,8 +232,12 @@ func (a *app) docList() *cobra.Command {
 		if limit < 1 {
 			return usagef("--limit must be above 0")
 		}
+		selected, err := filter.withOwners(cmd)
+		if err != nil {
+			return err
+		}
 		q := client.ListQuery{
-			Filter: filter.filter(), Order: order, OrderBy: orderBy, Limit: limit, Cursor: cursor, Partial: partial,
+			Filter: selected, Order: order, OrderBy: orderBy, Limit: limit, Cursor: cursor, Partial: partial,
 		}
 		return a.listDocuments(ctx, cl, args[0], q, all, read.options())
 	})

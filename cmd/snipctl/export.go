@@ -75,6 +75,12 @@ func (f *filterFlags) filter() client.Filter {
 	return f.Filter
 }
 
+// withOwners is filter for a command that also has --owners.
+func (f *filterFlags) withOwners(cmd *cobra.Command) (_ client.Filter, err error) {
+	f.Owners, err = ownersOf(cmd)
+	return f.filter(), err
+}
+
 func (a *app) exportCommand() *cobra.Command {
 	var (
 		read        readFlags

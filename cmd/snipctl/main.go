@@ -78,6 +78,7 @@ environment, which wins over the file.
 				if err := a.check(); err != nil {
 					return err
 				}
+				a.warnOfRepeatedConditions(cmd)
 			}
 			a.started = true
 			return nil
@@ -103,5 +104,6 @@ environment, which wins over the file.
 	)
 	root.SetFlagErrorFunc(checkFlag)
 	a.finish(root)
+	watchConditions(root)
 	return root
 }

@@ -76,18 +76,22 @@ func (a *app) docCount() *cobra.Command {
 	}
 	read.add(cmd, client.LevelLinearizable)
 	filter.add(cmd)
+	addOwners(cmd)
 	cmd.Flags().StringVar(&by, "by", "", "count by the values of this metadata field")
 	cmd.Flags().IntVar(&limit, "limit", 0, "with --by: only this many of the most frequent values")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
+		selected, err := filter.withOwners(cmd)
+		if err != nil {
+			return err
+		}
 		var count *wire.CountResult
-		var err error
 		switch {
 		case !cmd.Flags().Changed("limit"):
-			count, _, err = cl.CountDocuments(ctx, args[0], filter.filter(), by, read.options()...)
+			count, _, err = cl.CountDocuments(ctx, args[0], selected, by, read.options()...)
 		case by == "":
 			return usagef("--limit needs --by")
 		default:
-			count, _, err = cl.CountMostFrequent(ctx, args[0], filter.filter(), by, limit, read.options()...)
+			count, _, err = cl.CountMostFrequent(ctx, args[0], selected, by, limit, read.options()...)
 		}
 		if err != nil {
 			return err

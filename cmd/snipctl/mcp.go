@@ -25,6 +25,7 @@ func (a *app) mcpCommand() *cobra.Command {
 	var (
 		options  = mcpserver.Options{Version: version}
 		owner    ownerFlag
+		shared   repeatableOwnerFlag
 		insecure bool
 		listen   string
 	)
@@ -47,18 +48,27 @@ the collection has an embedder:
   snipctl collection update memory --embedder NAME
 
 With --ids per_owner, the collection is created so that each owner has its own ids: two
-agents can both have a memory "profile".`,
+agents can both have a memory "profile".
+
+With --read-owner, the agent also finds the memories of others, and can't change them:
+
+  snipctl mcp --ids per_owner --owner user/ana --read-owner team/ops`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&options.Collection, "collection", "memory", "collection with the memories; created by the first write")
 	f.Var(oneOf(&options.IDs, "", wire.IDsGlobal, wire.IDsPerOwner), "ids",
 		"global or per_owner: create the collection with these ids (default global)")
 	f.Var(&owner, "owner", "use only the memories of this owner, as TYPE/ID (default: all that the token may see)")
+	f.Var(&shared, "read-owner", "with --owner: also read the memories of this owner, as TYPE/ID; repeatable")
 	f.BoolVar(&options.ReadOnly, "read-only", false, "offer only the tools that read")
 	f.StringVar(&listen, "listen", "", "serve HTTP on this address, such as 127.0.0.1:8010, instead of standard input")
 	f.BoolVar(&insecure, "insecure", false, "allow listening beyond loopback; there is no TLS, so put a proxy in front")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		options.Owner = owner.one()
+		options.ReadOwners = shared.ownerFlag
+		if options.Owner == nil && len(options.ReadOwners) > 0 {
+			return usagef("--read-owner needs --owner, which says whose memories the agent may change")
+		}
 		if !cmd.Flags().Changed("timeout") {
 			a.timeout = mcpTimeout
 		}

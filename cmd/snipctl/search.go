@@ -32,7 +32,7 @@ func (a *app) searchCommand() *cobra.Command {
 		in              wire.SearchInput
 		vectorFile      string
 		filter          jsonFlag
-		owners          ownerFlag
+		owners          repeatableOwnerFlag
 		limit           int
 		leastSimilarity float64
 		ranking         rankingFlags
@@ -59,6 +59,7 @@ it may be unrelated, or the answer in other words.`,
 	f.StringVar(&vectorFile, "vector-file", "",
 		"file with the vector to search for, as a JSON array or little-endian float32; - for standard input")
 	f.Var(&owners, "owner", "only snippets of this owner, as TYPE/ID; repeatable")
+	addOwners(cmd)
 	f.Var(&filter, "filter", `metadata filter, such as '{"lang":"en","year":{"$gte":2020}}'`)
 	f.Var(timeFlag{&in.CreatedSince}, "created-since",
 		"only documents created at or after this time, such as 2026-01-31T12:00:00Z")
@@ -86,7 +87,11 @@ it may be unrelated, or the answer in other words.`,
 				return err
 			}
 		}
-		in.Owners = owners
+		listed, err := ownersOf(cmd)
+		if err != nil {
+			return err
+		}
+		in.Owners = append(listed, owners.ownerFlag...)
 		in.Filter = json.RawMessage(filter)
 		if f.Changed("min-similarity") {
 			in.MinSimilarity = &leastSimilarity

@@ -45,6 +45,9 @@ token with an owner only sees and changes the documents of that owner.`,
 		if expires < 0 {
 			return usagef("--expires must be above 0, not %s", expires)
 		}
+		if len(in.Collections) == 0 && cmd.Flags().Changed("collection") {
+			a.warn("--collection is empty, so the token is for all collections")
+		}
 		in.Owner = owner.one()
 		if expires > 0 {
 			in.ExpiresIn = expires.String()

@@ -25,6 +25,7 @@ var synonyms = map[string][]string{
 	"tags":     {"tag", "labels"},
 	"id":       {"memoryid", "ids"},
 	"ids":      {"id", "memoryid", "memoryids"},
+	"owners":   {"owner"},
 	"limit":    {"k", "n", "topk", "count", "maxresults"},
 	"since":    {"after", "from"},
 	"until":    {"before", "to"},
@@ -96,6 +97,20 @@ func decodeArguments(
 		return nil, err
 	}
 	return ignored, json.Unmarshal(encoded, into)
+}
+
+// hasIDs reports whether arguments name any memory by its id.
+func hasIDs(arguments map[string]json.RawMessage) bool {
+	for name, value := range arguments {
+		if key := argumentKey(name); key != "ids" && !slices.Contains(synonyms["ids"], key) {
+			continue
+		}
+		converted, _ := convert(value, "array") // every value can be a list
+		if ids, _ := converted.([]string); len(ids) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // isAbsent reports whether a value is one that models send for an argument which they don't use.

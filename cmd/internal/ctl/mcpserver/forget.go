@@ -28,7 +28,7 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 	if len(c.restrictions) > 0 {
 		return nil, c.refuseUnknown("delete these memories for good")
 	}
-	owner, err := m.ownerOr(in.Owner)
+	owner, err := m.ownerToChange(in.Owner)
 	if err != nil {
 		return nil, err
 	}

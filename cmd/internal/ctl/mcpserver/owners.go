@@ -13,9 +13,11 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// If a collection has ids per owner, an id alone doesn't identify a memory. So without --owner, results name the owner,
-// and the tools that take an id also take this argument.
-const ownerArgument = "owner"
+// If a collection has ids per owner, an id alone doesn't identify a memory. So a server that reads several owners names
+// the owner in its results, and the tools that take an id also take an owner.
+
+// namesOwners reports whether a tool's argument is one that names owners.
+func namesOwners(argument string) bool { return argument == "owner" || argument == "owners" }
 
 // A slash in an owner's type is escaped, so that TYPE/ID is unambiguous.
 var (
@@ -23,19 +25,72 @@ var (
 	unescapeOwnerType = strings.NewReplacer("%25", "%", "%2F", "/")
 )
 
-// shownOwner returns the owner of a memory as results have it; "" if it has none, or if all have the same.
+// shownOwner returns the owner of a memory as results have it; "" if it has none, or if it is that of --owner.
 func (m *memories) shownOwner(owner *wire.Owner) string {
-	if owner == nil || m.owner != nil {
+	if owner == nil || remote.SameOwner(owner, m.owner) {
 		return ""
 	}
 	return escapeOwnerType.Replace(owner.Type) + "/" + owner.ID
 }
 
-// ownerOr returns the owner of --owner, or else that of a tool's argument; nil if there is neither.
-func (m *memories) ownerOr(argument string) (*wire.Owner, error) {
-	if m.owner != nil || argument == "" {
+// sharingInstructions returns what a model must know about --read-owner, or "" without that flag.
+func (m *memories) sharingInstructions() string {
+	if len(m.readOwners) == 0 {
+		return ""
+	}
+	return ` A result with "read_only": true is shared by its "owner". Pass that owner to read it. ` +
+		`You can't replace or forget it, and what you remember is not shared.`
+}
+
+// mayChange reports whether the flags allow changing an owner's memories. The nodes check the token.
+func (m *memories) mayChange(owner *wire.Owner) bool {
+	return m.owner == nil || remote.SameOwner(owner, m.owner)
+}
+
+// ownerToChange returns the owner of a tool's argument, or else that of --owner; nil if there is neither.
+func (m *memories) ownerToChange(argument string) (*wire.Owner, error) {
+	if argument == "" {
 		return m.owner, nil
 	}
+	owner, err := parseOwner(argument)
+	if err != nil {
+		return nil, err
+	}
+	if !m.mayChange(owner) {
+		return nil, fmt.Errorf("nothing was changed, because you can't change the memories of %.80q", argument)
+	}
+	return owner, nil
+}
+
+// limitToOwners limits a read to the owners of a tool's arguments, or else to those of the flags.
+func (m *memories) limitToOwners(request *wire.RecallInput, arguments ...string) error {
+	var owners []wire.Owner
+	for _, argument := range arguments {
+		if argument == "" {
+			continue
+		}
+		owner, err := parseOwner(argument)
+		if err != nil {
+			return err
+		}
+		if !m.mayChange(owner) && !slices.Contains(m.readOwners, *owner) {
+			return fmt.Errorf("you can't read the memories of %.80q; pass the owner of a search result", argument)
+		}
+		owners = append(owners, *owner)
+	}
+	if owners == nil && m.owner != nil {
+		owners = append([]wire.Owner{*m.owner}, m.readOwners...)
+	}
+	if len(owners) == 1 { // nodes of every release take a single owner
+		request.Owner = &owners[0]
+	} else {
+		request.Owners = owners
+	}
+	return nil
+}
+
+// parseOwner is the inverse of shownOwner.
+func parseOwner(argument string) (*wire.Owner, error) {
 	kind, id, _ := strings.Cut(argument, "/")
 	if kind == "" || id == "" {
 		return nil, fmt.Errorf("owner is %.80q; pass the owner of a search result, or leave it out", argument)
@@ -45,11 +100,10 @@ func (m *memories) ownerOr(argument string) (*wire.Owner, error) {
 
 // named returns the memory that a tool's arguments name. The owner may be left out if the id is unambiguous.
 func (m *memories) named(ctx context.Context, cl *client.Client, givenOwner, id string) (*wire.Fact, error) {
-	owner, err := m.ownerOr(givenOwner)
-	if err != nil {
+	request := wire.RecallInput{IDs: []string{id}, History: true, MaxTextBytes: 1}
+	if err := m.limitToOwners(&request, givenOwner); err != nil {
 		return nil, err
 	}
-	request := wire.RecallInput{IDs: []string{id}, Owner: owner, History: true, MaxTextBytes: 1}
 	found, _, err := fallback.Recall(ctx, cl, m.collection, request, remote.Linearizable)
 	if err != nil {
 		return nil, err
@@ -61,8 +115,8 @@ func (m *memories) named(ctx context.Context, cl *client.Client, givenOwner, id 
 	case len(docs) == 1:
 		return &docs[0], nil
 	}
-	// Several memories have the id. If one of them has no owner, it is meant: there is no other way to name it.
-	if i := slices.IndexFunc(docs, func(f wire.Fact) bool { return f.Owner == nil }); i >= 0 {
+	// Several memories have the id. If results show one of them without an owner, that one is meant.
+	if i := slices.IndexFunc(docs, func(f wire.Fact) bool { return m.shownOwner(f.Owner) == "" }); i >= 0 {
 		return &docs[i], nil
 	}
 	return nil, fmt.Errorf("%d owners have a memory with this id; pass the owner of the search result, such as %q",

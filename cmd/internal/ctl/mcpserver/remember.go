@@ -59,11 +59,12 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 		return nil, c.refuseUnknown("delete the replaced memories when the new one expires")
 	}
 	var remarks notes
-	if in.Owner != "" && in.ID == "" && len(request.Replaces) == 0 {
+	namesMemory := in.ID != "" || len(request.Replaces) > 0
+	if m.owner == nil && in.Owner != "" && !namesMemory {
 		remarks.note("owner was ignored, because it only says whose memory to replace")
 		in.Owner = ""
 	}
-	request.Owner, err = m.ownerOr(in.Owner)
+	request.Owner, err = m.ownerToChange(in.Owner)
 	if err != nil {
 		return nil, err
 	}

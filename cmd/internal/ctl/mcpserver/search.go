@@ -31,6 +31,7 @@ type searchInput struct {
 	Query        string                     `json:"query,omitempty" jsonschema:"a question, or words that the memory would contain"`
 	Tags         []string                   `json:"tags,omitempty" jsonschema:"only memories that have all these tags"`
 	Filter       map[string]json.RawMessage `json:"filter,omitempty" jsonschema:"only memories with this metadata, such as {\"person\": \"Ada\", \"year\": {\"$gte\": 2020}}"`
+	Owners       []string                   `json:"owners,omitempty" jsonschema:"rarely needed: only memories of these owners, as earlier results name them"`
 	Since        string                     `json:"since,omitempty" jsonschema:"only memories that were saved or changed since this day or time, such as 2026-01-31, 2026-01-31T18:00:00Z or 7d (ago)"`
 	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved or changed up to this day (inclusive) or time"`
 	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others; use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
@@ -50,7 +51,8 @@ type searchOutput struct {
 
 type foundMemory struct {
 	ID        string                     `json:"id"`
-	Owner     string                     `json:"owner,omitempty"` // absent with --owner
+	Owner     string                     `json:"owner,omitempty"` // absent for the owner of --owner
+	ReadOnly  bool                       `json:"read_only,omitempty"`
 	Title     string                     `json:"title,omitempty"`
 	Text      string                     `json:"text"`
 	Partial   bool                       `json:"partial,omitempty"`
@@ -67,6 +69,9 @@ type foundMemory struct {
 }
 
 func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searchOutput, error) {
+	if hasIDs(c.ignored) {
+		return nil, errors.New("a search can't be limited to ids; leave them out, or call read with an id")
+	}
 	now, cursor, err := parseNext(in.Next)
 	if err != nil {
 		return nil, err
@@ -75,7 +80,9 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	if err != nil {
 		return nil, err
 	}
-	request.Owner = m.owner
+	if err := m.limitToOwners(request, in.Owners...); err != nil {
+		return nil, err
+	}
 	request.Cursor = cursor
 	found, warning, err := fallback.Recall(ctx, c.client, m.collection, *request, remote.Linearizable)
 	if err != nil {
@@ -192,7 +199,7 @@ func (m *memories) shown(f *wire.Fact) foundMemory {
 	saved := cmp.Or(f.SavedAt, f.UpdatedAt) // an older node has only the last change
 	memory := foundMemory{
 		ID: f.ID, Title: f.Title, Text: f.Text, Partial: f.SnippetCount > 1, Metadata: metadata,
-		Owner: m.shownOwner(f.Owner), Saved: saved.Format(time.RFC3339),
+		Owner: m.shownOwner(f.Owner), ReadOnly: !m.mayChange(f.Owner), Saved: saved.Format(time.RFC3339),
 		Expires: shownExpiry(f.ExpiresAt), ReplacedBy: f.ReplacedBy, MatchedFormer: f.MatchedID != "",
 	}
 	if f.ReplacedBy != "" {

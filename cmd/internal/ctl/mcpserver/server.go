@@ -6,7 +6,7 @@
 //   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
 //   - arguments.go converts what a model sends to a tool's input.
 //   - restrictions.go says which unknown arguments a deletion or an overwrite must not ignore.
-//   - owners.go finds the memory that an id and an owner name.
+//   - owners.go says whose memories a call may read or change.
 //
 // # A new field of a document
 //
@@ -35,16 +35,17 @@ const shutdownTimeout = 5 * time.Second
 // Options says what a server offers.
 type Options struct {
 	Collection string
-	IDs        string      // of the collection if it has to be created; "" for the default
-	Owner      *wire.Owner // nil: everybody's memories
-	ReadOnly   bool        // offer only the tools that read
-	Version    string      // of the program, which clients are told
-	Token      string      // the client's, for ServeStdio; the ids of new memories are derived with it
+	IDs        string       // of the collection if it has to be created; "" for the default
+	Owner      *wire.Owner  // nil: everybody's memories
+	ReadOwners []wire.Owner // with Owner: further owners, whose memories are only read
+	ReadOnly   bool         // offer only the tools that read
+	Version    string       // of the program, which clients are told
+	Token      string       // the client's, for ServeStdio; the ids of new memories are derived with it
 }
 
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.
 func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader, out io.Writer) error {
-	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
+	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners}
 	m.callerOf = func(*mcp.CallToolRequest) caller { return caller{client: cl, token: o.Token} }
 	streams := &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}}
 	err := m.server(o).Run(ctx, streams)
@@ -62,7 +63,7 @@ func (unclosed) Close() error { return nil }
 // ServeHTTP serves many clients at /mcp, until the context ends. Each sends its own token, so cl must have no
 // credentials.
 func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.Listener) error {
-	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
+	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners}
 	m.callerOf = func(r *mcp.CallToolRequest) caller {
 		token := bearerToken(r.GetExtra().Header)
 		return caller{client: cl.WithToken(token), token: token}

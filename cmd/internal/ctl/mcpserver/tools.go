@@ -35,8 +35,9 @@ const instructions = `A long-term memory that outlasts this conversation. ` +
 // memories presents the documents of a collection to a model, as MCP tools.
 type memories struct {
 	collection string
-	ids        string      // see Options.IDs
-	owner      *wire.Owner // nil: everybody's
+	ids        string       // see Options.IDs
+	owner      *wire.Owner  // nil: everybody's
+	readOwners []wire.Owner // see Options.ReadOwners
 	// callerOf returns who has sent a request.
 	callerOf func(*mcp.CallToolRequest) caller
 }
@@ -47,6 +48,8 @@ type caller struct {
 	token  string
 	// restrictions names the call's unknown arguments that may have been meant to restrict what it destroys.
 	restrictions []string
+	// ignored has all of the call's unknown arguments.
+	ignored map[string]json.RawMessage
 }
 
 // refuseUnknown returns the error of a call that would destroy text. An unknown argument such as dry_run or append may
@@ -59,7 +62,7 @@ func (c caller) refuseUnknown(effect string) error {
 // server returns an MCP server with the tools.
 func (m *memories) server(o Options) *mcp.Server {
 	s := mcp.NewServer(&mcp.Implementation{Name: "snipdb", Title: "snipdb", Version: o.Version}, &mcp.ServerOptions{
-		Instructions: instructions,
+		Instructions: instructions + m.sharingInstructions(),
 		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}}, // they never change
 	})
 	no := new(false)
@@ -153,11 +156,9 @@ func addTool[In any, Out output](
 	if err != nil {
 		panic(err) // a mistake in the tags of In
 	}
-	if m.owner != nil { // --owner decides, so the model isn't offered the argument
-		delete(schema.Properties, ownerArgument)
-		schema.PropertyOrder = slices.DeleteFunc(schema.PropertyOrder, func(name string) bool {
-			return name == ownerArgument
-		})
+	if m.owner != nil && len(m.readOwners) == 0 { // --owner decides, so the model isn't offered these arguments
+		maps.DeleteFunc(schema.Properties, func(name string, _ *jsonschema.Schema) bool { return namesOwners(name) })
+		schema.PropertyOrder = slices.DeleteFunc(schema.PropertyOrder, namesOwners)
 	}
 	tool.InputSchema = schema
 	run := func(ctx context.Context, r *mcp.CallToolRequest) (output, error) {
@@ -167,6 +168,7 @@ func addTool[In any, Out output](
 			return nil, err
 		}
 		c := m.callerOf(r)
+		c.ignored = ignored
 		c.restrictions = restrictions(ignored)
 		out, err := call(ctx, c, in)
 		if err == nil && len(ignored) > 0 {
