@@ -95,7 +95,8 @@ func TestUploadOfOneIDForTwoOwners(t *testing.T) {
 	var got wire.FileResult
 	n.want(t, 200, &got, "POST", filesPath+"?name=a.ndjson&owner_type=t&owner_id=1",
 		`{"id":"p","text":"one"}`+"\n"+`{"id":"p","text":"two","owner":{"type":"t","id":"2"}}`)
-	if !slices.Equal(got.IDs, []string{"p", "p"}) || got.Failed != 0 || len(got.Notes) != 1 || !strings.Contains(got.Notes[0], overruled) {
+	notesOnlyOwner := len(got.Notes) == 1 && strings.Contains(got.Notes[0], overruled)
+	if !slices.Equal(got.IDs, []string{"p", "p"}) || got.Failed != 0 || !notesOnlyOwner {
 		t.Errorf("got %+v", got)
 	}
 }

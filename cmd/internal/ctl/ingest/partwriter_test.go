@@ -79,8 +79,14 @@ func TestAnInterruptedWriteInPartsIsUndone(t *testing.T) {
 				return 0
 			}
 			// The part is applied, but the import doesn't learn that.
-			body, _ := io.ReadAll(r.Body)
-			nodetest.Request(t, r.Method, base+r.URL.Path, string(body))
+			part, _ := http.NewRequest(r.Method, base+r.URL.RequestURI(), r.Body)
+			part.Header = r.Header
+			part.Close = true
+			if response, err := http.DefaultClient.Do(part); err != nil {
+				t.Error(err)
+			} else {
+				response.Body.Close()
+			}
 			cancel()
 			return http.StatusGatewayTimeout
 		})

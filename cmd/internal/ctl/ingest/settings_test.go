@@ -13,7 +13,7 @@ func TestAnExportWhoseVectorsWereReplacedGetsTheirDimension(t *testing.T) {
 	base := nodetest.Serve(t)
 	for i, tt := range []struct{ embedder, vector string }{
 		{"", `"vector":[1,0,0]`},
-		{"", `"vector_base64":"AACAPwAAAAAAAAAA","embedded_by":"embedder"`},
+		{"", `"vector_base64":"AACAPwAAAAAAAAAA","model":"m","embedded_by":"embedder"`},
 		{"old", `"vector":[1,0,0]`},
 	} {
 		file := exportOf(t, fmt.Sprintf(`{"dimension":2,"ids":"per_owner","embedder":%q}`, tt.embedder),
