@@ -296,7 +296,7 @@ func (cs *catalogSyncer) pollAnyNode(ctx context.Context) error {
 			return nil
 		}
 		// Do this even after a timeout: the next poll must not spend its time on this node again.
-		cs.client.remote(Default).suspect(n)
+		cs.client.remote(Default).latencies.failed(n)
 		errs = append(errs, err)
 	}
 	if err := cs.fetchViaJoin(ctx); err != nil {

@@ -20,9 +20,10 @@ import (
 const (
 	// probeTimeout is how long a probe waits for a shard. It is long enough to get past one frozen node.
 	probeTimeout = maxSilence + time.Second
-	// quickProbeTimeout replaces probeTimeout for suspectFor after a shard was missing, so that not every page of a
+	// quickProbeTimeout replaces probeTimeout for missingFor after a shard was missing, so that not every page of a
 	// list waits that long for a shard without a majority.
 	quickProbeTimeout = 300 * time.Millisecond
+	missingFor        = 5 * time.Second
 )
 
 // partialRead is the state of one read that allows partial results. A nil *partialRead stands for a read that doesn't.
@@ -106,7 +107,7 @@ func (r *remoteShard) probe(ctx context.Context, c contract.Consistency) bool {
 		return true
 	}
 	if !quick { // a failed quick probe doesn't extend the period, so that a slow shard gets the full time again
-		r.missingUntil.Store(time.Now().Add(suspectFor).UnixNano())
+		r.missingUntil.Store(time.Now().Add(missingFor).UnixNano())
 	}
 	return false
 }

@@ -42,8 +42,20 @@ func (s *Shards) shareUsageLoop(ctx context.Context) {
 
 // broadcastUsage sends usage to every node of the other shards, because any of them may become leader. Delivery is best
 // effort: a node that can't be reached never learns of this usage.
+// It waits for at most pollInterval, so that a far or frozen node doesn't delay the next broadcast to the others.
 func (s *Shards) broadcastUsage(ctx context.Context, in *usageRequest) {
-	ctx, cancel := context.WithTimeout(ctx, pollInterval)
+	waiting, stopWaiting := context.WithTimeout(ctx, pollInterval)
+	defer stopWaiting()
+	s.run(func(ctx context.Context) {
+		defer stopWaiting()
+		s.sendUsage(ctx, in)
+	})
+	<-waiting.Done()
+}
+
+// sendUsage makes the RPCs of one broadcast.
+func (s *Shards) sendUsage(ctx context.Context, in *usageRequest) {
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	var wait sync.WaitGroup
 	for _, shard := range s.catalog.current().GetShards() {

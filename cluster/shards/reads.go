@@ -387,7 +387,9 @@ func (rv *remoteView) call(ctx context.Context, in *readRequest) (*readResponse,
 	var response []byte
 	node := rv.node
 	if node == nil {
-		response, node, err = rv.shard.call(ctx, routeRead, body, true)
+		nodes := rv.shard.candidates(routeRead)
+		send := rv.shard.measuredCall(nodes, rv.want)
+		response, node, err = rv.shard.callInOrder(ctx, nodes, send, routeRead, body, true)
 	} else {
 		response, err = rv.shard.callNode(ctx, node, routeRead, body)
 		rv.shard.classify(ctx, node, err) // so that the client's retry goes to another node

@@ -1,10 +1,13 @@
 package shards
 
 import (
+	"errors"
 	"io"
 	"net"
+	"os"
 	"sync"
 	"testing"
+	"time"
 )
 
 // relay is a TCP proxy in front of a test node's port, through which the other nodes reach it.
@@ -45,11 +48,22 @@ func (r *relay) serve(target string) {
 		r.conns = append(r.conns, in, out)
 		r.mu.Unlock()
 		pipe := func(to, from net.Conn) {
-			_, _ = io.Copy(to, from)
-			_ = to.Close()
+			_, err := io.Copy(to, from)
+			if !errors.Is(err, os.ErrDeadlineExceeded) { // see forgetConnections
+				_ = to.Close()
+			}
 		}
 		go pipe(in, out)
 		go pipe(out, in)
+	}
+}
+
+// forgetConnections makes the open connections pass nothing any more, as a NAT does after its restart.
+func (r *relay) forgetConnections() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range r.conns {
+		_ = c.SetDeadline(time.Unix(1, 0))
 	}
 }
 

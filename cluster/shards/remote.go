@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,8 +21,6 @@ const (
 	pingAfter = time.Second
 	// maxSilence is how long a node may send nothing at all before an RPC to it is abandoned.
 	maxSilence = 3 * time.Second
-	// suspectFor is how long a node is tried last after it has refused an RPC or failed to respond.
-	suspectFor = 5 * time.Second
 	// resendPause is the pause before a command with an idempotency key is sent again.
 	resendPause = 100 * time.Millisecond
 )
@@ -35,8 +32,8 @@ type remoteShard struct {
 	outbox outbox.Outbox
 	// leader is the id of the leader that the last response to a write named; nil before the first response.
 	leader atomic.Pointer[string]
-	// suspects maps the ids of nodes that failed an RPC to the time.Time until which they are tried last.
-	suspects sync.Map
+	// latencies ranks the nodes.
+	latencies latencies
 	// seenIndex is the highest log index of the shard that any response to this node has carried. Session reads wait
 	// for that index.
 	seenIndex atomic.Uint64
@@ -109,19 +106,23 @@ func (r *remoteShard) deliver(ctx context.Context, body []byte) ([]byte, error) 
 
 // candidates returns the shard's nodes in the order in which an RPC tries them. A write starts at the leader. Any other
 // RPC starts at the node with the same position in its shard as this node has in its own, which spreads the load
-// evenly. Suspect nodes come last.
+// evenly. Slow and failing nodes come last.
 func (r *remoteShard) candidates(route string) []*command.Member {
 	catalog := r.client.catalog.current()
 	nodes := findShard(catalog, r.name).GetNodes()
-	if len(nodes) == 0 {
-		return nil
+	if len(nodes) < 2 {
+		return slices.Clone(nodes)
 	}
 	first := indexOfNode(findShard(catalog, r.client.o.Name).GetNodes(), r.client.o.NodeID) % len(nodes)
 	if leader := r.leader.Load(); route == routePropose && leader != nil {
 		first = indexOfNode(nodes, *leader)
 	}
 	nodes = slices.Concat(nodes[first:], nodes[:first])
-	slices.SortStableFunc(nodes, func(a, b *command.Member) int { return r.penalty(a) - r.penalty(b) })
+	r.latencies.sort(nodes, route == routePropose)
+	// Reads probe with their own consistency: see measuredCall. Other RPCs have none, so they use the strictest.
+	if route != routeRead && route != routeSearch {
+		r.startProbes(r.latencies.inDoubt(nodes, nil), linearizable)
+	}
 	return nodes
 }
 
@@ -130,22 +131,21 @@ func indexOfNode(nodes []*command.Member, id string) int {
 	return max(0, slices.IndexFunc(nodes, func(n *command.Member) bool { return n.GetNodeId() == id }))
 }
 
-// penalty is the sort key for candidates: 1 for a suspect node, else 0.
-func (r *remoteShard) penalty(n *command.Member) int {
-	if until, ok := r.suspects.Load(n.GetNodeId()); ok && time.Now().Before(until.(time.Time)) {
-		return 1
-	}
-	return 0
-}
-
 // call sends an RPC to one node of the shard after the other, until a node accepts it, and returns the response and
 // that node. If a node accepts the RPC but doesn't respond, only a readOnly RPC goes on to the next node, because a
 // write may have been applied. If no node is left, the error is that of unavailable.
 func (r *remoteShard) call(ctx context.Context, route string, body []byte, readOnly bool) (
 	response []byte, node *command.Member, err error,
 ) {
-	for _, node = range r.candidates(route) {
-		response, err = r.callNode(ctx, node, route, body)
+	return r.callInOrder(ctx, r.candidates(route), r.callNode, route, body, readOnly)
+}
+
+// callInOrder is call with the nodes and the way to reach each.
+func (r *remoteShard) callInOrder(
+	ctx context.Context, nodes []*command.Member, send nodeCall, route string, body []byte, readOnly bool,
+) (response []byte, node *command.Member, err error) {
+	for _, node = range nodes {
+		response, err = send(ctx, node, route, body)
 		accepted, unanswered := r.classify(ctx, node, err)
 		mayRepeat := unanswered && readOnly
 		if accepted && !mayRepeat {
@@ -156,7 +156,7 @@ func (r *remoteShard) call(ctx context.Context, route string, body []byte, readO
 }
 
 // classify interprets the error of an RPC to node n. accepted is false if the node certainly did not run the RPC.
-// unanswered is true if the node may have run it, but the outcome is unknown. Either makes the node suspect, unless the
+// unanswered is true if the node may have run it, but the outcome is unknown. Either marks the node failing, unless the
 // caller's own context has ended.
 func (r *remoteShard) classify(ctx context.Context, n *command.Member, err error) (accepted, unanswered bool) {
 	refused := wasRefused(err)
@@ -165,13 +165,8 @@ func (r *remoteShard) classify(ctx context.Context, n *command.Member, err error
 	if !nodeFailed || ctx.Err() != nil {
 		return true, false
 	}
-	r.suspect(n)
+	r.latencies.failed(n)
 	return !refused, unanswered
-}
-
-// suspect makes RPCs try a node last, for suspectFor.
-func (r *remoteShard) suspect(n *command.Member) {
-	r.suspects.Store(n.GetNodeId(), time.Now().Add(suspectFor))
 }
 
 // callNode sends an RPC to one node, with a failure detector. A frozen or partitioned node closes no connection, and a
@@ -186,6 +181,8 @@ func (r *remoteShard) callNode(ctx context.Context, n *command.Member, route str
 		for ctx.Err() == nil {
 			silence := min(time.Since(begun), time.Since(conns.Heard(n.GetRaftAddr(), n.GetNodeId())))
 			if silence >= r.client.o.maxSilence {
+				// A NAT may have forgotten the connection, so the retry needs a new one.
+				conns.Disconnect(n.GetRaftAddr(), n.GetNodeId())
 				cancel()
 				return
 			}

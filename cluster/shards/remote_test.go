@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// Reads from the nodes of one shard are spread over the nodes of another. Writes go to the leader first, and a suspect
+// Reads from the nodes of one shard are spread over the nodes of another. Writes go to the leader first, and a failing
 // node comes last.
 func TestCandidateOrder(t *testing.T) {
 	catalog := &command.Catalog{}
@@ -37,10 +37,10 @@ func TestCandidateOrder(t *testing.T) {
 		if got := order(f, routePropose); got[0] != "a1" {
 			t.Errorf("%s writes to %v", s.o.NodeID, got)
 		}
-		f.suspects.Store("a1", time.Now().Add(time.Hour))
+		f.latencies.nodes["a1"] = &nodeLatency{latency: failingLatency, nextProbe: time.Now().Add(time.Hour)}
 		for _, route := range []string{routeSearch, routePropose} {
 			if got := order(f, route); got[2] != "a1" {
-				t.Errorf("%s sends %s to %v, though a1 is suspect", s.o.NodeID, route, got)
+				t.Errorf("%s sends %s to %v, though a1 is failing", s.o.NodeID, route, got)
 			}
 		}
 	}

@@ -242,7 +242,9 @@ func (ss *shardSearch) runRemote(
 	node := ss.node
 	request.ID = ss.id
 	if node == nil {
-		response, node, err = client.open(ctx, remote.candidates(routeSearch), request)
+		nodes := remote.candidates(routeSearch)
+		client.call = remote.measuredCall(nodes, ss.query.Consistency)
+		response, node, err = client.open(ctx, nodes, request)
 	} else {
 		response, err = client.resume(ctx, node, request)
 	}

@@ -153,8 +153,7 @@ func (cr *clusterReader) serveStep(ctx context.Context, request *searchrpc.Reque
 // searchClient sends the steps of searches to the nodes of a remote shard.
 type searchClient struct {
 	shard *remoteShard
-	// call sends one RPC to one node.
-	call func(ctx context.Context, n *command.Member, route string, body []byte) ([]byte, error)
+	call  nodeCall
 }
 
 // open sends the first step to one node after the other until a node runs it, and returns that node. It skips nodes

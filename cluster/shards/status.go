@@ -15,8 +15,8 @@ import (
 
 const (
 	// statusTimeout bounds the status RPCs to all nodes. A node that doesn't respond in time is reported as
-	// unreachable.
-	statusTimeout = 700 * time.Millisecond
+	// unreachable. A new TLS connection and its first RPC take four round trips, which may be 300 ms each.
+	statusTimeout = 1500 * time.Millisecond
 	// collectionsPage is how many collections countDocuments reads at once.
 	collectionsPage = 1000
 )

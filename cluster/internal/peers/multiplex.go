@@ -234,6 +234,22 @@ func (m *Multiplexer) Heard(addr, node string) time.Time {
 	return time.Unix(0, m.peer(addr, node).heard.Load())
 }
 
+// Disconnect closes the connection to a node, which fails its pending requests. The next request dials again.
+func (m *Multiplexer) Disconnect(addr, node string) {
+	p := m.peer(addr, node)
+	select {
+	case p.lock <- struct{}{}:
+	default:
+		return // a request is already dialling, or will meet the same silence
+	}
+	old := p.conn
+	p.conn = nil
+	<-p.lock
+	if old != nil {
+		m.run(func() { _ = old.out.conn.Close() }) // closing TLS writes to the connection, which may block
+	}
+}
+
 func (m *Multiplexer) peer(addr, node string) *muxPeer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
