@@ -22,6 +22,12 @@ PROBLEMS = json.loads((CLIENTS.parent / "openapi.json").read_text())["x-snipdb-p
 NODES = ["http://n1:8001", "http://n2:8001"]
 
 
+@pytest.fixture(autouse=True)
+def no_probes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The threads of probes don't follow the fake clock. test_routing.py tests them."""
+    monkeypatch.setattr("snipdb._probes.Watch._start_probes", lambda *_: None)
+
+
 def cases() -> Iterator[Any]:
     for case in (
         case for file in ("cases.json", "owner-cases.json") for case in json.loads((CLIENTS / file).read_text())

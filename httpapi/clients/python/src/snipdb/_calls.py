@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeAlias, TypeVar
 from urllib.parse import quote, urlencode
 
+from ._nodes import Node, Nodes
 from ._values import json_value
 
 T = TypeVar("T")
@@ -31,6 +32,21 @@ BODY_FORMS = {
 
 
 @dataclass(slots=True)
+class Route:
+    """The node of an attempt, and what it takes to probe that node and the others."""
+
+    nodes: Nodes
+    node: Node
+    due: list[Node]
+    """The nodes to probe beside the attempt."""
+    write: bool
+    long_poll: bool
+    query: dict[str, Any]
+    headers: dict[str, str]
+    """The client's own, without those of the call."""
+
+
+@dataclass(slots=True)
 class Send:
     """Send a request to a node. The outcome is a Reply."""
 
@@ -39,6 +55,7 @@ class Send:
     headers: dict[str, str]
     body: bytes | None
     timeout: float
+    route: Route
 
 
 @dataclass(slots=True)

@@ -7,7 +7,6 @@ import inspect
 import re
 from asyncio import sleep as async_sleep
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
-from contextlib import aclosing, closing
 from pathlib import Path
 from time import sleep
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, overload
@@ -17,7 +16,7 @@ from ._cluster import Cluster
 from ._collection import Calls, Consistency, Documents
 from ._conditions import OwnerPair
 from ._data import CollectionInfo, Document, Id, Ids, Quota
-from ._http import AsyncConnections, Connections, ResponseReader, options, request
+from ._http import AsyncConnections, Connections, options
 from ._settings import Settings, list_collections
 
 P = ParamSpec("P")
@@ -336,11 +335,7 @@ class Client(_Client[Connections, Collection]):
             steps.close()
 
     def _send(self, send: Send) -> Reply:
-        with ResponseReader(send) as reader, closing(self._http.send(request(send), stream=True)) as response:
-            reader.begin(response)
-            for part in response.iter_bytes():
-                reader.add(part)
-        return reader.reply
+        return self._http.attempt(send)
 
 
 class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
@@ -381,9 +376,4 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
             steps.close()
 
     async def _send(self, send: Send) -> Reply:
-        with ResponseReader(send) as reader:
-            async with aclosing(await self._http.send(request(send), stream=True)) as response:
-                reader.begin(response)
-                async for part in response.aiter_bytes():
-                    reader.add(part)
-        return reader.reply
+        return await self._http.attempt(send)

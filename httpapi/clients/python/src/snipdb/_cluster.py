@@ -12,7 +12,7 @@ from time import monotonic
 from typing import Any
 from urllib.parse import urlencode
 
-from ._calls import Reply, Request, Send, Sleep, Steps
+from ._calls import Reply, Request, Route, Send, Sleep, Steps
 from ._errors import Error, Outcome, error_of
 from ._nodes import Node, Nodes
 from ._process import PerProcess, new_lock
@@ -152,16 +152,17 @@ class Cluster:
         stored: Reply | None = None  # but some texts have no vector yet
         body_form = request.body_form()
         while True:
-            node = self.nodes.pick(retries.tried, write=request.write)
+            node, due = self.nodes.pick(retries.tried, write=request.write)
             begin = monotonic()
             # Only the first attempt of a long poll waits. After a failure, the next node responds at once.
             wait = 0 if retries.attempts else request.max_wait
-            reply: Reply = yield self._attempt(node, body_form or request, retries.deadline - begin, wait)
+            reply: Reply = yield self._attempt(node, due, body_form or request, retries.deadline - begin, wait)
             retries.deadline += min(monotonic() - begin, wait)
             if body_form and not reply.ok and _problem(reply).get("code") in NO_ROUTE:  # a node of an older release
-                reply = yield self._attempt(node, request, retries.deadline - monotonic())
+                reply = yield self._attempt(node, [], request, retries.deadline - monotonic())
             retries.attempts += 1
             reply = request.received(reply)
+            self._measure(node, request, reply, begin)
             if request.advances_session:
                 self.session.saw(reply)
             if reply.ok:
@@ -183,7 +184,7 @@ class Cluster:
             if pause:
                 yield Sleep(pause)
 
-    def _attempt(self, node: Node, request: Request, left: float, wait: float = 0) -> Send:
+    def _attempt(self, node: Node, due: list[Node], request: Request, left: float, wait: float = 0) -> Send:
         url = node.url + request.path
         query = request.query
         if not request.write and "consistency" not in query:
@@ -198,10 +199,22 @@ class Cluster:
         node_timeout = timeout - min(timeout / 10, 0.25)  # the node times out first, and can say why
         timeout, node_timeout = timeout + wait, node_timeout + wait
         headers = self.headers | request.headers | {"X-Snipdb-Timeout": f"{node_timeout * 1000:.0f}ms"}
-        return Send(request.method, url, headers, request.body, timeout)
+        route = Route(self.nodes, node, due, request.write, wait > 0, query, self.headers)
+        return Send(request.method, url, headers, request.body, timeout, route)
+
+    def _measure(self, node: Node, request: Request, reply: Reply, begin: float) -> None:
+        """Record what an attempt has shown about its node."""
+        node.id = reply.node or node.id
+        if not reply.error and reply.status < 500:
+            self.nodes.served(node, begin)
+            return
+        code = _problem(reply).get("code", "")
+        refused_read = not request.write and retry_of(code, reply.status) == "node"
+        if reply.error or refused_read or code == "diverged":
+            timed_out = (reply.timeout and reply.sent) or code == "behind"
+            self.nodes.failed(node, monotonic() - begin if timed_out else 0)
 
     def _learn(self, node: Node, request: Request, reply: Reply) -> None:
-        self.nodes.up(node, reply.node)
         if not request.write:
             return
         if "x-snipdb-forwarded-by" in reply.headers:
@@ -234,7 +247,7 @@ class _RetryState:
         retry = "node" if reply.error else retry_of(code, reply.status)
         free = self._free(reply, code, retry)
         self.tried.add(node)
-        self._learn(node, reply, code, election=free and retry == "node")
+        self._learn(node, code, election=free and retry == "node")
         reached_node = reply.sent and not _refusal_before_node(node, reply)
         if self.request.write and reached_node and (reply.error or problem.get("outcome") != "not_applied"):
             self.request.in_doubt = True
@@ -269,11 +282,7 @@ class _RetryState:
         # The node wasn't there, or it refused at once. A proxy may have kept the request for long.
         return not reply.sent if reply.error else retry == "node" and code != ""
 
-    def _learn(self, node: Node, reply: Reply, code: str, *, election: bool) -> None:
-        if reply.error or code == "diverged":
-            self.cluster.nodes.down(node)
-        else:
-            self.cluster.nodes.up(node, reply.node)
+    def _learn(self, node: Node, code: str, *, election: bool) -> None:
         if election:
             self.cluster.nodes.follows(node)
         if code == "wrong_cluster":

@@ -3,17 +3,22 @@ from __future__ import annotations
 import ipaddress
 import ssl
 from asyncio import AbstractEventLoop, get_running_loop
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import aclosing, closing
 from functools import lru_cache, partial
 from pathlib import Path
 from time import monotonic
-from typing import Any
+from typing import Any, Generic, TypeVar
 from urllib.parse import urlsplit
 
 import httpx
 
 from ._calls import Reply, Send
-from ._process import PerProcess
+from ._interrupt import AbandonedError, make_interruptible, watching_task, watching_thread
+from ._probes import Watch
+from ._process import PerProcess, new_lock
+
+C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
 CONNECT_TIMEOUT = 2.0
 LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=100, keepalive_expiry=60)
@@ -57,47 +62,119 @@ def _is_loopback(host: str) -> bool:
 _url = lru_cache(maxsize=256)(httpx.URL)  # parsing a URL costs httpx as much as sending the request
 
 
-def request(send: Send) -> httpx.Request:
+def request(send: Send, **extensions: Any) -> httpx.Request:
     timeout = {"read": send.timeout, "write": send.timeout, "pool": send.timeout}
     timeout["connect"] = min(send.timeout, CONNECT_TIMEOUT)
-    return httpx.Request(
-        send.method, _url(send.url), headers=send.headers, content=send.body, extensions={"timeout": timeout}
-    )
+    extensions["timeout"] = timeout
+    return httpx.Request(send.method, _url(send.url), headers=send.headers, content=send.body, extensions=extensions)
+
+
+class Pool(Generic[C]):
+    """An httpx client that is replaced when a request gets no response.
+
+    A NAT that has forgotten one connection has forgotten the idle ones too, and each would cost a retry. httpx can't
+    close only those, so the old client is closed once the attempts that may use it have ended.
+    """
+
+    def __init__(self, make: Callable[[], C]) -> None:
+        self._make: Callable[[], C] = make
+        self._lock = new_lock()
+        self._attempts: set[ResponseReader] = set()
+        self._retired: dict[C, set[ResponseReader]] = {}
+        self.client: C = make()
+
+    def begin(self, attempt: ResponseReader) -> None:
+        with self._lock:
+            self._attempts.add(attempt)
+
+    def end(self, attempt: ResponseReader) -> list[C]:
+        """Return the clients that the caller must close."""
+        reply = attempt.reply
+        unanswered = (reply.timeout and reply.sent) or isinstance(reply.error, AbandonedError)
+        with self._lock:
+            self._attempts.remove(attempt)
+            replaced = any(attempt in attempts for attempts in self._retired.values())
+            if unanswered and not replaced and not self.client.is_closed:
+                self._retired[self.client] = set(self._attempts)
+                self.client = self._make()
+            unused = [client for client, attempts in self._retired.items() if attempts.isdisjoint(self._attempts)]
+            for client in unused:
+                del self._retired[client]
+            return unused
 
 
 class Connections:
-    """An httpx.Client for each process."""
+    """A Pool for each process."""
 
     def __init__(self, **options: Any) -> None:
-        self._client = PerProcess(partial(httpx.Client, **options))
+        self._pool: PerProcess[Pool[httpx.Client]] = PerProcess(lambda: Pool(partial(httpx.Client, **options)))
+        self._for_probes = PerProcess(partial(httpx.Client, **options))
+
+    def attempt(self, send: Send) -> Reply:
+        pool = self._pool.get()
+        reader = ResponseReader(send)
+        pool.begin(reader)
+        try:
+            with (
+                reader,
+                Watch(send.route, self._for_probes.get()) as watch,
+                watching_thread(watch),
+                closing(self.send(request(send, trace=make_interruptible), stream=True)) as response,
+            ):
+                reader.begin(response)
+                for part in response.iter_bytes():
+                    reader.add(part)
+        finally:
+            for unused in pool.end(reader):
+                unused.close()
+        return reader.reply
 
     def send(self, request: httpx.Request, *, stream: bool) -> httpx.Response:
-        return self._client.get().send(request, stream=stream)
+        return self._pool.get().client.send(request, stream=stream)
 
     def close(self) -> None:
-        self._client.get().close()
+        self._for_probes.get().close()
+        self._pool.get().client.close()
 
 
 class AsyncConnections:
-    """An httpx.AsyncClient for each process and event loop, because none can use the connections of another."""
+    """A Pool for each process and event loop, because none can use the connections of another."""
 
     def __init__(self, **options: Any) -> None:
         self._options = options
-        self._clients: PerProcess[dict[AbstractEventLoop, httpx.AsyncClient]] = PerProcess(dict)
+        self._pools: PerProcess[dict[AbstractEventLoop, Pool[httpx.AsyncClient]]] = PerProcess(dict)
+        self._for_probes = PerProcess(partial(httpx.Client, **options))
 
-    def _client(self) -> httpx.AsyncClient:
-        loop, clients = get_running_loop(), self._clients.get()
-        if loop not in clients:
-            for ended in [old for old in list(clients) if old.is_closed()]:
-                clients.pop(ended, None)
-            clients[loop] = httpx.AsyncClient(**self._options)
-        return clients[loop]
+    def _pool(self) -> Pool[httpx.AsyncClient]:
+        loop, pools = get_running_loop(), self._pools.get()
+        if loop not in pools:
+            for ended in [old for old in list(pools) if old.is_closed()]:
+                pools.pop(ended, None)
+            pools[loop] = Pool(partial(httpx.AsyncClient, **self._options))
+        return pools[loop]
+
+    async def attempt(self, send: Send) -> Reply:
+        pool = self._pool()
+        reader = ResponseReader(send)
+        pool.begin(reader)
+        try:
+            with reader, Watch(send.route, self._for_probes.get()) as watch, watching_task(watch):
+                async with aclosing(await self.send(request(send), stream=True)) as response:
+                    reader.begin(response)
+                    async for part in response.aiter_bytes():
+                        reader.add(part)
+        finally:
+            for unused in pool.end(reader):
+                await unused.aclose()
+        return reader.reply
 
     async def send(self, request: httpx.Request, *, stream: bool) -> httpx.Response:
-        return await self._client().send(request, stream=stream)
+        return await self._pool().client.send(request, stream=stream)
 
     async def aclose(self) -> None:
-        await self._client().aclose()
+        self._for_probes.get().close()
+        self._for_probes = PerProcess(partial(httpx.Client, **self._options))  # other event loops may go on
+        await self._pool().client.aclose()
 
 
 class ResponseReader:

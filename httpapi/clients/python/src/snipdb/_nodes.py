@@ -1,33 +1,63 @@
+"""Chooses nodes by their measured latency. The rule is in the manual's reference/ROUTING.md."""
+
 from __future__ import annotations
 
+import math
 import random
+from collections.abc import Container
+from dataclasses import dataclass
 from time import monotonic
 from urllib.parse import urlsplit
 
 from ._process import PerProcess, new_lock
 
-# After a failure, a node is avoided for a time that doubles with each consecutive failure. Then a single call
-# tries it before others use it again.
-FIRST_PAUSE = 0.2
-MAX_PAUSE = 5.0
+# A node is slow if its latency exceeds SLOW_FACTOR times that of the quickest node, plus SLOW_MARGIN seconds.
+SLOW_FACTOR = 2
+SLOW_MARGIN = 0.03
+PROBE_TIMEOUT = 1.5  # enough for a new TLS connection over a round trip of 300 ms
+# A measurement stands for PAUSE_FACTOR times as long as it took, within these bounds.
+PAUSE_FACTOR = 5
+MIN_PAUSE = 1.0
+MAX_PAUSE = 30.0
+# These two latencies rank below all measured ones.
+FAILING = 3600.0  # the node has failed a request, or is not ready
+SILENT = math.inf  # the node has not responded to its probe
 
 MAX_NODES = 64
 
 
+@dataclass(slots=True, eq=False)
 class Node:
-    __slots__ = ("down_until", "fails", "id", "learned", "probing", "url")
+    url: str
+    learned: bool = False
+    """A node whose address was learned from a response gets only writes, never reads."""
+    id: str = ""
+    latency: float = 0
+    """The time of the last probe, or of a quicker request since then."""
+    suspect: bool = False
+    """A read was slow. Only a probe can tell whether the node or the query was."""
+    failing_until: float = -math.inf
+    """Before this time, a good probe doesn't bring the node back."""
+    probe_result: float = 0
+    probed_at: float = -math.inf
+    next_probe: float = -math.inf
+    probing_until: float = -math.inf
+    """A lease instead of a flag, because a forked child doesn't inherit the thread that would clear a flag."""
 
-    def __init__(self, url: str, *, learned: bool = False) -> None:
-        self.url = url
-        self.id = ""
-        # A node whose address was learned from a response gets only writes, never reads.
-        self.learned = learned
-        self.fails = 0
-        self.down_until = 0.0
-        self.probing = False
+    def claim_probe(self, now: float) -> bool:
+        """Tell whether the caller is the one to probe the node, because no probe is under way."""
+        if now < self.probing_until:
+            return False
+        self.probing_until = now + PROBE_TIMEOUT + MIN_PAUSE
+        return True
 
-    def pause(self) -> float:
-        return min(FIRST_PAUSE * 2 ** min(self.fails - 1, 10), MAX_PAUSE)
+
+def _is_slow(latency: float, quickest: float) -> bool:
+    return latency > SLOW_FACTOR * quickest + SLOW_MARGIN
+
+
+def _pause_after(took: float) -> float:
+    return min(max(PAUSE_FACTOR * took, MIN_PAUSE), MAX_PAUSE)
 
 
 class Nodes:
@@ -44,49 +74,94 @@ class Nodes:
         self._leader: Node | None = None
         self._next = random.randrange(len(self._list))  # not every client begins with the same node
 
-    def pick(self, tried: set[Node], *, write: bool) -> Node:
-        """Return the leader for a write, if it is known, or the next node that is up and not yet tried."""
+    def __reduce__(self) -> tuple[type[Nodes], tuple[list[str]]]:
+        """Let a copy measure for itself: it may run on another machine, with another clock."""
+        return Nodes, (self.endpoints,)
+
+    def _serving(self, tried: Container[Node] = (), *, write: bool) -> list[Node]:
+        return [node for node in self._list if node not in tried and (write or not node.learned)]
+
+    def pick(self, tried: set[Node], *, write: bool) -> tuple[Node, list[Node]]:
+        """Return the leader for a write, if it is known, or the next quick node; and the nodes to probe."""
         with self._lock.get():
-            now = monotonic()
             leader = self._leader
-            if write and leader and leader not in tried and leader.down_until <= now:
-                return leader
-            self._next = (self._next + 1) % len(self._list)
-            nodes = [
-                node
-                for node in self._list[self._next :] + self._list[: self._next]
-                if node not in tried and (write or not node.learned)
-            ]
-            for node in nodes:
-                if node.down_until <= now:
-                    if node.fails:
-                        node.down_until = now + node.pause()
-                        node.probing = True
-                    return node
-            return min(nodes or self._list, key=lambda node: node.down_until)
+            if write and leader and leader not in tried and leader.latency < FAILING:
+                return leader, []
+            serving = self._serving(write=write)
+            if len(serving) == 1:
+                return serving[0], []
+            untried = self._serving(tried, write=write) or serving
+            quickest = min(node.latency for node in untried)
+            quick = [node for node in untried if not _is_slow(node.latency, quickest)]
+            self._next += 1
+            chosen = quick[self._next % len(quick)]
+            now = monotonic()
+            due = []
+            for node in serving:
+                # A suspect node is probed beside its next read, so that both wait for the same log index.
+                slow_for_reads = _is_slow(node.latency, quickest) or (node.suspect and node is chosen)
+                in_doubt = node.latency >= FAILING or (slow_for_reads and not write)
+                wanted = not node.learned or node is leader
+                if in_doubt and wanted and now >= node.next_probe:
+                    due.append(node)
+            return chosen, [node for node in due if node.claim_probe(now)]
 
     def untried(self, tried: set[Node], *, write: bool) -> bool:
         with self._lock.get():
-            now = monotonic()
-            return any(
-                node not in tried and (write or not node.learned) and node.down_until <= now for node in self._list
-            )
+            return any(node.latency < SILENT for node in self._serving(tried, write=write))
 
-    def down(self, node: Node) -> None:
+    def review(self, node: Node, patience: float, *, write: bool) -> tuple[bool, list[Node]]:
+        """Tell whether a request that has waited for `patience` should leave its node, and return the nodes to probe.
+
+        It should if the node has failed a probe within that time, and another node has passed one quickly.
+        """
+        with self._lock.get():
+            serving = self._serving(write=write)
+            if len(serving) == 1:
+                return False, []
+            now = monotonic()
+            fresh = [other for other in serving if now - other.probed_at < patience]
+            failed = node in fresh and node.probe_result >= FAILING
+            leave = failed and any(_is_slow(PROBE_TIMEOUT, other.probe_result) for other in fresh)
+            wanted = serving if failed else [node]
+            return leave, [other for other in wanted if other not in fresh and other.claim_probe(now)]
+
+    def probed(self, node: Node, result: float) -> None:
+        """Record the result of a probe: its time, or FAILING, or SILENT."""
         with self._lock.get():
             now = monotonic()
-            if node.probing or node.down_until <= now:  # calls that fail together are one failure
-                node.fails += 1
-            node.probing = False
-            node.down_until = now + node.pause() * random.uniform(0.5, 1)
+            node.probing_until = now
+            node.suspect = False
+            node.probe_result = result
+            node.probed_at = now
+            node.next_probe = now + (_pause_after(result) if result < FAILING else MIN_PAUSE)
+            node.latency = max(result, FAILING) if now < node.failing_until else result
+
+    def served(self, node: Node, begin: float) -> None:
+        """Record a request that the node has served. Its time includes the work, so it only bounds the latency."""
+        with self._lock.get():
+            if begin >= node.probed_at:  # a probe that has ended since then knows better
+                node.latency = min(node.latency, monotonic() - begin)
+                node.failing_until = -math.inf
+
+    def waited(self, node: Node, took: float) -> None:
+        """Record how long a read has waited for the node, with or without a response."""
+        if took > SLOW_MARGIN:
+            with self._lock.get():
+                node.suspect |= _is_slow(took, min(other.latency for other in self._serving(write=False)))
+
+    def failed(self, node: Node, wasted: float) -> None:
+        """Record that the node has failed a request, which has waited for `wasted` seconds if it timed out."""
+        with self._lock.get():
+            now = monotonic()
+            if node.latency < FAILING:
+                node.latency = FAILING
+                node.next_probe = now + MIN_PAUSE
+            # Probes miss some faults: a proxy may respond to them itself, and an older node doesn't report its lag.
+            if wasted and node.probe_result < FAILING:
+                node.failing_until = now + _pause_after(wasted)
             if self._leader is node:
                 self._leader = None
-
-    def up(self, node: Node, id: str) -> None:
-        if node.fails or node.id != id:
-            with self._lock.get():
-                node.fails, node.down_until, node.probing = 0, 0.0, False
-                node.id = id or node.id
 
     def leads(self, node: Node) -> None:
         self._leader = node

@@ -1,0 +1,68 @@
+"""The probes that measure nodes, and the failure detector of an attempt. _nodes.py decides what follows from them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from threading import Thread
+from time import monotonic
+from typing import Any
+
+import httpx
+
+from ._calls import Route
+from ._nodes import FAILING, PROBE_TIMEOUT, SILENT, Node
+
+PATIENCE = 0.5  # how long a request waits before its node is probed, and between further probes
+POLL_PATIENCE = 3.0  # the same for a long poll, which is expected to wait
+REVIEWS_PER_PATIENCE = 5
+CONSISTENCY = ("consistency", "min_index", "max_staleness")
+
+
+class Watch:
+    """The failure detector of one attempt. Whoever waits for the response asks should_leave at each interval."""
+
+    def __init__(self, route: Route, http: httpx.Client) -> None:
+        self._route = route
+        self._http = http
+        self._patience = POLL_PATIENCE if route.long_poll else PATIENCE
+        self.interval = self._patience / REVIEWS_PER_PATIENCE
+        self._begin = monotonic()
+
+    def __enter__(self) -> Watch:
+        self._start_probes(self._route.due)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        # A cancelled read counts too, or an application with short deadlines would never find a frozen node.
+        if not self._route.write and not self._route.long_poll:
+            self._route.nodes.waited(self._route.node, monotonic() - self._begin)
+
+    def should_leave(self) -> bool:
+        if monotonic() - self._begin < self._patience:
+            return False
+        leave, due = self._route.nodes.review(self._route.node, self._patience, write=self._route.write)
+        self._start_probes(due)
+        return leave
+
+    def _start_probes(self, nodes: list[Node]) -> None:
+        """Probe in daemon threads, which keep no process alive, and don't depend on an event loop."""
+        for node in nodes:
+            with suppress(RuntimeError):  # the interpreter is shutting down, or allows no more threads
+                Thread(target=self._probe, args=[node], name="snipdb-probe", daemon=True).start()
+
+    def _probe(self, node: Node) -> None:
+        consistency = {name: value for name, value in self._route.query.items() if name in CONSISTENCY}
+        with suppress(RuntimeError):  # the client has been closed
+            self._route.nodes.probed(node, self._measure(node, consistency))
+
+    def _measure(self, node: Node, consistency: dict[str, Any]) -> float:
+        """Return how long a node takes to get ready for a read with that consistency, or FAILING, or SILENT."""
+        url = f"{node.url}/readyz"
+        begin = monotonic()
+        try:
+            response = self._http.get(url, params=consistency, headers=self._route.headers, timeout=PROBE_TIMEOUT)
+        except httpx.RequestError:
+            return SILENT
+        if response.status_code == 400 and consistency:  # a node of an older release
+            return self._measure(node, {})
+        return FAILING if response.is_server_error else monotonic() - begin
