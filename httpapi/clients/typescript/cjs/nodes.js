@@ -1,8 +1,15 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Nodes = void 0;
-const firstPause = 200;
-const maxPause = 5000;
+exports.Nodes = exports.silent = exports.failing = exports.probeTimeout = void 0;
+const slowFactor = 2;
+const slowMargin = 30;
+exports.probeTimeout = 1500;
+const pauseFactor = 5;
+const minPause = 1000;
+const maxPause = 30_000;
+exports.failing = 3_600_000;
+exports.silent = Infinity;
+const unmeasured = { latency: 0, suspect: false, failingUntil: 0, probeResult: 0, probedAt: -Infinity, nextProbe: 0 };
 class Nodes {
     #list = [];
     #leader;
@@ -14,38 +21,69 @@ class Nodes {
                 throw new TypeError(`snipdb: endpoint ${JSON.stringify(endpoint)} is not a base URL like http://10.0.0.1:8001`);
             }
             if (!this.#list.some((node) => node.url === url))
-                this.#list.push({ url, fails: 0, avoidUntil: 0 });
+                this.#list.push({ url, ...unmeasured });
         }
         if (this.#list.length === 0)
             throw new TypeError("snipdb: there are no endpoints; give the URLs of the nodes");
         this.#next = Math.floor(Math.random() * this.#list.length);
     }
     pick(write, tried) {
-        const now = performance.now();
-        if (write && this.#leader && !tried.has(this.#leader))
-            return this.#leader;
+        const leader = this.#leader;
+        if (write && leader && !tried.has(leader) && leader.latency < exports.failing)
+            return { node: leader, due: [] };
+        const untried = tried.size < this.size ? this.#list.filter((node) => !tried.has(node)) : this.#list;
+        const limit = slowAbove(quickest(untried));
+        const quick = untried.filter(({ latency }) => latency <= limit);
         this.#next++;
-        const order = this.#list.map((_, i) => (this.#list[(this.#next + i) % this.#list.length]));
-        const fresh = order.filter((node) => !tried.has(node));
-        const node = fresh.find(({ avoidUntil }) => avoidUntil <= now) ?? soonest(fresh.length > 0 ? fresh : order);
-        if (node.fails > 0)
-            node.avoidUntil = now + pause(node);
-        return node;
+        const chosen = (quick[this.#next % quick.length]);
+        const due = this.#list.filter((node) => {
+            const slowForReads = node.latency > limit || (node.suspect && node === chosen);
+            const inDoubt = node.latency >= exports.failing || (slowForReads && !write);
+            return inDoubt && this.size > 1 && performance.now() >= node.nextProbe;
+        });
+        return { node: chosen, due };
     }
     hasOther(tried) {
-        const now = performance.now();
-        return this.#list.some((node) => !tried.has(node) && node.avoidUntil <= now);
+        return this.#list.some((node) => !tried.has(node) && node.latency < exports.silent);
     }
     get size() {
         return this.#list.length;
     }
-    up(node) {
-        node.fails = 0;
-        node.avoidUntil = 0;
+    get limit() {
+        return slowAbove(quickest(this.#list));
     }
-    down(node) {
-        node.fails++;
-        node.avoidUntil = performance.now() + pause(node);
+    review(node, patience) {
+        const fresh = this.#list.filter(({ probedAt }) => performance.now() - probedAt < patience);
+        const failed = fresh.includes(node) && node.probeResult >= exports.failing;
+        const leave = failed && fresh.some(({ probeResult }) => slowAbove(probeResult) < exports.probeTimeout);
+        const wanted = failed ? this.#list : [node];
+        return { leave, due: wanted.filter((other) => !fresh.includes(other)) };
+    }
+    probed(node, result) {
+        const now = performance.now();
+        node.suspect = false;
+        node.probeResult = result;
+        node.probedAt = now;
+        node.nextProbe = now + (result < exports.failing ? pauseAfter(result) : minPause);
+        node.latency = now < node.failingUntil ? Math.max(result, exports.failing) : result;
+    }
+    served(node, began) {
+        if (began < node.probedAt)
+            return;
+        node.latency = Math.min(node.latency, performance.now() - began);
+        node.failingUntil = 0;
+    }
+    waited(node, took) {
+        node.suspect ||= took > this.limit;
+    }
+    failed(node, wasted) {
+        const now = performance.now();
+        if (node.latency < exports.failing) {
+            node.latency = exports.failing;
+            node.nextProbe = now + minPause;
+        }
+        if (wasted > 0 && node.probeResult < exports.failing)
+            node.failingUntil = now + pauseAfter(wasted);
         this.follows(node);
     }
     follows(node) {
@@ -60,8 +98,9 @@ class Nodes {
     }
 }
 exports.Nodes = Nodes;
-const pause = (node) => Math.min(firstPause * 2 ** (node.fails - 1), maxPause);
-const soonest = (nodes) => nodes.reduce((best, node) => (node.avoidUntil < best.avoidUntil ? node : best));
+const quickest = (nodes) => Math.min(...nodes.map(({ latency }) => latency));
+const slowAbove = (latency) => slowFactor * latency + slowMargin;
+const pauseAfter = (took) => Math.min(Math.max(pauseFactor * took, minPause), maxPause);
 function normal(text) {
     let url;
     try {

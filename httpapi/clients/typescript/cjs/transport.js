@@ -6,6 +6,7 @@ exports.sleep = sleep;
 const errors_js_1 = require("./errors.js");
 const ids_js_1 = require("./ids.js");
 const nodes_js_1 = require("./nodes.js");
+const probes_js_1 = require("./probes.js");
 const values_js_1 = require("./values.js");
 const maxAttempts = 10;
 const maxHops = 2;
@@ -18,6 +19,7 @@ const maxTimeout = 60_000;
 const callHeaders = ["content-length", "content-type", "idempotency-key", "if-match", "if-none-match"];
 class Transport {
     #nodes;
+    #probes;
     #options;
     #headers = {};
     #budget = new Budget();
@@ -41,7 +43,10 @@ class Transport {
                 this.#headers[name] = value;
         }
         this.#headers["Accept"] ??= "application/json;profile=times, */*";
+        if (options.token)
+            this.#headers["Authorization"] = `Bearer ${options.token}`;
         this.#nodes = new nodes_js_1.Nodes(options.endpoints);
+        this.#probes = new probes_js_1.Probes(this.#nodes, options.fetch, this.#headers);
         this.#options = options;
     }
     get timeout() {
@@ -68,7 +73,9 @@ class Transport {
         let stored;
         for (;;) {
             signal?.throwIfAborted();
-            const node = this.#nodes.pick(write, tried);
+            const { node, due } = this.#nodes.pick(write, tried);
+            this.#probes.start(due, init.query);
+            const sentAt = performance.now();
             const began = left();
             const maxWait = attempts === 0 ? (request.maxWait ?? 0) : 0;
             let reply = await this.#attempt(node, request, inBody ?? init, left(), maxWait);
@@ -77,12 +84,14 @@ class Transport {
                 reply = await this.#attempt(node, request, init, left());
             }
             attempts++;
+            if (!write && !maxWait)
+                this.#nodes.waited(node, performance.now() - sentAt);
             signal?.throwIfAborted();
+            this.#measure(node, write, reply, sentAt);
             this.#observe(write || request.advancesSession, reply);
             if (reply.status >= 200 && reply.status < 300 && (reply.body !== undefined || reply.status === 204)) {
                 if (stored)
                     reply.body = stored.body;
-                this.#nodes.up(node);
                 if (write)
                     this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);
                 const warning = reply.headers.get("X-Snipdb-Warning");
@@ -104,10 +113,6 @@ class Transport {
             if (shared)
                 shared.mayBeApplied = mayBeApplied;
             tried.add(node);
-            if (reply.lost || code === "diverged")
-                this.#nodes.down(node);
-            else
-                this.#nodes.up(node);
             const refused = retry === "node" && code !== "";
             const firstLoss = !lostOne && !reply.late && (Boolean(reply.lost) || code === "outcome_unknown");
             lostOne ||= firstLoss;
@@ -143,12 +148,20 @@ class Transport {
             await sleep(delay, signal);
         }
     }
+    #measure(node, write, reply, sentAt) {
+        const code = problemOf(reply)?.code ?? "";
+        const refusedRead = !write && retryOf(code, reply.status) === "node";
+        if (reply.lost || refusedRead || code === "diverged") {
+            this.#nodes.failed(node, reply.late || code === "behind" ? performance.now() - sentAt : 0);
+        }
+        else if (reply.status < 500) {
+            this.#nodes.served(node, sentAt);
+        }
+    }
     #prepare({ method, path, query: given, body, type = "application/json", consistency, ...request }) {
         const { write, wait, revision, absent } = request;
         const query = new URLSearchParams(given);
         const headers = { ...this.#headers };
-        if (this.#options.token)
-            headers["Authorization"] = `Bearer ${this.#options.token}`;
         if (body)
             headers["Content-Type"] = type;
         if ((0, values_js_1.revisionOf)(revision))
@@ -180,6 +193,11 @@ class Transport {
         const stop = () => abort.abort();
         const timer = setTimeout(stop, maxWait + time);
         signal?.addEventListener("abort", stop);
+        let abandoned = false;
+        const endWatch = this.#probes.watch(node, init.query, maxWait > 0, (reason) => {
+            abandoned = true;
+            abort.abort(reason);
+        });
         try {
             const response = await fetch(`${node.url}${init.path}?${init.query}`, {
                 method: init.method,
@@ -194,9 +212,11 @@ class Transport {
             return await read(response);
         }
         catch (error) {
-            return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late: abort.signal.aborted };
+            const late = abort.signal.aborted && !abandoned;
+            return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late };
         }
         finally {
+            endWatch();
             clearTimeout(timer);
             signal?.removeEventListener("abort", stop);
         }

@@ -1,15 +1,31 @@
+// Chooses nodes by their measured latency. The rule is in the manual's reference/ROUTING.md. Times are milliseconds.
+
 /**
  * A node of the cluster.
  *
  * @typedef {object} Node
  * @property {string} url its base URL, without a slash at the end
- * @property {number} fails how many times in a row it didn't respond
- * @property {number} avoidUntil a time of performance.now()
+ * @property {number} latency the time of the last probe, or of a quicker request since then
+ * @property {boolean} suspect a read was slow. Only a probe can tell whether the node or the query was
+ * @property {number} failingUntil before this time of performance.now(), a good probe doesn't bring the node back
+ * @property {number} probeResult
+ * @property {number} probedAt
+ * @property {number} nextProbe
  */
 
-// A node that doesn't respond is avoided for a time that doubles with each failure, in milliseconds.
-const firstPause = 200;
-const maxPause = 5000;
+// A node is slow if its latency exceeds slowFactor times that of the quickest node, plus slowMargin.
+const slowFactor = 2;
+const slowMargin = 30;
+export const probeTimeout = 1500; // enough for a new TLS connection over a round trip of 300 ms
+// A measurement stands for pauseFactor times as long as it took, within these bounds.
+const pauseFactor = 5;
+const minPause = 1000;
+const maxPause = 30_000;
+// These two latencies rank below all measured ones.
+export const failing = 3_600_000; // the node has failed a request, or is not ready
+export const silent = Infinity; // the node has not responded to its probe
+
+const unmeasured = { latency: 0, suspect: false, failingUntil: 0, probeResult: 0, probedAt: -Infinity, nextProbe: 0 };
 
 /** The nodes, and which one leads. */
 export class Nodes {
@@ -26,54 +42,115 @@ export class Nodes {
       if (!url) {
         throw new TypeError(`snipdb: endpoint ${JSON.stringify(endpoint)} is not a base URL like http://10.0.0.1:8001`);
       }
-      if (!this.#list.some((node) => node.url === url)) this.#list.push({ url, fails: 0, avoidUntil: 0 });
+      if (!this.#list.some((node) => node.url === url)) this.#list.push({ url, ...unmeasured });
     }
     if (this.#list.length === 0) throw new TypeError("snipdb: there are no endpoints; give the URLs of the nodes");
     this.#next = Math.floor(Math.random() * this.#list.length); // so that clients don't all begin with the same node
   }
 
   /**
-   * Chooses the node for an attempt: for a write the leader if it is known, otherwise the next one that responds.
+   * Chooses the node for an attempt: for a write the leader if it is known, otherwise the next quick one.
    *
    * @param {boolean} write
    * @param {ReadonlySet<Node>} tried nodes that have just refused the call
-   * @returns {Node}
+   * @returns {{ node: Node, due: Node[] }} also the nodes to probe
    */
   pick(write, tried) {
-    const now = performance.now();
-    if (write && this.#leader && !tried.has(this.#leader)) return this.#leader;
+    const leader = this.#leader;
+    if (write && leader && !tried.has(leader) && leader.latency < failing) return { node: leader, due: [] };
+    const untried = tried.size < this.size ? this.#list.filter((node) => !tried.has(node)) : this.#list;
+    const limit = slowAbove(quickest(untried));
+    const quick = untried.filter(({ latency }) => latency <= limit);
     this.#next++;
-    const order = this.#list.map((_, i) => /** @type {Node} */ (this.#list[(this.#next + i) % this.#list.length]));
-    const fresh = order.filter((node) => !tried.has(node));
-    const node = fresh.find(({ avoidUntil }) => avoidUntil <= now) ?? soonest(fresh.length > 0 ? fresh : order);
-    if (node.fails > 0) node.avoidUntil = now + pause(node); // this call finds out whether it is back
-    return node;
+    const chosen = /** @type {Node} */ (quick[this.#next % quick.length]);
+    const due = this.#list.filter((node) => {
+      // A suspect node is probed beside its next read, so that both wait for the same log index.
+      const slowForReads = node.latency > limit || (node.suspect && node === chosen);
+      const inDoubt = node.latency >= failing || (slowForReads && !write);
+      return inDoubt && this.size > 1 && performance.now() >= node.nextProbe;
+    });
+    return { node: chosen, due };
   }
 
   /**
-   * Reports whether a node is left that responds and isn't among those tried.
+   * Reports whether a node is left that is neither silent nor among those tried.
    *
    * @param {ReadonlySet<Node>} tried
    */
   hasOther(tried) {
-    const now = performance.now();
-    return this.#list.some((node) => !tried.has(node) && node.avoidUntil <= now);
+    return this.#list.some((node) => !tried.has(node) && node.latency < silent);
   }
 
   get size() {
     return this.#list.length;
   }
 
-  /** @param {Node} node it responded */
-  up(node) {
-    node.fails = 0;
-    node.avoidUntil = 0;
+  /** The latency above which a node gets no reads. */
+  get limit() {
+    return slowAbove(quickest(this.#list));
   }
 
-  /** @param {Node} node it didn't respond */
-  down(node) {
-    node.fails++;
-    node.avoidUntil = performance.now() + pause(node);
+  /**
+   * Decides whether a request that has waited for `patience` should leave its node. It should if the node has failed a
+   * probe within that time, and another node has passed one quickly.
+   *
+   * @param {Node} node
+   * @param {number} patience
+   * @returns {{ leave: boolean, due: Node[] }} also the nodes to probe
+   */
+  review(node, patience) {
+    const fresh = this.#list.filter(({ probedAt }) => performance.now() - probedAt < patience);
+    const failed = fresh.includes(node) && node.probeResult >= failing;
+    const leave = failed && fresh.some(({ probeResult }) => slowAbove(probeResult) < probeTimeout);
+    const wanted = failed ? this.#list : [node];
+    return { leave, due: wanted.filter((other) => !fresh.includes(other)) };
+  }
+
+  /**
+   * @param {Node} node
+   * @param {number} result the time of its probe, or failing, or silent
+   */
+  probed(node, result) {
+    const now = performance.now();
+    node.suspect = false;
+    node.probeResult = result;
+    node.probedAt = now;
+    node.nextProbe = now + (result < failing ? pauseAfter(result) : minPause);
+    node.latency = now < node.failingUntil ? Math.max(result, failing) : result;
+  }
+
+  /**
+   * Records a request that the node has served. Its time includes the work, so it only bounds the latency.
+   *
+   * @param {Node} node
+   * @param {number} began
+   */
+  served(node, began) {
+    if (began < node.probedAt) return; // a probe that has ended since then knows better
+    node.latency = Math.min(node.latency, performance.now() - began);
+    node.failingUntil = 0;
+  }
+
+  /**
+   * @param {Node} node
+   * @param {number} took how long a read has waited for the node, with or without a response
+   */
+  waited(node, took) {
+    node.suspect ||= took > this.limit;
+  }
+
+  /**
+   * @param {Node} node it has failed a request
+   * @param {number} wasted how long the request waited until it timed out, or 0
+   */
+  failed(node, wasted) {
+    const now = performance.now();
+    if (node.latency < failing) {
+      node.latency = failing;
+      node.nextProbe = now + minPause;
+    }
+    // Probes miss some faults: a proxy may respond to them itself, and an older node doesn't report its lag.
+    if (wasted > 0 && node.probeResult < failing) node.failingUntil = now + pauseAfter(wasted);
     this.follows(node);
   }
 
@@ -95,11 +172,14 @@ export class Nodes {
   }
 }
 
-/** @param {Node} node */
-const pause = (node) => Math.min(firstPause * 2 ** (node.fails - 1), maxPause);
-
 /** @param {Node[]} nodes */
-const soonest = (nodes) => nodes.reduce((best, node) => (node.avoidUntil < best.avoidUntil ? node : best));
+const quickest = (nodes) => Math.min(...nodes.map(({ latency }) => latency));
+
+/** @param {number} latency of the quickest node */
+const slowAbove = (latency) => slowFactor * latency + slowMargin;
+
+/** @param {number} took */
+const pauseAfter = (took) => Math.min(Math.max(pauseFactor * took, minPause), maxPause);
 
 /**
  * Returns a base URL as the client writes it, or "" if it is none.

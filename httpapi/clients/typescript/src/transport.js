@@ -1,6 +1,7 @@
 import { errorOf } from "./errors.js";
 import { newID } from "./ids.js";
 import { Nodes } from "./nodes.js";
+import { Probes } from "./probes.js";
 import { revisionOf } from "./values.js";
 
 /**
@@ -81,6 +82,7 @@ const callHeaders = ["content-length", "content-type", "idempotency-key", "if-ma
 /** Sends the calls of a client to the nodes, and retries them where that is safe. */
 export class Transport {
   #nodes;
+  #probes;
   #options;
   /** @type {Record<string, string>} */
   #headers = {};
@@ -112,7 +114,9 @@ export class Transport {
     }
     // With this profile, documents have the times that a copy needs. Older nodes ignore it.
     this.#headers["Accept"] ??= "application/json;profile=times, */*";
+    if (options.token) this.#headers["Authorization"] = `Bearer ${options.token}`;
     this.#nodes = new Nodes(options.endpoints);
+    this.#probes = new Probes(this.#nodes, options.fetch, this.#headers);
     this.#options = options;
   }
 
@@ -153,7 +157,9 @@ export class Transport {
     let stored; // but some texts have no vector yet
     for (;;) {
       signal?.throwIfAborted();
-      const node = this.#nodes.pick(write, tried);
+      const { node, due } = this.#nodes.pick(write, tried);
+      this.#probes.start(due, init.query);
+      const sentAt = performance.now();
       const began = left();
       // Only the first attempt of a long poll waits. After a failure, the next node responds at once.
       const maxWait = attempts === 0 ? (request.maxWait ?? 0) : 0;
@@ -163,11 +169,13 @@ export class Transport {
         reply = await this.#attempt(node, request, init, left()); // a node of an older release
       }
       attempts++;
+      // An aborted read counts too, or an application with short deadlines would never find a frozen node.
+      if (!write && !maxWait) this.#nodes.waited(node, performance.now() - sentAt);
       signal?.throwIfAborted();
+      this.#measure(node, write, reply, sentAt);
       this.#observe(write || request.advancesSession, reply);
       if (reply.status >= 200 && reply.status < 300 && (reply.body !== undefined || reply.status === 204)) {
         if (stored) reply.body = stored.body; // the replay of an upload doesn't say what it has replaced
-        this.#nodes.up(node);
         if (write) this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);
         const warning = reply.headers.get("X-Snipdb-Warning");
         if (warning) this.warnOnce(warning);
@@ -185,8 +193,6 @@ export class Transport {
       mayBeApplied ||= inDoubt;
       if (shared) shared.mayBeApplied = mayBeApplied;
       tried.add(node);
-      if (reply.lost || code === "diverged") this.#nodes.down(node);
-      else this.#nodes.up(node);
 
       // A retry is exempt from the budget if it adds no load to the cluster, or if a leader has failed: all calls then
       // retry at once, which would exhaust the budget.
@@ -224,6 +230,24 @@ export class Transport {
   }
 
   /**
+   * Records what an attempt has shown about its node.
+   *
+   * @param {Node} node
+   * @param {boolean} write
+   * @param {Reply} reply
+   * @param {number} sentAt
+   */
+  #measure(node, write, reply, sentAt) {
+    const code = problemOf(reply)?.code ?? "";
+    const refusedRead = !write && retryOf(code, reply.status) === "node";
+    if (reply.lost || refusedRead || code === "diverged") {
+      this.#nodes.failed(node, reply.late || code === "behind" ? performance.now() - sentAt : 0);
+    } else if (reply.status < 500) {
+      this.#nodes.served(node, sentAt);
+    }
+  }
+
+  /**
    * Returns what all attempts of a request send.
    *
    * @param {Request} request
@@ -233,7 +257,6 @@ export class Transport {
     const query = new URLSearchParams(given);
     /** @type {Record<string, string>} */
     const headers = { ...this.#headers };
-    if (this.#options.token) headers["Authorization"] = `Bearer ${this.#options.token}`;
     if (body) headers["Content-Type"] = type;
     if (revisionOf(revision)) headers["If-Match"] = `"${revision}"`;
     if (absent) headers["If-None-Match"] = "*";
@@ -269,6 +292,11 @@ export class Transport {
     const stop = () => abort.abort();
     const timer = setTimeout(stop, maxWait + time);
     signal?.addEventListener("abort", stop);
+    let abandoned = false;
+    const endWatch = this.#probes.watch(node, init.query, maxWait > 0, (reason) => {
+      abandoned = true;
+      abort.abort(reason);
+    });
     try {
       const response = await fetch(`${node.url}${init.path}?${init.query}`, {
         method: init.method,
@@ -281,8 +309,10 @@ export class Transport {
       if (asText && response.ok) return { status, headers, body: await response.text(), index: 0 };
       return await read(response);
     } catch (error) {
-      return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late: abort.signal.aborted };
+      const late = abort.signal.aborted && !abandoned;
+      return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late };
     } finally {
+      endWatch();
       clearTimeout(timer);
       signal?.removeEventListener("abort", stop);
     }

@@ -144,6 +144,7 @@ class Nodes {
   }
 
   async answer(url, init) {
+    if (url.pathname === "/readyz") return new Response(); // a probe
     const request = this.script[0];
     if (!request) {
       this.failures.push(`unexpected: ${init.method} ${url}`);

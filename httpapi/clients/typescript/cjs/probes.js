@@ -1,0 +1,87 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Probes = void 0;
+const nodes_js_1 = require("./nodes.js");
+const requestPatience = 500;
+const pollPatience = 3000;
+const reviewsPerPatience = 5;
+const idleCheck = 100;
+const newConnectionTrips = 3;
+const consistencyNames = ["consistency", "min_index", "max_staleness"];
+class Probes {
+    #nodes;
+    #fetch;
+    #headers;
+    #probing = new Set();
+    #attempts = 0;
+    constructor(nodes, fetch, headers) {
+        this.#nodes = nodes;
+        this.#fetch = fetch;
+        this.#headers = headers;
+    }
+    start(nodes, query) {
+        for (const node of nodes) {
+            if (this.#probing.has(node))
+                continue;
+            this.#probing.add(node);
+            const consistency = new URLSearchParams([...query].filter(([name]) => consistencyNames.includes(name)));
+            void this.#measure(node, String(consistency)).then((result) => {
+                this.#probing.delete(node);
+                this.#nodes.probed(node, result);
+            });
+        }
+    }
+    watch(node, query, longPoll, abandon) {
+        if (this.#nodes.size === 1)
+            return () => { };
+        const patience = longPoll ? pollPatience : requestPatience;
+        const review = () => {
+            const { leave, due } = this.#nodes.review(node, patience);
+            this.start(due, query);
+            if (leave)
+                abandon(new Error("the node is silent or not ready, and another node is ready"));
+            else
+                timer = setTimeout(review, patience / reviewsPerPatience);
+        };
+        let timer = setTimeout(review, patience);
+        this.#attempts++;
+        return () => {
+            clearTimeout(timer);
+            this.#attempts--;
+        };
+    }
+    async #measure(node, consistency) {
+        const began = performance.now();
+        const took = () => performance.now() - began;
+        const abort = new AbortController();
+        const check = () => {
+            const needless = this.#attempts === 0 && took() > newConnectionTrips * this.#nodes.limit;
+            if (needless || took() >= nodes_js_1.probeTimeout)
+                abort.abort();
+            else
+                timer = setTimeout(check, idleCheck);
+        };
+        let timer = setTimeout(check, idleCheck);
+        const fetch = this.#fetch;
+        try {
+            const response = await fetch(`${node.url}/readyz${consistency && "?"}${consistency}`, {
+                method: "GET",
+                headers: this.#headers,
+                signal: abort.signal,
+                redirect: "manual",
+            });
+            await response.arrayBuffer();
+            if (response.status === 400 && consistency)
+                return await this.#measure(node, "");
+            return response.status >= 500 ? nodes_js_1.failing : took();
+        }
+        catch {
+            const endedEarly = abort.signal.aborted && took() < nodes_js_1.probeTimeout;
+            return endedEarly ? Math.max(node.latency, took()) : nodes_js_1.silent;
+        }
+        finally {
+            clearTimeout(timer);
+        }
+    }
+}
+exports.Probes = Probes;

@@ -1,0 +1,119 @@
+// Which node gets a request, with mock nodes and a fake clock.
+import assert from "node:assert/strict";
+import test from "node:test";
+import { run, seconds } from "./clock.js";
+import { Snipdb } from "snipdb";
+
+const hour = 3_600_000;
+
+const sleep = (milliseconds, signal) =>
+  new Promise((resolve, reject) => {
+    setTimeout(resolve, milliseconds);
+    signal?.addEventListener("abort", () => reject(signal.reason));
+  });
+
+/** Nodes a, b and c. `distance` delays every response, `lag` whatever has a min_index, and `work` all but probes. */
+class Cluster {
+  nodes = {};
+  probes = 0;
+  pending = 0;
+  notes = new Snipdb({ endpoints: ["a", "b", "c"], fetch: (url, init) => this.answer(new URL(url), init) })
+    .collection("notes");
+
+  /** Returns a cluster whose client has written, so that its reads have a min_index. */
+  static async start() {
+    const cluster = new Cluster();
+    cluster.set("abc", {});
+    await run(cluster.notes.put({ id: "n1", content: "text" }));
+    return cluster;
+  }
+
+  set(names, illness) {
+    for (const name of names) this.nodes[name] = illness;
+    this.calls = { a: 0, b: 0, c: 0 };
+    this.keys = new Set();
+  }
+
+  async answer({ host, pathname, searchParams }, { signal, headers }) {
+    const { distance = 0, lag = 0, work = 0, old } = this.nodes[host];
+    const isProbe = pathname === "/readyz";
+    if (isProbe) {
+      this.probes++;
+    } else {
+      this.calls[host]++;
+      this.keys.add(headers["Idempotency-Key"]);
+    }
+    const refused = old && isProbe && searchParams.size > 0;
+    const waits = searchParams.has("min_index") && !refused;
+    this.pending++;
+    await sleep(distance + (waits ? lag : 0) + (isProbe ? 0 : work), signal).finally(() => this.pending--);
+    const position = { "X-Snipdb-Cluster": "c1", "X-Snipdb-Index": "7" };
+    return Response.json({ id: "n1", revision: 7 }, { status: refused ? 400 : 200, headers: position });
+  }
+
+  /** Makes reads, 100 ms apart, and returns the sum of their milliseconds. */
+  async timeReads(count) {
+    const began = seconds();
+    for (let i = 0; i < count; i++) {
+      await run(this.notes.get("n1"));
+      await run(sleep(100));
+    }
+    return Math.round(1000 * (seconds() - began)) - 100 * count;
+  }
+}
+
+for (const [name, illness, cost] of [
+  ["frozen", { distance: hour }, 2200],
+  ["far", { distance: 80 }, 160],
+  ["far and old", { distance: 80, old: true }, 160],
+  ["a little behind", { lag: 300 }, 600],
+  ["far behind", { lag: hour }, 2200],
+  ["far behind and old", { lag: hour, old: true }, 10_000],
+]) {
+  test(`reads avoid a node that is ${name}, until it recovers`, async () => {
+    const cluster = await Cluster.start();
+    cluster.set("a", illness);
+    const took = await cluster.timeReads(100);
+    assert.ok(took <= cost, `the reads took ${took} ms`);
+    assert.ok(Math.min(cluster.calls.b, cluster.calls.c) > 45);
+    cluster.set("a", {});
+    await run(sleep(30_000));
+    await cluster.timeReads(30);
+    assert.ok(cluster.calls.a >= 9);
+  });
+}
+
+for (const [name, illness, each] of [
+  ["healthy", { distance: 1 }, 1],
+  ["far", { distance: 300 }, 300],
+  ["busy", { distance: 4000 }, 4000],
+  ["searching for long", { work: 8000 }, 8000],
+]) {
+  test(`nodes that are all ${name} share the reads, and are not left`, async () => {
+    const cluster = await Cluster.start();
+    cluster.set("abc", illness);
+    assert.equal(await cluster.timeReads(30), 30 * each);
+    assert.ok(Math.min(...Object.values(cluster.calls)) >= 8);
+    assert.equal(cluster.probes === 0, name === "healthy");
+  });
+}
+
+test("a write leaves a silent leader, with its key", async () => {
+  const cluster = await Cluster.start();
+  cluster.set([..."abc"].filter((name) => cluster.calls[name]), { distance: hour });
+  const began = seconds();
+  await run(cluster.notes.put({ id: "n1", content: "text" }));
+  assert.ok(seconds() - began < 3);
+  assert.equal(cluster.keys.size, 1);
+});
+
+test("a probe doesn't outlast the last call by more than 100 ms", async () => {
+  const cluster = await Cluster.start();
+  cluster.set("a", { distance: hour });
+  await cluster.timeReads(3);
+  await run(sleep(5000));
+  await run(cluster.notes.get("n1"));
+  assert.equal(cluster.pending, 1);
+  await run(sleep(101));
+  assert.equal(cluster.pending, 0);
+});
