@@ -78,7 +78,7 @@ func TestForgetAtAnOlderNode(t *testing.T) {
 func TestShownOwnersAreAccepted(t *testing.T) {
 	var m memories
 	for _, owner := range []wire.Owner{{Type: "a", ID: "b/c"}, {Type: "a/b", ID: "c"}, {Type: "a%2Fb", ID: "%25"}} {
-		if got, err := m.ownerOr(m.shownOwner(&owner)); err != nil || *got != owner {
+		if got, err := parseOwner(m.shownOwner(&owner)); err != nil || *got != owner {
 			t.Errorf("%v is shown as %q, which is %v, %v", owner, m.shownOwner(&owner), got, err)
 		}
 	}
