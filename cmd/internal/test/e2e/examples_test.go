@@ -25,7 +25,7 @@ import (
 const repositoryRoot = "../../../.."
 
 var (
-	exampleBlock = regexp.MustCompile("(?s)```(sh|python|js)\n(.*?)```")
+	exampleBlock = regexp.MustCompile("(?s)```(sh|python|js|go)\n(.*?)```")
 	// promisedHit is the comment with which an example says what it prints.
 	promisedHit = regexp.MustCompile(`(?:#|//) finds "(.*)"`)
 	// setupBlock begins a block that builds, installs or starts what the tests bring themselves.
@@ -82,6 +82,18 @@ func TestExamplesOfTheUserGuides(t *testing.T) {
 	}
 }
 
+// The guide needs no model, and promises that its examples work with shards.
+//
+//test:clients
+func TestSharingGuideOnTwoShards(t *testing.T) {
+	c := proctest.Start(t, proctest.Options{Nodes: 1})
+	term := newTerminal(t, proctest.URLs(c.AddShard("b", 1)))
+	term.question = "office"
+	for _, block := range exampleBlocks(t, "deploy/manual/SHARING.md") {
+		term.runExample(c, "", block[1], block[2])
+	}
+}
+
 // runExample runs one block of a guide.
 func (term *terminal) runExample(c *proctest.Cluster, python, language, code string) {
 	term.t.Helper()
@@ -90,6 +102,8 @@ func (term *terminal) runExample(c *proctest.Cluster, python, language, code str
 		term.runPython(python, code)
 	case language == "js":
 		term.runJavaScript(code)
+	case language == "go":
+		term.runGo(code)
 	case strings.HasPrefix(code, "claude mcp add "):
 		term.playAgent(code)
 	case kills:
@@ -114,7 +128,7 @@ func (term *terminal) playAgent(add string) {
 	}
 	agent := newAgent(term.t, transport)
 	agent.must("remember", map[string]any{"text": "The office closes at six."})
-	agent.must("search", map[string]any{"query": "When can I go home?"}, "The office closes at six.")
+	agent.must("search", map[string]any{"query": term.question}, "The office closes at six.")
 }
 
 // exampleBlocks returns the matches of exampleBlock in a page, without those of setupBlock.
@@ -141,7 +155,9 @@ type terminal struct {
 	dir       string
 	env       []string
 	addresses *strings.Replacer
-	promises  int // how many hits the examples have promised so far
+	// question is how playAgent asks for the closing time. By default, only a search by meaning answers it.
+	question string
+	promises int // how many hits the examples have promised so far
 }
 
 // newTerminal returns a terminal in which the URLs take the place of those of `make run`.
@@ -165,7 +181,7 @@ func newTerminal(t *testing.T, urls []string) *terminal {
 	}
 	env := append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "SNIPCTL_ENDPOINTS="+strings.Join(urls, ","),
 		"PYTHONPATH="+filepath.Join(root, "httpapi/clients/python/src"), "PYTHONDONTWRITEBYTECODE=1")
-	return &terminal{t: t, dir: dir, env: env, addresses: strings.NewReplacer(pairs...)}
+	return &terminal{t: t, dir: dir, env: env, addresses: strings.NewReplacer(pairs...), question: "When can I go home?"}
 }
 
 // command returns a shell that ends at the first command or HTTP request that fails.
@@ -207,6 +223,13 @@ func (term *terminal) runJavaScript(code string) {
 	}
 	term.run(`mkdir -p node_modules && ln -sfn "$(realpath deploy/../httpapi/clients/typescript)" node_modules/snipdb`)
 	term.run("node --input-type=module <<'END'\n" + code + "END\n")
+}
+
+// runGo is run for a program that imports the Go client. It is built within this module.
+func (term *terminal) runGo(code string) {
+	term.t.Helper()
+	flags := strings.Join(proctest.BuildFlags(), " ")
+	term.run("cat > main.go <<'END'\n" + code + "END\n" + `go -C "$(realpath deploy)" run ` + flags + ` "$PWD/main.go"`)
 }
 
 // readByPost matches the paths of the reads that have a body.
