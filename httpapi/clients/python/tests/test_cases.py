@@ -211,7 +211,7 @@ def awaitable(nodes: Nodes, timeout: float, **options: Any) -> Callable[[dict[st
 
 
 def use_clock(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in ("_cluster", "_collection", "_http", "_nodes", "_update_queue"):
+    for module in ("_cluster", "_collection", "_http", "_nodes", "_scope", "_update_queue", "_waiting"):
         monkeypatch.setattr(f"snipdb.{module}.monotonic", lambda: nodes.now)
     monkeypatch.setattr("snipdb._client.sleep", nodes.pass_time)
     monkeypatch.setattr("snipdb._client.async_sleep", nodes.pass_time_async)
@@ -259,6 +259,7 @@ def test_case(case: dict[str, Any], client: Callable[..., Any], monkeypatch: pyt
 
 
 @pytest.mark.parametrize(("last", "embedded"), [(201, True), (503, False)])
+@pytest.mark.filterwarnings("ignore:.*ended early")
 def test_slow_vectors(last: int, embedded: bool, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: FBT001
     """A node waits for vectors as long as an attempt may take. The call goes on, and what is stored stays stored."""
     nodes = Nodes()
@@ -266,6 +267,8 @@ def test_slow_vectors(last: int, embedded: bool, monkeypatch: pytest.MonkeyPatch
     keys = []
 
     def answer(request: httpx.Request) -> httpx.Response:
+        if request.method == "GET":
+            return httpx.Response(last)
         keys.append(request.headers["Idempotency-Key"])
         nodes.now += request.extensions["timeout"]["read"] * 0.9
         return httpx.Response(202 if len(keys) == 1 else last, json={"id": "n1", "revision": 7})
@@ -275,6 +278,52 @@ def test_slow_vectors(last: int, embedded: bool, monkeypatch: pytest.MonkeyPatch
     assert db.collection("notes").put("n1", "text", wait="embedded").embedded == embedded
     assert len(keys) == 2
     assert len(set(keys)) == 1
+
+
+WAITING: dict[str, Callable[[Any, Path], object]] = {
+    "put": lambda notes, _: notes.put("n1", "text", wait="embedded"),
+    "append": lambda notes, _: notes.append("n1", "text", wait="embedded"),
+    "put_many": lambda notes, _: notes.put_many([("n1", "text")], wait="embedded"),
+    "put_file": lambda notes, folder: notes.put_file(folder / "n1", wait="embedded"),
+    "put_folder": lambda notes, folder: notes.put_folder(folder, wait="embedded"),
+    "batch": lambda notes, _: notes.batch([{"op": "put", "id": "n1", "text": "text"}], wait="embedded"),
+    "remember": lambda notes, _: notes.remember("text"),
+}
+
+
+@pytest.mark.parametrize("call", WAITING)
+@pytest.mark.parametrize(
+    "case",
+    [(None, 10, 100, 0), (None, 5, 80, 1), (None, 0, 30, 1), (45, 10, 45, 1)],
+    ids=["slow", "stalls", "dead", "timeout"],
+)
+def test_a_wait_follows_the_progress(
+    call: str, case: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, recwarn: pytest.WarningsRecorder
+) -> None:
+    """Of ten texts, one gets its vector every ten seconds, until the embedder stops."""
+    timeout, stops_at, seconds, warnings = case
+    nodes = Nodes()
+    use_clock(nodes, monkeypatch)
+    begin = nodes.now
+    result = {"id": "n1", "revision": 7, "status": 200, "results": [], "name": "notes", "embedder": "local"}
+    result |= {"documents": 1, "snippets": 0, "ids": ["n1"]}
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        if request.method == "GET":
+            done = min((nodes.now - begin) // 10, stops_at)
+            texts = [{"content": "text", "embedded": i < done} for i in range(10)]
+            return httpx.Response(200, json={"items": [result | {"snippets": texts}]})
+        if "wait" not in request.url.params:
+            return httpx.Response(200, text=json.dumps(result) + "\n")
+        nodes.now += request.extensions["timeout"]["read"] * 0.9
+        return httpx.Response(202, json=result)
+
+    (tmp_path / "n1").write_text("text")
+    db = snipdb.Client(NODES[0], timeout=timeout)
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    WAITING[call](db.collection("notes"), tmp_path)
+    assert nodes.now - begin == pytest.approx(seconds, abs=2)
+    assert sum("ended early" in str(warning.message) for warning in recwarn) == warnings
 
 
 def test_a_file_waits_for_longer_than_a_node_does(monkeypatch: pytest.MonkeyPatch) -> None:

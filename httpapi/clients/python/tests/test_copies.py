@@ -29,6 +29,7 @@ READS = {
     "changes": lambda notes: [change.document for change in notes.changes() if change.document],
     "deepcopy": lambda notes: [deepcopy(notes.get("n1"))],
     "asdict": lambda notes: [snipdb.Document(**asdict(notes.get("n1")))],
+    "mapping": lambda notes: [as_arguments(notes.get("n1"))],
     "json": lambda notes: [through_json(notes.get("n1"))],
 }
 
@@ -38,6 +39,13 @@ def source(db: Any) -> Any:
     notes = db.collection(f"source-{uuid4()}")
     notes.put_many([{"id": "n1", "snippets": [{"content": "text"}], **TIMES}])
     return notes
+
+
+def as_arguments(doc: snipdb.Document) -> dict[str, Any]:
+    """Convert a Document as a program does that knows nothing of original_times."""
+    fields = asdict(doc)
+    fields["text"] = fields.pop("texts")
+    return {name: value for name, value in fields.items() if name not in ("embedded", "revision", "updated_at")}
 
 
 def through_json(doc: snipdb.Document) -> snipdb.Document:

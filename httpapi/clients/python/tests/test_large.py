@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import warnings
 from collections.abc import Callable
@@ -296,3 +297,88 @@ def test_a_failed_read_before_a_write(db: Any, monkeypatch: pytest.MonkeyPatch, 
     with pytest.raises(snipdb.Error) as failure:
         write(db.collection("unopened", ids="per_owner"), OLD)
     assert failure.value.outcome == "not_applied"
+
+
+PARAGRAPHS = [f"The {word} is here. " * 17_000 for word in ("cat", "dog", "fox")]
+ONE_PARAGRAPH = 400_000
+
+
+def is_part(request: httpx.Request) -> bool:
+    return request.method in ("PUT", "POST") and "if-match" in request.headers
+
+
+def send_directly(request: httpx.Request) -> None:
+    with httpx.Client(trust_env=False, verify=False) as direct:
+        direct.send(request).raise_for_status()
+
+
+@pytest.mark.parametrize("split", [False, True])
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_patches_between_parts(db: Any, proxy: Proxy, *, split: bool) -> None:
+    """Another program changes the title before each append, and the embedder stores vectors."""
+    seen: set[bytes] = set()
+
+    def tag(request: httpx.Request) -> None:
+        if request.url.path.endswith("/snippets") and request.content not in seen:
+            seen.add(request.content)
+            url = str(request.url).replace("/snippets", "")
+            send_directly(httpx.Request("PATCH", f"{url}&wait=embedded", json={"title": f"tag {len(seen)}"}))
+
+    notes = db.collection(f"large-{uuid4()}", owner=OWNER, embedder="local")
+    want = notes.put("whole", PARAGRAPHS, split=split).texts
+    proxy.limit, proxy.before = ONE_PARAGRAPH, tag
+    assert notes.put("n1", PARAGRAPHS, split=split, wait="embedded").embedded
+    assert (notes.get("n1").title, notes.get("n1").texts) == ("tag 2", want)
+
+    seen.clear()
+    with pytest.raises(snipdb.Error, match="undone"):  # the undo has parts too
+        notes.put("n1", [*PARAGRAPHS[1:], TEXTS[0]], split=split)
+    assert notes.get("n1").texts == want
+
+
+@pytest.mark.parametrize("part", [1, 2])
+@pytest.mark.parametrize("applied", [False, True])
+@pytest.mark.parametrize("split", [False, True])
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_an_interrupt_puts_the_old_version_back(
+    mine: Any, proxy: Proxy, part: int, *, applied: bool, split: bool
+) -> None:
+    def interrupt(request: httpx.Request) -> None:
+        if is_part(request) and sum(map(is_part, proxy.requests)) == part:
+            if applied:
+                send_directly(request)
+            raise KeyboardInterrupt
+
+    proxy.limit, proxy.before = ONE_PARAGRAPH, interrupt
+    with pytest.raises(KeyboardInterrupt):
+        mine.put("n1", PARAGRAPHS, split=split)
+    assert mine.get("n1", consistency="linearizable").texts == OLD
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_repeated_cancellations_wait_for_the_undo(endpoints: list[str], proxy: Proxy) -> None:
+    async def cancel() -> None:
+        async with snipdb.AsyncClient(endpoints) as db:
+            notes = db.collection(f"large-{uuid4()}")
+            await notes.put("n1", OLD)
+            task = asyncio.create_task(notes.put("n1", PARAGRAPHS))
+            proxy.limit = ONE_PARAGRAPH
+            proxy.before = lambda _: sum(map(is_part, proxy.requests)) >= 2 and task.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await task
+            assert [doc.texts for doc in await notes.get(["n1"], consistency="linearizable")] == [OLD]
+
+    asyncio.run(cancel())
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_an_undo_keeps_another_writers_text(mine: Any, proxy: Proxy) -> None:
+    def overwrite(request: httpx.Request) -> None:
+        if request.url.path.endswith("/snippets"):
+            send_directly(httpx.Request("PUT", str(request.url).replace("/snippets", ""), json={"content": "theirs"}))
+            raise MemoryError
+
+    proxy.limit, proxy.before = ONE_PARAGRAPH, overwrite
+    with pytest.warns(RuntimeWarning, match="undoing that has failed"), pytest.raises(MemoryError):
+        mine.put("n1", PARAGRAPHS)
+    assert mine.get("n1").texts == ["theirs"]

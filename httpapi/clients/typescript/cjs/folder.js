@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.refusesFile = exports.ignored = exports.idsPerWait = void 0;
+exports.refusesFile = exports.ignored = void 0;
 exports.filesOf = filesOf;
 exports.nameClash = nameClash;
 exports.warnOfFolderClashes = warnOfFolderClashes;
@@ -8,7 +8,6 @@ const errors_js_1 = require("./errors.js");
 const gitignore_js_1 = require("./gitignore.js");
 const maxFileBytes = 64 << 20;
 const maxRemembered = 100_000;
-exports.idsPerWait = 1000;
 const packageFolders = ["node_modules", "site-packages"];
 exports.ignored = "named in .gitignore";
 const fileFaults = [

@@ -541,8 +541,9 @@ export interface ReembedOptions extends CallOptions {
 
 export interface PutOptions extends CallOptions {
   /**
-   * `embedded`: the call returns once the texts have their vectors. If it times out first, or the collection has no
-   * embedder, the write is still stored.
+   * `embedded`: the call returns once the texts have their vectors. It waits while they make progress, within the
+   * `timeout` of the call or the client if you have set one. If the wait ends early, or the collection has no embedder,
+   * the write is still stored, with a warning.
    */
   wait?: "embedded";
 }
@@ -550,7 +551,17 @@ export interface PutOptions extends CallOptions {
 export interface FileOptions extends PutOptions {
   /** Tells the format, and is the id of a document that has none. Default: the name of a `File`. */
   name?: string;
+  /** Every document gets this owner, or else the collection's, whatever the file says. */
   owner?: OwnerInput;
+  /**
+   * false lets the file name its documents' owners, as `ownerField` does. true makes it an error, instead of a warning,
+   * if the node is too old to overrule the file.
+   */
+  forceOwner?: boolean;
+  /** Is written with each document, and wins over the file's fields of the same names. */
+  metadata?: object;
+  /** Is written with each document, and wins over the file's expiry. */
+  expiresAt?: Date | string;
   /** Is put in front of every id. */
   idPrefix?: string;
   /** The fields of records, as in a CSV file. Default: common names. */
@@ -581,7 +592,8 @@ export interface FileResult {
   deleted: number;
 }
 
-export interface FolderOptions extends Pick<FileOptions, keyof PutOptions | "owner" | "idPrefix"> {
+export interface FolderOptions
+  extends Pick<FileOptions, keyof PutOptions | "owner" | "forceOwner" | "metadata" | "expiresAt" | "idPrefix"> {
   /** Is called with the path of each file and subfolder below the folder. true leaves it out. */
   skip?: (path: string) => boolean;
   /** Also stores what .gitignore names, node_modules and site-packages. */

@@ -2,18 +2,22 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Snipdb = void 0;
 const collection_js_1 = require("./collection.js");
+const documents_js_1 = require("./documents.js");
 const options_js_1 = require("./options.js");
+const scope_js_1 = require("./scope.js");
 const settings_js_1 = require("./settings.js");
 const transport_js_1 = require("./transport.js");
 class Snipdb {
     #transport;
     #endpoints;
     #check;
+    #ownTimeout;
     constructor(options) {
         const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, strict = false } = options;
         this.#endpoints = [endpoints].flat();
         const token = options.token?.trim();
         this.#transport = new transport_js_1.Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
+        this.#ownTimeout = options.timeout;
         this.#check = new options_js_1.OptionCheck(strict, this.#transport);
         this.#check.accepted("Snipdb", options);
     }
@@ -33,7 +37,11 @@ class Snipdb {
         }
     }
     collection(name, options) {
-        return new collection_js_1.Collection(this.#transport, this.#check, name, this.#check.accepted("collection", options));
+        const { owner, ...wanted } = this.#check.accepted("collection", options);
+        const transport = this.#transport;
+        const settings = new settings_js_1.Settings(transport, (0, scope_js_1.collectionPath)(name), wanted);
+        const scope = new scope_js_1.Scope({ transport, settings, name, owner: (0, documents_js_1.ownerOf)(owner), ownTimeout: this.#ownTimeout });
+        return new collection_js_1.Collection(scope, this.#check);
     }
 }
 exports.Snipdb = Snipdb;

@@ -5,7 +5,6 @@ import { fromWindows1252, isIgnored, maxRulesBytes, parseRules } from "./gitigno
 
 const maxFileBytes = 64 << 20; // what a node accepts
 const maxRemembered = 100_000; // paths of stored files
-export const idsPerWait = 1000; // documents that are polled together for their vectors
 const packageFolders = ["node_modules", "site-packages"];
 export const ignored = "named in .gitignore"; // a reason for skipping
 

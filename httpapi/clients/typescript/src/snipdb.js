@@ -1,6 +1,8 @@
 import { Collection } from "./collection.js";
+import { ownerOf } from "./documents.js";
 import { OptionCheck } from "./options.js";
-import { infoOf } from "./settings.js";
+import { Scope, collectionPath } from "./scope.js";
+import { Settings, infoOf } from "./settings.js";
 import { Transport } from "./transport.js";
 
 /** @import { CallOptions, CollectionInfo, CollectionOptions, SnipdbOptions } from "./index.js" */
@@ -10,6 +12,7 @@ export class Snipdb {
   #transport;
   #endpoints;
   #check;
+  #ownTimeout;
 
   /** @param {SnipdbOptions} options */
   constructor(options) {
@@ -17,6 +20,7 @@ export class Snipdb {
     this.#endpoints = [endpoints].flat();
     const token = options.token?.trim(); // files with a token end with a line break
     this.#transport = new Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
+    this.#ownTimeout = options.timeout;
     this.#check = new OptionCheck(strict, this.#transport);
     this.#check.accepted("Snipdb", options);
   }
@@ -47,6 +51,10 @@ export class Snipdb {
    * @returns {Collection<Meta>}
    */
   collection(name, options) {
-    return new Collection(this.#transport, this.#check, name, this.#check.accepted("collection", options));
+    const { owner, ...wanted } = this.#check.accepted("collection", options);
+    const transport = this.#transport;
+    const settings = new Settings(transport, collectionPath(name), wanted);
+    const scope = new Scope({ transport, settings, name, owner: ownerOf(owner), ownTimeout: this.#ownTimeout });
+    return new Collection(scope, this.#check);
   }
 }

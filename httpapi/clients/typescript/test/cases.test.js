@@ -47,9 +47,11 @@ async function runCase({ calls, timeout, collection }) {
 const json = (status, body) => Response.json(body, { status });
 
 for (const [last, embedded] of [[201, true], [503, false]]) {
-  test(`what is stored stays stored: ${last} after waiting for vectors`, async () => {
+  test(`what is stored stays stored: ${last} after waiting for vectors`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
     const keys = [];
-    const fetch = async (_, { headers }) => {
+    const fetch = async (_, { method, headers }) => {
+      if (method === "GET") return json(last, {});
       keys.push(headers["Idempotency-Key"]);
       await new Promise((resolve) => setTimeout(resolve, 10_000));
       return json(keys.length === 1 ? 202 : last, { id: "n1", revision: 7 });
@@ -58,6 +60,51 @@ for (const [last, embedded] of [[201, true], [503, false]]) {
     const stored = await run(notes.put({ id: "n1", content: "text" }, { wait: "embedded" }));
     assert.equal(stored.embedded, embedded);
     assert.deepEqual(keys, [keys[0], keys[0]]);
+    assert.equal(warn.mock.callCount(), embedded ? 0 : 1);
+  });
+}
+
+const waiting = {
+  put: [{ id: "n1", content: "text" }],
+  append: ["n1", "text"],
+  putMany: [[{ id: "n1", content: "text" }]],
+  putFile: [new File(["text"], "n1")],
+  batch: [[{ op: "put", id: "n1", content: "text" }]],
+  remember: ["text"],
+};
+
+/** Returns a node at which one of ten texts gets its vector every ten seconds, until the embedder stops. */
+function slowEmbedder(stopsAt) {
+  const began = seconds();
+  const result = { id: "n1", revision: 7, results: [], embedder: "local", documents: 1, ids: ["n1"] };
+  return async (url, { method }) => {
+    const { pathname, searchParams } = new URL(url);
+    const done = Math.min(Math.floor((seconds() - began) / 10), stopsAt);
+    const snippets = Array.from({ length: 10 }, (_, i) => ({ content: "text", embedded: i < done }));
+    if (method === "GET") return json(200, { items: [{ ...result, snippets }] });
+    if (!searchParams.has("wait")) return json(200, pathname.endsWith("/import") ? [result] : result);
+    await new Promise((resolve) => setTimeout(resolve, parseInt(searchParams.get("timeout"))));
+    return json(202, result);
+  };
+}
+
+for (const [call, args] of Object.entries(waiting)) {
+  test(`${call} waits while there is progress, within the caller's timeout`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {}).mock;
+    for (const { stopsAt = 10, ofClient, ofCall, ends } of [
+      { ends: 100 },
+      { stopsAt: 5, ends: 80 },
+      { stopsAt: 0, ends: 30 },
+      { ofClient: 45_000, ends: 45 },
+      { ofCall: 45_000, ends: 45 },
+    ]) {
+      warn.resetCalls();
+      const began = seconds();
+      const db = new Snipdb({ endpoints: "http://n1:8001", fetch: slowEmbedder(stopsAt), timeout: ofClient });
+      await run(db.collection("notes")[call](...args, { wait: "embedded", timeout: ofCall }));
+      assert.ok(Math.abs(seconds() - began - ends) <= 2, `it took ${seconds() - began} s, not ${ends}`);
+      assert.equal(warn.callCount(), ends === 100 ? 0 : 1);
+    }
   });
 }
 

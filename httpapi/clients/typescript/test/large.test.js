@@ -264,3 +264,61 @@ withDocument("no parts follow if one node stored the document and the next refus
   await assert.rejects(mine.put({ id: "n1", content: texts }), { code: "idempotency_key_reused", outcome: "unknown" });
   await assertTexts(mine, texts);
 });
+
+const paragraphs = ["cat", "dog", "fox"].map((word) => `The ${word} is here. `.repeat(17_000));
+const oneParagraph = 400_000;
+const putOrAppend = {
+  put: (notes, id, content, { split, signal }) => notes.put({ id, content, split }, { signal }),
+  append: (notes, id, content, options) => notes.append(id, content, options),
+};
+
+for (const [name, write] of Object.entries(putOrAppend)) {
+  for (const split of [false, true]) {
+    withDocument(`${name} and its undo go on after a patch, split: ${split}`, async ({ mine, proxy }) => {
+      await mine.put({ id: "whole", content: old });
+      await write(mine, "whole", paragraphs, { split });
+      const want = (await mine.get("whole")).snippets.map(({ content }) => content);
+      const seen = new Set();
+      proxy.limit = oneParagraph;
+      proxy.before = async (url, { body }) => {
+        if (!url.includes("/snippets") || seen.has(body)) return;
+        seen.add(body);
+        await mine.update("n1", { metadata: { tag: randomUUID() } });
+      };
+      assert.ok((await write(mine, "n1", paragraphs, { split })).metadata.tag);
+      await assertTexts(mine, want);
+
+      seen.clear();
+      await assert.rejects(write(mine, "n1", [...paragraphs.slice(1), texts[0]], { split }), /undone/);
+      await assertTexts(mine, want);
+    });
+
+    withDocument(`an aborted ${name} is undone, split: ${split}`, async ({ mine, proxy }) => {
+      proxy.limit = oneParagraph;
+      for (const [part, applied] of [[1, false], [1, true], [2, false], [2, true]]) {
+        const abort = new AbortController();
+        let parts = 0;
+        proxy.before = async (url, init) => {
+          if (!init.headers["If-Match"] || ++parts !== part) return;
+          if (applied) await (await fetch(url, init)).text();
+          abort.abort();
+        };
+        await assert.rejects(write(mine, "n1", paragraphs, { split, signal: abort.signal }), { name: "AbortError" });
+        await assertTexts(mine, old);
+      }
+    });
+  }
+}
+
+withDocument("an undo keeps another writer's text", async ({ mine, proxy, warnings }) => {
+  const abort = new AbortController();
+  proxy.limit = oneParagraph;
+  proxy.before = async (url) => {
+    if (!url.includes("/snippets")) return;
+    await mine.put({ id: "n1", content: "theirs" });
+    abort.abort();
+  };
+  await assert.rejects(mine.put({ id: "n1", content: paragraphs }, { signal: abort.signal }), { name: "AbortError" });
+  await assertTexts(mine, ["theirs"]);
+  assert.match(warnings.calls.at(-1).arguments[0], /undoing that has failed/);
+});

@@ -42,7 +42,7 @@ class SnipdbVectorStore(VectorStore):
         ids: Sequence[str | None] | None = None,
         **_: Any,
     ) -> list[str]:
-        """Add texts, or replace those with the same ids. Searches find them when this returns.
+        """Add texts, or replace those with the same ids. Searches find them when this returns, unless it warns.
 
         An empty text, such as a blank page, is stored with its metadata, but no search finds it.
         """

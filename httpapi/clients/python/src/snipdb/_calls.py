@@ -1,7 +1,7 @@
 """The building blocks of calls. This layer is sans-I/O: it does no input or output itself.
 
-A call is a generator. It yields a Send, a Sleep or a Callback, receives the outcome of that step, and finally returns
-the call's result. Client and AsyncClient differ only in how they carry out these three steps.
+A call is a generator. It yields a step, such as a Send, receives the step's outcome or exception, and finally returns
+the call's result. Client and AsyncClient differ only in how they carry out the steps.
 """
 
 from __future__ import annotations
@@ -73,7 +73,14 @@ class Callback:
     argument: object
 
 
-Steps: TypeAlias = Generator[Send | Sleep | Callback, Any, T]
+@dataclass(slots=True)
+class Shielded:
+    """Carry out some steps to their end, even if the task is cancelled meanwhile. They must have a deadline."""
+
+    steps: Steps[None]
+
+
+Steps: TypeAlias = Generator[Send | Sleep | Callback | Shielded, Any, T]
 
 
 @dataclass(slots=True)
@@ -126,7 +133,7 @@ class Request:
         """The status 202 means that the wait timed out."""
         self.slow = False
         """One attempt may take all the time of the call."""
-        self.timeout_factor = 1
+        self.timeout_factor: float = 1
         """The call may take this many times the client's timeout."""
         self.max_wait = 0.0
         """For a long poll: how many seconds the node may hold the request, in addition to the time of the call."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import inspect
 import re
@@ -11,13 +12,16 @@ from pathlib import Path
 from time import sleep
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
-from ._calls import Callback, Reply, Send, Steps
+from ._calls import Callback, Reply, Send, Shielded, Steps
 from ._cluster import Cluster
-from ._collection import Calls, Consistency, Documents
+from ._collection import Calls, Documents
 from ._conditions import OwnerPair
 from ._data import CollectionInfo, Document, Id, Ids, Quota
 from ._http import AsyncConnections, Connections, options
+from ._scope import Consistency
 from ._settings import Settings, list_collections
+
+DEFAULT_TIMEOUT = 30  # seconds
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -227,18 +231,19 @@ class _Client(Generic[H, C]):
         endpoints: str | Iterable[str],
         token: str | None = None,
         *,
-        timeout: float = 30,
+        timeout: float | None = None,
         certs_dir: str | Path | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> None:
         """Give the addresses of several nodes: then a call succeeds although one of them is down.
 
-        A call ends after `timeout` seconds, with all its retries. `certs_dir` has the cluster's ca.crt, and
-        client.crt and client.key if the client has a certificate. `headers` are sent with every request.
+        A call ends after `timeout` seconds, with all its retries. By default that is 30, and wait="embedded" goes on
+        for as long as its texts get vectors. `certs_dir` has the cluster's ca.crt, and client.crt and client.key if
+        the client has a certificate. `headers` are sent with every request.
         """
-        self._cluster = Cluster(
-            [endpoints] if isinstance(endpoints, str) else [*endpoints], token, timeout, headers or {}
-        )
+        addresses = [endpoints] if isinstance(endpoints, str) else [*endpoints]
+        self._cluster = Cluster(addresses, token, DEFAULT_TIMEOUT if timeout is None else timeout, headers or {})
+        self._cluster.has_own_timeout = timeout is not None
         self._certs_dir = None if certs_dir is None else Path(certs_dir).absolute()
         self._connect()
 
@@ -320,19 +325,27 @@ class Client(_Client[Connections, Collection]):
 
     def _run(self, steps: Steps[T]) -> T:
         result: Any = None
-        try:
-            while True:
-                step = steps.send(result)
+        resume: Callable[[Any], Any] = steps.send
+        while True:
+            try:
+                step = resume(result)
+                resume = steps.send
                 if isinstance(step, Send):
                     result = self._send(step)
                 elif isinstance(step, Callback):
                     result = step.function(step.argument)
+                elif isinstance(step, Shielded):
+                    self._run(step.steps)
                 else:
                     sleep(step.seconds)
-        except StopIteration as end:
-            return end.value  # type: ignore[no-any-return]
-        finally:
-            steps.close()
+            except StopIteration as end:  # noqa: PERF203
+                return end.value  # type: ignore[no-any-return]
+            except BaseException as error:
+                if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:
+                    raise
+                # The call gets the exception of its step, because it may have something to undo.
+                resume = steps.throw
+                result = error
 
     def _send(self, send: Send) -> Reply:
         return self._http.attempt(send)
@@ -359,21 +372,43 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
 
     async def _run(self, steps: Steps[T]) -> T:
         result: Any = None
-        try:
-            while True:
-                step = steps.send(result)
+        resume: Callable[[Any], Any] = steps.send
+        while True:
+            try:
+                step = resume(result)
+                resume = steps.send
                 if isinstance(step, Send):
                     result = await self._send(step)
                 elif isinstance(step, Callback):
                     result = step.function(step.argument)
                     if inspect.isawaitable(result):
                         result = await result
+                elif isinstance(step, Shielded):
+                    await _to_the_end(self._run(step.steps))
                 else:
                     await async_sleep(step.seconds)
-        except StopIteration as end:
-            return end.value  # type: ignore[no-any-return]
-        finally:
-            steps.close()
+            except StopIteration as end:  # noqa: PERF203
+                return end.value  # type: ignore[no-any-return]
+            except BaseException as error:
+                if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:
+                    raise
+                # The call gets the exception of its step, because it may have something to undo.
+                resume = steps.throw
+                result = error
 
     async def _send(self, send: Send) -> Reply:
         return await self._http.attempt(send)
+
+
+async def _to_the_end(work: Coroutine[Any, Any, None]) -> None:
+    """Put off a cancellation until some work is done. After asyncio.shield, the caller could close the client."""
+    task = asyncio.create_task(work)
+    cancellation = None
+    while not task.done():
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError as error:  # noqa: PERF203
+            cancellation = error
+    if cancellation:
+        raise cancellation
+    task.result()

@@ -116,6 +116,9 @@ class Budget:
 class Cluster:
     """What all calls of a client share."""
 
+    has_own_timeout = False
+    """The caller has set the timeout, which then also ends a wait for vectors that makes progress."""
+
     def __init__(self, endpoints: list[str], token: str | None, timeout: float, headers: Mapping[str, str]) -> None:
         if not timeout > 0:
             raise ValueError(f"the timeout must be more than 0 seconds, not {timeout}")

@@ -12,7 +12,8 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple
 
 from ._calls import to_json
-from ._data import Document, parse_time
+from ._data import parse_time
+from ._values import json_value
 
 # How an older node refuses a time, and how a new one does for an older shard. An import's results name no field.
 TIME_REFUSAL = re.compile(r'the field "(saved_at|renewed_at)" is unknown|(saved_at) needs all nodes')
@@ -31,10 +32,11 @@ class Version(NamedTuple):
     line: bytes
 
 
-def times_of_copy(doc: Document) -> dict[str, str]:
+def times_of_copy(original_times: object, created_at: object) -> dict[str, str]:
     """Return the renewed_at and saved_at with which a Document was read, unless the program has dated it anew."""
-    times = dict(doc.original_times or {})
-    created_at: object = doc.created_at
+    times = json_value(original_times, "original_times") or {}
+    if not isinstance(times, dict) or times.keys() - {"created_at", "renewed_at", "saved_at"}:
+        raise ValueError(f"original_times must be as a Document has them, not {original_times!r:.100}")
     if isinstance(created_at, str):  # the Document is from JSON
         with suppress(ValueError):  # the node judges other forms
             created_at = parse_time(created_at)

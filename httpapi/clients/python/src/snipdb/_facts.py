@@ -9,11 +9,13 @@ from datetime import datetime, timedelta
 from typing import Any, Literal
 
 from ._calls import Request, Steps
-from ._cluster import Cluster, log
+from ._cluster import log
 from ._conditions import OwnerPair, named_owners
 from ._data import Correction, Id, Metadata, Owner, as_ids, owner_json, owner_of, parse_time
-from ._settings import Settings, given
+from ._scope import Scope
+from ._settings import given
 from ._values import identifier, json_value
+from ._waiting import VectorWait
 
 
 @dataclass(slots=True)
@@ -41,6 +43,12 @@ class Fact:
     """The last successor, if this is a former version."""
     saved_at: datetime | None = None
     """The last change, except that a copy has that of its original. Nodes of older releases send none."""
+
+    def __setstate__(self, state: tuple[dict[str, Any] | None, dict[str, Any]]) -> None:
+        """Load a pickle, which lacks saved_at if an older client has made it."""
+        of_subclass, slots = state
+        for name, value in {"saved_at": None, **slots, **(of_subclass or {})}.items():
+            setattr(self, name, value)
 
 
 class Facts(list[Fact]):
@@ -87,12 +95,8 @@ class Forgotten:
     notes: list[str]
 
 
-class FactCalls:
+class FactCalls(Scope):
     """The part of a collection's calls that is about facts."""
-
-    _cluster: Cluster
-    _settings: Settings
-    owner: Owner | None
 
     def remember(
         self,
@@ -127,7 +131,10 @@ class FactCalls:
         if metadata is not None:  # unlike a filter, it may have missing values
             body["metadata"] = json_value(metadata, "metadata")
         request = Request("POST", f"{self._settings.path}/remember", query=given({"wait": wait}), body=body, write=True)
-        raw = json.loads((yield from self._settings.write(request)).body)
+        vector_wait = VectorWait(self)
+        reply = yield from self._settings.write(request)
+        raw = json.loads(reply.body)
+        yield from vector_wait.after(reply, [(owner_of(raw), [raw["id"]])])
         return Remembered(
             id=raw["id"],
             status=raw["status"],

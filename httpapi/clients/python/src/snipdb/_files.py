@@ -5,20 +5,15 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, TypeAlias
 
 from ._cluster import Cluster, warn
-from ._data import Owner
 from ._errors import Error
 from ._gitignore import Rule, is_ignored, read_rules, rules_above
 
 MAX_FILE_BYTES = 64 << 20  # what a node accepts
 MAX_REMEMBERED = 100_000  # paths of stored files
-IDS_PER_WAIT = 1000  # documents that are polled together for their vectors
 PACKAGE_FOLDERS = ("node_modules", "site-packages")
 IGNORED = "named in .gitignore"  # a reason for skipping
-
-OwnerIds: TypeAlias = tuple[Owner | None, list[str]]
 
 # The codes with which a node refuses one file. After any other error, the next file would fare no better.
 FILE_FAULTS = (
@@ -29,14 +24,6 @@ FILE_FAULTS = (
 
 def refuses_file(error: Error) -> bool:
     return error.code in FILE_FAULTS or error.status == 413
-
-
-def ids_by_owner(response: Any, default: Owner | None) -> list[OwnerIds]:
-    """Return the ids that an upload has stored. Unless ids are per owner, they all count as the default owner's."""
-    return [
-        (Owner(**group["owner"]) if "owner" in group else default, group["ids"])
-        for group in response.get("by_owner", [response])
-    ]
 
 
 def _wrong_size(name: str, size: int) -> str | None:

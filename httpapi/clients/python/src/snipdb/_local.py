@@ -59,7 +59,7 @@ def local(
     model: str | os.PathLike[str] | None = None,
     reranker: str | os.PathLike[str] | None = None,
     flags: Sequence[str] = (),
-    timeout: float = 30,
+    timeout: float | None = None,
 ) -> Client:
     """Start a node on free ports of this machine, and return its client.
 
@@ -81,7 +81,7 @@ def local(
 
 
 class _LocalClient(Client):
-    def __init__(self, node: _Node, url: str, timeout: float) -> None:
+    def __init__(self, node: _Node, url: str, timeout: float | None) -> None:
         super().__init__(url, timeout=timeout)
         self._release = weakref.finalize(self, node.release)  # also runs when the program exits
 

@@ -1,0 +1,185 @@
+"""A collection as one owner sees it: the requests that all calls are built from."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Iterable
+from copy import copy
+from time import monotonic
+from typing import Any, Literal, TypeAlias, TypeVar
+
+from ._calls import Reply, Request, Steps, quoted
+from ._cluster import Cluster
+from ._conditions import OwnerPair, id_portions, owner_query, owners_in_body
+from ._copies import OLD_CLUSTER_WARNING, without_refused_time
+from ._data import Id, as_ids, as_owner, document, is_one_id
+from ._errors import Error
+from ._settings import Settings
+from ._values import identifier
+
+Consistency: TypeAlias = Literal["session", "local", "linearizable"]
+S = TypeVar("S", bound="Scope")
+
+# A put gets the client's timeout once for each BYTES_PER_TIMEOUT. At MAX_TIMEOUT_FACTOR, an attempt has a minute by
+# default, which is the most that nodes allow.
+BYTES_PER_TIMEOUT = 2 << 20
+MAX_TIMEOUT_FACTOR = 6
+
+SHORTEST_TIMEOUT = 3.0  # seconds of a request shortly before a deadline; with less, a healthy node would seem down
+
+
+class Scope:
+    """The base class of a collection's calls."""
+
+    _deadline = math.inf
+
+    def __init__(self, cluster: Cluster, settings: Settings, owner: OwnerPair | None) -> None:
+        self._cluster = cluster
+        self._settings = settings
+        self._path = settings.path
+        self.name = settings.name
+        self.owner = as_owner(owner)
+
+    def for_owner(self: S, owner: OwnerPair | None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
+        return type(self)(self._cluster, self._settings, owner)
+
+    def until(self, deadline: float) -> Scope:
+        """Return a copy whose requests share a deadline."""
+        bounded = copy(self)
+        bounded._deadline = deadline
+        return bounded
+
+    def get(
+        self,
+        ids: Id | Iterable[Id],
+        *,
+        texts: bool = True,
+        vectors: bool = False,
+        consistency: Consistency | None = None,
+    ) -> Steps[Any]:
+        """Return the document with an id, or None; of several ids, a list of the documents that exist.
+
+        If ids are per owner and the collection was opened without an owner, one id means the document without an owner,
+        but a list of ids finds those of all owners.
+        """
+        query = {**vectors_query(vectors), **consistency_query(consistency)}
+        if is_one_id(ids):
+            try:
+                found = document((yield from self._read_by_id(doc_path(identifier(ids)), query)))
+            except Error as error:
+                if error.code == "not_found":
+                    return None
+                raise
+            return found if self.owner in (None, found.owner) else None
+        query |= {"with_snippets": "true"} if texts or vectors else {}
+        documents = map(document, (yield from self._read_many(as_ids(ids), query)))
+        return [found for found in documents if self.owner in (None, found.owner)]
+
+    def _read_many(self, ids: list[str], query: dict[str, Any]) -> Steps[list[Any]]:
+        items: list[Any] = []
+        for some in id_portions(ids):
+            portion = query | {"id": some}
+            while True:
+                page = yield from self._read_by_id("/docs", portion)
+                items += page["items"]
+                if "next_cursor" not in page:
+                    break
+                portion["cursor"] = page["next_cursor"]
+        return items
+
+    def _call(self, request: Request) -> Steps[Reply]:
+        left = self._deadline - monotonic()
+        if left <= 0:
+            raise Error("the timeout has passed", code="timeout")
+        request.timeout_factor = min(request.timeout_factor, max(left, SHORTEST_TIMEOUT) / self._cluster.timeout)
+        return (yield from self._cluster.call(request))
+
+    def _read(self, path: str, query: dict[str, Any], body: object = None) -> Steps[Any]:
+        if "owners" in query:
+            path, query, body = owners_in_body(path, query)
+        request = Request("GET" if body is None else "POST", self._path + path, query=query, body=body)
+        reply = yield from self._call(request)
+        return json.loads(reply.body)
+
+    def _read_by_id(self, path: str, query: dict[str, Any]) -> Steps[Any]:
+        reply = yield from self._by_id(Request("GET", self._path + path, query=query))
+        return json.loads(reply.body)
+
+    def _by_id(self, request: Request, *, check: str | None = None) -> Steps[Reply]:
+        """Send a request that names documents by id, and name the owner in it.
+
+        The owner is always named, because the collection may have ids per owner whatever it was opened with. A node of
+        an older release refuses that. Its cluster has only global ids, so the request is repeated without the owner,
+        and the client must compare the owner itself. It does so here for the document `check`.
+        """
+        if request.write:
+            yield from self._settings.prepare()
+        plain, request.query = request.query, request.query | owner_query(self.owner)
+        try:
+            return (yield from self._call(request))
+        except Error as error:
+            if not refuses_owner(error):
+                raise
+        if check and (yield from self.get(check)) is None:
+            raise missing_error(check)
+        request.query = plain
+        return (yield from self._call(request))
+
+    def _request(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        *,
+        query: dict[str, Any] | None = None,
+        revision: int = 0,
+        new: bool = False,
+    ) -> Request:
+        """Return a write."""
+        request = Request(method, self._path + path, query=query, body=body, write=True)
+        if revision:
+            request.headers["If-Match"] = f'"{revision}"'
+        if new:
+            request.headers["If-None-Match"] = "*"
+        return request
+
+    def _send_put(self, request: Request) -> Steps[Reply]:
+        """Send a put, and repeat it without each time that the cluster is too old for."""
+        while True:
+            try:
+                return (yield from self._settings.write(request))
+            except Error as error:
+                body = without_refused_time(request.body or b"{}", error.detail)
+                if body is None:
+                    raise
+            self._cluster.warn_once(OLD_CLUSTER_WARNING)
+            request.body = body
+            if not request.in_doubt:  # otherwise only the same key keeps it from being applied twice
+                request.renew_key()
+
+
+def size_factor(body: bytes | None) -> int:
+    """Return how many times the client's timeout a write may take."""
+    return min(math.ceil(len(body or b"") / BYTES_PER_TIMEOUT), MAX_TIMEOUT_FACTOR)
+
+
+def doc_path(id: str) -> str:
+    return f"/docs/{quoted(id)}"
+
+
+def missing_error(id: str) -> Error:
+    return Error(f"there is no document {id!r}", code="not_found", outcome="not_applied", status=404)
+
+
+def vectors_query(wanted: bool) -> dict[str, Any]:  # noqa: FBT001
+    return {"with_embeddings": "base64"} if wanted else {}
+
+
+def consistency_query(consistency: Consistency | None) -> dict[str, Any]:
+    return {"consistency": consistency} if consistency else {}
+
+
+def refuses_owner(error: Error) -> bool:
+    """Tell whether a node takes no owner in a request by id, as those of older releases don't."""
+    return error.code == "invalid_parameter" and error.field in ("owner_type", "owner_id")

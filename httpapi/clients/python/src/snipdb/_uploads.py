@@ -1,0 +1,226 @@
+"""The calls that have a node read files."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from pathlib import Path
+from typing import IO, Any, Literal
+
+from ._calls import Reply, Request, Steps, to_json
+from ._cluster import log, warn
+from ._conditions import OwnerPair, chosen_owner, owner_query
+from ._data import FileResult, FolderResult, Owner, as_texts, owner_of
+from ._errors import Error, PutManyError, error_of
+from ._files import IGNORED, name_clash, refuses_file, walk, warn_of_folder_clashes
+from ._scope import Scope
+from ._settings import given
+from ._values import json_value
+from ._waiting import OwnerIds, VectorWait
+
+MAX_RESULT_IDS = 1000  # of put_file
+OLD_NODE_WARNING = (
+    "the node is too old to keep an upload to its owner, so a file that names another owner is stored under that one. "
+    "Upgrade the cluster; to refuse such uploads until then, pass force_owner=True"
+)
+
+
+class UploadCalls(Scope):
+    """The part of a collection's calls that is about files."""
+
+    def put_file(
+        self,
+        file: str | os.PathLike[str] | bytes | IO[bytes],
+        *,
+        name: str | None = None,
+        owner: OwnerPair | None = None,
+        force_owner: bool | None = None,
+        metadata: Mapping[str, Any] | None = None,
+        expires_at: datetime | None = None,
+        id_prefix: str | None = None,
+        id_field: str | None = None,
+        title_field: str | None = None,
+        text_fields: Sequence[str] | None = None,
+        vector_field: str | None = None,
+        owner_field: str | None = None,
+        dates: Literal["day-first", "month-first", "text"] | None = None,
+        decimals: Literal["point", "comma", "text"] | None = None,
+        sync: bool = False,
+        wait: Literal["embedded"] | None = None,
+    ) -> Steps[FileResult]:
+        """Have a node read a file as `snipctl import` does, and store its documents.
+
+        The file is a path, bytes, or a file opened in binary mode. Its `name` tells the format, and is the id of a
+        document that has none; the default is the last part of the path. The fields are those of records, as in a CSV
+        file. If only some documents are refused, PutManyError lists them after the others are stored. With sync=True,
+        the documents of an earlier upload under this name are deleted if the file no longer has them. `dates` and
+        `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are read. `owner_field` has the
+        owners' ids: "user_id" for the type "user", or "agent/agent_id".
+
+        Every document gets the owner of the call or of the collection, whatever the file says, unless there is an
+        `owner_field` or force_owner=False. A node that is too old for that gives a RuntimeWarning, or with
+        force_owner=True an error. `metadata` and `expires_at` are written with each document, and win over the file's.
+
+        Files with the same name replace each other, with a RuntimeWarning; put_folder names them by their paths. So do
+        records with the same id of their own, of which the first 250 are compared: give each file an `id_prefix`. With
+        sync=True or a folder in `name`, it only warns if this client has read files of one name from different paths.
+        """
+        path = file if isinstance(file, str | os.PathLike) else getattr(file, "name", None)
+        name = name or (Path(path).name if isinstance(path, str | os.PathLike) else None)
+        if not name:
+            raise ValueError('give the name of the file, such as name="notes.md": it tells the format')
+        data = Path(file).read_bytes() if isinstance(file, str | os.PathLike) else file
+        data = data if isinstance(data, bytes) else data.read()
+        if not isinstance(data, bytes):
+            raise TypeError('open the file in binary mode, with "rb"')
+        fields = text_fields and ",".join(as_texts(text_fields))
+        query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
+        query |= {"vector_field": vector_field, "owner_field": owner_field}
+        query |= {"dates": dates, "decimals": decimals, "wait": "embedded" if wait else None}
+        query |= {"name": name, "sync": "true" if sync else None, "all_ids": "true" if wait else None}
+        owner = chosen_owner(owner, self.owner)
+        query |= _imposed(owner, metadata, expires_at, force_owner=bool(force_owner) if owner_field else force_owner)
+        vector_wait = VectorWait(self)
+        reply = yield from self._upload(data, given(query), must_force=bool(force_owner))
+        result, failed, raw = _result_of(reply, name)
+        result.ids = result.ids[:MAX_RESULT_IDS]
+        source = Path(path) if isinstance(path, str | os.PathLike) else None
+        scope = (self.name, owner)
+        # A name with a folder is unlikely to be that of two files.
+        doubt = raw.get("replaced", False) and not sync and "/" not in name
+        if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, source, doubt=doubt):
+            warn(
+                f"{clash}. To keep files with the same name apart, use put_folder, or pass their paths as name=; for "
+                "records with the same ids, pass an id_prefix; for a new version, pass sync=True"
+            )
+        yield from vector_wait.after(reply, _ids_by_owner(raw))
+        if failed:
+            raise failed
+        return result
+
+    def put_folder(
+        self,
+        folder: str | os.PathLike[str],
+        *,
+        skip: Callable[[str], object] | None = None,
+        no_ignore: bool = False,
+        owner: OwnerPair | None = None,
+        force_owner: bool | None = None,
+        metadata: Mapping[str, Any] | None = None,
+        expires_at: datetime | None = None,
+        id_prefix: str | None = None,
+        wait: Literal["embedded"] | None = None,
+    ) -> Steps[FolderResult]:
+        """Store the files of a folder and its subfolders, each named by its path below the folder.
+
+        Hidden files and links are not sent, nor is a file or subfolder for whose path `skip` returns true. Unless
+        no_ignore=True, the same goes for what .gitignore names, node_modules and site-packages. The node skips unknown
+        formats, YAML and TOML. A refused file doesn't stop the others: PutManyError lists it after they are stored.
+        Nothing is deleted; `snipctl import --sync` does that. The owner, `metadata` and `expires_at` are as
+        in put_file.
+
+        Give each folder of a collection its own `id_prefix`, or files with the same path replace each other, with a
+        RuntimeWarning. Without a prefix, it also warns of an edited file, unless this client has stored it before.
+        Records with the same id of their own, as in two CSV files, also replace each other, with a RuntimeWarning;
+        `snipctl import` keeps both.
+        """
+        owner = chosen_owner(owner, self.owner)
+        query = given({"id_prefix": id_prefix, "in_folder": "true", "all_ids": "true"})
+        query |= _imposed(owner, metadata, expires_at, force_owner=force_owner)
+        result = FolderResult()
+        errors: list[Error] = []
+        file_of: dict[tuple[Owner | None, str], str] = {}  # by a document's owner and id
+        written: list[OwnerIds] = []
+        scope = (self.name, owner)
+        clashes: list[str] = []
+        id_clashes: list[str] = []
+        for name, path in walk(Path(folder), skip, result.skipped, no_ignore=no_ignore):
+            try:
+                reply = yield from self._upload(path.read_bytes(), query | {"name": name}, must_force=bool(force_owner))
+            except Error as error:
+                error.id = name
+                if not refuses_file(error):
+                    raise
+                errors.append(error)
+                continue
+            stored, failed, raw = _result_of(reply, name)
+            errors += failed.errors if failed else []
+            if not stored.documents:
+                result.skipped[name] = "; ".join(stored.notes) or "it has no text"
+                continue
+            result.files[name] = stored
+            groups = _ids_by_owner(raw)
+            written += groups
+            keys = [(of, id) for of, ids in groups for id in ids]
+            shared = next((key for key in keys if key in file_of), None)
+            if shared:
+                id_clashes.append(
+                    f"{name!r} has replaced documents of {file_of[shared]!r} with the same ids, such as {shared[1]!r}"
+                )
+            # A prefix is unlikely to be that of two folders.
+            doubt = raw.get("replaced", False) and not shared and not id_prefix
+            if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, path, doubt=doubt):
+                clashes.append(clash)
+            file_of |= dict.fromkeys(keys, name)
+        if not result.files and not errors and IGNORED in result.skipped.values():
+            warn(f"nothing of {str(folder)!r} is stored. To store what .gitignore names, pass no_ignore=True")
+        warn_of_folder_clashes(clashes, "Unless that was an earlier version, give each folder its own id_prefix")
+        warn_of_folder_clashes(id_clashes, "To keep both, use put_file with an id_prefix for each, or snipctl import")
+        if wait and result.files:
+            yield from VectorWait(self).poll_if_embedder(written)
+        if errors:
+            raise PutManyError(errors)
+        return result
+
+    def _upload(self, data: bytes, query: dict[str, Any], *, must_force: bool) -> Steps[Reply]:
+        """Send a file. If an older node refuses a parameter that the call can do without, send it again."""
+        request = Request("POST", f"{self._path}/files", query=query, write=True)
+        request.body, request.slow = data, True
+        request.headers["Content-Type"] = "application/octet-stream"
+        while True:
+            try:
+                return (yield from self._settings.write(request))
+            except Error as error:  # noqa: PERF203
+                if "has no parameter" not in error.detail or error.field not in request.query:
+                    raise
+                # If a new node may have stored the file, another form of the upload could store it a second time.
+                needs_new_node = must_force or request.in_doubt or "metadata" in query or "expires_at" in query
+                if needs_new_node or error.field not in ("force_owner", "all_ids"):
+                    error.detail = f"the node is too old for this upload; upgrade the cluster ({error.detail})"
+                    raise
+                if error.field == "force_owner":
+                    self._cluster.warn_once(OLD_NODE_WARNING)
+                request.query = {name: value for name, value in request.query.items() if name != error.field}
+
+
+def _imposed(
+    owner: Owner | None, metadata: Mapping[str, Any] | None, expires_at: datetime | None, *, force_owner: bool | None
+) -> dict[str, Any]:
+    """Return the parameters for what the caller decides about each document, whatever the file says."""
+    query = owner_query(owner) | given({"expires_at": json_value(expires_at, "expires_at")})
+    if force_owner or (owner and force_owner is None):
+        query["force_owner"] = "true"
+    fields = json_value(metadata, "metadata")
+    if fields not in (None, {}):
+        query["metadata"] = to_json(fields)
+    return query
+
+
+def _result_of(reply: Reply, name: str) -> tuple[FileResult, PutManyError | None, Any]:
+    """Return what is stored, what is refused, and the whole response."""
+    raw = json.loads(reply.body)
+    result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
+    result.stale, result.deleted = raw.get("stale", 0), raw.get("deleted", 0)
+    for note in result.notes:
+        log.warning("%s: %s", name, note)
+    errors = [
+        error_of(one, one["detail"], outcome="not_applied", id=one.get("id", "")) for one in raw.get("failures", ())
+    ]
+    return result, PutManyError(errors, raw["failed"]) if errors else None, raw
+
+
+def _ids_by_owner(response: Any) -> list[OwnerIds]:
+    """Return the ids that an upload has stored. Global ids come without an owner, and need none."""
+    return [(owner_of(group), group["ids"]) for group in response.get("by_owner", [response])]

@@ -1,0 +1,60 @@
+"""What the caller of an upload decides: the owner, metadata and an expiry."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime, timezone
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+
+import httpx
+import pytest
+
+import snipdb
+from snipdb._http import Connections
+
+GUEST = ("user", "guest")
+TEAM = ("team", "legal")
+EXPIRY = datetime(2999, 1, 1, tzinfo=timezone.utc)
+
+
+@pytest.fixture(params=["put_file", "put_folder"])
+def upload(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[..., Any]:
+    file = tmp_path / "terms.md"
+    file.write_text("---\nowner: {type: team, id: legal}\nsecret: false\n---\nOne day.\n")
+    source = file if request.param == "put_file" else tmp_path
+    return lambda notes, **options: getattr(notes, request.param)(source, **options)
+
+
+def test_the_caller_wins_over_the_file(db: Any, upload: Callable[..., Any]) -> None:
+    notes = db.collection(f"uploads-{uuid4()}", ids="per_owner")
+    upload(notes, owner=GUEST)
+    upload(notes.for_owner(GUEST), metadata={"secret": True}, expires_at=EXPIRY)
+    assert [(doc.owner, doc.metadata["secret"], doc.expires_at) for doc in notes.list()] == [(GUEST, True, EXPIRY)]
+
+    upload(notes.for_owner(GUEST), force_owner=False)
+    notes.for_owner(GUEST).put_file(b"text,user_id\nrow,ben\n", name="rows.csv", owner_field="user_id")
+    assert {doc.owner for doc in notes.list()} == {GUEST, TEAM, ("user", "ben")}
+
+
+def test_an_old_node(upload: Callable[..., Any]) -> None:
+    stored = []
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        for name in ("force_owner", "metadata", "expires_at"):
+            if name in request.url.params:
+                problem = {"code": "invalid_parameter", "field": name, "outcome": "not_applied"}
+                return httpx.Response(400, json=problem | {"detail": f'this route has no parameter "{name}"'})
+        stored.append(request.url.params["owner_id"])
+        return httpx.Response(200, json={"documents": 1, "snippets": 1, "ids": ["terms.md"]})
+
+    db = snipdb.Client("http://n1:8001")
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    notes = db.collection("notes", owner=GUEST)
+    for name, value in {"force_owner": True, "metadata": {"secret": True}, "expires_at": EXPIRY}.items():
+        with pytest.raises(snipdb.Error, match="too old"):
+            upload(notes, **{name: value})
+    with pytest.warns(RuntimeWarning, match="too old"):
+        upload(notes)
+    assert stored == ["guest"]

@@ -1,0 +1,147 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.putMany = putMany;
+exports.warnOfLostVectors = warnOfLostVectors;
+const copies_js_1 = require("./copies.js");
+const documents_js_1 = require("./documents.js");
+const errors_js_1 = require("./errors.js");
+const parts_js_1 = require("./parts.js");
+const scope_js_1 = require("./scope.js");
+const transport_js_1 = require("./transport.js");
+const waiting_js_1 = require("./waiting.js");
+const maxImportLines = 1000;
+const maxImportChars = 1_000_000;
+async function putMany(scope, docs, options) {
+    const { wait, ...call } = options;
+    const ids = [];
+    const errors = [];
+    let waiting = [];
+    const hadVectors = [];
+    let size = 0;
+    const proxy = { maxChars: Infinity };
+    await scope.settings.prepare().catch(errors_js_1.failBeforeWrite);
+    const embedder = wait && (await scope.settings.embedder(call));
+    const vectorWait = new waiting_js_1.VectorWait(scope, call);
+    const flush = async () => {
+        const sent = waiting.map(({ id, owner }) => ({ owner, ids: [id] }));
+        while (waiting.length > 0) {
+            const results = await importWithin(scope, proxy, waiting, call);
+            for (const [i, result] of results.entries()) {
+                const { code, detail, status } = result;
+                if (result instanceof errors_js_1.SnipdbError)
+                    errors.push(result);
+                else if (code)
+                    errors.push((0, errors_js_1.errorOf)(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
+            }
+            waiting = waiting.slice(results.length);
+        }
+        size = 0;
+        if (embedder)
+            await vectorWait.poll(sent);
+    };
+    for await (const doc of docs) {
+        const input = (0, documents_js_1.inputOf)(doc, scope.owner, scope.transport);
+        const { id, fields, bytes } = input;
+        ids.push(id);
+        if ((0, documents_js_1.omitsVectors)(doc))
+            hadVectors.push({ id, owner: fields.owner });
+        if (bytes > documents_js_1.maxWriteBytes) {
+            if (waiting.length > 0)
+                await flush();
+            try {
+                await (0, parts_js_1.putInput)(scope, input, { wait, ...call });
+            }
+            catch (error) {
+                if (!refusesDocument(error))
+                    throw error;
+                errors.push((0, errors_js_1.amended)(error, { id }));
+            }
+            continue;
+        }
+        if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text)))
+            vectorWait.warnOfNoEmbedder();
+        const line = JSON.stringify({ id, ...fields });
+        if (waiting.length === maxImportLines || size + line.length > maxImportChars)
+            await flush();
+        waiting.push({ id, owner: fields.owner, line, input });
+        size += line.length + 1;
+    }
+    await flush();
+    await warnOfLostVectors(scope, hadVectors, call);
+    if (errors.length > 0)
+        throw new errors_js_1.PutManyError(errors);
+    return ids;
+}
+async function importWithin(scope, proxy, docs, options) {
+    const some = [];
+    let size = 0;
+    for (const doc of docs) {
+        if (some.length > 0 && size + doc.line.length > proxy.maxChars)
+            break;
+        some.push(doc);
+        size += doc.line.length;
+    }
+    try {
+        return await importLines(scope, some, options);
+    }
+    catch (error) {
+        if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || error.code)
+            throw error;
+        if (some[0] && some.length === 1)
+            return [await putLine(scope, some[0], error, options)];
+        proxy.maxChars = size / 2;
+        return [];
+    }
+}
+async function putLine(scope, { input }, tooLarge, options) {
+    if (input.fields.snippets.length < 2)
+        return { status: 413, code: "body_too_large", detail: tooLarge.detail };
+    try {
+        await (0, parts_js_1.putInput)(scope, input, options);
+        return {};
+    }
+    catch (error) {
+        if (!refusesDocument(error))
+            throw error;
+        return (0, errors_js_1.amended)(error, { id: input.id, code: error.code || "body_too_large" });
+    }
+}
+async function importLines(scope, docs, options) {
+    const lines = docs.map(({ line }) => line).join("\n");
+    const type = "application/x-ndjson";
+    const results = (await scope.create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+    const puts = docs.map(({ input }) => input.fields);
+    for (const [i, { detail }] of results.entries()) {
+        if (!(0, copies_js_1.dropRefusedTime)(puts, detail))
+            continue;
+        scope.transport.warnOnce(copies_js_1.oldClusterWarning);
+        for (const doc of docs)
+            doc.line = JSON.stringify({ id: doc.input.id, ...doc.input.fields });
+        results.length = i;
+        break;
+    }
+    const sum = (name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
+    (0, scope_js_1.warnOfVectors)(sum("reembedded"), sum("other_model"));
+    return results;
+}
+async function warnOfLostVectors(scope, written, { timeout, signal }) {
+    const keyOf = ({ id, owner }) => JSON.stringify([id, owner?.type, owner?.id]);
+    const keys = new Set(written.map(keyOf));
+    try {
+        for (const query of (0, scope_js_1.inURLs)(written.map(({ id }) => id))) {
+            const docs = await scope.getMany(query.getAll("id"), { timeout, signal });
+            if (!docs.some((doc) => keys.has(keyOf(doc)) && doc.snippets.some(({ embedded }) => !embedded)))
+                continue;
+            if (await scope.settings.embedder({ timeout, signal }))
+                return;
+            return scope.transport.warnOnce(`documents that had vectors are stored in "${scope.name}" without them, and it has no embedder. Before you ` +
+                "delete the originals, read them with { vectors: true } and put them again");
+        }
+    }
+    catch {
+        scope.transport.warnOnce(`can't check that the documents in "${scope.name}" have kept their vectors`);
+    }
+}
+const refusesDocument = (error) => error instanceof errors_js_1.SnipdbError &&
+    (error.status === 413 || !["", "not_found", "unauthorized"].includes(error.code)) &&
+    (0, transport_js_1.retryOf)(error.code, error.status) === "never";

@@ -1,0 +1,165 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.missing = exports.refusesOwner = exports.collectionPath = exports.Scope = void 0;
+exports.warnOfVectors = warnOfVectors;
+exports.inPath = inPath;
+exports.inURLs = inURLs;
+const conditions_js_1 = require("./conditions.js");
+const copies_js_1 = require("./copies.js");
+const documents_js_1 = require("./documents.js");
+const errors_js_1 = require("./errors.js");
+const ids_js_1 = require("./ids.js");
+const values_js_1 = require("./values.js");
+const maxIDChars = 6000;
+const shortestTimeout = 3000;
+class Scope {
+    constructor({ transport, settings, name, owner, ownTimeout, deadline = Infinity }) {
+        this.transport = transport;
+        this.settings = settings;
+        this.name = name;
+        this.path = (0, exports.collectionPath)(name);
+        this.owner = owner;
+        this.ownTimeout = ownTimeout;
+        this.deadline = deadline;
+    }
+    forOwner(owner) {
+        return new Scope({ ...this, owner });
+    }
+    until(deadline) {
+        return new Scope({ ...this, deadline });
+    }
+    async store(request, check) {
+        const { method, body } = request;
+        const write = { ...request, write: true };
+        const isPut = method === "PUT" && typeof body === "object";
+        const reply = await (isPut ? this.sendPuts(write, [body]) : this.byID(write, check));
+        warnOfVectors(Number(reply.headers.get("X-Snipdb-Reembedded")), Number(reply.headers.get("X-Snipdb-Other-Model")));
+        return { stored: (0, documents_js_1.fromJSON)(reply.body ?? {}), reply };
+    }
+    async get(id, { vectors, ...call } = {}) {
+        const query = new URLSearchParams(vectors ? { with_embeddings: "base64" } : {});
+        try {
+            const { body } = await this.byID({ method: "GET", path: `/docs/${inPath(id)}`, query, ...call });
+            return this.owns(body) ? (0, documents_js_1.documentOf)(body) : null;
+        }
+        catch (error) {
+            if ((0, errors_js_1.hasCode)(error, "not_found"))
+                return null;
+            throw error;
+        }
+    }
+    async getMany(ids, options) {
+        const docs = [];
+        for (const query of inURLs(ids)) {
+            for await (const doc of this.pages(query, options)) {
+                if (this.owns(doc))
+                    docs.push(doc);
+            }
+        }
+        return docs;
+    }
+    owns({ owner }) {
+        return !this.owner || (owner?.type === this.owner.type && owner.id === this.owner.id);
+    }
+    async *pages(query, options) {
+        for (;;) {
+            const { documents, nextCursor } = await this.page(query, options);
+            yield* documents;
+            if (!nextCursor)
+                return;
+            query.set("cursor", nextCursor);
+        }
+    }
+    async page(query, { vectors = false, texts = true, onMissingShards, ...call } = {}) {
+        if (texts || vectors)
+            query.set("with_snippets", "true");
+        if (vectors)
+            query.set("with_embeddings", "base64");
+        const request = { ...(0, conditions_js_1.selectingRead)("/docs", query), ...call };
+        const { body } = await (query.has("id") ? this.byID(request) : this.call(request));
+        if (body.missing_shards)
+            onMissingShards?.(body.missing_shards);
+        return { documents: body.items.map(documents_js_1.documentOf), nextCursor: body.next_cursor };
+    }
+    async byID(request, check) {
+        const shared = request.shared ?? (request.write ? { key: (0, ids_js_1.newID)(), mayBeApplied: false } : undefined);
+        try {
+            return await this.call({ ...request, shared, query: this.withOwner(request.query) });
+        }
+        catch (error) {
+            if (!(0, exports.refusesOwner)(error))
+                throw error;
+        }
+        if (check && !(await this.get(check, { timeout: request.timeout, signal: request.signal })))
+            throw (0, exports.missing)(check);
+        return await this.call({ ...request, shared });
+    }
+    withOwner(query) {
+        return new URLSearchParams([...(query ?? []), ...(0, conditions_js_1.queryOf)({}, this.owner)]);
+    }
+    async sendPuts({ shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false }, ...request }, puts) {
+        for (;;) {
+            try {
+                return await this.create({ ...request, shared });
+            }
+            catch (error) {
+                if (!(error instanceof errors_js_1.SnipdbError) || !(0, copies_js_1.dropRefusedTime)(puts, error.detail))
+                    throw error;
+            }
+            this.transport.warnOnce(copies_js_1.oldClusterWarning);
+            if (!shared.mayBeApplied)
+                shared.key = (0, ids_js_1.newID)();
+        }
+    }
+    create(request) {
+        return this.settings.write(this.#absolute(request));
+    }
+    call(request) {
+        return this.transport.call(this.#absolute(request));
+    }
+    #absolute({ path, body, timeout, ...request }) {
+        const left = this.deadline - performance.now();
+        if (left <= 0)
+            throw new errors_js_1.SnipdbError("the timeout has passed", { code: "timeout" });
+        return {
+            ...request,
+            path: this.path + path,
+            body: typeof body === "object" ? JSON.stringify(body) : body,
+            timeout: Math.min(timeout ?? this.transport.timeout, Math.max(left, shortestTimeout)),
+        };
+    }
+}
+exports.Scope = Scope;
+function warnOfVectors(reembedded, otherModel) {
+    if (reembedded) {
+        console.warn(`snipdb: ${reembedded} vectors of an embedder were left out, for the collection's to make`);
+    }
+    if (otherModel)
+        console.warn(`snipdb: ${otherModel} vectors name another model than the collection's embedder has`);
+}
+const collectionPath = (name) => `/v1/collections/${inPath(name)}`;
+exports.collectionPath = collectionPath;
+const refusesOwner = (error) => error instanceof errors_js_1.SnipdbError && error.code === "invalid_parameter" && /^owner_(type|id)$/.test(error.field ?? "");
+exports.refusesOwner = refusesOwner;
+const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, outcome: "not_applied", id });
+exports.missing = missing;
+function inPath(name) {
+    (0, values_js_1.idOf)(name, "a name");
+    if (/^\.{1,2}$/.test(name))
+        throw new TypeError(`snipdb: "${name}" can't be a part of a URL; choose another name`);
+    return encodeURIComponent(name);
+}
+function inURLs(ids) {
+    const queries = [];
+    let size = Infinity;
+    for (const id of ids) {
+        const length = encodeURIComponent(id).length + "&id=".length;
+        size += length;
+        if (size > maxIDChars) {
+            queries.push(new URLSearchParams());
+            size = length;
+        }
+        queries.at(-1)?.append("id", id);
+    }
+    return queries;
+}

@@ -1,0 +1,119 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.VectorWait = void 0;
+const errors_js_1 = require("./errors.js");
+const scope_js_1 = require("./scope.js");
+const transport_js_1 = require("./transport.js");
+const firstPause = 50;
+const maxPause = 1000;
+class VectorWait {
+    #scope;
+    #call;
+    #began = performance.now();
+    #gaveUp = false;
+    constructor(scope, { timeout = scope.ownTimeout, signal }) {
+        this.#scope = scope;
+        this.#call = { timeout, signal };
+    }
+    async after({ status, headers }, written) {
+        if (status !== 202)
+            return true;
+        if (headers.get("X-Snipdb-Warning")?.includes("has no embedder"))
+            return false;
+        return await this.#follow(written).catch((error) => this.#giveUp(error));
+    }
+    async poll(written) {
+        if (this.#gaveUp)
+            return false;
+        this.#began = performance.now();
+        return await this.#follow(written).catch((error) => this.#giveUp(error));
+    }
+    async pollIfEmbedder(written) {
+        try {
+            if (await this.#scope.settings.embedder(this.#call))
+                return await this.poll(written);
+        }
+        catch (error) {
+            return this.#giveUp(error);
+        }
+        this.warnOfNoEmbedder();
+        return false;
+    }
+    warnOfNoEmbedder() {
+        const { name, transport } = this.#scope;
+        transport.warnOnce(`the collection "${name}" has no embedder, so its texts get no vectors and are found by their words ` +
+            "only. To search by meaning, start the nodes with --model unless they have one, and run: " +
+            `snipctl collection update ${name} --embedder local`);
+    }
+    async #follow(written) {
+        const { timeout, signal } = this.#call;
+        const deadline = this.#began + (timeout ?? Infinity);
+        const patience = timeout ?? this.#scope.transport.timeout;
+        let portions = portionsOf(written);
+        let progressed = this.#began;
+        for (let pause = firstPause; portions.length > 0; pause = Math.min(1.25 * pause, maxPause)) {
+            const began = performance.now();
+            let isStalled = began - progressed >= patience;
+            for (const portion of portions) {
+                if (await hasAdvanced(this.#scope.forOwner(portion.owner).until(deadline), portion, this.#call)) {
+                    progressed = performance.now();
+                    isStalled = false;
+                }
+                if (portion.ids.length > 0 && !isStalled)
+                    break;
+            }
+            portions = portions.filter(({ ids }) => ids.length > 0);
+            if (portions.length === 0) {
+                await this.#advanceSession();
+            }
+            else if (isStalled) {
+                this.#gaveUp = progressed === this.#began;
+                return this.#warn(`none of them got a vector for ${patience / 1000} seconds`);
+            }
+            else {
+                const now = performance.now();
+                await (0, transport_js_1.sleep)(Math.max(Math.min(Math.max(pause, now - began), deadline - now), 0), signal);
+            }
+        }
+        return true;
+    }
+    #advanceSession() {
+        const query = new URLSearchParams({ limit: "1" });
+        const read = { path: "/docs", query, consistency: "linearizable", advancesSession: true, ...this.#call };
+        return this.#scope.call({ method: "GET", ...read });
+    }
+    #giveUp(error) {
+        if (!(error instanceof errors_js_1.SnipdbError))
+            throw error;
+        this.#gaveUp = true;
+        return this.#warn(error.detail);
+    }
+    #warn(reason) {
+        console.warn(`snipdb: the texts are stored in "${this.#scope.name}", but the wait for their vectors has ended early: ` +
+            `${reason}. A search by meaning misses a text until it is embedded; info() shows the embedder's progress`);
+        return false;
+    }
+}
+exports.VectorWait = VectorWait;
+function portionsOf(written) {
+    const byOwner = new Map();
+    for (const { owner, ids } of written) {
+        const group = byOwner.get(JSON.stringify(owner)) ?? { owner, ids: [] };
+        for (const id of ids)
+            group.ids.push(id);
+        byOwner.set(JSON.stringify(owner), group);
+    }
+    const groups = [...byOwner.values()];
+    return groups.flatMap(({ owner, ids }) => (0, scope_js_1.inURLs)(ids).map((query) => ({ owner, ids: query.getAll("id") })));
+}
+async function hasAdvanced(scope, portion, options) {
+    const docs = await scope.getMany(portion.ids, options);
+    const ownerless = new Set(docs.filter(({ owner }) => !owner).map(({ id }) => id));
+    const own = docs.filter(({ id, owner }) => !owner || !ownerless.has(id));
+    const texts = own.flatMap(({ id, snippets }) => snippets.map(({ embedded }) => ({ id, embedded })));
+    const missing = texts.filter(({ embedded }) => !embedded);
+    const before = portion.missing ?? texts.length;
+    portion.ids = [...new Set(missing.map(({ id }) => id))];
+    portion.missing = Math.min(before, missing.length);
+    return missing.length < before;
+}

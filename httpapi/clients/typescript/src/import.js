@@ -1,0 +1,191 @@
+// putMany, which sends documents as the lines of imports.
+import { dropRefusedTime, oldClusterWarning } from "./copies.js";
+import { inputOf, maxWriteBytes, omitsVectors } from "./documents.js";
+import { PutManyError, SnipdbError, amended, errorOf, failBeforeWrite } from "./errors.js";
+import { putInput } from "./parts.js";
+import { inURLs, warnOfVectors } from "./scope.js";
+import { retryOf } from "./transport.js";
+import { VectorWait } from "./waiting.js";
+
+/**
+ * @import { CallOptions, DocumentInput, Owner, PutOptions } from "./index.js"
+ * @import { Scope } from "./scope.js"
+ * @typedef {{ line: string, input: ReturnType<typeof inputOf> }} Line a document of an import
+ */
+
+// Limits of one putMany request, in lines and characters. Browsers read no response until they have sent the whole
+// request, so the results must fit into the connection's buffers.
+const maxImportLines = 1000;
+const maxImportChars = 1_000_000;
+
+/**
+ * @param {Scope} scope
+ * @param {Iterable<DocumentInput<object>> | AsyncIterable<DocumentInput<object>>} docs
+ * @param {PutOptions} options
+ */
+export async function putMany(scope, docs, options) {
+  const { wait, ...call } = options;
+  /** @type {string[]} */
+  const ids = [];
+  /** @type {SnipdbError[]} */
+  const errors = [];
+  /** @type {(Line & { id: string, owner: Owner | undefined })[]} */
+  let waiting = [];
+  const hadVectors = [];
+  let size = 0;
+  const proxy = { maxChars: Infinity };
+  await scope.settings.prepare().catch(failBeforeWrite);
+  const embedder = wait && (await scope.settings.embedder(call));
+  const vectorWait = new VectorWait(scope, call);
+  const flush = async () => {
+    const sent = waiting.map(({ id, owner }) => ({ owner, ids: [id] }));
+    while (waiting.length > 0) {
+      const results = await importWithin(scope, proxy, waiting, call);
+      for (const [i, result] of results.entries()) {
+        const { code, detail, status } = result;
+        if (result instanceof SnipdbError) errors.push(result);
+        else if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
+      }
+      waiting = waiting.slice(results.length);
+    }
+    size = 0;
+    if (embedder) await vectorWait.poll(sent);
+  };
+  for await (const doc of docs) {
+    const input = inputOf(doc, scope.owner, scope.transport);
+    const { id, fields, bytes } = input;
+    ids.push(id);
+    if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });
+    if (bytes > maxWriteBytes) {
+      // A put of its own has more time than an import, and can fall back to parts.
+      if (waiting.length > 0) await flush();
+      try {
+        await putInput(scope, input, { wait, ...call });
+      } catch (error) {
+        if (!refusesDocument(error)) throw error;
+        errors.push(amended(error, { id }));
+      }
+      continue;
+    }
+    if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text))) vectorWait.warnOfNoEmbedder();
+    const line = JSON.stringify({ id, ...fields });
+    if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
+    waiting.push({ id, owner: fields.owner, line, input });
+    size += line.length + 1;
+  }
+  await flush();
+  await warnOfLostVectors(scope, hadVectors, call);
+  if (errors.length > 0) throw new PutManyError(errors);
+  return ids;
+}
+
+/**
+ * Imports as many documents as a proxy accepts in one request. If it refuses several as too large, there are no
+ * results, and the next request is half as large. If it refuses a single one, that gets a put of its own.
+ *
+ * @param {Scope} scope
+ * @param {{ maxChars: number }} proxy
+ * @param {Line[]} docs
+ * @param {CallOptions} options
+ * @returns {Promise<any[]>}
+ */
+async function importWithin(scope, proxy, docs, options) {
+  const some = [];
+  let size = 0;
+  for (const doc of docs) {
+    if (some.length > 0 && size + doc.line.length > proxy.maxChars) break;
+    some.push(doc);
+    size += doc.line.length;
+  }
+  try {
+    return await importLines(scope, some, options);
+  } catch (error) {
+    if (!(error instanceof SnipdbError) || error.status !== 413 || error.code) throw error;
+    if (some[0] && some.length === 1) return [await putLine(scope, some[0], error, options)];
+    proxy.maxChars = size / 2;
+    return [];
+  }
+}
+
+/**
+ * Puts a line that a proxy has refused, because a put can fall back to parts. Returns the line's result or refusal.
+ *
+ * @param {Scope} scope
+ * @param {Line} line
+ * @param {SnipdbError} tooLarge
+ * @param {CallOptions} options
+ */
+async function putLine(scope, { input }, tooLarge, options) {
+  // A part has at least one snippet.
+  if (input.fields.snippets.length < 2) return { status: 413, code: "body_too_large", detail: tooLarge.detail };
+  try {
+    await putInput(scope, input, options);
+    return {};
+  } catch (error) {
+    if (!refusesDocument(error)) throw error;
+    return amended(error, { id: input.id, code: error.code || "body_too_large" });
+  }
+}
+
+/**
+ * Sends documents, and returns the results of the first ones.
+ *
+ * @param {Scope} scope
+ * @param {Line[]} docs
+ * @param {CallOptions} options
+ * @returns {Promise<any[]>}
+ */
+async function importLines(scope, docs, options) {
+  const lines = docs.map(({ line }) => line).join("\n");
+  const type = "application/x-ndjson";
+  /** @type {any[]} */
+  const results = (await scope.create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+  const puts = docs.map(({ input }) => input.fields);
+  for (const [i, { detail }] of results.entries()) {
+    if (!dropRefusedTime(puts, detail)) continue;
+    scope.transport.warnOnce(oldClusterWarning);
+    for (const doc of docs) doc.line = JSON.stringify({ id: doc.input.id, ...doc.input.fields });
+    results.length = i; // the later lines are sent again too, because one may have the same id
+    break;
+  }
+  const sum = (/** @type {string} */ name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
+  warnOfVectors(sum("reembedded"), sum("other_model"));
+  return results;
+}
+
+/**
+ * Reads back documents that were put without the vectors they had: a copy loses them, the original doesn't.
+ *
+ * @param {Scope} scope
+ * @param {{ id: string, owner?: Owner }[]} written
+ * @param {CallOptions} options
+ */
+export async function warnOfLostVectors(scope, written, { timeout, signal }) {
+  const keyOf = (/** @type {typeof written[0]} */ { id, owner }) => JSON.stringify([id, owner?.type, owner?.id]);
+  const keys = new Set(written.map(keyOf));
+  try {
+    for (const query of inURLs(written.map(({ id }) => id))) {
+      const docs = await scope.getMany(query.getAll("id"), { timeout, signal });
+      if (!docs.some((doc) => keys.has(keyOf(doc)) && doc.snippets.some(({ embedded }) => !embedded))) continue;
+      if (await scope.settings.embedder({ timeout, signal })) return;
+      return scope.transport.warnOnce(
+        `documents that had vectors are stored in "${scope.name}" without them, and it has no embedder. Before you ` +
+          "delete the originals, read them with { vectors: true } and put them again",
+      );
+    }
+  } catch {
+    // The write has succeeded, and must not seem to have failed.
+    scope.transport.warnOnce(`can't check that the documents in "${scope.name}" have kept their vectors`);
+  }
+}
+
+/**
+ * Reports whether the error of a put is about its document, so that other documents may still succeed.
+ *
+ * @param {unknown} error
+ * @returns {error is SnipdbError}
+ */
+const refusesDocument = (error) =>
+  error instanceof SnipdbError &&
+  (error.status === 413 || !["", "not_found", "unauthorized"].includes(error.code)) &&
+  retryOf(error.code, error.status) === "never";

@@ -1,0 +1,58 @@
+// What the caller of an upload decides: the owner, metadata and an expiry.
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import test from "node:test";
+import { Snipdb } from "snipdb";
+
+const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
+const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
+const guest = ["user", "guest"];
+const expiresAt = new Date("2999-01-01");
+const terms = "---\nowner: {type: team, id: legal}\nsecret: false\n---\nOne day.\n";
+
+const uploads = {
+  putFile: (notes, options) => notes.putFile(new File([terms], "terms.md"), options),
+  putFolder(notes, options) {
+    const folder = mkdtempSync(join(tmpdir(), "snipdb-"));
+    writeFileSync(join(folder, "terms.md"), terms);
+    return notes.putFolder(folder, options).finally(() => rmSync(folder, { recursive: true }));
+  },
+};
+
+for (const [name, upload] of Object.entries(uploads)) {
+  test(`${name}: the caller wins over the file`, withNodes, async (t) => {
+    t.mock.method(console, "warn", () => {});
+    const notes = new Snipdb({ endpoints, strict: true }).collection(`uploads-${randomUUID()}`, { ids: "per_owner" });
+    await upload(notes, { owner: guest });
+    await upload(notes.forOwner(guest), { metadata: { secret: true }, expiresAt });
+    const stored = (await notes.page()).documents.map((doc) => [doc.owner.id, doc.metadata.secret, doc.expiresAt]);
+    assert.deepEqual(stored, [["guest", true, expiresAt]]);
+
+    await upload(notes.forOwner(guest), { forceOwner: false });
+    await notes.forOwner(guest).putFile(new File(["text,user_id\nrow,ben\n"], "rows.csv"), { ownerField: "user_id" });
+    assert.deepEqual((await notes.page()).documents.map((doc) => doc.owner.id).sort(), ["ben", "guest", "legal"]);
+  });
+
+  test(`${name} to an old node`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    const stored = [];
+    const fetch = (url) => {
+      const query = new URL(url).searchParams;
+      const field = ["force_owner", "metadata", "expires_at"].find((parameter) => query.has(parameter));
+      const problem = { code: "invalid_parameter", field, detail: `this route has no parameter "${field}"` };
+      if (field) return Response.json({ ...problem, outcome: "not_applied" }, { status: 400 });
+      stored.push(query.get("owner_id"));
+      return Response.json({ documents: 1, snippets: 1, ids: ["terms.md"] });
+    };
+    const notes = new Snipdb({ endpoints: "http://n1:8001", fetch }).collection("notes", { owner: guest });
+    for (const options of [{ forceOwner: true }, { metadata: { secret: true } }, { expiresAt }]) {
+      await assert.rejects(upload(notes, options), /too old/);
+    }
+    await upload(notes);
+    assert.deepEqual(stored, ["guest"]);
+    assert.match(warn.mock.calls[0].arguments[0], /too old/);
+  });
+}
