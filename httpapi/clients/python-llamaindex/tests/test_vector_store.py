@@ -173,3 +173,13 @@ def test_ids_per_owner() -> None:
         assert [(doc.id, doc.text) for doc in docs.list()] == [("x", "red"), ("y", "green")]
         everybody.clear()
         assert docs.count() == 0
+
+
+def test_a_deletion_ignores_no_condition(store: SnipdbVectorStore) -> None:
+    with pytest.raises(TypeError, match="nodes_ids"):
+        store.delete_nodes(nodes_ids=["apple"])
+    with pytest.raises(TypeError, match="owner"):
+        store.delete("about apple", owner=("user", "ana"))
+    with pytest.warns(RuntimeWarning, match="reason"):
+        store.delete_nodes(["pear"], reason="eaten")
+    assert [node.node_id for node in store.get_nodes()] == ["apple", "lemon"]

@@ -48,6 +48,7 @@ test("documents are added, found and deleted", options, async () => {
 
   await store.addDocuments([new Document({ pageContent: "aaaa" })], { ids: ["1"] }); // replaces it
   assert.deepEqual(texts(await store.similaritySearch("a", 1)), ["aaaa"]);
+  await assert.rejects(store.delete({ ids: ["1"], filter: { lang: "fr" } }), TypeError);
   await store.delete({ ids: ["1"] });
   assert.deepEqual(texts(await store.similaritySearch("a", 1)), ["aab"]);
   await store.delete({ filter: { lang: "en" } });
