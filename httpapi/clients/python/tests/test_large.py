@@ -299,8 +299,13 @@ def test_a_failed_read_before_a_write(db: Any, monkeypatch: pytest.MonkeyPatch, 
     assert failure.value.outcome == "not_applied"
 
 
-PARAGRAPHS = [f"The {word} is here. " * 17_000 for word in ("cat", "dog", "fox")]
-ONE_PARAGRAPH = 400_000
+PARAGRAPHS = [f"The {word} is here. " * 200 for word in ("cat", "dog", "fox")]
+ONE_PARAGRAPH = 5000
+
+
+@pytest.fixture
+def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("snipdb._parts.PART_BYTES", ONE_PARAGRAPH)
 
 
 def is_part(request: httpx.Request) -> bool:
@@ -313,6 +318,7 @@ def send_directly(request: httpx.Request) -> None:
 
 
 @pytest.mark.parametrize("split", [False, True])
+@pytest.mark.usefixtures("small_parts")
 @pytest.mark.filterwarnings("ignore:.*written in parts")
 def test_patches_between_parts(db: Any, proxy: Proxy, *, split: bool) -> None:
     """Another program changes the title before each append, and the embedder stores vectors."""
@@ -339,6 +345,7 @@ def test_patches_between_parts(db: Any, proxy: Proxy, *, split: bool) -> None:
 @pytest.mark.parametrize("part", [1, 2])
 @pytest.mark.parametrize("applied", [False, True])
 @pytest.mark.parametrize("split", [False, True])
+@pytest.mark.usefixtures("small_parts")
 @pytest.mark.filterwarnings("ignore:.*written in parts")
 def test_an_interrupt_puts_the_old_version_back(
     mine: Any, proxy: Proxy, part: int, *, applied: bool, split: bool
@@ -355,6 +362,7 @@ def test_an_interrupt_puts_the_old_version_back(
     assert mine.get("n1", consistency="linearizable").texts == OLD
 
 
+@pytest.mark.usefixtures("small_parts")
 @pytest.mark.filterwarnings("ignore:.*written in parts")
 def test_repeated_cancellations_wait_for_the_undo(endpoints: list[str], proxy: Proxy) -> None:
     async def cancel() -> None:
@@ -371,6 +379,7 @@ def test_repeated_cancellations_wait_for_the_undo(endpoints: list[str], proxy: P
     asyncio.run(cancel())
 
 
+@pytest.mark.usefixtures("small_parts")
 @pytest.mark.filterwarnings("ignore:.*written in parts")
 def test_an_undo_keeps_another_writers_text(mine: Any, proxy: Proxy) -> None:
     def overwrite(request: httpx.Request) -> None:
