@@ -24,6 +24,8 @@ const (
 	replayWindowBytes = (maxAppendEntries + 1) * command.MaxEntryBytes
 	// replayPoll is how often a new leader checks whether there is room for the next entry.
 	replayPoll = 5 * time.Millisecond
+	// drainTimeout is how long a node that stops may take to pass over its unapplied log.
+	drainTimeout = 5 * time.Second
 )
 
 // emptyEntryBytes is the size of a no-op or a barrier. The state machine never gets these, so nothing may wait for
@@ -139,5 +141,16 @@ func (w *applyWindow) awaitRoom(ctx context.Context, index uint64) {
 		return
 	}
 	for w.replica.entries.BytesBetween(w.start.Load(), index) > replayWindowBytes && contract.Pause(ctx, replayPoll) {
+	}
+}
+
+// drain lets a new leader finish queueing its log for a state machine that discards the entries. Once Raft is shut
+// down, nothing empties the queue, and Raft would read the rest of the log into memory.
+func (w *applyWindow) drain() {
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	defer cancel()
+	r := w.replica.raft.Load()
+	commit := r.CommitIndex()
+	for r.State() == raft.Leader && r.AppliedIndex() < commit && contract.Pause(ctx, replayPoll) {
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -48,9 +49,6 @@ func TestTheWindowLimitsTheCommitIndex(t *testing.T) {
 		if got := w.limit(c.commit, c.incoming); got != c.want {
 			t.Errorf("%s: the commit index is %d, want %d", c.name, got, c.want)
 		}
-		if w.isBacklogged() {
-			t.Errorf("%s: appends wait although nothing is committed", c.name)
-		}
 	}
 }
 
@@ -76,6 +74,9 @@ func TestAFollowerQueuesOnlyAWindowOfEntries(t *testing.T) {
 				if queued := follower.entries.BytesBetween(applied, follower.replica.commitIndex()); queued > applyWindowBytes {
 					t.Errorf("%s: %d bytes are queued", title, queued)
 				}
+				if load.bytes*load.entries > applyWindowBytes {
+					checkHeartbeatsOvertake(t, follower.replica.inbox.Load())
+				}
 				release()
 				follower.waitTitle(t, title)
 			}
@@ -88,6 +89,25 @@ func TestAFollowerQueuesOnlyAWindowOfEntries(t *testing.T) {
 			c.start("n2", 0, "n1")
 			checkBound("restarted")
 		})
+	}
+}
+
+// checkHeartbeatsOvertake sends requests through a second inbox with the window of a backlogged node.
+func checkHeartbeatsOvertake(t *testing.T, of *inbox) {
+	t.Helper()
+	waitFor(t, "the node is backlogged", of.window.isBacklogged)
+	var admitted []any
+	b := newInbox(of.transport, func(rpc raft.RPC) bool {
+		admitted = append(admitted, rpc.Command)
+		return false
+	}, of.window)
+	entries := &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1}}}
+	heartbeat := &raft.AppendEntriesRequest{Term: 1}
+	b.receive(t.Context(), raft.RPC{Command: entries})
+	b.receive(t.Context(), raft.RPC{Command: heartbeat})
+	b.passDelayed(t.Context())
+	if !slices.Equal(admitted, []any{heartbeat, entries}) {
+		t.Error("the append wasn't delayed until after the heartbeat")
 	}
 }
 
@@ -147,9 +167,26 @@ func TestANewLeaderReadsALongLogAsItIsApplied(t *testing.T) {
 	}
 	before := rounds()
 	waitFor(t, "the node has run on for a while", func() bool { return rounds() > before+3 })
-	release()
-	n.waitTitle(t, "last")
 	if readsBeyond.Load() != 1 {
 		t.Error("an entry beyond the window was queued before anything was applied")
 	}
+
+	// It is stopped in the middle of its first batch. Raft may drop any later one, so none may be applied.
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		c.stop("n1")
+	}()
+	waitFor(t, "it stops", n.guarded.stopped.Load)
+	release()
+	<-closed
+	if applied, _ := n.sm.Applied(); applied > first+maxAppendEntries {
+		t.Errorf("entry %d was applied during the shutdown", applied)
+	}
+	c.start("n1", 1).waitTitle(t, "last")
+	n.sm.get(func(s *machineState) {
+		if s.Changes != window+22 {
+			t.Errorf("%d of %d writes are applied", s.Changes, window+22)
+		}
+	})
 }

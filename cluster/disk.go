@@ -44,6 +44,7 @@ type diskRole struct {
 	replica    *replica
 	roster     *roster
 	leadership *leadership
+	proposals  *proposals
 	gate       *admission.Gate
 	disk       *timedStore
 
@@ -57,6 +58,9 @@ func (d *diskRole) run(ctx context.Context) {
 	slow := false
 	for contract.Pause(ctx, diskPollInterval) {
 		applied, _ := d.replica.state.Applied()
+		if !d.disk.hangs() {
+			d.proposals.suspended.Store(false)
+		}
 		leads := d.replica.leads()
 		if want := d.gate.Disk().Low && !leads; want != slow {
 			factor := time.Duration(1)
@@ -77,7 +81,8 @@ func (d *diskRole) run(ctx context.Context) {
 			d.gate.SetVoters(false, false)
 		}
 		// The gate must learn soon that there is space again, and a node whose disk hangs only seems idle.
-		if mayLead && !anyFull && d.disk.waiting() == 0 {
+		waitsForDisk := d.disk.waiting() > 0 || d.proposals.suspended.Load()
+		if mayLead && !anyFull && !waitsForDisk {
 			d.waitWhileIdle(ctx, applied)
 		}
 	}
@@ -153,7 +158,7 @@ func (d *diskRole) handOverToFaster(ctx context.Context, to raft.Server, now tim
 	}
 	d.log.Warn("the disk is slow: the leadership goes to a node with a faster one", "peer", string(to.ID),
 		"sync", d.disk.recent().typical().Round(time.Millisecond).String())
-	if d.disk.waiting() < syncSampleTime {
+	if !d.disk.hangs() {
 		d.leadership.transferLeadershipTo(ctx, string(to.ID))
 		return
 	}
@@ -162,7 +167,9 @@ func (d *diskRole) handOverToFaster(ctx context.Context, to raft.Server, now tim
 	request := timeoutNowRequest(d.replica.id, d.roster.self.RaftAddr)
 	if err := d.replica.inbox.Load().TimeoutNow(to.ID, to.Address, request, new(raft.TimeoutNowResponse)); err != nil {
 		d.log.Warn("the leadership was not handed over", "error", err)
+		return
 	}
+	d.proposals.suspend()
 }
 
 // handOverIfLow transfers the leadership if this node's disk is low, another voter can lead, and the last transfer is

@@ -63,7 +63,8 @@ type Group struct {
 	presence   *presence
 	joinWatch  *joinWatch
 
-	startMu   sync.Mutex // held while Raft starts or stops; nothing else is locked inside
+	startMu   sync.Mutex    // held while Raft starts or stops; nothing else is locked inside
+	guarded   *guardedState // the state machine as Raft sees it; guarded by startMu
 	closeOnce sync.Once
 	closeErr  error
 }
@@ -206,7 +207,7 @@ func (g *Group) build() {
 	}
 	g.diskRole = &diskRole{
 		o: g.o, log: g.log, metrics: g.metrics, replica: g.replica, roster: g.roster,
-		leadership: g.leadership, gate: g.gate, disk: g.disk,
+		leadership: g.leadership, gate: g.gate, disk: g.disk, proposals: g.proposals,
 	}
 	g.presence = &presence{
 		o: g.o, host: g.host, log: g.log, state: g.state, identity: g.identity, replica: g.replica,
@@ -221,6 +222,10 @@ func (g *Group) build() {
 func (g *Group) applyGap() uint64 {
 	applied, _ := g.state.Applied()
 	commit := g.replica.commitIndex()
+	if inbox := g.replica.inbox.Load(); inbox != nil { // a follower's Raft knows only of the entries in the window
+		last, _ := g.entries.LastIndex()
+		commit = max(commit, min(last, inbox.leaderCommit.Load()))
+	}
 	return commit - min(commit, applied)
 }
 

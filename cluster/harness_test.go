@@ -242,11 +242,17 @@ func (n *testNode) waitTitle(t testing.TB, want string) {
 	waitFor(t, n.id+" has the title "+want, func() bool { return n.sm.title("d") == want })
 }
 
-// holdClientWrites blocks a leader's state machine, so that the next write stays in flight. It first waits until the
-// members' addresses are recorded. Otherwise one of those commands could be in flight instead.
-func (n *testNode) holdClientWrites(t testing.TB) (release func()) {
+// waitForAddresses waits until the members' addresses are recorded. Until then, a test that holds the next write in
+// flight could catch one of those commands instead.
+func (n *testNode) waitForAddresses(t testing.TB) {
 	t.Helper()
 	waitFor(t, "all addresses are recorded", func() bool { return len(n.sm.Members()) == len(n.replica.servers()) })
+}
+
+// holdClientWrites blocks a leader's state machine, so that the next write stays in flight.
+func (n *testNode) holdClientWrites(t testing.TB) (release func()) {
+	t.Helper()
+	n.waitForAddresses(t)
 	return n.sm.setHold()
 }
 

@@ -34,6 +34,8 @@ type inbox struct {
 	// installBegins is called when Raft gets a snapshot. It may be nil.
 	installBegins func()
 	window        *applyWindow
+	// leaderCommit is the commit index of the leader's last request, before the window has lowered it.
+	leaderCommit atomic.Uint64
 
 	// Only run uses the fields below.
 	last lastAppend
@@ -154,6 +156,7 @@ func (b *inbox) pass(ctx context.Context, rpc raft.RPC) {
 	case *raft.AppendEntriesRequest:
 		b.last.pass(request)
 		if !isHeartbeat(request) {
+			b.leaderCommit.Store(request.LeaderCommitIndex)
 			b.newest = sizesOf(request.Entries)
 			b.granted = b.window.limit(request.LeaderCommitIndex, b.newest)
 			request.LeaderCommitIndex = b.granted

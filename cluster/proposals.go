@@ -83,6 +83,8 @@ type proposals struct {
 	pending  int           // proposals without an outcome, queued or proposed
 	drained  chan struct{} // closed when closed and pending == 0
 
+	// suspended is set while the disk hangs and another voter has been told to take over.
+	suspended atomic.Bool
 	// timestampTerm is the term for which newestMs was loaded from the log.
 	timestampTerm atomic.Uint64
 	// transferSince is when Raft first refused an entry because of a leadership
@@ -161,6 +163,9 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 func (p *proposals) prepare(c *command.Command, encoded []byte, ms int64) (*proposal, error) {
 	if !p.replica.leads() {
 		return nil, p.roster.notLeader()
+	}
+	if p.suspended.Load() {
+		return nil, errDiskHangs
 	}
 	if term := p.replica.term(); p.timestampTerm.Load() != term {
 		p.loadLastTimestamp(term)
@@ -273,24 +278,37 @@ func (p *proposals) enqueue(all ...*proposal) error {
 // close refuses new proposals and those that wait. It may be called twice.
 func (p *proposals) close() {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.closed {
-		p.mu.Unlock()
 		return
 	}
 	p.closed = true
-	queue := p.queue
-	p.queue = fair.Queue[*proposal]{}
 	if p.pending == 0 {
 		close(p.drained)
 	}
 	p.nonEmpty.Broadcast()
-	p.mu.Unlock()
-	for queue.Len() > 0 {
-		pr, _ := queue.Pop()
+	p.refuseQueued(contract.ErrShutdown)
+}
+
+var errDiskHangs = fmt.Errorf("%w: the disk of this node hangs, and another node takes over", contract.ErrNoLeader)
+
+// suspend sends all writers away to the next leader, because Raft can't answer them while the disk hangs.
+func (p *proposals) suspend() {
+	p.suspended.Store(true)
+	p.settle(nil, &contract.OutcomeUnknownError{Cause: errors.New("cluster: the disk of the leader hangs")})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refuseQueued(errDiskHangs)
+}
+
+// refuseQueued fails the proposals that Raft hasn't got yet. The caller holds mu.
+func (p *proposals) refuseQueued(err error) {
+	for p.queue.Len() > 0 {
+		pr, _ := p.queue.Pop()
 		if pr.state.CompareAndSwap(waiting, abandoned) {
-			pr.err = contract.ErrShutdown
+			pr.err = err
 		}
-		p.finish(pr)
+		p.finishLocked(pr)
 	}
 }
 
@@ -300,13 +318,7 @@ func (p *proposals) release(pr *proposal) {
 	}
 }
 
-// finish releases a proposal's share of the admission budget, and wakes its caller.
-func (p *proposals) finish(pr *proposal) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.finishLocked(pr)
-}
-
+// finishLocked releases a proposal's share of the admission budget, and wakes its caller. The caller holds mu.
 func (p *proposals) finishLocked(pr *proposal) {
 	p.release(pr)
 	close(pr.done)
@@ -385,8 +397,7 @@ func (p *proposals) settle(results []*command.Result, err error) {
 		case len(results) == len(batch):
 			pr.result = results[i]
 		default:
-			// Never: the state machine answers each command. This one is
-			// committed, and nobody knows what it did.
+			// The entry is committed, but this node is stopping and has left it to its next start.
 			pr.err = &contract.OutcomeUnknownError{
 				Cause: fmt.Errorf("cluster: the state machine gave %d results for %d commands",
 					len(results), len(batch)),

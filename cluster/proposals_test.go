@@ -421,6 +421,7 @@ func TestCloseEndsWithAWriteInFlight(t *testing.T) {
 		c.parts = func(_ string, p *Parts) { p.Log = heldLog{p.Log, disk} }
 		n := c.start("n1", 0)
 		c.allReady()
+		n.waitForAddresses(t)
 		disk.set(true)
 		n.replica.raft.Load().AddNonvoter("n2", "n2@127.0.0.1:1", 0, 0)
 		waitFor(t, "Raft waits for its log", func() bool { return disk.waiting.Load() > 0 })

@@ -50,7 +50,7 @@ func (q *quorum) verify(ctx context.Context, term uint64) error {
 	case err := <-result:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("%w: no quorum answered: %w", contract.ErrNoLeader, ctx.Err())
+		return fmt.Errorf("%w: no quorum answered: %w", contract.ErrNoLeader, context.Cause(ctx))
 	}
 }
 

@@ -183,7 +183,7 @@ func (g *reads) join(ctx context.Context) (*round, error) {
 }
 
 // ask runs one round. The result of a round that took too long is ignored: the process was probably
-// paused.
+// paused. A round that has to connect to a far leader may still finish, so that the next one finds the connection open.
 func (g *reads) ask(ctx context.Context, r *round) {
 	limit := g.o.HeartbeatTimeout
 	ctx, cancel := poll.WithTimeout(ctx, limit)

@@ -104,6 +104,8 @@ func (t *timedStore) waiting() time.Duration {
 	return time.Since(t.began)
 }
 
+func (t *timedStore) hangs() bool { return t.waiting() >= syncSampleTime }
+
 // recent returns the last times. They include the append in progress once it has taken longer than the one before.
 func (t *timedStore) recent() syncTimes {
 	t.mu.Lock()
@@ -116,12 +118,13 @@ func (t *timedStore) recent() syncTimes {
 }
 
 // keepWaitingForDisk implements raftlog.Options.KeepWaiting. A node exits for a hung disk so that the other voters go
-// on without it. If there are none, it would only stop serving reads too.
+// on without it. If there are none, it would only stop serving reads too. A node whose Raft is still starting knows
+// of none, and holds nobody up either.
 func (g *Group) keepWaitingForDisk(operation string) bool {
 	if len(g.replica.otherVoters()) > 0 || g.fencing.closing.Load() {
 		return false
 	}
-	g.log.Warn("the disk does not answer; writes wait for it, because no other voter could take over: check the disk",
+	g.log.Warn("the disk does not answer; this node keeps waiting, because a restart wouldn't help: check the disk",
 		"operation", operation)
 	return true
 }

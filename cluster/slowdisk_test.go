@@ -1,12 +1,16 @@
 package cluster
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/contract"
 )
 
 // syncsOf returns the times of a fast disk whose newest syncs took so many milliseconds.
@@ -83,15 +87,24 @@ func TestALeaderWithAnIllDiskHandsOver(t *testing.T) {
 			}
 			c.three()
 			ill := c.leader()
-			ill.holdClientWrites(t)() // the nodes' own commands are done
+			ill.waitForAddresses(t)
 			if illness == "crawls" {
-				ill.disk.mu.Lock()
-				ill.disk.times = syncsOf(6, 500)
-				ill.disk.mu.Unlock()
+				waitFor(t, "it hands over", func() bool {
+					ill.disk.mu.Lock()
+					defer ill.disk.mu.Unlock()
+					ill.disk.times = syncsOf(6, 500)
+					return !ill.replica.leads()
+				})
 			} else {
 				held[ill.id].set(true)
 				t.Cleanup(func() { held[ill.id].set(false) })
-				go func() { _, _ = ill.Propose(t.Context(), put("stuck", "x")) }()
+				_, err := ill.Propose(t.Context(), put("stuck", "x"))
+				if contract.Outcome(err) != contract.OutcomeUnknown || errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("the write in flight: %v", err)
+				}
+				if _, err := ill.Propose(t.Context(), put("later", "x")); err != nil && !errors.Is(err, contract.ErrNoLeader) {
+					t.Errorf("a later write: %v", err)
+				}
 			}
 			_, err := c.leader(ill.id).Propose(t.Context(), put("d", "after"))
 			must(t, err)

@@ -236,6 +236,9 @@ type guardedState struct {
 	window *applyWindow
 	// delivered is the index of the last entry that Raft has delivered since its start.
 	delivered atomic.Uint64
+	// stopped is set before Raft is shut down. From then on, Raft drops batches at random and delivers later ones
+	// (raft.go, processLogs). Applying those would skip entries for good, so all are left to the next start.
+	stopped atomic.Bool
 
 	mu       sync.Mutex // guards the fields below
 	last     uint64     // index of the last installed snapshot
@@ -245,10 +248,21 @@ type guardedState struct {
 // ApplyBatch applies entries that are durable here: see leaderLog.
 func (s *guardedState) ApplyBatch(entries []*raft.Log) []any {
 	last := entries[len(entries)-1].Index
-	s.delivered.Store(last)
 	defer s.window.slideTo(last)
+	if s.stopped.Load() {
+		return make([]any, len(entries))
+	}
+	s.delivered.Store(last)
 	s.log.AwaitSync(last)
 	return s.StateMachine.ApplyBatch(entries)
+}
+
+// Snapshot fails once entries are discarded, because Raft would give the snapshot the index of the last of them.
+func (s *guardedState) Snapshot() (raft.FSMSnapshot, error) {
+	if s.stopped.Load() {
+		return nil, contract.ErrShutdown
+	}
+	return s.StateMachine.Snapshot()
 }
 
 // Restore installs a snapshot from a leader. If it fails, Raft keeps its state.

@@ -190,6 +190,7 @@ func (g *Group) startRaft() error {
 	cache := &logCache{LogStore: entries}
 	state := &guardedState{StateMachine: g.state, store: g.parts.Snapshots, log: g.entries,
 		fatal: g.host.o.Fatal, window: window}
+	g.guarded = state
 	g.snapshots.delivered = &state.delivered
 	snapshots := guardedSnapshots{SnapshotStore: g.parts.Snapshots, leads: g.replica.leads,
 		diverged: g.check.Diverged, hold: g.snapshots.hold}
@@ -223,6 +224,8 @@ func (g *Group) stopRaft() error {
 		return nil
 	}
 	inbox := g.replica.inbox.Load()
+	g.guarded.stopped.Store(true)
+	inbox.window.drain()
 	inbox.stopWaiting()
 	failpoint.Hit(failpoint.CloseRaftBefore)
 	err := g.replica.raft.Load().Shutdown().Error()

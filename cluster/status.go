@@ -133,10 +133,7 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 		}
 	}
 	s.AppliedIndex, _ = state.Applied()
-	s.StalenessSeconds = g.reads.staleness()
-	if s.StalenessSeconds < 0 { // it hasn't been up to date since its start
-		s.StalenessSeconds = time.Since(g.started).Seconds()
-	}
+	s.StalenessSeconds = max(0, g.reads.staleness())
 	newest, err := newestSnapshot(g.parts.Snapshots)
 	note(err)
 	if newest != nil {

@@ -128,8 +128,8 @@ type NodeStatus struct {
 	// EmbedderErrors are those of the errors that say how the node's embedders differ from the other nodes', or from
 	// what the collections need.
 	EmbedderErrors []string `json:"embedder_errors,omitempty"`
-	// StalenessSeconds is how long ago the node was last known to have all committed writes, or else how long it has run.
-	// A healthy node confirms that at least every two seconds.
+	// StalenessSeconds is how long ago the node was last known to have all committed writes.
+	// A healthy node confirms that every two seconds. It is absent until the node has caught up after its start.
 	StalenessSeconds float64 `json:"staleness_seconds,omitempty"`
 	// SyncSeconds is how long the node's recent writes to its log have typically taken, each with its sync.
 	SyncSeconds float64 `json:"sync_seconds,omitempty"`

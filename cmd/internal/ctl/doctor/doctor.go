@@ -87,7 +87,7 @@ const (
 	// How long a node may be behind. Its local reads are outdated by as much.
 	stalenessWarn = 5 * time.Second
 	stalenessFail = time.Minute
-	// The same in entries, for nodes of older releases, which don't report a time.
+	// The same in entries, for a node that reports no time: it hasn't caught up since its start, or its release is older.
 	lagWarn = 1000
 	lagFail = 100_000
 )
