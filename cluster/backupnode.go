@@ -1,12 +1,37 @@
 package cluster
 
 import (
+	"math"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/loghold"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
+
+const (
+	// maxBackupLag is how old the state of the backup node may be. It is far above the lag after a burst of writes,
+	// because another node's first backup copies all files.
+	maxBackupLag = 9 * time.Second
+	// backupHoldDown is how long a member that has lagged is passed over, so that the turn doesn't flap under load.
+	backupHoldDown = time.Minute
+)
+
+// backupLag remembers when this node was last seen to lag behind its leader.
+type backupLag struct {
+	seen atomic.Pointer[time.Time]
+}
+
+// observe notes whether the node lags now, and reports whether it has lagged within the hold-down time.
+func (l *backupLag) observe(lags bool) (recently bool) {
+	if lags {
+		l.seen.Store(new(time.Now()))
+	}
+	seen := l.seen.Load()
+	return seen != nil && time.Since(*seen) < backupHoldDown
+}
 
 // backupStatus is what a member tells the others for the choice of the backup node. Nodes of format level 9 and below
 // don't send it. Meanwhile two nodes may choose themselves, which does no harm.
@@ -16,6 +41,12 @@ type backupStatus struct {
 	loghold.Archive
 	// BackedUp is the index of its last backup; 0: it has made none.
 	BackedUp uint64 `json:"backed_up"`
+	// Behind says that its state is old, that it is catching up, or that its disk has no room for entries.
+	Behind bool `json:"behind,omitempty"`
+	// Lagged says that it couldn't keep up with the leader a short while ago.
+	Lagged bool `json:"lagged,omitempty"`
+	// Syncs says how fast its disk is.
+	Syncs syncTimes `json:"syncs,omitempty"`
 }
 
 func (g *Group) backupStatus() (s backupStatus) {
@@ -24,8 +55,18 @@ func (g *Group) backupStatus() (s backupStatus) {
 		s.Archive = g.LogHold().Positions().Archive
 	}
 	s.BackedUp = g.identity.record().BackedUp
+	_, fresh := g.reads.within(maxBackupLag)
+	caughtUp := g.reads.catchUp.isDone()
+	s.Behind = !fresh || !caughtUp || g.gate.Disk().Full || g.host.o.OutOfSpace()
+	// A restart or an election says nothing about a node's speed, so the turn returns at once after those.
+	s.Lagged = g.backupLag.observe(!fresh && caughtUp && g.Leader().ID != "")
+	s.Syncs = g.disk.recent()
 	return s
 }
+
+// ProposedMs returns when the last command at or before an index was proposed, in Unix milliseconds by the leader's
+// clock, or 0 if this node's log has none. It dates a backup that is made without a leader.
+func (g *Group) ProposedMs(index uint64) int64 { return proposedMs(g.entries, index) }
 
 // OldestEntry returns the index from which on this node's log has all entries.
 func (g *Group) OldestEntry() uint64 {
@@ -41,13 +82,19 @@ func (g *Group) NoteBackup(index uint64) error {
 	return g.identity.update(func(r *identityRecord) { r.BackedUp = index })
 }
 
+// backupRoles are the roles of members. A voter is a candidate for as long as there is no majority.
+var backupRoles = []contract.Role{contract.Learner, contract.Follower, contract.Candidate, contract.Leader}
+
 // backupNode chooses the node that makes backups and archives the log; "" if none can. backups has an element for each
 // of nodes. In this order, it prefers:
 //
-//  1. a node with a schedule whose log continues the archive without a gap;
-//  2. a learner;
-//  3. the node of the newest backup, because each node has its own data files, and a store reuses only identical ones;
-//  4. a follower.
+//  1. a node with a schedule, if there is an archive;
+//  2. a node that isn't behind. If all are, as without a leader, the one with the newest state;
+//  3. a node whose log continues the archive without a gap;
+//  4. a node that hasn't lagged recently, and whose disk isn't much slower than all others;
+//  5. a learner;
+//  6. the node of the newest backup, because each node has its own data files, and a store reuses only identical ones;
+//  7. a follower.
 func backupNode(nodes []wire.NodeStatus, backups []backupStatus) (id string) {
 	var archived uint64
 	for _, b := range backups {
@@ -56,14 +103,20 @@ func backupNode(nodes []wire.NodeStatus, backups []backupStatus) (id string) {
 	var best []uint64
 	for i, n := range nodes {
 		role := contract.Role(n.Role)
-		hasRole := role == contract.Learner || role == contract.Follower || role == contract.Leader
+		hasRole := slices.Contains(backupRoles, role)
 		if !hasRole || !n.Reachable || n.Restoring || n.State.Diverged != "" {
 			continue
 		}
 		b := backups[i]
-		continues := archived > 0 && b.OldestEntry > 0 && b.OldestEntry <= archived+1
+		archives := archived > 0 && b.OldestEntry > 0
+		continues := archives && b.OldestEntry <= archived+1
+		progress := uint64(math.MaxUint64) // the same for all that keep up, although their indexes differ
+		if b.Behind {
+			progress = n.AppliedIndex
+		}
 		rank := []uint64{
-			oneIf(continues), oneIf(role == contract.Learner), b.BackedUp, oneIf(role == contract.Follower),
+			oneIf(archives), progress, oneIf(continues), oneIf(!b.Lagged && !hasSlowestDisk(backups, i)),
+			oneIf(role == contract.Learner), b.BackedUp, oneIf(role == contract.Follower),
 		}
 		if order := slices.Compare(rank, best); order > 0 || order == 0 && n.ID < id {
 			best = rank
@@ -71,6 +124,20 @@ func backupNode(nodes []wire.NodeStatus, backups []backupStatus) (id string) {
 		}
 	}
 	return id
+}
+
+// hasSlowestDisk reports whether a member's disk is much slower than that of each other member that has measured one.
+func hasSlowestDisk(backups []backupStatus, member int) (slowest bool) {
+	for i, other := range backups {
+		if i == member || len(other.Syncs) == 0 {
+			continue
+		}
+		if !backups[member].Syncs.isMuchSlowerThan(other.Syncs) {
+			return false
+		}
+		slowest = true
+	}
+	return slowest
 }
 
 func oneIf(condition bool) uint64 {

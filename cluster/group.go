@@ -63,6 +63,8 @@ type Group struct {
 	presence   *presence
 	joinWatch  *joinWatch
 
+	backupLag backupLag
+
 	startMu   sync.Mutex    // held while Raft starts or stops; nothing else is locked inside
 	guarded   *guardedState // the state machine as Raft sees it; guarded by startMu
 	closeOnce sync.Once

@@ -182,16 +182,23 @@ func (p *proposals) loadLastTimestamp(term uint64) {
 		return
 	}
 	defer p.timestampTerm.Store(term)
-	last, err := p.replica.entries.LastIndex()
-	for l := new(raft.Log); err == nil && last > 0; last-- {
-		if err = p.replica.entries.GetLog(last, l); err == nil && l.Type == raft.LogCommand {
+	if last, err := p.replica.entries.LastIndex(); err == nil {
+		p.newestMs = max(p.newestMs, proposedMs(p.replica.entries, last))
+	}
+}
+
+// proposedMs returns the timestamp of the last command at or before an index, or 0 if the log has none.
+func proposedMs(log raft.LogStore, index uint64) (ms int64) {
+	for l := new(raft.Log); index > 0 && log.GetLog(index, l) == nil; index-- {
+		if l.Type == raft.LogCommand {
 			entry, _ := command.Decode(l.Data) // nil if it is corrupt, which the state machine reports
 			for _, c := range entry.GetCommands() {
-				p.newestMs = max(p.newestMs, c.GetProposedMs())
+				ms = max(ms, c.GetProposedMs())
 			}
-			return
+			break
 		}
 	}
+	return ms
 }
 
 // encode returns a command's bytes in a log entry.

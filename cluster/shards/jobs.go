@@ -71,7 +71,7 @@ func (s *Shards) CallBackups(ctx context.Context, shard, node string, in, out an
 	if err != nil {
 		return err
 	}
-	member := s.catalog.awaitMember(ctx, shard, node)
+	member := s.findNode(ctx, shard, node)
 	switch {
 	case node == "":
 		body, _, err = s.client.remote(shard).call(ctx, routeBackup, body, true)
@@ -84,6 +84,19 @@ func (s *Shards) CallBackups(ctx context.Context, shard, node string, in, out an
 		return err
 	}
 	return json.Unmarshal(body, out)
+}
+
+// findNode is awaitMember, but looks in this node's own Raft group first: the catalog of a cluster with one shard lists
+// no nodes.
+func (s *Shards) findNode(ctx context.Context, shard, node string) *command.Member {
+	if group, err := s.client.servingGroup(); err == nil && shard == s.o.Name {
+		for _, member := range s.client.describeShard(group).GetNodes() {
+			if member.GetNodeId() == node {
+				return member
+			}
+		}
+	}
+	return s.catalog.awaitMember(ctx, shard, node)
 }
 
 // awaitMember returns a node of a shard, or any if node is "". It returns nil if there is none after a short wait: a

@@ -63,6 +63,7 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 		if err != nil {
 			return err
 		}
+		status = a.statusNearLeader(ctx, status)
 		if in.Action == wire.BackupList {
 			a.warnOfFailingSchedule(ctx, cl, status)
 		}
@@ -93,6 +94,44 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 		return errors.Join(a.print(task, backupTable(task.Backups)), err)
 	})
 	return cmd
+}
+
+// statusNearLeader replaces the status of a node that doesn't reach its shard's leader with that of a member that does,
+// if there is one. A node that is cut off sees only itself, and would back up its old state.
+func (a *app) statusNearLeader(ctx context.Context, status *wire.Status) *wire.Status {
+	if reachesLeader(status) {
+		return status
+	}
+	members := slices.Clone(a.endpoints)
+	for _, n := range status.Nodes {
+		if !slices.Contains(members, n.HTTPAddr) {
+			members = append(members, n.HTTPAddr)
+		}
+	}
+	for _, v := range a.surveyWithin(ctx, members, patientTimeout) {
+		sameShard := v.err == nil && v.status.ClusterID == status.ClusterID && v.status.Shard == status.Shard
+		if sameShard && reachesLeader(v.status) {
+			return v.status
+		}
+	}
+	return status
+}
+
+// reachesLeader reports whether the sender of a status reaches the leader and a majority of the voters. The majority
+// matters because a leader that was just cut off hasn't stepped down yet.
+func reachesLeader(status *wire.Status) bool {
+	var voters, reached int
+	leader := false
+	for _, n := range status.Nodes {
+		if n.Voter {
+			voters++
+		}
+		if n.Voter && n.Reachable {
+			reached++
+			leader = leader || n.ID == status.Leader
+		}
+	}
+	return leader && reached > voters/2
 }
 
 // warnOfFailingSchedule tells the reader of a list why backups may be missing from it. It asks the node that makes the

@@ -15,7 +15,7 @@ import (
 func (a *app) backUpShards(
 	ctx context.Context, cl *client.Client, status *wire.Status, in wire.BackupInput,
 ) (*wire.BackupTask, error) {
-	endpoints, err := backupEndpoints(ctx, cl, status)
+	endpoints, err := a.backupEndpoints(ctx, cl, status)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (a *app) createShards(
 }
 
 // backupEndpoints returns the address of the node of each shard that makes its backups.
-func backupEndpoints(ctx context.Context, cl *client.Client, status *wire.Status) (all []string, err error) {
+func (a *app) backupEndpoints(ctx context.Context, cl *client.Client, status *wire.Status) (all []string, err error) {
 	for _, shard := range status.Shards {
 		if shard.State == wire.ShardDrained {
 			continue
@@ -73,7 +73,7 @@ func backupEndpoints(ctx context.Context, cl *client.Client, status *wire.Status
 			if err != nil {
 				continue
 			}
-			endpoint = backupEndpoint(own)
+			endpoint = backupEndpoint(a.statusNearLeader(ctx, own))
 			if endpoint != "" {
 				break
 			}

@@ -60,7 +60,7 @@ var ErrDamaged = errors.New("the backup is damaged")
 type Manifest struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"`
-	// Taken is when the checkpoint was made, and Node who made it.
+	// Taken is when the checkpoint was made, and Node who made it. Without a leader, it is the time of the last entry.
 	Taken     time.Time `json:"taken"`
 	Node      string    `json:"node"`
 	ClusterID string    `json:"cluster_id"`

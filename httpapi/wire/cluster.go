@@ -222,7 +222,9 @@ type BackupTask struct {
 	CopiedBytes int64    `json:"copied_bytes"`      // create: those that the store didn't have
 	Backups     []Backup `json:"backups,omitempty"` // those concerned, newest first
 	Error       string   `json:"error,omitempty"`
-	Warnings    []string `json:"warnings,omitempty"` // verify: repaired gaps in the log, and backups that have failed
+	// Warnings of a verify name repaired gaps in the log, and backups that have failed. Those of a create say that
+	// there was no leader, or that another node has made the backup.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // The values of BackupTask.Status.

@@ -21,15 +21,14 @@ type mark struct {
 
 // addMark marks the applied index, and returns it. Marks are also made while the store is away, so that a backlog can
 // be restored to a point in time before all of it is archived. A restart loses them, which only delays that.
-func (s *scheduler) addMark(ctx context.Context) (applied uint64) {
+// If this node can't catch up, it returns the applied index with an error, and makes no mark.
+func (s *scheduler) addMark(ctx context.Context) (applied uint64, err error) {
 	clock, err := s.appliedUntil(ctx)
 	applied, _ = s.tasks.fsm.Applied()
-	// After an error, this node may lack acknowledged writes, for example without a leader. It archives the entries
-	// that it has, but doesn't claim that the archive is complete up to a later time.
 	if err == nil {
 		s.marks = append(s.marks[:min(len(s.marks), maxMarks)], mark{applied, clock})
 	}
-	return applied
+	return applied, err
 }
 
 // completeUntil returns the time up to which the archive is complete once it continues from a part up to an index.

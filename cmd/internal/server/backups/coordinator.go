@@ -24,6 +24,9 @@ import (
 //
 // Requests that arrive meanwhile join this backup. Step 2 runs after the last of them has arrived, so the store has
 // every write that was acknowledged before any of them.
+//
+// A shard without a leader fails: its state is older than the other shards' backups, so they have no common restore
+// point.
 
 const (
 	// joinWindow is how long a requested backup waits before it starts. A client may send its request to all shards at
@@ -39,15 +42,37 @@ func (b *Runner) createAll(
 	ctx context.Context, store *backup.Store, in wire.BackupInput, scheduled bool, progress progressFunc,
 ) ([]wire.Backup, error) {
 	if !b.shards.Several() {
-		return render(b.create(ctx, store, in.To, progress))
+		made, warning, err := b.createUnsharded(ctx, store, in, progress)
+		if warning != "" {
+			b.log.Warn("a backup was made with a warning", "warning", warning)
+			if !scheduled {
+				b.warn(warning)
+			}
+		}
+		return made, err
 	}
-	nodes, err := b.backupNodes(ctx)
-	// Only the coordinator is needed here. It looks for the other shards' nodes itself, and reports those that fail.
-	if nodes[shards.Default] == "" {
-		return nil, err
+	coordinator, err := b.backupNode(ctx, shards.Default)
+	if err != nil {
+		return nil, fmt.Errorf("shard %s: %w", shards.Default, err)
 	}
 	request := jobRequest{Op: opCluster, Input: in, Scheduled: scheduled}
-	return b.runOn(ctx, shards.Default, nodes[shards.Default], request, progress)
+	return b.runOn(ctx, shards.Default, coordinator, request, progress)
+}
+
+// backupNode returns the node that is to back up a shard now.
+func (b *Runner) backupNode(ctx context.Context, shard string) (string, error) {
+	node, err := b.askBackupNode(ctx, shard, "", false)
+	if err == nil && node != "" {
+		// The node may have fallen behind so recently that it still has the turn.
+		node, err = b.askBackupNode(ctx, shard, node, true)
+	}
+	switch {
+	case errors.Is(err, contract.ErrOldRelease):
+		return "", errors.New("it runs an older release: finish the upgrade first")
+	case err == nil && node == "":
+		return "", errors.New("no node can make backups now")
+	}
+	return node, err
 }
 
 // backupNodes returns the backup node of each shard that has one, by shard name. The error names the other shards.
@@ -55,18 +80,13 @@ func (b *Runner) backupNodes(ctx context.Context) (map[string]string, error) {
 	var mu sync.Mutex // guards nodes
 	nodes := map[string]string{}
 	err := inEach(b.shards.Clusters(), func(shard string) error {
-		out, err := b.call(ctx, shard, "", jobRequest{Op: opNode})
-		switch {
-		case errors.Is(err, contract.ErrOldRelease):
-			return errors.New("it runs an older release: finish the upgrade first")
-		case err != nil:
+		node, err := b.backupNode(ctx, shard)
+		if err != nil {
 			return err
-		case out.BackupNode == "":
-			return errors.New("no node can make backups now")
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		nodes[shard] = out.BackupNode
+		nodes[shard] = node
 		return nil
 	})
 	return nodes, err

@@ -170,11 +170,11 @@ func (b *Runner) askForGaps(ctx context.Context, in wire.BackupInput) error {
 	ctx, cancel := context.WithTimeout(ctx, gapLimit)
 	defer cancel()
 	return inEach(b.shards.Clusters(), func(shard string) error { // each by itself, so that a silent one hides no other
-		found, _ := b.call(ctx, shard, "", jobRequest{Op: opNode})
-		if found.BackupNode == "" {
+		archiver, _ := b.askBackupNode(ctx, shard, "", false)
+		if archiver == "" {
 			return nil
 		}
-		state, _ := b.call(ctx, shard, found.BackupNode, jobRequest{Op: opGap, Input: wire.BackupInput{To: in.To}})
+		state, _ := b.call(ctx, shard, archiver, jobRequest{Op: opGap, Input: wire.BackupInput{To: in.To}})
 		if state.Error == "" {
 			return nil
 		}
@@ -218,10 +218,15 @@ func (s *scheduler) repairGap(backups []backup.Entry) {
 	}
 }
 
-// awaitsMember reports whether the archiver, if it would skip entries, should wait for a member that may have them.
-// Once they are skipped, all members drop them.
+// awaitsMember reports whether the archiver, if it would skip entries, should wait for a member that may have them: one
+// that is silent, or that gets the turn only when it has caught up. Once they are skipped, all members drop them.
 func (s *scheduler) awaitsMember(status *wire.Status, skips bool) bool {
-	if !skips || !slices.ContainsFunc(status.Nodes, func(n wire.NodeStatus) bool { return !n.Reachable }) {
+	next := s.lastPart().Last + 1
+	mayHaveThem := func(n wire.NodeStatus) bool {
+		inLog := n.FirstLogIndex <= next && next <= n.LastLogIndex
+		return !n.Reachable || n.ID != s.tasks.node && inLog
+	}
+	if !skips || !slices.ContainsFunc(status.Nodes, mayHaveThem) {
 		s.waitingSince = time.Time{}
 		return false
 	}

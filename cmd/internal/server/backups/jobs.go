@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -47,12 +48,16 @@ type jobRequest struct {
 	Input wire.BackupInput `json:"input,omitzero"`
 	// Scheduled makes opCluster back up the shards that respond, even if others don't.
 	Scheduled bool `json:"scheduled,omitempty"`
+	// CatchUp makes the receiver of opNode try to catch up first, and name itself if it can.
+	CatchUp bool `json:"catch_up,omitempty"`
 }
 
 // jobState is the response to every operation.
 type jobState struct {
 	BackupNode string `json:"backup_node,omitempty"` // for opNode
-	ID         string `json:"id,omitempty"`
+	// AskInstead, for opNode, has the other members if the receiver doesn't reach a leader.
+	AskInstead []string `json:"ask_instead,omitempty"`
+	ID         string   `json:"id,omitempty"`
 	// Joined is true in the response to an opCluster that has joined a running job.
 	Joined      bool          `json:"joined,omitempty"`
 	Ended       bool          `json:"ended,omitempty"`
@@ -82,11 +87,7 @@ func (b *Runner) serveJobs(ctx context.Context, body json.RawMessage) (any, erro
 	}
 	switch in.Op {
 	case opNode:
-		status, err := b.group.Status(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return jobState{BackupNode: status.BackupNode}, nil
+		return b.serveNode(ctx, in)
 	case opPin:
 		b.pin(in.Job)
 		return jobState{}, nil
@@ -101,6 +102,46 @@ func (b *Runner) serveJobs(ctx context.Context, body json.RawMessage) (any, erro
 		return b.startJob(in)
 	}
 	return nil, fmt.Errorf("%w: unknown operation %q", contract.ErrOldRelease, in.Op)
+}
+
+// serveNode names the backup node of this node's shard.
+func (b *Runner) serveNode(ctx context.Context, in jobRequest) (jobState, error) {
+	if in.CatchUp && b.catchUp(ctx) == nil {
+		return jobState{BackupNode: b.node}, nil
+	}
+	status, err := b.group.Status(ctx)
+	if err != nil {
+		return jobState{}, err
+	}
+	state := jobState{BackupNode: status.BackupNode}
+	if !reachesLeader(status) {
+		for _, n := range status.Nodes {
+			if n.ID != b.node {
+				state.AskInstead = append(state.AskInstead, n.ID)
+			}
+		}
+	}
+	return state, nil
+}
+
+// reachesLeader reports whether the leader has contributed to a status.
+func reachesLeader(status *wire.Status) bool {
+	return slices.ContainsFunc(status.Nodes, func(n wire.NodeStatus) bool {
+		return n.Reachable && contract.Role(n.Role) == contract.Leader
+	})
+}
+
+// askBackupNode asks a member of a shard, or any if node is "", for the shard's backup node. A member that is cut off
+// sees only itself, so the answer of one that reaches the leader takes precedence.
+func (b *Runner) askBackupNode(ctx context.Context, shard, node string, catchUp bool) (string, error) {
+	first, err := b.call(ctx, shard, node, jobRequest{Op: opNode, CatchUp: catchUp})
+	for _, other := range first.AskInstead {
+		second, err := b.call(ctx, shard, other, jobRequest{Op: opNode})
+		if err == nil && second.BackupNode != "" && len(second.AskInstead) == 0 {
+			return second.BackupNode, nil
+		}
+	}
+	return first.BackupNode, err
 }
 
 // startJob starts a job, or joins the running backup of all shards.
@@ -151,7 +192,7 @@ func (b *Runner) runJob(ctx context.Context, j *job, progress progressFunc) ([]w
 	case opCluster:
 		return b.coordinate(ctx, j, store, progress)
 	case opCreate:
-		return render(b.create(ctx, store, j.request.Input.To, progress))
+		return render(b.create(ctx, store, j.request.Input.To, upToDate, progress))
 	}
 	return render(b.archiveNow(ctx, store, j.request.Input.To, status))
 }
@@ -170,7 +211,11 @@ func (b *Runner) pollJob(ctx context.Context, id string) jobState {
 
 // call sends one request to a node of a shard, or to any if node is "".
 func (b *Runner) call(ctx context.Context, shard, node string, in jobRequest) (out jobState, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	limit := callLimit
+	if in.CatchUp {
+		limit += catchUpLimit
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err = b.shards.CallBackups(ctx, shard, node, &in, &out)
 	return out, err

@@ -2,6 +2,7 @@
 // store, and package offline restores from one.
 //
 //   - runner.go has the tasks that clients request and see: create, list, verify and prune. verify.go judges gaps.
+//   - create.go backs up this node's shard, and decides what happens if the node is behind.
 //   - schedule.go starts a backup when one is due, archive.go archives the log, and gap.go finds and repairs its gaps.
 //   - coordinator.go backs up all shards together, through the jobs on other nodes that jobs.go starts and serves.
 //     pins.go keeps their logs meanwhile.
@@ -27,7 +28,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/snipdb/snipdb/cluster"
-	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/server/jobs"
 	"github.com/snipdb/snipdb/fsm"
@@ -42,8 +42,6 @@ const (
 	taskLimit = 24 * time.Hour
 	// resultKept is how long a client has to read its task's result, before a scheduled backup may replace it.
 	resultKept = 5 * time.Second
-	// catchUpLimit is how long a backup waits for the newest writes.
-	catchUpLimit = 10 * time.Second
 )
 
 // Options are the parts of the node that a Runner works with. All but Schedule are required.
@@ -346,6 +344,13 @@ func (b *Runner) progress(done, copied int64) {
 	b.working.CopiedBytes = copied
 }
 
+// warn adds a warning to the task that a client waits for.
+func (b *Runner) warn(warning string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.working.Warnings = append(b.working.Warnings, warning)
+}
+
 // now returns the time by the cluster's clock. The timestamps in a store decide what is pruned and what is restored, so
 // they must not depend on a single node whose clock may be wrong.
 func (b *Runner) now() time.Time { return b.clock().Add(time.Duration(b.behind.Load())) }
@@ -482,67 +487,6 @@ func renderBackup(b *backup.Backup) wire.Backup {
 		out.Incomplete = b.Incomplete.Error()
 	}
 	return out
-}
-
-// create makes a backup of this node's shard, with all writes that were acknowledged before. Entries are applied
-// meanwhile.
-func (b *Runner) create(
-	ctx context.Context, store *backup.Store, url string, progress progressFunc,
-) (made []backup.Backup, err error) {
-	select {
-	case b.creating <- struct{}{}:
-		defer func() { <-b.creating }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	// A restore would spread a state that differs from the other nodes' to the whole shard.
-	if err := b.group.Diverged(); err != nil {
-		return nil, err
-	}
-	if err := b.catchUp(ctx); err != nil { // without a leader, an older backup is better than none
-		b.log.Warn("the backup may lack the newest writes", "error", err)
-	}
-	if b.isScheduled(url) {
-		applied, _ := b.fsm.Applied()
-		b.backupFrom.Store(applied)
-	}
-	// A checkpoint flushes the memtables, and no entry is applied meanwhile. Flushing first keeps that pause short.
-	if err := b.store.Flush(); err != nil {
-		return nil, err
-	}
-	dir, cluster, at, err := b.fsm.Backup()
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	m := backup.Manifest{
-		Taken:     b.now(), // everything in the checkpoint is older
-		Node:      b.node,
-		ClusterID: cluster,
-		Index:     at.Index,
-		Term:      at.Term,
-		StateHash: at.Sum.String(),
-	}
-	b.describeShard(&m)
-	if err := store.Create(ctx, dir, &m, progress); err != nil {
-		return nil, err
-	}
-	b.newestBackup.Set(float64(m.Taken.Unix()))
-	b.locateArchive(ctx, url)
-	if b.schedule == nil || b.isScheduled(url) { // the schedule can't reuse the files in another store
-		if err := b.group.NoteBackup(m.Index); err != nil {
-			b.log.Warn("another node may make the next backup, and copy all files again", "error", err)
-		}
-	}
-	return []backup.Backup{{Manifest: m}}, nil
-}
-
-// catchUp waits until this node has applied everything that was acknowledged before.
-func (b *Runner) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
-	defer cancel()
-	_, err := b.group.ReadIndex(ctx, contract.Consistency{Level: contract.Linearizable})
-	return err
 }
 
 // verify checks every file in the store. It then restores this cluster's newest backup into a temporary directory, and

@@ -61,7 +61,7 @@ const (
 	roundLimit = 5 * time.Minute
 	// archiveLimit is how much of that time it may spend on a backlog of the log.
 	archiveLimit = 20 * time.Second
-	// memberWait is how long the archiver waits for a silent member before it skips entries.
+	// memberWait is how long the archiver waits for another member before it skips entries.
 	memberWait = time.Minute
 	// restoreWait is how long the first backup after a restore waits for the other shards, at most.
 	restoreWait = time.Hour
@@ -102,6 +102,9 @@ type scheduler struct {
 	awaitingShardsSince time.Time
 	// checked is when this node last looked for backups that can't be restored with all shards.
 	checked time.Time
+	// nothingToAdd says that this node reaches no leader, and that the store has a backup of its state, or a later
+	// state. Such a backup is dated by its state, so the next one would always be due.
+	nothingToAdd bool
 	// failed says that archiving has failed, and hasn't worked since.
 	failed bool
 	// backupFailed is true if this node's last scheduled backup has failed, and its shard has no newer one.
@@ -158,13 +161,20 @@ func (s *scheduler) round() error {
 		return err
 	}
 	s.recordLeaderClock(status)
-	applied := s.addMark(ctx)
+	// After an error, this node may lack acknowledged writes, for example without a leader. It archives the entries
+	// that it has, but doesn't claim that the archive is complete up to a later time.
+	applied, _ := s.addMark(ctx)
 	cluster := s.tasks.fsm.ClusterID()
 	backups, err := s.readStore(ctx, cluster)
 	if err != nil {
 		return err
 	}
 	s.tasks.storeFailed.Store(false)
+	s.nothingToAdd = false
+	if len(backups) > 0 && !reachesLeader(status) {
+		_, stored := withLog(backups[0], s.archived)
+		s.nothingToAdd = applied <= backups[0].Index || applied < stored.last
+	}
 	skips := len(s.archived) > 0 && s.tasks.group.OldestEntry() > s.lastPart().Last+1
 	if skips {
 		// The members may only now have learned where the archive ends, and another may still have the entries.
@@ -273,7 +283,7 @@ func (s *scheduler) maxAge() time.Duration {
 
 // backUp starts a backup, and prunes the store after it. It does nothing within a pause after the last start.
 func (s *scheduler) backUp(pause time.Duration) (started bool) {
-	if s.tasks.now().Sub(s.tried) < min(pause, s.Every) {
+	if s.nothingToAdd || s.tasks.now().Sub(s.tried) < min(pause, s.Every) {
 		return false
 	}
 	// This node is backing up its shard already, perhaps in a job for the coordinator, which is not a task.
@@ -308,7 +318,7 @@ func (s *scheduler) create(
 	if s.coordinates() {
 		made, err = s.tasks.createAll(ctx, s.store, in, true, progress)
 	} else {
-		made, err = render(s.tasks.create(ctx, s.store, s.To, progress))
+		made, err = render(s.tasks.create(ctx, s.store, s.To, upToDate, progress))
 	}
 	s.backupFailed.Store(len(made) == 0)
 	return made, err

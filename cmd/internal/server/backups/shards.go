@@ -121,7 +121,14 @@ func (b *Runner) archiveNow(
 	if len(s.archived) == 0 { // start with the entry after the backup's last
 		s.archived = []backup.Part{{Last: newest.Index, Clock: newest.Taken}}
 	}
-	if err := s.archive(ctx, cluster, []backup.Entry{{Index: newest.Index}}, s.addMark(ctx)); err != nil {
+	applied, err := s.addMark(ctx)
+	if err != nil { // a change of the leader may have lost the marker
+		applied, err = s.addMark(ctx)
+	}
+	if err != nil {
+		return nil, b.behindError(err)
+	}
+	if err := s.archive(ctx, cluster, []backup.Entry{{Index: newest.Index}}, applied); err != nil {
 		return nil, err
 	}
 	newest, err = store.Find(ctx, backup.Target{Cluster: cluster})
