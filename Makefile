@@ -304,6 +304,11 @@ soak: setup ## chaos for 30 minutes (DURATION) that also looks for leaks
 	SNIPDB_CHAOS_SOAK=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=$(DURATION) SNIPDB_CHAOS_FAULTS=$(FAULTS) \
 		go test $(GOFLAGS_ALL) -count 1 -timeout 72h -v -run '^TestChaos$$' $(HARNESSES)/chaos
 
+illness: setup ## make one node at a time ill, while no call may fail; DURATION (10m), SEED, FAULTS=frozen,far, WORKFLOWS=1
+	SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=$(or $(DURATION),10m) SNIPDB_CHAOS_FAULTS=$(FAULTS) \
+		SNIPDB_CHAOS_WORKFLOWS=$(WORKFLOWS) \
+		go test $(GOFLAGS_ALL) -count 1 -timeout 24h -v -run '^TestOneIllNode$$' $(HARNESSES)/chaos
+
 disk: setup ## fill up disks; RUNS; needs root
 	go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 60m -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage $(E2E)
 
@@ -392,6 +397,9 @@ bench-grown: $(if $(WITH),$(if $(MEASURED_SNIPCTL),,build-snipctl),build) ## wha
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
 	SNIPDB_COMPARE='$(or $(WITH),etcd)' $(COMPARE) -bench '^BenchmarkCompareWrites$$'
 
+bench-illness: $(if $(WITH),setup,build) ## what a frozen, slow or far node costs, beside etcd from the PATH; SCENARIO=blip
+	SNIPDB_COMPARE_ILLNESS=1 PROCTEST_SNIPDB='$(MEASURED)' $(COMPARE) -bench '^BenchmarkIllNode$$/$(SCENARIO)'
+
 bench-feed: setup ## what 1,000 waiting consumers of the change feed cost, and how soon a change reaches one
 	SNIPDB_COMPARE_FEED=1 $(COMPARE) -bench '^BenchmarkWaitingConsumers$$'
 
@@ -406,4 +414,4 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 .PHONY: manual proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards
-.PHONY: bench-grown
+.PHONY: bench-grown bench-illness illness

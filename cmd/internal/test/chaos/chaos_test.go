@@ -11,15 +11,17 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/client"
 )
 
 // environment has the settings of a run; the Makefile explains them.
-var environment = struct{ seed, duration, faults, soak, shards string }{
-	seed:     os.Getenv("SNIPDB_CHAOS_SEED"),
-	duration: os.Getenv("SNIPDB_CHAOS_DURATION"),
-	faults:   os.Getenv("SNIPDB_CHAOS_FAULTS"),
-	soak:     os.Getenv("SNIPDB_CHAOS_SOAK"),
-	shards:   os.Getenv("SNIPDB_CHAOS_SHARDS"),
+var environment = struct{ seed, duration, faults, soak, shards, workflows string }{
+	seed:      os.Getenv("SNIPDB_CHAOS_SEED"),
+	duration:  os.Getenv("SNIPDB_CHAOS_DURATION"),
+	faults:    os.Getenv("SNIPDB_CHAOS_FAULTS"),
+	soak:      os.Getenv("SNIPDB_CHAOS_SOAK"),
+	shards:    os.Getenv("SNIPDB_CHAOS_SHARDS"),
+	workflows: os.Getenv("SNIPDB_CHAOS_WORKFLOWS"),
 }
 
 //test:chaos
@@ -127,4 +129,22 @@ func TestChaosWithShards(t *testing.T) {
 	t.Logf("seed %d", o.Seed)
 	t.Cleanup(func() { _ = os.Remove(o.Keep) }) // only if it is empty
 	runShards(t, o, shards)
+}
+
+func TestOneIllNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts processes, and takes two minutes")
+	}
+	// The hold outlasts a call's default timeout, so a call that only waits for the cure fails.
+	o := illOptions{Options: settings(t), memoryMiB: 512, hold: client.DefaultTimeout + 5*time.Second}
+	o.Disks = proctest.DisksWork() == nil
+	o.workflows = environment.workflows != ""
+	if environment.duration == "" { // one brief round, as in CI
+		o.Duration = 0
+		o.memoryMiB = 256
+		o.hold = 4 * time.Second
+	}
+	t.Logf("seed %d", o.Seed)
+	t.Cleanup(func() { _ = os.Remove(o.Keep) }) // only if it is empty
+	runIllnesses(t, o)
 }

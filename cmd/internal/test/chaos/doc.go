@@ -7,6 +7,7 @@
 //	make chaos SEED=42 DURATION=30m          a long one
 //	make chaos FAULTS=disk_full_leader,ring  only these faults
 //	make soak                                half an hour, with quiet phases
+//	make illness                             one ill node at a time, and what users get meanwhile
 //
 // The seed decides the faults, their order, targets and times, and what each
 // client does, but not how the processes interleave: runs with the same seed
@@ -24,6 +25,7 @@
 //   - faults.go, storagefaults.go: the faults of processes, links and disks.
 //   - operators.go, backups.go, purge.go: an operator's procedures, which are run like faults.
 //   - shards.go, shards_operators.go: a run with several shards, and its own faults.
+//   - illrun.go, illnesses.go, illusers.go: a run with default settings in which one node at a time is ill.
 //   - network.go, proxy.go, clusternetwork.go, dialer.go: the proxies that cut and slow the links between nodes.
 //   - verify.go runs the checkers in book.go, hashes.go, logs.go, terms.go, floors.go and resources.go.
 //   - report.go: the figures of a run.

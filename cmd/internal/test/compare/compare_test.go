@@ -18,7 +18,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"text/tabwriter"
 	"time"
@@ -260,12 +259,6 @@ func startSnipdb(tb testing.TB, name string) *database {
 // startEtcd starts three nodes of etcd with its defaults.
 func startEtcd(tb testing.TB, path string) *database {
 	tb.Helper()
-	var clients, peers, cluster []string
-	for i := range 3 {
-		clients = append(clients, "http://"+freeAddr(tb))
-		peers = append(peers, "http://"+freeAddr(tb))
-		cluster = append(cluster, fmt.Sprintf("e%d=%s", i, peers[i]))
-	}
 	db := &database{
 		name: "etcd",
 		check: func(resp *http.Response) error {
@@ -280,40 +273,11 @@ func startEtcd(tb testing.TB, path string) *database {
 			return tr
 		},
 	}
-	for i := range 3 {
-		cmd := exec.Command(path, "--name", fmt.Sprintf("e%d", i), "--data-dir", tb.TempDir(),
-			"--listen-client-urls", clients[i], "--advertise-client-urls", clients[i],
-			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
-			"--initial-cluster", strings.Join(cluster, ","), "--log-level", "error")
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		cmd.Stderr = os.Stderr
-		if err := cmd.Start(); err != nil {
-			tb.Fatal(err)
-		}
-		tb.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-		db.pids = append(db.pids, cmd.Process.Pid)
+	voters := startEtcdVoters(tb, path, false)
+	for _, m := range voters {
+		db.pids = append(db.pids, m.pid)
 	}
-	var leader string
-	proctest.Eventually(tb, "etcd has a leader", func() error {
-		for _, node := range clients {
-			metrics, err := http.Get(node + "/metrics")
-			if err != nil {
-				return err
-			}
-			text, err := io.ReadAll(metrics.Body)
-			_ = metrics.Body.Close()
-			if strings.Contains(string(text), "\netcd_server_is_leader 1\n") {
-				leader = node
-			}
-			if err != nil {
-				return err
-			}
-		}
-		if leader == "" {
-			return errors.New("no node leads")
-		}
-		return nil
-	})
+	leader := voters[0].url
 	db.request = func(key string, value []byte) *http.Request {
 		// PutRequest has the key in field 1 and the value in field 2. RangeRequest has the
 		// key in field 1, and serializable in field 7. gRPC puts a byte for the compression

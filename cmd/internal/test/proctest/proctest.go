@@ -390,6 +390,8 @@ type Node struct {
 	Env []string
 	// Binary is the program that the next start runs; "" is the one of Options.Tags.
 	Binary string
+	// Syncs, if set, can delay the syncs of the processes that are started from then on.
+	Syncs *Syncs
 
 	tb      testing.TB
 	cluster *Cluster
@@ -449,7 +451,7 @@ func (n *Node) Start(more ...string) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.SysProcAttr.Setsid = n.cluster.production
 	cmd.WaitDelay = time.Second
-	if err := cmd.Start(); err != nil {
+	if err := n.Syncs.Start(cmd); err != nil {
 		n.tb.Fatalf("proctest: start %s: %v", n.ID, err)
 	}
 	done := make(chan struct{})

@@ -235,7 +235,7 @@ var mayImport = map[string][]string{
 	},
 	"cmd/internal/test/chaos": {
 		"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire",
-		"storage/failpoint",
+		"storage/failpoint", "cmd/internal/ctl/bench",
 	},
 
 	"cmd/internal/cgroup":     {},

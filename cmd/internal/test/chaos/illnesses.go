@@ -1,0 +1,146 @@
+package chaos
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/bench"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// illness is a fault of one node that users of the cluster must hardly notice.
+type illness struct {
+	name string
+	// run makes the node ill, backs up the cluster meanwhile, and cures the node.
+	run func(r *illRun, n *proctest.Node)
+}
+
+var illnesses = []illness{
+	{"slow_disk", (*illRun).slowDisk},
+	{"frozen", (*illRun).freeze},
+	{"far", (*illRun).moveAway},
+	{"cut_off", (*illRun).cutOff},
+	{"disk_full", (*illRun).fillDisk},
+	{"behind", (*illRun).leaveBehind},
+}
+
+// chooseIllnesses returns those that the options name, or else all that are possible.
+func chooseIllnesses(tb testing.TB, o Options) (chosen []illness) {
+	tb.Helper()
+	possible := slices.Clone(illnesses)
+	if !o.Disks {
+		tb.Log("without disk_full, which needs root")
+		possible = slices.DeleteFunc(possible, func(ill illness) bool { return ill.name == "disk_full" })
+	}
+	if len(o.Faults) == 0 {
+		return possible
+	}
+	for _, name := range o.Faults {
+		at := slices.IndexFunc(possible, func(ill illness) bool { return ill.name == name })
+		if at < 0 {
+			tb.Fatalf("FAULTS names %q, which is no illness that can run here: DESIGN.md lists them", name)
+		}
+		chosen = append(chosen, possible[at])
+	}
+	return chosen
+}
+
+// holdAndBackUp lets the users work for a while, and then makes a backup.
+func (r *illRun) holdAndBackUp() {
+	time.Sleep(r.o.hold)
+	r.backUp()
+}
+
+func (r *illRun) slowDisk(n *proctest.Node) {
+	n.Syncs.Delay(300 * time.Millisecond)
+	defer n.Syncs.Delay(0)
+	r.holdAndBackUp()
+}
+
+func (r *illRun) freeze(n *proctest.Node) {
+	n.Signal(syscall.SIGSTOP)
+	defer n.Signal(syscall.SIGCONT)
+	r.holdAndBackUp()
+}
+
+// moveAway puts a round trip of 300 ms between a node and everybody else. A short outage first breaks the open
+// connections, so that new ones have to be made over that distance.
+func (r *illRun) moveAway(n *proctest.Node) {
+	defer r.network.Heal()
+	others := []string{usersHost}
+	for _, other := range r.cluster.Others(n) {
+		others = append(others, other.ID)
+	}
+	setLinks := func(mode Mode) {
+		for _, other := range others {
+			r.network.Set(n.ID, other, mode)
+			r.network.Set(other, n.ID, mode)
+		}
+	}
+	setLinks(Mode{Kind: Reset})
+	time.Sleep(100 * time.Millisecond)
+	setLinks(Mode{Kind: Delay, Delay: 150 * time.Millisecond})
+	r.holdAndBackUp()
+}
+
+// cutOff parts a node from the other nodes, but not from the users.
+func (r *illRun) cutOff(n *proctest.Node) {
+	r.network.isolate(n)
+	defer r.network.Heal()
+	r.holdAndBackUp()
+}
+
+// fillDisk leaves a node far less space than it needs to take entries. With none at all, the process may exit, which
+// the fault disk_full_follower tests.
+func (r *illRun) fillDisk(n *proctest.Node) {
+	r.disks[n.ID].Fill(32 << 20)
+	defer r.disks[n.ID].Release()
+	r.holdAndBackUp()
+}
+
+// leaveBehind keeps a node down while more than its memory is written. The backup begins while the node catches up.
+func (r *illRun) leaveBehind(n *proctest.Node) {
+	const collection = "bulk"
+	n.Kill()
+	// A few documents are replaced again and again, so that the log is long and the backups stay small.
+	const ids = 8
+	for i, left := 0, r.o.memoryMiB<<20*5/4; left > 0; i++ {
+		document, bytes := bulkDocument(i)
+		if _, _, err := r.admin.PutDocument(r.tb.Context(), collection, fmt.Sprint(i%ids), document); err != nil {
+			r.tb.Errorf("a large write has failed: %v", err)
+			break
+		}
+		left -= bytes
+	}
+	n.Start()
+	proctest.Eventually(r.tb, n.ID+" responds", func() error {
+		_, err := n.Self()
+		return err
+	})
+	r.backUp()
+}
+
+// bulkDocument returns a document with its approximate size in the log. Its text makes it slower to apply than to
+// receive, so that entries pile up in a node that doesn't bound them.
+func bulkDocument(number int) (document wire.DocumentInput, bytes int64) {
+	const snippets, dimension, textBytes = 100, 1536, 300
+	for i := range snippets {
+		vector := make([]byte, 0, 4*dimension)
+		for range dimension {
+			vector = binary.LittleEndian.AppendUint32(vector, math.Float32bits(rand.Float32()))
+		}
+		document.Snippets = append(document.Snippets, wire.SnippetInput{
+			Content:      bench.Text(1, int64(number), i, textBytes),
+			VectorBase64: base64.StdEncoding.EncodeToString(vector),
+		})
+	}
+	return document, snippets * (4*dimension + textBytes)
+}

@@ -1,0 +1,227 @@
+package compare
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/chaos"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+const (
+	// illFor is how long a node is frozen or slow.
+	illFor = 20 * time.Second
+	// slowSync is added to each sync of a slow disk.
+	slowSync = 500 * time.Millisecond
+	// recoveryLimit bounds the wait for a recovery, so that the benchmark's time has a bound too.
+	recoveryLimit = 30 * time.Second
+	// attemptLimit bounds a plain request, unless a scenario wants it repeated sooner.
+	attemptLimit = 10 * time.Second
+)
+
+// reportFunc records one system's figure in a row of the table.
+type reportFunc func(row, figure string)
+
+// BenchmarkIllNode is `make bench-illness`: what one frozen, slow or far node costs the users of the others.
+// deploy/manual/reference/METHODS.md describes the scenarios.
+func BenchmarkIllNode(b *testing.B) {
+	if os.Getenv("SNIPDB_COMPARE_ILLNESS") == "" {
+		b.Skip("make bench-illness runs it")
+	}
+	etcd, err := exec.LookPath("etcd")
+	if err != nil {
+		b.Fatalf("%v: put its directory on the PATH. Debian's package is etcd-server", err)
+	}
+	systems := []system{snipdbSystem{}, etcdSystem{etcd}}
+	var rows []string
+	figures := map[string][]string{}
+	for _, scenario := range []struct {
+		name string
+		run  func(testing.TB, system, reportFunc)
+	}{
+		{"frozen_follower", frozenFollower}, {"frozen_leader", frozenLeader},
+		{"slow_leader", slowLeader}, {"slow_follower", slowFollower}, {"blip", blip},
+	} {
+		for column, s := range systems {
+			b.Run(scenario.name+"/"+s.name(), func(b *testing.B) {
+				scenario.run(b, s, func(row, figure string) {
+					if figures[row] == nil {
+						rows = append(rows, row)
+						figures[row] = []string{"-", "-"}
+					}
+					figures[row][column] = figure
+				})
+			})
+		}
+	}
+	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+	defer func() { _ = out.Flush() }()
+	fmt.Fprintln(out, "\tsnipdb\tetcd")
+	for _, row := range rows {
+		fmt.Fprintf(out, "%s\t%s\t%s\n", row, figures[row][0], figures[row][1])
+	}
+}
+
+func frozenFollower(tb testing.TB, s system, report reportFunc) {
+	freeze(tb, s, 1, "frozen follower", report)
+}
+
+func frozenLeader(tb testing.TB, s system, report reportFunc) {
+	freeze(tb, s, 0, "frozen leader", report)
+}
+
+// freeze stops one of three voters, and measures a writer at the last one, and snipdb's Go client.
+func freeze(tb testing.TB, s system, voter int, what string, report reportFunc) {
+	voters := s.startVoters(tb)
+	var turn func() error
+	if s == (snipdbSystem{}) {
+		turn = goClientTurn(tb, voters)
+	}
+	voters[voter].signal(tb, syscall.SIGSTOP)
+	var writes calls
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		writes = repeat(2, 50*time.Millisecond, func() error { return s.put(voters[2], newKey(), 300*time.Millisecond) })
+	})
+	if turn != nil {
+		turns := repeat(1, 200*time.Millisecond, turn)
+		if turns.failure != nil {
+			tb.Errorf("a call of the Go client has failed: %v", turns.failure)
+		}
+		report(what+": seconds for which the Go client is held up", seconds(turns.heldUp))
+	}
+	writing.Wait()
+	report(what+": longest pause of writes at a healthy node, in seconds", seconds(writes.longestPause()))
+}
+
+// goClientTurn returns a put and three gets by a client with all addresses and default options. It has run once.
+func goClientTurn(tb testing.TB, voters []member) (turn func() error) {
+	c, err := client.New([]string{voters[0].url, voters[1].url, voters[2].url}, client.Options{})
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(c.Close)
+	turn = func() error {
+		id := newKey()
+		_, _, err := c.PutDocument(tb.Context(), "bench", id, wire.DocumentInput{Content: wire.Content{noteText}})
+		for gets := 0; gets < 3 && err == nil; gets++ {
+			_, _, err = c.GetDocument(tb.Context(), "bench", id)
+		}
+		return err
+	}
+	if err := turn(); err != nil {
+		tb.Fatal(err)
+	}
+	return turn
+}
+
+func slowLeader(tb testing.TB, s system, report reportFunc) {
+	voters := s.startVoters(tb)
+	voters[0].syncs.Delay(slowSync)
+	writes := repeat(4, 100*time.Millisecond, func() error { return s.put(voters[1], newKey(), attemptLimit) })
+	report("slow leader: writes a second, of 40", fmt.Sprintf("%.1f", float64(len(writes.ends))/illFor.Seconds()))
+}
+
+func slowFollower(tb testing.TB, s system, report reportFunc) {
+	voters := s.startVoters(tb)
+	write := func() error { return s.put(voters[0], newKey(), attemptLimit) }
+	voters[1].syncs.Delay(slowSync)
+	writes := repeat(2, 20*time.Millisecond, write)
+	report("slow follower: writes a second, of 100", fmt.Sprintf("%.1f", float64(len(writes.ends))/illFor.Seconds()))
+	voters[2].signal(tb, syscall.SIGKILL)
+	report("slow follower: pause of writes when the other dies, in seconds", secondsUntil(write))
+}
+
+func blip(tb testing.TB, s system, report reportFunc) {
+	link := newFarLink(tb)
+	leader, learner := s.startWithLearner(tb, link)
+	write := func() (hasArrived func() error) {
+		key := newKey()
+		if err := s.put(leader, key, attemptLimit); err != nil {
+			tb.Fatal(err)
+		}
+		return func() error { return s.readLocally(learner, key) }
+	}
+	far := chaos.Mode{Kind: chaos.Delay, Delay: 75 * time.Millisecond}
+	link.set(far)
+	proctest.Eventually(tb, "the learner gets writes", write())
+	link.set(chaos.Mode{Kind: chaos.Reset})
+	for range 10 {
+		write()
+		time.Sleep(500 * time.Millisecond)
+	}
+	link.set(far)
+	report("far learner: seconds until it gets writes after an outage of its link", secondsUntil(write()))
+}
+
+// calls is the result of repeat.
+type calls struct {
+	// ends are the times from the start at which calls succeeded, in ascending order and up to illFor.
+	ends []time.Duration
+	// heldUp is the total time of the calls that took more than half a second.
+	heldUp  time.Duration
+	failure error // the last one
+}
+
+// repeat has clients repeat a call for illFor, each at most once in an interval. Missed calls aren't made up for.
+func repeat(clients int, interval time.Duration, call func() error) (result calls) {
+	start := time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), illFor)
+	defer cancel()
+	var mu sync.Mutex // guards result
+	record := func(took time.Duration, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if took > 500*time.Millisecond {
+			result.heldUp += took
+		}
+		if err != nil {
+			result.failure = err
+		} else if ctx.Err() == nil {
+			result.ends = append(result.ends, time.Since(start))
+		}
+	}
+	var running sync.WaitGroup
+	for i := range clients {
+		running.Go(func() {
+			time.Sleep(interval * time.Duration(i) / time.Duration(clients)) // or all calls would share their syncs
+			for ctx.Err() == nil {
+				begun := time.Now()
+				err := call()
+				record(time.Since(begun), err)
+				time.Sleep(interval - time.Since(begun))
+			}
+		})
+	}
+	running.Wait()
+	return result
+}
+
+func (c calls) longestPause() (longest time.Duration) {
+	times := slices.Concat([]time.Duration{0}, c.ends, []time.Duration{illFor})
+	for i := 1; i < len(times); i++ {
+		longest = max(longest, times[i]-times[i-1])
+	}
+	return longest
+}
+
+// secondsUntil returns how long it takes until a call succeeds.
+func secondsUntil(call func() error) string {
+	begun := time.Now()
+	if proctest.Until(recoveryLimit, call) != nil {
+		return "over " + seconds(time.Since(begun))
+	}
+	return seconds(time.Since(begun))
+}
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%.1f", d.Seconds()) }
