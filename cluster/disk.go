@@ -78,7 +78,8 @@ func (d *diskRole) run(ctx context.Context) {
 		if leads {
 			anyFull = d.look(ctx, !mayLead, time.Now())
 		} else {
-			d.gate.SetVoters(false, false)
+			// Until a new leader has asked the voters, it expects that one can take over, so that clients retry soon.
+			d.gate.SetVoters(false, len(d.replica.otherVoters()) > 0)
 		}
 		// The gate must learn soon that there is space again, and a node whose disk hangs only seems idle.
 		waitsForDisk := d.disk.waiting() > 0 || d.proposals.suspended.Load()
