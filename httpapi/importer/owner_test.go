@@ -16,7 +16,8 @@ func TestAForcedOwnerKeepsOnlyItsOwnSyncMarks(t *testing.T) {
 		{"ana", `{"_upload":"f","_upload_by":""}`, `{}`},
 		{"ana", `{"_import":{"folder":"/handbook"}}`, `{}`},
 	} {
-		line := fmt.Sprintf(`{"id":"a","content":"x","owner":{"type":"user","id":%q},"metadata":%s}`, tt.owner, tt.metadata)
+		line := fmt.Sprintf(`{"id":"a","content":"x","owner":{"type":"user","id":%q},"metadata":%s}`,
+			tt.owner, tt.metadata)
 		result, err := ReadFile("f.ndjson", []byte(line), options)
 		if err != nil {
 			t.Fatal(err)
