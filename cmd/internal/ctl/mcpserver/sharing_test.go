@@ -18,7 +18,7 @@ func TestFurtherOwnersAreOnlyRead(t *testing.T) {
 			team.stores(toolInput{"id": "plan", "text": "The shared plan."})
 			m.agent(ownedBy("ben")).stores(toolInput{"id": "bens", "text": "The secret plan."})
 			ana := m.agent(ownedBy("ana"), readsTeam)
-			ana.stores(toolInput{"text": "My own plan."}, "!shared", "!owner")
+			ana.stores(toolInput{"text": "My own plan."}, "!shared", `!"owner"`)
 
 			for _, arguments := range []toolInput{{}, {"query": "plan"}, {"owners": []string{}, "ids": []string{}}} {
 				ana.must("search", arguments, "My own", `"owner":"agent/team","read_only":true`, "!secret", "!agent/ana")
