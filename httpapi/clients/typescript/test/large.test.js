@@ -19,6 +19,7 @@ class Proxy {
   refused; // a pattern for URLs
 
   fetch = async (url, init) => {
+    if (new URL(url).pathname === "/readyz") return await fetch(url, init); // a probe, which may come at any time
     this.urls.push(new URL(url));
     await this.before?.(url, init);
     if (this.refused?.test(url)) return new Response("<html>Forbidden</html>", { status: 403 });
