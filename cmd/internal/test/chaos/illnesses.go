@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -110,16 +111,23 @@ func (r *illRun) fillDisk(n *proctest.Node) {
 func (r *illRun) leaveBehind(n *proctest.Node) {
 	const collection = "bulk"
 	n.Kill()
-	// A few documents are replaced again and again, so that the log is long and the backups stay small.
-	const ids = 8
-	for i, left := 0, r.o.memoryMiB<<20*5/4; left > 0; i++ {
-		document, bytes := bulkDocument(i)
-		if _, _, err := r.admin.PutDocument(r.tb.Context(), collection, fmt.Sprint(i%ids), document); err != nil {
-			r.tb.Errorf("a large write has failed: %v", err)
-			break
-		}
-		left -= bytes
+	// Each writer replaces one document again and again, so that the log is long and the backups stay small.
+	const writers = 2
+	missedBytes := (r.o.memoryMiB + r.o.memoryMiB/4) << 20
+	var writing sync.WaitGroup
+	for writer := range writers {
+		writing.Go(func() {
+			versions := []wire.DocumentInput{bulkDocument(0), bulkDocument(1)}
+			for i := range missedBytes / bulkBytes / writers {
+				_, _, err := r.admin.PutDocument(r.tb.Context(), collection, fmt.Sprint(writer), versions[i%2])
+				if err != nil {
+					r.tb.Errorf("a large write has failed: %v", err)
+					return
+				}
+			}
+		})
 	}
+	writing.Wait()
 	n.Start()
 	proctest.Eventually(r.tb, n.ID+" responds", func() error {
 		_, err := n.Self()
@@ -128,19 +136,24 @@ func (r *illRun) leaveBehind(n *proctest.Node) {
 	r.backUp()
 }
 
-// bulkDocument returns a document with its approximate size in the log. Its text makes it slower to apply than to
-// receive, so that entries pile up in a node that doesn't bound them.
-func bulkDocument(number int) (document wire.DocumentInput, bytes int64) {
-	const snippets, dimension, textBytes = 100, 1536, 300
-	for i := range snippets {
-		vector := make([]byte, 0, 4*dimension)
-		for range dimension {
+// The shape of a large document, and about what it takes in the log.
+const (
+	bulkSnippets, bulkDimension, bulkTextBytes = 100, 1536, 80
+	bulkBytes                                  = bulkSnippets * (4*bulkDimension + bulkTextBytes)
+)
+
+// bulkDocument returns a large document. Its text makes it slower to apply than to receive, so that entries pile up in
+// a node that doesn't bound them.
+func bulkDocument(number int64) (document wire.DocumentInput) {
+	for i := range bulkSnippets {
+		var vector []byte
+		for range bulkDimension {
 			vector = binary.LittleEndian.AppendUint32(vector, math.Float32bits(rand.Float32()))
 		}
 		document.Snippets = append(document.Snippets, wire.SnippetInput{
-			Content:      bench.Text(1, int64(number), i, textBytes),
+			Content:      bench.Text(1, number, i, bulkTextBytes),
 			VectorBase64: base64.StdEncoding.EncodeToString(vector),
 		})
 	}
-	return document, snippets * (4*dimension + textBytes)
+	return document
 }

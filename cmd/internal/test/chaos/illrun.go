@@ -208,16 +208,13 @@ func (r *illRun) backUp() {
 }
 
 // startWorkflows starts a benchmark that outlasts the hold, and returns when it has begun to write. The benchmark fails
-// if a workflow fails, or if a node lacks one of its writes in the end.
+// if a workflow fails, or if a node lacks one of its writes in the end. Otherwise it deletes its collection.
 func (r *illRun) startWorkflows(running *sync.WaitGroup) {
 	const collection = "workflows"
 	running.Go(func() {
 		out, _ := r.snipctl("bench", "embed-workflows", "--quiet", "--collection", collection, "--docs", "0",
-			"--duration", (2 * r.o.hold).String(), "--verify-wait", commandWait.String())
+			"--duration", (r.o.hold + 10*time.Second).String(), "--verify-wait", commandWait.String())
 		r.tb.Logf("\n%s", out)
-		if _, err := r.admin.DeleteCollection(r.tb.Context(), collection); err != nil {
-			r.tb.Error(err)
-		}
 	})
 	proctest.Eventually(r.tb, "the workflows have begun", func() error {
 		list, _, err := r.admin.ListDocuments(r.tb.Context(), collection, client.ListQuery{Limit: 1})
