@@ -70,3 +70,33 @@ func TestABusyBackupNodeIsUnavailable(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestANodeThatIsCutOffDoesNotChooseTheBackupNode(t *testing.T) {
+	var urls [3]string
+	for self := range urls {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", wire.TypeJSON)
+			if r.Method == http.MethodPost {
+				w.WriteHeader(http.StatusAccepted)
+				made := []wire.Backup{{ID: fmt.Sprint("made-by-n", self)}}
+				_ = json.NewEncoder(w).Encode(wire.BackupTask{Status: wire.BackupOK, Backups: made})
+				return
+			}
+			status := wire.Status{Leader: "n1", BackupNode: "n2"}
+			if self == 0 { // it was the leader, and hasn't stepped down yet
+				status = wire.Status{Leader: "n0", BackupNode: "n0"}
+			}
+			for i, url := range urls {
+				sameSide := (i == 0) == (self == 0)
+				status.Nodes = append(status.Nodes,
+					wire.NodeStatus{ID: fmt.Sprint("n", i), HTTPAddr: url, Voter: true, Reachable: sameSide})
+			}
+			_ = json.NewEncoder(w).Encode(status)
+		}))
+		t.Cleanup(node.Close)
+		urls[self] = node.URL
+	}
+	if got := snipctl(t, urls[0], "", "backup", "create"); got.code != 0 || !strings.Contains(got.out, "made-by-n2") {
+		t.Errorf("%+v", got)
+	}
+}

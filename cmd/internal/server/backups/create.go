@@ -53,8 +53,9 @@ func (b *Runner) createUnsharded(
 		if err != nil {
 			return nil, "", err
 		}
-		return made, fmt.Sprintf("node %s finds no leader, so the backup has its state of %s, and may lack later writes",
-			b.node, made[0].Taken.Format(time.RFC3339)), nil
+		warning = fmt.Sprintf("node %s finds no leader, so the backup has its state of %s, and may lack later writes",
+			b.node, made[0].Taken.Format(time.RFC3339))
+		return made, warning, nil
 	case other != "" && other != b.node:
 		made, err = b.runOn(ctx, b.shards.Name(), other, jobRequest{Op: opCreate, Input: in}, progress)
 		if err != nil {

@@ -56,7 +56,8 @@ func (u *users) run(ctx context.Context) {
 			for turn := 0; ctx.Err() == nil; turn++ {
 				begun := time.Now()
 				if err := u.turn(context.WithoutCancel(ctx), c, fmt.Sprintf("u%dt%d", user, turn)); err != nil {
-					u.tb.Errorf("a turn of %s has failed after %v: %v", begun.Format(time.TimeOnly), time.Since(begun), err)
+					u.tb.Errorf("a turn of %s has failed after %v: %v",
+						begun.Format(time.TimeOnly), time.Since(begun), err)
 				}
 				u.mu.Lock()
 				u.turns++
@@ -71,8 +72,9 @@ func (u *users) run(ctx context.Context) {
 
 // turn creates a document, reads it, and searches for it.
 func (u *users) turn(ctx context.Context, c *client.Client, id string) error {
+	document := wire.DocumentInput{Content: wire.Content{id}}
 	// With IfAbsent, a write that is applied twice fails.
-	_, meta, err := c.PutDocument(ctx, userCollection, id, wire.DocumentInput{Content: wire.Content{id}}, client.IfAbsent())
+	_, meta, err := c.PutDocument(ctx, userCollection, id, document, client.IfAbsent())
 	if err != nil {
 		return fmt.Errorf("put %s: %w", id, err)
 	}

@@ -90,9 +90,8 @@ func freeze(tb testing.TB, s system, voter int, what string, report reportFunc) 
 	voters[voter].signal(tb, syscall.SIGSTOP)
 	var writes calls
 	var writing sync.WaitGroup
-	writing.Go(func() {
-		writes = repeat(2, 50*time.Millisecond, func() error { return s.put(voters[2], newKey(), 300*time.Millisecond) })
-	})
+	write := func() error { return s.put(voters[2], newKey(), 300*time.Millisecond) }
+	writing.Go(func() { writes = repeat(2, 50*time.Millisecond, write) })
 	if turn != nil {
 		turns := repeat(1, 200*time.Millisecond, turn)
 		if turns.failure != nil {
