@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import pickle
+from base64 import b64decode
 from dataclasses import astuple, fields, is_dataclass, make_dataclass
 
+import httpx
 import pytest
 
 import snipdb
+from snipdb._http import Connections
 
 # A released class gets no further field. Add an attribute instead, as Hit has for its times.
 RELEASED = {
@@ -55,3 +58,31 @@ def test_a_released_fact_loads(monkeypatch: pytest.MonkeyPatch, lacking: str | N
         patch.setattr(f"{released.__module__}.Fact", released)
         saved = pickle.dumps(released(*names))
     assert [*astuple(pickle.loads(saved))] == ([*names, None] if lacking else names)  # noqa: S301
+
+
+# Client("http://n1:8001").collection("notes", owner=("user", "ana")), as a51f90c pickles it.
+RELEASED_COLLECTION = """
+gASVyQMAAAAAAACMDnNuaXBkYi5fY2xpZW50lIwKQ29sbGVjdGlvbpSTlCmBlH2UKIwHX2NsaWVudJRoAIwGQ2xpZW50lJOUKYGUfZQojAhfY2x1c3RlcpSM
+D3NuaXBkYi5fY2x1c3RlcpSMB0NsdXN0ZXKUk5QpgZR9lCiMBW5vZGVzlIwNc25pcGRiLl9ub2Rlc5SMBU5vZGVzlJOUKYGUfZQojAVfbG9ja5SMD3NuaXBk
+Yi5fcHJvY2Vzc5SMClBlclByb2Nlc3OUk5RoF4wIbmV3X2xvY2uUk5SFlFKUjAVfbGlzdJRdlGgRjAROb2RllJOUKYGUTn2UKIwKZG93bl91bnRpbJRHAAAA
+AAAAAACMBWZhaWxzlEsAjAJpZJSMAJSMB2xlYXJuZWSUiYwHcHJvYmluZ5SJjAN1cmyUjA5odHRwOi8vbjE6ODAwMZR1hpRiYYwJZW5kcG9pbnRzlF2UaCth
+jAdzY2hlbWVzlI+UKIwEaHR0cJSQjAdfbGVhZGVylE6MBV9uZXh0lEsAdWKMB3Nlc3Npb26UaAuMB1Nlc3Npb26Uk5QpgZR9lChoFmgZaBuFlFKUjAVfc2Vl
+bpRoJ0sAhpR1YowGYnVkZ2V0lGgLjAZCdWRnZXSUk5QpgZR9lChoFmgZaBuFlFKUjAdfdG9rZW5zlEdAWQAAAAAAAIwDX2F0lEdAq3C5dCFCo3VijAd0aW1l
+b3V0lEsejAdoZWFkZXJzlH2UKIwKdXNlci1hZ2VudJSME3NuaXBkYi1weXRob24vMC4xLjCUjAZhY2NlcHSUjCNhcHBsaWNhdGlvbi9qc29uO3Byb2ZpbGU9
+dGltZXMsICovKpSMD2FjY2VwdC1lbmNvZGluZ5SMCGlkZW50aXR5lHWMCHByZXBhcmVklI+UjAZ3YXJuZWSUj5SMCHVwbG9hZGVklH2UdWKMCl9jZXJ0c19k
+aXKUTnVijAZfY2FsbHOUjBJzbmlwZGIuX2NvbGxlY3Rpb26UjAVDYWxsc5STlCmBlH2UKGgKaA6MCV9zZXR0aW5nc5SMEHNuaXBkYi5fc2V0dGluZ3OUjAhT
+ZXR0aW5nc5STlCmBlH2UKGgKaA6MBG5hbWWUjAVub3Rlc5SMBHBhdGiUjBUvdjEvY29sbGVjdGlvbnMvbm90ZXOUjAZ3YW50ZWSUfZSMCm1heV9jcmVhdGWU
+iHVijAVfcGF0aJRoZWhiaGOMBW93bmVylIwMc25pcGRiLl9kYXRhlIwFT3duZXKUk5SMBHVzZXKUjANhbmGUhpSBlHViaGJoY2hqaHF1Yi4=
+"""
+
+
+def test_a_released_collection_loads() -> None:
+    """A task queue can hold one while its workers are upgraded."""
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        assert (request.url.host, request.url.params["owner_id"]) == ("n1", "ana")
+        return httpx.Response(200, json={"documents": 3, "exact": True})
+
+    notes = pickle.loads(b64decode(RELEASED_COLLECTION))  # noqa: S301
+    notes._client._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    assert notes.count() == 3

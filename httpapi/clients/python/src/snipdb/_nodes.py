@@ -7,6 +7,7 @@ import random
 from collections.abc import Container
 from dataclasses import dataclass
 from time import monotonic
+from typing import Any
 from urllib.parse import urlsplit
 
 from ._process import PerProcess, new_lock
@@ -43,6 +44,11 @@ class Node:
     next_probe: float = -math.inf
     probing_until: float = -math.inf
     """A lease instead of a flag, because a forked child doesn't inherit the thread that would clear a flag."""
+
+    def __setstate__(self, state: tuple[None, dict[str, Any]]) -> None:
+        """Load a node that an older client has pickled. Its other fields were measurements, which start anew."""
+        _, slots = state
+        Node.__init__(self, slots["url"], slots["learned"], slots["id"])
 
     def claim_probe(self, now: float) -> bool:
         """Tell whether the caller is the one to probe the node, because no probe is under way."""
