@@ -69,7 +69,7 @@ class Collection {
         return this.#scope.settings;
     }
     async put(doc, options) {
-        return await this.#put(doc, this.#accepted("put", options));
+        return await this.#put(doc, this.#check.accepted("put", options, this.#scope.owner ?? (0, documents_js_1.ownerOf)(doc?.owner)));
     }
     async #put(doc, { new: absent, ...options } = {}) {
         const input = (0, documents_js_1.inputOf)(doc, this.#scope.owner, this.#scope.transport);

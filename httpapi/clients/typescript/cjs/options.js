@@ -14,15 +14,23 @@ const ranking = ["ids", "limit", "minRelevance", "recency", "around", "rerank"];
 const upload = [...write, "owner", "forceOwner", "metadata", "expiresAt", "idPrefix"];
 const settings = ["embedder", "analyzer", "metric", "dimension", "approximate", "alpha", "rerank", "quota"];
 const harmless = [...read, ...presentation];
-const documentFields = ["id", "metadata", "tags"];
 const leaveToNode = (_, value) => (value === null ? "ignore" : "send");
-function refuseConditions(name, value) {
-    if (value === null || value === false || harmless.includes(name) || paging.includes(name))
+function forRead(name, value, owner) {
+    if (harmless.includes(name) || paging.includes(name) || excludesNothing(name, value, owner))
         return "ignore";
     return (0, restrictions_js_1.isCondition)(name) ? "refuse" : "warn";
 }
-const forWrite = (name, value) => (documentFields.includes(name) ? "warn" : refuseConditions(name, value));
-const forSettings = (name, value) => (forWrite(name, value) === "refuse" ? "refuse" : "send");
+function forChange(name, value, owner) {
+    const verdict = forRead(name, value, owner);
+    return verdict === "warn" && (0, restrictions_js_1.isGuard)(name) ? "refuse" : verdict;
+}
+function forWrite(name, value, owner) {
+    const describes = name === "tags" || (name === "ids" && typeof value === "string");
+    return describes ? "warn" : forChange(name, value, owner);
+}
+function forSettings(name, value) {
+    return forWrite((0, restrictions_js_1.resemblesOwner)(name) ? "owner" : name, value) === "refuse" ? "refuse" : "send";
+}
 function allowLabels(name, value) {
     if (harmless.includes(name))
         return "ignore";
@@ -31,14 +39,14 @@ function allowLabels(name, value) {
 const allowNone = (name) => (harmless.includes(name) ? "ignore" : "refuse");
 const calls = {
     Snipdb: [["endpoints", "token", "timeout", "fetch", "headers", "onRetry", "strict"], () => "ignore"],
-    collections: [read, refuseConditions],
+    collections: [read, forRead],
     collection: [[...settings, "owner", "ids", "createCollection"], forSettings],
     create: [[...common, "revision", "absent"], forWrite],
-    info: [common, refuseConditions],
+    info: [common, forRead],
     configure: [[...common, "revision"], forWrite],
-    reindex: [[...common, "revision"], refuseConditions],
-    reembed: [[...common, "revision", "dropFirst", "cancel", "confirm"], refuseConditions],
-    drop: [[...common, "revision"], refuseConditions],
+    reindex: [[...common, "revision"], forChange],
+    reembed: [[...common, "revision", "dropFirst", "cancel", "confirm"], forChange],
+    drop: [[...common, "revision"], forChange],
     put: [[...write, "new", "revision", "absent"], forWrite],
     append: [[...write, "vector", "vectors", "model", "split", "revision"], forWrite],
     putMany: [write, forWrite],
@@ -52,15 +60,15 @@ const calls = {
     update: [[...write, "revision", "vectors"], forWrite],
     updateMany: [[...common, ...conditions_js_1.conditionNames, "metadata"], allowNone],
     delete: [[...common, ...conditions_js_1.conditionNames, "ids"], allowLabels],
-    "delete by ids": [[...common, ...conditions_js_1.conditionNames, "ids"], refuseConditions],
-    get: [[...read, "vectors", "texts"], refuseConditions],
-    list: [[...counting, ...presentation, ...paging], refuseConditions],
-    page: [[...counting, ...presentation, ...paging], refuseConditions],
-    count: [counting, refuseConditions],
-    countBy: [[...counting, "limit"], refuseConditions],
-    usage: [read, refuseConditions],
-    usageByOwner: [read, refuseConditions],
-    changes: [[...read, "vectors", "cursor", "follow", "onCaughtUp", "maxWait"], refuseConditions],
+    "delete by ids": [[...common, ...conditions_js_1.conditionNames, "ids"], forChange],
+    get: [[...read, "vectors", "texts"], forRead],
+    list: [[...counting, ...presentation, ...paging], forRead],
+    page: [[...counting, ...presentation, ...paging], forRead],
+    count: [counting, forRead],
+    countBy: [[...counting, "limit"], forRead],
+    usage: [read, forRead],
+    usageByOwner: [read, forRead],
+    changes: [[...read, "vectors", "cursor", "follow", "onCaughtUp", "maxWait"], forRead],
     search: [
         [...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
             "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "understand", "partial", "highlight", "approximate",
@@ -94,7 +102,7 @@ class OptionCheck {
                 continue;
             }
             const isRedundant = name === "owner" && isSameOwner(value, owner);
-            const verdict = this.#judge(call, name, isRedundant ? "ignore" : rule(name, value));
+            const verdict = this.#judge(call, name, isRedundant ? "ignore" : rule(name, value, owner));
             if (verdict === "send")
                 accepted[name] = value;
             if (verdict !== "refuse")
@@ -123,4 +131,15 @@ class OptionCheck {
     }
 }
 exports.OptionCheck = OptionCheck;
+function excludesNothing(name, value, owner) {
+    if (value === null || value === false)
+        return true;
+    if (name === "owners")
+        return Boolean(owner) && Array.isArray(value) && value.every((one) => isSameOwner(one, owner));
+    if (name === "tags")
+        return value.length === 0;
+    if (name !== "where" && name !== "filter")
+        return false;
+    return value === "" || (value.constructor === Object && Object.keys(value).length === 0);
+}
 const isSameOwner = (value, owner) => ((0, documents_js_1.isObject)(value) || Array.isArray(value)) && JSON.stringify((0, documents_js_1.ownerOf)(value)) === JSON.stringify(owner);

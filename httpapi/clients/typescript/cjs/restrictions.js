@@ -1,7 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
+exports.isGuard = exports.isCondition = exports.resemblesOwner = void 0;
 exports.restricts = restricts;
-exports.isCondition = isCondition;
 const anyOf = (...lines) => lines.join(" ").replaceAll(" ", "|");
 const stems = anyOf("limit ^max count offset cursor keep retain retention skip amount quantity sample preserv protect", "dry preview simulat pretend whatif noop only rehears", "uuid ids$ identifier prefix except exclu includ without", "owne user tenant agent scope namespace", "filter where meta query match condition criteri predicate select revision contains pattern regex", "before after since until created updated modified older newer oldest newest latest expir cutoff timestamp", "earlier later between within recent stale");
 const words = anyOf("n k max min top first last take most size cap num number page", "test testing trial fake mock check plan validate soft (no|not|dont|donot|never)delete", "id uid guid pk key doc document", "tag if unless not omit ignore search q", "time date age at from to start end range period window when ttl old asof", "second minute hour day week month year");
@@ -25,12 +25,15 @@ function restricts(name, value) {
         return true;
     return restrictingStem.test(joined) || [joined, ...parts].some((word) => restrictingWord.test(word));
 }
-const shortConditions = ["id", "ids", "tags"];
-const longConditions = new Set([
-    "where", "filter", "metadata", "owner", "owners", "ownertype", "ownerid", "createdsince", "createdbefore",
-    "updatedsince", "updatedbefore", "savedsince", "savedbefore", "revision", "dryrun",
-].flatMap(variants));
-function isCondition(name) {
-    const plain = name.replaceAll("_", "").toLowerCase();
-    return shortConditions.includes(plain) || variants(plain).some((variant) => longConditions.has(variant));
+const resemblesOwner = (name) => variants(name).some((variant) => variants("owner").includes(variant));
+exports.resemblesOwner = resemblesOwner;
+function matcherOf(names) {
+    const swaps = (word) => Array.from(word, (letter, i) => word.slice(0, i) + word.charAt(i + 1) + letter + word.slice(i + 2));
+    const forms = new Set([...names, ...names.flatMap(swaps)]);
+    return (name) => forms.has(name.replaceAll("_", "").toLowerCase());
 }
+exports.isCondition = matcherOf([
+    "ids", "tags", "where", "filter", "owner", "owners", "ownertype", "ownerid", "createdsince", "createdbefore",
+    "updatedsince", "updatedbefore", "savedsince", "savedbefore",
+]);
+exports.isGuard = matcherOf(["revision", "dryrun"]);

@@ -130,7 +130,7 @@ export class Collection {
    * @param {PutOptions & { new?: boolean }} [options]
    */
   async put(doc, options) {
-    return await this.#put(doc, this.#accepted("put", options));
+    return await this.#put(doc, this.#check.accepted("put", options, this.#scope.owner ?? ownerOf(doc?.owner)));
   }
 
   /**

@@ -1,7 +1,7 @@
 // Which options each call has, and what happens to others. Every call passes its options through an OptionCheck.
 import { conditionNames } from "./conditions.js";
 import { isObject, ownerOf } from "./documents.js";
-import { isCondition, restricts } from "./restrictions.js";
+import { isCondition, isGuard, resemblesOwner, restricts } from "./restrictions.js";
 
 /** @import { Owner } from "./index.js" */
 /** @import { Warner } from "./documents.js" */
@@ -10,7 +10,7 @@ import { isCondition, restricts } from "./restrictions.js";
  * What a client that isn't strict does with an unknown option: it throws, warns, says nothing, or lets the node judge.
  *
  * @typedef {"refuse" | "warn" | "ignore" | "send"} Verdict
- * @typedef {(name: string, value: unknown) => Verdict} Rule
+ * @typedef {(name: string, value: unknown, owner?: Owner) => Verdict} Rule
  */
 
 const common = ["timeout", "signal"];
@@ -24,23 +24,32 @@ const upload = [...write, "owner", "forceOwner", "metadata", "expiresAt", "idPre
 const settings = ["embedder", "analyzer", "metric", "dimension", "approximate", "alpha", "rerank", "quota"];
 // A program may pass the same options to a list and to another call. These don't say which documents are meant.
 const harmless = [...read, ...presentation];
-// In the options of a write, these describe a document and select none.
-const documentFields = ["id", "metadata", "tags"];
 
 /** @type {Rule} The node refuses the fields of a body that it doesn't know. */
 const leaveToNode = (_, value) => (value === null ? "ignore" : "send");
 
 /** @type {Rule} */
-function refuseConditions(name, value) {
-  if (value === null || value === false || harmless.includes(name) || paging.includes(name)) return "ignore";
+function forRead(name, value, owner) {
+  if (harmless.includes(name) || paging.includes(name) || excludesNothing(name, value, owner)) return "ignore";
   return isCondition(name) ? "refuse" : "warn";
 }
 
 /** @type {Rule} */
-const forWrite = (name, value) => (documentFields.includes(name) ? "warn" : refuseConditions(name, value));
+function forChange(name, value, owner) {
+  const verdict = forRead(name, value, owner);
+  return verdict === "warn" && isGuard(name) ? "refuse" : verdict;
+}
+
+/** @type {Rule} Here `tags` describe a document, and a text as `ids` is the collection's setting. */
+function forWrite(name, value, owner) {
+  const describes = name === "tags" || (name === "ids" && typeof value === "string");
+  return describes ? "warn" : forChange(name, value, owner);
+}
 
 /** @type {Rule} The node sees the settings only at the first write, which is too late for a misspelt owner. */
-const forSettings = (name, value) => (forWrite(name, value) === "refuse" ? "refuse" : "send");
+function forSettings(name, value) {
+  return forWrite(resemblesOwner(name) ? "owner" : name, value) === "refuse" ? "refuse" : "send";
+}
 
 /** @type {Rule} Released programs pass labels to a deletion, such as a rule's `description`. */
 function allowLabels(name, value) {
@@ -54,14 +63,14 @@ const allowNone = (name) => (harmless.includes(name) ? "ignore" : "refuse");
 /** @satisfies {Record<string, [known: string[], others: Rule]>} */
 const calls = {
   Snipdb: [["endpoints", "token", "timeout", "fetch", "headers", "onRetry", "strict"], () => "ignore"],
-  collections: [read, refuseConditions],
+  collections: [read, forRead],
   collection: [[...settings, "owner", "ids", "createCollection"], forSettings],
   create: [[...common, "revision", "absent"], forWrite],
-  info: [common, refuseConditions],
+  info: [common, forRead],
   configure: [[...common, "revision"], forWrite],
-  reindex: [[...common, "revision"], refuseConditions],
-  reembed: [[...common, "revision", "dropFirst", "cancel", "confirm"], refuseConditions],
-  drop: [[...common, "revision"], refuseConditions],
+  reindex: [[...common, "revision"], forChange],
+  reembed: [[...common, "revision", "dropFirst", "cancel", "confirm"], forChange],
+  drop: [[...common, "revision"], forChange],
   put: [[...write, "new", "revision", "absent"], forWrite],
   append: [[...write, "vector", "vectors", "model", "split", "revision"], forWrite],
   putMany: [write, forWrite],
@@ -75,15 +84,15 @@ const calls = {
   update: [[...write, "revision", "vectors"], forWrite],
   updateMany: [[...common, ...conditionNames, "metadata"], allowNone],
   delete: [[...common, ...conditionNames, "ids"], allowLabels],
-  "delete by ids": [[...common, ...conditionNames, "ids"], refuseConditions],
-  get: [[...read, "vectors", "texts"], refuseConditions],
-  list: [[...counting, ...presentation, ...paging], refuseConditions],
-  page: [[...counting, ...presentation, ...paging], refuseConditions],
-  count: [counting, refuseConditions],
-  countBy: [[...counting, "limit"], refuseConditions],
-  usage: [read, refuseConditions],
-  usageByOwner: [read, refuseConditions],
-  changes: [[...read, "vectors", "cursor", "follow", "onCaughtUp", "maxWait"], refuseConditions],
+  "delete by ids": [[...common, ...conditionNames, "ids"], forChange],
+  get: [[...read, "vectors", "texts"], forRead],
+  list: [[...counting, ...presentation, ...paging], forRead],
+  page: [[...counting, ...presentation, ...paging], forRead],
+  count: [counting, forRead],
+  countBy: [[...counting, "limit"], forRead],
+  usage: [read, forRead],
+  usageByOwner: [read, forRead],
+  changes: [[...read, "vectors", "cursor", "follow", "onCaughtUp", "maxWait"], forRead],
   search: [
     [...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
       "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "understand", "partial", "highlight", "approximate",
@@ -137,7 +146,7 @@ export class OptionCheck {
         continue;
       }
       const isRedundant = name === "owner" && isSameOwner(value, owner);
-      const verdict = this.#judge(call, name, isRedundant ? "ignore" : rule(name, value));
+      const verdict = this.#judge(call, name, isRedundant ? "ignore" : rule(name, value, owner));
       if (verdict === "send") accepted[name] = value;
       if (verdict !== "refuse") continue;
       const advice = name === "owner" ? "; for one owner's documents, use forOwner" : "";
@@ -175,6 +184,21 @@ export class OptionCheck {
     }
     return lenient;
   }
+}
+
+/**
+ * Reports whether a call reaches the same documents whether it obeys an option or not.
+ *
+ * @param {string} name
+ * @param {any} value
+ * @param {Owner | undefined} owner of the collection
+ */
+function excludesNothing(name, value, owner) {
+  if (value === null || value === false) return true;
+  if (name === "owners") return Boolean(owner) && Array.isArray(value) && value.every((one) => isSameOwner(one, owner));
+  if (name === "tags") return value.length === 0;
+  if (name !== "where" && name !== "filter") return false;
+  return value === "" || (value.constructor === Object && Object.keys(value).length === 0);
 }
 
 /**

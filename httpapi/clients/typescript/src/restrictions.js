@@ -59,19 +59,27 @@ export function restricts(name, value) {
   return restrictingStem.test(joined) || [joined, ...parts].some((word) => restrictingWord.test(word));
 }
 
-// The conditions of the client and of the HTTP API, and a dry run. Short names would have too many typos.
-const shortConditions = ["id", "ids", "tags"];
-const longConditions = new Set([
-  "where", "filter", "metadata", "owner", "owners", "ownertype", "ownerid", "createdsince", "createdbefore",
-  "updatedsince", "updatedbefore", "savedsince", "savedbefore", "revision", "dryrun",
-].flatMap(variants));
+/** @param {string} name */
+export const resemblesOwner = (name) => variants(name).some((variant) => variants("owner").includes(variant));
 
 /**
- * Reports whether an option has the name of a condition, in any case, with or without underscores, or with one typo.
+ * Returns a test for some names, in any case, with or without underscores, or with two adjacent letters swapped. Other
+ * typos would also match ordinary words, such as "lower" for "owner".
  *
- * @param {string} name
+ * @param {string[]} names
  */
-export function isCondition(name) {
-  const plain = name.replaceAll("_", "").toLowerCase();
-  return shortConditions.includes(plain) || variants(plain).some((variant) => longConditions.has(variant));
+function matcherOf(names) {
+  const swaps = (/** @type {string} */ word) =>
+    Array.from(word, (letter, i) => word.slice(0, i) + word.charAt(i + 1) + letter + word.slice(i + 2));
+  const forms = new Set([...names, ...names.flatMap(swaps)]);
+  return (/** @type {string} */ name) => forms.has(name.replaceAll("_", "").toLowerCase());
 }
+
+/** Matches the conditions that some read obeys, in the client or in the HTTP API. */
+export const isCondition = matcherOf([
+  "ids", "tags", "where", "filter", "owner", "owners", "ownertype", "ownerid", "createdsince", "createdbefore",
+  "updatedsince", "updatedbefore", "savedsince", "savedbefore",
+]);
+
+/** Matches the options that would hold a write back, but mean nothing to a read. */
+export const isGuard = matcherOf(["revision", "dryrun"]);
