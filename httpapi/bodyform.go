@@ -27,10 +27,10 @@ type bodyForm struct {
 
 var (
 	listForm   = &bodyForm{http.MethodGet, "docs", translateList}
-	deleteForm = &bodyForm{http.MethodDelete, "docs", translateSelection}
+	deleteForm = &bodyForm{http.MethodDelete, "docs", translateDelete}
 	patchForm  = &bodyForm{http.MethodPatch, "docs", translatePatch}
 	countForm  = &bodyForm{http.MethodGet, "count", translateCount}
-	exportForm = &bodyForm{http.MethodGet, "export", translateFilter}
+	exportForm = &bodyForm{http.MethodGet, "export", translateExport}
 )
 
 // shortParams returns the parameters that stay in the query of a body form.
@@ -57,10 +57,10 @@ func (x *exchange) readInput() (err error) {
 	return err
 }
 
-func translateSelection(c *call) ([]byte, error) {
-	var in struct {
-		wire.SelectionInput
-		IDs jsonbody.Optional[[]string] `json:"ids"`
+func translateDelete(c *call) ([]byte, error) {
+	var in struct { // wire.SelectionInput without owners, so that the decoder refuses them
+		IDs    jsonbody.Optional[[]string] `json:"ids"`
+		Filter json.RawMessage             `json:"filter"`
 	}
 	if err := c.decode(&in, idList); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func translateSelection(c *call) ([]byte, error) {
 
 func translateList(c *call) ([]byte, error) {
 	var in struct {
-		wire.ListInput
+		wire.SelectionInput
 		IDs jsonbody.Optional[[]string] `json:"ids"`
 	}
 	if err := c.decode(&in, idList, ownerList); err != nil {
@@ -85,7 +85,7 @@ func translateList(c *call) ([]byte, error) {
 }
 
 func translateCount(c *call) ([]byte, error) {
-	var in wire.CountInput
+	var in wire.FilterInput
 	if err := c.decode(&in, ownerList); err != nil {
 		return nil, err
 	}
@@ -93,8 +93,10 @@ func translateCount(c *call) ([]byte, error) {
 	return nil, c.setOwners(in.Owners)
 }
 
-func translateFilter(c *call) ([]byte, error) {
-	var in wire.FilterInput
+func translateExport(c *call) ([]byte, error) {
+	var in struct { // wire.FilterInput without owners, so that the decoder refuses them
+		Filter json.RawMessage `json:"filter"`
+	}
 	err := c.decode(&in)
 	c.setFilter(in.Filter)
 	return nil, err

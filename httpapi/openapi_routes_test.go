@@ -82,11 +82,11 @@ var operations = map[string]operation{
 		status: []int{200}, out: wire.ChangeList{}, codes: "not_found cursor_expired",
 	},
 	"POST /v1/collections/{collection}/list": {
-		status: []int{200}, in: wire.ListInput{}, out: wire.DocumentList{},
+		status: []int{200}, in: wire.SelectionInput{}, out: wire.DocumentList{},
 		codes: "not_found invalid_field",
 	},
 	"POST /v1/collections/{collection}/count": {
-		status: []int{200}, in: wire.CountInput{}, out: wire.CountResult{},
+		status: []int{200}, in: wire.FilterInput{}, out: wire.CountResult{},
 		codes: "not_found invalid_field limit_exceeded",
 	},
 	"POST /v1/collections/{collection}/export": {

@@ -63,7 +63,8 @@ func readMatching[T any](
 		r.method = http.MethodPost
 		r.query.Del(wire.ParamID)
 		r.query.Del(wire.ParamFilter)
-		if err := r.encode(wire.ListInput{IDs: f.IDs, Filter: json.RawMessage(f.Match), Owners: owners}); err != nil {
+		body := wire.SelectionInput{IDs: f.IDs, Filter: json.RawMessage(f.Match), Owners: owners}
+		if err := r.encode(body); err != nil {
 			return nil, Meta{}, err
 		}
 	}

@@ -3,39 +3,26 @@ package wire
 import "encoding/json"
 
 // MaxQueryBytes bounds the query string of a request. Proxies often allow only 8 KiB. Longer lists of ids and longer
-// filters go into a body: ListInput, CountInput, SelectionInput, FilterInput or FilteredPatch.
+// filters go into a body: SelectionInput, FilterInput or FilteredPatch.
 const MaxQueryBytes = 68 << 10
 
-// ListInput is the body of POST /v1/collections/{c}/list. It replaces the query parameters id and filter.
-type ListInput struct {
+// SelectionInput is the body of POST /v1/collections/{c}/list and /delete. It replaces the query parameters id and
+// filter.
+type SelectionInput struct {
 	// IDs names 1 to 1,000 documents. It excludes all other conditions, except those on owners.
 	IDs []string `json:"ids,omitzero"`
 	// Filter selects documents by their metadata, as in a search.
 	Filter json.RawMessage `json:"filter,omitempty"`
-	// Owners keeps the documents of 1 to 1,000 owners. It excludes owner_type and owner_id.
+	// Owners keeps the documents of 1 to 1,000 owners. It excludes owner_type and owner_id. A deletion refuses it.
 	Owners []Owner `json:"owners,omitzero"`
 }
 
-// CountInput is the body of POST /v1/collections/{c}/count. It replaces the query parameter filter.
-type CountInput struct {
-	// Filter selects documents by their metadata, as in a search.
-	Filter json.RawMessage `json:"filter,omitempty"`
-	// Owners keeps the documents of 1 to 1,000 owners. It excludes owner_type and owner_id.
-	Owners []Owner `json:"owners,omitzero"`
-}
-
-// SelectionInput is the body of POST /v1/collections/{c}/delete. It replaces the query parameters id and filter.
-type SelectionInput struct {
-	// IDs names 1 to 1,000 documents. It excludes all other conditions.
-	IDs []string `json:"ids,omitzero"`
-	// Filter selects documents by their metadata, as in a search.
-	Filter json.RawMessage `json:"filter,omitempty"`
-}
-
-// FilterInput is the body of POST /v1/collections/{c}/export. It replaces the query parameter filter.
+// FilterInput is the body of POST /v1/collections/{c}/count and /export. It replaces the query parameter filter.
 type FilterInput struct {
 	// Filter selects documents by their metadata, as in a search.
 	Filter json.RawMessage `json:"filter,omitempty"`
+	// Owners keeps the documents of 1 to 1,000 owners. It excludes owner_type and owner_id. An export refuses it.
+	Owners []Owner `json:"owners,omitzero"`
 }
 
 // FilteredPatch is the body of POST /v1/collections/{c}/patch: a MetadataPatch together with its filter.

@@ -15,6 +15,12 @@ import (
 
 const collection = "go"
 
+// Programs name the types of request bodies, so a route must keep the name of its schema.
+var (
+	_ api.ListDocumentsByPostJSONRequestBody  = api.SelectionInput{}
+	_ api.CountDocumentsByPostJSONRequestBody = api.FilterInput{}
+)
+
 func main() {
 	client, err := api.NewClientWithResponses(os.Args[1])
 	if err != nil {
