@@ -97,19 +97,24 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		}
 	}
 	compare("during the upgrade")
-	var allButOne []wire.Owner
-	for i := range owners - 1 {
-		allButOne = append(allButOne, owner(i))
+	allBut := func(omitted int) (others []wire.Owner) {
+		for i := 1; i < owners; i++ {
+			others = append(others, owner(omitted+i))
+		}
+		return others
 	}
 	// readOwners returns how many reads of several owners were refused. All others must keep to the owners.
 	readOwners := func() (refusals int) {
 		for _, n := range []*proctest.Node{old, current} {
 			for _, route := range []string{"/list?limit=200&", "/count?", "/count?group_by=n&", "/recall?"} {
-				found, refused := readOfOwners(t, n, collection+route, allButOne)
-				if refused {
-					refusals++
-				} else if found != 105 {
-					t.Errorf("%s at %s finds %d documents of the owners' 105", route, n.ID, found)
+				// A shard that ignores the owners is noticed only if it has the omitted one, so each is omitted once.
+				for omitted := range owners {
+					found, refused := readOfOwners(t, n, collection+route, allBut(omitted))
+					if refused {
+						refusals++
+					} else if found != 105 {
+						t.Errorf("%s at %s finds %d documents of the owners' 105", route, n.ID, found)
+					}
 				}
 			}
 		}
