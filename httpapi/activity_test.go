@@ -116,11 +116,12 @@ func TestSlowRequestsNameTheirOwner(t *testing.T) {
 	})
 	const notes = "/v1/collections/notes"
 	for owner, c := range map[string]struct{ method, path, body string }{
-		"user/a": {"PUT", notes + "/docs/SECRET", `{"owner":{"type":"user","id":"a"},"content":"SECRET"}`},
-		"user/b": {"POST", notes + "/search", `{"owners":[{"type":"user","id":"b"}],"text":"SECRET"}`},
-		"user/c": {"POST", notes + "/recall", `{"owner":{"type":"user","id":"c"},"text":"SECRET"}`},
-		"user/d": {"GET", notes + "/docs?owner_type=user&owner_id=d&metadata.a=SECRET", ""},
-		"user/e": {"POST", "/julep/users/e/search", `{"text":"SECRET"}`},
+		"user/a":  {"PUT", notes + "/docs/SECRET", `{"owner":{"type":"user","id":"a"},"content":"SECRET"}`},
+		"u/a,u/b": {"POST", notes + "/list", `{"owners":[{"type":"u","id":"a"},{"type":"u","id":"b"}]}`},
+		"user/b":  {"POST", notes + "/search", `{"owners":[{"type":"user","id":"b"}],"text":"SECRET"}`},
+		"user/c":  {"POST", notes + "/recall", `{"owner":{"type":"user","id":"c"},"text":"SECRET"}`},
+		"user/d":  {"GET", notes + "/docs?owner_type=user&owner_id=d&metadata.a=SECRET", ""},
+		"user/e":  {"POST", "/julep/users/e/search", `{"text":"SECRET"}`},
 		"user/f,user/g": {
 			"POST", notes + "/search", `{"owners":[{"type":"user","id":"f"},{"type":"user","id":"g"}],"text":"a"}`,
 		},

@@ -117,7 +117,8 @@ func (c *call) ownerOfFacts(given *wire.Owner) (*wire.Owner, error) {
 	if given == nil {
 		return renderOwner(c.scope), nil
 	}
-	_, err := c.checkOwner("owner", *given)
+	owner, err := c.checkOwner("owner", *given)
+	c.activity.For(owner)
 	return given, err
 }
 

@@ -30,6 +30,7 @@ func (c *call) checkOwners(given []wire.Owner, hasOwner bool) ([]snippet.Owner, 
 			return nil, err
 		}
 	}
+	c.activity.For(owners...)
 	slices.SortFunc(owners, snippet.CompareOwners)
 	return slices.Compact(owners), nil
 }
@@ -43,7 +44,6 @@ func (c *call) checkOwner(field string, given wire.Owner) (snippet.Owner, error)
 	if err := snippet.ValidateOwner(field, owner); err != nil {
 		return owner, err
 	}
-	c.activity.For(owner)
 	return owner, c.allowOwner(owner)
 }
 
