@@ -140,3 +140,50 @@ func TestTheMetadataAndExpiryOfAnUploadWinOverTheFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestAForcedUploadCountsForTheCallersQuota(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner","quota":{"documents":2}}`)
+	const file = "name=f.jsonl&sync=true"
+	n.upload(t, file+asGuest, ownedRows("ann/a"))
+	got := n.upload(t, file+forcedGuest, ownedRows("ann/a ann/b bob/c"))
+	if got.Failed != 1 || got.Failures[0].Code != wire.CodeQuotaExceeded {
+		t.Errorf("got %+v", got)
+	}
+	n.wantOwnersAndIDs(t, "ann/a guest/a guest/b")
+
+	// At the full quota, new rows take the place of only the caller's stale rows.
+	n.upload(t, file+forcedGuest, ownedRows("ann/d bob/e"))
+	n.wantOwnersAndIDs(t, "ann/a guest/d guest/e")
+}
+
+func TestTheOwnerOfATokenCanBeForced(t *testing.T) {
+	n := startSecured(t)
+	root := []string{"Authorization", "Bearer " + rootToken}
+	guest := n.as(n.token(t, `{"role":"write","owner":{"type":"user","id":"guest"}}`))
+	for ids, want := range map[string]string{wire.IDsGlobal: "[c]", wire.IDsPerOwner: "[a b c]"} {
+		collection := "/v1/collections/" + ids
+		file := collection + "/files?name=f.jsonl&sync=true"
+		n.want(t, 201, nil, "PUT", collection, `{"ids":"`+ids+`"}`, root...)
+		n.want(t, 200, nil, "POST", file, ownedRows("ann/a -/b ann/z"), root...)
+		others := func() string {
+			ofAnn := n.do(t, "GET", collection+"/docs?owner_type=user&owner_id=ann", "", root...)
+			ofNobody := n.do(t, "GET", collection+"/docs/b", "", root...)
+			return string(ofAnn.body) + string(ofNobody.body)
+		}
+		before := others()
+
+		file += "&force_owner=true"
+		rows := ownedRows("ann/a -/b ann/c")
+		n.want(t, 403, nil, "POST", file+"&owner_type=user&owner_id=ann", rows, guest...)
+		for _, token := range [][]string{guest, root} {
+			n.do(t, "POST", file+asGuest, ownedRows("-/a -/b"), token...) // global ids refuse both rows
+		}
+		var got wire.FileResult
+		n.want(t, 200, &got, "POST", file, rows, guest...)
+		n.want(t, 200, nil, "GET", collection+"/docs/c", "", guest...)
+		if after := others(); fmt.Sprint(got.IDs) != want || after != before {
+			t.Errorf("with ids %s: got %+v; the others had %s, and have %s", ids, got, before, after)
+		}
+	}
+}

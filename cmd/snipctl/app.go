@@ -35,6 +35,8 @@ type app struct {
 	timeout    time.Duration
 	configFile string
 
+	// hasOwnTimeout is set if the timeout is from a flag, the environment or the file.
+	hasOwnTimeout bool
 	// started is true once the command line is parsed. Errors before that are usage errors.
 	started bool
 	// statusForbidden is set once the token was denied the status.
@@ -86,6 +88,9 @@ func (a *app) client() (*client.Client, error) {
 	if a.cl == nil {
 		o := a.clientOptions()
 		o.OnRetry = a.retrying
+		if !a.hasOwnTimeout && o.Timeout == client.DefaultTimeout {
+			o.Timeout = 0 // the same limit, except that --wait goes on while there is progress
+		}
 		cl, err := client.New(a.endpoints, o)
 		if err != nil {
 			return nil, fmt.Errorf("set up the client: %w", err)
@@ -145,7 +150,7 @@ func (a *app) run(body commandBody) func(*cobra.Command, []string) error {
 		}
 		ctx, giveUp := context.WithCancelCause(cmd.Context())
 		defer giveUp(nil)
-		if !cmd.Flags().Changed("timeout") {
+		if !a.hasOwnTimeout {
 			a.retries.giveUp = giveUp
 		}
 		err = body(ctx, cl, args)

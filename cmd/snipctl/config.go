@@ -57,6 +57,7 @@ func (a *app) applySettings(cmd *cobra.Command) error {
 			errs = append(errs, err)
 		}
 	})
+	a.hasOwnTimeout = cmd.Flags().Changed("timeout")
 	if a.tokenFile != "" && precedence["token-file"] > precedence["token"] { // they are two forms of one setting
 		a.token = ""
 	}

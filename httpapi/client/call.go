@@ -195,11 +195,10 @@ func send[T any](ctx context.Context, c *Client, r *request, in any, opts []Writ
 		}
 	}
 	r.wait = time.Duration(len(r.body)>>20) * timePerMiB
-	out, meta, err := call[T](ctx, c, r)
-	if err == nil && cfg.waitEmbedded {
-		c.warnIfUnembedded(&meta)
+	if cfg.waitEmbedded {
+		return callAndWait[T](ctx, c, r, in)
 	}
-	return out, meta, err
+	return call[T](ctx, c, r)
 }
 
 // timePerMiB extends the timeouts of a write with a large body.
@@ -216,23 +215,29 @@ func (r *request) encode(in any) (err error) {
 
 // call sends a request and decodes the response.
 func call[T any](ctx context.Context, c *Client, r *request) (*T, Meta, error) {
+	out, _, meta, err := callWithHeader[T](ctx, c, r)
+	return out, meta, err
+}
+
+// callWithHeader is call, and also returns the header of a successful response.
+func callWithHeader[T any](ctx context.Context, c *Client, r *request) (*T, http.Header, Meta, error) {
 	r.session = c.session
 	a, meta, err := c.core.do(ctx, r)
 	if err != nil {
-		return nil, meta, err
+		return nil, nil, meta, err
 	}
 	out := new(T)
 	if len(a.body) == 0 {
-		return out, meta, nil
+		return out, a.header, meta, nil
 	}
 	if err := decode(a.body, out); err != nil {
 		// The node did what was asked; only its response is unreadable.
 		e := r.fail(meta.Endpoint)
 		e.Status, e.Attempts, e.Cause = a.status, meta.Attempts, err
 		e.Problem.Detail = fmt.Sprintf("decode the answer: %v", err)
-		return nil, meta, e
+		return nil, nil, meta, e
 	}
-	return out, meta, nil
+	return out, a.header, meta, nil
 }
 
 // newKey returns a new idempotency key. It is a version 7 UUID because those sort

@@ -162,9 +162,12 @@ func WithoutIdempotencyKey() WriteOption {
 // It lets RemoveShard give up a shard. Other calls ignore it.
 func Force() WriteOption { return writeOption(func(cfg *callConfig) { cfg.force = true }) }
 
-// WaitEmbedded makes a write return only when its texts have their vectors, so that vector searches find them. If
-// Options.AttemptTimeout ends first, or the collection has no embedder, the write is still stored. Meta.Status is then
-// 202, and there is a warning: see Options.OnWarning.
+// WaitEmbedded makes a write return only when its texts have their vectors, so that vector searches find them. It
+// waits while its documents make progress, within the context's deadline and an Options.Timeout that you have set. The
+// first vector must come within Options.AttemptTimeout, and each further one within Options.Timeout.
+//
+// If the wait ends early, or the collection has no embedder, the write is still stored. Meta.Status is then 202, and
+// there is a warning: see Options.OnWarning.
 func WaitEmbedded() WriteOption {
 	return writeOption(func(cfg *callConfig) { cfg.waitEmbedded = true })
 }

@@ -26,6 +26,8 @@ type core struct {
 	pool     *pool
 	budget   *budget
 	warnings *warnings
+	// hasOwnTimeout is set if the caller has chosen opts.Timeout, which then bounds a wait for vectors too.
+	hasOwnTimeout bool
 	// own is the transport to close, nil if the caller passed an HTTPClient.
 	own *http.Transport
 
@@ -40,6 +42,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
+	hasOwnTimeout := o.Timeout != 0
 	o = o.withDefaults()
 	o.Header = o.Header.Clone()
 	p, err := newPool(endpoints, !o.NoDiscovery)
@@ -47,6 +50,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 		return nil, err
 	}
 	c := &core{opts: o, pool: p, budget: newBudget(o.Budget), warnings: &warnings{seen: map[string]bool{}}}
+	c.hasOwnTimeout = hasOwnTimeout
 	if o.HTTPClient != nil {
 		copied := *o.HTTPClient
 		c.http = &copied

@@ -34,7 +34,7 @@ type File struct {
 	// 01/02/2024 and 1,234, are read. "text" keeps them as they are.
 	Dates, Decimals string
 	// ForceOwner stores all documents under Owner, or under the token's owner, whatever the file says. The option
-	// OwnedBy implies it, unless OwnerField is set.
+	// OwnedBy implies it, unless OwnerField is set or the node is too old.
 	ForceOwner bool
 	// Metadata is a JSON object whose fields every document gets. They replace the file's fields of the same names.
 	Metadata json.RawMessage
@@ -49,41 +49,61 @@ const ownerNotForced = "a node is too old to force the owner of an upload, so do
 // ImportFile has a node parse a file and store its documents. Some of them may be refused without an error: check the
 // result's Failed. A file that is slow to parse or store needs a longer Options.AttemptTimeout, of up to a minute.
 //
-// With OwnedBy or File.ForceOwner, the upload changes only that owner's documents. A node that is too old for that gets
-// the file anyway, with a warning. A node that is too old for File.Metadata or File.ExpiresAt refuses the upload.
+// With OwnedBy or File.ForceOwner, the upload changes only that owner's documents. A node that is too old for
+// File.ForceOwner, File.Metadata or File.ExpiresAt refuses the upload. With only OwnedBy, such a node gets the file
+// anyway, with a warning.
 func (c *Client) ImportFile(
 	ctx context.Context, coll string, f File, opts ...WriteOption,
 ) (*wire.FileResult, Meta, error) {
-	upload := func() (*wire.FileResult, Meta, error) {
-		r := &request{
-			method: http.MethodPost, path: path("collections", coll, "files"), query: f.values(), keyed: true,
-			body: f.Data, contentType: wire.TypeFile,
-		}
-		return send[wire.FileResult](ctx, c, r, nil, opts)
-	}
+	mayFallBack := !f.ForceOwner
 	if writeConfig(opts).owner != nil && f.OwnerField == "" {
 		f.ForceOwner = true
 	}
-	result, meta, err := upload()
-	if !refusesForceOwner(err) {
+	result, meta, err := c.upload(ctx, coll, &f, opts)
+	if !mayFallBack || !refusesParameter(err, wire.ParamForceOwner) {
 		return result, meta, err
 	}
 	f.ForceOwner = false
 	c.core.warnings.report(ownerNotForced, c.core.opts.OnWarning)
-	result, meta, err = upload()
+	result, meta, err = c.upload(ctx, coll, &f, opts)
 	if err == nil {
 		result.Notes = append(result.Notes, ownerNotForced)
 	}
 	return result, meta, err
 }
 
-// refusesForceOwner reports whether an older node has refused that parameter, and no attempt has stored anything.
-func refusesForceOwner(err error) bool {
+// listedIDs is how many ids the result of an upload has without all_ids.
+const listedIDs = 1000
+
+// upload sends a file. For WaitEmbedded it asks for the ids of all documents, which the caller doesn't get.
+func (c *Client) upload(ctx context.Context, coll string, f *File, opts []WriteOption) (*wire.FileResult, Meta, error) {
+	r := &request{
+		method: http.MethodPost, path: path("collections", coll, "files"), query: f.values(), keyed: true,
+		body: f.Data, contentType: wire.TypeFile,
+	}
+	// The caller's own key may repeat an upload that didn't wait, so the parameters must stay the same.
+	if cfg := writeConfig(opts); cfg.waitEmbedded && cfg.key == "" {
+		r.query.Set(wire.ParamAllIDs, "true")
+	}
+	result, meta, err := send[wire.FileResult](ctx, c, r, nil, opts)
+	if refusesParameter(err, wire.ParamAllIDs) {
+		r.query.Del(wire.ParamAllIDs)
+		result, meta, err = send[wire.FileResult](ctx, c, r, nil, opts)
+	}
+	if err == nil {
+		result.IDs = result.IDs[:min(len(result.IDs), listedIDs)]
+		result.ByOwner = nil
+	}
+	return result, meta, err
+}
+
+// refusesParameter reports whether an older node has refused a parameter, and no attempt has stored anything.
+func refusesParameter(err error, name string) bool {
 	refused, ok := errors.AsType[*Error](err)
 	if !ok || OutcomeUnknown(err) {
 		return false
 	}
-	return refused.Problem.Code == wire.CodeInvalidParameter && refused.Problem.Field == wire.ParamForceOwner
+	return refused.Problem.Code == wire.CodeInvalidParameter && refused.Problem.Field == name
 }
 
 // values returns the query parameters of the upload.

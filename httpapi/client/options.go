@@ -51,7 +51,7 @@ type Options struct {
 	// DefaultMaxIdleConns. Ignored if HTTPClient is set.
 	MaxIdleConns int
 	// Timeout bounds a call including its retries, unless the context's deadline is
-	// earlier. 0 means DefaultTimeout.
+	// earlier. 0 means DefaultTimeout, which WaitEmbedded may exceed.
 	Timeout time.Duration
 	// AttemptTimeout bounds one attempt, so that a hanging node does not use up the
 	// whole call's time. 0 means a third of Timeout.

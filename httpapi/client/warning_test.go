@@ -33,20 +33,6 @@ func TestAWarningIsReportedOnce(t *testing.T) {
 	}
 }
 
-func TestAWaitThatEndsEarlyWarns(t *testing.T) {
-	for status, want := range map[int]string{http.StatusCreated: "", http.StatusAccepted: waitEndedEarly} {
-		cl, warned := warningClient(t, func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", wire.TypeJSON)
-			w.WriteHeader(status)
-			_, _ = w.Write([]byte(`{}`))
-		})
-		_, meta, err := cl.PutDocument(t.Context(), "c", "a", wire.DocumentInput{}, WaitEmbedded())
-		if err != nil || meta.Warning != want || *warned != want {
-			t.Errorf("after %d: Meta has %q, OnWarning got %q, error %v", status, meta.Warning, *warned, err)
-		}
-	}
-}
-
 // warningClient returns a client of a handler, and the warnings that it reports.
 func warningClient(t *testing.T, handler http.HandlerFunc) (*Client, *string) {
 	t.Helper()

@@ -1,0 +1,237 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// This file implements WaitEmbedded. A node waits for the time of one attempt, and then responds with 202. The client
+// goes on by polling the written documents, for as long as they get vectors.
+
+const (
+	firstPollPause = 50 * time.Millisecond
+	maxPollPause   = time.Second
+	// pollIDs is how many documents one poll reads.
+	pollIDs = 100
+)
+
+// waitEndedEarly is the warning about a write with WaitEmbedded whose texts still lack vectors.
+const waitEndedEarly = "the write is stored, but the wait for its vectors has ended early. Until its texts are " +
+	"embedded, only their words find them; \"snipctl wait COLLECTION\" waits for the rest, or says why they fail"
+
+// callAndWait is call for a write with WaitEmbedded, whose body is in. The write is stored before the polls begin, so
+// their failure is only a warning.
+func callAndWait[T any](ctx context.Context, c *Client, r *request, in any) (*T, Meta, error) {
+	w := &vectorWait{client: c, write: r, began: time.Now()}
+	out, header, meta, err := callWithHeader[T](ctx, c, r)
+	if err != nil || meta.Status != http.StatusAccepted || strings.Contains(meta.Warning, "has no embedder") {
+		return out, meta, err
+	}
+	knowsAll := w.addWritten(in, out)
+	if !w.run(ctx, &meta) || !knowsAll {
+		meta.Warning = waitEndedEarly
+		c.core.warnings.report(meta.Warning, c.core.opts.OnWarning)
+		return out, meta, nil
+	}
+	meta.Status = http.StatusOK
+	if header.Get("Location") != "" {
+		meta.Status = http.StatusCreated
+	}
+	return out, meta, nil
+}
+
+// vectorWait is the wait of one write.
+type vectorWait struct {
+	client   *Client
+	write    *request
+	began    time.Time
+	portions []*portion
+}
+
+// portion has the documents that one poll reads.
+type portion struct {
+	owner *wire.Owner
+	// ids are those of the documents that may still lack vectors.
+	ids []string
+	// missing is the lowest number of texts without a vector that a poll has found, or 0 before the first poll.
+	missing int
+}
+
+func (p *portion) hasRoomFor(owner *wire.Owner) bool {
+	sameOwner := p.owner == owner || p.owner != nil && owner != nil && *p.owner == *owner
+	return sameOwner && len(p.ids) < pollIDs
+}
+
+func (p *portion) add(id string) {
+	if !slices.Contains(p.ids, id) {
+		p.ids = append(p.ids, id)
+	}
+}
+
+// pathAfter returns the collection's name or the document's id from the path of the write.
+func (w *vectorWait) pathAfter(prefix string) string {
+	escaped, _, _ := strings.Cut(strings.TrimPrefix(w.write.path, prefix+"/"), "/")
+	name, _ := url.PathUnescape(escaped) // the function path has escaped it
+	return name
+}
+
+func (w *vectorWait) collection() string { return w.pathAfter(path("collections")) }
+
+func (w *vectorWait) docsPath() string { return path("collections", w.collection(), "docs") }
+
+// addWritten adds the documents of the write, given its body and its result. It reports whether it knows them all.
+func (w *vectorWait) addWritten(in, out any) bool {
+	var owner *wire.Owner
+	if q := w.write.query; q.Has(wire.ParamOwnerType) {
+		owner = &wire.Owner{Type: q.Get(wire.ParamOwnerType), ID: q.Get(wire.ParamOwnerID)}
+	}
+	switch out := out.(type) {
+	case *wire.Document:
+		w.add(out.Owner, out.ID)
+	case *wire.RememberResult:
+		w.add(out.Owner, out.ID)
+	case *wire.Snippet:
+		w.add(owner, w.pathAfter(w.docsPath()))
+	case *wire.BatchResult:
+		batch, _ := in.(wire.BatchInput)
+		for _, op := range batch.Operations {
+			switch {
+			case op.Doc != nil:
+				w.add(cmp.Or(op.Owner, op.Doc.Owner), cmp.Or(op.ID, op.Doc.ID))
+			case op.Snippet != nil, op.Snippets != nil, op.SnipPatch != nil, op.Patch != nil && op.Patch.Title != nil:
+				w.add(op.Owner, op.ID)
+			}
+		}
+	case *wire.FileResult:
+		for _, owned := range out.ByOwner {
+			w.add(owned.Owner, owned.IDs...)
+		}
+		if !w.write.query.Has(wire.ParamForceOwner) { // the file may have named other owners
+			owner = nil
+		}
+		if len(out.ByOwner) == 0 {
+			w.add(owner, out.IDs...)
+		}
+		return len(out.IDs) == out.Documents
+	}
+	return true
+}
+
+func (w *vectorWait) add(owner *wire.Owner, ids ...string) {
+	for _, id := range ids {
+		if n := len(w.portions); n == 0 || !w.portions[n-1].hasRoomFor(owner) {
+			w.portions = append(w.portions, &portion{owner: owner})
+		}
+		w.portions[len(w.portions)-1].add(id)
+	}
+}
+
+// run waits within the limits that the caller has set, and reports whether all texts have their vectors. It then
+// advances meta and the client's session to a state with those vectors, which other nodes may not have yet.
+func (w *vectorWait) run(ctx context.Context, meta *Meta) bool {
+	if len(w.portions) == 0 {
+		return false
+	}
+	var cancel context.CancelFunc
+	if deadline, ok := ctx.Deadline(); ok { // like the node, leave the caller a tenth of the time
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-deadline.Sub(w.began)/10))
+		defer cancel()
+	}
+	if core := w.client.core; core.hasOwnTimeout {
+		ctx, cancel = context.WithDeadline(ctx, w.began.Add(core.opts.Timeout+w.write.wait))
+		defer cancel()
+	}
+	if !w.follow(ctx) {
+		return false
+	}
+	query := ListQuery{Limit: 1}.values()
+	Linearizable().addTo(query)
+	r := &request{method: http.MethodGet, path: w.docsPath(), query: query, kind: kindRead, pin: w.write.pin}
+	a, newest, err := w.client.core.do(ctx, r)
+	if err != nil {
+		return false
+	}
+	meta.Index = newest.Index
+	meta.Term = newest.Term
+	return w.client.session.observe(true, a.status, a.header) == nil
+}
+
+// follow polls until all texts have their vectors. It returns false after a stall or an error.
+func (w *vectorWait) follow(ctx context.Context) bool {
+	opts := &w.client.core.opts
+	// Until the first vector, the patience is short, or an embedder that is down would hold up every write for long.
+	giveUp := w.began.Add(opts.AttemptTimeout)
+	for pause := firstPollPause; ; pause = min(2*pause, maxPollPause) {
+		roundBegan := time.Now()
+		stalled := !roundBegan.Before(giveUp)
+		for _, p := range w.portions {
+			advanced, err := w.poll(ctx, p)
+			if err != nil {
+				return false
+			}
+			if advanced {
+				giveUp = time.Now().Add(opts.Timeout)
+				stalled = false
+			}
+			if len(p.ids) > 0 && !stalled { // the later portions matter only before giving up
+				break
+			}
+		}
+		w.portions = slices.DeleteFunc(w.portions, func(p *portion) bool { return len(p.ids) == 0 })
+		if len(w.portions) == 0 || stalled {
+			return len(w.portions) == 0
+		}
+		select {
+		case <-time.After(max(pause, time.Since(roundBegan))): // slow polls get long pauses
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// poll takes the finished documents out of a portion, and reports whether the portion has got more vectors.
+func (w *vectorWait) poll(ctx context.Context, p *portion) (advanced bool, _ error) {
+	docs, err := w.read(ctx, p)
+	if err != nil {
+		return false, err
+	}
+	var texts, missing int
+	p.ids = nil
+	for _, doc := range docs {
+		texts += len(doc.Snippets)
+		pending := slices.DeleteFunc(doc.Snippets, func(s wire.Snippet) bool { return s.Embedded })
+		missing += len(pending)
+		if len(pending) > 0 {
+			p.add(doc.ID)
+		}
+	}
+	before := cmp.Or(p.missing, texts)
+	p.missing = min(before, missing)
+	return missing < before, nil
+}
+
+// read returns the documents of a portion, with their snippets.
+func (w *vectorWait) read(ctx context.Context, p *portion) (docs []wire.Document, _ error) {
+	query := ListQuery{Filter: Filter{Owner: p.owner, IDs: p.ids}, WithSnippets: true}
+	for more := true; more; more = query.Cursor != "" {
+		page, _, err := w.client.ListDocuments(ctx, w.collection(), query, OnEndpoint(w.write.pin))
+		if err != nil {
+			return nil, err
+		}
+		docs = append(docs, page.Items...)
+		query.Cursor = page.NextCursor
+	}
+	// If ids are per owner, the id of an ownerless document also finds its namesakes of all owners.
+	ownerless := map[string]bool{}
+	for _, doc := range docs {
+		ownerless[doc.ID] = ownerless[doc.ID] || doc.Owner == nil
+	}
+	return slices.DeleteFunc(docs, func(doc wire.Document) bool { return doc.Owner != nil && ownerless[doc.ID] }), nil
+}
