@@ -6,15 +6,17 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
-	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/fallback"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // If a collection has ids per owner, an id alone doesn't identify a memory. So a server that reads several owners names
 // the owner in its results, and the tools that take an id also take an owner.
+
+var errOwnerAndOwners = errors.New("pass either owner or owners, not both")
 
 // namesOwners reports whether a tool's argument is one that names owners.
 func namesOwners(argument string) bool { return argument == "owner" || argument == "owners" }
@@ -99,12 +101,31 @@ func parseOwner(argument string) (*wire.Owner, error) {
 }
 
 // named returns the memory that a tool's arguments name. The owner may be left out if the id is unambiguous.
-func (m *memories) named(ctx context.Context, cl *client.Client, givenOwner, id string) (*wire.Fact, error) {
-	request := wire.RecallInput{IDs: []string{id}, History: true, MaxTextBytes: 1}
-	if err := m.limitToOwners(&request, givenOwner); err != nil {
+// A model may repeat the conditions of its search, which the memory must then meet.
+func (m *memories) named(ctx context.Context, c caller, givenOwner, id string) (*wire.Fact, error) {
+	conditions, err := takeConditions(c.ignored)
+	if err != nil {
 		return nil, err
 	}
-	found, _, err := fallback.Recall(ctx, cl, m.collection, request, remote.Linearizable)
+	search, err := conditions.request(time.Now())
+	if err != nil {
+		return nil, err
+	}
+	request := wire.RecallInput{
+		IDs: []string{id}, History: true, MaxTextBytes: 1,
+		Tags: search.Tags, Filter: search.Filter, SavedSince: search.SavedSince, SavedBefore: search.SavedBefore,
+	}
+	owners := conditions.Owners
+	if givenOwner != "" {
+		if len(owners) > 0 && !slices.Contains(owners, givenOwner) {
+			return nil, errOwnerAndOwners
+		}
+		owners = []string{givenOwner}
+	}
+	if err := m.limitToOwners(&request, owners...); err != nil {
+		return nil, err
+	}
+	found, _, err := fallback.Recall(ctx, c.client, m.collection, request, remote.Linearizable)
 	if err != nil {
 		return nil, err
 	}

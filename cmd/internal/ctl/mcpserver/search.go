@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/jsonschema-go/jsonschema"
+
 	"github.com/snipdb/snipdb/cmd/internal/ctl/period"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/fallback"
@@ -72,6 +74,9 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	if hasIDs(c.ignored) {
 		return nil, errors.New("a search can't be limited to ids; leave them out, or call read with an id")
 	}
+	if in.Owners != nil && c.ignored["owner"] != nil {
+		return nil, errOwnerAndOwners
+	}
 	now, cursor, err := parseNext(in.Next)
 	if err != nil {
 		return nil, err
@@ -119,6 +124,26 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 		out.note("there are more matches; pass a higher limit, or list all memories without a query")
 	}
 	return out, nil
+}
+
+// takeConditions removes the conditions of a search from another tool's unknown arguments, and returns them. Synonyms
+// don't count, because "from" or "metadata" may mean something else there.
+func takeConditions(unknown map[string]json.RawMessage) (in searchInput, err error) {
+	schema := &jsonschema.Schema{Properties: map[string]*jsonschema.Schema{
+		"owners": {Type: "array"}, "tags": {Type: "array"}, "filter": {Type: "object"},
+		"since": {Type: "string"}, "until": {Type: "string"},
+	}}
+	conditions := map[string]json.RawMessage{}
+	for name := range schema.Properties {
+		conditions[name] = unknown[name]
+		delete(unknown, name)
+	}
+	encoded, err := json.Marshal(conditions)
+	if err != nil {
+		return in, err
+	}
+	_, err = decodeArguments(encoded, schema, &in)
+	return in, err
 }
 
 // parseNext returns the time at which a list began, and its cursor. A cursor is valid only for the same conditions, so

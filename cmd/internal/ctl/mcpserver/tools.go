@@ -217,7 +217,7 @@ type readOutput struct {
 }
 
 func (m *memories) read(ctx context.Context, c caller, in readInput) (*readOutput, error) {
-	doc, err := m.named(ctx, c.client, in.Owner, in.ID)
+	doc, err := m.named(ctx, c, in.Owner, in.ID)
 	if err != nil {
 		return nil, err
 	}
