@@ -5,6 +5,7 @@ const documents_1 = require("@langchain/core/documents");
 const math_1 = require("@langchain/core/utils/math");
 const vectorstores_1 = require("@langchain/core/vectorstores");
 const documents_js_1 = require("./documents.js");
+const restrictions_js_1 = require("./restrictions.js");
 class SnipdbVectorStore extends vectorstores_1.VectorStore {
     FilterType = {};
     #collection;
@@ -24,11 +25,11 @@ class SnipdbVectorStore extends vectorstores_1.VectorStore {
         const vectors = documents.map(({ pageContent }) => (pageContent === "" ? [] : (made[next++] ?? [])));
         return this.addVectors(vectors, documents, options);
     }
-    addVectors(vectors, documents, { ids } = {}) {
+    addVectors(vectors, documents, { ids, ...others } = {}) {
         return this.#collection.putMany(documents.map(({ id, pageContent, metadata }, i) => {
             const text = pageContent === "" ? { content: [] } : { content: pageContent, vector: vectors[i] };
             return { id: ids?.[i] ?? id, metadata, ...text };
-        }));
+        }), "owner" in others ? ({ owner: others.owner }) : {});
     }
     async delete({ ids, filter, ...others }) {
         if ("where" in others)
@@ -40,7 +41,12 @@ class SnipdbVectorStore extends vectorstores_1.VectorStore {
         const hits = await this.#search(query, { limit: k, where: filter });
         return hits.map((hit) => ([documentOf(hit), hit.similarity ?? 0]));
     }
-    async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter }) {
+    async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter, ...others }) {
+        for (const [name, value] of Object.entries(others)) {
+            if (value === undefined || value === null || !(0, restrictions_js_1.isCondition)(name))
+                continue;
+            throw new TypeError(`snipdb: this search has no option "${name}"; use "filter", or a collection with an owner`);
+        }
         const vector = await this.embeddings.embedQuery(query);
         const hits = await this.#search(vector, { limit: Math.max(k, fetchK), where: filter, vectors: true });
         const vectors = hits.map((hit) => Array.from(hit.vector ?? []));

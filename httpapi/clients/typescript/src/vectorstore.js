@@ -2,6 +2,7 @@ import { Document } from "@langchain/core/documents";
 import { maximalMarginalRelevance } from "@langchain/core/utils/math";
 import { VectorStore } from "@langchain/core/vectorstores";
 import { filterOf } from "./documents.js";
+import { isCondition } from "./restrictions.js";
 
 /**
  * @import { DocumentInterface } from "@langchain/core/documents"
@@ -47,13 +48,14 @@ export class SnipdbVectorStore extends VectorStore {
    * @param {DocumentInterface[]} documents
    * @param {{ ids?: string[] }} [options]
    */
-  addVectors(vectors, documents, { ids } = {}) {
+  addVectors(vectors, documents, { ids, ...others } = {}) {
     return this.#collection.putMany(
       documents.map(({ id, pageContent, metadata }, i) => {
         // A blank page is stored with its metadata, but no search finds it.
         const text = pageContent === "" ? { content: [] } : { content: pageContent, vector: vectors[i] };
         return { id: ids?.[i] ?? id, metadata, ...text };
       }),
+      "owner" in others ? /** @type {object} */ ({ owner: others.owner }) : {}, // putMany refuses another owner
     );
   }
 
@@ -79,7 +81,11 @@ export class SnipdbVectorStore extends VectorStore {
    * @param {string} query
    * @param {{ k: number, fetchK?: number, lambda?: number, filter?: Where }} options
    */
-  async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter }) {
+  async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter, ...others }) {
+    for (const [name, value] of Object.entries(others)) {
+      if (value === undefined || value === null || !isCondition(name)) continue;
+      throw new TypeError(`snipdb: this search has no option "${name}"; use "filter", or a collection with an owner`);
+    }
     const vector = await this.embeddings.embedQuery(query);
     const hits = await this.#search(vector, { limit: Math.max(k, fetchK), where: filter, vectors: true });
     const vectors = hits.map((hit) => Array.from(hit.vector ?? []));

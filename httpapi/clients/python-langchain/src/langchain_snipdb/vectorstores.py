@@ -40,12 +40,14 @@ class SnipdbVectorStore(VectorStore):
         metadatas: list[dict[Any, Any]] | None = None,
         *,
         ids: Sequence[str | None] | None = None,
-        **_: Any,
+        **other: Any,
     ) -> list[str]:
         """Add texts, or replace those with the same ids. Searches find them when this returns, unless it warns.
 
         An empty text, such as a blank page, is stored with its metadata, but no search finds it.
         """
+        if self.collection.for_owner(other.get("owner")).owner not in (None, self.collection.owner):
+            raise TypeError("a store writes for the owner of its collection. Open it with collection.for_owner(owner)")
         texts = list(texts)
         if not texts:
             return []
@@ -159,10 +161,10 @@ class SnipdbVectorStore(VectorStore):
         *,
         ids: list[str] | None = None,
         collection: snipdb.Collection,
-        **_: Any,
+        **other: Any,
     ) -> SnipdbVectorStore:
         store = cls(collection, embedding)
-        store.add_texts(texts, metadatas, ids=ids)
+        store.add_texts(texts, metadatas, ids=ids, **other)
         return store
 
 

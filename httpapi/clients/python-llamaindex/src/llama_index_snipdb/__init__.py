@@ -84,7 +84,9 @@ class SnipdbVectorStore(BasePydanticVectorStore):
     def client(self) -> snipdb.Collection:
         return self._collection
 
-    def add(self, nodes: Sequence[BaseNode], **_: Any) -> list[str]:
+    def add(self, nodes: Sequence[BaseNode], **other: Any) -> list[str]:
+        if self._collection.for_owner(other.get("owner")).owner not in (None, self._collection.owner):
+            raise TypeError("a store writes for the owner of its collection. Open it with collection.for_owner(owner)")
         return self._collection.put_many(
             {
                 "id": node.node_id,
