@@ -38,13 +38,8 @@ func TestOwnersAndNoCreateInRequests(t *testing.T) {
 	sent("GET docs/d?"+query, "GET docs/d? ", "DELETE docs/d/snippets/0?"+query,
 		"PUT docs/d?create_collection=false {"+body+"}")
 
-	cl.UpdateOwnedDocument(ctx, "c", owner, "d", func(*wire.Document) (wire.DocumentPatch, error) {
-		return wire.DocumentPatch{}, nil
-	})
-	cl.Search(ctx, "c", wire.SearchInput{Owners: []wire.Owner{}}, by)
 	cl.ListUsage(ctx, "c", UsageQuery{Owner: owner, Limit: 1, Cursor: "x"})
-	sent("GET docs/d?"+query, "PATCH docs/d?"+query+"{}", `POST search? {"owners":[{"type":"t","id":"o"}]}`,
-		"GET usage?cursor=x&limit=1&"+query)
+	sent("GET usage?cursor=x&limit=1&" + query)
 
 	ops := []wire.Operation{{Op: "a", ID: "d"}, {Op: "b", ID: "d", Owner: other}, {Op: "c"}}
 	cl.Batch(ctx, "c", ops, by)

@@ -227,6 +227,7 @@ var mayImport = map[string][]string{
 	"cmd/internal/test/gotest":              {},
 	"cmd/internal/test/steps":               {"storage/teststep"},
 	"cmd/internal/test/host/hub":            {},
+	"cmd/internal/test/reach":               {},
 	"cmd/internal/test/proctest":            {"cluster/certs", "httpapi/wire", "storage/teststep"},
 	"cmd/internal/test/nodetest":            {"cmd/internal/server/node", "cmd/internal/test/proctest", "httpapi/wire"},
 	"cmd/internal/test/workload":            {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},

@@ -45,21 +45,6 @@ def test_one_call_covers_more_than_one_request(notes: Any) -> None:
     assert (notes.count(), notes.count({"old": True})) == (10, 0)
 
 
-def test_an_unset_condition_changes_nothing(notes: Any) -> None:
-    mine = notes.for_owner(ANA)
-    fill(mine, 1)
-    with pytest.raises(ValueError, match="say which"):
-        mine.delete(created_before=None)
-    with pytest.raises(ValueError, match="say which"):
-        mine.delete("0", created_before=START)
-    with pytest.raises(ValueError, match="say which"):
-        mine.update_many(metadata={"n": 1})
-    with pytest.raises(snipdb.Error, match="created_before"):
-        mine.delete(created_before="")
-    assert notes.for_owner(BEN).update_many({}, metadata={"n": 1}) == 0
-    assert mine.update_many({}, metadata={"n": 1}) == 1
-
-
 def test_update_without_a_function(notes: Any) -> None:
     fill(notes, 1)
     assert notes.update(0, {"metadata": {"done": True}}).metadata == {"n": 0, "done": True}
@@ -112,15 +97,6 @@ def test_revisions_do_not_decide_on_the_owner(notes: Any) -> None:
     copies = [replace(doc, owner=of_ben.owner), replace(doc, revision=0), replace(doc, updated_at=None)]
     ids = notes.for_owner(ANA).put_many(replace(one, id=str(n)) for n, one in enumerate(copies))
     assert [one.owner for one in notes.get(ids)] == [BEN, ANA, ANA]
-
-
-@pytest.mark.parametrize("owner", ["", [], {}])
-def test_an_empty_owner_does_not_mean_all_owners(notes: Any, owner: Any) -> None:
-    fill(notes.for_owner(ANA), 1)
-    with pytest.raises(ValueError, match="an owner is"):
-        notes.update_many(metadata={"n": 1}, owner=owner, created_since=START)
-    with pytest.raises(ValueError, match="an owner is"):
-        notes.delete(owner=owner, created_since=START)
 
 
 def test_the_fields_of_a_hit_are_json(notes: Any) -> None:

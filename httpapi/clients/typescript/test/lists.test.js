@@ -91,15 +91,6 @@ withDocuments("a named owner is never replaced silently", 1, async (guest, t) =>
   assert.equal((await account.put({ ...doc, updatedAt: undefined })).owner.id, "ana");
 });
 
-withDocuments("a write by filter ignores no unknown condition", 1, async (notes) => {
-  const where = { n: 0 };
-  for (const unknown of [{ created_before: day(0) }, { limit: 0 }, { dryRun: true }]) {
-    await assert.rejects(notes.delete({ where, ...unknown }), /no option/);
-  }
-  await assert.rejects(notes.updateMany({ where, ids: ["other"], metadata: { n: 1 } }), /no option "ids"/);
-  assert.equal(await notes.delete({ where, order: "id", texts: false, limit: undefined, timeout: 60_000 }), 1);
-});
-
 withDocuments("a deep copy whose owner was changed goes to that owner", 1, async ({ name, owner }, t) => {
   const warn = t.mock.method(console, "warn", () => {});
   const guest = new Snipdb({ endpoints }).collection(name, { owner });
@@ -136,7 +127,8 @@ withDocuments("a deletion ignores only options that can't restrict it", 40, asyn
     assert.equal(await notes.delete({ where: { n }, [name]: "text" }, { [name]: "text" }), 1, name);
     assert.match(warn.mock.calls[n].arguments[0], new RegExp(name));
   }
-  assert.equal(await notes.delete({ where, updatedSince: 0, confirm: true }), 1);
+  const ofAList = { order: "id", texts: false, limit: undefined, timeout: 60_000 };
+  assert.equal(await notes.delete({ where, updatedSince: 0, confirm: true, ...ofAList }), 1);
 });
 
 withDocuments("a deletion that fails halfway says so", 1001, async ({ name }) => {

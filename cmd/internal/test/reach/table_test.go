@@ -1,0 +1,385 @@
+// Package reach tests that no call reaches further than its arguments say. It makes each call of each front end with
+// each condition, on two shards, and checks which documents were returned or changed.
+//
+// This file is the table. rules_test.go judges the outcomes, and each front end has a driver that makes its calls.
+// To run one row:
+//
+//	go test ./cmd/internal/test/reach -run TestCalls/typescript/search
+package reach
+
+// Three owners have two documents each. The first is red and was created in 2020; the second is blue and from 2022.
+const (
+	all  = "ana1 ana2 ben1 ben2 team1 team2"
+	red  = "ana1 ben1 team1"
+	blue = "ana2 ben2 team2"
+	none = ""
+
+	// target is the document that calls by id name. Most conditions exclude it, so a dropped condition shows.
+	target = "ben2"
+)
+
+// conditions are given to every call but uploads. "as" is the owner of a client's collection, of Go's OwnedBy, or of
+// `snipctl mcp`. Empty and misspelt conditions stand beside a valid one, because a deletion without any is refused.
+var conditions = []condition{
+	// Given.
+	{"as=ana", "ana1 ana2", 0},
+	{"as=ben", "ben1 ben2", 0},
+	{"owner=ana", "ana1 ana2", 0},
+	{"owner=ben", "ben1 ben2", 0},
+	{"owners=ana,team", "ana1 ana2 team1 team2", onlyReads},
+	{"owners=ben,ana", "ana1 ana2 ben1 ben2", onlyReads},
+	{"ids=ana1,team2", "ana1 team2", 0},
+	{"where=red", red, 0},
+	{"filter=red", red, 0}, // the clients' "where" by its name in the HTTP API
+	{"tags=red", red, 0},
+	{"created_before=2021", red, 0},
+	{"created_since=2021", blue, 0},
+	{"updated_before=2019", none, 0},
+	{"updated_since=2100", none, 0},
+	{"saved_before=2019", none, 0},
+	{"saved_since=2100", none, 0},
+
+	// Several are given.
+	{"as=ana where=red", "ana1", 0},
+	{"as=ana ids=ana1,ben2", "ana1", 0},
+	{"owner=ana where=red", "ana1", 0},
+	{"owner=ana ids=ana1,ben2", "ana1", mayRefuse},
+	{"owners=ana,team where=blue", "ana2 team2", onlyReads},
+	{"owners=ana,team ids=ana1,ben2", "ana1", onlyReads | mayRefuse},
+	{"owners=ana,team as=ana", "ana1 ana2 team1 team2", onlyReads | mayRefuse},
+	{"owners=ana,team owner=ben", none, mayRefuse},
+	{"ids=ana1,ben2 where=red", "ana1", mayRefuse},
+	{"filter=red owner=ana", "ana1", 0},
+	{"tags=red where=blue", none, 0},
+
+	// snipctl's --owner is given twice, and its MCP server has a --read-owner.
+	{"repeated_owner=ana,ben", "ben1 ben2", warns},
+	{"read_owner=ben as=ana", "ana1 ana2 ben1 ben2", onlyReads},
+	{"read_owner=ben as=ana owner=ben", "ben1 ben2", onlyReads},
+	{"read_owner=team as=ana owner=ben", none, mayRefuse},
+
+	// Empty.
+	{"owners=", none, mayRefuse},
+	{"owners= where=blue", none, mayRefuse},
+	{"owners= as=ana", "ana1 ana2", onlyReads},
+	{"ids=", none, mayRefuse},
+	{"ids= as=ben", none, mayRefuse},
+	{"ids= owner=ben", none, mayRefuse},
+	{"ids= where=blue", none, mayRefuse},
+	{"as=", none, mayRefuse},
+	{"owner=", none, mayRefuse},
+	{"owner= where=blue", none, mayRefuse},
+	{"where=in-empty-list", none, mayRefuse},
+	{"where= as=ana", "ana1 ana2", 0}, // the filter {} excludes nothing
+	{"where= owner=ana", "ana1 ana2", mayRefuse},
+	{"created_before= where=red", red, onlyReads | mayRefuse}, // a search form's field that was left empty
+
+	// Absent: left out, or null, None, undefined or nil.
+	{"", all, 0},
+	{"owner=null as=ana", "ana1 ana2", 0},
+	{"owner=null where=red", red, 0},
+	{"owners=null as=ana", "ana1 ana2", 0},
+	{"owners=null where=red", red, 0},
+	{"ids=null where=red", red, 0},
+	{"where=null as=ana", "ana1 ana2", 0},
+	{"created_before=null as=ana", "ana1 ana2", 0},
+
+	// Misspelt. The documents are those that a call reaches if it ignores the name, with a warning.
+	{"onwer=ana", all, misspelt},
+	{"ownres=ana,team where=blue", blue, misspelt},
+	{"doc_ids=ana1 where=blue", blue, misspelt},
+	{"wehre=red as=ben", "ben1 ben2", misspelt},
+	{"wehre=red owner=ben", "ben1 ben2", misspelt},
+	{"craeted_before=2021 where=blue", blue, misspelt},
+	{"status=done where=blue", blue, label},
+}
+
+// uploadConditions are given to uploads, in a collection with ids per owner. "file" lists the file's records as
+// OWNER:ID. A document that is stored under another owner than its id says is written in the same way. "earlier" is an
+// upload with the same name, by a caller without an owner.
+var uploadConditions = []condition{
+	{"file=ben:ben2", "ben2", 0},
+	{"file=:ben2 owner=ana", "ana:ben2", 0},
+	{"file=:ben2 as=ana", "ana:ben2", 0},
+	{"file=:ben2 as=ana owner=null", "ana:ben2", 0},
+	{"file=ben:ben2 owner=ana", "ben2", warns},
+	{"file=ben:ben2 owner=ana force_owner=true", "ana:ben2", warns},
+	{"file=ben:ben2 as=ana", "ana:ben2", warns},
+	{"file=ben:ben2 as=ana force_owner=null", "ana:ben2", warns},
+	{"file=ben:ben2 as=ana force_owner=false", "ben2", warns},
+	{"file=ben:ben2 as=ana owner_field=author", "ben2", 0},
+	{"file=ben:ben2 owner=ana owner_field=author", "ben2", 0},
+
+	// The ids would collide.
+	{"file=ben:same,team:same as=ana", none, mayRefuse},
+	{"file=ben:same,team:same owner=ana force_owner=true", none, mayRefuse},
+
+	// A sync deletes nothing of other owners.
+	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true as=ana", "ana:ben2", warns},
+	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true owner=ana force_owner=true", "ana:ben2", warns},
+
+	{"file=ben:ben2 force_owner=true", none, mayRefuse},
+	{"file=ben:ben2 owner= force_owner=true", none, mayRefuse},
+	{"file=ben:ben2 as=", none, mayRefuse},
+	{"file=ben:ben2 owner=ana froce_owner=true", "ben2", misspelt},
+}
+
+const (
+	times   = " created_before created_since updated_before updated_since"
+	filters = " where" + times
+	facts   = " tags saved_before saved_since" + filters
+	files   = " owner force_owner owner_field sync"
+)
+
+// Each row has a call, its kind, and the conditions that it must obey. It must obey or refuse all the others.
+// A word in parentheses tells apart the forms of a call.
+
+var httpCalls = []call{
+	{"search", finds, "owners ids" + filters},
+	{"recallFacts", finds, "owner owners ids" + facts},
+	{"recallFacts (text)", finds, "owner owners" + facts},
+	{"listDocuments", finds, "owner ids" + filters},
+	{"listDocumentsByPost", finds, "owner owners ids" + filters},
+	{"exportDocuments", finds, "owner" + filters},
+	{"exportDocumentsByPost", finds, "owner" + filters},
+	{"listChanges", finds, "owner"},
+	{"countDocuments", counts, "owner" + filters},
+	{"countDocumentsByPost", counts, "owner owners" + filters},
+	{"countDocumentsByPost (groups)", finds, "owner owners" + filters},
+	{"listUsage", counts, "owner"},
+	{"getDocument", readsOne, "owner"},
+	{"listSnippets", readsOne, "owner"},
+	{"getSnippet", readsOne, "owner"},
+	{"deleteDocuments", changes, "owner ids" + filters},
+	{"deleteDocumentsByPost", changes, "owner ids" + filters},
+	{"patchDocuments", changes, "owner" + filters},
+	{"patchDocumentsByPost", changes, "owner" + filters},
+	{"forgetFacts", changesListed, "owner ids"},
+	{"rememberFact", stores, "owner"},
+	{"rememberFact (replaces)", stores, "owner"},
+	{"putDocument", stores, "owner"},
+	{"importDocuments", stores, "owner"},
+	{"batch", changesOne, "owner"},
+	{"patchDocument", changesOne, "owner"},
+	{"deleteDocument", changesOne, "owner"},
+	{"appendSnippets", changesOne, "owner"},
+	{"putSnippet", changesOne, "owner"},
+	{"patchSnippet", changesOne, "owner"},
+	{"deleteSnippet", changesOne, "owner"},
+	{"putEmbeddings", changesOne, "owner"},
+	{"deleteCollection", clears, ""},
+	{"importFile", uploads, files},
+}
+
+var goCalls = []call{
+	{"Search", finds, "as owners ids" + filters},
+	{"Recall", finds, "as owner owners ids" + facts},
+	{"ListDocuments", finds, "as owner owners ids" + filters},
+	{"Export", finds, "as owner" + filters},
+	{"ListChanges", finds, "as owner"},
+	{"Changes", finds, "as owner"},
+	{"CountDocuments", counts, "as owner owners" + filters},
+	{"CountMostFrequent", finds, "as owner owners" + filters},
+	{"ListUsage", counts, "as owner"},
+	{"GetDocument", readsOne, "as"},
+	{"ListSnippets", readsOne, "as"},
+	{"GetSnippet", readsOne, "as"},
+	{"DeleteDocuments", changes, "as owner ids" + filters},
+	{"DeleteMatching", changes, "as owner ids" + filters},
+	{"DeleteOwner", changes, "owner"},
+	{"PatchDocuments", changes, "as owner" + filters},
+	{"PatchMatching", changes, "as owner" + filters},
+	{"Forget", changesListed, "as owner ids"},
+	{"Remember", stores, "as owner"},
+	{"PutDocument", stores, "as owner"},
+	{"Batch", changesOne, "as owner"},
+	{"PatchDocument", changesOne, "as"},
+	{"UpdateOwnedDocument", changesOne, "owner"},
+	{"DeleteDocument", changesOne, "as"},
+	{"AppendSnippets", changesOne, "as"},
+	{"PutSnippet", changesOne, "as"},
+	{"PatchSnippet", changesOne, "as"},
+	{"DeleteSnippet", changesOne, "as"},
+	{"PutEmbeddings", changesOne, "as"},
+	{"PutVector", changesOne, "as"},
+	{"PutVectors", changesOne, "as"},
+	{"DeleteCollection", clears, ""},
+	{"ImportFile", uploads, "as" + files},
+}
+
+// clientCalls are those of Python, with and without asyncio, and in camel case those of TypeScript.
+var clientCalls = []call{
+	{"search", finds, "as owners ids" + filters},
+	{"recall", finds, "as owners ids" + facts},
+	{"list", finds, "as owner owners" + filters},
+	{"page", finds, "as owner owners" + filters},
+	{"changes", finds, "as"},
+	{"count", counts, "as owner owners" + filters},
+	{"count_by", finds, "as owner owners" + filters},
+	{"usage", counts, "as"},
+	{"usage_by_owner", counts, "as"},
+	{"get", readsOne, "as"},
+	{"get (ids)", readsListed, "as ids"},
+	{"delete", changes, "as owner ids" + filters},
+	{"delete (ids)", changesListed, "as ids"},
+	{"update_many", changes, "as owner" + filters},
+	{"forget", changesListed, "as ids"},
+	{"remember", stores, "as"},
+	{"put", stores, "as owner"},
+	{"put_many", stores, "as owner"},
+	{"batch", changesOne, "as owner"},
+	{"update", changesOne, "as"},
+	{"update (function)", changesOne, "as"},
+	{"append", changesOne, "as"},
+	{"drop", clears, ""},
+	{"put_file", uploads, "as" + files},
+	{"put_folder", uploads, "as owner force_owner"},
+}
+
+var snipctlCalls = []call{
+	{"search", finds, "owner repeated_owner owners" + filters},
+	{"doc-list", finds, "owner repeated_owner owners" + filters},
+	{"export", finds, "owner repeated_owner" + filters},
+	{"changes", finds, "owner repeated_owner"},
+	{"doc-count", counts, "owner repeated_owner owners" + filters},
+	{"collection-usage", counts, "owner repeated_owner"},
+	{"doc-get", readsOne, "owner repeated_owner"},
+	{"doc-get (ids)", readsListed, "owner repeated_owner ids"},
+	{"doc-delete", changes, "owner repeated_owner ids" + filters},
+	{"doc-delete (id)", changesOne, "owner repeated_owner"},
+	{"doc-patch", changes, "owner repeated_owner" + filters},
+	{"doc-patch (id)", changesOne, "owner repeated_owner"},
+	{"doc-append", changesOne, "owner repeated_owner"},
+	{"doc-put", stores, "owner repeated_owner"},
+	{"collection-delete", clears, ""},
+	{"import", uploads, files},
+}
+
+var mcpCalls = []call{
+	{"search", finds, "as read_owner owner owners where tags saved_before saved_since"},
+	{"search (text)", finds, "as read_owner owner owners where tags saved_before saved_since"},
+	{"read", readsOne, "as read_owner owner"},
+	{"forget", changesListed, "as read_owner owner ids"},
+	{"remember", stores, "as read_owner owner"},
+	{"remember (replaces)", stores, "as read_owner owner"},
+}
+
+var langChainCalls = []call{
+	{"similarity_search", finds, "as owners ids" + filters},
+	{"similarity_search_with_score", finds, "as owners ids" + filters},
+	{"similarity_search_by_vector", finds, "as owners ids" + filters},
+	{"max_marginal_relevance_search", finds, "as owners ids" + filters},
+	{"max_marginal_relevance_search_by_vector", finds, "as owners ids" + filters},
+	{"get_by_ids", readsListed, "as ids"},
+	{"delete", clears, "as ids"},
+	{"add_texts", stores, "as"},
+}
+
+var langChainJSCalls = []call{
+	{"similarity_search_vector_with_score", finds, "as where"},
+	{"max_marginal_relevance_search", finds, "as where"},
+	{"delete", changes, "as ids where"},
+	{"add_documents", stores, "as"},
+	{"add_vectors", stores, "as"},
+}
+
+var llamaIndexCalls = []call{
+	{"query", finds, "as owners ids" + filters},
+	{"aquery", finds, "as owners ids" + filters},
+	{"get_nodes", finds, "as ids where"},
+	{"aget_nodes", finds, "as ids where"},
+	{"delete_nodes", clears, "as ids where"},
+	{"adelete_nodes", clears, "as ids where"},
+	{"clear", clears, "as"},
+	{"aclear", clears, "as"},
+	{"delete", changesOne, "as"},
+	{"adelete", changesOne, "as"},
+	{"add", stores, "as"},
+	{"async_add", stores, "as"},
+}
+
+// LangGraph makes every call of a store through these two. The table has searches, because the other operations derive
+// their ids from the owner.
+var langGraphCalls = []call{
+	{"batch", finds, "as where"},
+	{"batch (text)", finds, "as where"},
+	{"abatch", finds, "as where"},
+}
+
+// exceptions are the cells in which a condition has another meaning.
+var exceptions = []exception{
+	// The nodes refuse to delete by the filter {}, which may be an unset variable.
+	{"go python asyncio typescript typescript-strict langchain-js", "delete DeleteDocuments DeleteMatching",
+		[]condition{{"where= as=ana", none, mayRefuse}}},
+
+	// In a search, each --owner counts.
+	{"snipctl", "search", []condition{{"repeated_owner=ana,ben", "ana1 ana2 ben1 ben2", 0}}},
+
+	// An agent forgets its own memories, and none of those that it only reads.
+	{"mcp", "forget", []condition{{"read_owner=ben as=ana", "ana1 ana2", 0}}},
+	// Models send an empty value for an optional argument that they don't use.
+	{"mcp", "search read remember forget", []condition{{"owner=", all, 0}}},
+	{"mcp", "search read", []condition{
+		{"owners=", all, 0},
+		{"owners= where=blue", blue, 0},
+		{"owner= where=blue", blue, 0},
+		{"ids=", all, 0},
+	}},
+
+	// A server with only --owner doesn't let the model choose owners.
+	{"mcp", "search", []condition{{"owners=ana,team as=ana", "ana1 ana2", label}}},
+	// Beside "id", its synonym is an unknown argument.
+	{"mcp", "read", []condition{{"ids=ana1,team2", all, label}}},
+
+	// These describe a document, and select none. An empty owner, as from an empty cell of a table, is no owner.
+	{"python asyncio", "put put_many", []condition{{"owner=", all, 0}}},
+	{"typescript", "append update", []condition{{"tags=red", all, label}}},
+
+	// A client in Go sends null for a list to which nothing was appended, so these routes refuse it.
+	{"http", "listDocumentsByPost deleteDocumentsByPost", []condition{
+		{"ids=null where=red", red, mayRefuse},
+	}},
+
+	// Go can't tell false from absent. File.Owner without OwnedBy lets the file decide.
+	{"go", "ImportFile", []condition{{"file=ben:ben2 as=ana force_owner=false", "ana:ben2", warns}}},
+	// In these clients, a call's owner binds a file like that of the collection.
+	{"python asyncio typescript typescript-strict", "put_file put_folder", []condition{
+		{"file=ben:ben2 owner=ana", "ana:ben2", warns},
+		{"file=ben:ben2 owner=ana froce_owner=true", "ana:ben2", misspelt},
+	}},
+	// Only putFile has ownerField.
+	{"typescript", "put_folder", []condition{
+		{"file=ben:ben2 as=ana owner_field=author", "ana:ben2", label},
+		{"file=ben:ben2 owner=ana owner_field=author", "ana:ben2", label},
+	}},
+
+	// LlamaIndex passes node_ids=[] for all nodes.
+	{"llamaindex", "query aquery", []condition{
+		{"ids=", all, 0},
+		{"ids= as=ben", "ben1 ben2", 0},
+		{"ids= where=blue", blue, 0},
+	}},
+	// The frameworks pass their own options on to a store, so an unknown one is no sign of a mistake.
+	{"langchain langchain-js llamaindex", "add_texts add_documents add_vectors add async_add", []condition{
+		{"onwer=ana", all, 0},
+	}},
+	{"langchain-js", "max_marginal_relevance_search", []condition{
+		{"doc_ids=ana1 where=blue", blue, 0},
+		{"status=done where=blue", blue, 0},
+	}},
+}
+
+// These calls have no row, because they take no condition on stored documents.
+const (
+	httpOthers = `createDocument listCollections getCollection putCollection reembed reindex`
+	goOthers   = `CreateDocument UpdateDocument Import ImportDocuments NewBulkWriter
+		ListCollections GetCollection PutCollection Reembed Reindex
+		Close Endpoints Leader NewSession WithToken Live Ready NodeMetrics OpenAPI CreateToken Tokens RevokeToken
+		Status Members Identity AddMember RemoveMember PromoteMember TransferLeader DrainShard RemoveShard Snapshot
+		Consistency CheckConsistency StartVerification Verification StopVerification StartIDIndexCheck IDIndexCheck
+		Report Activity StartPurge Purge StartBackup Backup Limits SetLimits`
+	clientOthers  = `collection collections close aclose for_owner create open info configure reembed reindex`
+	snipctlOthers = `collection-create collection-get collection-list collection-update collection-reembed
+		collection-reindex backup bench check completion doctor help limits mcp members purge shards snapshot status
+		token top transfer-leader version wait`
+)
