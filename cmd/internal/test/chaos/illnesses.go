@@ -3,16 +3,13 @@ package chaos
 import (
 	"encoding/base64"
 	"encoding/binary"
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/internal/ctl/bench"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -109,51 +106,43 @@ func (r *illRun) fillDisk(n *proctest.Node) {
 
 // leaveBehind keeps a node down while more than its memory is written. The backup begins while the node catches up.
 func (r *illRun) leaveBehind(n *proctest.Node) {
-	const collection = "bulk"
 	n.Kill()
-	// Each writer replaces one document again and again, so that the log is long and the backups stay small.
-	const writers = 2
-	missedBytes := (r.o.memoryMiB + r.o.memoryMiB/4) << 20
-	var writing sync.WaitGroup
-	for writer := range writers {
-		writing.Go(func() {
-			versions := []wire.DocumentInput{bulkDocument(0), bulkDocument(1)}
-			for i := range missedBytes / bulkBytes / writers {
-				_, _, err := r.admin.PutDocument(r.tb.Context(), collection, fmt.Sprint(writer), versions[i%2])
-				if err != nil {
-					r.tb.Errorf("a large write has failed: %v", err)
-					return
-				}
-			}
-		})
-	}
-	writing.Wait()
+	r.writeBulk((r.o.memoryMiB + r.o.memoryMiB/4) << 20)
 	n.Start()
 	proctest.Eventually(r.tb, n.ID+" responds", func() error {
 		_, err := n.Self()
 		return err
 	})
+	// Entries pile up only if they arrive faster than they are applied. A stall of the state machine ensures that on
+	// any machine, and without the CPU time that indexing much text would take.
+	n.Arm("fsm.commit.before=sleep(12000)@1")
+	defer n.Arm("")
 	r.backUp()
+	n.WaitReady()
 }
 
-// The shape of a large document, and about what it takes in the log.
-const (
-	bulkSnippets, bulkDimension, bulkTextBytes = 100, 1536, 80
-	bulkBytes                                  = bulkSnippets * (4*bulkDimension + bulkTextBytes)
-)
+// The size of a document of writeBulk.
+const bulkSnippets, bulkVectorBytes = 100, 6 << 10
 
-// bulkDocument returns a large document. Its text makes it slower to apply than to receive, so that entries pile up in
-// a node that doesn't bound them.
-func bulkDocument(number int64) (document wire.DocumentInput) {
-	for i := range bulkSnippets {
+// writeBulk adds about so many bytes to the log. It replaces one document again and again, so that backups stay small.
+func (r *illRun) writeBulk(bytes int64) {
+	versions := []wire.DocumentInput{bulkDocument(), bulkDocument()}
+	for i := range bytes / (bulkSnippets * bulkVectorBytes) {
+		if _, _, err := r.admin.PutDocument(r.tb.Context(), "bulk", "large", versions[i%2]); err != nil {
+			r.tb.Errorf("a large write has failed: %v", err)
+			return
+		}
+	}
+}
+
+func bulkDocument() (document wire.DocumentInput) {
+	for range bulkSnippets {
 		var vector []byte
-		for range bulkDimension {
+		for len(vector) < bulkVectorBytes {
 			vector = binary.LittleEndian.AppendUint32(vector, math.Float32bits(rand.Float32()))
 		}
-		document.Snippets = append(document.Snippets, wire.SnippetInput{
-			Content:      bench.Text(1, number, i, bulkTextBytes),
-			VectorBase64: base64.StdEncoding.EncodeToString(vector),
-		})
+		snippet := wire.SnippetInput{Content: "note", VectorBase64: base64.StdEncoding.EncodeToString(vector)}
+		document.Snippets = append(document.Snippets, snippet)
 	}
 	return document
 }

@@ -97,6 +97,7 @@ func startIllRun(tb testing.TB, o illOptions) *illRun {
 	proctest.Binary(tb, "snipctl") // so that the compiler doesn't compete with the nodes
 	r.cluster = proctest.Start(tb, proctest.Options{
 		Production: true,
+		Tags:       []string{"failpoints"},
 		Args:       []string{"--memory-limit", fmt.Sprintf("%dMiB", o.memoryMiB)},
 		NodeArgs: func(n *proctest.Node) []string {
 			n.Syncs = proctest.NewSyncs(tb)

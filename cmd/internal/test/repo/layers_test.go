@@ -236,7 +236,7 @@ var mayImport = map[string][]string{
 	},
 	"cmd/internal/test/chaos": {
 		"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire",
-		"storage/failpoint", "cmd/internal/ctl/bench",
+		"storage/failpoint",
 	},
 
 	"cmd/internal/cgroup":     {},
