@@ -263,7 +263,7 @@ func (c *core) do(ctx context.Context, r *request) (*answer, Meta, error) {
 		if err != nil {
 			return nil, Meta{}, err
 		}
-		a, fail := c.attempt(ctx, ep, r)
+		a, fail := c.attempt(ctx, ep, t)
 		t.attempts++
 		if fail != nil {
 			a = &answer{status: fail.err.Status, header: fail.header}
@@ -337,12 +337,13 @@ func (r *request) lost(ep *endpoint, cause error, sent bool) *failure {
 }
 
 // attempt sends the request to one node, once.
-func (c *core) attempt(ctx context.Context, ep *endpoint, r *request) (_ *answer, fail *failure) {
+func (c *core) attempt(ctx context.Context, ep *endpoint, t *retryState) (_ *answer, fail *failure) {
+	r := t.r
 	ctx, cancel := context.WithTimeout(ctx, c.opts.AttemptTimeout+r.wait)
 	defer cancel()
 	ctx, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
-	end := c.watch(ep, r, abandon)
+	end := t.watch(ep, abandon)
 	defer func() { end(fail) }()
 	resp, fail := c.open(ctx, ep, r)
 	if fail != nil {

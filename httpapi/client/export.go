@@ -112,7 +112,7 @@ func (c *Client) Export(
 		}
 		// Only the wait for the header is watched, because an export can't resume at another node.
 		attempt, abandon := context.WithCancelCause(ctx)
-		end := c.core.watch(ep, r, abandon)
+		end := t.watch(ep, abandon)
 		resp, fail := c.core.open(attempt, ep, r)
 		end(fail)
 		t.attempts++

@@ -97,11 +97,13 @@ func (p *pool) hasOther(e *endpoint, write bool) bool {
 	return slices.ContainsFunc(p.list, func(other *endpoint) bool { return other != e && other.serves(write) })
 }
 
-// untried reports whether there is a node that is neither silent nor in tried.
-func (p *pool) untried(write bool, tried map[*endpoint]bool) bool {
+// untried reports whether there is a node that is not in tried. A silent node counts only with evenSilent.
+func (p *pool) untried(write bool, tried map[*endpoint]bool, evenSilent bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.quickest(write, tried) < silent
+	return slices.ContainsFunc(p.list, func(e *endpoint) bool {
+		return e.serves(write) && !tried[e] && (evenSilent || e.latency < silent)
+	})
 }
 
 // review decides whether a request that has waited for e for at least patience should leave e. It should if e has

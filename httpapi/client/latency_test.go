@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -22,6 +23,8 @@ type illness struct {
 	work      time.Duration // delays everything but probes
 	old       bool          // /readyz takes no parameters
 	forgotten bool          // calls hang until the idle connections are closed
+	serial    bool          // probes hang during a call, as with a limit of one connection
+	unready   bool          // everything is refused
 }
 
 // timedCluster is the transport to the nodes a, b and c, on the clock of a synctest bubble.
@@ -31,6 +34,7 @@ type timedCluster struct {
 	calls  map[string]int // by node
 	keys   map[string]bool
 	probes int
+	latest *http.Request // the latest call
 }
 
 func withTimedCluster(t *testing.T, test func(*testing.T, *timedCluster, *Client)) {
@@ -69,7 +73,11 @@ func (c *timedCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	wait := ill.distance
 	if isProbe {
 		c.probes++
+		if ill.serial && c.latest.URL.Host == r.URL.Host && c.latest.Context().Err() == nil {
+			wait = time.Hour
+		}
 	} else {
+		c.latest = r
 		c.calls[r.URL.Host]++
 		c.keys[r.Header.Get(wire.HeaderIdempotencyKey)] = true
 		wait += ill.work
@@ -78,6 +86,8 @@ func (c *timedCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	timeout, _ := time.ParseDuration(r.Header.Get(wire.HeaderTimeout))
 	switch {
+	case ill.unready:
+		writeProblem(w, wire.CodeNotReady, "", 0, "")
 	case ill.forgotten && !isProbe:
 		wait = time.Hour
 	case !r.URL.Query().Has(wire.ParamMinIndex):
@@ -209,6 +219,58 @@ func TestForgottenConnectionsCostOneRetry(t *testing.T) {
 		c.set("abc", illness{forgotten: true})
 		if took := timeReads(t, cl, 10); took != DefaultTimeout/3 {
 			t.Errorf("the reads took %v", took)
+		}
+	})
+}
+
+func TestASearchThatBlocksProbesStillEnds(t *testing.T) {
+	for _, maxAttempts := range []int{1, DefaultMaxAttempts} {
+		withTimedCluster(t, func(t *testing.T, c *timedCluster, cl *Client) {
+			cl.core.opts.MaxAttempts = maxAttempts
+			c.set("abc", illness{work: 8 * time.Second, serial: true})
+			timeReads(t, cl, 3)
+		})
+	}
+}
+
+func TestABusyNodeIsTriedIfTheOthersKeepRefusing(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, c *timedCluster, cl *Client) {
+		c.set("a", illness{unready: true})
+		c.set("bc", illness{distance: 3 * time.Second})
+		timeReads(t, cl, 5)
+	})
+}
+
+// slowImporter is a cluster whose nodes send one result of an import each second, and fail their probes meanwhile.
+type slowImporter struct {
+	*timedCluster
+	imports int
+}
+
+func (c *slowImporter) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "/readyz" {
+		return c.timedCluster.RoundTrip(r)
+	}
+	c.imports++
+	c.set(r.URL.Host, illness{distance: time.Hour})
+	body, _ := io.ReadAll(r.Body)
+	results, w := io.Pipe()
+	go func() {
+		for line := 1; line <= strings.Count(string(body), "\n") && sleep(r.Context(), time.Second); line++ {
+			_, _ = fmt.Fprintf(w, `{"id":"d","line":%d,"status":200}`+"\n", line)
+		}
+		w.CloseWithError(context.Cause(r.Context()))
+	}()
+	return &http.Response{StatusCode: http.StatusOK, Body: results}, nil
+}
+
+func TestAnImportThatGetsResultsStaysAtItsNode(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, c *timedCluster, cl *Client) {
+		nodes := &slowImporter{timedCluster: c}
+		cl.core.http.Transport = nodes
+		input := strings.NewReader(strings.Repeat(`{"id":"d"}`+"\n", 8))
+		if _, err := cl.Import(t.Context(), "c", input, ImportOptions{}); err != nil || nodes.imports != 1 {
+			t.Errorf("the import took %d requests: %v", nodes.imports, err)
 		}
 	})
 }

@@ -82,7 +82,7 @@ func (c *core) sendEpoch(
 		if err != nil {
 			return 0, resumes, err
 		}
-		n, fail, err := c.importAttempt(ctx, ep, r, l, fn)
+		n, fail, err := c.importAttempt(ctx, ep, t, l, fn)
 		t.attempts++
 		switch {
 		case err != nil:
@@ -124,13 +124,14 @@ func refuseLine(r *request, ep *endpoint, res wire.ImportResult, fn onResult) er
 // importAttempt sends the lines to one node and reads the results. n is the number
 // of lines with a final result. err, unlike fail, ends the import.
 func (c *core) importAttempt(
-	ctx context.Context, ep *endpoint, r *request, l lines, fn onResult,
+	ctx context.Context, ep *endpoint, t *retryState, l lines, fn onResult,
 ) (n int, fail *failure, err error) {
+	r := t.r
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(c.opts.Timeout, func() { cancel(errStalled) })
 	defer watchdog.Stop()
-	end := c.watch(ep, r, cancel)
+	end := t.watch(ep, cancel)
 	defer func() { end(fail) }()
 	failed := func(f *failure) *failure {
 		f.partial = f.sent && f.err.Status == 0
@@ -157,6 +158,7 @@ func (c *core) importAttempt(
 			return n, failed(r.lost(ep, err, true)), nil
 		}
 		watchdog.Reset(c.opts.Timeout)
+		t.progressed()
 		if refused == nil {
 			if fail := resultFailure(r, ep, resp, res, n+1); fail != nil {
 				if res.Outcome == OutcomeNotApplied && res.Line == n+1 {
@@ -184,7 +186,7 @@ func (c *core) importAttempt(
 	}
 	// Read to the end, so that the connection can be reused.
 	_, _ = io.Copy(io.Discard, io.LimitReader(in, maxResultLine))
-	(&retryState{c: c, r: r}).succeeded(ep, resp.Header)
+	t.succeeded(ep, resp.Header)
 	return n, nil, nil
 }
 

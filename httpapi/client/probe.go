@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -18,6 +19,9 @@ const (
 	pollPatience = 3 * time.Second
 	// reviewsPerPatience is how often a waiting request looks at the probes' results within that time.
 	reviewsPerPatience = 5
+	// maxLeaves is how often a call may leave a node. The request itself may be what makes the probes fail, as under a
+	// limit of connections, and would then never get to its end.
+	maxLeaves = 2
 	// maxProbeBytes is how much of a probe's response is read, so that its connection can be reused.
 	maxProbeBytes = 64 << 10
 )
@@ -63,7 +67,10 @@ func (c *core) probe(ep *endpoint, consistency url.Values) time.Duration {
 
 // watch is the failure detector of one attempt. While the attempt waits, it has the node probed, and calls abandon if
 // the request should go elsewhere. Call end with the attempt's failure, or nil, to record what the attempt has shown.
-func (c *core) watch(ep *endpoint, r *request, abandon context.CancelCauseFunc) (end func(*failure)) {
+func (t *retryState) watch(ep *endpoint, abandon context.CancelCauseFunc) (end func(*failure)) {
+	c, r := t.c, t.r
+	mayLeave := r.repeatable() && t.leaves < maxLeaves
+	var left atomic.Bool
 	begun := time.Now()
 	patience := requestPatience
 	if r.isLongPoll() {
@@ -75,7 +82,8 @@ func (c *core) watch(ep *endpoint, r *request, abandon context.CancelCauseFunc) 
 		for r.pin == "" && waiting.Err() == nil {
 			leave, due := c.pool.review(ep, r.kind == kindWrite, patience)
 			c.startProbes(due, r)
-			if leave && r.repeatable() {
+			if leave && mayLeave && time.Since(t.begun) >= time.Duration(t.stayUntil.Load()) {
+				left.Store(true)
 				abandon(errAbandoned)
 				return
 			}
@@ -89,6 +97,11 @@ func (c *core) watch(ep *endpoint, r *request, abandon context.CancelCauseFunc) 
 		if f != nil {
 			f.took = took
 		}
+		if f != nil && f.err.Status == 0 && left.Load() {
+			t.leaves++
+			f.err.Cause = errAbandoned // not every transport reports the cause of a cancellation
+			f.timeout = false
+		}
 		served := f == nil || f.err.Status != 0 && f.err.Status < http.StatusInternalServerError
 		if served && r.kind != kindNode { // a node that is behind still reports its own status at once
 			c.pool.served(ep, took)
@@ -98,5 +111,8 @@ func (c *core) watch(ep *endpoint, r *request, abandon context.CancelCauseFunc) 
 		}
 	}
 }
+
+// progressed records that a result of an import has arrived, which proves more than a probe can.
+func (t *retryState) progressed() { t.stayUntil.Store(int64(time.Since(t.begun) + probeTimeout)) }
 
 func (r *request) isLongPoll() bool { return r.kind == kindRead && r.wait > 0 }

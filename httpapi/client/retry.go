@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -34,6 +35,11 @@ type retryState struct {
 	// delay.
 	tried map[*endpoint]bool
 	hops  int
+	// begun is the start of the call.
+	begun time.Time
+	// leaves counts the attempts that watch has abandoned. It abandons none before stayUntil, a duration since begun.
+	leaves    int
+	stayUntil atomic.Int64
 	// delays counts the delays so far, for the exponential backoff.
 	delays int
 	// untrusted are the nodes with which TLS can't succeed.
@@ -51,7 +57,7 @@ type retryState struct {
 
 func newRetryState(c *core, r *request) *retryState {
 	c.budget.call()
-	return &retryState{c: c, r: r, maxSpent: c.opts.MaxAttempts, tried: map[*endpoint]bool{}}
+	return &retryState{c: c, r: r, begun: time.Now(), maxSpent: c.opts.MaxAttempts, tried: map[*endpoint]bool{}}
 }
 
 // backoff returns a random delay between zero and a bound that starts at BaseBackoff and doubles up
@@ -140,8 +146,8 @@ func (t *retryState) judgeLost(f *failure) verdict {
 	}
 	v := verdict{again: !maybe || t.r.repeatable(), maybe: maybe, elsewhere: true, down: true}
 	// A timeout may mean overload, so retrying it is not free. A refused connection
-	// is: from now on the pool avoids that node.
-	v.free = !f.timeout && (!f.sent || t.firstLoss())
+	// is: from now on the pool avoids that node. So is leaving a node, which was the client's own choice.
+	v.free = !f.timeout && (!f.sent || errors.Is(f.err.Cause, errAbandoned) || t.firstLoss())
 	v.election = v.free
 	return v
 }
@@ -273,7 +279,9 @@ func (t *retryState) delay(ep *endpoint, f *failure, v verdict) time.Duration {
 				return 0
 			}
 		}
-		if v.elsewhere && t.c.pool.untried(t.r.kind == kindWrite, t.tried) {
+		// A silent node may only be busy, so it is the last resort once the others have refused for long.
+		evenSilent := time.Since(t.begun) >= t.c.opts.AttemptTimeout
+		if v.elsewhere && t.c.pool.untried(t.r.kind == kindWrite, t.tried, evenSilent) {
 			return 0
 		}
 	}

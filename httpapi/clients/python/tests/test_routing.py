@@ -15,6 +15,8 @@ from typing import Any
 import pytest
 
 import snipdb
+from snipdb._calls import Reply, Request, Send
+from snipdb._cluster import Cluster
 from snipdb._nodes import SILENT, Nodes
 
 
@@ -38,7 +40,7 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("X-Snipdb-Cluster", "c1")
         self.send_header("X-Snipdb-Index", "7")
         self.end_headers()
-        self.wfile.write(body)
+        self.server.send_body(self, body)
 
     def do_PUT(self) -> None:
         self.do_GET()
@@ -50,6 +52,7 @@ class MockNode(ThreadingHTTPServer):
         self.calls: list[str | None] = []  # their idempotency keys
         self.probes: list[str | None] = []
         self.before: Callable[[Handler], int | None] = lambda _: None
+        self.send_body: Callable[[Handler, bytes], object] = lambda request, body: request.wfile.write(body)
         self.thawed = threading.Event()
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
 
@@ -100,11 +103,12 @@ def test_reads_leave_an_ill_node_until_it_recovers(
 
 @pytest.mark.parametrize("size", [1, 16_000_000], ids=["waits to read", "waits to write"])
 def test_a_write_leaves_a_frozen_leader(
-    nodes: list[MockNode], notes: Any, size: int, caplog: pytest.LogCaptureFixture
+    nodes: list[MockNode], db: Any, notes: Any, size: int, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level("INFO", "snipdb")
-    notes.put("n1", "text")
-    follower, leader = sorted(nodes, key=lambda node: len(node.calls))
+    leader, follower = nodes
+    known = getattr(db, "target", db)._cluster.nodes
+    known.leads(known._list[0])  # a first write could fail a probe on a busy machine
     leader.before = leader.hang
     notes.put("n1", "x" * size)
     assert "another node is ready" in caplog.text
@@ -128,6 +132,64 @@ def test_a_long_read_is_left_alone(
         node.before = before
     notes.get("n1", consistency="linearizable")
     assert sum(len(node.calls) for node in nodes) == 1
+
+
+def test_a_read_that_fails_the_probes_of_its_node_still_ends(nodes: list[MockNode], notes: Any) -> None:
+    calls: list[tuple[MockNode, threading.Semaphore]] = []
+
+    def before(request: Handler) -> int:
+        if request.is_probe:
+            if not calls or calls[-1][0] is not request.server:
+                return 200
+            calls[-1][1].release()
+            return 503  # as from a proxy that allows one connection
+        refusals = threading.Semaphore(0)
+        calls.append((request.server, refusals))
+        for _ in range(5):
+            refusals.acquire(timeout=4)
+        return 200
+
+    for node in nodes:
+        node.before = before
+    assert notes.get("n1")
+    assert len(calls) <= 3
+
+
+def test_a_response_that_is_arriving_is_left_alone(
+    nodes: list[MockNode], notes: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sending: list[MockNode] = []
+    refusals = threading.Semaphore(0)
+
+    def send_body(request: Handler, body: bytes) -> None:
+        request.wfile.write(body[:1])
+        if not request.is_probe:
+            sending.append(request.server)
+            for _ in range(5):
+                refusals.acquire(timeout=4)
+        elif request.server in sending:
+            refusals.release()
+        request.wfile.write(body[1:])
+
+    monkeypatch.setattr("snipdb._probes.PROBE_TIMEOUT", 20)
+    for node in nodes:
+        node.before = lambda request: 503 if request.server in sending else 200
+        node.send_body = send_body
+    assert notes.get("n1")
+    assert len(sending) == 1
+
+
+def test_a_silent_node_is_tried_if_the_others_keep_refusing(monkeypatch: pytest.MonkeyPatch) -> None:
+    now = 0.0
+    monkeypatch.setattr("snipdb._cluster.monotonic", lambda: now)
+    cluster = Cluster(["unready", "busy"], None, 30, {})
+    cluster.nodes.probed(cluster.nodes._list[1], SILENT)
+    steps = cluster.call(Request("GET", "/v1/collections"))
+    step = next(steps)
+    while not (isinstance(step, Send) and "busy" in step.url):
+        now += 0.5
+        step = steps.send(Reply(status=503, body=b'{"code": "not_ready"}'))
+    assert 10 <= now < 12
 
 
 def test_forgotten_connections_cost_one_retry(nodes: list[MockNode], endpoints: list[str]) -> None:

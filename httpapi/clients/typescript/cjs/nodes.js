@@ -43,8 +43,8 @@ class Nodes {
         });
         return { node: chosen, due };
     }
-    hasOther(tried) {
-        return this.#list.some((node) => !tried.has(node) && node.latency < exports.silent);
+    hasOther(tried, evenSilent) {
+        return this.#list.some((node) => !tried.has(node) && (evenSilent || node.latency < exports.silent));
     }
     get size() {
         return this.#list.length;

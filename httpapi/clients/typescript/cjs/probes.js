@@ -40,8 +40,7 @@ class Probes {
             this.start(due, query);
             if (leave)
                 abandon(new Error("the node is silent or not ready, and another node is ready"));
-            else
-                timer = setTimeout(review, patience / reviewsPerPatience);
+            timer = setTimeout(review, patience / reviewsPerPatience);
         };
         let timer = setTimeout(review, patience);
         this.#attempts++;
@@ -51,10 +50,13 @@ class Probes {
         };
     }
     async #measure(node, consistency) {
-        const began = performance.now();
+        let began = performance.now();
+        let checkedAt = began;
         const took = () => performance.now() - began;
         const abort = new AbortController();
         const check = () => {
+            began += Math.max(performance.now() - checkedAt - idleCheck, 0);
+            checkedAt = performance.now();
             const needless = this.#attempts === 0 && took() > newConnectionTrips * this.#nodes.limit;
             if (needless || took() >= nodes_js_1.probeTimeout)
                 abort.abort();

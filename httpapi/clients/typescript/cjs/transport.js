@@ -10,6 +10,7 @@ const probes_js_1 = require("./probes.js");
 const values_js_1 = require("./values.js");
 const maxAttempts = 10;
 const maxHops = 2;
+const maxLeaves = 2;
 const attemptShare = 3;
 const firstDelay = 100;
 const maxDelay = 5000;
@@ -61,12 +62,13 @@ class Transport {
         const { write = false, signal, shared } = request;
         let deadline = performance.now() + (request.timeout ?? this.#options.timeout);
         const left = () => deadline - performance.now();
+        const trySilentAt = performance.now() + left() / attemptShare;
         const init = this.#prepare(request);
         const inBody = bodyForm(init);
         this.#budget.earn();
         const tried = new Set();
         const untrusted = new Set();
-        let [hops, delays, spent, attempts] = [0, 0, 0, 0];
+        let [hops, delays, spent, attempts, leaves] = [0, 0, 0, 0, 0];
         let mayBeApplied = shared?.mayBeApplied ?? false;
         let lostOne = false;
         let said;
@@ -78,12 +80,15 @@ class Transport {
             const sentAt = performance.now();
             const began = left();
             const maxWait = attempts === 0 ? (request.maxWait ?? 0) : 0;
-            let reply = await this.#attempt(node, request, inBody ?? init, left(), maxWait);
+            const mayLeave = leaves < maxLeaves;
+            let reply = await this.#attempt(node, request, inBody ?? init, left(), mayLeave, maxWait);
             deadline += Math.min(began - left(), maxWait);
             if (inBody && noRoute.includes(problemOf(reply)?.code ?? "") && !signal?.aborted) {
-                reply = await this.#attempt(node, request, init, left());
+                reply = await this.#attempt(node, request, init, left(), mayLeave);
             }
             attempts++;
+            if (reply.abandoned)
+                leaves++;
             if (!write && !maxWait)
                 this.#nodes.waited(node, performance.now() - sentAt);
             signal?.throwIfAborted();
@@ -136,7 +141,7 @@ class Transport {
                 tried.delete(leader);
                 continue;
             }
-            if ((retry === "node" || !write) && this.#nodes.hasOther(tried))
+            if ((retry === "node" || !write) && this.#nodes.hasOther(tried, performance.now() >= trySilentAt))
                 continue;
             tried.clear();
             hops = 0;
@@ -181,7 +186,8 @@ class Transport {
         }
         return { method, path, query, headers, body };
     }
-    async #attempt(node, { wait, slow, asText, signal, timeout = this.#options.timeout }, init, left, maxWait = 0) {
+    async #attempt(node, request, init, left, mayLeave, maxWait = 0) {
+        const { wait, slow, asText, signal, timeout = this.#options.timeout } = request;
         const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
         init.query.set("timeout", `${Math.max(Math.floor(maxWait + time - Math.min(time / 10, 250)), 1)}ms`);
         if (maxWait)
@@ -194,7 +200,11 @@ class Transport {
         const timer = setTimeout(stop, maxWait + time);
         signal?.addEventListener("abort", stop);
         let abandoned = false;
+        let stayUntil = 0;
+        const progressed = () => void (stayUntil = performance.now() + nodes_js_1.probeTimeout);
         const endWatch = this.#probes.watch(node, init.query, maxWait > 0, (reason) => {
+            if (!mayLeave || performance.now() < stayUntil)
+                return;
             abandoned = true;
             abort.abort(reason);
         });
@@ -209,11 +219,11 @@ class Transport {
             const { status, headers } = response;
             if (asText && response.ok)
                 return { status, headers, body: await response.text(), index: 0 };
-            return await read(response);
+            return await read(response, progressed);
         }
         catch (error) {
             const late = abort.signal.aborted && !abandoned;
-            return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late };
+            return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late, abandoned };
         }
         finally {
             endWatch();
@@ -279,12 +289,12 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
 const reason = (error) => error?.cause?.message || error?.cause?.code || error?.message || String(error);
 const wasRefused = (error) => /REFUSED|NOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT/.test(error?.cause?.code) || tlsRefused(error);
 const tlsRefused = (error) => /CERT|VERIFY|UNKNOWN_CA|WRONG_VERSION_NUMBER|PACKET_LENGTH/.test(error?.cause?.code);
-async function read(response) {
+async function read(response, progressed) {
     const { status, headers } = response;
     const type = headers.get("Content-Type") ?? "";
     const index = Number(headers.get("X-Snipdb-Index"));
     if (type.startsWith("application/x-ndjson"))
-        return resultsOf(headers, await readLines(response));
+        return resultsOf(headers, await readLines(response, progressed));
     const text = await response.text();
     const body = text && /^application\/(problem\+)?json/.test(type) ? JSON.parse(text) : undefined;
     const reply = { status, headers, body, index };
@@ -298,12 +308,13 @@ async function read(response) {
     }
     return reply;
 }
-async function readLines(response) {
+async function readLines(response, progressed) {
     const reader = (response.body).getReader();
     const decoder = new TextDecoder();
     let text = "";
     try {
         for (let part = await reader.read(); !part.done; part = await reader.read()) {
+            progressed();
             text += decoder.decode(part.value, { stream: true });
         }
     }

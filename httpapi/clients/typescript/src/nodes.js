@@ -73,12 +73,13 @@ export class Nodes {
   }
 
   /**
-   * Reports whether a node is left that is neither silent nor among those tried.
+   * Reports whether a node is left that is not among those tried.
    *
    * @param {ReadonlySet<Node>} tried
+   * @param {boolean} evenSilent whether a silent node counts
    */
-  hasOther(tried) {
-    return this.#list.some((node) => !tried.has(node) && node.latency < silent);
+  hasOther(tried, evenSilent) {
+    return this.#list.some((node) => !tried.has(node) && (evenSilent || node.latency < silent));
   }
 
   get size() {

@@ -53,7 +53,7 @@ export class Probes {
    * @param {Node} node
    * @param {URLSearchParams} query
    * @param {boolean} longPoll
-   * @param {(reason: Error) => void} abandon called if the request should go elsewhere
+   * @param {(reason: Error) => void} abandon called at each review that finds a better node
    * @returns {() => void} to call when the attempt has ended
    */
   watch(node, query, longPoll, abandon) {
@@ -63,7 +63,7 @@ export class Probes {
       const { leave, due } = this.#nodes.review(node, patience);
       this.start(due, query);
       if (leave) abandon(new Error("the node is silent or not ready, and another node is ready"));
-      else timer = setTimeout(review, patience / reviewsPerPatience);
+      timer = setTimeout(review, patience / reviewsPerPatience);
     };
     let timer = setTimeout(review, patience);
     this.#attempts++;
@@ -81,11 +81,15 @@ export class Probes {
    * @returns {Promise<number>}
    */
   async #measure(node, consistency) {
-    const began = performance.now();
+    let began = performance.now();
+    let checkedAt = began;
     const took = () => performance.now() - began;
     const abort = new AbortController();
     // A fetch keeps the process alive. So without a call under way, a probe ends once the node has proved slow.
     const check = () => {
+      // The time for which the event loop was blocked doesn't count against the node.
+      began += Math.max(performance.now() - checkedAt - idleCheck, 0);
+      checkedAt = performance.now();
       const needless = this.#attempts === 0 && took() > newConnectionTrips * this.#nodes.limit;
       if (needless || took() >= probeTimeout) abort.abort();
       else timer = setTimeout(check, idleCheck);

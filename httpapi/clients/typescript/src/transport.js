@@ -1,6 +1,6 @@
 import { errorOf } from "./errors.js";
 import { newID } from "./ids.js";
-import { Nodes } from "./nodes.js";
+import { Nodes, probeTimeout } from "./nodes.js";
 import { Probes } from "./probes.js";
 import { revisionOf } from "./values.js";
 
@@ -67,10 +67,14 @@ import { revisionOf } from "./values.js";
  * @property {unknown} [lost] why there is no response
  * @property {string} [refusal] why no node has got the whole request
  * @property {boolean} [late] it was given up after its time
+ * @property {boolean} [abandoned] it has left its node for a better one
  */
 
 const maxAttempts = 10; // not counting those that cost the cluster nothing
 const maxHops = 2; // to leaders that nodes name; during an election two may name each other
+// How often a call may leave a node. The request itself may be what makes the probes fail, as under a limit of
+// connections, and would then never get to its end.
+const maxLeaves = 2;
 const attemptShare = 3; // an attempt gets this part of the call's time, so that a node that hangs doesn't take it all
 const firstDelay = 100; // milliseconds; the bound of the random delay doubles from here
 const maxDelay = 5000;
@@ -141,6 +145,8 @@ export class Transport {
     const { write = false, signal, shared } = request;
     let deadline = performance.now() + (request.timeout ?? this.#options.timeout);
     const left = () => deadline - performance.now();
+    // A silent node may only be busy, so it is the last resort once the others have refused for long.
+    const trySilentAt = performance.now() + left() / attemptShare;
     const init = this.#prepare(request);
     const inBody = bodyForm(init);
     this.#budget.earn();
@@ -148,7 +154,7 @@ export class Transport {
     const tried = new Set(); // since the last delay
     /** @type {Set<Node>} */
     const untrusted = new Set(); // TLS can't succeed with these
-    let [hops, delays, spent, attempts] = [0, 0, 0, 0];
+    let [hops, delays, spent, attempts, leaves] = [0, 0, 0, 0, 0];
     let mayBeApplied = shared?.mayBeApplied ?? false;
     let lostOne = false; // an attempt was lost
     /** @type {{ node: Node, reply: Reply } | undefined} */
@@ -163,12 +169,14 @@ export class Transport {
       const began = left();
       // Only the first attempt of a long poll waits. After a failure, the next node responds at once.
       const maxWait = attempts === 0 ? (request.maxWait ?? 0) : 0;
-      let reply = await this.#attempt(node, request, inBody ?? init, left(), maxWait);
+      const mayLeave = leaves < maxLeaves;
+      let reply = await this.#attempt(node, request, inBody ?? init, left(), mayLeave, maxWait);
       deadline += Math.min(began - left(), maxWait);
       if (inBody && noRoute.includes(problemOf(reply)?.code ?? "") && !signal?.aborted) {
-        reply = await this.#attempt(node, request, init, left()); // a node of an older release
+        reply = await this.#attempt(node, request, init, left(), mayLeave); // a node of an older release
       }
       attempts++;
+      if (reply.abandoned) leaves++;
       // An aborted read counts too, or an application with short deadlines would never find a frozen node.
       if (!write && !maxWait) this.#nodes.waited(node, performance.now() - sentAt);
       signal?.throwIfAborted();
@@ -218,7 +226,7 @@ export class Transport {
         tried.delete(leader);
         continue;
       }
-      if ((retry === "node" || !write) && this.#nodes.hasOther(tried)) continue;
+      if ((retry === "node" || !write) && this.#nodes.hasOther(tried, performance.now() >= trySilentAt)) continue;
       tried.clear();
       hops = 0;
       const bound = Math.min(firstDelay * 2 ** delays++, free ? maxElectionDelay : maxDelay);
@@ -278,10 +286,12 @@ export class Transport {
    * @param {Request} request
    * @param {Prepared} init
    * @param {number} left the milliseconds that the call has
+   * @param {boolean} mayLeave whether to give up on a node that fails a probe
    * @param {number} [maxWait] further milliseconds, for which the node may hold a long poll
    * @returns {Promise<Reply>}
    */
-  async #attempt(node, { wait, slow, asText, signal, timeout = this.#options.timeout }, init, left, maxWait = 0) {
+  async #attempt(node, request, init, left, mayLeave, maxWait = 0) {
+    const { wait, slow, asText, signal, timeout = this.#options.timeout } = request;
     const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
     // The node gets a slightly shorter timeout, so that it can report the timeout itself.
     init.query.set("timeout", `${Math.max(Math.floor(maxWait + time - Math.min(time / 10, 250)), 1)}ms`);
@@ -293,7 +303,10 @@ export class Transport {
     const timer = setTimeout(stop, maxWait + time);
     signal?.addEventListener("abort", stop);
     let abandoned = false;
+    let stayUntil = 0; // results of an import prove more than a probe can
+    const progressed = () => void (stayUntil = performance.now() + probeTimeout);
     const endWatch = this.#probes.watch(node, init.query, maxWait > 0, (reason) => {
+      if (!mayLeave || performance.now() < stayUntil) return;
       abandoned = true;
       abort.abort(reason);
     });
@@ -307,10 +320,10 @@ export class Transport {
       });
       const { status, headers } = response;
       if (asText && response.ok) return { status, headers, body: await response.text(), index: 0 };
-      return await read(response);
+      return await read(response, progressed);
     } catch (error) {
       const late = abort.signal.aborted && !abandoned;
-      return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late };
+      return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late, abandoned };
     } finally {
       endWatch();
       clearTimeout(timer);
@@ -441,13 +454,14 @@ const tlsRefused = (error) => /CERT|VERIFY|UNKNOWN_CA|WRONG_VERSION_NUMBER|PACKE
  * Reads a response.
  *
  * @param {Response} response
+ * @param {() => void} progressed called whenever results of an import arrive
  * @returns {Promise<Reply>}
  */
-async function read(response) {
+async function read(response, progressed) {
   const { status, headers } = response;
   const type = headers.get("Content-Type") ?? "";
   const index = Number(headers.get("X-Snipdb-Index"));
-  if (type.startsWith("application/x-ndjson")) return resultsOf(headers, await readLines(response));
+  if (type.startsWith("application/x-ndjson")) return resultsOf(headers, await readLines(response, progressed));
   const text = await response.text();
   const body = text && /^application\/(problem\+)?json/.test(type) ? JSON.parse(text) : undefined;
   /** @type {Reply} */
@@ -465,13 +479,15 @@ async function read(response) {
  * Reads the lines of a response, as many as come before the connection breaks.
  *
  * @param {Response} response
+ * @param {() => void} progressed
  */
-async function readLines(response) {
+async function readLines(response, progressed) {
   const reader = /** @type {ReadableStream<Uint8Array>} */ (response.body).getReader();
   const decoder = new TextDecoder();
   let text = "";
   try {
     for (let part = await reader.read(); !part.done; part = await reader.read()) {
+      progressed();
       text += decoder.decode(part.value, { stream: true });
     }
   } catch (error) {

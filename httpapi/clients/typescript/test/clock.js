@@ -44,3 +44,6 @@ export async function run(promise) {
 
 /** Returns the time in seconds. */
 export const seconds = () => now / 1000;
+
+/** Lets time pass without ringing a timer, as a blocked event loop does. */
+export const block = (/** @type {number} */ milliseconds) => void (now += milliseconds);

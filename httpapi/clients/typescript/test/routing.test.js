@@ -1,7 +1,7 @@
 // Which node gets a request, with mock nodes and a fake clock.
 import assert from "node:assert/strict";
 import test from "node:test";
-import { run, seconds } from "./clock.js";
+import { block, run, seconds } from "./clock.js";
 import { Snipdb } from "snipdb";
 
 const hour = 3_600_000;
@@ -17,6 +17,7 @@ class Cluster {
   nodes = {};
   probes = 0;
   pending = 0;
+  working = ""; // the node of the latest call. If it is `serial`, its probes hang
   notes = new Snipdb({ endpoints: ["a", "b", "c"], fetch: (url, init) => this.answer(new URL(url), init) })
     .collection("notes");
 
@@ -35,14 +36,17 @@ class Cluster {
   }
 
   async answer({ host, pathname, searchParams }, { signal, headers }) {
-    const { distance = 0, lag = 0, work = 0, old } = this.nodes[host];
+    const { distance = 0, lag = 0, work = 0, old, serial, unready } = this.nodes[host];
     const isProbe = pathname === "/readyz";
     if (isProbe) {
       this.probes++;
+      if (serial && host === this.working) await sleep(hour, signal);
     } else {
+      this.working = host;
       this.calls[host]++;
       this.keys.add(headers["Idempotency-Key"]);
     }
+    if (unready) return Response.json({ code: "not_ready" }, { status: 503 });
     const refused = old && isProbe && searchParams.size > 0;
     const waits = searchParams.has("min_index") && !refused;
     this.pending++;
@@ -116,4 +120,46 @@ test("a probe doesn't outlast the last call by more than 100 ms", async () => {
   assert.equal(cluster.pending, 1);
   await run(sleep(101));
   assert.equal(cluster.pending, 0);
+});
+
+test("a search that blocks the probes of its node still ends", async () => {
+  const cluster = await Cluster.start();
+  cluster.set("abc", { work: 8000, serial: true });
+  assert.ok((await cluster.timeReads(1)) < 13_000);
+});
+
+test("a busy node is tried if the others keep refusing", async () => {
+  const cluster = await Cluster.start();
+  cluster.set("a", { unready: true });
+  cluster.set("bc", { distance: 3000 });
+  await cluster.timeReads(5);
+  assert.equal(cluster.calls.b + cluster.calls.c, 5);
+});
+
+test("a blocked event loop doesn't make a node look silent", async () => {
+  const cluster = await Cluster.start();
+  cluster.set("abc", { distance: 150, work: 8000 });
+  setTimeout(() => block(2000), 550); // during the first probe
+  assert.equal(await cluster.timeReads(1), 8150);
+});
+
+test("an import that gets results stays at its node", async () => {
+  const importing = [];
+  const fetch = async (url, { signal }) => {
+    await sleep(1, signal);
+    const { host, pathname } = new URL(url);
+    if (pathname === "/readyz") return new Response("", { status: importing.includes(host) ? 503 : 200 });
+    importing.push(host);
+    let line = 0;
+    const pull = async (results) => {
+      await sleep(400, signal);
+      line++;
+      results.enqueue(Buffer.from(`{"id":"n${line}","line":${line},"status":200}\n`));
+      if (line === 8) results.close();
+    };
+    return new Response(new ReadableStream({ pull }), { headers: { "Content-Type": "application/x-ndjson" } });
+  };
+  const notes = new Snipdb({ endpoints: ["a", "b"], fetch }).collection("notes");
+  await run(notes.putMany([..."12345678"].map((digit) => ({ id: `n${digit}`, content: "text" }))));
+  assert.equal(importing.length, 1);
 });

@@ -44,6 +44,7 @@ class Route:
     query: dict[str, Any]
     headers: dict[str, str]
     """The client's own, without those of the call."""
+    may_leave: bool
 
 
 @dataclass(slots=True)

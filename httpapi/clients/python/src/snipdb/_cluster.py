@@ -14,7 +14,8 @@ from urllib.parse import urlencode
 
 from ._calls import Reply, Request, Route, Send, Sleep, Steps
 from ._errors import Error, Outcome, error_of
-from ._nodes import Node, Nodes
+from ._interrupt import AbandonedError
+from ._nodes import MAX_LEAVES, Node, Nodes
 from ._process import PerProcess, new_lock
 
 __version__ = "0.1.0"
@@ -159,10 +160,10 @@ class Cluster:
             begin = monotonic()
             # Only the first attempt of a long poll waits. After a failure, the next node responds at once.
             wait = 0 if retries.attempts else request.max_wait
-            reply: Reply = yield self._attempt(node, due, body_form or request, retries.deadline - begin, wait)
+            reply: Reply = yield self._attempt(node, due, body_form or request, retries, wait)
             retries.deadline += min(monotonic() - begin, wait)
             if body_form and not reply.ok and _problem(reply).get("code") in NO_ROUTE:  # a node of an older release
-                reply = yield self._attempt(node, [], request, retries.deadline - monotonic())
+                reply = yield self._attempt(node, [], request, retries)
             retries.attempts += 1
             reply = request.received(reply)
             self._measure(node, request, reply, begin)
@@ -187,7 +188,8 @@ class Cluster:
             if pause:
                 yield Sleep(pause)
 
-    def _attempt(self, node: Node, due: list[Node], request: Request, left: float, wait: float = 0) -> Send:
+    def _attempt(self, node: Node, due: list[Node], request: Request, retries: _RetryState, wait: float = 0) -> Send:
+        left = retries.deadline - monotonic()
         url = node.url + request.path
         query = request.query
         if not request.write and "consistency" not in query:
@@ -202,7 +204,7 @@ class Cluster:
         node_timeout = timeout - min(timeout / 10, 0.25)  # the node times out first, and can say why
         timeout, node_timeout = timeout + wait, node_timeout + wait
         headers = self.headers | request.headers | {"X-Snipdb-Timeout": f"{node_timeout * 1000:.0f}ms"}
-        route = Route(self.nodes, node, due, request.write, wait > 0, query, self.headers)
+        route = Route(self.nodes, node, due, request.write, wait > 0, query, self.headers, retries.leaves < MAX_LEAVES)
         return Send(request.method, url, headers, request.body, timeout, route)
 
     def _measure(self, node: Node, request: Request, reply: Reply, begin: float) -> None:
@@ -233,7 +235,10 @@ class _RetryState:
         self.cluster = cluster
         self.request = request
         self.deadline = monotonic() + cluster.timeout * request.timeout_factor
+        # A silent node may only be busy, so it is the last resort once the others have refused for long.
+        self.try_silent_at = monotonic() + cluster.timeout / 3
         self.attempts = 0
+        self.leaves = 0
         self.tried: set[Node] = set()  # since the last pause
         self.untrusted: set[str] = set()  # the addresses with which TLS can't succeed
         self.hops = 0  # since the last pause
@@ -250,6 +255,8 @@ class _RetryState:
         retry = "node" if reply.error else retry_of(code, reply.status)
         free = self._free(reply, code, retry)
         self.tried.add(node)
+        if isinstance(reply.error, AbandonedError):
+            self.leaves += 1
         self._learn(node, code, election=free and retry == "node")
         reached_node = reply.sent and not _refusal_before_node(node, reply)
         if self.request.write and reached_node and (reply.error or problem.get("outcome") != "not_applied"):
@@ -299,8 +306,9 @@ class _RetryState:
                 self.hops += 1
                 self.tried.discard(named)
                 return 0
+        untried = nodes.untried(self.tried, write=self.request.write, even_silent=monotonic() >= self.try_silent_at)
         # All writes end up at the leader, so trying another node doesn't help if the leader has refused the write.
-        if (retry == "node" or not self.request.write) and nodes.untried(self.tried, write=self.request.write):
+        if (retry == "node" or not self.request.write) and untried:
             return 0
         self.tried.clear()
         self.hops = 0

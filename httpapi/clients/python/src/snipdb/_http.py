@@ -123,6 +123,7 @@ class Connections:
             ):
                 reader.begin(response)
                 for part in response.iter_bytes():
+                    watch.progressed()
                     reader.add(part)
         finally:
             for unused in pool.end(reader):
@@ -162,6 +163,7 @@ class AsyncConnections:
                 async with aclosing(await self.send(request(send), stream=True)) as response:
                     reader.begin(response)
                     async for part in response.aiter_bytes():
+                        watch.progressed()
                         reader.add(part)
         finally:
             for unused in pool.end(reader):

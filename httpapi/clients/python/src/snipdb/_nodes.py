@@ -23,6 +23,9 @@ MAX_PAUSE = 30.0
 # These two latencies rank below all measured ones.
 FAILING = 3600.0  # the node has failed a request, or is not ready
 SILENT = math.inf  # the node has not responded to its probe
+# How often a call may leave a node. The request itself may be what makes the probes fail, as under a limit of
+# connections, and would then never get to its end.
+MAX_LEAVES = 2
 
 MAX_NODES = 64
 
@@ -112,9 +115,9 @@ class Nodes:
                     due.append(node)
             return chosen, [node for node in due if node.claim_probe(now)]
 
-    def untried(self, tried: set[Node], *, write: bool) -> bool:
+    def untried(self, tried: set[Node], *, write: bool, even_silent: bool) -> bool:
         with self._lock.get():
-            return any(node.latency < SILENT for node in self._serving(tried, write=write))
+            return any(even_silent or node.latency < SILENT for node in self._serving(tried, write=write))
 
     def review(self, node: Node, patience: float, *, write: bool) -> tuple[bool, list[Node]]:
         """Tell whether a request that has waited for `patience` should leave its node, and return the nodes to probe.

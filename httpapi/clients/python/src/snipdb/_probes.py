@@ -27,6 +27,7 @@ class Watch:
         self._patience = POLL_PATIENCE if route.long_poll else PATIENCE
         self.interval = self._patience / REVIEWS_PER_PATIENCE
         self._begin = monotonic()
+        self._stay_until = self._begin
 
     def __enter__(self) -> Watch:
         self._start_probes(self._route.due)
@@ -37,12 +38,16 @@ class Watch:
         if not self._route.write and not self._route.long_poll:
             self._route.nodes.waited(self._route.node, monotonic() - self._begin)
 
+    def progressed(self) -> None:
+        """Record that a part of the response has arrived, which proves more than a probe can."""
+        self._stay_until = monotonic() + PROBE_TIMEOUT
+
     def should_leave(self) -> bool:
         if monotonic() - self._begin < self._patience:
             return False
         leave, due = self._route.nodes.review(self._route.node, self._patience, write=self._route.write)
         self._start_probes(due)
-        return leave
+        return leave and self._route.may_leave and monotonic() >= self._stay_until
 
     def _start_probes(self, nodes: list[Node]) -> None:
         """Probe in daemon threads, which keep no process alive, and don't depend on an event loop."""
