@@ -16,7 +16,8 @@ import (
 // If a collection has ids per owner, an id alone doesn't identify a memory. So a server that reads several owners names
 // the owner in its results, and the tools that take an id also take an owner.
 
-var errOwnerAndOwners = errors.New("pass either owner or owners, not both")
+// offersOwners reports whether the tools have arguments that name owners. Otherwise --owner decides.
+func (m *memories) offersOwners() bool { return m.owner == nil || len(m.readOwners) > 0 }
 
 // namesOwners reports whether a tool's argument is one that names owners.
 func namesOwners(argument string) bool { return argument == "owner" || argument == "owners" }
@@ -64,10 +65,17 @@ func (m *memories) ownerToChange(argument string) (*wire.Owner, error) {
 	return owner, nil
 }
 
-// limitToOwners limits a read to the owners of a tool's arguments, or else to those of the flags.
-func (m *memories) limitToOwners(request *wire.RecallInput, arguments ...string) error {
+// limitToOwners limits a read to the owners of a tool's arguments, or else to those of the flags. If the model
+// passes a single owner beside the list, both must hold.
+func (m *memories) limitToOwners(request *wire.RecallInput, single string, list []string) error {
+	if single != "" {
+		if len(list) > 0 && !slices.Contains(list, single) {
+			return errors.New("pass either owner or owners, not both")
+		}
+		list = []string{single}
+	}
 	var owners []wire.Owner
-	for _, argument := range arguments {
+	for _, argument := range list {
 		if argument == "" {
 			continue
 		}
@@ -103,7 +111,7 @@ func parseOwner(argument string) (*wire.Owner, error) {
 // named returns the memory that a tool's arguments name. The owner may be left out if the id is unambiguous.
 // A model may repeat the conditions of its search, which the memory must then meet.
 func (m *memories) named(ctx context.Context, c caller, givenOwner, id string) (*wire.Fact, error) {
-	conditions, err := takeConditions(c.ignored)
+	conditions, err := m.takeConditions(c.ignored)
 	if err != nil {
 		return nil, err
 	}
@@ -115,14 +123,7 @@ func (m *memories) named(ctx context.Context, c caller, givenOwner, id string) (
 		IDs: []string{id}, History: true, MaxTextBytes: 1,
 		Tags: search.Tags, Filter: search.Filter, SavedSince: search.SavedSince, SavedBefore: search.SavedBefore,
 	}
-	owners := conditions.Owners
-	if givenOwner != "" {
-		if len(owners) > 0 && !slices.Contains(owners, givenOwner) {
-			return nil, errOwnerAndOwners
-		}
-		owners = []string{givenOwner}
-	}
-	if err := m.limitToOwners(&request, owners...); err != nil {
+	if err := m.limitToOwners(&request, givenOwner, conditions.Owners); err != nil {
 		return nil, err
 	}
 	found, _, err := fallback.Recall(ctx, c.client, m.collection, request, remote.Linearizable)

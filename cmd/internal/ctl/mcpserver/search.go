@@ -74,8 +74,10 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	if hasIDs(c.ignored) {
 		return nil, errors.New("a search can't be limited to ids; leave them out, or call read with an id")
 	}
-	if in.Owners != nil && c.ignored["owner"] != nil {
-		return nil, errOwnerAndOwners
+	var owner string
+	if m.offersOwners() { // beside "owners", the decoder leaves this synonym over
+		owner = string(unquoted(c.ignored["owner"]))
+		delete(c.ignored, "owner")
 	}
 	now, cursor, err := parseNext(in.Next)
 	if err != nil {
@@ -85,7 +87,7 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	if err != nil {
 		return nil, err
 	}
-	if err := m.limitToOwners(request, in.Owners...); err != nil {
+	if err := m.limitToOwners(request, owner, in.Owners); err != nil {
 		return nil, err
 	}
 	request.Cursor = cursor
@@ -128,11 +130,14 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 
 // takeConditions removes the conditions of a search from another tool's unknown arguments, and returns them. Synonyms
 // don't count, because "from" or "metadata" may mean something else there.
-func takeConditions(unknown map[string]json.RawMessage) (in searchInput, err error) {
+func (m *memories) takeConditions(unknown map[string]json.RawMessage) (in searchInput, err error) {
 	schema := &jsonschema.Schema{Properties: map[string]*jsonschema.Schema{
 		"owners": {Type: "array"}, "tags": {Type: "array"}, "filter": {Type: "object"},
 		"since": {Type: "string"}, "until": {Type: "string"},
 	}}
+	if !m.offersOwners() {
+		delete(schema.Properties, "owners")
+	}
 	conditions := map[string]json.RawMessage{}
 	for name := range schema.Properties {
 		conditions[name] = unknown[name]

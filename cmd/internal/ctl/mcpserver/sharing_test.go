@@ -44,3 +44,23 @@ func TestFurtherOwnersAreOnlyRead(t *testing.T) {
 		})
 	}
 }
+
+func TestASearchAndAReadTakeTheSameOwners(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	ana := m.agent(ownedBy("ana"))
+	ana.stores(toolInput{"id": "plan", "text": "My own plan."})
+	m.agent(ownedBy("ben")).stores(toolInput{"text": "The secret plan."})
+
+	// With only --owner, neither tool lets the model choose.
+	ana.must("search", toolInput{"owners": "me"}, "My own", "!secret", "ignored: owners")
+	ana.must("read", toolInput{"id": "plan", "owners": "me"}, "My own", "ignored: owners")
+
+	all := m.agent()
+	for _, owners := range []any{"None", []string{}, []string{"agent/ana", "agent/ben"}} {
+		all.must("search", toolInput{"owner": "agent/ana", "owners": owners}, "My own", "!secret", "!ignored")
+		all.must("read", toolInput{"id": "plan", "owner": "agent/ana", "owners": owners}, "My own", "!ignored")
+	}
+	all.isRefused("search", toolInput{"owner": "agent/ana", "owners": "agent/ben"}, "not both")
+	all.isRefused("read", toolInput{"id": "plan", "owner": "agent/ana", "owners": "agent/ben"}, "not both")
+}

@@ -156,7 +156,7 @@ func addTool[In any, Out output](
 	if err != nil {
 		panic(err) // a mistake in the tags of In
 	}
-	if m.owner != nil && len(m.readOwners) == 0 { // --owner decides, so the model isn't offered these arguments
+	if !m.offersOwners() {
 		maps.DeleteFunc(schema.Properties, func(name string, _ *jsonschema.Schema) bool { return namesOwners(name) })
 		schema.PropertyOrder = slices.DeleteFunc(schema.PropertyOrder, namesOwners)
 	}

@@ -317,7 +317,8 @@ var exceptions = []exception{
 
 	// An agent forgets its own memories, and none of those that it only reads.
 	{"mcp", "forget", []condition{{"read_owner=ben as=ana", "ana1 ana2", 0}}},
-	// Models send an empty value for an optional argument that they don't use.
+	// Models send an empty value for an optional argument that they don't use. A write still reaches only the
+	// ids that it names, and with ids per owner only the caller's own or ownerless memories.
 	{"mcp", "search read remember forget", []condition{{"owner=", all, 0}}},
 	{"mcp", "search read", []condition{
 		{"owners=", all, 0},
