@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.OptionCheck = void 0;
+exports.excludesNothing = excludesNothing;
 const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
 const restrictions_js_1 = require("./restrictions.js");
@@ -134,6 +135,8 @@ exports.OptionCheck = OptionCheck;
 function excludesNothing(name, value, owner) {
     if (value === null || value === false)
         return true;
+    if (name === "owner")
+        return isSameOwner(value, owner);
     if (name === "owners")
         return Boolean(owner) && Array.isArray(value) && value.every((one) => isSameOwner(one, owner));
     if (name === "tags")

@@ -5,6 +5,7 @@ const documents_1 = require("@langchain/core/documents");
 const math_1 = require("@langchain/core/utils/math");
 const vectorstores_1 = require("@langchain/core/vectorstores");
 const documents_js_1 = require("./documents.js");
+const options_js_1 = require("./options.js");
 const restrictions_js_1 = require("./restrictions.js");
 class SnipdbVectorStore extends vectorstores_1.VectorStore {
     FilterType = {};
@@ -43,7 +44,7 @@ class SnipdbVectorStore extends vectorstores_1.VectorStore {
     }
     async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter, ...others }) {
         for (const [name, value] of Object.entries(others)) {
-            if (value === undefined || value === null || !(0, restrictions_js_1.isCondition)(name))
+            if (value === undefined || !(0, restrictions_js_1.isCondition)(name) || (0, options_js_1.excludesNothing)(name, value, this.#collection.owner))
                 continue;
             throw new TypeError(`snipdb: this search has no option "${name}"; use "filter", or a collection with an owner`);
         }

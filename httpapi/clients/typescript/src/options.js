@@ -193,8 +193,9 @@ export class OptionCheck {
  * @param {any} value
  * @param {Owner | undefined} owner of the collection
  */
-function excludesNothing(name, value, owner) {
+export function excludesNothing(name, value, owner) {
   if (value === null || value === false) return true;
+  if (name === "owner") return isSameOwner(value, owner);
   if (name === "owners") return Boolean(owner) && Array.isArray(value) && value.every((one) => isSameOwner(one, owner));
   if (name === "tags") return value.length === 0;
   if (name !== "where" && name !== "filter") return false;

@@ -2,6 +2,7 @@ import { Document } from "@langchain/core/documents";
 import { maximalMarginalRelevance } from "@langchain/core/utils/math";
 import { VectorStore } from "@langchain/core/vectorstores";
 import { filterOf } from "./documents.js";
+import { excludesNothing } from "./options.js";
 import { isCondition } from "./restrictions.js";
 
 /**
@@ -83,7 +84,7 @@ export class SnipdbVectorStore extends VectorStore {
    */
   async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter, ...others }) {
     for (const [name, value] of Object.entries(others)) {
-      if (value === undefined || value === null || !isCondition(name)) continue;
+      if (value === undefined || !isCondition(name) || excludesNothing(name, value, this.#collection.owner)) continue;
       throw new TypeError(`snipdb: this search has no option "${name}"; use "filter", or a collection with an owner`);
     }
     const vector = await this.embeddings.embedQuery(query);

@@ -73,3 +73,16 @@ test("a blank page is stored with the others", options, async () => {
   assert.equal(await collection.count(), 3);
   assert.deepEqual(texts(await store.similaritySearch("c", 3)), ["ccc", "aaa"]);
 });
+
+test("a diverse search refuses only the conditions that would exclude something", async () => {
+  const owner = ["user", "ana"];
+  const db = new Snipdb({ endpoints: "http://n1:8001", fetch: () => Response.json({ hits: [] }) });
+  const store = new SnipdbVectorStore(new Letters({}), { collection: db.collection("notes", { owner }) });
+  const search = (condition) => store.maxMarginalRelevanceSearch("a", { k: 1, ...condition });
+  for (const condition of [{ owner }, { owners: [owner] }, { owners: [] }, { tags: [] }, { where: {} }]) {
+    assert.deepEqual(await search(condition), []);
+  }
+  for (const condition of [{ owner: ["user", "ben"] }, { ids: [] }, { where: { n: 1 } }]) {
+    await assert.rejects(search(condition), /no option/);
+  }
+});
