@@ -6,6 +6,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -124,14 +126,22 @@ func (r *illRun) leaveBehind(n *proctest.Node) {
 // The size of a document of writeBulk.
 const bulkSnippets, bulkVectorBytes = 100, 6 << 10
 
-// writeBulk adds about so many bytes to the log. It replaces one document again and again, so that backups stay small.
+// writeBulk adds about so many bytes to the log. It keeps replacing a few documents, so that backups stay small.
 func (r *illRun) writeBulk(bytes int64) {
 	versions := []wire.DocumentInput{bulkDocument(), bulkDocument()}
-	for i := range bytes / (bulkSnippets * bulkVectorBytes) {
-		if _, _, err := r.admin.PutDocument(r.tb.Context(), "bulk", "large", versions[i%2]); err != nil {
-			r.tb.Errorf("a large write has failed: %v", err)
-			return
-		}
+	const writers = 4
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	for writer := range writers {
+		writing.Go(func() {
+			for i := range bytes / (writers * bulkSnippets * bulkVectorBytes) {
+				_, _, err := r.admin.PutDocument(r.tb.Context(), "bulk", strconv.Itoa(writer), versions[i%2])
+				if err != nil {
+					r.tb.Errorf("a large write has failed: %v", err)
+					return
+				}
+			}
+		})
 	}
 }
 
