@@ -55,7 +55,8 @@ const ownerNotForced = "a node is too old to force the owner of an upload, so do
 func (c *Client) ImportFile(
 	ctx context.Context, coll string, f File, opts ...WriteOption,
 ) (*wire.FileResult, Meta, error) {
-	mayFallBack := !f.ForceOwner
+	// The retry may reach a newer node, so the client can't leave it to the nodes to refuse metadata or an expiry.
+	mayFallBack := !f.ForceOwner && len(f.Metadata) == 0 && f.ExpiresAt.IsZero()
 	if writeConfig(opts).owner != nil && f.OwnerField == "" {
 		f.ForceOwner = true
 	}

@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-func TestAnOlderNodeGetsNoFileWithForceOwner(t *testing.T) {
+// The handler plays a half-upgraded cluster: an old node refuses force_owner, and a new node accepts the retry.
+func TestOnlyAPlainUploadFallsBackForAnOlderNode(t *testing.T) {
 	cl, warned := warningClient(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has(wire.ParamForceOwner) {
 			w.Header().Set("Content-Type", wire.TypeProblem)
@@ -19,11 +21,13 @@ func TestAnOlderNodeGetsNoFileWithForceOwner(t *testing.T) {
 		}
 	})
 	guest := OwnedBy(&wire.Owner{Type: "user", ID: "guest"})
-	_, _, err := cl.ImportFile(t.Context(), "c", File{Name: "a.md", ForceOwner: true}, guest)
-	if CodeOf(err) != wire.CodeInvalidParameter || *warned != "" {
-		t.Errorf("with ForceOwner: %v, and the warning %q", err, *warned)
+	for _, file := range []File{{ForceOwner: true}, {Metadata: []byte(`{"a":1}`)}, {ExpiresAt: time.Now()}} {
+		_, _, err := cl.ImportFile(t.Context(), "c", file, guest)
+		if CodeOf(err) != wire.CodeInvalidParameter || *warned != "" {
+			t.Errorf("%+v: %v, and the warning %q", file, err, *warned)
+		}
 	}
-	_, _, err = cl.ImportFile(t.Context(), "c", File{Name: "a.md"}, guest)
+	_, _, err := cl.ImportFile(t.Context(), "c", File{Name: "a.md"}, guest)
 	if err != nil || *warned != ownerNotForced {
 		t.Errorf("with only OwnedBy: %v, and the warning %q", err, *warned)
 	}
