@@ -38,6 +38,9 @@ func TestAnEmptyListSendsNoRequest(t *testing.T) {
 			}
 		}
 	}
+	if err := errorOf(cl.Forget(ctx, "c", wire.ForgetInput{IDs: noIDs.IDs})); err != nil {
+		t.Errorf("Forget: %v", err)
+	}
 	if sent := c.requests(); len(sent) > 0 {
 		t.Errorf("sent %+v", sent)
 	}

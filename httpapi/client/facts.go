@@ -58,5 +58,8 @@ func (c *Client) Recall(
 func (c *Client) Forget(
 	ctx context.Context, coll string, in wire.ForgetInput, opts ...WriteOption,
 ) (*wire.ForgetResult, Meta, error) {
+	if isEmptyList(in.IDs) {
+		return &wire.ForgetResult{Forgotten: []string{}}, Meta{}, nil
+	}
 	return write[wire.ForgetResult](ctx, c, http.MethodPost, path("collections", coll, "forget"), in, opts)
 }
