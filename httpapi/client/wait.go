@@ -29,7 +29,7 @@ const waitEndedEarly = "the write is stored, but the wait for its vectors has en
 // callAndWait is call for a write with WaitEmbedded, whose body is in. The write is stored before the polls begin, so
 // their failure is only a warning.
 func callAndWait[T any](ctx context.Context, c *Client, r *request, in any) (*T, Meta, error) {
-	w := &vectorWait{client: c, write: r, began: time.Now()}
+	w := &vectorWait{client: c, write: r, began: time.Now(), newTexts: newTexts(in)}
 	out, header, meta, err := callWithHeader[T](ctx, c, r)
 	if err != nil || meta.Status != http.StatusAccepted || strings.Contains(meta.Warning, "has no embedder") {
 		return out, meta, err
@@ -53,6 +53,21 @@ type vectorWait struct {
 	write    *request
 	began    time.Time
 	portions []*portion
+	// newTexts is how many texts the write has stored beside a document's older ones, or 0 if all may be new.
+	newTexts int
+}
+
+// newTexts returns vectorWait.newTexts for the body of a write.
+func newTexts(in any) int {
+	switch in := in.(type) {
+	case wire.SnippetInput, wire.SnippetPatch:
+		return 1
+	case wire.SnippetsInput:
+		if !in.Split { // only the node knows how many texts a split makes
+			return len(in.Snippets)
+		}
+	}
+	return 0
 }
 
 // portion has the documents that one poll reads.
@@ -212,7 +227,11 @@ func (w *vectorWait) poll(ctx context.Context, p *portion) (advanced bool, _ err
 			p.add(doc.ID)
 		}
 	}
-	before := cmp.Or(p.missing, texts)
+	if p.missing == 0 { // in the first poll, the vectors of older texts are no progress
+		p.missing = missing
+		return missing < cmp.Or(w.newTexts, texts), nil
+	}
+	before := p.missing
 	p.missing = min(before, missing)
 	return missing < before, nil
 }

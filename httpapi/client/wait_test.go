@@ -15,7 +15,9 @@ import (
 // slowEmbedder plays a node with one document of 20 texts, which get a vector every 5 seconds.
 type slowEmbedder struct {
 	began time.Time
-	// stopsAfter is how many texts ever get a vector.
+	// old is how many texts have a vector before the write.
+	old int
+	// stopsAfter is how many further texts ever get a vector.
 	stopsAfter int
 	// warning comes with the response to the write.
 	warning string
@@ -24,11 +26,11 @@ type slowEmbedder struct {
 func (e slowEmbedder) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	doc := wire.Document{ID: "a", Snippets: make([]wire.Snippet, 20)}
-	for i := range min(int(time.Since(e.began)/(5*time.Second)), e.stopsAfter) {
+	for i := range e.old + min(int(time.Since(e.began)/(5*time.Second)), e.stopsAfter) {
 		doc.Snippets[i].Embedded = true
 	}
 	var body any = wire.DocumentList{Items: []wire.Document{doc}}
-	if r.Method == http.MethodPut {
+	if r.Method != http.MethodGet {
 		w.Header().Set(wire.HeaderWarning, e.warning)
 		w.WriteHeader(http.StatusAccepted)
 		body = doc
@@ -74,6 +76,26 @@ func TestAWaitForVectorsLastsWhileTheyMakeProgress(t *testing.T) {
 			endedEarly := meta.Status == http.StatusAccepted
 			if err != nil || meta.Warning != tt.warning || warned != tt.warning || endedEarly != (warned != "") {
 				t.Errorf("%s: got %+v, the warning %q, and %v", tt.name, meta, warned, err)
+			}
+		})
+	}
+}
+
+func TestOldVectorsAreNoProgressOfAnAppend(t *testing.T) {
+	for node, seconds := range map[slowEmbedder]float64{{old: 19}: 10, {old: 10, stopsAfter: 10}: 50} {
+		synctest.Test(t, func(t *testing.T) {
+			node.began = time.Now()
+			cl, err := New([]string{"node.invalid"}, Options{
+				HTTPClient: &http.Client{Transport: node}, OnWarning: func(string) {},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer cl.Close()
+			in := wire.SnippetsInput{Snippets: []wire.SnippetInput{{Content: "new"}}}
+			_, _, err = cl.AppendSnippets(t.Context(), "c", "a", in, WaitEmbedded())
+			if took := time.Since(node.began).Seconds(); err != nil || took < seconds || took > seconds+2 {
+				t.Errorf("with %d old vectors, the call took %g s, want %g: %v", node.old, took, seconds, err)
 			}
 		})
 	}
