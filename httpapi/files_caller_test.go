@@ -187,3 +187,22 @@ func TestTheOwnerOfATokenCanBeForced(t *testing.T) {
 		}
 	}
 }
+
+func TestTheMetadataOfAnUploadWinsInEverySpellingOfAPath(t *testing.T) {
+	n := startNode(t, nil)
+	for _, tt := range []struct{ file, upload, want string }{
+		{`{"acl.pub":true,"acl.all":true,"acls":1}`, `{"acl":{"pub":false}}`, `{"acl":{"pub":false},"acls":1}`},
+		{`{"acl":{"pub":true,"z":1}}`, `{"acl.pub":false}`, `{"acl":{"z":1},"acl.pub":false}`},
+		{`{"acl":[{"pub":true},null,1]}`, `{"acl.pub":false}`, `{"acl":[{},null,1],"acl.pub":false}`},
+	} {
+		row := `{"id":"a","content":"x","metadata":` + tt.file + `}`
+		n.upload(t, "name=f.jsonl&metadata="+url.QueryEscape(tt.upload), row)
+		var doc wire.Document
+		n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a", "")
+		var public wire.DocumentList
+		n.want(t, 200, &public, "GET", "/v1/collections/c/docs?filter="+url.QueryEscape(`{"acl.pub":true}`), "")
+		if string(doc.Metadata) != tt.want || len(public.Items) > 0 {
+			t.Errorf("%+v: stored %s, and the filter finds %d", tt, doc.Metadata, len(public.Items))
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -30,13 +31,53 @@ func (f *File) overlay(doc *importer.Document) {
 	}
 	merged := map[string]json.RawMessage{}
 	maps.Copy(merged, own)
+	for path := range f.Metadata {
+		deletePath(merged, path)
+	}
 	maps.Copy(merged, f.Metadata)
+	encoded := reencode(merged)
+	doc.Bytes += int64(len(encoded) - len(doc.First.Metadata))
+	doc.First.Metadata = encoded
+}
+
+// deletePath deletes the fields at or below a filter's path in both spellings, {"a.b": 1} and {"a": {"b": 1}}.
+// Otherwise a filter could find the file's value in place of the request's.
+func deletePath(object map[string]json.RawMessage, path string) {
+	for name, value := range object {
+		if name == path || strings.HasPrefix(name, path+".") {
+			delete(object, name)
+		} else if rest, isParent := strings.CutPrefix(path, name+"."); isParent {
+			object[name] = withoutPath(value, rest)
+		}
+	}
+}
+
+// withoutPath applies deletePath to an object or, as a filter's path does, to the objects in a list.
+func withoutPath(value json.RawMessage, path string) json.RawMessage {
+	var object map[string]json.RawMessage
+	if json.Unmarshal(value, &object) == nil {
+		deletePath(object, path)
+		return reencode(object)
+	}
+	var list []json.RawMessage
+	if json.Unmarshal(value, &list) != nil {
+		return value
+	}
+	for i, element := range list {
+		if bytes.HasPrefix(element, []byte("{")) {
+			list[i] = withoutPath(element, path)
+		}
+	}
+	return reencode(list)
+}
+
+// reencode encodes a value that was decoded from JSON, which can't fail.
+func reencode(value any) json.RawMessage {
 	var out bytes.Buffer
 	encoder := json.NewEncoder(&out)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(merged) // all values have been decoded from JSON
-	doc.Bytes += int64(out.Len() - len(doc.First.Metadata))
-	doc.First.Metadata = out.Bytes()
+	_ = encoder.Encode(value)
+	return out.Bytes()
 }
 
 // checkForcedIDs refuses a file such as a colleague's export, whose documents can't get the request's owner because
