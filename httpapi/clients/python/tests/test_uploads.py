@@ -58,3 +58,15 @@ def test_an_old_node(upload: Callable[..., Any]) -> None:
     with pytest.warns(RuntimeWarning, match="too old"):
         upload(notes)
     assert stored == ["guest"]
+
+
+@pytest.mark.parametrize("call", ["put_file", "put_folder", "put_many"])
+def test_not_applied_means_that_nothing_is_stored(db: Any, tmp_path: Path, call: str) -> None:
+    notes = db.collection(f"uploads-{uuid4()}", owner=GUEST, quota={"documents": 1})
+    file = tmp_path / "rows.csv"
+    for ids, outcome in (("ab", "unknown"), ("cd", "not_applied")):
+        file.write_text("id,text\n" + "".join(f"{id},row\n" for id in ids))
+        sources = {"put_file": file, "put_folder": tmp_path, "put_many": [(id, "row") for id in ids]}
+        with pytest.raises(snipdb.Error) as caught:
+            getattr(notes, call)(sources[call])
+        assert (caught.value.code, caught.value.outcome, notes.count()) == ("quota_exceeded", outcome, 1)

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.PutManyError = exports.hasCode = exports.errorOf = exports.QuotaError = exports.SnipdbError = void 0;
+exports.PutManyError = exports.afterChanges = exports.hasCode = exports.errorOf = exports.QuotaError = exports.SnipdbError = void 0;
 exports.amended = amended;
 exports.failBeforeWrite = failBeforeWrite;
 class SnipdbError extends Error {
@@ -43,11 +43,13 @@ exports.hasCode = hasCode;
 function failBeforeWrite(error) {
     throw error instanceof SnipdbError && !error.outcome ? amended(error, { outcome: "not_applied" }) : error;
 }
+const afterChanges = (error) => (error instanceof SnipdbError ? amended(error, { outcome: "unknown" }) : error);
+exports.afterChanges = afterChanges;
 class PutManyError extends SnipdbError {
     name = "PutManyError";
-    constructor(errors, refused = errors.length) {
+    constructor(errors, refused = errors.length, changed = false) {
         const { code, status, id, detail } = (errors[0]);
-        const outcome = errors.some((error) => error.outcome === "unknown") ? "unknown" : "not_applied";
+        const outcome = changed || errors.some((error) => error.outcome === "unknown") ? "unknown" : "not_applied";
         super(`${detail} (${refused} refused, all others are stored)`, {
             code, status, ...(id !== undefined && { id }), outcome,
         });

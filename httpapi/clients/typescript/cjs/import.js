@@ -22,16 +22,22 @@ async function putMany(scope, docs, options) {
     await scope.settings.prepare().catch(errors_js_1.failBeforeWrite);
     const embedder = wait && (await scope.settings.embedder(call));
     const vectorWait = new waiting_js_1.VectorWait(scope, call);
+    let changed = false;
+    const fail = (error) => {
+        throw changed ? (0, errors_js_1.afterChanges)(error) : error;
+    };
     const flush = async () => {
         const sent = waiting.map(({ id, owner }) => ({ owner, ids: [id] }));
         while (waiting.length > 0) {
-            const results = await importWithin(scope, proxy, waiting, call);
+            const results = await importWithin(scope, proxy, waiting, call).catch(fail);
             for (const [i, result] of results.entries()) {
                 const { code, detail, status } = result;
                 if (result instanceof errors_js_1.SnipdbError)
                     errors.push(result);
                 else if (code)
                     errors.push((0, errors_js_1.errorOf)(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
+                else
+                    changed = true;
             }
             waiting = waiting.slice(results.length);
         }
@@ -50,10 +56,11 @@ async function putMany(scope, docs, options) {
                 await flush();
             try {
                 await (0, parts_js_1.putInput)(scope, input, { wait, ...call });
+                changed = true;
             }
             catch (error) {
                 if (!refusesDocument(error))
-                    throw error;
+                    return fail(error);
                 errors.push((0, errors_js_1.amended)(error, { id }));
             }
             continue;
@@ -69,7 +76,7 @@ async function putMany(scope, docs, options) {
     await flush();
     await warnOfLostVectors(scope, hadVectors, call);
     if (errors.length > 0)
-        throw new errors_js_1.PutManyError(errors);
+        throw new errors_js_1.PutManyError(errors, errors.length, changed);
     return ids;
 }
 async function importWithin(scope, proxy, docs, options) {

@@ -66,7 +66,7 @@ async function putFolder(scope, folder, options) {
         }
         catch (error) {
             if (!(0, folder_js_1.refusesFile)(error))
-                throw error;
+                throw stored.documents > 0 ? (0, errors_js_1.afterChanges)(error) : error;
             errors.push((0, errors_js_1.amended)(error, { id: name }));
             continue;
         }
@@ -103,7 +103,7 @@ async function putFolder(scope, folder, options) {
     if (wait && stored.documents > 0)
         await new waiting_js_1.VectorWait(scope, options).pollIfEmbedder(written);
     if (errors.length > 0)
-        throw new errors_js_1.PutManyError(errors);
+        throw new errors_js_1.PutManyError(errors, errors.length, stored.documents > 0);
     return stored;
 }
 function imposed(scope, { owner, ownerField, forceOwner, metadata, expiresAt }) {
@@ -127,7 +127,7 @@ async function send(scope, file, query, { forceOwner, wait, timeout, signal }) {
     const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [], replaced } = body;
     const result = { documents, snippets, ids, notes, stale, deleted };
     const refusal = (failure) => (0, errors_js_1.errorOf)(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
-    const refused = failed ? new errors_js_1.PutManyError(failures.map(refusal), failed) : undefined;
+    const refused = failed ? new errors_js_1.PutManyError(failures.map(refusal), failed, documents + deleted > 0) : undefined;
     const byOwner = body.by_owner ?? [{ ids }];
     return { result, refused, replaced, byOwner, reply };
 }

@@ -79,14 +79,21 @@ export function failBeforeWrite(error) {
   throw error instanceof SnipdbError && !error.outcome ? amended(error, { outcome: "not_applied" }) : error;
 }
 
+/**
+ * Returns the error for a call that has changed documents. The outcome "not_applied" would promise that it has not.
+ *
+ * @param {unknown} error
+ */
+export const afterChanges = (error) => (error instanceof SnipdbError ? amended(error, { outcome: "unknown" }) : error);
+
 /** putMany stored all documents but some. */
 export class PutManyError extends SnipdbError {
   name = "PutManyError";
 
   /** @param {readonly SnipdbError[]} errors one for each document that was refused */
-  constructor(errors, refused = errors.length) {
+  constructor(errors, refused = errors.length, changed = false) {
     const { code, status, id, detail } = /** @type {SnipdbError} */ (errors[0]);
-    const outcome = errors.some((error) => error.outcome === "unknown") ? "unknown" : "not_applied";
+    const outcome = changed || errors.some((error) => error.outcome === "unknown") ? "unknown" : "not_applied";
     super(`${detail} (${refused} refused, all others are stored)`, {
       code, status, ...(id !== undefined && { id }), outcome,
     });

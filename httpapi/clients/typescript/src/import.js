@@ -1,7 +1,7 @@
 // putMany, which sends documents as the lines of imports.
 import { dropRefusedTime, oldClusterWarning } from "./copies.js";
 import { inputOf, maxWriteBytes, omitsVectors } from "./documents.js";
-import { PutManyError, SnipdbError, amended, errorOf, failBeforeWrite } from "./errors.js";
+import { PutManyError, SnipdbError, afterChanges, amended, errorOf, failBeforeWrite } from "./errors.js";
 import { putInput } from "./parts.js";
 import { inURLs, warnOfVectors } from "./scope.js";
 import { retryOf } from "./transport.js";
@@ -37,14 +37,20 @@ export async function putMany(scope, docs, options) {
   await scope.settings.prepare().catch(failBeforeWrite);
   const embedder = wait && (await scope.settings.embedder(call));
   const vectorWait = new VectorWait(scope, call);
+  let changed = false;
+  /** @param {unknown} error */
+  const fail = (error) => {
+    throw changed ? afterChanges(error) : error;
+  };
   const flush = async () => {
     const sent = waiting.map(({ id, owner }) => ({ owner, ids: [id] }));
     while (waiting.length > 0) {
-      const results = await importWithin(scope, proxy, waiting, call);
+      const results = await importWithin(scope, proxy, waiting, call).catch(fail);
       for (const [i, result] of results.entries()) {
         const { code, detail, status } = result;
         if (result instanceof SnipdbError) errors.push(result);
         else if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
+        else changed = true;
       }
       waiting = waiting.slice(results.length);
     }
@@ -61,8 +67,9 @@ export async function putMany(scope, docs, options) {
       if (waiting.length > 0) await flush();
       try {
         await putInput(scope, input, { wait, ...call });
+        changed = true;
       } catch (error) {
-        if (!refusesDocument(error)) throw error;
+        if (!refusesDocument(error)) return fail(error);
         errors.push(amended(error, { id }));
       }
       continue;
@@ -75,7 +82,7 @@ export async function putMany(scope, docs, options) {
   }
   await flush();
   await warnOfLostVectors(scope, hadVectors, call);
-  if (errors.length > 0) throw new PutManyError(errors);
+  if (errors.length > 0) throw new PutManyError(errors, errors.length, changed);
   return ids;
 }
 

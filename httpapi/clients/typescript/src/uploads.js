@@ -1,7 +1,7 @@
 // The calls that have a node read files.
 import { queryOf } from "./conditions.js";
 import { toJSON } from "./documents.js";
-import { PutManyError, SnipdbError, amended, errorOf } from "./errors.js";
+import { PutManyError, SnipdbError, afterChanges, amended, errorOf } from "./errors.js";
 import { filesOf, ignored, nameClash, refusesFile, warnOfFolderClashes } from "./folder.js";
 import { newID } from "./ids.js";
 import { jsonOf } from "./values.js";
@@ -84,7 +84,7 @@ export async function putFolder(scope, folder, options) {
     try {
       upload = await send(scope, data, query, { ...options, wait: undefined });
     } catch (error) {
-      if (!refusesFile(error)) throw error;
+      if (!refusesFile(error)) throw stored.documents > 0 ? afterChanges(error) : error;
       errors.push(amended(error, { id: name }));
       continue;
     }
@@ -116,7 +116,7 @@ export async function putFolder(scope, folder, options) {
   warnOfFolderClashes(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
   warnOfFolderClashes(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
   if (wait && stored.documents > 0) await new VectorWait(scope, options).pollIfEmbedder(written);
-  if (errors.length > 0) throw new PutManyError(errors);
+  if (errors.length > 0) throw new PutManyError(errors, errors.length, stored.documents > 0);
   return stored;
 }
 
@@ -156,7 +156,7 @@ async function send(scope, file, query, { forceOwner, wait, timeout, signal }) {
   const result = { documents, snippets, ids, notes, stale, deleted };
   /** @param {{ detail: string, code: string, id?: string }} failure */
   const refusal = (failure) => errorOf(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
-  const refused = failed ? new PutManyError(failures.map(refusal), failed) : undefined;
+  const refused = failed ? new PutManyError(failures.map(refusal), failed, documents + deleted > 0) : undefined;
   /** @type {OwnerIDs[]} */
   const byOwner = body.by_owner ?? [{ ids }];
   return { result, refused, replaced, byOwner, reply };

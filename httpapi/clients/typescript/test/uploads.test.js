@@ -56,3 +56,36 @@ for (const [name, upload] of Object.entries(uploads)) {
     assert.match(warn.mock.calls[0].arguments[0], /too old/);
   });
 }
+
+test("not_applied means that nothing is stored", withNodes, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "snipdb-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  for (const call of ["putFile", "putFolder", "putMany"]) {
+    const settings = { owner: guest, quota: { documents: 1 } };
+    const notes = new Snipdb({ endpoints }).collection(`uploads-${randomUUID()}`, settings);
+    for (const [ids, outcome] of [[["a", "b"], "unknown"], [["c", "d"], "not_applied"]]) {
+      const docs = ids.map((id) => ({ id, content: "row" }));
+      const lines = docs.map((doc) => JSON.stringify(doc)).join("\n");
+      writeFileSync(join(folder, "rows.jsonl"), lines);
+      const sources = { putFile: new File([lines], "rows.jsonl"), putFolder: folder, putMany: docs };
+      await assert.rejects(notes[call](sources[call]), { code: "quota_exceeded", outcome });
+      assert.equal(await notes.count(), 1);
+    }
+  }
+});
+
+test("a call that is refused after its first request has an unknown outcome", withNodes, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "snipdb-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  for (const name of ["a.md", "b.md"]) writeFileSync(join(folder, name), "text");
+  const docs = Array.from({ length: 1001 }, () => ({ content: "text" }));
+  for (const [call, source] of [["putFolder", folder], ["putMany", docs]]) {
+    let writes = 0;
+    const revoking = async (url, request) => {
+      if (request.method !== "POST" || writes++ === 0) return await fetch(url, request);
+      return Response.json({ code: "unauthorized", detail: "revoked", outcome: "not_applied" }, { status: 401 });
+    };
+    const notes = new Snipdb({ endpoints, fetch: revoking }).collection(`uploads-${randomUUID()}`);
+    await assert.rejects(notes[call](source), { code: "unauthorized", outcome: "unknown" });
+  }
+});

@@ -278,7 +278,7 @@ class Calls(FactCalls, UploadCalls):
             self._settings.warn_of_no_embedder()
         yield from self._warn_of_lost_vectors(had_vectors)
         if request.refused:
-            raise PutManyError(request.refused)
+            raise PutManyError(request.refused, changed=request.has_stored())
         return ids
 
     def batch(

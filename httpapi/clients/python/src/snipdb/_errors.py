@@ -91,7 +91,7 @@ class PutManyError(Error):
     errors: list[Error]
     """One error for each document that was refused; of a file, for the first 100."""
 
-    def __init__(self, errors: list[Error], refused: int = 0) -> None:
+    def __init__(self, errors: list[Error], refused: int = 0, *, changed: bool = False) -> None:
         first = errors[0]
         outcome: Outcome = "unknown" if any(error.outcome == "unknown" for error in errors) else "not_applied"
         super().__init__(
@@ -99,6 +99,13 @@ class PutManyError(Error):
             code=first.code, outcome=outcome, status=first.status, id=first.id,
         )  # fmt: skip
         self.errors = errors
+        after_changes(self, changed=changed)
+
+
+def after_changes(error: Error, *, changed: bool) -> None:
+    """Correct the outcome of a call that has `changed` documents: "not_applied" would promise that it has not."""
+    if changed:
+        error.outcome = "unknown"
 
 
 @contextmanager

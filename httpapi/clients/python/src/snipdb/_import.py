@@ -9,7 +9,7 @@ from typing import Any
 from ._calls import Reply, Request, Steps, to_json
 from ._cluster import log, retry_of
 from ._copies import OLD_CLUSTER_WARNING, without_refused_time
-from ._errors import Error, error_of
+from ._errors import Error, after_changes, error_of
 
 # A node sends each line's result while later lines are still arriving, but httpx reads no response until it has sent
 # the whole request. To avoid a deadlock, the results of one request must fit into the connection's buffers.
@@ -29,6 +29,7 @@ class Import(Request):
         self.headers = {"Content-Type": "application/x-ndjson"}
         self.lines: list[tuple[str, bytes]] = []
         self.size = 0
+        self.added = 0
         self.proxy_limit = math.inf
         """Bounds the bytes of a request once a proxy has refused one."""
         self.refused: list[Error] = []
@@ -40,7 +41,12 @@ class Import(Request):
             return True
         return bool(self.lines) and (len(self.lines) == MAX_LINES or self.size + len(line) > MAX_BYTES)
 
+    def has_stored(self) -> bool:
+        """Report whether any line is neither refused nor still to be sent."""
+        return self.added > len(self.refused) + len(self.lines) + len(self.too_large)
+
     def add(self, id: str, line: bytes) -> None:
+        self.added += 1
         if len(line) > MAX_LINE_BYTES:
             self.too_large.append((id, line))
             return
@@ -59,6 +65,7 @@ class Import(Request):
                 yield from call(self)
             except Error as error:
                 if error.status != 413 or error.code:  # only a proxy's has no code
+                    after_changes(error, changed=self.has_stored())
                     raise
                 if count > 1:
                     self.proxy_limit = len(self.body) // 2

@@ -13,7 +13,7 @@ from ._calls import Reply, Request, Steps, to_json
 from ._cluster import log, warn
 from ._conditions import OwnerPair, chosen_owner, owner_query
 from ._data import FileResult, FolderResult, Owner, as_texts, owner_of
-from ._errors import Error, PutManyError, error_of
+from ._errors import Error, PutManyError, after_changes, error_of
 from ._files import IGNORED, name_clash, refuses_file, walk, warn_of_folder_clashes
 from ._scope import Scope
 from ._settings import given
@@ -142,6 +142,7 @@ class UploadCalls(Scope):
             except Error as error:
                 error.id = name
                 if not refuses_file(error):
+                    after_changes(error, changed=bool(result.files))
                     raise
                 errors.append(error)
                 continue
@@ -171,7 +172,7 @@ class UploadCalls(Scope):
         if wait and result.files:
             yield from VectorWait(self).poll_if_embedder(written)
         if errors:
-            raise PutManyError(errors)
+            raise PutManyError(errors, changed=bool(result.files))
         return result
 
     def _upload(self, data: bytes, query: dict[str, Any], *, must_force: bool) -> Steps[Reply]:
@@ -218,7 +219,8 @@ def _result_of(reply: Reply, name: str) -> tuple[FileResult, PutManyError | None
     errors = [
         error_of(one, one["detail"], outcome="not_applied", id=one.get("id", "")) for one in raw.get("failures", ())
     ]
-    return result, PutManyError(errors, raw["failed"]) if errors else None, raw
+    changed = bool(result.documents or result.deleted)
+    return result, PutManyError(errors, raw["failed"], changed=changed) if errors else None, raw
 
 
 def _ids_by_owner(response: Any) -> list[OwnerIds]:
