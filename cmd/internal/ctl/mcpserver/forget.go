@@ -37,6 +37,10 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 		return nil, explainWriteError(err)
 	}
 	out := &forgetOutput{Forgotten: r.Forgotten, FormerVersions: r.FormerVersions, NotFound: r.NotFound}
+	if len(m.readOwners) > 0 && len(r.NotFound) > 0 {
+		r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return strings.Contains(note, "in not_found") })
+		out.note("none of your own memories has the ids in not_found; " + readOnlyAdvice)
+	}
 	out.note(strings.Join(r.Notes, "; "))
 	return out, nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/fallback"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -43,6 +44,19 @@ func (m *memories) sharingInstructions() string {
 	}
 	return ` A result with "read_only": true is shared by its "owner". Pass that owner to read it. ` +
 		`You can't replace or forget it, and what you remember is not shared.`
+}
+
+// readOnlyAdvice explains an id that a write doesn't find under --read-owner. The node looks only at the memories of
+// --owner, and its advice to search would lead the model to the same id again.
+const readOnlyAdvice = "search results of other owners are read-only, so you can't replace or forget them"
+
+// lacksReplaced reports whether remember has failed because an id in replaces was not found.
+func lacksReplaced(err error) bool {
+	refused, ok := errors.AsType[*client.Error](err)
+	if !ok || client.OutcomeUnknown(err) {
+		return false
+	}
+	return refused.Problem.Code == wire.CodeNotFound && refused.Problem.Field == "replaces"
 }
 
 // mayChange reports whether the flags allow changing an owner's memories. The nodes check the token.

@@ -78,6 +78,10 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 	}
 
 	result, warning, err := fallback.Remember(ctx, c.client, m.collection, c.token, request)
+	if len(m.readOwners) > 0 && lacksReplaced(err) {
+		return nil, fmt.Errorf("nothing was stored, because replaces may only name your own memories; %s",
+			readOnlyAdvice)
+	}
 	if client.IsAlreadyExists(err) && !client.OutcomeUnknown(err) {
 		return nil, c.refuseUnknown(fmt.Sprintf("overwrite the whole text of %q", in.ID))
 	}

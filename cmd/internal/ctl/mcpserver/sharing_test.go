@@ -31,8 +31,8 @@ func TestFurtherOwnersAreOnlyRead(t *testing.T) {
 			ana.isRefused("read", toolInput{"id": "bens", "owner": "agent/ben"}, "can't read")
 			ana.isRefused("read", toolInput{"id": "bens"}, "no memory")
 
-			ana.must("forget", toolInput{"ids": "plan"}, "not_found")
-			ana.call("remember", toolInput{"text": "A newer plan.", "replaces": "plan"})
+			ana.must("forget", toolInput{"ids": "plan"}, "not_found", "read-only", "!no memory")
+			ana.isRefused("remember", toolInput{"text": "A newer plan.", "replaces": "plan"}, "read-only")
 			ana.call("remember", toolInput{"text": "A namesake.", "id": "plan"})
 			ana.isRefused("remember", toolInput{"text": "For all.", "owner": "agent/team"}, "can't change")
 			ana.isRefused("forget", toolInput{"ids": "plan", "owner": "agent/team"}, "can't change")
