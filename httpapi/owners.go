@@ -16,7 +16,7 @@ func (c *call) checkOwners(given []wire.Owner, hasOwner bool) ([]snippet.Owner, 
 	case given == nil:
 		return nil, nil
 	case len(given) == 0:
-		return nil, apierr.Field("owners", "is empty: leave it out to read everybody's documents")
+		return nil, apierr.Field("owners", "is empty: name an owner, or skip the request")
 	case len(given) > snippet.MaxSearchOwners:
 		return nil, apierr.Field("owners", "may have at most %d entries, it has %d", snippet.MaxSearchOwners, len(given))
 	case hasOwner:

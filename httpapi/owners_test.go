@@ -89,3 +89,16 @@ func TestUnclearOwnersAreRefused(t *testing.T) {
 		refused(route, annAndBob)
 	}
 }
+
+// A program that followed such advice would show everybody's documents to a user without teams.
+func TestErrorsNeverAdviseToDropAnEmptyListOfOwners(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{}`)
+	for route, rest := range map[string]string{"list": "", "count": "", "recall": "", "search": `,"text":"a"`} {
+		var problem wire.Problem
+		n.want(t, 422, &problem, "POST", "/v1/collections/c/"+route, `{"owners":[]`+rest+`}`)
+		if !strings.HasSuffix(problem.Detail, "is empty: name an owner, or skip the request") {
+			t.Errorf("%s: %s", route, problem.Detail)
+		}
+	}
+}

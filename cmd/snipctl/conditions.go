@@ -81,7 +81,7 @@ func ownersOf(cmd *cobra.Command) ([]wire.Owner, error) {
 		return nil, err
 	}
 	if len(texts) == 0 && cmd.Flags().Changed("owners") {
-		return nil, usagef("--owners is empty: name an owner, or leave it out to read everybody's documents")
+		return nil, usagef("--owners is empty: name at least one owner")
 	}
 	var owners ownerFlag
 	for _, text := range texts {

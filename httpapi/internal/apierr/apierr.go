@@ -111,7 +111,8 @@ var sentinels = []struct {
 	{snippet.ErrIndexing, wire.CodeNotReady,
 		"this node is still indexing the text of this collection; ask another node, or try again in a moment"},
 	{snippet.ErrSlow, wire.CodeTimeout,
-		"the search did not finish before the deadline; limit it to some owners, or allow more time (X-Snipdb-Timeout)"},
+		"the search did not finish before the deadline, because it covers many documents or a node is slow or down; " +
+			"allow more time (X-Snipdb-Timeout), or check the nodes with snipctl doctor"},
 	{contract.ErrExpired, wire.CodeTimeout, "the deadline passed before the write was proposed; nothing was written"},
 	{contract.ErrDiverged, wire.CodeDiverged,
 		"this node's state differs from that of the majority, so it serves nothing; ask another node. " +

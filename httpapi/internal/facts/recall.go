@@ -100,7 +100,7 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 	case err != nil:
 		return err
 	case len(ids) == 0:
-		return invalid("ids", "is empty: leave it out to list all facts")
+		return invalid("ids", "is empty: name an id, or skip the request")
 	case r.in.Text != "" || r.in.Limit != nil || r.in.Cursor != "":
 		return invalid("ids", "can't be combined with text, limit or cursor")
 	}

@@ -38,10 +38,10 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		q.Owners = append(q.Owners, snippet.Owner{Type: o.Type, ID: o.ID})
 	}
 	if in.Owners != nil && len(in.Owners) == 0 {
-		return nil, apierr.Field("owners", "is empty: leave it out to search everybody's snippets")
+		return nil, apierr.Field("owners", "is empty: name an owner, or skip the request")
 	}
 	if in.IDs != nil && len(in.IDs) == 0 {
-		return nil, apierr.Field("ids", "is empty: leave it out to search all documents")
+		return nil, apierr.Field("ids", "is empty: name an id, or skip the request")
 	}
 	q.IDs = in.IDs
 	q.UpdatedSince = timeBound(in.UpdatedSince)
