@@ -105,6 +105,9 @@ func TestALeaderWithAnIllDiskHandsOver(t *testing.T) {
 				if _, err := ill.Propose(t.Context(), put("later", "x")); err != nil && !errors.Is(err, contract.ErrNoLeader) {
 					t.Errorf("a later write: %v", err)
 				}
+				if ill.Leader().Self {
+					t.Error("it still draws writes to itself")
+				}
 			}
 			_, err := c.leader(ill.id).Propose(t.Context(), put("d", "after"))
 			must(t, err)

@@ -45,7 +45,11 @@ func (g *Group) Leader() contract.LeaderInfo {
 	if !g.replica.running() || g.fencing.removed() != nil {
 		return contract.LeaderInfo{}
 	}
-	return g.roster.leader()
+	info := g.roster.leader()
+	if info.Self && g.proposals.suspended.Load() { // its Raft may be stuck, and then doesn't hear of the successor
+		return contract.LeaderInfo{Term: info.Term}
+	}
+	return info
 }
 
 // Members returns the members, sorted by id.

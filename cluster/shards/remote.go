@@ -91,7 +91,7 @@ func (r *remoteShard) propose(ctx context.Context, w contract.Write, c *command.
 // deliver sends one request of the outbox and remembers the leader that the response names. See onPropose for the
 // format.
 func (r *remoteShard) deliver(ctx context.Context, body []byte) ([]byte, error) {
-	response, _, err := r.call(ctx, routePropose, body, false)
+	response, node, err := r.call(ctx, routePropose, body, false)
 	if err != nil {
 		return nil, err
 	}
@@ -99,9 +99,17 @@ func (r *remoteShard) deliver(ctx context.Context, body []byte) ([]byte, error) 
 		return nil, &contract.OutcomeUnknownError{Cause: errors.New("shards: the response to a write is truncated")}
 	}
 	end := 1 + int(response[0])
-	leader := string(response[1:end])
-	r.leader.Store(&leader)
+	r.noteLeader(node, string(response[1:end]))
 	return response[end:], nil
+}
+
+// noteLeader remembers the leader that a node has named. If the node knows none, it may be cut off or hang on its disk
+// while the others have one, so the next write goes to another node.
+func (r *remoteShard) noteLeader(from *command.Member, leader string) {
+	r.leader.Store(&leader)
+	if leader == "" {
+		r.latencies.failed(from)
+	}
 }
 
 // candidates returns the shard's nodes in the order in which an RPC tries them. A write starts at the leader. Any other

@@ -43,6 +43,11 @@ func TestCandidateOrder(t *testing.T) {
 				t.Errorf("%s sends %s to %v, though a1 is failing", s.o.NodeID, route, got)
 			}
 		}
+		f.noteLeader(catalog.Shards[0].Nodes[0], "")
+		f.latencies.nodes["a0"].nextProbe = time.Now().Add(time.Hour)
+		if got := order(f, routePropose); got[0] != "a2" {
+			t.Errorf("%s writes to %v, though a0 knows no leader", s.o.NodeID, got)
+		}
 	}
 }
 
