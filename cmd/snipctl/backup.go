@@ -247,10 +247,11 @@ func (a *app) runBackupTask(
 			return nil, fmt.Errorf("%w; node %s goes on with the task", ctx.Err(), task.Node)
 		}
 		if task, _, err = cl.Backup(ctx, endpoint); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w; if the node has failed, run the command again, and another node takes over", err)
 		}
 		if task.Started == nil || !task.Started.Equal(started.Time) {
-			return nil, fmt.Errorf("node %s was restarted, or runs another task; the outcome is unknown", task.Node)
+			return nil, fmt.Errorf("node %s was restarted, or runs another task; the outcome is unknown: "+
+				"run the command again", task.Node)
 		}
 		if terminal(a.stderr) {
 			fmt.Fprintf(a.stderr, "%s: %s done, %s copied\n",

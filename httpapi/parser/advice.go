@@ -19,6 +19,7 @@ var forAPI = strings.NewReplacer(
 	"--decimals ", "decimals=",
 	"--prefix NAME", "id_prefix",
 	`snipctl collection create NAME --embedder ""`, `create it with the embedder ""`,
+	"--force-owner needs --owner", "force_owner needs owner_type and owner_id",
 	" --text", " text_fields",
 	" --title", " title_field",
 	" --vector", " vector_field",

@@ -33,7 +33,8 @@ func (p *plan) instructions() string {
 			`Before that day, follow "Replace the CA" in the manual's SECURITY.md.`)
 	}
 	if count := len(p.inventory.inShard(p.targetShard())); len(p.nodes) > 0 && count%2 == 0 {
-		s.say("The shard %s has %d nodes, which survive no more failures than %d.", p.targetShard(), count, count-1)
+		s.say("The shard %s has %d nodes, which survive no more failures than %d. Learners don't count.",
+			p.targetShard(), count, count-1)
 	}
 	if p.adoptsCA {
 		s.say("The new certificates have only the nodes' addresses. If clients use other names, add them with --host.")
