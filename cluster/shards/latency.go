@@ -14,10 +14,10 @@ const (
 	// A node is slow if its latency exceeds slowFactor times that of the quickest node, plus slowMargin.
 	slowFactor = 2
 	slowMargin = 30 * time.Millisecond
-	// patience is how long a read waits before its node is probed, and between further probes.
-	patience = 500 * time.Millisecond
+	// probeDelay is how long a read waits before its node is probed, and between further probes.
+	probeDelay = 500 * time.Millisecond
 	// reviewInterval is how often a waiting read looks at the probes' results.
-	reviewInterval = patience / 5
+	reviewInterval = probeDelay / 5
 	// nodeProbeTimeout is enough for a new TLS connection over a round trip of 300 ms.
 	nodeProbeTimeout = 1500 * time.Millisecond
 	// A measurement stands for probePauseFactor times as long as it took, and at least for minProbePause.
@@ -112,14 +112,14 @@ func (l *latencies) inDoubt(nodes []*command.Member, reader *command.Member) (du
 	return due
 }
 
-// review decides whether a read that has waited for patience should leave node n. It should if n has failed a probe
+// review decides whether a read that has waited for probeDelay should leave node n. It should if n has failed a probe
 // within that time, and one of the others has passed one quickly.
 func (l *latencies) review(n *command.Member, others []*command.Member) (leave bool, due []*command.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	hasFreshProbe := func(node *command.Member) bool {
 		state := l.of(node)
-		fresh := time.Since(state.probedAt) < patience
+		fresh := time.Since(state.probedAt) < probeDelay
 		if !fresh && !state.probing {
 			state.probing = true
 			due = append(due, node)

@@ -23,7 +23,7 @@ func (r *remoteShard) measuredCall(candidates []*command.Member, c contract.Cons
 		ctx, abandon := context.WithCancel(ctx)
 		defer abandon()
 		// Nearly every read ends before the timer fires, so the goroutine rarely starts.
-		watch := time.AfterFunc(patience, func() {
+		watch := time.AfterFunc(probeDelay, func() {
 			later := candidates[slices.Index(candidates, n)+1:]
 			for ctx.Err() == nil {
 				leave, due := r.latencies.review(n, later)

@@ -106,16 +106,16 @@ func (p *pool) untried(write bool, tried map[*endpoint]bool, evenSilent bool) bo
 	})
 }
 
-// review decides whether a request that has waited for e for at least patience should leave e. It should if e has
+// review decides whether a request that has waited for e for at least probeDelay should leave e. It should if e has
 // failed a probe within that time, and another node has passed one quickly. The caller must probe the nodes in due.
-func (p *pool) review(e *endpoint, write bool, patience time.Duration) (leave bool, due []*endpoint) {
+func (p *pool) review(e *endpoint, write bool, probeDelay time.Duration) (leave bool, due []*endpoint) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.hasOther(e, write) {
 		return false, nil
 	}
 	hasFreshProbe := func(node *endpoint) bool {
-		fresh := time.Since(node.probedAt) < patience
+		fresh := time.Since(node.probedAt) < probeDelay
 		if !fresh && !node.probing {
 			node.probing = true
 			due = append(due, node)

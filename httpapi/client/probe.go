@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// requestPatience is how long a request waits before its node is probed, and between further probes.
-	requestPatience = 500 * time.Millisecond
-	// pollPatience replaces requestPatience for a long poll, which is expected to wait.
-	pollPatience = 3 * time.Second
-	// reviewsPerPatience is how often a waiting request looks at the probes' results within that time.
-	reviewsPerPatience = 5
+	// requestProbeDelay is how long a request waits before its node is probed, and between further probes.
+	requestProbeDelay = 500 * time.Millisecond
+	// pollProbeDelay replaces requestProbeDelay for a long poll, which is expected to wait.
+	pollProbeDelay = 3 * time.Second
+	// reviewsPerDelay is how often a waiting request looks at the probes' results within that time.
+	reviewsPerDelay = 5
 	// maxLeaves is how often a call may leave a node. The request itself may be what makes the probes fail, as under a
 	// limit of connections, and would then never get to its end.
 	maxLeaves = 2
@@ -72,22 +72,22 @@ func (t *retryState) watch(ep *endpoint, abandon context.CancelCauseFunc) (end f
 	mayLeave := r.repeatable() && t.leaves < maxLeaves
 	var left atomic.Bool
 	begun := time.Now()
-	patience := requestPatience
+	probeDelay := requestProbeDelay
 	if r.isLongPoll() {
-		patience = pollPatience
+		probeDelay = pollProbeDelay
 	}
 	waiting, stop := context.WithCancel(context.Background())
 	// Nearly every attempt ends before the timer fires, so the goroutine rarely starts.
-	timer := time.AfterFunc(patience, func() {
+	timer := time.AfterFunc(probeDelay, func() {
 		for r.pin == "" && waiting.Err() == nil {
-			leave, due := c.pool.review(ep, r.kind == kindWrite, patience)
+			leave, due := c.pool.review(ep, r.kind == kindWrite, probeDelay)
 			c.startProbes(due, r)
 			if leave && mayLeave && time.Since(t.begun) >= time.Duration(t.stayUntil.Load()) {
 				left.Store(true)
 				abandon(errAbandoned)
 				return
 			}
-			sleep(waiting, patience/reviewsPerPatience)
+			sleep(waiting, probeDelay/reviewsPerDelay)
 		}
 	})
 	return func(f *failure) {

@@ -181,7 +181,7 @@ func (w *vectorWait) run(ctx context.Context, meta *Meta) bool {
 // follow polls until all texts have their vectors. It returns false after a stall or an error.
 func (w *vectorWait) follow(ctx context.Context) bool {
 	opts := &w.client.core.opts
-	// Until the first vector, the patience is short, or an embedder that is down would hold up every write for long.
+	// Until the first vector, the wait is short, or an embedder that is down would hold up every write for long.
 	giveUp := w.began.Add(opts.AttemptTimeout)
 	for pause := firstPollPause; ; pause = min(2*pause, maxPollPause) {
 		roundBegan := time.Now()

@@ -62,7 +62,7 @@ class MockNode(ThreadingHTTPServer):
 
 @pytest.fixture
 def nodes(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[MockNode]]:
-    monkeypatch.setattr("snipdb._probes.PATIENCE", 0.05)
+    monkeypatch.setattr("snipdb._probes.PROBE_DELAY", 0.05)
     monkeypatch.setattr("snipdb._probes.PROBE_TIMEOUT", 0.2)
     monkeypatch.setattr("snipdb._nodes.MIN_PAUSE", 0.01)
     nodes = [MockNode(), MockNode()]

@@ -52,8 +52,8 @@ class Nodes {
     get limit() {
         return slowAbove(quickest(this.#list));
     }
-    review(node, patience) {
-        const fresh = this.#list.filter(({ probedAt }) => performance.now() - probedAt < patience);
+    review(node, probeDelay) {
+        const fresh = this.#list.filter(({ probedAt }) => performance.now() - probedAt < probeDelay);
         const failed = fresh.includes(node) && node.probeResult >= exports.failing;
         const leave = failed && fresh.some(({ probeResult }) => slowAbove(probeResult) < exports.probeTimeout);
         const wanted = failed ? this.#list : [node];

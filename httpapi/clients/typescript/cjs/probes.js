@@ -2,9 +2,9 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Probes = void 0;
 const nodes_js_1 = require("./nodes.js");
-const requestPatience = 500;
-const pollPatience = 3000;
-const reviewsPerPatience = 5;
+const requestProbeDelay = 500;
+const pollProbeDelay = 3000;
+const reviewsPerDelay = 5;
 const idleCheck = 100;
 const newConnectionTrips = 3;
 const consistencyNames = ["consistency", "min_index", "max_staleness"];
@@ -34,15 +34,15 @@ class Probes {
     watch(node, query, longPoll, abandon) {
         if (this.#nodes.size === 1)
             return () => { };
-        const patience = longPoll ? pollPatience : requestPatience;
+        const probeDelay = longPoll ? pollProbeDelay : requestProbeDelay;
         const review = () => {
-            const { leave, due } = this.#nodes.review(node, patience);
+            const { leave, due } = this.#nodes.review(node, probeDelay);
             this.start(due, query);
             if (leave)
                 abandon(new Error("the node is silent or not ready, and another node is ready"));
-            timer = setTimeout(review, patience / reviewsPerPatience);
+            timer = setTimeout(review, probeDelay / reviewsPerDelay);
         };
-        let timer = setTimeout(review, patience);
+        let timer = setTimeout(review, probeDelay);
         this.#attempts++;
         return () => {
             clearTimeout(timer);

@@ -48,12 +48,12 @@ class VectorWait {
     async #follow(written) {
         const { timeout, signal } = this.#call;
         const deadline = this.#began + (timeout ?? Infinity);
-        const patience = timeout ?? this.#scope.transport.timeout;
+        const stallTimeout = timeout ?? this.#scope.transport.timeout;
         let portions = portionsOf(written);
         let progressed = this.#began;
         for (let pause = firstPause; portions.length > 0; pause = Math.min(1.25 * pause, maxPause)) {
             const began = performance.now();
-            let isStalled = began - progressed >= patience;
+            let isStalled = began - progressed >= stallTimeout;
             for (const portion of portions) {
                 if (await hasAdvanced(this.#scope.forOwner(portion.owner).until(deadline), portion, this.#call)) {
                     progressed = performance.now();
@@ -68,7 +68,7 @@ class VectorWait {
             }
             else if (isStalled) {
                 this.#gaveUp = progressed === this.#began;
-                return this.#warn(`none of them got a vector for ${patience / 1000} seconds`);
+                return this.#warn(`none of them got a vector for ${stallTimeout / 1000} seconds`);
             }
             else {
                 const now = performance.now();

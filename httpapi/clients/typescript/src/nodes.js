@@ -92,15 +92,15 @@ export class Nodes {
   }
 
   /**
-   * Decides whether a request that has waited for `patience` should leave its node. It should if the node has failed a
+   * Tells whether a request that has waited for `probeDelay` should leave its node. It should if the node has failed a
    * probe within that time, and another node has passed one quickly.
    *
    * @param {Node} node
-   * @param {number} patience
+   * @param {number} probeDelay
    * @returns {{ leave: boolean, due: Node[] }} also the nodes to probe
    */
-  review(node, patience) {
-    const fresh = this.#list.filter(({ probedAt }) => performance.now() - probedAt < patience);
+  review(node, probeDelay) {
+    const fresh = this.#list.filter(({ probedAt }) => performance.now() - probedAt < probeDelay);
     const failed = fresh.includes(node) && node.probeResult >= failing;
     const leave = failed && fresh.some(({ probeResult }) => slowAbove(probeResult) < probeTimeout);
     const wanted = failed ? this.#list : [node];

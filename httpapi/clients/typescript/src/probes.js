@@ -2,9 +2,9 @@ import { failing, probeTimeout, silent } from "./nodes.js";
 
 /** @import { Node, Nodes } from "./nodes.js" */
 
-const requestPatience = 500; // milliseconds that a request waits before its node is probed, and between further probes
-const pollPatience = 3000; // the same for a long poll, which is expected to wait
-const reviewsPerPatience = 5;
+const requestProbeDelay = 500; // milliseconds that a request waits before its node is probed, and between probes
+const pollProbeDelay = 3000; // the same for a long poll, which is expected to wait
+const reviewsPerDelay = 5;
 const idleCheck = 100; // how often a probe checks whether it is still needed
 const newConnectionTrips = 3; // TCP, TLS and the request
 const consistencyNames = ["consistency", "min_index", "max_staleness"];
@@ -58,14 +58,14 @@ export class Probes {
    */
   watch(node, query, longPoll, abandon) {
     if (this.#nodes.size === 1) return () => {};
-    const patience = longPoll ? pollPatience : requestPatience;
+    const probeDelay = longPoll ? pollProbeDelay : requestProbeDelay;
     const review = () => {
-      const { leave, due } = this.#nodes.review(node, patience);
+      const { leave, due } = this.#nodes.review(node, probeDelay);
       this.start(due, query);
       if (leave) abandon(new Error("the node is silent or not ready, and another node is ready"));
-      timer = setTimeout(review, patience / reviewsPerPatience);
+      timer = setTimeout(review, probeDelay / reviewsPerDelay);
     };
-    let timer = setTimeout(review, patience);
+    let timer = setTimeout(review, probeDelay);
     this.#attempts++;
     return () => {
       clearTimeout(timer);

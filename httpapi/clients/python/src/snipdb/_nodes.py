@@ -119,8 +119,8 @@ class Nodes:
         with self._lock.get():
             return any(even_silent or node.latency < SILENT for node in self._serving(tried, write=write))
 
-    def review(self, node: Node, patience: float, *, write: bool) -> tuple[bool, list[Node]]:
-        """Tell whether a request that has waited for `patience` should leave its node, and return the nodes to probe.
+    def review(self, node: Node, delay: float, *, write: bool) -> tuple[bool, list[Node]]:
+        """Tell whether a request that has waited for `delay` should leave its node, and return the nodes to probe.
 
         It should if the node has failed a probe within that time, and another node has passed one quickly.
         """
@@ -129,7 +129,7 @@ class Nodes:
             if len(serving) == 1:
                 return False, []
             now = monotonic()
-            fresh = [other for other in serving if now - other.probed_at < patience]
+            fresh = [other for other in serving if now - other.probed_at < delay]
             failed = node in fresh and node.probe_result >= FAILING
             leave = failed and any(_is_slow(PROBE_TIMEOUT, other.probe_result) for other in fresh)
             wanted = serving if failed else [node]

@@ -12,9 +12,9 @@ import httpx
 from ._calls import Route
 from ._nodes import FAILING, PROBE_TIMEOUT, SILENT, Node
 
-PATIENCE = 0.5  # how long a request waits before its node is probed, and between further probes
-POLL_PATIENCE = 3.0  # the same for a long poll, which is expected to wait
-REVIEWS_PER_PATIENCE = 5
+PROBE_DELAY = 0.5  # how long a request waits before its node is probed, and between further probes
+POLL_PROBE_DELAY = 3.0  # the same for a long poll, which is expected to wait
+REVIEWS_PER_DELAY = 5
 CONSISTENCY = ("consistency", "min_index", "max_staleness")
 
 
@@ -24,8 +24,8 @@ class Watch:
     def __init__(self, route: Route, http: httpx.Client) -> None:
         self._route = route
         self._http = http
-        self._patience = POLL_PATIENCE if route.long_poll else PATIENCE
-        self.interval = self._patience / REVIEWS_PER_PATIENCE
+        self._delay = POLL_PROBE_DELAY if route.long_poll else PROBE_DELAY
+        self.interval = self._delay / REVIEWS_PER_DELAY
         self._begin = monotonic()
         self._stay_until = self._begin
 
@@ -43,9 +43,9 @@ class Watch:
         self._stay_until = monotonic() + PROBE_TIMEOUT
 
     def should_leave(self) -> bool:
-        if monotonic() - self._begin < self._patience:
+        if monotonic() - self._begin < self._delay:
             return False
-        leave, due = self._route.nodes.review(self._route.node, self._patience, write=self._route.write)
+        leave, due = self._route.nodes.review(self._route.node, self._delay, write=self._route.write)
         self._start_probes(due)
         return leave and self._route.may_leave and monotonic() >= self._stay_until
 
