@@ -9,7 +9,9 @@ import (
 )
 
 // listedKeys returns the keys of all pages of a listing that keep accepts.
-func listedKeys(t *testing.T, v *View, coll uint32, q snippet.ListQuery, keep func(snippet.Owner) bool) (keys []string) {
+func listedKeys(
+	t *testing.T, v *View, coll uint32, q snippet.ListQuery, keep func(snippet.Owner) bool,
+) (keys []string) {
 	t.Helper()
 	for more := true; more; more = q.Cursor != "" {
 		page, err := v.Documents(t.Context(), coll, q)

@@ -9,7 +9,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// Nodes of other shards are chosen by the clients' rule, with the same constants: see the manual's reference/ROUTING.md.
+// Nodes of other shards are chosen by the clients' rule, with the same constants. The manual describes it in
+// reference/ROUTING.md.
 const (
 	// A node is slow if its latency exceeds slowFactor times that of the quickest node, plus slowMargin.
 	slowFactor = 2
