@@ -76,7 +76,14 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	}
 	var owner string
 	if m.offersOwners() { // beside "owners", the decoder leaves this synonym over
-		owner = string(unquoted(c.ignored["owner"]))
+		converted, _ := convert(c.ignored["owner"], "array") // any value converts to a list, or to nil
+		named, _ := converted.([]string)
+		if len(named) > 1 {
+			return nil, errors.New("owner takes one owner; name several in owners")
+		}
+		if len(named) == 1 {
+			owner = named[0]
+		}
 		delete(c.ignored, "owner")
 	}
 	now, cursor, err := parseNext(in.Next)

@@ -61,6 +61,8 @@ func TestASearchAndAReadTakeTheSameOwners(t *testing.T) {
 		all.must("search", toolInput{"owner": "agent/ana", "owners": owners}, "My own", "!secret", "!ignored")
 		all.must("read", toolInput{"id": "plan", "owner": "agent/ana", "owners": owners}, "My own", "!ignored")
 	}
+	all.must("search", toolInput{"owner": "None", "owners": "agent/ana"}, "My own", "!secret")
+	all.must("search", toolInput{"owner": []string{"agent/ana"}, "owners": "None"}, "My own", "!secret")
 	all.isRefused("search", toolInput{"owner": "agent/ana", "owners": "agent/ben"}, "not both")
 	all.isRefused("read", toolInput{"id": "plan", "owner": "agent/ana", "owners": "agent/ben"}, "not both")
 }
