@@ -356,8 +356,11 @@ func (b *Batch) writeRows(at uint64) {
 			if r.state < written || o.covers(key, r.seq) {
 				continue
 			}
-			if cf == cfDocs || cf == cfText || cf == cfVectors {
+			switch cf {
+			case cfDocs, cfText, cfVectors:
 				b.db.hitRows.Invalidate(cf, key, at)
+			case cfSnippetMeta:
+				b.db.hitRows.Invalidate(cf, numbersKey(key), at)
 			}
 			if r.state == written {
 				b.rep.put(id, key, b.value(r))

@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -25,6 +26,36 @@ func (s *searchView) cached(cf int, key []byte) ([]byte, error) {
 		s.misses[cf]++
 	}
 	return row, nil
+}
+
+// numbersKey returns the key under which the row cache has a document's snippet numbers, given the key of one of its
+// meta rows: that key without the snippet's index.
+func numbersKey(metaKey []byte) []byte { return metaKey[:len(metaKey)-4] }
+
+// SnippetNumbers implements search.View. Once a search has asked for all numbers of a document, the row cache has them
+// as one row, with 8 bytes for each.
+func (s *searchView) SnippetNumbers(
+	ctx context.Context, coll uint32, d *snippet.Document, from, to int,
+) ([]uint64, error) {
+	cache := s.v.db.hitRows
+	key := func() []byte { return numbersKey(appendSnippetKey(s.key(), coll, d, 0)) } // a read overwrites s.key
+	numbers := make([]uint64, 0, to-from)
+	if row := cache.Get(cfSnippetMeta, key(), s.Index(), s.scratch.value); len(row) == 8*d.SnippetCount {
+		for i := from; i < to; i++ {
+			numbers = append(numbers, binary.LittleEndian.Uint64(row[8*i:]))
+		}
+		return numbers, nil
+	}
+	numbers, err := s.appendSnippetNumbers(ctx, numbers, coll, d, from, to)
+	if err != nil || len(numbers) < d.SnippetCount {
+		return numbers, err
+	}
+	row := make([]byte, 0, 8*len(numbers))
+	for _, number := range numbers {
+		row = binary.LittleEndian.AppendUint64(row, number)
+	}
+	cache.Put(cfSnippetMeta, key(), row, s.Index())
+	return numbers, nil
 }
 
 // A read between the other steps of a search misses the CPU's caches all the way through RocksDB, and takes several

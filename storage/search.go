@@ -133,12 +133,6 @@ func (s *searchView) Text(coll uint32, number uint64) (_ search.Text, ok bool, e
 	return search.Text{DocumentID: t.id, Index: t.index, Content: t.content}, true, nil
 }
 
-func (s *searchView) SnippetNumbers(
-	ctx context.Context, coll uint32, d *snippet.Document, from, to int,
-) ([]uint64, error) {
-	return s.appendSnippetNumbers(ctx, nil, coll, d, from, to)
-}
-
 func (s *searchView) Vector(space uint32, owner snippet.Owner, number uint64) (snippet.Vector, error) {
 	return s.cached(cfVectors, appendVectorKey(s.key(), space, owner, number))
 }

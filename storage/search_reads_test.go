@@ -83,6 +83,65 @@ func TestAHybridSearchOfSingleSnippetsReadsOnlyItsHits(t *testing.T) {
 	}
 }
 
+func TestAHybridSearchReadsOnlyTheHitsInTheBestDocuments(t *testing.T) {
+	var memories []memory
+	for i := range 200 {
+		cosines := []float64{0.8 - float64(i)/1000, 0}
+		if i == 0 {
+			cosines[1] = 0.7105 // about the 90th hit, before it gains from its neighbour
+		}
+		memories = append(memories, chat(fmt.Sprint("d", i), 0, cosines, "a trip", "by train"))
+	}
+	db := storeMemories(t, snippet.Cosine, 1, memories...)
+	for range 2 { // from RocksDB, and from the row cache
+		if texts := beginHybrid(t, db)(); texts != 21 {
+			t.Errorf("read %d texts, want the best 20 and a neighbour", texts)
+		}
+		if _, names := recall(t, db, snippet.Search{Text: "Lisbon", Limit: 60}); !slices.Contains(names, "d0#1") {
+			t.Errorf("the neighbour has not gained: %v", names)
+		}
+	}
+}
+
+func TestEachViewHasItsOwnSnippetNumbers(t *testing.T) {
+	db := openWithRowCache(t, 16<<20)
+	var c *snippet.Collection
+	var d *snippet.Document
+	commit(t, db, func(b *Batch) {
+		c = newCollection(t, b, "c")
+		d = put(t, b, c, "d", owner(1), 2, 2)
+	})
+	numbersIn := func(v search.View, from int) []uint64 {
+		numbers, err := v.SnippetNumbers(t.Context(), c.ID, d, from, 2)
+		must(t, err)
+		return numbers
+	}
+	older, err := searchDB{db}.View()
+	must(t, err)
+	defer older.Close()
+	before := numbersIn(older, 0)
+	commit(t, db, func(b *Batch) { // the snippets change places
+		first, err := b.SnippetMeta(c.ID, d, 0)
+		must(t, err)
+		second, err := b.SnippetMeta(c.ID, d, 1)
+		must(t, err)
+		must(t, b.PutSnippetMeta(c.ID, d, 0, second, false))
+		must(t, b.PutSnippetMeta(c.ID, d, 1, first, false))
+	})
+	newer, err := searchDB{db}.View()
+	must(t, err)
+	defer newer.Close()
+	after := []uint64{before[1], before[0]}
+	for _, from := range []int{1, 0, 0, 1} {
+		if got := numbersIn(older, from); !slices.Equal(got, before[from:]) {
+			t.Errorf("the older view has %v, want %v", got, before[from:])
+		}
+		if got := numbersIn(newer, from); !slices.Equal(got, after[from:]) {
+			t.Errorf("the newer view has %v, want %v", got, after[from:])
+		}
+	}
+}
+
 // awaitSinglesCheck waits for the checks that searches have requested. They run in order, so it waits for that of a new
 // collection.
 func awaitSinglesCheck(t *testing.T, db *DB) {

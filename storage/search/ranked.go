@@ -59,45 +59,6 @@ func (r ranked) Vector(hit rank.Scored) (snippet.Vector, error) {
 	return slices.Clone(row), err // the row is valid until the next one is read
 }
 
-// Places reads as little as it can, because it is called for every hybrid search. Only a document with several snippets
-// has neighbours. So it reads nothing if the collection has no such document, and only the first few hits if none of
-// these is in one.
-func (r ranked) Places(hits []rank.Scored, few int) ([]rank.Place, error) {
-	if r.x.textIndex.OneSnippetEach(r.x.view.Index()) {
-		return nil, nil
-	}
-	docs := map[string]*foundDocument{} // of the first few hits, with several snippets
-	for _, hit := range hits[:few] {
-		d, err := r.x.documentOf(hit)
-		if err != nil {
-			return nil, err
-		}
-		if d.SnippetCount > 1 {
-			docs[d.ID] = d
-		}
-	}
-	if len(docs) == 0 {
-		return nil, nil
-	}
-	places := make([]rank.Place, len(hits))
-	for i, hit := range hits {
-		t, err := r.x.text(hit.Number)
-		if err != nil {
-			return nil, err
-		}
-		if d := docs[string(t.DocumentID)]; d != nil {
-			places[i].Document = d.ID
-			if places[i].BeginsNamedSection, err = r.x.beginsNamedSection(hit.Number, t); err != nil {
-				return nil, err
-			}
-			if places[i].Index, err = r.x.currentIndex(d, hit.Number, t.Index); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return places, nil
-}
-
 func (r ranked) Relevance(hit rank.Scored) (float64, error) { return r.x.relevance(hit.Number) }
 
 func (r ranked) Created(hit rank.Scored) (int64, error) {
