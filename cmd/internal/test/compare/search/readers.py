@@ -18,8 +18,18 @@ SOURCES = {
     "https://github.com/Jun-jie-Huang/CoCLR": ["code_idx_map.txt", "cosqa-retrieval-test-500.json"],
     "https://github.com/google-deepmind/xquad": ["xquad.en.json"],
     "https://github.com/snap-research/locomo": ["locomo10.json"],
+    "https://github.com/xiaowu0162/LongMemEval": ["longmemeval_oracle.json"],
     "https://wordnet.princeton.edu (3.0), or Debian's wordnet-base": ["data.noun", "data.verb", "data.adj", "data.adv"],
 }
+
+# The ids of a sample of LongMemEval's questions, of all types. Embedding the sessions of all would take far longer.
+LONGMEMEVAL_SAMPLE = """
+    07741c45 10e09553 3ba21379 4b24c848 5c40ec5b 7401057b 89941a93 b01defab d7c942c3 dfde3500 f9e8c073 2788b940
+    2e6d26dc 60bf93ed 67e0d0f2 85fa3a3f 9d25d4e0 a4996e51 d905b33f gpt4_31ff4165 gpt4_f2262a51 488d3006 58470ed2
+    8464fc84 07b6f563 1c0ddc50 6b7dfb22 afdc33df d24813b1 37d43f65 545bd2b5 6ade9755 8550ddae af8d2e46 f4f1d8a4
+    0db4c65d 5e1b23de 71017276 gpt4_0b2f1d21 gpt4_21adecb5 gpt4_385a5000 gpt4_4edbafa2 gpt4_78cf46a3 gpt4_7ca326fa
+    gpt4_8279ba03 gpt4_93f6379c gpt4_d31cdae3 gpt4_f420262d
+"""
 
 Hit = tuple[str, int]  # a document's id and a snippet's index
 
@@ -146,6 +156,26 @@ def turn_text(turn: JSON) -> str:
 def turn_ids(evidence: list[str]) -> list[str]:
     """Return ids such as D1:2. A few entries have several of them, an extra colon or a leading zero."""
     return [f"D{session}:{int(turn)}" for session, turn in re.findall(r"D:?(\d+):(\d+)", " ".join(evidence))]
+
+
+def longmemeval(folder: Path, sample: str = LONGMEMEVAL_SAMPLE) -> DataSet:
+    """The sessions of all sampled questions are one owner's memory. A session is a document, and a turn a snippet."""
+    data = DataSet()
+    owner = {"type": "conversation", "id": "user"}
+    ids: dict[str, str] = {}  # of the documents, by session. Questions can share a session.
+    entries = {entry["question_id"]: entry for entry in json.loads(read(folder, "longmemeval_oracle.json"))}
+    for question_id in sample.split():
+        entry = entries[question_id]
+        evidence: set[Hit] = set()
+        sessions = zip(entry["haystack_session_ids"], entry["haystack_dates"], entry["haystack_sessions"], strict=True)
+        for session, written, turns in sessions:
+            if session not in ids:
+                date = datetime.strptime(written, "%Y/%m/%d (%a) %H:%M").replace(tzinfo=timezone.utc)
+                texts = [f"{turn['role'].capitalize()}: {turn['content']}" for turn in turns]
+                ids[session], _ = data.add(*texts, owner=owner, created_at=date.isoformat())
+            evidence |= {(ids[session], index) for index, turn in enumerate(turns) if turn.get("has_answer")}
+        data.queries.append(Query(entry["question"], evidence, {"owners": [owner], "syntax": "plain"}))
+    return data
 
 
 def wordnet(folder: Path) -> list[str]:
