@@ -88,6 +88,8 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	}
 	defer v.Close()
 	coll, err := v.Collection(c.collection)
+	// The stand-in follows from this shard's own counts, so it is chosen before they are summed.
+	served := query.WithStandIn(c.ctx(), c.s.opts.Embedders, coll)
 	if err == nil && coll != nil {
 		coll, err = withShardTotals(v, coll)
 	}
@@ -116,10 +118,10 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	}
 	begin.Model = checker.ModelOf(name)
 	begin.Dimension = uint32(c.s.opts.Embedders.Dimensions(name))
-	differ, err := checker.VectorsDiffer(ctx, v, coll)
+	differ, err := checker.VectorsDiffer(ctx, v, served)
 	// The usual reason to embed again with the same embedder is that its model has changed, so that is assumed if it
 	// can't be compared now.
-	assumed := err != nil && name == coll.Embedder
+	assumed := err != nil && name == served.Embedder
 	begin.OldModelGone = differ || assumed
 	if assumed {
 		warning := "the embedder could not be compared with the stored vectors, so searches by text use only words " +

@@ -52,6 +52,10 @@ type Embedders struct {
 	mu sync.Mutex
 	// progress maps the space of a collection's vectors to what was done in the current term as leader.
 	progress map[uint32]*progress
+
+	// remoteMu guards remoteRecords, which are by the space of a collection's vectors. It may be taken after mu.
+	remoteMu      sync.Mutex
+	remoteRecords map[uint32]remoteRecord
 }
 
 // Start starts embedding until Close is called.
@@ -102,9 +106,9 @@ func (e *Embedders) Dimensions(name string) int {
 	return 0
 }
 
-// Serves reports whether this node has a collection's embedder, with a model that fits the stored vectors.
+// Serves reports whether this node has a collection's embedder or a stand-in, with a model that fits its vectors.
 func (e *Embedders) Serves(c *snippet.Collection) bool {
-	m := e.models[c.Embedder]
+	m := e.models[e.withKnownStandIn(c).Embedder]
 	return m != nil && m.fits(c) == nil
 }
 
@@ -153,6 +157,8 @@ func (e *Embedders) CheckModel(name, stored string) error {
 
 // CheckQueries is CheckModel for the model that embeds the queries of a collection. It returns nil if there is none.
 func (e *Embedders) CheckQueries(ctx context.Context, c *snippet.Collection, stored string) error {
+	c = e.withKnownStandIn(c)
+	e.noteRemoteModel(c, stored) // if the check fails, the search starts over, and may then have a stand-in
 	m, err := e.forCollection(ctx, c)
 	if m != nil {
 		err = m.checkModel(stored)

@@ -1,6 +1,7 @@
 package embedder
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -36,7 +37,8 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 	cluster, ok := t.node.(Cluster)
 	// If this shard has vectors and their model's name, matches has compared the model with that, which is enough.
 	hasOwnRecord := c.Embedded > 0 && c.Model != ""
-	others.wanted = ok && err == nil && !hasOwnRecord && !cur.waiting // switchOf compares the waiting generations
+	answerMatters := err == nil || t.needsRemoteRecord(c)                // their record may name the model of a stand-in
+	others.wanted = ok && answerMatters && !hasOwnRecord && !cur.waiting // switchOf compares the waiting generations
 	t.progress[c.VectorSpace()].refusal = err
 	if !others.wanted {
 		return err == nil
@@ -53,15 +55,20 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 			}
 		})
 	}
-	t.progress[c.VectorSpace()].refusal = others.err
-	return fit
+	t.progress[c.VectorSpace()].refusal = cmp.Or(err, others.err)
+	return fit && err == nil
 }
 
 // askOtherShards compares the model with those of the other shards once. done is false if they must be asked again.
 func (t *term) askOtherShards(cluster Cluster, m *model, c *snippet.Collection, cur *scanCursor) (done bool) {
 	ctx, cancel := context.WithTimeout(t.ctx, otherShardsTimeout)
 	defer cancel()
-	err := cluster.CheckOtherShards(ctx, c.Name, m.checkModel)
+	err := cluster.CheckOtherShards(ctx, c.Name, func(model string) error {
+		if model != "" {
+			t.noteRemoteModel(c, model)
+		}
+		return m.checkModel(model)
+	})
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	cur.others.err = err

@@ -23,9 +23,19 @@ type progress struct {
 // Progress returns what was done for a collection since this node became leader.
 // Other nodes only know how many snippets have no vector. During a change of the model, it is about the new one.
 func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
+	latest := c
 	if c.Changing() {
-		c = c.Waiting()
+		latest = c.Waiting()
 	}
+	out := e.progressOf(e.withKnownStandIn(latest))
+	if served := e.withKnownStandIn(c); served.Embedder != c.Embedder {
+		out.ServedBy = served.Embedder
+	}
+	return out
+}
+
+// progressOf returns the progress of one generation of vectors.
+func (e *Embedders) progressOf(c *snippet.Collection) *wire.Embedding {
 	maxTokens, _ := e.TokenLimit(c.Embedder)
 	out := wire.Embedding{Pending: c.Unembedded(), MaxTokens: maxTokens}
 	if !e.node.Leader().Self {

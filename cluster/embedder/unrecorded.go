@@ -48,9 +48,12 @@ func (o Options) WithCheckedVectors(ctx context.Context, name string, state Stor
 	if err != nil {
 		return o, err
 	}
+	// The embedder's own collections come first. It may be a stand-in for the others.
+	own := slices.DeleteFunc(slices.Clone(collections), func(c snippet.Collection) bool { return c.Embedder != name })
+	others := slices.DeleteFunc(collections, func(c snippet.Collection) bool { return c.Embedder == name })
 	matches := 0
-	for _, c := range collections {
-		if c.Embedder != name || !lacksSettings(&c) {
+	for _, c := range slices.Concat(own, others) {
+		if !lacksSettings(&c) {
 			continue
 		}
 		if m.matches(&c) != nil {

@@ -193,6 +193,9 @@ func (t *term) poll(applied uint64) (more bool) {
 	t.seen, t.wake, t.collections = applied, time.Time{}, len(all)
 	t.superviseChanges(all)
 	all = withWaiting(all)
+	for i := range all {
+		all[i] = *t.withKnownStandIn(&all[i])
+	}
 	t.chooseSettings(ctx, all)
 	cursors := t.withWork(all)
 	if t.ctx.Err() != nil {
@@ -306,7 +309,11 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 	for i := range all {
 		c := &all[i]
 		cur := t.cursors[c.VectorSpace()]
-		if cur != nil && cur.waiting != c.IsWaiting() { // it has switched, so the texts that were refused count again
+		// After a switch, the texts that were refused count again.
+		switched := cur != nil && cur.waiting != c.IsWaiting()
+		// A shard without texts may gain and lose a stand-in often. No batch in flight can store a vector there.
+		emptyWithOtherEmbedder := cur != nil && cur.embedder != c.Embedder && c.Snippets == 0
+		if switched || emptyWithOtherEmbedder {
 			cur.forget()
 			cur = nil
 		}

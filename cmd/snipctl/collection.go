@@ -125,6 +125,9 @@ func collectionFields(c *wire.Collection) *table {
 	}
 	if now := c.Embedding; now != nil {
 		t.add("embedder", c.Embedder)
+		if now.ServedBy != "" {
+			t.add("served by", now.ServedBy+", which has the model of the stored vectors")
+		}
 		t.add("pending", now.Pending)
 		if now.Change != nil {
 			t.add("change", describeChange(now.Change, c.Snippets))

@@ -194,6 +194,8 @@ type Embedding struct {
 	Error string `json:"error,omitempty"`
 	// Change is present until a new model serves.
 	Change *ModelChange `json:"change,omitempty"`
+	// ServedBy is the embedder that has the model of the stored vectors, if the collection's own embedder has another.
+	ServedBy string `json:"served_by,omitempty"`
 }
 
 // CollectionList is a page of collections.

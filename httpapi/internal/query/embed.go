@@ -44,5 +44,5 @@ func (s *Searcher) withEmbedder(ctx context.Context, collection string) (*snippe
 				"start the nodes with --model, or name a model under `embedders` in their configuration files, "+
 				"and then PUT /v1/collections/%s {\"embedder\": \"NAME\"}", collection, collection)
 	}
-	return coll, nil
+	return WithStandIn(ctx, s.Embedders, coll), nil
 }

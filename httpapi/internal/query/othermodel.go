@@ -20,8 +20,24 @@ var errBeingReplaced = fmt.Errorf("%w, which are being replaced", contract.ErrOt
 // one of its nodes.
 var errSwitched = errors.New("the collection has switched to another model")
 
-// maySwitch reports whether other nodes may be on another side of a switch than c, which is nil if it wasn't read.
-func maySwitch(c *snippet.Collection) bool { return c == nil || c.Changing() || c.Generation != 0 }
+// maySwitch reports whether a second attempt may embed its text with another model. c is nil if it wasn't read. Other
+// nodes may be on the other side of a switch, and a shard without a recorded model learns it from the first attempt.
+func maySwitch(c *snippet.Collection) bool {
+	return c == nil || c.Changing() || c.Generation != 0 || c.Embedded == 0 || c.Model == ""
+}
+
+// standIns is implemented by Embedders that serve a collection with whichever embedder has the model of its vectors.
+type standIns interface {
+	WithStandIn(ctx context.Context, c *snippet.Collection) *snippet.Collection
+}
+
+// WithStandIn returns a collection with the name of the embedder that serves it. embedders and c may be nil.
+func WithStandIn(ctx context.Context, embedders any, c *snippet.Collection) *snippet.Collection {
+	if e, ok := embedders.(standIns); ok && c != nil {
+		return e.WithStandIn(ctx, c)
+	}
+	return c
+}
 
 // generationWarning tells a client that has sent a vector during a change of the model what that was compared with.
 func generationWarning(c *snippet.Collection, v snippet.Vector) string {
@@ -71,6 +87,7 @@ func (s *Searcher) confirmModel(ctx context.Context, coll *snippet.Collection, s
 	if err != nil || now == nil {
 		return err
 	}
+	now = WithStandIn(ctx, s.Embedders, now)
 	otherModel := coll.Model != "" && now.Model != coll.Model
 	if otherModel || now.Generation != coll.Generation || now.Embedder != coll.Embedder || hasOldVectors(now) {
 		return errBeingReplaced

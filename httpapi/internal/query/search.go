@@ -193,6 +193,9 @@ func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) 
 	if coll != nil && coll.Alpha != 0 && q.Alpha == nil {
 		q.Alpha = new(coll.Alpha)
 	}
+	if q.Mode != snippet.ByText {
+		coll = WithStandIn(ctx, s.Embedders, coll)
+	}
 	if coll != nil {
 		q.BaselineCosine = s.BaselineCosines[coll.Embedder]
 	}

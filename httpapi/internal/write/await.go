@@ -61,7 +61,7 @@ func (o *Operation) unembedded(
 	if err != nil || coll == nil { // the texts of a deleted collection are gone, so none is left to wait for
 		return nil, false, err
 	}
-	waitingWillDo := o.w.lacksOldModel(coll)
+	waitingWillDo := o.w.lacksOldModel(ctx, coll)
 	for _, texts := range all {
 		embedded, err := texts.embedded(ctx, v, coll.ID, waitingWillDo)
 		if err != nil {
@@ -78,14 +78,14 @@ func (o *Operation) unembedded(
 }
 
 // lacksOldModel reports whether a collection is changing its model, and new texts get only the new one's vectors.
-func (w *Writer) lacksOldModel(coll *snippet.Collection) bool {
+func (w *Writer) lacksOldModel(ctx context.Context, coll *snippet.Collection) bool {
 	if !coll.Changing() {
 		return false
 	}
 	e, ok := w.opts.Embedders.(interface {
 		Serves(c *snippet.Collection) bool
 	})
-	return coll.Embedder == "" || ok && !e.Serves(coll)
+	return coll.Embedder == "" || ok && !e.Serves(query.WithStandIn(ctx, e, coll))
 }
 
 // writtenTexts are the texts that one mutation has written to a document.

@@ -144,7 +144,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 			if err != nil {
 				return err
 			}
-			states = collectionStates(now, p.command)
+			states = collectionStates(query.WithStandIn(ctx, o.w.opts.Embedders, now), p.command)
 			for _, coll := range states {
 				mayKeepFormer = append(mayKeepFormer, o.w.mayKeepFormerSettings(ctx, p.collection, coll))
 			}

@@ -54,7 +54,11 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 		return nil
 	}
 	if coll.Changing() && put.GetEmbedder() == coll.Next.Embedder {
-		return nil // a program repeats the setting
+		// A program repeats the setting. An inferred dimension would be wrong if a cancellation came first.
+		if p.vectors.infersDimension(put) {
+			put.Dimension = nil
+		}
+		return nil
 	}
 	if coll.Changing() && put.GetEmbedder() == coll.Embedder {
 		o.Warning = fmt.Sprintf("the collection goes on changing to the embedder %+q. "+
@@ -70,6 +74,10 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	// collection as it would be after the change.
 	changed := *coll
 	changed.Embedder = put.GetEmbedder()
+	keepsEmbedder := changed.Embedder == coll.Embedder
+	if keepsEmbedder { // a program repeats the setting, whose name may belong to a new model by now
+		changed.Embedder = query.WithStandIn(ctx, o.w.opts.Embedders, coll).Embedder
+	}
 	clientSentDimension := !p.vectors.infersDimension(put)
 	if clientSentDimension {
 		changed.Dimension = int(put.GetDimension())
@@ -89,7 +97,7 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	put.Dimension = new(uint32(dimension)) // the state machine refuses it if vectors of another one are stored
 
 	// Then the model. Another embedder must have the one that has made the stored vectors.
-	if changed.Embedder == coll.Embedder {
+	if keepsEmbedder {
 		return nil
 	}
 	stored, err := storedModel(ctx, v, coll)

@@ -130,6 +130,7 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	if coll.Embedder == "" {
 		return ""
 	}
+	coll = query.WithStandIn(ctx, o.w.opts.Embedders, coll)
 	var texts []snippet.NumberedText
 	var vectors []snippet.Vector
 	for _, text := range sample.texts {

@@ -206,7 +206,7 @@ func (s *server) otherModels() (problems []string) {
 		if c.StaleBelow > 0 { // the old vectors are being dropped
 			continue
 		}
-		if err := options.CheckCollection(&c); err != nil {
+		if err := options.CheckCollection(&c); err != nil && !s.mayHaveStandIn(&c) {
 			count[c.Embedder]++
 			if count[c.Embedder] == 1 {
 				first[c.Embedder] = fmt.Sprintf("the collection %s: %v", c.Name, err)
@@ -221,6 +221,19 @@ func (s *server) otherModels() (problems []string) {
 		problems = append(problems, fmt.Sprintf("its embedder %s doesn't fit %s%s", name, more, first[name]))
 	}
 	return problems
+}
+
+// mayHaveStandIn reports whether any embedder fits a collection's vectors in this node's shard. A shard without
+// snippets knows only their dimension.
+func (s *server) mayHaveStandIn(c *snippet.Collection) bool {
+	_, configured := s.embedderOptions[c.Embedder]
+	for _, options := range s.embedderOptions {
+		mayHaveModel := c.Model != "" && options.HasMade(c.Model) || c.Snippets == 0
+		if configured && mayHaveModel && options.CheckCollection(c) == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // checkModel is shards.Options.CheckModel.
@@ -264,7 +277,7 @@ func (s *server) registerEmbedderChecks() {
 			if c.Embedder == "" {
 				continue
 			}
-			if s.embedders == nil || !s.embedders.Serves(&c) {
+			if s.embedders == nil || !s.embedders.Serves(&c) && !s.mayHaveStandIn(&c) {
 				count++
 			}
 		}

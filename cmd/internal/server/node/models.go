@@ -35,7 +35,11 @@ func (s *server) loadModels(ctx context.Context) error {
 	for name, c := range s.config.allEmbedders() {
 		options := c.options
 		if c.isLocal() {
-			options, err = s.loadEmbedder(ctx, name, c, stored[name])
+			models := stored[name]
+			if len(models) == 0 { // an embedder that no collection names may be a stand-in for any of them
+				models = slices.Concat(slices.Collect(maps.Values(stored))...)
+			}
+			options, err = s.loadEmbedder(ctx, name, c, models)
 			if err != nil {
 				return err
 			}

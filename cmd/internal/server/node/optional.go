@@ -45,6 +45,7 @@ var _ interface {
 var _ interface {
 	Warning(ctx context.Context, c *snippet.Collection) string
 	CanRead(embedder, text string) bool
+	WithStandIn(ctx context.Context, c *snippet.Collection) *snippet.Collection
 } = (*embedder.Embedders)(nil)
 
 // What httpapi/internal/write looks for in the Embedders.

@@ -40,7 +40,8 @@ func (r *reporter) collectionsToCompare(name string) []snippet.Collection {
 	all := slices.DeleteFunc(storedCollections(r.s.store), func(c snippet.Collection) bool {
 		// No model is recorded for clients' vectors, or for those that are being dropped. The status reports a model
 		// with another name.
-		return c.Embedder != name || c.Changing() || c.Embedded == 0 || c.Model == "" || !r.s.embedders.Serves(&c)
+		fits := r.s.embedderOptions[name].CheckCollection(&c) == nil
+		return c.Embedder != name || c.Changing() || c.Embedded == 0 || c.Model == "" || !fits
 	})
 	slices.SortStableFunc(all, func(a, b snippet.Collection) int { return cmp.Compare(a.Revision, b.Revision) })
 	return all[:min(len(all), comparedCollections)]

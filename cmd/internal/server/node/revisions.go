@@ -143,7 +143,10 @@ func (s *server) storedModels() (map[string][]string, error) {
 	collections, err := view.Collections("", 0)
 	models := map[string][]string{}
 	for _, c := range collections {
-		if c.Changing() && c.Embedder != c.Next.Embedder { // both models are needed until the switch
+		if c.Changing() { // both models are needed until the switch
+			if c.Embedder == c.Next.Embedder {
+				c.Embedder = "" // the new model has taken over the name
+			}
 			c.Next = snippet.NextGeneration{}
 			collections = append(collections, c)
 		}

@@ -1,0 +1,118 @@
+package embedder
+
+import (
+	"context"
+	"errors"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Programs open a collection by the name of its embedder, so a new model takes over that name, and the old model gets
+// another one. Until a collection has switched to the new model, it is served by a stand-in: the configured embedder
+// that has the model of its vectors.
+//
+// A shard records the model together with its vectors. A shard that has no vectors of a collection uses the record of
+// another shard.
+
+// maxRemoteRecords bounds Embedders.remoteRecords, in which deleted collections leave their entries.
+const maxRemoteRecords = 100_000
+
+// remoteRecord is the model of a collection's vectors in the other shards, or "" if they have reported none.
+type remoteRecord struct {
+	model string
+	// revision is the collection's revision at that time. A change of the model raises it, and so expires the record.
+	revision uint64
+}
+
+// WithStandIn returns a collection with the name of the embedder that serves it on this node. Usually that is the
+// collection's own embedder, and the result is c itself. The first call for a collection may ask the other shards.
+func (e *Embedders) WithStandIn(ctx context.Context, c *snippet.Collection) *snippet.Collection {
+	if e.needsRemoteRecord(c) {
+		if _, known := e.remoteModel(c); !known {
+			e.fetchRemoteRecord(ctx, c)
+		}
+	}
+	return e.withKnownStandIn(c)
+}
+
+// withKnownStandIn is WithStandIn without asking other shards.
+func (e *Embedders) withKnownStandIn(c *snippet.Collection) *snippet.Collection {
+	if c.Embedder == "" || c.StaleBelow > 0 { // vectors that are being dropped need no model
+		return c
+	}
+	stored := *c
+	if model, _ := e.remoteModel(c); model != "" {
+		stored.Model = model
+		stored.Embedded = 1 // so that fits compares the model
+	}
+	if own := e.models[c.Embedder]; stored.Model == "" || own != nil && own.fits(&stored) == nil {
+		return c
+	}
+	for _, name := range e.Names() {
+		if m := e.models[name]; m.HasMade(stored.Model) && m.fits(&stored) == nil {
+			served := *c
+			served.Embedder = name
+			return &served
+		}
+	}
+	return c
+}
+
+// needsRemoteRecord reports whether only the other shards can tell which embedder serves a collection.
+func (e *Embedders) needsRemoteRecord(c *snippet.Collection) bool {
+	hasChoice := len(e.models) > 1 && c.Embedder != ""
+	hasOwnRecord := c.Embedded > 0 && c.Model != ""
+	return hasChoice && !hasOwnRecord && c.StaleBelow == 0 && !c.IsWaiting()
+}
+
+// errRecordFound ends the walk over the other shards, so that it doesn't wait for a slow one.
+var errRecordFound = errors.New("a shard has recorded the model")
+
+// fetchRemoteRecord asks the other shards for the model of a collection's vectors.
+func (e *Embedders) fetchRemoteRecord(ctx context.Context, c *snippet.Collection) {
+	cluster, ok := e.node.(Cluster)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, otherShardsTimeout)
+	defer cancel()
+	var found string
+	_ = cluster.CheckOtherShards(ctx, c.Name, func(model string) error {
+		if model == "" {
+			return nil
+		}
+		found = model
+		return errRecordFound
+	})
+	// An empty answer is kept too, so that a shard that is down delays only one request. The first search that meets
+	// vectors corrects it, in CheckQueries. But no search gets that far if the collection's own embedder doesn't fit.
+	if found != "" || e.Serves(c) {
+		e.noteRemoteModel(c, found)
+	}
+}
+
+func (e *Embedders) remoteModel(c *snippet.Collection) (model string, known bool) {
+	if !e.needsRemoteRecord(c) {
+		return "", false
+	}
+	e.remoteMu.Lock()
+	defer e.remoteMu.Unlock()
+	record, ok := e.remoteRecords[c.VectorSpace()]
+	if !ok || record.revision != c.Revision {
+		return "", false
+	}
+	return record.model, true
+}
+
+// noteRemoteModel remembers the model that another shard has reported for a collection.
+func (e *Embedders) noteRemoteModel(c *snippet.Collection, model string) {
+	if !e.needsRemoteRecord(c) {
+		return
+	}
+	e.remoteMu.Lock()
+	defer e.remoteMu.Unlock()
+	if e.remoteRecords == nil || len(e.remoteRecords) >= maxRemoteRecords {
+		e.remoteRecords = map[uint32]remoteRecord{}
+	}
+	e.remoteRecords[c.VectorSpace()] = remoteRecord{model: model, revision: c.Revision}
+}

@@ -1,0 +1,54 @@
+package node_test
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// embedderLine starts a model server, and returns its line in the setting embedders.
+func embedderLine(t *testing.T, name, model string, m *axisModel) string {
+	server := httptest.NewServer(m)
+	t.Cleanup(server.Close)
+	return fmt.Sprintf("  %s: {url: %q, model: %s, dimensions: %d}\n",
+		name, server.URL+"/v1/embeddings", model, 2+m.extraDimensions.Load())
+}
+
+// The first shard still has the old settings, as during a rolling restart. The second shard has no vectors at first,
+// and so no record of the model.
+func TestTheOldModelServesUnderAnotherName(t *testing.T) {
+	t.Parallel()
+	for name, extraDimensions := range map[string]int32{"same dimension": 0, "another dimension": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			next := &axisModel{}
+			next.axis.Store(1)
+			next.extraDimensions.Store(extraDimensions)
+			const head = "default-embedder: local\nembedders:\n"
+			before := head + embedderLine(t, "local", "old", &axisModel{})
+			after := head + embedderLine(t, "previous", "old", &axisModel{}) + embedderLine(t, "local", "next", next)
+			first, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), before))
+			second, _ := startWith(t, modelConfig(t, "n2", t.TempDir(), after,
+				"--shard", "b", "--bootstrap-expect", "1", "--join", first))
+			waitForTwoShards(t, first)
+			inFirst, inSecond := idsByShard("notes")
+			nodetest.Request(t, "PUT", first+notes, `{"embedder":"local"}`)
+			nodetest.Request(t, "POST", second+notes+"/search"+settled, `{"text":"before any vector"}`)
+			putNote(t, first, inFirst, "crane")
+			wantMatch(t, second, inFirst)
+
+			// A program repeats its settings. That expires what the second shard has learned, so its leader asks again.
+			nodetest.Request(t, "PUT", second+notes, `{"embedder":"local"}`)
+			putNote(t, first, inSecond, "ship")
+			wantMatch(t, first, inSecond)
+			wantMatch(t, second, inSecond)
+			c := request[wire.Collection](t, "GET", second+notes+settled, "")
+			if c.Embedder != "local" || c.Embedding.ServedBy != "previous" || c.Embedding.Error != "" {
+				t.Errorf("the collection is %+v, with %+v", c, c.Embedding)
+			}
+		})
+	}
+}
