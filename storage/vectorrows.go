@@ -49,7 +49,7 @@ func (db *DB) commitVectors(b *Batch, at Position) error {
 	}, b.indexed.droppedSpaces)
 }
 
-// warm loads the vectors of all collections in the background, and then what the text index keeps in memory.
+// warm loads the vocabularies and the vectors of all collections in the background, and then the phrase signatures.
 func (db *DB) warm() {
 	v, err := db.View()
 	if err != nil {
@@ -68,10 +68,8 @@ func (db *DB) warm() {
 		}
 	}
 	words := db.words // tests replace the field meanwhile
-	db.vectors.Warm(colls, func() {
-		words.LoadVocabularies()
-		words.BuildSignatures()
-	})
+	words.LoadVocabularies()
+	db.vectors.Warm(colls, words.BuildSignatures)
 }
 
 // Loading returns the number of collections whose vectors are still to be loaded after the start.

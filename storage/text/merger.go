@@ -6,7 +6,7 @@ import (
 
 // Merger joins the chunks that a term has in several segments. It reuses its memory from term to term.
 type Merger struct {
-	// groups are those of the added chunks. Their postings are parts of decoded, or of its earlier arrays.
+	// groups are those of the added chunks. Their postings are parts of decoded, in order.
 	groups  []Group
 	decoded []Posting
 	// The rest is scratch space for Take.
@@ -22,10 +22,22 @@ func (m *Merger) Add(chunk []byte) error {
 		if err != nil {
 			return err
 		}
+		if cap(decoded) != cap(m.decoded) {
+			m.moveGroups(decoded)
+		}
 		m.groups = append(m.groups, Group{Owner: owner, Postings: decoded[len(m.decoded):]})
 		m.decoded = decoded
 		return nil
 	})
+}
+
+// moveGroups points the groups to a copy of their postings, so that the outgrown array can be freed.
+func (m *Merger) moveGroups(postings []Posting) {
+	for i := range m.groups {
+		n := len(m.groups[i].Postings)
+		m.groups[i].Postings = postings[:n]
+		postings = postings[n:]
+	}
 }
 
 // Take returns one group for each owner, sorted, and empties the merger. They are valid until the next call of Add.

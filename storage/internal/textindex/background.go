@@ -115,6 +115,9 @@ func (w *Indexes) maintainCollection(ctx context.Context, id uint32, c *collecti
 	default:
 		from, to := w.mergeable(x)
 		if from == to {
+			from, to, err = w.widenable(x)
+		}
+		if from == to && err == nil {
 			from, to, err = w.rewritable(x)
 		}
 		if from == to {

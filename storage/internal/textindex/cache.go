@@ -37,7 +37,8 @@ type postingsCache struct {
 type partID struct {
 	coll, build uint32
 	form        cachedForm
-	// id is the id of a segment, or the first number of a delta.
+	// id is the id of a segment, or the first number of a delta. For a range of a wide segment, the upper half has the
+	// index of the range.
 	id uint64
 }
 

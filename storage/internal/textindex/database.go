@@ -34,6 +34,7 @@
 //	owners.go       the cached indexes of small owners
 //	tinyowners.go   indexes that a search within tiny owners builds for itself
 //	vocabulary.go   the words of an index, for word forms and typos
+//	wordlist.go     the stored words of a segment, from which a vocabulary is loaded
 //	signatures.go   the cache of phrase signatures
 //	singles.go      whether every document has only one snippet
 //	purge.go        removing the terms of deleted snippets

@@ -24,6 +24,8 @@ type memoryDB struct {
 	afterTexts func() error
 	// gets and iterators count the reads of segments.
 	gets, iterators int
+	// scanned counts the bytes of the rows that scans have yielded.
+	scanned int
 	// contents counts the calls of Content.
 	contents int
 }
@@ -70,7 +72,11 @@ func (v memoryView) All(_ context.Context, lo, hi []byte, _ *error) iter.Seq2[[]
 		}
 		first, _ := slices.BinarySearch(v.db.sorted, string(lo))
 		for _, key := range v.db.sorted[first:] {
-			if hi != nil && key >= string(hi) || !yield([]byte(key), v.db.rows[key]) {
+			if hi != nil && key >= string(hi) {
+				return
+			}
+			v.db.scanned += len(v.db.rows[key])
+			if !yield([]byte(key), v.db.rows[key]) {
 				return
 			}
 		}

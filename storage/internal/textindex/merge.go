@@ -16,9 +16,15 @@ import (
 const (
 	// mergeSegments is how many segments of similar size are merged into one.
 	mergeSegments = 8
-	// maxSegmentSnippets limits a segment, because a search needs 8 bytes for each of its
-	// snippets.
+	// maxSegmentSnippets limits an ordinary segment, because a search or a merge needs 32 bytes for each posting of a
+	// term while it sorts them.
 	maxSegmentSnippets = 1 << 20
+	// wideSegmentSnippets limits a wide segment (see widenable). Only a collection with wideSegmentOwners owners gets
+	// such segments, and only if the postings cache has wideSegmentCacheBytes, which shows that the node has the memory
+	// for the merge.
+	wideSegmentSnippets   = 4 * maxSegmentSnippets
+	wideSegmentOwners     = 256
+	wideSegmentCacheBytes = 72 << 20
 )
 
 // mergeable is the merge policy. It returns the range of segments to merge, [from, to), which may be empty. It chooses
@@ -43,6 +49,45 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 		to = from + 1
 	}
 	return 0, 0
+}
+
+// widenable returns a range of ordinary segments that fills a wide one, or an empty range. A cold search within an owner
+// takes a disk read for each term in each segment, so a large collection with many owners needs few segments.
+func (w *Indexes) widenable(x *Index) (from, to int, err error) {
+	from, to = fillingWideSegment(x.state.Load().segments)
+	if from == to || w.postings.limit < wideSegmentCacheBytes {
+		return 0, 0, nil
+	}
+	total, err := w.storedTotal(x)
+	if err != nil || total.Owners() < wideSegmentOwners {
+		return 0, 0, err
+	}
+	return from, to, nil
+}
+
+// fillingWideSegment returns the first run of ordinary segments that leaves no room for the next in a wide segment.
+func fillingWideSegment(segments []*Segment) (from, to int) {
+	for i, s := range segments {
+		overflows := s.To-segments[from].From > wideSegmentSnippets
+		switch {
+		case s.To-s.From > maxSegmentSnippets: // it is wide already
+			from = i + 1
+		case overflows && i-from > 1:
+			return from, i
+		case overflows: // a long gap of deleted snippets follows a single segment
+			from = i
+		}
+	}
+	return 0, 0
+}
+
+// storedTotal reads the counts of all owners, as of the last commit.
+func (w *Indexes) storedTotal(x *Index) (Counts, error) {
+	row, err := w.db.Get(x.key(nil, rowTotal))
+	if err != nil || row == nil {
+		return Counts{}, err
+	}
+	return parseCounts(row)
 }
 
 // fewTombstones is the number of deleted snippets that aren't worth rewriting a segment.
@@ -107,11 +152,7 @@ func (w *Indexes) rewritableBy(policy rewritePolicy, x *Index) (from, to int, er
 	if all <= w.fewTombstones() {
 		return 0, 0, nil
 	}
-	row, err := w.db.Get(x.key(nil, rowTotal))
-	if err != nil || row == nil {
-		return 0, 0, err
-	}
-	total, err := parseCounts(row)
+	total, err := w.storedTotal(x)
 	if err != nil || float64(all) <= policy.ofIndex*float64(total.Snippets) {
 		return 0, 0, err
 	}
@@ -130,7 +171,7 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 	old := state.segments[from:to]
 	out := w.newSegment(x, old[0].From, old[len(old)-1].To)
 	segment := out.segment
-	if err := mergeTerms(ctx, v, old, out, deletedIn(segment, state.tombstones, at)); err != nil {
+	if err := w.mergeTerms(ctx, v, old, out, deletedIn(segment, state.tombstones, at)); err != nil {
 		return err
 	}
 	x.keepVocabularyOfMerge(old, segment)
@@ -153,7 +194,9 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 }
 
 // mergeTerms writes the posting lists of some segments to a new one, by a k-way merge.
-func mergeTerms(ctx context.Context, v View, old []*Segment, out *segmentWriter, deleted deletedSnippets) error {
+func (w *Indexes) mergeTerms(
+	ctx context.Context, v View, old []*Segment, out *segmentWriter, deleted deletedSnippets,
+) error {
 	readers := make([]chunkReader, len(old))
 	for i, segment := range old {
 		r := &readers[i]
@@ -179,6 +222,13 @@ func mergeTerms(ctx context.Context, v View, old []*Segment, out *segmentWriter,
 			return err
 		}
 		failpoint.Hit(failpoint.WordsMerge)
+		// Commits go on during a long merge, and their deltas must stay within the memory limit. A flush only appends a
+		// segment, so the merged segments keep their places.
+		if w.totalDeltaBytes.Load() > w.deltaLimit.Load() {
+			if err := w.flushFull(ctx); err != nil {
+				return err
+			}
+		}
 		if err := ctx.Err(); err != nil {
 			return err
 		}

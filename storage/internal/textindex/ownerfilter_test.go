@@ -42,3 +42,13 @@ func TestOwnerFiltersSaveReadsAndChangeNoResult(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOwnerFilterThatCannotFitIsGivenUpEarly(t *testing.T) {
+	f, segment := newLargeSegment(t, 8000, true)
+	f.postings = newPostingsCache(2_000_000) // room for nearly all pairs
+	cache := cacheOf(f.postings, partID{}, segment)
+	f.must(f.buildOwnerFilter(t.Context(), segmentRequest{f.index(), segment, cache}))
+	if f.db.scanned > int(segment.Bytes/2) {
+		t.Errorf("%d of %d bytes were read", f.db.scanned, segment.Bytes)
+	}
+}

@@ -18,7 +18,7 @@ import (
 // neighbouring terms with one chunk each share a row, like the keys in a block of an SSTable. A sparse index, the term
 // index, finds that row. It is stored under the segment's bare key, as the terms of the rows with a 0 between them.
 //
-// The first byte of the other rows is their form.
+// The word list follows (wordlist.go). The first byte of the other rows is their form.
 const (
 	// formChunk is followed by a chunk: a term's only one, or any but the last of several.
 	formChunk = 0
@@ -33,6 +33,8 @@ type Segment struct {
 	*SegmentRecord
 	// termIndex has the distinct terms in the keys of the rows, sorted. It is nil if no row is packed.
 	termIndex []string
+	// preloaded says that preloadVocabulary has visited the segment. Only the background goroutine uses it.
+	preloaded bool
 }
 
 const termIndexSeparator = "\x00"
@@ -125,7 +127,7 @@ type storedChunk struct {
 
 // allChunks yields the chunks of a segment in order. If an error ends the loop, it is stored in *failed.
 func (x *Index) allChunks(ctx context.Context, r Reader, s *Segment, failed *error) iter.Seq[storedChunk] {
-	lo := x.appendChunkKey(nil, s.Id, "", 0, 0) // after the term index
+	lo := x.appendChunkKey(nil, s.Id, "", 0, 0) // after the term index and the word list
 	return chunksOf(r.All(ctx, lo, x.segmentKey(nil, s.Id+1), failed), failed)
 }
 

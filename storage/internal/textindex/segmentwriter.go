@@ -27,6 +27,7 @@ type segmentWriter struct {
 	packedTerm string
 	// rowTerms become the term index.
 	rowTerms   []string
+	words      wordList
 	key, chunk []byte // scratch space
 }
 
@@ -52,8 +53,11 @@ func (out *segmentWriter) writeTerm(term string, groups []text.Group) error {
 		waiting = c
 		waiting.Value = out.chunk
 	})
+	if chunks == 0 { // all snippets with the term are deleted
+		return out.err
+	}
+	out.words.add(term)
 	switch {
-	case chunks == 0: // all snippets with the term are deleted
 	case chunks > 1:
 		out.putLast(term, formLastChunk, waiting.Value)
 	case out.packs:
@@ -112,6 +116,9 @@ func (out *segmentWriter) close() error {
 		out.rows.Put(out.x.segmentKey(nil, out.segment.Id), nil, []byte(row))
 		// As parts of one string, the terms are close together in memory for the binary search.
 		out.segment.termIndex = strings.Split(row, termIndexSeparator)
+	}
+	if out.packs {
+		out.x.putWordList(out.rows, out.segment, out.words)
 	}
 	out.flush()
 	return out.err

@@ -142,6 +142,7 @@ func (v *verifier) segment(record *SegmentRecord) error {
 	var term string
 	continues := false // more chunks of term must follow
 	var merger text.Merger
+	var words wordList
 	for c := range v.x.allChunks(v.ctx, v, segment, &err) {
 		if err := v.read(len(c.term) + len(c.postings)); err != nil {
 			return err
@@ -154,6 +155,9 @@ func (v *verifier) segment(record *SegmentRecord) error {
 		}
 		term = string(c.term)
 		continues = !c.last
+		if c.last {
+			words.add(term)
+		}
 		if segment.rowTerm(term) != string(c.rowTerm) {
 			return damaged("the term index of segment %d doesn't lead to the term %q", segment.Id, term)
 		}
@@ -172,8 +176,15 @@ func (v *verifier) segment(record *SegmentRecord) error {
 			}
 		}
 	}
-	if err == nil && continues {
+	if err != nil {
+		return err
+	}
+	if continues {
 		return damaged("segment %d lacks rows of the term %q", segment.Id, term)
+	}
+	stored, found, err := v.x.readWordList(v.ctx, v, segment)
+	if found && stored != string(words) {
+		return damaged("the word list of segment %d differs from its terms", segment.Id)
 	}
 	return err
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// vocabulary has the words of an index, in which queries look up word forms and typos. It is loaded from
-// the segments: in the background after a start, and otherwise by the first search that needs it, so that writes to an
-// index that nobody searches don't pay for it. Later searches only add the terms that the deltas have got since.
+// vocabulary has the words of an index, in which queries look up word forms and typos. It is loaded from the segments'
+// word lists: in the background after a start, and otherwise when a search first needs it, so that writes to an index
+// that nobody searches don't pay for it. Later searches only add the terms that the deltas have got since.
 //
 // Invariant W3: before a search uses the vocabulary, it has the words of all of that search's parts. So results don't
 // depend on when it was loaded.
@@ -46,10 +46,21 @@ const (
 	vocabularyIdleTime = time.Minute
 )
 
-// vocabulary returns the vocabulary with all words of a state. The state must be known to match the search's view (W2).
+// pointReadBytes is what the disk reads for a single text: one of RocksDB's blocks.
+const pointReadBytes = 16 << 10
+
+// vocabulary returns a vocabulary with all words that the searched owners have in a state. The state must be known to
+// match the search's view (W2).
 func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocabulary, error) {
 	v := s.indexes.vocabularyOf(s.x)
 	if !v.hasSegments(state.segments) {
+		// The load takes longer as the collection grows, so small owners leave it to the background goroutine.
+		r, readsTexts := s.r.(OwnerReader)
+		fewTexts := s.small() && s.Snippets*pointReadBytes < v.missingBytes(state.segments)
+		if readsTexts && fewTexts && s.owners != nil && s.x.matchesTexts() {
+			s.indexes.requestVocabulary(s.x)
+			return s.ownersVocabulary(ctx, r)
+		}
 		if err := s.loadSegments(ctx, v, state.segments); err != nil {
 			return nil, err
 		}
@@ -58,6 +69,27 @@ func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocab
 		v.addDelta(delta)
 	}
 	return v.Vocabulary, nil
+}
+
+// ownersVocabulary collects the words of the searched owners from their texts, for this search alone.
+func (s *Search) ownersVocabulary(ctx context.Context, r OwnerReader) (*text.Vocabulary, error) {
+	analyzer, err := text.New(s.x.name)
+	if err != nil {
+		return nil, err
+	}
+	words := text.NewVocabulary(s.x.name)
+	var buf []byte
+	for _, o := range s.Known {
+		for t := range r.OwnedTexts(ctx, s.x.coll, o, &err) {
+			var tokens text.Tokens
+			buf, tokens = analyzer.AppendTokens(buf[:0], t.Title, t.Content)
+			tokens.Each(func(token []byte, _ uint32) { words.Add(string(token)) })
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return words, nil
 }
 
 // vocabularyOf returns the vocabulary of an index, which may be new and empty.
@@ -87,7 +119,8 @@ func (w *Indexes) LoadVocabularies() {
 	}
 }
 
-// requestVocabulary queues a call of preloadVocabulary. If the queue is full, a search will load the vocabulary.
+// requestVocabulary queues a call of preloadVocabulary. If the queue is full, a later search repeats the request, or
+// loads the vocabulary itself.
 func (w *Indexes) requestVocabulary(x *Index) {
 	select {
 	case w.vocabularyRequests <- x:
@@ -111,10 +144,15 @@ func (w *Indexes) preloadVocabulary(ctx context.Context, x *Index) error {
 	}
 	v := w.vocabularyOf(x)
 	segments := x.state.Load().segments
-	next := slices.IndexFunc(segments, func(s *Segment) bool { return !v.hasSegments([]*Segment{s}) })
+	// A segment that a search has loaded is visited too, because it may still lack its word list.
+	next := slices.IndexFunc(segments, func(s *Segment) bool { return !s.preloaded || !v.hasSegments([]*Segment{s}) })
 	if next < 0 {
 		return nil
 	}
+	if err := w.backfillWordList(ctx, view, x, segments[next]); err != nil {
+		return err
+	}
+	segments[next].preloaded = true
 	if err := (&Search{r: view, x: x}).loadSegments(ctx, v, segments[next:next+1]); err != nil {
 		return err
 	}
@@ -134,8 +172,7 @@ func (s *Search) loadSegments(ctx context.Context, v *vocabulary, segments []*Se
 		if v.hasSegments(segments[i : i+1]) {
 			continue
 		}
-		part := segmentPart{Search: s, ctx: ctx, segment: segment}
-		if err := part.eachTerm("", v.Add); err != nil {
+		if err := s.eachWord(ctx, segment, v.Add); err != nil {
 			return err
 		}
 		v.markSegment(segment)
@@ -147,6 +184,18 @@ func (v *vocabulary) hasSegments(segments []*Segment) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return !slices.ContainsFunc(segments, func(s *Segment) bool { return !v.segments[s.Id] })
+}
+
+// missingBytes returns the size of the segments whose words the vocabulary lacks.
+func (v *vocabulary) missingBytes(segments []*Segment) (sum int64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, s := range segments {
+		if !v.segments[s.Id] {
+			sum += int64(s.Bytes)
+		}
+	}
+	return sum
 }
 
 func (v *vocabulary) markSegment(segment *Segment) {

@@ -58,14 +58,20 @@ func TestFormsAreFoundInSegmentsAndDeltas(t *testing.T) {
 	}
 }
 
+// preload loads the vocabularies that were requested.
+func (f *fixture) preload() {
+	for len(f.vocabularyRequests) > 0 {
+		f.must(f.preloadVocabulary(f.tb.Context(), <-f.vocabularyRequests))
+	}
+}
+
 func TestAPreloadedVocabularyIsComplete(t *testing.T) {
 	f := newFixture(t, Options{SegmentSnippets: 1, CacheBytes: 1 << 20})
 	for _, form := range []string{"paint", "painted", "painting"} {
 		f.add(1, func(uint64) (snippet.Owner, string) { return snippet.Owner{}, form })
 	}
-	for f.LoadVocabularies(); len(f.vocabularyRequests) > 0; {
-		f.must(f.preloadVocabulary(t.Context(), <-f.vocabularyRequests))
-	}
+	f.LoadVocabularies()
+	f.preload()
 	f.db.iterators = 0
 	if got := f.found("paints"); len(got) != 3 || f.db.iterators > 0 {
 		t.Errorf("the first search finds %v, and reads the words of %d segments", got, f.db.iterators)

@@ -73,7 +73,9 @@ var mayImport = map[string][]string{
 	"storage/internal/unixms":    {},
 	"storage/internal/portable":  {},
 	"storage/internal/scoresort": {},
-	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable"},
+	"storage/internal/textindex": {
+		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable", "storage/internal/lexicon",
+	},
 
 	"storage/internal/vectorcache": {"storage/snippet", "storage/internal/vector", "storage/internal/searchqueue"},
 	"storage/internal/searchqueue": {"storage/snippet"},

@@ -1,0 +1,84 @@
+package textindex
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// newLargeSegment returns an index with one segment that is large enough for a word list. Each owner has one snippet,
+// and the first three have a form of "paint".
+func newLargeSegment(t *testing.T, snippets int, packs bool) (*fixture, *Segment) {
+	var common strings.Builder
+	for n := range uint64(100) {
+		common.WriteString(lettersOf(n) + " ")
+	}
+	f := newFixture(t, Options{SegmentSnippets: snippets, CacheBytes: 1 << 20, PacksRows: packs})
+	f.add(snippets, func(number uint64) (snippet.Owner, string) {
+		return numberedOwner(int(number)), []string{"painted", "painting", "paints", common.String()}[min(number, 3)]
+	})
+	f.restart()
+	f.db.scanned = 0
+	return f, f.index().state.Load().segments[0]
+}
+
+func (f *fixture) findsPaintWithoutAScan(want []uint64, owners ...snippet.Owner) {
+	f.tb.Helper()
+	f.db.scanned = 0
+	if got := f.found("paint", owners...); !slices.Equal(got, want) || f.db.scanned > 10_000 {
+		f.tb.Errorf("a search within %v finds %v, want %v, and scans %d bytes", owners, got, want, f.db.scanned)
+	}
+}
+
+func TestTheFirstSearchAfterARestartScansNoPostings(t *testing.T) {
+	f, _ := newLargeSegment(t, 2000, true)
+	f.findsPaintWithoutAScan([]uint64{0, 1, 2})
+}
+
+func TestSmallOwnersDoNotWaitForTheVocabulary(t *testing.T) {
+	f, _ := newLargeSegment(t, 2000, false)
+	f.findsPaintWithoutAScan([]uint64{1}, numberedOwner(1))
+	f.findsPaintWithoutAScan([]uint64{0, 2}, numberedOwner(0), numberedOwner(2))
+	f.findsPaintWithoutAScan(nil, snippet.Owner{Type: "user", ID: "without snippets"})
+	f.preload() // which these searches have requested
+	f.findsPaintWithoutAScan([]uint64{0, 1, 2})
+}
+
+func TestOldSegmentsGetAWordListFromItsFormatLevel(t *testing.T) {
+	f, segment := newLargeSegment(t, 2000, false)
+	for _, packs := range []bool{false, true} {
+		f.commit(&Changes{PacksRows: packs})
+		f.found("paint") // a search may be faster than the background goroutine
+		f.LoadVocabularies()
+		f.preload()
+		if _, stored := f.db.rows[string(f.index().wordListKey(segment))]; stored != packs {
+			t.Errorf("packs %t: the segment has a word list: %t", packs, stored)
+		}
+		f.restart()
+	}
+	f.findsPaintWithoutAScan([]uint64{0, 1, 2})
+}
+
+func TestAPurgeRemovesDeletedWordsFromWordLists(t *testing.T) {
+	f, _ := newLargeSegment(t, 2000, true)
+	f.remove(func(number uint64) bool { return number == 1 })
+	f.must(f.purge(t.Context()))
+	for key, row := range f.db.rows {
+		if strings.Contains(string(row), "painting") {
+			t.Errorf("the row %q has the deleted word", key)
+		}
+	}
+	f.findsPaintWithoutAScan([]uint64{0, 2})
+}
+
+func TestVerifyFindsADamagedWordList(t *testing.T) {
+	f, segment := newLargeSegment(t, 2000, true)
+	f.must(f.verify())
+	f.db.rows[string(f.index().wordListKey(segment))] = []byte("painted\x00")
+	if err := f.verify(); !errors.Is(err, snippet.ErrCorrupt) {
+		t.Errorf("the error is %v", err)
+	}
+}
