@@ -34,6 +34,7 @@ RELEASED = {
         "id text score index title metadata owner revision similarity text_score title_matched highlights vector "
         "relevance"
     ),
+    "Neighbor": "text index page slide",
     "OperationResult": "id revision",
     "Owner": "type id",
     "Page": "documents next_cursor",
@@ -58,6 +59,21 @@ def test_a_released_fact_loads(monkeypatch: pytest.MonkeyPatch, lacking: str | N
         patch.setattr(f"{released.__module__}.Fact", released)
         saved = pickle.dumps(released(*names))
     assert [*astuple(pickle.loads(saved))] == ([*names, None] if lacking else names)  # noqa: S301
+
+
+@pytest.mark.parametrize("name", ["Fact", "Hit"])
+def test_pages_leave_pickles_working_both_ways(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    names = RELEASED[name].split()
+    current = getattr(snipdb, name)(*names)
+    current.page = 9
+    new_pickle = pickle.dumps(current)
+    released = make_dataclass(name, names, slots=name == "Fact")
+    released.__module__ = current.__module__
+    with monkeypatch.context() as patch:
+        patch.setattr(f"{released.__module__}.{name}", released)
+        assert pickle.loads(new_pickle) == released(*names)  # noqa: S301
+        old_pickle = pickle.dumps(released(*names))
+    assert [pickle.loads(saved).page for saved in (old_pickle, new_pickle)] == [None, 9]  # noqa: S301
 
 
 # Client("http://n1:8001").collection("notes", owner=("user", "ana")), as a51f90c pickles it.

@@ -171,6 +171,14 @@ def test_search(notes: Any) -> None:
         notes.search([0.5, 1])
 
 
+def test_pages_and_neighbors(notes: Any) -> None:
+    notes.put("a.pdf", ["# Page 1\n\nhook", "# Page 3\n\ncrane"], metadata={"format": "pdf"})
+    [hit] = notes.search("crane", neighbors=1)
+    assert (hit.page, hit.slide, hit.after) == (3, None, [])
+    assert hit.before == [snipdb.Neighbor("# Page 1\n\nhook", index=0, page=1, slide=None)]
+    assert notes.recall("crane")[0].page == 3
+
+
 def test_embedder(db: Any) -> None:
     notes = db.collection("embedded", embedder="local")
     assert notes.put("n1", "some words", wait="embedded").embedded

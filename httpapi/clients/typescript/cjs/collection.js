@@ -316,7 +316,8 @@ class Collection {
         return stored;
     }
     async search(query, options) {
-        const { owners, vector, vectors, timeout, signal, consistency, ...others } = this.#accepted("search", options);
+        const accepted = this.#accepted("search", options);
+        const { owners, vector, vectors, neighbors, timeout, signal, consistency, ...others } = accepted;
         const call = { timeout, signal };
         await this.#scope.settings.prepare();
         const numbers = typeof query === "string" ? vector : query;
@@ -326,6 +327,7 @@ class Collection {
             owners: (0, conditions_js_1.ownersOf)(owners, this.#scope.owner) ?? (this.#scope.owner && [this.#scope.owner]),
             with_embeddings: vectors,
             embeddings_base64: vectors,
+            neighbors: neighbors || undefined,
             ...(0, conditions_js_1.rankingBody)(others),
         };
         const reply = await this.#scope.call({ method: "POST", path: "/search", body, consistency, ...call });
@@ -334,7 +336,12 @@ class Collection {
         const { speakers = [], around } = reply.body.understood ?? {};
         const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
         const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
-        return Object.defineProperties(hits.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
+        const found = hits.map(documents_js_1.fromJSON);
+        for (const hit of neighbors ? found : []) {
+            hit.before ??= [];
+            hit.after ??= [];
+        }
+        return Object.defineProperties(found, Object.fromEntries(about.map(([n, value]) => [n, { value }])));
     }
     async remember(text, options) {
         const { wait = "embedded", timeout, signal, ...others } = this.#accepted("remember", options);

@@ -377,8 +377,22 @@ export type Patch<T> = T extends readonly unknown[]
     ? { [Name in keyof T]?: Patch<T[Name]> | null }
     : T;
 
+/** Where a text stands in an imported file. */
+export interface Place {
+  /** In a PDF file, counted from 1. */
+  page?: number;
+  /** In a presentation. */
+  slide?: number;
+}
+
+/** A text near a hit, in the same document. */
+export interface Neighbor extends Place {
+  index: number;
+  content: string;
+}
+
 /** A text that was found, with fields of its document. */
-export interface Hit<Meta extends object = Record<string, unknown>> {
+export interface Hit<Meta extends object = Record<string, unknown>> extends Place {
   /** The document's id. */
   id: string;
   /** Which of the document's texts it is. */
@@ -394,6 +408,9 @@ export interface Hit<Meta extends object = Record<string, unknown>> {
   titleMatched?: boolean;
   /** HTML, with the words of the query in `<em>`. With the option `highlight`. */
   highlights?: string[];
+  /** With the option `neighbors`: the texts before the hit and after it, in the document's order. */
+  before?: Neighbor[];
+  after?: Neighbor[];
   title: string;
   metadata: Meta;
   owner?: Owner;
@@ -478,7 +495,7 @@ export interface RecallOptions<Meta extends object = Record<string, unknown>>
 }
 
 /** A document with the text that matches best, or else its first one. */
-export interface Fact<Meta extends object = Record<string, unknown>> {
+export interface Fact<Meta extends object = Record<string, unknown>> extends Place {
   id: string;
   text: string;
   title?: string;
@@ -729,6 +746,8 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   /** Returns what the other shards have if one doesn't respond. */
   partial?: boolean;
   highlight?: boolean;
+  /** Returns this many texts before and after each hit, up to 10. */
+  neighbors?: number;
   /** Allows the search to miss about one in a hundred of the ten nearest vectors: faster in large collections. */
   approximate?: boolean;
   /** Compares all vectors, even if the collection allows approximate searches. */

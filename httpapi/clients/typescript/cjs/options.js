@@ -73,7 +73,7 @@ const calls = {
     search: [
         [...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
             "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "understand", "partial", "highlight", "approximate",
-            "exact"],
+            "exact", "neighbors"],
         leaveToNode,
     ],
     remember: [[...write, "replaces", "title", "tags", "metadata", "days", "id", "new"], leaveToNode],

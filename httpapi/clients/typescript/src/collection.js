@@ -495,7 +495,8 @@ export class Collection {
    * @returns {Promise<Hits<Meta>>}
    */
   async search(query, options) {
-    const { owners, vector, vectors, timeout, signal, consistency, ...others } = this.#accepted("search", options);
+    const accepted = this.#accepted("search", options);
+    const { owners, vector, vectors, neighbors, timeout, signal, consistency, ...others } = accepted;
     const call = { timeout, signal };
     await this.#scope.settings.prepare();
     const numbers = typeof query === "string" ? vector : query;
@@ -505,6 +506,7 @@ export class Collection {
       owners: ownersOf(owners, this.#scope.owner) ?? (this.#scope.owner && [this.#scope.owner]),
       with_embeddings: vectors,
       embeddings_base64: vectors,
+      neighbors: neighbors || undefined, // older nodes refuse the field, even if it is 0
       ...rankingBody(others),
     };
     const reply = await this.#scope.call({ method: "POST", path: "/search", body, consistency, ...call });
@@ -514,7 +516,13 @@ export class Collection {
     const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
     // Not enumerable, because the result is compared and copied as a list.
     const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
-    return Object.defineProperties(hits.map(fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
+    const found = hits.map(fromJSON);
+    for (const hit of neighbors ? found : []) {
+      // The node leaves out an empty list.
+      hit.before ??= [];
+      hit.after ??= [];
+    }
+    return Object.defineProperties(found, Object.fromEntries(about.map(([n, value]) => [n, { value }])));
   }
 
   /**

@@ -377,13 +377,15 @@ class Calls(FactCalls, UploadCalls):
         approximate: bool = False,
         exact: bool = False,
         highlight: bool = False,
+        neighbors: int = 0,
         vectors: bool = False,
         consistency: Consistency | None = None,
     ) -> Steps[Hits]:
         """Find texts by words, by meaning, or by both, best first. openapi.json explains each parameter.
 
         `recency` is a half-life, and `around` the beginning and the end of a period. With `partial`, shards that
-        are down are left out, and `missing_shards` of the result names them.
+        are down are left out, and `missing_shards` of the result names them. With `neighbors`, each hit has that many
+        adjacent texts in `before` and in `after`.
         """
         if not isinstance(text, str | None):
             raise TypeError(f"search for a text, or for vector=…, not for {type(text).__name__}")
@@ -419,6 +421,7 @@ class Calls(FactCalls, UploadCalls):
             "approximate": approximate or None,
             "exact": exact or None,
             "highlight": highlight or None,
+            "neighbors": neighbors or None,
             "with_embeddings": vectors or None,
             "embeddings_base64": vectors or None,
         }

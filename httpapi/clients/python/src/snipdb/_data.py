@@ -5,7 +5,7 @@ import sys
 from array import array
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import InitVar, dataclass, field, fields
+from dataclasses import KW_ONLY, InitVar, dataclass, field, fields
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, SupportsIndex, TypeAlias, TypedDict
 from uuid import UUID
@@ -82,12 +82,27 @@ class Page:
     """Where the next page begins, or None at the end."""
 
 
+class Neighbor(NamedTuple):
+    """A text near a hit, in the same document."""
+
+    text: str
+    index: int  # type: ignore[assignment]  # as in a hit; it hides tuple.index
+    page: int | None
+    slide: int | None
+
+
 # The times of a hit are attributes but not fields, because programs pass dataclasses.asdict(hit) to json.dumps, which
-# refuses a datetime.
+# refuses a datetime. So are its page and neighbours, because programs rely on the number of fields.
 if TYPE_CHECKING:
     _HitTime: TypeAlias = datetime | None
+    _HitNumber: TypeAlias = int | None
+    _HitNeighbors: TypeAlias = Sequence[Neighbor]
 else:
     _HitTime = InitVar[datetime | None]
+    _HitNumber = InitVar[int | None]
+    _HitNeighbors = InitVar[Sequence[Neighbor]]
+
+_HIT_ATTRIBUTES = ("created_at", "updated_at", "expires_at", "page", "slide", "before", "after")
 
 
 @dataclass
@@ -121,9 +136,18 @@ class Hit:
     """The times are those of the document. Nodes of older releases send none."""
     updated_at: _HitTime = None
     expires_at: _HitTime = None
+    _: KW_ONLY
+    page: _HitNumber = None
+    """The page in an imported PDF file, counted from 1."""
+    slide: _HitNumber = None
+    """The slide in an imported presentation."""
+    before: _HitNeighbors = ()
+    """With neighbors=N: the texts before the hit and after it, in the document's order."""
+    after: _HitNeighbors = ()
 
-    def __post_init__(self, *times: datetime | None) -> None:
-        self.created_at, self.updated_at, self.expires_at = times
+    def __post_init__(self, *attributes: Any) -> None:
+        for name, value in zip(_HIT_ATTRIBUTES, attributes, strict=False):  # a subclass may pass only the times
+            setattr(self, name, value)
 
 
 class Correction(NamedTuple):
@@ -443,10 +467,18 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         highlights=raw.get("highlights", []),
         vector=from_base64(vector) if vector else None,
         relevance=raw.get("relevance"),
+        page=raw.get("page"),
+        slide=raw.get("slide"),
+        before=[_neighbor(one) for one in raw.get("before", ())],
+        after=[_neighbor(one) for one in raw.get("after", ())],
         created_at=parse_time(raw.get("created_at")),
         updated_at=parse_time(raw.get("updated_at")),
         expires_at=parse_time(raw.get("expires_at")),
     )
+
+
+def _neighbor(raw: Mapping[str, Any]) -> Neighbor:
+    return Neighbor(raw["content"], raw["index"], raw.get("page"), raw.get("slide"))
 
 
 def hits(raw: Mapping[str, Any]) -> Hits:

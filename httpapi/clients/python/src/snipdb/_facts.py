@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, SupportsIndex
 
 from ._calls import Request, Steps
 from ._cluster import log
@@ -17,9 +17,35 @@ from ._settings import given
 from ._values import identifier, json_value
 from ._waiting import VectorWait
 
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+
+class _HasPlace:
+    """Gives a fact attributes that aren't fields. They are pickled as an argument of __new__, as in _PicklesTimes."""
+
+    __slots__ = ("page", "slide")
+
+    page: int | None
+    """The page in an imported PDF file, counted from 1."""
+    slide: int | None
+    """The slide in an imported presentation."""
+
+    def __new__(cls, place: object = None, /, *_args: object, **_kwargs: object) -> Self:
+        fact = super().__new__(cls)
+        fact.page, fact.slide = place if isinstance(place, tuple) else (None, None)  # or it is an id
+        return fact
+
+    def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
+        reduced = super().__reduce_ex__(protocol)
+        match reduced:
+            case (create, (cls,), (of_subclass, {"page": page, "slide": slide, **slots}), *rest):
+                return create, (cls, (page, slide)), (of_subclass, slots), *rest
+        return reduced  # a subclass pickles in its own way
+
 
 @dataclass(slots=True)
-class Fact:
+class Fact(_HasPlace):
     """A document with the text that matches best, or else its first one."""
 
     id: str
@@ -241,7 +267,7 @@ def _tags(tags: str | Iterable[str] | None) -> list[str] | None:
 
 
 def _fact(raw: Mapping[str, Any]) -> Fact:
-    return Fact(
+    fact = Fact(
         id=raw["id"],
         text=raw["text"],
         title=raw.get("title", ""),
@@ -258,3 +284,6 @@ def _fact(raw: Mapping[str, Any]) -> Fact:
         current_id=raw.get("current_id"),
         saved_at=parse_time(raw.get("saved_at")),
     )
+    fact.page = raw.get("page")
+    fact.slide = raw.get("slide")
+    return fact
