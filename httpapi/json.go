@@ -72,9 +72,11 @@ func appendSearchEnd(b []byte, r *wire.SearchResult) []byte {
 	return append(b, "}\n"...)
 }
 
+// appendHit appends a hit without its neighbours, and without the closing brace.
 func appendHit(b []byte, h *wire.Hit) []byte {
 	b = jsonbody.AppendText(append(b, `{"id":`...), h.ID)
 	b = strconv.AppendInt(append(b, `,"index":`...), int64(h.Index), 10)
+	b = appendPlace(b, h.Page, h.Slide)
 	b = appendFloat(append(b, `,"score":`...), h.Score)
 	b = appendFloat(append(b, `,"relevance":`...), h.Relevance)
 	if h.Similarity != nil {
@@ -109,7 +111,25 @@ func appendHit(b []byte, h *wire.Hit) []byte {
 		b = h.ExpiresAt.AppendJSON(append(b, `,"expires_at":`...))
 	}
 	b = strconv.AppendUint(append(b, `,"revision":`...), h.Revision, 10)
-	return append(appendVector(b, h.Vector, h.VectorBase64), '}')
+	return appendVector(b, h.Vector, h.VectorBase64)
+}
+
+func appendNeighbor(b []byte, n *wire.Neighbor) []byte {
+	b = strconv.AppendInt(append(b, `{"index":`...), int64(n.Index), 10)
+	b = appendPlace(b, n.Page, n.Slide)
+	b = jsonbody.AppendText(append(b, `,"content":`...), n.Content)
+	return append(b, '}')
+}
+
+// appendPlace appends the fields "page" and "slide" after another field, unless they are 0.
+func appendPlace(b []byte, page, slide int) []byte {
+	if page != 0 {
+		b = strconv.AppendInt(append(b, `,"page":`...), int64(page), 10)
+	}
+	if slide != 0 {
+		b = strconv.AppendInt(append(b, `,"slide":`...), int64(slide), 10)
+	}
+	return b
 }
 
 // appendOwner appends the field "owner" after another field, unless there is no owner.

@@ -70,7 +70,9 @@ func appendSearchResult(b []byte, r *wire.SearchResult) []byte {
 	w := &contentWriter{buf: append(b, `{"hits":[`...)}
 	for i := range r.Hits {
 		w.comma(i)
-		w.buf = appendHit(w.buf, &r.Hits[i])
+		one := &contentWriter{}
+		_ = one.hit(&r.Hits[i]) // it is too short to be flushed
+		w.buf = append(w.buf, one.buf...)
 	}
 	return appendSearchEnd(w.buf, r)
 }

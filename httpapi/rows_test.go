@@ -44,9 +44,11 @@ func TestLargeReadsWaitTheirTurnAndSmallRequestsDoNot(t *testing.T) {
 			"metadata":{"n":%d,"pad":%q},"snippets":[{"content":"apple","vector":[1,%[1]d]}]}`, i, padding))
 	}
 	n.want(t, 201, nil, "PUT", c+"/docs/long", `{"content":"`+strings.Repeat(padding, documents)+`"}`)
+	n.want(t, 201, nil, "PUT", c+"/docs/pair", `{"content":["pear","`+strings.Repeat(padding, documents)+`"]}`)
 	took := regexp.MustCompile(`"(took_ms|time)":[\d.]+`)
 	for _, r := range [][3]string{
 		{"POST", c + "/search", `{"text":"apple","limit":100,"filter":{"n":{"$gte":0}},"group_by":"document"}`},
+		{"POST", c + "/search", `{"text":"pear","neighbors":1}`},
 		{"POST", c + "/recall", `{"text":"apple","limit":100}`},
 		{"POST", c + "/recall", `{"limit":100}`},
 		{"GET", c + "/docs"},

@@ -47,8 +47,7 @@ func searchSnippets(c *call) (*reply, error) {
 	for i, hit := range out.Hits { // hit is a copy, so only one rendered vector is in memory
 		hit.Vector, hit.VectorBase64 = renderVector(result.Found.Hits[i].Vector, form)
 		w.comma(i)
-		w.buf = appendHit(w.buf, &hit)
-		if err := w.flush(contentPiece); err != nil {
+		if err := w.hit(&hit); err != nil {
 			return nil, err
 		}
 	}
@@ -56,7 +55,37 @@ func searchSnippets(c *call) (*reply, error) {
 	return w.end()
 }
 
-// likelyLength returns a length that a result's JSON seldom exceeds, unless it has vectors or highlights.
+// hit writes a hit.
+func (w *contentWriter) hit(h *wire.Hit) error {
+	w.buf = appendHit(w.buf, h)
+	if err := w.neighbors(`,"before":[`, h.Before); err != nil {
+		return err
+	}
+	if err := w.neighbors(`,"after":[`, h.After); err != nil {
+		return err
+	}
+	w.text("}")
+	return w.flush(contentPiece)
+}
+
+// neighbors writes a list of neighbours, unless it is empty. Each may have a megabyte, so they are flushed one by one.
+func (w *contentWriter) neighbors(opening string, all []wire.Neighbor) error {
+	if len(all) == 0 {
+		return nil
+	}
+	w.text(opening)
+	for i := range all {
+		if err := w.flush(contentPiece); err != nil {
+			return err
+		}
+		w.comma(i)
+		w.buf = appendNeighbor(w.buf, &all[i])
+	}
+	w.text("]")
+	return nil
+}
+
+// likelyLength returns a length that a result's JSON seldom exceeds, unless it has optional parts such as vectors.
 func likelyLength(r *wire.SearchResult) int {
 	const otherFieldsBytes = 384
 	length := otherFieldsBytes
@@ -92,6 +121,8 @@ func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResul
 		out.Hits[i] = wire.Hit{
 			ID:           h.Document.Key().ID(),
 			Index:        h.Index,
+			Page:         h.Place.Page,
+			Slide:        h.Place.Slide,
 			Score:        h.Score,
 			Similarity:   h.Similarity,
 			TextScore:    h.TextScore,
@@ -106,10 +137,19 @@ func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResul
 			UpdatedAt:    jsonbody.Time(h.Document.UpdatedMs),
 			ExpiresAt:    optionalTime(h.Document.ExpiresMs),
 			Revision:     h.Document.Revision,
+			Before:       renderNeighbors(h.Before),
+			After:        renderNeighbors(h.After),
 		}
 		if h.Relevance != nil {
 			out.Hits[i].Relevance = *h.Relevance
 		}
+	}
+	return out
+}
+
+func renderNeighbors(all []snippet.Neighbor) (out []wire.Neighbor) {
+	for _, n := range all {
+		out = append(out, wire.Neighbor{Index: n.Index, Page: n.Place.Page, Slide: n.Place.Slide, Content: n.Content})
 	}
 	return out
 }

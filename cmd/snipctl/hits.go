@@ -98,7 +98,23 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 			rows = append(rows, margin+row)
 		}
 	}
-	return append(rows, p.passage(text.lines, words)...)
+	own := p.textRows(text.lines, words)
+	if len(hit.Before)+len(hit.After) == 0 {
+		return append(rows, passage(own)...)
+	}
+	// The user wants to read across the snippets, so no row is left out.
+	return slices.Concat(rows, p.neighborRows(hit.Before, source), own, p.neighborRows(hit.After, source))
+}
+
+// neighborRows returns the rows of the snippets beside a hit. A bar in the margin tells them from the hit's own.
+func (p hitPage) neighborRows(neighbors []wire.Neighbor, source hitSource) (rows []string) {
+	for _, neighbor := range neighbors {
+		text := readSnippet(neighbor.Content, source.Format, source.line(neighbor.Index))
+		for _, row := range p.textRows(text.lines, new(wordMarker)) {
+			rows = append(rows, faintStyle+"│ "+strings.TrimPrefix(row, margin)+noStyle)
+		}
+	}
+	return rows
 }
 
 // location returns the first line of a hit, in pieces that must not be broken. It begins with FILE:LINE, which
@@ -109,7 +125,11 @@ func (p hitPage) location(hit *wire.Hit, source hitSource, page string) []string
 	switch line := source.line(hit.Index); {
 	case line > 0:
 		location[0] += ":" + lineStyle + strconv.Itoa(line) + noStyle
-	case page != "":
+	case hit.Slide > 0:
+		location = append(location, ", ", lineStyle+"slide "+strconv.Itoa(hit.Slide)+noStyle)
+	case hit.Page > 0:
+		location = append(location, ", ", lineStyle+"page "+strconv.Itoa(hit.Page)+noStyle)
+	case page != "": // a node of an older release sends only the heading
 		location = append(location, ", ", lineStyle+"page "+page+noStyle)
 	case hit.Index > 0:
 		facts = append(facts, fmt.Sprintf("index %d ", hit.Index), "· ")
@@ -128,8 +148,8 @@ func (p hitPage) location(hit *wire.Hit, source hitSource, page string) []string
 	return slices.Concat(location, []string{gap}, facts, []string{noStyle})
 }
 
-// passage returns the rows of a text around its best matches. Source code has its line numbers.
-func (p hitPage) passage(lines []textLine, words *wordMarker) []string {
+// textRows returns the rows of a text. Source code has its line numbers.
+func (p hitPage) textRows(lines []textLine, words *wordMarker) []string {
 	digits := 0 // of the last line number, which is the widest
 	for _, line := range lines {
 		if line.number > 0 {
@@ -161,6 +181,11 @@ func (p hitPage) passage(lines []textLine, words *wordMarker) []string {
 			rows = append(rows, strings.TrimRight(prefix+indent+row, " "))
 		}
 	}
+	return rows
+}
+
+// passage returns the rows around the best matches.
+func passage(rows []string) []string {
 	from, to := bestRows(rows)
 	const ellipsis = margin + faintStyle + "…" + noStyle
 	var shown []string

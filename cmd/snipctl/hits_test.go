@@ -61,6 +61,12 @@ ops/backup.md:71  relevance 0.80
 			wire.Hit{ID: "spec.pdf", Index: 9, Title: "The spec", Content: "# Page 14\n\n# of `units`",
 				Highlights: found("units")},
 			`{"format":"pdf"}`, "\nspec.pdf, page 14  relevance 0.80\n  The spec\n  # of `[units]`"},
+		"a page without its heading": {
+			wire.Hit{ID: "a.pdf", Index: 9, Page: 4, Content: "rest"}, `{}`, "\na.pdf, page 4  relevance 0.80\n  rest"},
+		"a slide with neighbours": {
+			wire.Hit{ID: "a.pptx", Index: 1, Slide: 2, Content: "two",
+				Before: []wire.Neighbor{{Content: "one"}}, After: []wire.Neighbor{{Index: 2, Content: "three"}}},
+			`{}`, "\na.pptx, slide 2  relevance 0.80\n│ one\n  two\n│ three"},
 		"code": {
 			wire.Hit{ID: "a.py", Title: "a.py", Highlights: found("total", "Total"),
 				Content: "# class Cart\n\n```python\n# `total`\n\ndef getTotal(**a):\n\tpass\n```"},

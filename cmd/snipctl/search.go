@@ -48,9 +48,9 @@ collection has an embedder, TEXT also searches by meaning.
   snipctl search notes 'repl*'                     # a prefix
   snipctl search notes holiday --around 2026-03    # prefer what was created then
 
-At a terminal, each hit has its document, its line or page, its headings, and the passage
-with the words found. NO_COLOR=1 turns the colours off. In a pipe, and with -o table, each
-hit is a row of a table, whose SCORE only orders the hits of one search.
+At a terminal, each hit has its document, its line, page or slide, its headings, and the
+passage with the words found. NO_COLOR=1 turns the colours off. In a pipe, and with -o table,
+each hit is a row of a table, whose SCORE only orders the hits of one search.
 
 The relevance goes from 0 to 1, and means the same in every search. Below 0.5 a hit is weak:
 it may be unrelated, or the answer in other words.`,
@@ -70,6 +70,7 @@ it may be unrelated, or the answer in other words.`,
 	f.IntVar(&limit, "limit", 10, "number of hits")
 	f.IntVar(&in.Offset, "offset", 0, "skip this many hits")
 	f.StringVar(&in.GroupBy, "group-by", "", "set to \"document\" for at most one hit per document")
+	f.IntVar(&in.Neighbors, "neighbors", 0, "also show this many snippets before and after each hit, up to 10")
 	f.BoolVar(&in.Exact, "exact", false, "compare all vectors, even if the collection allows approximate searches")
 	f.Float64Var(&leastSimilarity, "min-similarity", 0, "drop hits with a lower vector similarity")
 	addPartialFlag(cmd, &in.Partial)
@@ -323,11 +324,20 @@ func (a *app) hitTable(hits []wire.Hit, former successors, withOwners bool) erro
 		if mark := former.mark(&hit); mark != "" {
 			text = styled(mark+" ") + text
 		}
-		row := []any{fmt.Sprintf("%.4f", hit.Score), whole(hit.ID), hit.Index, fmt.Sprintf("%.2f", hit.Relevance), text}
-		if withOwners {
-			row = slices.Insert(row, ownerColumn, any(whole(orDash(display.Owner(hit.Owner)))))
+		addRow := func(score string, index int, relevance string, text styled) {
+			row := []any{score, whole(hit.ID), index, relevance, text}
+			if withOwners {
+				row = slices.Insert(row, ownerColumn, any(whole(orDash(display.Owner(hit.Owner)))))
+			}
+			t.add(row...)
 		}
-		t.add(row...)
+		for _, neighbor := range hit.Before {
+			addRow("-", neighbor.Index, "-", textBeginning(neighbor.Content))
+		}
+		addRow(fmt.Sprintf("%.4f", hit.Score), hit.Index, fmt.Sprintf("%.2f", hit.Relevance), text)
+		for _, neighbor := range hit.After {
+			addRow("-", neighbor.Index, "-", textBeginning(neighbor.Content))
+		}
 	}
 	return t.render(a.stdout)
 }
@@ -351,11 +361,16 @@ func (a *app) printSearchNotes(found *wire.SearchResult) {
 	}
 }
 
+// textBeginning returns as much of a text as the table shows.
+func textBeginning(content string) styled {
+	return styled(display.Clean(clip(display.OneSpace(content), shownText)))
+}
+
 // hitText returns what the table shows of a hit: the highlighted passages, or the beginning of
 // the text. Highlights are HTML with the words in <em>.
 func hitText(hit *wire.Hit, bold bool) styled {
 	if len(hit.Highlights) == 0 {
-		return styled(display.Clean(clip(display.OneSpace(hit.Content), shownText)))
+		return textBeginning(hit.Content)
 	}
 	passages := strings.ReplaceAll(display.OneSpace(strings.Join(hit.Highlights, " ")), " … … ", " … ")
 	var b strings.Builder

@@ -53,6 +53,7 @@ func TestSearchRequests(t *testing.T) {
 			`{"text":"x","limit":10,"alpha":0,"min_relevance":0.4,"recency":"30d",` +
 				`"around":{"from":"2026-02-01T00:00:00.000Z","to":"2026-03-01T00:00:00.000Z"},"highlight":true}`},
 		{strings.Fields("x --typos=false --rerank=false"), `{"text":"x","typos":false,"limit":10,"rerank":false,"highlight":true}`},
+		{strings.Fields("x --neighbors 2"), `{"text":"x","limit":10,"highlight":true,"neighbors":2}`},
 		{strings.Fields("x --understand=false"), `{"text":"x","understand":false,"limit":10,"highlight":true}`},
 		{[]string{"x", "--vector-file", raw, "--mode", "hybrid", "--min-similarity", "0"},
 			`{"text":"x","mode":"hybrid","limit":10,"min_similarity":0,"highlight":true,` + vector + `}`},

@@ -157,7 +157,7 @@ function passage(hit, text, split) {
 
 /** Where a hit is: its file, its line or page, and its headings. @param {Hit} hit @param {Split} split */
 function place(hit, split) {
-  const { page, headings } = read(hit);
+  const { page = hit.page, headings } = read(hit);
   const line = lineOf(hit);
   const name = hit.title || hit.id;
   const file = hit.metadata?.format ? hit.metadata.path : undefined;

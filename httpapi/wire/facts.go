@@ -114,6 +114,9 @@ type Fact struct {
 	Text         string `json:"text"`
 	Index        int    `json:"index"`
 	SnippetCount int    `json:"snippet_count"`
+	// Page and Slide are like those of a hit.
+	Page  int `json:"page,omitempty"`
+	Slide int `json:"slide,omitempty"`
 	// Verbatim: remember has cut the text, so the snippets, concatenated, are that text. Others are paragraphs.
 	Verbatim bool `json:"verbatim,omitempty"`
 	// Metadata lacks the fields that recognise a text and link its versions.

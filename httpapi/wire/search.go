@@ -75,6 +75,9 @@ type SearchInput struct {
 	// EmbeddingsBase64 returns the vectors as base64, which is smaller and faster than JSON arrays.
 	EmbeddingsBase64 bool `json:"embeddings_base64,omitempty"`
 	Highlight        bool `json:"highlight,omitempty"`
+	// Neighbors, from 0 to 10, is how many snippets before and after each hit are returned with it. They are from the
+	// same version of the document, and don't change the ranking.
+	Neighbors int `json:"neighbors,omitempty"`
 	// Partial leaves out the shards that are down, instead of failing. MissingShards in the response names them.
 	Partial bool `json:"partial,omitempty"`
 }
@@ -142,6 +145,10 @@ const WeakRelevance = 0.5
 type Hit struct {
 	ID    string `json:"id"`
 	Index int    `json:"index"`
+	// Page is the snippet's page in an imported PDF file. The file's first page is 1, whatever number is printed on it.
+	Page int `json:"page,omitempty"`
+	// Slide is the snippet's slide in an imported presentation, from 1.
+	Slide int `json:"slide,omitempty"`
 	// Score orders the hits of one search, and can't be compared with the scores of another.
 	Score float64 `json:"score"`
 	// Relevance says how well the hit matches the query, from 0 to 1. It has the same scale in every search: above 0.7
@@ -172,4 +179,17 @@ type Hit struct {
 	Vector   Floats `json:"vector,omitempty"`
 	// VectorBase64 has one little-endian float32 for each dimension.
 	VectorBase64 string `json:"vector_base64,omitempty"`
+	// Before has the preceding snippets in the document's order, if the search has asked for neighbors.
+	Before []Neighbor `json:"before,omitempty"`
+	// After has the following snippets likewise.
+	After []Neighbor `json:"after,omitempty"`
+}
+
+// Neighbor is a snippet near a hit, in the same document.
+type Neighbor struct {
+	Index int `json:"index"`
+	// Page and Slide are like those of a hit.
+	Page    int    `json:"page,omitempty"`
+	Slide   int    `json:"slide,omitempty"`
+	Content string `json:"content"`
 }

@@ -13,13 +13,13 @@
 //	fusion.go      the vector scores that a hybrid search fuses
 //	ties.go        the order of hits with equal scores
 //	ranked.go      the searcher as a rank.Source
-//	places.go      the documents and indexes of hits, for their neighbours
 //	period.go      searches within a period, for the boost by time
 //	understand.go  the speakers and dates that a query names
 //	speakers.go    the reads that show whether a label is a speaker
 //	sections.go    the headings that a query names
 //	relevance.go   the relevance of a hit; mixups.go caps it where a name misleads
 //	hits.go        reading the texts and documents of hits
+//	neighbors.go   the snippets around a hit, and its page
 //
 // Nothing here knows the operators of a filter: View.Select and snippet.Selector.Matches evaluate them.
 //

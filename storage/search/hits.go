@@ -147,6 +147,15 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 		return err
 	}
 	*shown = snippet.Hit{Document: *whole, Index: index, Content: content, Score: hit.Score}
+	shown.Place, err = x.placeOf(whole, index, content)
+	if err != nil {
+		return err
+	}
+	if x.q.Neighbors > 0 {
+		if err := x.readNeighbors(shown); err != nil {
+			return err
+		}
+	}
 	if x.q.WithEmbeddings {
 		v, err := x.view.Vector(x.coll.VectorSpace(), d.Owner, hit.Number)
 		if err != nil {

@@ -194,7 +194,7 @@ const fullLists = 32
 // candidates returns what the coordinator must know of hits to merge them with those of other shards.
 func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 	list := make([]rank.Candidate, len(hits))
-	full := len(hits) <= fullLists
+	full := len(hits) <= fullLists && x.q.Neighbors == 0 // only the hits of the page need their neighbours
 	for i, hit := range hits {
 		candidate := &list[i]
 		candidate.Number = hit.Number

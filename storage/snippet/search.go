@@ -70,6 +70,8 @@ const (
 	MaxSearchText = 64 << 10
 	// DefaultHits is the limit of a search that has none.
 	DefaultHits = 10
+	// maxNeighbors bounds Search.Neighbors.
+	maxNeighbors = 10
 )
 
 // Search is a search in one collection.
@@ -131,6 +133,8 @@ type Search struct {
 	Approximate, Exact bool
 	WithEmbeddings     bool
 	Highlight          bool
+	// Neighbors is how many snippets on each side of a hit are returned with it.
+	Neighbors int
 	// Partial lets a search of several shards leave out those that are unavailable.
 	Partial bool
 }
@@ -167,6 +171,16 @@ type Hit struct {
 	// TitleMatched means that the document's title contains a term of the query.
 	TitleMatched bool
 	Highlights   []string
+	Place        Place `json:",omitzero"`
+	// Before and After are the snippets that Search.Neighbors asks for, in the document's order.
+	Before, After []Neighbor `json:",omitempty"`
+}
+
+// Neighbor is a snippet near a hit, in the same document.
+type Neighbor struct {
+	Index   int
+	Content string
+	Place   Place
 }
 
 // SearchResult has the hits of a search, best first.
@@ -264,6 +278,8 @@ func (s *Search) Normalize() error {
 		return fieldErrorf("diversity", "must be 0 to 1, it is %v", s.Diversity)
 	case !(s.MinRelevance >= 0 && s.MinRelevance <= 1):
 		return fieldErrorf("min_relevance", "must be 0 to 1, it is %v", s.MinRelevance)
+	case s.Neighbors < 0 || s.Neighbors > maxNeighbors:
+		return fieldErrorf("neighbors", "must be 0 to %d, it is %d", maxNeighbors, s.Neighbors)
 	case s.RecencyMs < 0:
 		return fieldErrorf("recency", "must be above zero")
 	case s.Around.Since != nil && s.Around.Before != nil && *s.Around.Since > *s.Around.Before:

@@ -319,6 +319,7 @@ type Search struct {
 	AroundSinceMs   *int64                 `protobuf:"varint,27,opt,name=around_since_ms,json=aroundSinceMs,proto3,oneof" json:"around_since_ms,omitempty"`
 	AroundBeforeMs  *int64                 `protobuf:"varint,28,opt,name=around_before_ms,json=aroundBeforeMs,proto3,oneof" json:"around_before_ms,omitempty"`
 	BaselineCosine  float64                `protobuf:"fixed64,29,opt,name=baseline_cosine,json=baselineCosine,proto3" json:"baseline_cosine,omitempty"`
+	Neighbors       int64                  `protobuf:"varint,35,opt,name=neighbors,proto3" json:"neighbors,omitempty"` // asks for Hit.before and Hit.after
 	// These ask for Counts.turns and the fields after it, for CandidateList.traits and for Response.understood.
 	Understand         bool   `protobuf:"varint,40,opt,name=understand,proto3" json:"understand,omitempty"`
 	OnlyUnderstand     bool   `protobuf:"varint,41,opt,name=only_understand,json=onlyUnderstand,proto3" json:"only_understand,omitempty"`
@@ -557,6 +558,13 @@ func (x *Search) GetAroundBeforeMs() int64 {
 func (x *Search) GetBaselineCosine() float64 {
 	if x != nil {
 		return x.BaselineCosine
+	}
+	return 0
+}
+
+func (x *Search) GetNeighbors() int64 {
+	if x != nil {
+		return x.Neighbors
 	}
 	return 0
 }
@@ -1640,6 +1648,10 @@ type Hit struct {
 	Relevance       *float64               `protobuf:"fixed64,24,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
 	Backdated       bool                   `protobuf:"varint,31,opt,name=backdated,proto3" json:"backdated,omitempty"`
 	OriginalSavedMs int64                  `protobuf:"varint,32,opt,name=original_saved_ms,json=originalSavedMs,proto3" json:"original_saved_ms,omitempty"`
+	Page            int64                  `protobuf:"varint,35,opt,name=page,proto3" json:"page,omitempty"`
+	Slide           int64                  `protobuf:"varint,36,opt,name=slide,proto3" json:"slide,omitempty"`
+	Before          []*Neighbor            `protobuf:"bytes,37,rep,name=before,proto3" json:"before,omitempty"`
+	After           []*Neighbor            `protobuf:"bytes,38,rep,name=after,proto3" json:"after,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1863,6 +1875,103 @@ func (x *Hit) GetOriginalSavedMs() int64 {
 	return 0
 }
 
+func (x *Hit) GetPage() int64 {
+	if x != nil {
+		return x.Page
+	}
+	return 0
+}
+
+func (x *Hit) GetSlide() int64 {
+	if x != nil {
+		return x.Slide
+	}
+	return 0
+}
+
+func (x *Hit) GetBefore() []*Neighbor {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *Hit) GetAfter() []*Neighbor {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+// Neighbor is a snippet.Neighbor.
+type Neighbor struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         int64                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Content       string                 `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
+	Page          int64                  `protobuf:"varint,3,opt,name=page,proto3" json:"page,omitempty"`
+	Slide         int64                  `protobuf:"varint,4,opt,name=slide,proto3" json:"slide,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Neighbor) Reset() {
+	*x = Neighbor{}
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Neighbor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Neighbor) ProtoMessage() {}
+
+func (x *Neighbor) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Neighbor.ProtoReflect.Descriptor instead.
+func (*Neighbor) Descriptor() ([]byte, []int) {
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Neighbor) GetIndex() int64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Neighbor) GetContent() string {
+	if x != nil {
+		return x.Content
+	}
+	return ""
+}
+
+func (x *Neighbor) GetPage() int64 {
+	if x != nil {
+		return x.Page
+	}
+	return 0
+}
+
+func (x *Neighbor) GetSlide() int64 {
+	if x != nil {
+		return x.Slide
+	}
+	return 0
+}
+
 // Error has the errors of package snippet that a search can end with.
 type Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1876,7 +1985,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +1997,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +2010,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{16}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Error) GetField() *FieldError {
@@ -1942,7 +2051,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2063,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2076,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{17}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FieldError) GetField() []byte {
@@ -1994,7 +2103,7 @@ type DimensionError struct {
 
 func (x *DimensionError) Reset() {
 	*x = DimensionError{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[18]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2115,7 @@ func (x *DimensionError) String() string {
 func (*DimensionError) ProtoMessage() {}
 
 func (x *DimensionError) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[18]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2128,7 @@ func (x *DimensionError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DimensionError.ProtoReflect.Descriptor instead.
 func (*DimensionError) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{18}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DimensionError) GetHave() int64 {
@@ -2062,7 +2171,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x04 \x01(\tR\n" +
 	"collection\x120\n" +
-	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\x81\n" +
+	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\x9f\n" +
 	"\n" +
 	"\x06Search\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
@@ -2095,7 +2204,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"recency_ms\x18\x1a \x01(\x03R\trecencyMs\x12+\n" +
 	"\x0faround_since_ms\x18\x1b \x01(\x03H\x06R\raroundSinceMs\x88\x01\x01\x12-\n" +
 	"\x10around_before_ms\x18\x1c \x01(\x03H\aR\x0earoundBeforeMs\x88\x01\x01\x12'\n" +
-	"\x0fbaseline_cosine\x18\x1d \x01(\x01R\x0ebaselineCosine\x12\x1e\n" +
+	"\x0fbaseline_cosine\x18\x1d \x01(\x01R\x0ebaselineCosine\x12\x1c\n" +
+	"\tneighbors\x18# \x01(\x03R\tneighbors\x12\x1e\n" +
 	"\n" +
 	"understand\x18( \x01(\bR\n" +
 	"understand\x12'\n" +
@@ -2225,7 +2335,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"created_ms\x18\v \x03(\x03R\tcreatedMs\x12\x1d\n" +
 	"\n" +
 	"written_ms\x18\x14 \x03(\x03R\twrittenMs\x12\x16\n" +
-	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xea\x06\n" +
+	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xfa\a\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -2264,11 +2374,20 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"highlights\x12!\n" +
 	"\trelevance\x18\x18 \x01(\x01H\x02R\trelevance\x88\x01\x01\x12\x1c\n" +
 	"\tbackdated\x18\x1f \x01(\bR\tbackdated\x12*\n" +
-	"\x11original_saved_ms\x18  \x01(\x03R\x0foriginalSavedMsB\r\n" +
+	"\x11original_saved_ms\x18  \x01(\x03R\x0foriginalSavedMs\x12\x12\n" +
+	"\x04page\x18# \x01(\x03R\x04page\x12\x14\n" +
+	"\x05slide\x18$ \x01(\x03R\x05slide\x122\n" +
+	"\x06before\x18% \x03(\v2\x1a.snipdb.search.v1.NeighborR\x06before\x120\n" +
+	"\x05after\x18& \x03(\v2\x1a.snipdb.search.v1.NeighborR\x05afterB\r\n" +
 	"\v_similarityB\r\n" +
 	"\v_text_scoreB\f\n" +
 	"\n" +
-	"_relevance\"\xab\x01\n" +
+	"_relevance\"d\n" +
+	"\bNeighbor\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x18\n" +
+	"\acontent\x18\x02 \x01(\tR\acontent\x12\x12\n" +
+	"\x04page\x18\x03 \x01(\x03R\x04page\x12\x14\n" +
+	"\x05slide\x18\x04 \x01(\x03R\x05slide\"\xab\x01\n" +
 	"\x05Error\x122\n" +
 	"\x05field\x18\x01 \x01(\v2\x1c.snipdb.search.v1.FieldErrorR\x05field\x12>\n" +
 	"\tdimension\x18\x02 \x01(\v2 .snipdb.search.v1.DimensionErrorR\tdimension\x12\x1a\n" +
@@ -2303,7 +2422,7 @@ func file_cluster_internal_searchpb_search_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_internal_searchpb_search_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_internal_searchpb_search_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_cluster_internal_searchpb_search_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_cluster_internal_searchpb_search_proto_goTypes = []any{
 	(Step)(0),                // 0: snipdb.search.v1.Step
 	(*Request)(nil),          // 1: snipdb.search.v1.Request
@@ -2322,10 +2441,11 @@ var file_cluster_internal_searchpb_search_proto_goTypes = []any{
 	(*Candidates)(nil),       // 14: snipdb.search.v1.Candidates
 	(*CandidateList)(nil),    // 15: snipdb.search.v1.CandidateList
 	(*Hit)(nil),              // 16: snipdb.search.v1.Hit
-	(*Error)(nil),            // 17: snipdb.search.v1.Error
-	(*FieldError)(nil),       // 18: snipdb.search.v1.FieldError
-	(*DimensionError)(nil),   // 19: snipdb.search.v1.DimensionError
-	(*command.TxnState)(nil), // 20: snipdb.command.v1.TxnState
+	(*Neighbor)(nil),         // 17: snipdb.search.v1.Neighbor
+	(*Error)(nil),            // 18: snipdb.search.v1.Error
+	(*FieldError)(nil),       // 19: snipdb.search.v1.FieldError
+	(*DimensionError)(nil),   // 20: snipdb.search.v1.DimensionError
+	(*command.TxnState)(nil), // 21: snipdb.command.v1.TxnState
 }
 var file_cluster_internal_searchpb_search_proto_depIdxs = []int32{
 	0,  // 0: snipdb.search.v1.Request.step:type_name -> snipdb.search.v1.Step
@@ -2343,21 +2463,23 @@ var file_cluster_internal_searchpb_search_proto_depIdxs = []int32{
 	16, // 12: snipdb.search.v1.Response.hits:type_name -> snipdb.search.v1.Hit
 	5,  // 13: snipdb.search.v1.Response.counts:type_name -> snipdb.search.v1.Counts
 	14, // 14: snipdb.search.v1.Response.candidates:type_name -> snipdb.search.v1.Candidates
-	17, // 15: snipdb.search.v1.Response.error:type_name -> snipdb.search.v1.Error
+	18, // 15: snipdb.search.v1.Response.error:type_name -> snipdb.search.v1.Error
 	7,  // 16: snipdb.search.v1.Response.corrections:type_name -> snipdb.search.v1.Correction
 	12, // 17: snipdb.search.v1.Response.understood:type_name -> snipdb.search.v1.Understood
-	20, // 18: snipdb.search.v1.ReadPosition.txns:type_name -> snipdb.command.v1.TxnState
+	21, // 18: snipdb.search.v1.ReadPosition.txns:type_name -> snipdb.command.v1.TxnState
 	15, // 19: snipdb.search.v1.Candidates.near:type_name -> snipdb.search.v1.CandidateList
 	15, // 20: snipdb.search.v1.Candidates.match:type_name -> snipdb.search.v1.CandidateList
 	15, // 21: snipdb.search.v1.Candidates.whole:type_name -> snipdb.search.v1.CandidateList
 	16, // 22: snipdb.search.v1.CandidateList.hits:type_name -> snipdb.search.v1.Hit
-	18, // 23: snipdb.search.v1.Error.field:type_name -> snipdb.search.v1.FieldError
-	19, // 24: snipdb.search.v1.Error.dimension:type_name -> snipdb.search.v1.DimensionError
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	17, // 23: snipdb.search.v1.Hit.before:type_name -> snipdb.search.v1.Neighbor
+	17, // 24: snipdb.search.v1.Hit.after:type_name -> snipdb.search.v1.Neighbor
+	19, // 25: snipdb.search.v1.Error.field:type_name -> snipdb.search.v1.FieldError
+	20, // 26: snipdb.search.v1.Error.dimension:type_name -> snipdb.search.v1.DimensionError
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_cluster_internal_searchpb_search_proto_init() }
@@ -2377,7 +2499,7 @@ func file_cluster_internal_searchpb_search_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_internal_searchpb_search_proto_rawDesc), len(file_cluster_internal_searchpb_search_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -197,6 +197,7 @@ func searchToProto(q *snippet.Search) *searchpb.Search {
 		Exact:           q.Exact,
 		WithEmbeddings:  q.WithEmbeddings,
 		Highlight:       q.Highlight,
+		Neighbors:       int64(q.Neighbors),
 
 		Understand:         q.Understand,
 		OnlyUnderstand:     q.OnlyUnderstand,
@@ -246,6 +247,7 @@ func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
 		Exact:          m.Exact,
 		WithEmbeddings: m.WithEmbeddings,
 		Highlight:      m.Highlight,
+		Neighbors:      int(m.Neighbors),
 
 		Understand:         m.Understand,
 		OnlyUnderstand:     m.OnlyUnderstand,
@@ -550,6 +552,10 @@ func hitToProto(h snippet.Hit) *searchpb.Hit {
 		TextScore:       h.TextScore,
 		TitleMatched:    h.TitleMatched,
 		Highlights:      convert(h.Highlights, toBytes),
+		Page:            int64(h.Place.Page),
+		Slide:           int64(h.Place.Slide),
+		Before:          convert(h.Before, neighborToProto),
+		After:           convert(h.After, neighborToProto),
 	}
 }
 
@@ -582,6 +588,9 @@ func hitFromProto(m *searchpb.Hit) snippet.Hit {
 		TextScore:    m.TextScore,
 		TitleMatched: m.TitleMatched,
 		Highlights:   convert(m.Highlights, toString),
+		Place:        placeFromProto(m),
+		Before:       convert(m.Before, neighborFromProto),
+		After:        convert(m.After, neighborFromProto),
 	}
 }
 

@@ -33,13 +33,25 @@ func (d *document) fact(index int, text string) wire.Fact {
 	for _, name := range reservedFields {
 		delete(metadata, name)
 	}
+	shown := encode(metadata)
+	place := snippet.PlaceOf(shown, text)
 	f := wire.Fact{
 		ID: d.ID, Owner: d.Owner, Title: d.Title, Text: text, Index: index, SnippetCount: d.SnippetCount,
-		Metadata: encode(metadata), CreatedAt: d.CreatedAt, UpdatedAt: d.UpdatedAt, ExpiresAt: d.ExpiresAt,
-		SavedAt: d.saved, Verbatim: verbatim,
+		Metadata: shown, CreatedAt: d.CreatedAt, UpdatedAt: d.UpdatedAt, ExpiresAt: d.ExpiresAt,
+		SavedAt: d.saved, Verbatim: verbatim, Page: place.Page, Slide: place.Slide,
 	}
 	if d.former {
 		f.ReplacedBy = d.link
+	}
+	return f
+}
+
+// factAt returns the document as a result, with the snippet of one of its hits.
+func (d *document) factAt(hit *wire.Hit) wire.Fact {
+	f := d.fact(hit.Index, hit.Content)
+	if hit.Page > 0 || hit.Slide > 0 { // a search also knows the place of a snippet without a heading
+		f.Page = hit.Page
+		f.Slide = hit.Slide
 	}
 	return f
 }

@@ -55,11 +55,11 @@ func (m *memory) matches(ctx context.Context, hits []wire.Hit, follow bool) iter
 func (m *memory) factOf(ctx context.Context, found match, hits []wire.Hit) (f wire.Fact, err error) {
 	doc := found.doc
 	if found.hit.ID == doc.ID {
-		return doc.fact(found.hit.Index, found.hit.Content), nil
+		return doc.factAt(found.hit), nil
 	}
 	own := slices.IndexFunc(hits, func(h wire.Hit) bool { return h.ID == doc.ID && sameOwner(h.Owner, doc.Owner) })
 	if own >= 0 {
-		f = doc.fact(hits[own].Index, hits[own].Content)
+		f = doc.factAt(&hits[own])
 	} else {
 		f, err = m.beginning(ctx, doc)
 	}

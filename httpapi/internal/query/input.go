@@ -28,6 +28,7 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		Exact:          in.Exact,
 		WithEmbeddings: in.WithEmbeddings || in.EmbeddingsBase64,
 		Highlight:      in.Highlight,
+		Neighbors:      in.Neighbors,
 		Partial:        in.Partial,
 	}
 	var err error

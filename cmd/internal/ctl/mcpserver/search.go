@@ -15,8 +15,6 @@ import (
 	"github.com/google/jsonschema-go/jsonschema"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/period"
-	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
-	"github.com/snipdb/snipdb/httpapi/fallback"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -58,6 +56,9 @@ type foundMemory struct {
 	Title     string                     `json:"title,omitempty"`
 	Text      string                     `json:"text"`
 	Partial   bool                       `json:"partial,omitempty"`
+	Index     *int                       `json:"index,omitempty"` // only with Partial
+	Page      int                        `json:"page,omitempty"`
+	Slide     int                        `json:"slide,omitempty"`
 	Relevance *float64                   `json:"relevance,omitempty"` // absent without a query
 	Weak      bool                       `json:"weak,omitempty"`
 	Metadata  map[string]json.RawMessage `json:"metadata,omitempty"`
@@ -98,7 +99,7 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 		return nil, err
 	}
 	request.Cursor = cursor
-	found, warning, err := fallback.Recall(ctx, c.client, m.collection, *request, remote.Linearizable)
+	found, err := m.recallPassages(ctx, c, *request)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 		out.note("the search understood " + found.Understood.String())
 	}
 	out.note(found.Warning)
-	out.note(forUser(warning))
+	out.note(forUser(found.advice))
 	if found.Unembedded > 0 {
 		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
 	}
@@ -122,6 +123,9 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	anyStrong := slices.ContainsFunc(out.Memories, func(f foundMemory) bool { return !f.Weak })
 	if len(out.Memories) > 0 && !anyStrong {
 		out.note("all matches are weak: use one only if its text answers the question")
+	}
+	if found.capped {
+		out.note("a long memory has more matching passages; ask more precisely, or call read with a result's index")
 	}
 	switch {
 	case found.NextCursor != "":
@@ -238,6 +242,10 @@ func (m *memories) shown(f *wire.Fact) foundMemory {
 		ID: f.ID, Title: f.Title, Text: f.Text, Partial: f.SnippetCount > 1, Metadata: metadata,
 		Owner: m.shownOwner(f.Owner), ReadOnly: !m.mayChange(f.Owner), Saved: saved.Format(time.RFC3339),
 		Expires: shownExpiry(f.ExpiresAt), ReplacedBy: f.ReplacedBy, MatchedFormer: f.MatchedID != "",
+		Page: f.Page, Slide: f.Slide,
+	}
+	if memory.Partial {
+		memory.Index = new(f.Index)
 	}
 	if f.ReplacedBy != "" {
 		memory.Created = f.CreatedAt.Format(time.RFC3339)

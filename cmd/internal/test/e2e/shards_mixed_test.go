@@ -97,6 +97,8 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		}
 	}
 	compare("during the upgrade")
+	putManuals(old)
+	wantPages(t, current, true)
 	allBut := func(omitted int) (others []wire.Owner) {
 		for i := 1; i < owners; i++ {
 			others = append(others, owner(omitted+i))
@@ -129,10 +131,42 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	old.Start()
 	old.WaitReady()
 	compare("after the upgrade")
+	wantPages(t, current, false)
 	if refusals := readOwners(); refusals > 0 {
 		t.Errorf("after the upgrade, %d reads of several owners were refused", refusals)
 	}
 	wantOwnerFeaturesWork(t, current, old)
+}
+
+// wantPages checks that the hits from all shards have their pages. During an upgrade, a search for neighbours may be
+// refused, but must not return hits without them.
+func wantPages(t *testing.T, n *proctest.Node, upgrading bool) {
+	const path = "/v1/collections/manuals/search?consistency=linearizable"
+	for neighbors := range 2 {
+		search := wire.SearchInput{Text: "crane", Limit: new(manuals), Neighbors: neighbors}
+		response, err := n.Do(t.Context(), http.MethodPost, path, search)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if upgrading && neighbors > 0 && response.Status == http.StatusServiceUnavailable {
+			wantText(t, response.Problem().Detail, "older release")
+			continue
+		}
+		body := string(response.Body)
+		if strings.Count(body, `"page":7`) != manuals || strings.Count(body, `"page":8`) != neighbors*manuals {
+			t.Errorf("with %d neighbours, pages are missing: %.1000s", neighbors, body)
+		}
+	}
+}
+
+// manuals is how many documents putManuals stores: enough for each shard to have some.
+const manuals = 12
+
+func putManuals(n *proctest.Node) {
+	doc := json.RawMessage(`{"metadata":{"format":"pdf"},"content":["# Page 7\n\ncrane","# Page 8\n\nhook"]}`)
+	for i := range manuals {
+		n.Must(http.StatusCreated, http.MethodPut, fmt.Sprint("/v1/collections/manuals/docs/m", i), doc, nil)
+	}
 }
 
 // readOfOwners returns how many documents a list, a count or a recall finds, or that an older node has refused it.

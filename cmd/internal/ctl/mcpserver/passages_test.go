@@ -1,0 +1,48 @@
+package mcpserver_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestAnAgentFindsSeveralPassagesAndReadsFromThem(t *testing.T) {
+	m := newMemoryTest(t)
+	var pages []string
+	for page := 1; page <= 60; page++ {
+		pages = append(pages, fmt.Sprintf("# Page %d\n\ncrane crane %s", page, strings.Repeat("-", 1000)))
+	}
+	pages[20] += " hook"
+	pages[50] += " hook"
+	manual := toolInput{"content": pages, "metadata": toolInput{"format": "pdf"}}
+	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/manual"), manual, nil)
+	a := m.agent()
+	a.stores(toolInput{"id": "note", "text": "Ana has said that one old crane at the north quay needs new paint."})
+
+	a.must("search", toolInput{"query": "hook"}, `"index":20,"page":21`, `"index":50,"page":51`, "!more match")
+	a.must("search", toolInput{"query": "paint"}, `!"index"`, `!"page"`)
+	a.must("search", toolInput{"query": "crane"}, "more matching passages", "!higher limit")
+	// All 60 pages rank above the note.
+	want := []string{"manual", "manual", "manual", "note"}
+	for _, limit := range []int{1, 3, 4, 10, 100} {
+		var got []string
+		search := toolInput{"query": "crane", "limit": limit}
+		for _, memory := range decoded[struct{ Memories []struct{ ID string } }](a, "search", search).Memories {
+			got = append(got, memory.ID)
+		}
+		if !slices.Equal(got, want[:min(limit, len(want))]) {
+			t.Errorf("with the limit %d, a search finds %q", limit, got)
+		}
+	}
+
+	type text struct{ Text, Next string }
+	first := decoded[text](a, "read", toolInput{"id": "manual", "index": 20})
+	rest := decoded[text](a, "read", toolInput{"id": "manual", "index": "20", "next": first.Next})
+	if first.Text+"\n\n"+rest.Text != strings.Join(pages[20:], "\n\n") {
+		t.Errorf("reading from index 20 gives %.20q and %.20q", first.Text, rest.Text)
+	}
+	a.isRefused("read", toolInput{"id": "manual", "index": 60}, "has 60 passages")
+	a.isRefused("read", toolInput{"id": "manual", "index": -1}, "has 60 passages")
+}

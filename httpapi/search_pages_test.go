@@ -1,0 +1,82 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestHitsAndFactsHaveTheirPageOrSlide(t *testing.T) {
+	n := startNode(t, nil)
+	const pdf, slides = `{"format":"pdf","path":"a.pdf"}`, `{"format":"powerpoint","path":"a.pptx"}`
+	cutTwice := func(text string) []string {
+		first, rest := importer.Bisect(text)
+		second, third := importer.Bisect(rest)
+		return []string{first, second, third}
+	}
+	for id, c := range map[string]struct {
+		metadata    string
+		texts       []string
+		page, slide int
+	}{
+		"page":          {pdf, []string{"# Page 1\n\nhook", "# Page 19\n\ncrane"}, 19, 0},
+		"slide":         {slides, []string{"# Slide 3\n\ncrane"}, 0, 3},
+		"titled-slide":  {slides, []string{"# Slide 3: 12 costs\n\ncrane"}, 0, 3},
+		"hidden-slide":  {slides, []string{"# Slide 3 (hidden)\n\ncrane"}, 0, 3},
+		"cut":           {pdf, cutTwice("# Page 4\n\n" + strings.Repeat("hook ", 50) + "crane"), 4, 0},
+		"cut-chinese":   {slides, cutTwice("# Slide 4\n\n" + strings.Repeat("文", 90) + " crane"), 0, 4},
+		"added-note":    {pdf, []string{"# Page 1\n\nhook", "crane"}, 0, 0},
+		"markdown":      {`{"format":"markdown"}`, []string{"# Page 2\n\ncrane"}, 0, 0},
+		"nested-format": {`{"source":` + pdf + `}`, []string{"# Page 2\n\ncrane"}, 0, 0},
+		"other-heading": {pdf, []string{"# Page 404 errors\n\ncrane"}, 0, 0},
+		"huge-number":   {pdf, []string{"# Page 99999999999\n\ncrane"}, 0, 0},
+	} {
+		collection := "/v1/collections/" + id
+		texts, _ := json.Marshal(c.texts)
+		n.want(t, 201, nil, "PUT", collection+"/docs/a", fmt.Sprintf(`{"metadata":%s,"content":%s}`, c.metadata, texts))
+		for _, route := range []string{"/search", "/recall"} {
+			var found struct{ Hits, Facts []struct{ Page, Slide int } }
+			response := n.want(t, 200, nil, "POST", collection+route, `{"text":"crane"}`)
+			if err := json.Unmarshal(response.body, &found); err != nil {
+				t.Fatal(err)
+			}
+			got := slices.Concat(found.Hits, found.Facts)
+			if len(got) != 1 || got[0].Page != c.page || got[0].Slide != c.slide {
+				t.Errorf("%s%s: got %+v, want page %d and slide %d", id, route, got, c.page, c.slide)
+			}
+		}
+	}
+}
+
+func TestNeighborsAreThoseInTheCurrentDocument(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", notes+"/docs/a", `{"content":["ant","bee","cat","dog","eel"]}`)
+	n.want(t, 201, nil, "PUT", notes+"/docs/b", `{"content":"fox"}`)
+	check := func(text string, neighbors int, want string) {
+		t.Helper()
+		var result wire.SearchResult
+		n.want(t, 200, &result, "POST", notes+"/search", fmt.Sprintf(`{"text":%q,"neighbors":%d}`, text, neighbors))
+		hit := result.Hits[0]
+		var got []string
+		for _, s := range slices.Concat(hit.Before, []wire.Neighbor{{Index: hit.Index, Content: "*"}}, hit.After) {
+			got = append(got, fmt.Sprint(s.Index, s.Content))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%d neighbours of %s: got %q, want %s", neighbors, text, got, want)
+		}
+	}
+	check("cat", 0, "2*")
+	check("cat", 1, "1bee 2* 3dog")
+	check("ant", 2, "0* 1bee 2cat")
+	check("eel", 10, "0ant 1bee 2cat 3dog 4*")
+	check("fox", 1, "0*")
+	n.want(t, 204, nil, "DELETE", notes+"/docs/a/snippets/1", "")
+	check("cat", 1, "0ant 1* 2dog")
+	n.want(t, 422, nil, "POST", notes+"/search", `{"text":"cat","neighbors":11}`)
+	n.want(t, 422, nil, "POST", notes+"/search", `{"text":"cat","neighbors":-1}`)
+}
