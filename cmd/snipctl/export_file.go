@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"strings"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -25,19 +24,11 @@ type resumePoint struct {
 
 // flags returns the flags that continue at p. The owner does no harm in a collection with global ids.
 func (p resumePoint) flags() string {
-	flags := "--after " + shellQuote(p.ID)
+	flags := "--after " + display.ShellQuote(p.ID)
 	if p.Owner != (wire.Owner{}) {
-		flags += " --after-owner " + shellQuote(display.Owner(&p.Owner))
+		flags += " --after-owner " + display.ShellQuote(display.Owner(&p.Owner))
 	}
 	return flags
-}
-
-// shellQuote quotes text for a shell. It prefers double quotes, which also work on Windows.
-func shellQuote(text string) string {
-	if strings.ContainsAny(text, "\"$`\\!") {
-		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-	}
-	return `"` + text + `"`
 }
 
 // findResumePoint returns the last document with the id after in a partial export. It returns the zero point if the

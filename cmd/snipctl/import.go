@@ -87,7 +87,9 @@ isn't mounted or in an incomplete copy, its documents are held back until --forc
 
 With --only-missing, documents that exist stay as they are, even if they are written meanwhile.
 Those that are stored, and those that exist but differ, are listed with their line or number.
-It also brings back documents that were deleted on purpose: look at --dry-run first.
+It also brings back documents that were deleted on purpose: look at --dry-run first. It stores
+nothing if the collection's settings would make an export's ids collide or alter its vectors,
+unless --force is given. Any import warns of settings that differ from the export's.
 
 Importing again replaces the documents. A document that can't be imported is reported, the others
 are imported, and the exit code is 1. The import waits through restarts and elections; if it stops
@@ -114,7 +116,8 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
 	f.BoolVar(&fl.onlyMissing, "only-missing", false,
 		"store only documents that are missing, and list those that exist but differ")
-	f.BoolVar(&fl.force, "force", false, "also delete what --sync, or the first run of --watch, holds back")
+	f.BoolVar(&fl.force, "force", false,
+		"also delete what --sync, or the first run of --watch, holds back; with --only-missing, accept any settings")
 	f.BoolVar(&fl.ConfigFiles, "config-files", false, "also import the YAML and TOML files of a folder")
 	f.BoolVar(&fl.NoIgnore, "no-ignore", false,
 		"also import what .gitignore names, node_modules and site-packages")
@@ -124,7 +127,7 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 		"dates such as 01/02/2024 in tables: auto, day-first, month-first or text")
 	f.Var(oneOf(&fl.Decimals, "auto", "auto", importer.Point, importer.Comma, importer.AsText), "decimals",
 		"decimal mark of the numbers in tables: auto, point, comma or text")
-	f.BoolVar(&fl.DropVectors, "drop-vectors", false, "leave out the vectors in exports of other databases")
+	f.BoolVar(&fl.DropVectors, "drop-vectors", false, "leave out all vectors of the input, also your own")
 	f.StringVar(&fl.embedder, "embedder", "",
 		"embedder from the nodes' configuration that creates the collection's vectors (default: unchanged)")
 	f.Var(oneOf(&fl.ids, "", wire.IDsGlobal, wire.IDsPerOwner), "ids",
@@ -175,7 +178,7 @@ func (a *app) importDocuments(
 		// This preview works without a cluster, so it doesn't wait for one.
 		briefly, cancel := context.WithTimeout(ctx, previewTimeout)
 		defer cancel()
-		j.PreviewSettings(briefly)
+		_ = j.PreviewSettings(briefly)
 		return a.showDocuments(source, fl.owner.one())
 	}
 	if j.Name != "-" { // report a wrong name before anything is waited for or changed
@@ -237,8 +240,8 @@ func (fl *importFlags) check(j *ingest.Job, args []string) (err error) {
 		return usagef("--force-owner needs --owner")
 	case fl.ForceOwner && fl.OwnerField != "":
 		return usagef("give either --force-owner or --owner-field")
-	case fl.force && !fl.sync:
-		return usagef("--force needs --sync")
+	case fl.force && !fl.sync && !fl.onlyMissing:
+		return usagef("--force needs --sync or --only-missing")
 	case fl.watch && fl.dryRun:
 		return usagef("give either --watch or --dry-run")
 	case fl.watch && fl.wait && fl.hasWait:

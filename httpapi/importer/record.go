@@ -321,6 +321,9 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	switch {
 	case rec.doc != nil:
 		doc = in.splitContent(rec)
+		if in.DropVectors {
+			in.dropVectors(doc.Snippets)
+		}
 		doc.Owner = cmp.Or(owner, doc.Owner)
 		doc.ID, err = in.id(doc.ID, rec)
 		return doc, err

@@ -116,7 +116,7 @@ type Options struct {
 	// EmbeddedFiles has the files (Item.File) whose vectors the collection's embedder has made so far. Their vectors
 	// that are strings are left out too, unless Vector is set.
 	EmbeddedFiles map[string]bool
-	// DropVectors leaves out the vectors of exports of other databases.
+	// DropVectors leaves out all vectors, whoever has made them.
 	DropVectors bool
 	// Separator is the column separator of tables; 0 detects it.
 	Separator rune

@@ -287,3 +287,13 @@ func (in *input) listVector(rec *record) (vector wire.Floats) {
 	}
 	return vector
 }
+
+// dropVectors removes the vectors from snippets that have the form of the HTTP API, as in an export.
+func (in *input) dropVectors(snippets []wire.SnippetInput) {
+	for i, s := range snippets {
+		if len(s.Vector) > 0 || s.VectorBase64 != "" {
+			in.LeaveOut("vectors", 1)
+			snippets[i] = wire.SnippetInput{Content: s.Content}
+		}
+	}
+}

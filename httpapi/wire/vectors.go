@@ -30,8 +30,8 @@ func (r *VectorReport) Add(more VectorReport) {
 func (r VectorReport) Explain() (notes []string) {
 	if r.Reembedded > 0 {
 		notes = append(notes, "the collection's embedder embeds "+counted(r.Reembedded, "text", "texts")+
-			" again, unless it has their vectors: those that were sent are of another model, title or text, or came "+
-			"with a token for one owner, or during an upgrade or a reembed")
+			" again, unless it has their vectors: those that were sent may be of another model, title or text, or "+
+			"came with a token for one owner, or during an upgrade or a reembed")
 	}
 	if r.OtherModel > 0 {
 		notes = append(notes, counted(r.OtherModel, "vector names", "vectors name")+" another model than the "+

@@ -60,3 +60,11 @@ func Owner(owner *wire.Owner) string {
 	}
 	return owner.Type + "/" + owner.ID
 }
+
+// ShellQuote quotes text for a shell. It prefers double quotes, which also work on Windows.
+func ShellQuote(text string) string {
+	if strings.ContainsAny(text, "\"$`\\!") {
+		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	return `"` + text + `"`
+}

@@ -56,6 +56,7 @@ func newJob(f *foldertest.Folder, messages io.Writer, args []string) (j *ingest.
 	flags.StringVar(&j.Embedder, "embedder", "", "")
 	flags.StringVar(&j.IDs, "ids", "", "")
 	flags.BoolVar(&o.ConfigFiles, "config-files", false, "")
+	flags.BoolVar(&o.DropVectors, "drop-vectors", false, "")
 	flags.BoolVar(&o.ForceOwner, "force-owner", false, "")
 	flags.BoolVar(&o.NoIgnore, "no-ignore", false, "")
 	flags.StringVar(&o.Prefix, "prefix", "", "")

@@ -30,7 +30,7 @@ type Job struct {
 	Embedder, IDs string
 	DryRun        bool
 	OnlyMissing   bool // store only the documents that the collection lacks
-	Force         bool // a sync holds nothing back
+	Force         bool // a sync holds nothing back, and OnlyMissing accepts any settings
 	ContinueFrom  int  // the number of the first document
 
 	Stdin  func() io.Reader
@@ -45,13 +45,14 @@ type Job struct {
 	hasEmbedder, mayGetEmbedder bool
 	// createdForVectors is set if createForOwnVectors has created the collection.
 	createdForVectors bool
+	// models is set by collectionOptions.
+	models modelHistory
 }
 
 // Configure gives the collection the settings of the flags, and of an export.
 func (j *Job) Configure(ctx context.Context) error {
 	if j.DryRun {
-		j.PreviewSettings(ctx)
-		return nil
+		return j.PreviewSettings(ctx)
 	}
 	var in wire.CollectionInput
 	if j.Embedder != "" {
@@ -190,6 +191,7 @@ func (j *Job) collection(o importer.Options) collection {
 
 func (j *Job) newRun(source importer.Source, o importer.Options) *importRun {
 	r := &importRun{collection: j.collection(o), stderr: j.Stderr, source: source, options: o, dryRun: j.DryRun}
+	r.models = j.models
 	r.loader = loader.New(r, o)
 	return r
 }
@@ -218,6 +220,12 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 		o.Dimension = settings.Dimension
 	}
 	j.hasEmbedder = err == nil && settings.Embedder != ""
+	j.models = modelHistory{}
+	if j.hasEmbedder && !ownersToken { // the nodes never accept an embedder's vector from an owner's token
+		j.models.created = settings.CreatedAt.Time
+		j.models.changed = settings.UpdatedAt.Time
+		j.models.distrustsOlder = j.OnlyMissing
+	}
 	mayHaveModel := j.hasEmbedder || remote.IsMissing(err) || remote.IsForbidden(err)
 	j.mayGetEmbedder = false
 	window := 0

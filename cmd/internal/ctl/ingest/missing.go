@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -121,6 +120,10 @@ func (w *missingWriter) sendGroup(ctx context.Context, group []sentDocument) err
 		}
 		return nil
 	}
+	missing, err = w.storeSample(ctx, missing)
+	if err != nil {
+		return fmt.Errorf("%w; repeat the command to store the rest", err)
+	}
 	for docs := range slices.Chunk(missing, parallelPuts) {
 		errs := make([]error, len(docs))
 		var puts sync.WaitGroup
@@ -181,6 +184,9 @@ func (w *missingWriter) compare(ctx context.Context, group []sentDocument) (miss
 		default:
 			w.count(func(report *Report) { report.Different++ })
 			w.list(&w.report.Differing, "differs in "+strings.Join(parts, ", "), doc, parts)
+			if slices.Contains(parts, "owner") {
+				w.note(sharedID)
+			}
 		}
 	}
 	return missing, nil
@@ -207,6 +213,7 @@ func (w *missingWriter) list(to *[]Listed, label string, doc sentDocument, parts
 
 // create writes a document unless it exists.
 func (w *missingWriter) create(ctx context.Context, doc *importer.Document) error {
+	w.dropOldVectors(doc)
 	_, meta, err := w.cl.PutDocument(ctx, w.name, doc.First.ID, doc.Whole(), client.IfAbsent())
 	if isTooLarge(err) && len(doc.Rest) > 0 {
 		return w.createInParts(ctx, doc)
@@ -274,17 +281,7 @@ func sameVector(in wire.SnippetInput, stored wire.Snippet) bool {
 		return true
 	}
 	const rounding = 1e-5 // an import normalizes a vector again, which may change its last digits
-	a, errA := wire.DecodeBase64(in.VectorBase64)
-	b, errB := wire.DecodeBase64(stored.VectorBase64)
-	if errA != nil || errB != nil || len(a) != len(b) {
-		return false
-	}
-	for i := 0; i+4 <= len(a); i += 4 {
-		x := float64(math.Float32frombits(binary.LittleEndian.Uint32(a[i:])))
-		y := float64(math.Float32frombits(binary.LittleEndian.Uint32(b[i:])))
-		if math.Abs(x-y) > rounding*math.Abs(x) {
-			return false
-		}
-	}
-	return true
+	return slices.EqualFunc(vectorOf(in), decodeVector(stored.VectorBase64), func(x, y float32) bool {
+		return math.Abs(float64(x-y)) <= rounding*math.Abs(float64(x))
+	})
 }

@@ -100,9 +100,7 @@ func TestOnlyMissing(t *testing.T) {
 		f := newFolder(t, base, "copy", file)
 		wantText(t, f.Run("1 0 0 0", "--only-missing", "--dry-run"), `would lack the embedder "gone"`)
 		wantText(t, f.Run("1 0 0 0"), `lacks the embedder "gone"`)
-		if messages := f.Run("0 1 0 0", "--only-missing", "--dry-run"); strings.Contains(messages, "embedder") {
-			t.Errorf("a dry run warns although the collection exists:\n%s", messages)
-		}
+		wantText(t, f.Run("0 1 0 0", "--only-missing", "--dry-run"), `keeps its embedder ""`)
 		wantText(t, string(nodetest.Request(t, http.MethodGet, collections+"copy", "")), "german")
 	})
 

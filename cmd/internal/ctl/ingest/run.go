@@ -106,6 +106,7 @@ type importRun struct {
 	onRefusal func(sentDocument, Failure) bool
 	// loader has the rules that snipctl shares with a node's uploads.
 	loader *loader.Loader
+	models modelHistory
 
 	next int // the number of the next document to read
 	// ahead is the item that was read to see where a large document ends, or nil.
@@ -201,6 +202,7 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		if !ok {
 			continue
 		}
+		r.dropOldVectors(&doc)
 		r.setSent(append(r.sent, sentDocument{doc, item.File}))
 		r.wait(time.Now())
 		if large == nil && len(doc.Rest) > 0 {

@@ -47,19 +47,29 @@ func readSettings(name string) (in wire.CollectionInput, _ error) {
 	return in, nil
 }
 
-// PreviewSettings is the dry run of importSettings: it warns if the new collection would lack the export's embedder.
-// It is silent if it can't tell, because a dry run needs neither the settings nor a token that may read the status.
-func (j *Job) PreviewSettings(ctx context.Context) {
+// PreviewSettings is the dry run of importSettings, and returns the error of compareSettings. It is silent if it can't
+// read the collection, because a dry run needs no cluster.
+func (j *Job) PreviewSettings(ctx context.Context) error {
 	name := j.besideExport(exportfile.SettingsSuffix)
-	if name == "" || j.Embedder != "" {
-		return
+	if name == "" {
+		return nil
 	}
-	in, err := readSettings(name)
+	_, _, err := j.Client.GetCollection(ctx, j.Collection, remote.Linearizable)
+	if err == nil || remote.IsForbidden(err) {
+		return j.compareSettings(ctx, name)
+	}
+	if remote.IsMissing(err) && j.Embedder == "" {
+		j.previewEmbedder(ctx, name)
+	}
+	return nil
+}
+
+// previewEmbedder warns if a new collection would lack the embedder in the settings file. It is silent if it can't
+// tell, as with a token that may not read the status.
+func (j *Job) previewEmbedder(ctx context.Context, file string) {
+	in, err := readSettings(file)
 	if err != nil || in.Embedder == nil || *in.Embedder == "" {
 		return
-	}
-	if _, _, err := j.Client.GetCollection(ctx, j.Collection, remote.Linearizable); !remote.IsMissing(err) {
-		return // an existing collection keeps its settings
 	}
 	status, _, err := j.Client.Status(ctx)
 	if err != nil {
@@ -83,7 +93,7 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	}
 	_, _, err := j.Client.GetCollection(ctx, j.Collection, remote.Linearizable)
 	if err == nil || remote.IsForbidden(err) {
-		return nil // an existing collection keeps its settings, or the token may not choose them
+		return j.compareSettings(ctx, name) // an existing collection keeps its settings, or the token may not choose them
 	}
 	if !remote.IsMissing(err) {
 		return err
@@ -97,6 +107,12 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 		in.Embedder = flags.Embedder
 		in.Dimension = nil // it is that embedder's
 	}
+	if j.Options.DropVectors {
+		in.Dimension = nil // the new vectors may have another
+		if valueOr(in.Embedder, "") == "" {
+			in.Embedder = nil // the default embedder, if there is one, makes them
+		}
+	}
 	j.fitToVectors(&in)
 	quota := in.Quota
 	in.Quota = nil
@@ -108,6 +124,7 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 		j.quota = quota
 		fmt.Fprintf(j.Stderr, "created the collection with the settings in %s\n", name)
 	case client.IsAlreadyExists(err): // another client has just created it, so it keeps its settings
+		return j.compareSettings(ctx, name)
 	case refusesSettings(err) && !isEssential:
 		fmt.Fprintf(j.Stderr, "warning: the settings in %s are not applied: %s\n", name, remote.Message(err))
 	default:
@@ -149,11 +166,7 @@ func (j *Job) firstWithVector() wire.SnippetInput {
 }
 
 // dimensionOf returns the length of a snippet's vector, or 0 if it has none.
-func dimensionOf(s wire.SnippetInput) int {
-	const float32Bytes = 4
-	raw, _ := wire.DecodeBase64(s.VectorBase64) // the node reports a damaged vector
-	return cmp.Or(len(s.Vector), len(raw)/float32Bytes)
-}
+func dimensionOf(s wire.SnippetInput) int { return len(vectorOf(s)) }
 
 // createLike creates the collection with an export's settings. If this cluster lacks the models that they name, it
 // leaves out as few of them as it can, and warns.
