@@ -129,3 +129,36 @@ func TestRecallOfSnippets(t *testing.T) {
 	n.wantFacts(t, `{"ids":["chat","unknown"],"max_text_bytes":4}`, "caf")
 	n.wantFacts(t, `{"created_before":"2001-01-01T00:00:00Z"}`, "")
 }
+
+func TestForgetReachesTheFormerVersionsOfADeletedFact(t *testing.T) {
+	const ana, ben = `"owner":{"type":"user","id":"ana"}`, `"owner":{"type":"user","id":"ben"}`
+	n := startNode(t, nil)
+	forget := func(body string, want int, headers ...string) {
+		t.Helper()
+		var out wire.ForgetResult
+		n.want(t, 200, &out, "POST", "/v1/collections/c/forget", body, headers...)
+		if out.FormerVersions != want || len(out.NotFound) != 1 {
+			t.Errorf("forget %s: got %+v, want %d former versions", body, out, want)
+		}
+	}
+	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+		n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+ids+`"}`)
+		n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/note", `{"content":"A note",`+ana+`}`)
+		n.remember(t, `{"id":"a","text":"Leeds","replaces":["note"],`+ana+`}`)
+		n.remember(t, `{"id":"b","text":"York","replaces":["a"],`+ana+`}`)
+		n.remember(t, `{"id":"c","text":"Hull","replaces":["b"],`+ana+`}`)
+		n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/c?owner_type=user&owner_id=ana", "")
+
+		forget(`{"ids":["c"],`+ben+`}`, 0)
+		body := `{"ids":["c"]}`
+		if ids == wire.IDsPerOwner {
+			forget(body, 0)
+			body = `{"ids":["c"],` + ana + `}`
+		}
+		for range 2 { // the retry has the same result
+			forget(body, 2, wire.HeaderIdempotencyKey, ids)
+		}
+		n.wantFacts(t, `{"history":true}`, "A note")
+		n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 
 func (a *app) docCommand() *cobra.Command {
 	cmd := group("doc", "Manage documents",
-		a.docPut(), a.docAppend(), a.docGet(), a.docList(), a.docCount(), a.docPatch(), a.docDelete())
+		a.docPut(), a.docAppend(), a.docGet(), a.docList(), a.docCount(), a.docPatch(), a.docDelete(), a.docForget())
 	cmd.Aliases = []string{"docs"}
 	return cmd
 }
@@ -347,7 +348,9 @@ func (a *app) docDelete() *cobra.Command {
 
   snipctl doc delete notes first
   snipctl doc delete notes first --owner agent/a1    # if the collection has ids per owner
-  snipctl doc delete notes --owner agent/a1          # all documents of this owner`,
+  snipctl doc delete notes --owner agent/a1          # all documents of this owner
+
+The former versions of a deleted fact stay; "doc forget" deletes them too.`,
 	}
 	write.add(cmd, false)
 	filter.add(cmd)
@@ -372,10 +375,12 @@ func (a *app) docDelete() *cobra.Command {
 			return a.deleteFound(ctx, cl, args[0], client.Filter{IDs: args[1:], Owner: filter.owner.one()})
 		}
 		opts = append(opts, client.OwnedBy(filter.owner.one()))
+		facts := findFacts(ctx, cl, args[0], client.Filter{IDs: args[1:], Owner: filter.owner.one()})
 		meta, err := cl.DeleteDocument(ctx, args[0], args[1], opts...)
 		if err != nil {
 			return suggestOwner(ctx, cl, args[0], args[1], filter.owner.one(), err)
 		}
+		a.noteFormerVersions(ctx, cl, facts)
 		return a.deleted("document", args[1], meta)
 	})
 	return cmd
@@ -389,9 +394,15 @@ func (a *app) deleteDocuments(ctx context.Context, cl *client.Client, coll strin
 }
 
 func (a *app) deleteFound(ctx context.Context, cl *client.Client, coll string, filter client.Filter) error {
+	var facts deletedFacts
+	isWholeOwner := reflect.DeepEqual(filter, client.Filter{Owner: filter.Owner})
+	if !isWholeOwner { // all versions of a fact have the same owner, so none would stay
+		facts = findFacts(ctx, cl, coll, filter)
+	}
 	total, meta, err := cl.DeleteMatching(ctx, coll, filter)
 	if err != nil {
 		return err
 	}
+	a.noteFormerVersions(ctx, cl, facts)
 	return a.print(map[string]any{"deleted": total, "index": meta.Index}, fields("deleted", total, "index", meta.Index))
 }

@@ -24,9 +24,10 @@ const (
 	factsPerRequest = 200
 )
 
-// listedMetadata is what a table of documents needs of their metadata.
+// listedMetadata is what snipctl needs of the metadata of listed documents.
 type listedMetadata struct {
 	Tags any `json:"tags"`
+	Hash any `json:"text_sha256"`
 	Link any `json:"_snipdb_replaced_by"`
 }
 

@@ -6,7 +6,7 @@
 import { ask, at, documentKey, Failure, newKey, ownedBy, ownerIn, query, send } from "./api.js";
 import { confirm } from "./dialog.js";
 import { h } from "./draw.js";
-import { hasLink, headline, isGenerated, loadFacts, reservedFields } from "./facts.js";
+import { hasLink, headline, isGenerated, loadFacts, mayHaveFormerVersions, reservedFields } from "./facts.js";
 import { ago, counted, moment, ownerName } from "./format.js";
 import { address } from "./hits.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
@@ -338,6 +338,14 @@ export function documentPage(collection, id, params, tools) {
       h("b", null, h("bdi", null, doc.title || id)),
       `\nIt has ${counted(doc.snippet_count, "snippet")}. There is no undo.`,
     ];
+    if (await mayHaveFormerVersions(collection, doc)) {
+      what.push(
+        "\n\nIts former versions stay, and searches still find them. To delete them too, now or later, use ",
+        h("code", null, "snipctl doc forget"),
+        ` with the id “${id}”${owner ? ` and the owner ${ownerName(owner)}` : ""}.`,
+      );
+    }
+    if (!open) return;
     if (!(await confirm("Delete this document?", what, "Delete"))) return;
     await remove(pathOf(), async () => {
       say("Document deleted");

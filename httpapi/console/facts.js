@@ -1,7 +1,7 @@
 // What an agent remembers: the texts of documents without a title, and the versions of replaced facts. Only the node
 // decides what a former version is.
 
-import { ask, at, documentKey, Failure } from "./api.js";
+import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
 
 /** @typedef {import("./api.js").Document} Document */
 /** @typedef {import("./api.js").Hit} Hit */
@@ -71,6 +71,23 @@ export async function loadFacts(collection, documents, filter, signal) {
     if (!(error instanceof Failure) || error.code !== "route_not_found") throw error;
   }
   return known;
+}
+
+/**
+ * Whether a fact may have former versions, which stay when it is deleted. True if the node can't be asked.
+ * @param {string} collection @param {Document} doc
+ */
+export async function mayHaveFormerVersions(collection, doc) {
+  if (!reservedFields.some((name) => doc.metadata?.[name])) return false;
+  const filter = JSON.stringify({ _snipdb_replaced_by: doc.id });
+  try {
+    /** @type {import("./api.js").Page<Document>} */
+    const page = await ask(at(collection, "docs") + query({ ...ownedBy(doc.owner), filter, limit: 1 }));
+    return page.items.length > 0 || Boolean(page.next_cursor);
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    return true;
+  }
 }
 
 /**

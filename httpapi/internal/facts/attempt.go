@@ -114,7 +114,7 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []document, err error) {
 	var named, skipped []document
 	if ids := namedIDs(&r.in); len(ids) > 0 {
-		named, skipped, err = r.m.changeable(ctx, r.in.Owner, ids)
+		named, skipped, err = r.m.changeable(ctx, Query{Owner: r.in.Owner, IDs: ids})
 		if err != nil {
 			return nil, err
 		}

@@ -151,13 +151,11 @@ func (m *memory) beginning(ctx context.Context, doc *document) (wire.Fact, error
 	return doc.fact(0, texts[0]), nil
 }
 
-// changeable returns the documents with these ids that a call may change. If ids are per owner and neither the call nor
+// changeable returns the documents of a listing that a call may change. If ids are per owner and neither the call nor
 // its token has an owner, those are the ownerless ones, and skipped has the rest.
-func (m *memory) changeable(
-	ctx context.Context, owner *wire.Owner, ids []string,
-) (docs, skipped []document, err error) {
-	docs, err = m.list(ctx, Query{Owner: owner, IDs: ids})
-	if err != nil || owner != nil {
+func (m *memory) changeable(ctx context.Context, q Query) (docs, skipped []document, err error) {
+	docs, err = m.list(ctx, q)
+	if err != nil || q.Owner != nil {
 		return docs, nil, err
 	}
 	access, err := m.store.Access(ctx)

@@ -8,7 +8,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Forget deletes current facts with their former versions, and former versions alone.
+// Forget deletes current facts with their former versions, and former versions alone. Given the id of a fact
+// that a plain deletion has removed, it deletes the former versions that stayed.
 func Forget(ctx context.Context, s Store, in wire.ForgetInput) (*wire.ForgetResult, error) {
 	ids, err := distinctIDs("ids", in.IDs, snippet.MaxPage)
 	if err != nil {
@@ -22,11 +23,16 @@ func Forget(ctx context.Context, s Store, in wire.ForgetInput) (*wire.ForgetResu
 
 // forget is one attempt of Forget. It returns ErrConflict if a memory changes meanwhile.
 func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*wire.ForgetResult, error) {
-	named, skipped, err := m.changeable(ctx, owner, ids)
+	named, skipped, err := m.changeable(ctx, Query{Owner: owner, IDs: ids})
 	if err != nil {
 		return nil, err
 	}
-	d, err := m.planDeletion(ctx, named)
+	missing := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return withID(named, id) != nil })
+	gone, err := m.deletedSuccessors(ctx, owner, missing)
+	if err != nil {
+		return nil, err
+	}
+	d, err := m.planDeletion(ctx, named, gone)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +71,9 @@ func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*
 	if len(expiring) > 0 {
 		remarks.add("of those, %q will still expire", expiring)
 	}
-	if len(out.NotFound) > 0 {
+	if len(out.Forgotten) == 0 && out.FormerVersions > 0 {
+		remarks.add("the memory itself was deleted before, and now its former versions are deleted too")
+	} else if len(out.NotFound) > 0 {
 		remarks.add("no memory has the ids in not_found; search for the right ones")
 	}
 	if len(skipped) > 0 {
@@ -76,6 +84,25 @@ func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*
 	return out, nil
 }
 
+// deletedSuccessors returns a placeholder, with only an id and an owner, for each of the missing ids to which a former
+// version still links.
+func (m *memory) deletedSuccessors(ctx context.Context, owner *wire.Owner, missing []string) ([]document, error) {
+	if len(missing) == 0 {
+		return nil, nil
+	}
+	linked, _, err := m.changeable(ctx, Query{Owner: owner, Filter: linksTo(missing)})
+	if err != nil {
+		return nil, err
+	}
+	var gone []document
+	for _, doc := range linked {
+		if doc.former && slices.Contains(missing, doc.link) && findDocument(gone, doc.link, doc.Owner) == nil {
+			gone = append(gone, document{Document: wire.Document{ID: doc.link, Owner: doc.Owner}})
+		}
+	}
+	return gone, nil
+}
+
 // deletion is what a call of Forget changes.
 type deletion struct {
 	deleted []document
@@ -83,10 +110,10 @@ type deletion struct {
 	ops     []wire.Operation
 }
 
-// planDeletion returns the deletion of the named documents, and of the history of those that are current.
-func (m *memory) planDeletion(ctx context.Context, named []document) (d deletion, _ error) {
+// planDeletion returns the deletion of the named documents, and of the history of those that are current or gone.
+func (m *memory) planDeletion(ctx context.Context, named, gone []document) (d deletion, _ error) {
 	current := slices.DeleteFunc(slices.Clone(named), func(d document) bool { return d.former })
-	history, foreign, err := m.formerVersions(ctx, current, func(*document) bool { return true })
+	history, foreign, err := m.formerVersions(ctx, slices.Concat(current, gone), func(*document) bool { return true })
 	if err != nil {
 		return d, err
 	}

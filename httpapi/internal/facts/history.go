@@ -55,6 +55,9 @@ func (m *memory) currentID(ctx context.Context, doc *document) (string, error) {
 	return current.ID, nil
 }
 
+// linksTo returns the filter for the documents that have a link to one of these ids.
+func linksTo(ids []string) []byte { return encode(fields{replacedByField: fields{"$in": ids}}) }
+
 // predecessors returns the documents that have a link to one of these, also if their text has changed since.
 func (m *memory) predecessors(ctx context.Context, docs []document) ([]document, error) {
 	var found []document
@@ -64,8 +67,7 @@ func (m *memory) predecessors(ctx context.Context, docs []document) ([]document,
 			keys = append(keys, doc.key())
 		}
 		for _, group := range byOwner(keys) {
-			filter := encode(fields{replacedByField: fields{"$in": group.IDs}})
-			listed, err := m.list(ctx, Query{Owner: group.Owner, Filter: filter})
+			listed, err := m.list(ctx, Query{Owner: group.Owner, Filter: linksTo(group.IDs)})
 			if err != nil {
 				return nil, err
 			}

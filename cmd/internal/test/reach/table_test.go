@@ -247,6 +247,7 @@ var snipctlCalls = []call{
 	{"doc-get (ids)", readsListed, "owner repeated_owner ids"},
 	{"doc-delete", changes, "owner repeated_owner ids" + filters},
 	{"doc-delete (id)", changesOne, "owner repeated_owner"},
+	{"doc-forget", changesListed, "owner repeated_owner ids"},
 	{"doc-patch", changes, "owner repeated_owner" + filters},
 	{"doc-patch (id)", changesOne, "owner repeated_owner"},
 	{"doc-append", changesOne, "owner repeated_owner"},

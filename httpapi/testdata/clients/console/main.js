@@ -354,7 +354,11 @@ for (const [search, rows] of [["", ".documents"], ["?q=Priya+lives", ".hits"]]) 
   await check(page, `the memory's ${rows}`);
 }
 await page.locator(".former a.hit").click();
-await page.locator("dl.facts").getByRole("link", { name: "She moved to Bristol." }).waitFor();
+await page.locator("dl.facts").getByRole("link", { name: "She moved to Bristol." }).click();
+await page.locator("section.snippet", { hasText: "She moved to Bristol." }).waitFor();
+await page.getByRole("button", { name: "Delete", exact: true }).click();
+await page.getByRole("dialog").getByText("Its former versions stay").waitFor();
+await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
 
 // Ids per owner: an export with three documents "profile" becomes a new collection.
 const profiles = [
