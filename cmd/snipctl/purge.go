@@ -27,7 +27,10 @@ func (a *app) purgeCommand() *cobra.Command {
 lists the backups that may still have it. Reads and writes go on meanwhile.
 
 All nodes must be running. Each rewrites its database, and needs as much free disk space as that takes.
-After a failure, run it again.`,
+After a failure, run it again.
+
+If the store of the schedule can't be reached, a warning says that its backups were not checked, and
+the exit code is 0. To get the exit code 5 instead, name that store with --backups.`,
 	}
 	cmd.Flags().StringArrayVar(&in.Backups, "backups", nil,
 		"URL of a backup store to list, besides that of the schedule; may be repeated")
@@ -42,6 +45,10 @@ After a failure, run it again.`,
 		}
 		if err := a.printPurge(purge); err != nil {
 			return err
+		}
+		for _, warning := range purge.Warnings { // with every output format, because the exit code doesn't tell
+			a.warn("the backups were not checked, and may still have the deleted data: " + warning +
+				". If the store is away, the archived log has a gap until the next backup")
 		}
 		if purge.Status == wire.PurgeOK || len(purge.Warnings) > 0 { // with warnings, only a listing has failed
 			return nil
@@ -138,10 +145,6 @@ func (a *app) printPurge(purge *wire.Purge) error {
 	if len(purge.FormerShards) > 0 {
 		fmt.Fprintf(a.stdout, "\nNot purged: the drained or removed shards %s. Delete their nodes' data directories.\n",
 			strings.Join(purge.FormerShards, ", "))
-	}
-	for _, warning := range purge.Warnings {
-		a.warn(warning + ". They may still have the deleted data. If the store is away, the archived log has a gap " +
-			"until the next backup")
 	}
 	if len(purge.Stores) == 0 && purge.Status == wire.PurgeOK {
 		fmt.Fprintln(a.stdout,

@@ -114,11 +114,11 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 	store.waitArchived(c, "first")
 	store.unmount()
 	fill(t, c.Nodes, "unarchived", 3)
-	code, out := snipctl(t, c.Nodes, "purge")
+	code, out := snipctl(t, c.Nodes, "purge", "-o", "json")
 	if code != 0 {
 		t.Fatalf("purge exits with %d: %s", code, out)
 	}
-	wantText(t, out, "can't be listed")
+	wantText(t, out, "warning: the backups were not checked", "can't be listed")
 	var purge wire.Purge
 	c.Nodes[0].Must(http.StatusOK, http.MethodGet, "/v1/cluster/purge", nil, &purge)
 	if purge.Status != wire.PurgeFailed {

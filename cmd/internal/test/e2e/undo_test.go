@@ -1,0 +1,159 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// followAdvice runs the commands that snipctl has printed, which are its indented lines.
+func (term *terminal) followAdvice(output string) {
+	term.t.Helper()
+	isProse := func(line string) bool { return !strings.HasPrefix(line, "  snipctl ") }
+	commands := slices.DeleteFunc(strings.Split(output, "\n"), isProse)
+	if len(commands) == 0 {
+		term.t.Fatalf("there is no command in:\n%s", output)
+	}
+	term.run(strings.Join(commands, "\n"))
+}
+
+func TestTheWayOutOfARefusedUndoKeepsTheLaterWrites(t *testing.T) {
+	t.Parallel()
+	s := shell{t: t, base: nodetest.Serve(t)}
+	file := filepath.Join(t.TempDir(), "past.ndjson")
+	s.run(0, "", "collection create c --ids per_owner --analyzer german --quota-documents 9 --dimension 3")
+	s.run(0, "old", "doc put c profile --owner agent/a")
+	s.run(0, "old", "doc put c profile --owner agent/b")
+	s.run(0, "", "export c "+file)
+	s.run(0, "", "collection delete c --yes")
+	s.run(0, `{"snippets":[{"content":"new","vector":[1,2]}]}`, "doc put c profile --owner agent/a")
+
+	refused := s.run(1, "", "import c --only-missing "+file)
+	newTerminal(t, []string{s.base}).followAdvice(refused)
+	nodetest.Holds(t, s.base+"/v1/collections/c", "", "profile@a=new profile@b=old")
+	if out := s.run(0, "", "import c --only-missing "+file); strings.Contains(out, "warning") {
+		t.Errorf("the settings still differ:\n%s", out)
+	}
+}
+
+// The model server gets other weights under the same name, so that no node can tell the export's vectors from new ones.
+func TestAnUndoEmbedsAgainOnlyAfterAChangeOfModel(t *testing.T) {
+	t.Parallel()
+	model := newModelServer(t)
+	base, stop := runningWith(t, model.config("words"), t.TempDir(), nodetest.Log(t))
+	defer stop()
+	s := shell{t: t, base: base}
+	url := base + "/v1/collections/c"
+	file := filepath.Join(t.TempDir(), "past.ndjson")
+	texts := []string{"apple", "pear", "plum"}
+	s.run(0, "", "collection create c --embedder words")
+	for _, text := range texts {
+		s.run(0, text, "doc put c "+text)
+	}
+	s.run(0, `{"snippets":[{"content":"own","vector":[-1`+strings.Repeat(",0", 31)+`]}]}`, "doc put c own")
+	waitEmbedded(t, url, 0)
+	s.run(0, "", "export c "+file)
+
+	undo := func(mistake, flags string, wantReembedded int) {
+		t.Helper()
+		s.run(0, "", mistake)
+		report, err := s.command("import c -o json " + file + " " + flags).Output()
+		if err != nil || decode[wire.VectorReport](t, report).Reembedded != wantReembedded {
+			t.Errorf("after %q, %d texts should be embedded again: %v\n%s", mistake, wantReembedded, err, report)
+		}
+		waitEmbedded(t, url, 0)
+		for _, text := range texts {
+			query := fmt.Sprintf(`{"text":%q,"mode":"vector","limit":1}`, text)
+			hits := decode[wire.SearchResult](t, nodetest.Request(t, "POST", url+"/search", query)).Hits
+			if len(hits) != 1 || hits[0].ID != text {
+				t.Errorf("after %q, a search for %s finds %+v", mistake, text, hits)
+			}
+		}
+		wantText(t, string(nodetest.Request(t, "GET", url+"/docs/own?with_embeddings=true", "")), "[-1,0,")
+	}
+	const deleteDocuments, deleteCollection = "doc delete c apple pear plum own", "collection delete c --yes"
+	undo(deleteDocuments, "--only-missing", 0)
+	model.set(func(_ int, texts []string, _ http.ResponseWriter) bool {
+		for i := range texts {
+			texts[i] += "s"
+		}
+		return false
+	})
+	nodetest.Request(t, "POST", url+"/reembed", "{}")
+	waitEmbedded(t, url, 0)
+	undo(deleteDocuments, "--only-missing", len(texts))
+	undo(deleteDocuments, "", len(texts))
+	undo(deleteCollection, "--only-missing", len(texts))
+	s.run(0, "", "export c "+file)
+	undo(deleteCollection, "--only-missing", 1) // only the sample
+}
+
+//test:shards
+func TestDeletingAFactSaysHowToDeleteItsFormerVersions(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := shell{t: t, base: startBothShards(t)[0].URL}
+	term := newTerminal(t, []string{s.base})
+	url := s.base + "/v1/collections/facts"
+	remember := func(agent int) {
+		for _, fact := range []string{`"id":"old","text":"Porto"`, `"id":"new","text":"Lyon","replaces":["old"]`} {
+			body := fmt.Sprintf(`{%s,"owner":{"type":"agent","id":"a%d"}}`, fact, agent)
+			nodetest.Request(t, "POST", url+"/remember", body)
+		}
+	}
+	for i, selection := range []string{"new", "new unknown", `--filter {"_snipdb_replaced_by":{"$exists":false}}`} {
+		remember(i)
+		term.followAdvice(s.run(0, "", "doc delete facts "+selection))
+		nodetest.Holds(t, url, "", "")
+
+		remember(i)
+		s.run(0, "", "doc delete facts new")
+		s.run(0, "", "doc forget facts new") // without the owner, which may be in either shard
+		nodetest.Holds(t, url, "", "")
+	}
+	remember(0)
+	if out := s.run(0, "", "doc delete facts old new"); strings.Contains(out, "former") {
+		t.Errorf("no former version stays, but snipctl says:\n%s", out)
+	}
+}
+
+func TestABackupInTheStoreOfTheScheduleWarnsOfPruning(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, store := startWithShare(t, 1)
+	store.waitArchived(c, "first")
+	for to, wantWarning := range map[string]bool{"": true, "file://" + store.link + "/before-upgrade": false} {
+		var task wire.BackupTask
+		proctest.Eventually(t, "the node is free for a backup", func() error {
+			_, out := snipctl(t, c.Nodes, "backup", "create", "-o", "json", "--to", to)
+			return json.Unmarshal([]byte(out), &task)
+		})
+		if warned := strings.Contains(fmt.Sprint(task.Warnings), "prune"); warned != wantWarning {
+			t.Errorf("a backup to %q has the warnings %q", to, task.Warnings)
+		}
+	}
+}
+
+func TestTheRunbookFindsDeletionsInBothLogFormats(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	for _, handler := range []slog.Handler{slog.NewTextHandler(&log, nil), slog.NewJSONHandler(&log, nil)} {
+		slog.New(handler).Info("changes", "action", "delete_by_id")
+		slog.New(handler).Info("changes", "action", "patch_by_filter")
+	}
+	_, grep, _ := strings.Cut(commandsUnder(t, runbookPage, "Who deleted it, and when")[0], " | ")
+	command := newTerminal(t, nil).command(grep)
+	command.Stdin = strings.NewReader(log.String())
+	if out, err := command.Output(); err != nil || strings.Count(string(out), "\n") != 2 {
+		t.Errorf("%s: %v\n%s", grep, err, out)
+	}
+}
