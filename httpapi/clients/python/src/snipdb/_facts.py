@@ -284,6 +284,6 @@ def _fact(raw: Mapping[str, Any]) -> Fact:
         current_id=raw.get("current_id"),
         saved_at=parse_time(raw.get("saved_at")),
     )
-    fact.page = raw.get("page")
-    fact.slide = raw.get("slide")
+    for name in _HasPlace.__slots__:
+        setattr(fact, name, raw.get(name))
     return fact
