@@ -282,6 +282,8 @@ func (x *searcher) nearestUncached(want int) ([]rank.Scored, error) {
 		err = x.readSelected(top)
 	case x.counts.Embedded <= maxVectors:
 		err = x.scanStored(top)
+	case x.sources.Vectors.Loading(x.coll): // the query is valid, and another node may be able to answer it now
+		err = fmt.Errorf("storage: search: the vectors are being loaded: %w", snippet.ErrIndexing)
 	default:
 		err = &snippet.FieldError{Field: "vector", Reason: fmt.Sprintf("would be compared with %d vectors, which "+
 			"don't fit into the memory for vectors of this node, and are too many to read from disk: search among "+

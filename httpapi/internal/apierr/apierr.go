@@ -109,7 +109,7 @@ var sentinels = []struct {
 		"this node did not reach the state that the read needs before the deadline; ask another node, " +
 			"or read what this one has with consistency=local"},
 	{snippet.ErrIndexing, wire.CodeNotReady,
-		"this node is still indexing the text of this collection; ask another node, or try again in a moment"},
+		"this node is still indexing this collection; ask another node, or try again in a moment"},
 	{snippet.ErrSlow, wire.CodeTimeout,
 		"the search did not finish before the deadline, because it covers many documents or a node is slow or down; " +
 			"allow more time (X-Snipdb-Timeout), or check the nodes with snipctl doctor"},

@@ -71,7 +71,7 @@ func (s *Search) Approximate(ctx context.Context, k int, effort Effort) (matches
 		return nil, false, nil
 	}
 	// Without flat codes, the quickest search with a selective filter compares the int8 rows of the selected snippets.
-	if !scope.Index.flat && selective(gatherCost*selected, scope.Rows) {
+	if !scope.Index.hasFlatCodes() && selective(gatherCost*selected, scope.Rows) {
 		return nil, false, nil
 	}
 	// The index lacks the rows that were deleted before they were indexed, which an older view may still see.
@@ -271,8 +271,11 @@ func (p *prober) floor() float64 {
 
 // run finds the nearest of the indexed vectors. selected is how many of them pass the filter.
 func (p *prober) run(ctx context.Context, selected int) (err error) {
+	if p.scope.Index.kind == FlatOnly {
+		return p.searchShortlist(ctx)
+	}
 	done := false
-	if !p.scope.Index.flat || !selective(selected, p.scope.Rows) {
+	if !p.scope.Index.hasFlatCodes() || !selective(selected, p.scope.Rows) {
 		done, err = p.probeLists(ctx, selected)
 	}
 	if !done && err == nil {
@@ -308,7 +311,7 @@ func (p *prober) probeLists(ctx context.Context, selected int) (done bool, err e
 		threshold := p.threshold(p.floor(), p.effort.margin*p.margin)
 		// In the first rounds, the floor is still too low to tell how much is left.
 		floorSettled := p.scanned > selected/8
-		if p.scope.Index.flat && floorSettled && p.entriesLeft(threshold) > selected {
+		if p.scope.Index.hasFlatCodes() && floorSettled && p.entriesLeft(threshold) > selected {
 			return false, nil
 		}
 		firstCandidate := len(p.candidates)

@@ -24,6 +24,7 @@ type corpus struct {
 	vector  func(number uint64) snippet.Vector
 	n       int
 	set     *Set
+	kind    IndexKind
 	index   *Index
 	queries []*Query
 }
@@ -74,7 +75,7 @@ func (c *corpus) stored(_ uint32, number uint64) (snippet.Vector, error) {
 func (c *corpus) build(tb testing.TB) *corpus {
 	tb.Helper()
 	var err error
-	c.index, err = BuildIndex(tb.Context(), new(c.set.View(0)), c.n, true, c.stored)
+	c.index, err = BuildIndex(tb.Context(), new(c.set.View(0)), c.n, c.kind, c.stored)
 	must(tb, err)
 	return c
 }
@@ -142,7 +143,10 @@ func (c *corpus) recall(tb testing.TB, searches []*Search, k, head int, effort E
 			continue
 		}
 		used++
-		for _, m := range matches {
+		for i, m := range matches {
+			if i > 0 && m == matches[i-1] {
+				tb.Fatalf("%+v is found twice", m)
+			}
 			if _, visible := s.Owner(m.Number); !visible || !s.passes(m.Number) {
 				tb.Fatalf("%+v is invisible, or doesn't pass the filter", m)
 			}
@@ -193,7 +197,7 @@ func TestRecall(t *testing.T) {
 		}
 		t.Run(data.name, func(t *testing.T) {
 			c := newCorpus(data.vector, 30_000, 200).build(t)
-			if most := IndexBytes(c.n, c.set.dim, true); c.index.Bytes() > most {
+			if most := IndexBytes(c.n, c.set.dim, ListsAndFlat); c.index.Bytes() > most {
 				t.Errorf("the index has %d bytes, and %d were expected", c.index.Bytes(), most)
 			}
 			check := func(what string, searches []*Search, wantIndexed float64) {
@@ -212,10 +216,16 @@ func TestRecall(t *testing.T) {
 			} {
 				check(fmt.Sprintf("filter %+v", filter), c.searches(t, filter.share, filter.adverse), filter.indexed)
 			}
-			c.index.flat = false
+			c.index.kind = ListsOnly
 			check("without flat codes", c.searches(t, 0.2, 0.003), 1)
 			check("without flat codes, a selective filter", c.searches(t, 0.05, 0), 0)
-			c.index.flat = true
+			c.index.kind = ListsAndFlat
+			flat := *c
+			flat.kind = FlatOnly
+			if most := IndexBytes(c.n, c.set.dim, FlatOnly); flat.build(t).index.Bytes() > most {
+				t.Errorf("the flat codes have %d bytes, and %d were expected", flat.index.Bytes(), most)
+			}
+			check("without lists", slices.Concat(flat.searches(t, 1, 0), flat.searches(t, 0.3, 0.003)), 1)
 			noise := synthetic(data.vector(0).Dimension(), 0, 1, nil)
 			for i := range c.queries {
 				c.queries[i] = NewQuery(snippet.Cosine, noise(uint64(c.n+i)))
@@ -239,9 +249,14 @@ func TestTheWorkDependsOnTheQuery(t *testing.T) {
 
 // The flat codes follow the snippet numbers, which may have gaps, come in any order, and exceed 32 bits.
 func TestFilteredSearchesAmongScatteredNumbers(t *testing.T) {
+	t.Run("with lists", func(t *testing.T) { searchScatteredNumbers(t, ListsAndFlat) })
+	t.Run("without lists", func(t *testing.T) { searchScatteredNumbers(t, FlatOnly) })
+}
+
+func searchScatteredNumbers(t *testing.T, kind IndexKind) {
 	const n, first = 8000, 1<<32 - 5000
 	vector := synthetic(128, 50, 0.8, nil)
-	c := &corpus{vector: vector, n: n, set: NewSet(128)}
+	c := &corpus{vector: vector, n: n, set: NewSet(128), kind: kind}
 	r := rand.New(rand.NewPCG(1, 1))
 	for _, i := range r.Perm(2 * n)[:n] {
 		c.set.Append(first+uint64(i), 0, vector(first+uint64(i)))
@@ -333,7 +348,7 @@ func TestApproximateKernelsAgree(t *testing.T) {
 		}
 	})
 	must(t, file.Truncate(100_000))
-	if _, err := BuildIndex(t.Context(), &s.Scopes[0].View, c.n, true, c.stored); !errors.Is(err, ErrDamaged) {
+	if _, err := BuildIndex(t.Context(), &s.Scopes[0].View, c.n, ListsAndFlat, c.stored); !errors.Is(err, ErrDamaged) {
 		t.Errorf("building an index from a damaged file returns %v", err)
 	}
 }
@@ -384,7 +399,7 @@ func TestTheIndexFollowsItsSet(t *testing.T) {
 		}
 	}
 	c.set.BuildLookup()
-	c.index, err = assignments.Rebuild(t.Context(), new(c.set.View(2)), true)
+	c.index, err = assignments.Rebuild(t.Context(), new(c.set.View(2)), ListsAndFlat)
 	must(t, err)
 	check("after the set was loaded again", 2)
 	if c.index.added != 3101 || c.index.Outdated(n) || !c.index.Outdated(n/4) {
@@ -468,6 +483,11 @@ func BenchmarkApproximate(b *testing.B) {
 			run(fmt.Sprint("adverse=", adverse, ",filter=", share), share, adverse, 10, Thorough)
 		}
 	}
+	c.kind = FlatOnly
+	c.build(b)
+	run("flat only", 1, 0, 10, Thorough)
+	run("flat only,hybrid", 1, 0, 100, Quick)
+	run("flat only,filter=0.3", 0.3, 0, 10, Thorough)
 }
 
 // The first chunks of a set are small, so not every row number below the end is a row. A build must not mistake those
@@ -477,7 +497,7 @@ func TestAnIndexIsBuiltAfterEarlyVectorsWereDeleted(t *testing.T) {
 	for number := uint64(0); number < 1000; number += 5 {
 		c.set.Delete(1, number)
 	}
-	index, err := BuildIndex(t.Context(), new(c.set.View(1)), c.n-200, true, c.stored)
+	index, err := BuildIndex(t.Context(), new(c.set.View(1)), c.n-200, ListsAndFlat, c.stored)
 	must(t, err)
 	c.index = index
 	matches, _ := approximate(t, c.search(c.queries[0], 1, nil), 10, Thorough)

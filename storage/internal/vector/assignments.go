@@ -3,6 +3,7 @@ package vector
 import (
 	"encoding/binary"
 	"errors"
+	"iter"
 	"math"
 	"slices"
 
@@ -76,14 +77,14 @@ func DecodeAssignments(data []byte, v *View, vectors int) (*Assignments, error) 
 		}
 		data = data[copy(part, data):]
 	}
-	known := 0
-	for i, ids := range a.lists {
+	for _, ids := range a.lists {
 		if int(max(ids[0], ids[1])) > lists {
 			return nil, errAssignments
 		}
-		if a.rowOf(v, i) != noRow {
-			known++
-		}
+	}
+	known := 0
+	for range a.unchanged(v) {
+		known++
 	}
 	if 2*known < vectors {
 		return nil, errors.New("vector: the stored index is out of date")
@@ -91,12 +92,19 @@ func DecodeAssignments(data []byte, v *View, vectors int) (*Assignments, error) 
 	return a, nil
 }
 
-// rowOf returns the row that the i-th vector has in a view, or noRow if it was deleted or replaced.
-func (a *Assignments) rowOf(v *View, i int) Row {
-	if row := v.find(a.numbers[i]); row != noRow {
-		if c, at := v.at(row); c.digests[at] == a.digests[i] {
-			return row
+// unchanged yields the row in a view and the lists of each vector that wasn't deleted or replaced.
+func (a *Assignments) unchanged(v *View) iter.Seq2[Row, assignment] {
+	return func(yield func(Row, assignment) bool) {
+		digests := make([][]uint64, len(v.chunks))
+		for chunk, c := range v.chunks {
+			digests[chunk] = c.digests()
+		}
+		for at, number := range a.numbers {
+			row := v.find(number)
+			chunk, i := row.Split()
+			if row != noRow && digests[chunk][i] == a.digests[at] && !yield(row, a.lists[at]) {
+				return
+			}
 		}
 	}
-	return noRow
 }

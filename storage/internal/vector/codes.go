@@ -38,7 +38,7 @@ func (s *Set) NextUncoded() (c *Chunk, bytes int64) {
 		return nil, 0
 	}
 	c = chunks[s.coded]
-	if c.Len() < len(c.params) {
+	if c.Len() < c.capacity() {
 		return nil, 0
 	}
 	return c, c.codeBytes()
@@ -46,10 +46,10 @@ func (s *Set) NextUncoded() (c *Chunk, bytes int64) {
 
 // codeBytes returns the memory of a chunk's codes, or 0 if it gets none.
 func (c *Chunk) codeBytes() int64 {
-	if len(c.params) < minCodedRows || !CodesSupported() {
+	if c.capacity() < minCodedRows || !CodesSupported() {
 		return 0
 	}
-	return int64(C.snip_codes_size(C.int(len(c.params)), C.int(c.dim)))
+	return int64(C.snip_codes_size(C.int(c.capacity()), C.int(c.dim)))
 }
 
 // CodesSupported reports whether this CPU has the kernels for codes.
@@ -57,13 +57,14 @@ func CodesSupported() bool { return C.snip_codes_supported(level) != 0 }
 
 // Encode returns the codes of a full chunk, or nil if it gets none. Any goroutine may call it.
 func (c *Chunk) Encode() *Codes {
-	bytes := c.resident()
+	block := c.resident()
 	size := int(c.codeBytes())
-	if bytes == nil || size == 0 {
+	if block == nil || size == 0 {
 		return nil
 	}
 	codes := (*C.snip_codes)(unsafe.Pointer(&allocate[uint8](size)[0]))
-	if C.snip_codes_encode((*C.int8_t)(&bytes[0]), &c.params[0], C.int(len(c.params)), C.int(c.dim), codes) == 0 {
+	params := c.rowIn(block, 0).params
+	if C.snip_codes_encode((*C.int8_t)(&block[0]), params, C.int(c.capacity()), C.int(c.dim), codes) == 0 {
 		return nil
 	}
 	return (*Codes)(codes)
@@ -126,11 +127,11 @@ type firstPass struct {
 
 // scanCodes scans a whole chunk, which begins at a row, with its codes. If it returns false, it has scanned nothing.
 func (sc *scanner) scanCodes(c *Chunk, first Row) bool {
-	if len(c.params) < minCodedRows {
+	if c.capacity() < minCodedRows {
 		return false
 	}
-	sc.scope.set.scanned.Add(int64(len(c.params)))
-	sc.seen += len(c.params)
+	sc.scope.set.scanned.Add(int64(c.capacity()))
+	sc.seen += c.capacity()
 	codes := c.codes.Load()
 	if codes == nil {
 		return false
@@ -139,7 +140,7 @@ func (sc *scanner) scanCodes(c *Chunk, first Row) bool {
 		sc.skip--
 		return false
 	}
-	if len(sc.deferred)+len(c.params) > maxDeferred {
+	if len(sc.deferred)+c.capacity() > maxDeferred {
 		sc.addDeferred()
 	}
 	sc.gather() // the queued rows may raise the floor
@@ -152,7 +153,7 @@ func (sc *scanner) scanCodes(c *Chunk, first Row) bool {
 	sc.deferred = c.appendSurvivors(sc.deferred, codes, first, sc.search.Query, &params)
 	survivors := sc.deferred[before:]
 	sc.deferred = sc.deferred[:before]
-	if sc.tooMany(survivors, len(c.params)/failedShare) {
+	if sc.tooMany(survivors, c.capacity()/failedShare) {
 		sc.skip = 1<<sc.failures - 1
 		sc.failures++
 		return false
@@ -209,8 +210,8 @@ func (c *Chunk) appendSurvivors(
 	list []C.snip_survivor, codes *Codes, first Row, q *Query, params *C.snip_query,
 ) []C.snip_survivor {
 	end := len(list)
-	list = slices.Grow(list, len(c.params))[:end+len(c.params)]
-	found := C.snip_codes_scan((*C.snip_codes)(codes), C.int(len(c.params)), C.int(c.dim),
+	list = slices.Grow(list, c.capacity())[:end+c.capacity()]
+	found := C.snip_codes_scan((*C.snip_codes)(codes), C.int(c.capacity()), C.int(c.dim),
 		(*C.int16_t)(&q.quantized[0]), params, C.uint32_t(first), &list[end])
 	return list[:end+int(found)]
 }

@@ -123,7 +123,7 @@ func TestCodesRuleOutNoRowThatAScanKeeps(t *testing.T) {
 				vectors := shape.vectors(r, n, dim, metric)
 				c := newChunk(n, padded(dim))
 				for i, v := range vectors {
-					c.params[i] = quantize(c.resident()[i*c.dim:], v)
+					*c.rowIn(c.resident(), i).params = quantize(c.resident()[i*c.dim:], v)
 				}
 				codes := c.Encode()
 				for try := 0; codes != nil && try < 6; try++ {
@@ -286,8 +286,8 @@ func TestCodesRuleOutMostRows(t *testing.T) {
 		far := best(t, s, n)[n/4:]
 		for _, m := range far {
 			row := s.Scopes[0].find(m.Number)
-			if c, i := s.Scopes[0].at(row); len(c.params) == ChunkRows && c.codes.Load() != nil {
-				c.params[i].error = 1e6
+			if c, i := s.Scopes[0].at(row); c.capacity() == ChunkRows && c.codes.Load() != nil {
+				c.rowIn(c.resident(), i).params.error = 1e6
 			}
 		}
 		if got := best(t, s, depth); !slices.Equal(got, want) {

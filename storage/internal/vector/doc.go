@@ -8,6 +8,7 @@
 //
 //	query.go        a query, and its exact score with a stored vector
 //	set.go          the quantized vectors of a collection or an owner
+//	chunk.go        the memory of a part of a set
 //	view.go         the rows that a log index sees, and the lookup by snippet number
 //	spill.go        the rows in a spill file
 //	mapped.go       reading single rows from that file
@@ -17,6 +18,7 @@
 //	assignments.go  the stored form of an index
 //	flat.go         the flat index, for searches with a selective filter
 //	approximate.go  the search of the inverted lists or the flat index
+//	shortlist.go    the search of a flat index without lists
 //	calibrate.go    measuring how far a search must probe
 //	scalar.c        kernels: scalar quantization, exact scores
 //	scan.c          kernels: int8 dot products

@@ -13,8 +13,7 @@
 #define INLINE static inline __attribute__((always_inline))
 
 MULTIVERSIONED void snip_flat_encode(const float* restrict x, float offset,
-                                     int dim, uint32_t row,
-                                     uint8_t* restrict code) {
+                                     int dim, uint8_t* restrict code) {
   float squares[8] = {0}, sizes[8] = {0}, square = 0, size = 0;
   for (int i = 0; i < dim; i += 64) {
     uint32_t signs[8] = {0};
@@ -35,7 +34,7 @@ MULTIVERSIONED void snip_flat_encode(const float* restrict x, float offset,
     square += squares[j];
     size += sizes[j];
   }
-  const snip_code head = {size > 0 ? square / size : 0, offset, row, 0};
+  const snip_code head = {size > 0 ? square / size : 0, offset};
   memcpy(code, &head, sizeof(head));
 }
 
@@ -81,12 +80,12 @@ INLINE uint64_t word_of(const snip_code* code, int i) {
 
 // scan is snip_flat_scan with a kernel that has so many lanes.
 INLINE int scan(sum_kernel kernel, int lanes, const uint8_t* codes,
-                const int32_t* ids, int n, int dim, const int8_t* query,
-                const snip_probe p, snip_candidate* found) {
+                const int32_t* ids, int n, int dim, size_t size,
+                const int8_t* query, const snip_probe p,
+                snip_candidate* found) {
   typedef float floats __attribute__((vector_size(16)));
   typedef int32_t ints __attribute__((vector_size(16)));
   typedef uint16_t packed __attribute__((vector_size(8)));
-  const size_t size = sizeof(snip_code) + dim / 8;
   const int run = 16 * lanes / 64;  // words that add 16 values to each lane
   int count = 0;
   for (int i = -AHEAD; i < n; i += 4) {
@@ -117,7 +116,7 @@ INLINE int scan(sum_kernel kernel, int lanes, const uint8_t* codes,
     typedef uint64_t halves __attribute__((vector_size(16)));
     const halves kept = (halves)(upper >= p.floor);
     for (int j = 0; (kept[0] | kept[1]) != 0 && j < 4 && i + j < n; j++) {
-      found[count] = (snip_candidate){c[j]->row, estimate[j], upper[j]};
+      found[count] = (snip_candidate){ids[i + j], estimate[j], upper[j]};
       count += upper[j] >= p.floor;
     }
   }
@@ -125,9 +124,12 @@ INLINE int scan(sum_kernel kernel, int lanes, const uint8_t* codes,
 }
 
 // With a constant dimension, the loops are unrolled. 384 is the most common.
-#define SCAN(kernel, lanes)                                                  \
-  (dim == 384 ? scan(kernel, lanes, codes, ids, n, 384, query, *probe, found) \
-              : scan(kernel, lanes, codes, ids, n, dim, query, *probe, found))
+#define SCAN_WITH(kernel, lanes, dim, size) \
+  scan(kernel, lanes, codes, ids, n, dim, size, query, *probe, found)
+#define SCAN(kernel, lanes)                                       \
+  (dim == 384 && size == 64   ? SCAN_WITH(kernel, lanes, 384, 64) \
+   : dim == 384 && size == 56 ? SCAN_WITH(kernel, lanes, 384, 56) \
+                              : SCAN_WITH(kernel, lanes, dim, size))
 
 // The portable kernel uses the compiler's vector types, which become AVX2 or
 // NEON. The sums are integers, so the width doesn't change the result.
@@ -172,7 +174,7 @@ INLINE uint64_t sums_portable(const snip_code* const codes[4], int from, int to,
 
 MULTIVERSIONED static int scan_portable(const uint8_t* codes,
                                         const int32_t* ids, int n, int dim,
-                                        const int8_t* restrict query,
+                                        int size, const int8_t* restrict query,
                                         const snip_probe* probe,
                                         snip_candidate* restrict found) {
   return SCAN(sums_portable, LANES);
@@ -198,7 +200,7 @@ __attribute__((target("avx512f,avx512bw"))) INLINE uint64_t sums_avx512(
 }
 
 __attribute__((target("avx512f,avx512bw"))) static int scan_avx512(
-    const uint8_t* codes, const int32_t* ids, int n, int dim,
+    const uint8_t* codes, const int32_t* ids, int n, int dim, int size,
     const int8_t* restrict query, const snip_probe* probe,
     snip_candidate* restrict found) {
   return SCAN(sums_avx512, 64);
@@ -206,13 +208,13 @@ __attribute__((target("avx512f,avx512bw"))) static int scan_avx512(
 #endif
 
 int snip_flat_scan(int level, const uint8_t* codes, const int32_t* ids, int n,
-                   int dim, const int8_t* query, const snip_probe* probe,
-                   snip_candidate* found) {
+                   int dim, int size, const int8_t* query,
+                   const snip_probe* probe, snip_candidate* found) {
 #if defined(__x86_64__)
   if (has_masks(level)) {
-    return scan_avx512(codes, ids, n, dim, query, probe, found);
+    return scan_avx512(codes, ids, n, dim, size, query, probe, found);
   }
 #endif
   (void)level;
-  return scan_portable(codes, ids, n, dim, query, probe, found);
+  return scan_portable(codes, ids, n, dim, size, query, probe, found);
 }

@@ -10,11 +10,12 @@ package vector
 import "C"
 
 import (
-	"cmp"
 	"context"
+	"maps"
 	"math"
 	"math/bits"
 	"slices"
+	"sort"
 	"unsafe"
 )
 
@@ -35,55 +36,122 @@ type flatWord struct {
 	first int32
 }
 
-// segmentCodes is the most codes in a segment, which bounds the memory for copying one.
-const segmentCodes = 1 << 16
+const (
+	// segmentWords is the most words in a segment, which bounds the size of one allocation.
+	segmentWords = 1024
+	// flatWordBytesPerCode is about the memory that the words take for each code, while they are built.
+	flatWordBytesPerCode = 1
+	// rowFieldBytes follow each code in an index with lists: the vector's row, and padding that makes a code of 384
+	// dimensions one cache line. The kind FlatOnly saves this memory, and looks the row up by the snippet number.
+	rowFieldBytes = 8
+)
 
-func codeBytes(dim int) int { return C.sizeof_snip_code + dim/8 }
+func codeBytes(dim int, kind IndexKind) int {
+	if kind == FlatOnly {
+		return C.sizeof_snip_code + dim/8
+	}
+	return C.sizeof_snip_code + dim/8 + rowFieldBytes
+}
 
-// newSegment returns a segment with room for the codes of some rows, which are sorted by snippet number.
-func newSegment(v *View, rows []Row) flatSegment {
-	var words []flatWord
-	for id, row := range rows {
+// rowInCode returns the row field of a code.
+func rowInCode(code []uint8) *Row { return (*Row)(unsafe.Pointer(&code[len(code)-rowFieldBytes])) }
+
+// numberOf returns the snippet number of the code with an id.
+func (s *flatSegment) numberOf(id int32) uint64 {
+	word := s.words[sort.Search(len(s.words), func(i int) bool { return s.words[i].first > id })-1]
+	for range id - word.first {
+		word.present &= word.present - 1 // clears the lowest bit
+	}
+	return 64*word.index + uint64(bits.TrailingZeros64(word.present))
+}
+
+// reserveCodes adds segments for the visible rows, starting at from. The function that it returns gives the memory for
+// a row's code: codes are stored in the order of snippet numbers, but computed in the order of rows.
+func (x *Index) reserveCodes(v *View, from Row) func(Row) []uint8 {
+	present := map[uint64]uint64{}
+	for row := range v.rows(from) {
 		number := v.number(row)
-		if len(words) == 0 || words[len(words)-1].index != number/64 {
-			words = append(words, flatWord{index: number / 64, first: int32(id)})
+		present[number/64] |= 1 << (number % 64)
+	}
+	indexes := slices.Sorted(maps.Keys(present))
+	size := codeBytes(x.dim, x.kind)
+	var added []flatSegment
+	for some := range slices.Chunk(indexes, segmentWords) {
+		words := make([]flatWord, len(some))
+		codes := 0
+		for i, index := range some {
+			words[i] = flatWord{index: index, present: present[index], first: int32(codes)}
+			codes += bits.OnesCount64(present[index])
 		}
-		words[len(words)-1].present |= 1 << (number % 64)
+		added = append(added, flatSegment{codes: allocate[uint8](codes * size), words: words})
+		x.bytes += int64(codes*size + len(memoryOf(words)))
 	}
-	return flatSegment{codes: allocate[uint8](len(rows) * codeBytes(v.set.dim)), words: words}
-}
-
-func (x *Index) addSegment(s flatSegment) {
-	x.segments = append(x.segments, s)
-	x.bytes += int64(len(s.codes) + cap(s.words)*int(unsafe.Sizeof(flatWord{})))
-}
-
-// reserveCodes adds segments for some rows, none of which is before from. The function that it returns gives the memory
-// for a row's code: codes are stored in the order of snippet numbers, but computed in the order of rows.
-func (x *Index) reserveCodes(v *View, from Row, rows []Row) func(Row) []uint8 {
-	slices.SortFunc(rows, func(a, b Row) int { return cmp.Compare(v.number(a), v.number(b)) })
-	first := len(x.segments)
-	size := codeBytes(x.dim)
-	for some := range slices.Chunk(rows, segmentCodes) {
-		x.addSegment(newSegment(v, some))
-	}
-	ids := make([]uint32, x.end-from)
-	for id, row := range rows {
-		ids[row-from] = uint32(id)
-	}
+	x.segments = slices.Concat(x.segments, added)
 	return func(row Row) []uint8 {
-		id := int(ids[row-from])
-		return x.segments[first+id/segmentCodes].codes[id%segmentCodes*size:][:size]
+		number := v.number(row)
+		at, _ := slices.BinarySearch(indexes, number/64)
+		segment := &added[at/segmentWords]
+		word := segment.words[at%segmentWords]
+		id := int(word.first) + bits.OnesCount64(word.present&(1<<(number%64)-1))
+		return segment.codes[id*size:][:size]
 	}
 }
 
 // encodeFlat writes the flat code of the vector.
-func (w *workspace) encodeFlat(code []uint8, row Row) {
-	C.snip_flat_encode(floats(w.x), C.float(w.offset), C.int(w.dim), C.uint32_t(row), (*C.uint8_t)(&code[0]))
+func (w *workspace) encodeFlat(code []uint8) {
+	C.snip_flat_encode(floats(w.x), C.float(w.offset), C.int(w.dim), (*C.uint8_t)(&code[0]))
 }
 
-// scanFlat finds the candidates among all codes that pass the filter.
+// buildFlatOnly is BuildIndex for the kind FlatOnly.
+func buildFlatOnly(ctx context.Context, v *View, vectors int) (*Index, error) {
+	book, err := train(ctx, v, vectors, 0)
+	if err != nil {
+		return nil, err
+	}
+	x, err := book.emptyIndex(FlatOnly).extendFlatOnly(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	x.added = 0 // these are the vectors that the mean was taken from
+	return x, nil
+}
+
+// extendFlatOnly is Extend for the kind FlatOnly. Such an index may be extended more than once, also by an older view.
+func (x *Index) extendFlatOnly(ctx context.Context, v *View) (*Index, error) {
+	next := *x
+	next.end = max(x.end, v.end)
+	next.logIndex = max(x.logIndex, v.index)
+	codeOf := next.reserveCodes(v, x.end)
+	w := newWorkspace(x.codebook)
+	err := w.eachRow(ctx, v, x.end, func(Row) bool { return true }, func(row Row) {
+		w.encodeFlat(codeOf(row))
+		next.added++
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &next, nil
+}
+
+// MovedTo returns an index of the kind FlatOnly for a set that has the same vectors in another order. The two indexes
+// share their codes, which don't refer to rows.
+func (x *Index) MovedTo(s *Set) *Index {
+	moved := *x
+	moved.end = s.end()
+	return &moved
+}
+
+// scanFlat finds the candidates among all codes that pass the filter, and rescores the likeliest as it goes.
 func (p *prober) scanFlat(ctx context.Context) error {
+	return p.scanCodes(func(from int) (float32, error) {
+		err := p.rescoreLikely(ctx, from)
+		return float32(p.floor() - p.base), err
+	})
+}
+
+// scanCodes appends the candidates among all codes that pass the filter, in batches. afterBatch gets the index of a
+// batch's first candidate, and returns the floor that the upper bounds of further candidates must reach.
+func (p *prober) scanCodes(afterBatch func(from int) (floor float32, err error)) error {
 	p.flatQuery = resized(p.flatQuery, p.dim)
 	var probe C.snip_probe
 	C.snip_flat_prepare(level, floats(p.x), C.int(p.dim), (*C.int8_t)(&p.flatQuery[0]), &probe)
@@ -95,6 +163,8 @@ func (p *prober) scanFlat(ctx context.Context) error {
 	// The first batches are short, because most codes are candidates until the floor has risen.
 	const firstBatch, maxBatch = 256, 8192
 	batch := firstBatch
+	size := codeBytes(p.dim, p.scope.Index.kind)
+	probe.floor = C.float(p.floor() - p.base)
 	for _, segment := range p.scope.Index.segments {
 		for words := segment.words; len(words) > 0; batch = min(3*batch, maxBatch) {
 			var ids []int32
@@ -103,17 +173,34 @@ func (p *prober) scanFlat(ctx context.Context) error {
 				break
 			}
 			from := len(p.candidates)
-			probe.floor = C.float(p.floor() - p.base)
 			p.found = resized(p.found, len(ids))
 			n := C.snip_flat_scan(level, (*C.uint8_t)(&segment.codes[0]), (*C.int32_t)(&ids[0]), C.int(len(ids)),
-				C.int(p.dim), (*C.int8_t)(&p.flatQuery[0]), &probe, &p.found[0])
+				C.int(p.dim), C.int(size), (*C.int8_t)(&p.flatQuery[0]), &probe, &p.found[0])
+			for i := range n {
+				p.found[i].row = C.uint32_t(p.rowOfCode(&segment, int(p.found[i].row), size))
+			}
 			p.addCandidates(p.found[:n])
-			if err := p.rescoreLikely(ctx, from); err != nil {
+			floor, err := afterBatch(from)
+			if err != nil {
 				return err
 			}
+			probe.floor = C.float(floor)
 		}
 	}
 	return nil
+}
+
+// rowOfCode returns the row of the code with an id and a size, or noRow.
+func (p *prober) rowOfCode(segment *flatSegment, id, size int) Row {
+	if p.scope.Index.kind != FlatOnly {
+		return *rowInCode(segment.codes[id*size:][:size])
+	}
+	// The code may be that of a replaced vector. The new vector is then a needless candidate, which is harmless unless
+	// it isn't indexed yet: the search has scanned those rows already, and would find the vector twice.
+	if row := p.scope.find(segment.numberOf(int32(id))); row < p.scope.Index.end {
+		return row
+	}
+	return noRow
 }
 
 // selectCodes returns the ids of the codes that pass the filter, until it has enough, and the words that it has left.

@@ -10,15 +10,12 @@
 // The estimated score of a code, less <query,mean>, is factor · <q,s> + offset.
 typedef struct snip_code {
   float factor, offset;
-  uint32_t row;
-  uint32_t padding;  // with 384 dimensions, a code is one cache line
   // dim / 64 words follow. Bit b of byte j of a word has the sign of value
   // 8 · b + j, so the copies of a word in a register line up with the values.
 } snip_code;
 
 // snip_flat_encode writes the code of a rotated vector.
-void snip_flat_encode(const float* x, float offset, int dim, uint32_t row,
-                      uint8_t* code);
+void snip_flat_encode(const float* x, float offset, int dim, uint8_t* code);
 
 // snip_flat_prepare quantizes a rotated query to four bits, and sets the
 // probe's step and bias. The values are rounded to multiples of half the step.
@@ -26,8 +23,9 @@ void snip_flat_prepare(int level, const float* x, int dim, int8_t* query,
                        snip_probe* probe);
 
 // snip_flat_scan writes the candidates among the n codes that ids lists to
-// found, and returns their number.
+// found, and returns their number. Codes are size bytes apart. The field row of
+// a candidate has the id of its code.
 int snip_flat_scan(int level, const uint8_t* codes, const int32_t* ids, int n,
-                   int dim, const int8_t* query, const snip_probe* probe,
-                   snip_candidate* found);
+                   int dim, int size, const int8_t* query,
+                   const snip_probe* probe, snip_candidate* found);
 #endif

@@ -39,8 +39,8 @@ import (
 type Index struct {
 	*codebook
 	lists []invertedList
-	// flat: the index has flat codes, which are in segments. One that is short of memory does without.
-	flat     bool
+	kind  IndexKind
+	// segments have the flat codes.
 	segments []flatSegment
 	// end is the first row that isn't indexed, and logIndex is that of the view whose rows were indexed last.
 	end      Row
@@ -49,6 +49,23 @@ type Index struct {
 	added int
 	bytes int64
 }
+
+// IndexKind says which parts an index has. Each kind needs less memory than the one before it.
+type IndexKind int
+
+const (
+	// ListsAndFlat is the whole index.
+	ListsAndFlat IndexKind = iota
+	// ListsOnly is slower with a selective filter.
+	ListsOnly
+	// FlatOnly scans a code of every vector in each search (shortlist.go). It needs no training and no index file.
+	FlatOnly
+)
+
+// Kind returns which parts the index has.
+func (x *Index) Kind() IndexKind { return x.kind }
+
+func (x *Index) hasFlatCodes() bool { return x.kind != ListsOnly }
 
 // codebook is the result of training.
 type codebook struct {
@@ -103,14 +120,18 @@ func listBytes(entries, dim int) int {
 }
 
 // IndexBytes returns the most memory that building the index of some vectors takes.
-func IndexBytes(vectors, dimension int, flat bool) int64 {
+func IndexBytes(vectors, dimension int, kind IndexKind) int64 {
 	dim := padded(dimension)
+	flat := vectors * (codeBytes(dim, kind) + flatWordBytesPerCode)
+	if kind == FlatOnly {
+		return int64(flat) + codebookBytes(0, dim)
+	}
 	lists := listCount(vectors)
 	// Each vector is in two lists, and each list ends with a partly filled block.
 	entries := listBytes(2*vectors, dim) + lists*blockBytes(dim)
 	training := vectors*int(unsafe.Sizeof(assignment{})) + lists*dim*4
-	if flat {
-		entries += vectors * (codeBytes(dim) + 2*int(unsafe.Sizeof(noRow)))
+	if kind == ListsAndFlat {
+		entries += flat
 	}
 	return int64(entries+training) + codebookBytes(lists, dim)
 }
@@ -135,13 +156,16 @@ func (x *Index) Behind(v *View) int { return max(int(v.end)-int(x.end), 0) }
 
 // BuildIndex trains, builds and calibrates the index of a view with the given number of vectors.
 // stored may read a later state than the view. The error is ErrDamaged, stored's or ctx's.
-func BuildIndex(ctx context.Context, v *View, vectors int, flat bool, stored StoredVectors) (*Index, error) {
-	book, err := train(ctx, v, vectors)
+func BuildIndex(ctx context.Context, v *View, vectors int, kind IndexKind, stored StoredVectors) (*Index, error) {
+	if kind == FlatOnly {
+		return buildFlatOnly(ctx, v, vectors)
+	}
+	book, err := train(ctx, v, vectors, listCount(vectors))
 	if err != nil {
 		return nil, err
 	}
 	assigned := make([]assignment, v.end)
-	x, err := book.emptyIndex(flat).extend(ctx, v, assigned)
+	x, err := book.emptyIndex(kind).extend(ctx, v, assigned)
 	if err != nil {
 		return nil, err
 	}
@@ -152,14 +176,17 @@ func BuildIndex(ctx context.Context, v *View, vectors int, flat bool, stored Sto
 	return x, nil
 }
 
-func (b *codebook) emptyIndex(flat bool) *Index {
+func (b *codebook) emptyIndex(kind IndexKind) *Index {
 	lists := len(b.scales)
-	return &Index{codebook: b, lists: make([]invertedList, lists), flat: flat, bytes: codebookBytes(lists, b.dim)}
+	return &Index{codebook: b, lists: make([]invertedList, lists), kind: kind, bytes: codebookBytes(lists, b.dim)}
 }
 
 // Extend returns an index that also has the new rows of a later view of the same set. An index may be extended only
 // once. The error is ErrDamaged or ctx's.
 func (x *Index) Extend(ctx context.Context, v *View) (*Index, error) {
+	if x.kind == FlatOnly {
+		return x.extendFlatOnly(ctx, v)
+	}
 	return x.extend(ctx, v, make([]assignment, x.Behind(v)))
 }
 
@@ -186,12 +213,16 @@ func (x *Index) Assignments(v *View) *Assignments {
 		}
 	}
 	all := &Assignments{book: x.codebook, added: x.added}
-	for row, a := range byRow {
-		if a != (assignment{}) && v.sees(Row(row)) {
-			c, i := v.at(Row(row))
-			all.numbers = append(all.numbers, c.numbers[i])
-			all.digests = append(all.digests, c.digests[i])
-			all.lists = append(all.lists, a)
+	for span := range v.spans(0) {
+		c, _ := v.at(span.From)
+		digests := c.digests()
+		for row := span.From; row < min(span.To, x.end); row++ {
+			if byRow[row] != (assignment{}) && v.sees(row) {
+				_, i := row.Split()
+				all.numbers = append(all.numbers, c.numbers[i])
+				all.digests = append(all.digests, digests[i])
+				all.lists = append(all.lists, byRow[row])
+			}
 		}
 	}
 	return all
@@ -199,14 +230,12 @@ func (x *Index) Assignments(v *View) *Assignments {
 
 // Rebuild builds the index of a set that was loaded again, with the codebook of the previous set. Vectors that both
 // sets have stay in their lists, which saves most of the time of BuildIndex.
-func (a *Assignments) Rebuild(ctx context.Context, v *View, flat bool) (*Index, error) {
+func (a *Assignments) Rebuild(ctx context.Context, v *View, kind IndexKind) (*Index, error) {
 	known := make([]assignment, v.end)
-	for i, lists := range a.lists {
-		if row := a.rowOf(v, i); row != noRow {
-			known[row] = lists
-		}
+	for row, lists := range a.unchanged(v) {
+		known[row] = lists
 	}
-	x := a.book.emptyIndex(flat)
+	x := a.book.emptyIndex(kind)
 	x.added = a.added
 	return x.extend(ctx, v, known)
 }
@@ -236,13 +265,15 @@ func (x *Index) extend(ctx context.Context, v *View, assigned []assignment) (*In
 	}
 	next.reserve(growth[1:])
 	var codeOf func(Row) []uint8
-	if x.flat {
-		codeOf = next.reserveCodes(v, x.end, slices.Collect(v.rows(x.end)))
+	if x.hasFlatCodes() {
+		codeOf = next.reserveCodes(v, x.end)
 	}
 	// The second pass encodes the rows.
 	err = w.eachRow(ctx, v, x.end, func(Row) bool { return true }, func(row Row) {
-		if x.flat {
-			w.encodeFlat(codeOf(row), row)
+		if x.hasFlatCodes() {
+			code := codeOf(row)
+			w.encodeFlat(code)
+			*rowInCode(code) = row
 		}
 		for _, id := range assigned[row-x.end] {
 			if id > 0 {
@@ -284,10 +315,9 @@ func newCodebook(dim, lists, trainedOn int) *codebook {
 		centroids: allocate[int8](lists * dim), scales: make([]float32, lists), trainedOn: trainedOn}
 }
 
-// train runs spherical k-means on samples of a view.
-func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
+// train runs spherical k-means on samples of a view. Without lists, it only finds the mean and the rotation.
+func train(ctx context.Context, v *View, vectors, lists int) (*codebook, error) {
 	dim := v.set.dim
-	lists := listCount(vectors)
 	b := newCodebook(dim, lists, vectors)
 	// The seed is fixed, so the same rows give the same index.
 	random := rand.New(rand.NewPCG(1, 1))
@@ -307,6 +337,9 @@ func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
 	b.mean = mean
 	// The vectors have unit length. The lower limit is for vectors that are all the same.
 	b.radius = float32(math.Sqrt(float64(max(1-squaredNorm(mean), 1e-4))))
+	if lists == 0 {
+		return b, nil
+	}
 
 	// The first centroids are random vectors of the set.
 	sums := make([]float32, lists*dim)
@@ -382,7 +415,7 @@ type workspace struct {
 	ids  []int32
 	dots [maxShortlist]float32
 	// buffer is for chunks that are not resident.
-	buffer []int8
+	buffer Block
 }
 
 func newWorkspace(b *codebook) *workspace {
@@ -411,22 +444,23 @@ func (w *workspace) eachQuantized(ctx context.Context, v *View, from Row, wanted
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		var bytes []int8
+		var block Block
 		for row := span.From; row < span.To; row++ {
 			if !v.sees(row) || !wanted(row) {
 				continue
 			}
 			c, i := v.at(row)
-			if bytes == nil { // a spilled chunk is read only if one of its rows is wanted
+			if block == nil { // a spilled chunk is read only if one of its rows is wanted
 				if w.buffer == nil && c.resident() == nil {
-					w.buffer = make([]int8, ChunkRows*w.dim)
+					w.buffer = NewBuffer(w.dim)
 				}
-				bytes = c.Read(w.buffer)
-				if bytes == nil {
+				block = c.Read(w.buffer)
+				if block == nil {
 					return ErrDamaged
 				}
 			}
-			C.snip_dequantize((*C.int8_t)(&bytes[i*w.dim]), c.params[i].scale, C.int(w.dim), floats(w.x))
+			data := c.rowIn(block, i)
+			C.snip_dequantize((*C.int8_t)(&data.values[0]), data.params.scale, C.int(w.dim), floats(w.x))
 			fn(row)
 		}
 	}

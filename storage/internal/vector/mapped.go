@@ -1,7 +1,6 @@
 package vector
 
 import (
-	"hash/crc32"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -14,10 +13,11 @@ import (
 // disk fails or the file is truncated, reading the map raises SIGBUS. Only Go code can recover from that, so the
 // kernels, which are C, never see the map: they get copies of the rows.
 
-// mapping is a memory map of a file from its start. The garbage collector unmaps it.
+// mapping is a memory map of a file from its start. The garbage collector unmaps it. It has no bytes if the file
+// system can't map the file.
 type mapping struct{ bytes []byte }
 
-// mapUpTo returns a map that reaches an offset, or nil if the file can't be mapped.
+// mapUpTo returns a map that reaches an offset.
 func (f *File) mapUpTo(end int64) *mapping {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -26,7 +26,7 @@ func (f *File) mapUpTo(end int64) *mapping {
 	}
 	conn, err := f.SyscallConn()
 	if err != nil {
-		return nil
+		return new(mapping)
 	}
 	var bytes []byte
 	// The map is longer than needed, so that a growing file gets few of them.
@@ -34,8 +34,10 @@ func (f *File) mapUpTo(end int64) *mapping {
 		bytes, err = syscall.Mmap(int(fd), 0, int(2*end), syscall.PROT_READ, syscall.MAP_SHARED)
 	})
 	if closed != nil || err != nil {
-		return nil
+		return new(mapping)
 	}
+	// By default the kernel reads 128 KiB or more around each page fault, which are hundreds of other owners' rows.
+	_ = unix.Madvise(bytes, unix.MADV_RANDOM) // only a hint
 	f.newest = &mapping{bytes}
 	runtime.AddCleanup(f.newest, func(bytes []byte) { _ = syscall.Munmap(bytes) }, bytes)
 	return f.newest
@@ -56,30 +58,26 @@ func (m *mapping) read(buffer []byte, at int64) (ok bool) {
 	return true
 }
 
-// mappedChunk is what it takes to read single rows of a chunk from the spill file.
-type mappedChunk struct {
-	*mapping // nil: the file system can't map the file
-	// sums has the CRC-32C of each row. The file only has a checksum of the whole chunk.
-	sums []uint32
+// advise gives the kernel a hint about the bytes [from, to) of the file.
+func (m *mapping) advise(from, to int64, advice int) {
+	if m.bytes != nil {
+		_ = unix.Madvise(m.bytes[from&^int64(os.Getpagesize()-1):to], advice) // madvise needs the start of a page
+		runtime.KeepAlive(m)
+	}
 }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// offsetOf returns where the record of a row is in the file.
+func (c *Chunk) offsetOf(extent *fileExtent, i int) int64 {
+	return extent.at + int64(i*c.recordBytes())
+}
 
-// mapped returns the mappedChunk of a chunk that is in a file, or nil if the file is damaged. The first call reads and
-// verifies the whole chunk.
-func (c *Chunk) mapped(extent *fileExtent) *mappedChunk {
-	if m := extent.mapped.Load(); m != nil {
-		return m
+// mapped returns a map that has the records of a chunk.
+func (c *Chunk) mapped(extent *fileExtent) *mapping {
+	m := extent.mapped.Load()
+	if m == nil {
+		m = extent.file.mapUpTo(c.offsetOf(extent, c.capacity()))
+		extent.mapped.Store(m)
 	}
-	bytes := memoryOf(c.Read(make([]int8, len(c.params)*c.dim)))
-	if bytes == nil {
-		return nil
-	}
-	m := &mappedChunk{extent.file.mapUpTo(extent.at + int64(len(bytes))), make([]uint32, len(c.params))}
-	for i := range m.sums {
-		m.sums[i] = crc32.Checksum(bytes[i*c.dim:][:c.dim], castagnoli)
-	}
-	extent.mapped.Store(m)
 	return m
 }
 
@@ -87,30 +85,47 @@ func (c *Chunk) mapped(extent *fileExtent) *mappedChunk {
 // memory of the process. A search that still reads them gets them again from the file.
 func (c *Chunk) releasePages() {
 	extent := c.inFile.Load()
-	if m := extent.mapped.Load(); m != nil && m.mapping != nil {
-		from := extent.at &^ int64(os.Getpagesize()-1) // madvise needs the start of a page
-		to := extent.at + int64(len(c.params)*c.dim)
-		_ = unix.Madvise(m.bytes[from:to], unix.MADV_DONTNEED) // only a hint
-		runtime.KeepAlive(m)
+	if m := extent.mapped.Load(); m != nil {
+		m.advise(extent.at, c.offsetOf(extent, c.capacity()), unix.MADV_DONTNEED)
 	}
 }
 
-// readRow copies the quantized values of a row from the spill file. It returns false if the file is damaged.
-func (c *Chunk) readRow(i int, to []int8) (ok bool) {
-	extent := c.inFile.Load()
-	m := c.mapped(extent)
-	if m == nil {
-		return false
+const (
+	// prefetchBytes is the most that is asked for at once. The kernel cuts a request to the disk's read-ahead size.
+	prefetchBytes = 120 << 10
+	// bytesPerRead is about how many bytes cost a cloud disk as much of its capacity as one more read.
+	bytesPerRead = 40 << 10
+)
+
+// prefetch starts to read the rows [from, to) from the disk, if they are spilled. It doesn't wait for them.
+func (c *Chunk) prefetch(from, to int) {
+	if c.block.Load() != nil {
+		return
 	}
-	row := memoryOf(to)
-	at := extent.at + int64(i*c.dim)
-	if m.mapping != nil {
-		ok = m.read(row, at)
+	extent := c.inFile.Load()
+	end := c.offsetOf(extent, to)
+	for at := c.offsetOf(extent, from); at < end; at += prefetchBytes {
+		c.mapped(extent).advise(at, min(at+prefetchBytes, end), unix.MADV_WILLNEED)
+	}
+}
+
+// readAhead prefetches the rows [from, to) if that is cheaper than a page fault for each of the wanted ones among them.
+func (c *Chunk) readAhead(from, to, wanted int) {
+	if bytes := (to - from) * c.recordBytes(); bytes > os.Getpagesize() && bytes <= wanted*bytesPerRead {
+		c.prefetch(from, to)
+	}
+}
+
+// readRecord copies a row from the spill file. It returns false if the file is damaged.
+func (c *Chunk) readRecord(i int, to record) (ok bool) {
+	extent := c.inFile.Load()
+	if m := c.mapped(extent); m.bytes != nil {
+		ok = m.read(memoryOf(to), c.offsetOf(extent, i))
 	} else {
-		_, err := extent.file.ReadAt(row, at)
+		_, err := extent.file.ReadAt(memoryOf(to), c.offsetOf(extent, i))
 		ok = err == nil
 	}
-	ok = ok && crc32.Checksum(row, castagnoli) == m.sums[i]
+	ok = ok && to.tail().sum == to.checksum(c.numbers[i])
 	if !ok {
 		extent.file.damaged.Store(true)
 	}

@@ -204,7 +204,7 @@ type scanner struct {
 	addresses [batchRows]C.snip_address
 	found     [ChunkRows]C.snip_match
 
-	// copies has the quantized values of the batch's spilled rows. damaged: one of them couldn't be read.
+	// copies has the records of the batch's spilled rows. damaged: one of them couldn't be read.
 	copies  []int8
 	damaged bool
 	// passed is scratch space for the rows of a span that pass the filter.
@@ -290,10 +290,15 @@ func (sc *scanner) scanInParallel(ctx context.Context) {
 func (sc *scanner) scanNumbers(ctx context.Context, numbers iter.Seq[uint64]) {
 	var batch [batchRows]uint64
 	var rows [batchRows]Row
+	var collected []Row
 	scan := func(numbers []uint64) {
 		sc.scope.findAll(numbers, rows[:])
 		for _, row := range rows[:len(numbers)] {
-			if row != noRow {
+			switch {
+			case row == noRow:
+			case sc.scope.spilled:
+				collected = append(collected, row)
+			default:
 				sc.add(row)
 			}
 		}
@@ -314,6 +319,33 @@ func (sc *scanner) scanNumbers(ctx context.Context, numbers iter.Seq[uint64]) {
 			n = 0
 		}
 		scan(batch[:n])
+		sc.scanInFileOrder(ctx, collected)
+		collected = collected[:0]
+	}
+}
+
+// scanInFileOrder scans rows that may be spilled. It sorts them, so that neighbours in the file share a read.
+func (sc *scanner) scanInFileOrder(ctx context.Context, rows []Row) {
+	slices.Sort(rows)
+	for len(rows) > 0 && ctx.Err() == nil {
+		chunk, _ := rows[0].Split()
+		passed := sc.passed[:0]
+		for len(rows) > 0 && rows[0] < RowAt(chunk+1, 0) {
+			passed = append(passed, uint16(rows[0]%ChunkRows))
+			rows = rows[1:]
+		}
+		sc.addPassed(RowAt(chunk, 0), passed)
+	}
+}
+
+// addPassed queues some rows of one chunk, given as ascending distances from a row.
+func (sc *scanner) addPassed(base Row, passed []uint16) {
+	c, from := sc.scope.at(base)
+	if n := len(passed); n > 0 && c.block.Load() == nil {
+		c.readAhead(from+int(passed[0]), from+int(passed[n-1])+1, n)
+	}
+	for _, i := range passed {
+		sc.addFrom(c, base+Row(i))
 	}
 }
 
@@ -323,16 +355,16 @@ func (sc *scanner) scanSpan(scope *Scope, span Span) {
 	c, from := scope.at(span.From)
 	s := sc.search
 	n := int(span.To - span.From)
-	if sc.wide && n == len(c.params) && sc.scanCodes(c, span.From) {
+	if sc.wide && n == c.capacity() && sc.scanCodes(c, span.From) {
 		return
 	}
-	bytes := c.resident()
 	// The scan kernel is the quickest, but it compares every row, and needs them in memory. Otherwise the rows that
 	// pass the filter are queued for the gather kernel.
 	mostRowsPass := s.broad || !s.filtered()
-	if bytes != nil && n >= minRunRows && mostRowsPass {
+	if block := c.resident(); block != nil && n >= minRunRows && mostRowsPass {
+		first := c.rowIn(block, from)
 		params := sc.params()
-		found := C.snip_scan(level, (*C.int8_t)(&bytes[from*c.dim]), &c.params[from], C.int(n), C.int(c.dim),
+		found := C.snip_scan(level, (*C.int8_t)(&first.values[0]), first.params, C.int(n), C.int(c.dim),
 			(*C.int16_t)(&s.Query.quantized[0]), &params, &sc.found[0])
 		for _, m := range sc.found[:found] {
 			if !s.broad || s.passes(c.numbers[from+int(m.at)]) {
@@ -342,16 +374,16 @@ func (sc *scanner) scanSpan(scope *Scope, span Span) {
 		return
 	}
 	if s.Filter != nil {
-		for _, i := range s.Filter.Positions(c.numbers[from:from+n], sc.passed[:]) {
-			sc.addFrom(c, span.From+Row(i))
-		}
+		sc.addPassed(span.From, s.Filter.Positions(c.numbers[from:from+n], sc.passed[:]))
 		return
 	}
+	passed := sc.passed[:0]
 	for i := range n {
 		if s.Only == nil || s.passes(c.numbers[from+i]) { // without a filter, don't even load the numbers
-			sc.addFrom(c, span.From+Row(i))
+			passed = append(passed, uint16(i))
 		}
 	}
+	sc.addPassed(span.From, passed)
 }
 
 // enter makes a scope the one that rows are from.
@@ -373,18 +405,19 @@ func (sc *scanner) add(row Row) {
 // addFrom is add for a row whose chunk is known.
 func (sc *scanner) addFrom(c *Chunk, row Row) {
 	_, i := row.Split()
-	bytes := c.bytes.Load()
-	if bytes != nil {
-		bytes = (*int8)(unsafe.Add(unsafe.Pointer(bytes), i*c.dim))
+	address := &sc.addresses[sc.batched]
+	if block := unsafe.Pointer(c.block.Load()); block != nil {
+		address.bytes = (*C.int8_t)(unsafe.Add(block, i*c.dim))
+		address.row = (*C.snip_row)(unsafe.Add(block, c.paramsAt(i)))
 	} else {
-		bytes = sc.copySpilled(c, row)
-		if bytes == nil {
+		copied := sc.copySpilled(c, row)
+		if copied == nil {
 			return
 		}
+		address.bytes = (*C.int8_t)(&copied[0])
+		address.row = &copied.tail().params
 	}
-	at := sc.batched
-	sc.batch[at] = row
-	sc.addresses[at] = C.snip_address{bytes: (*C.int8_t)(bytes), row: &c.params[i]}
+	sc.batch[sc.batched] = row
 	sc.batched++
 	if sc.batched == batchRows {
 		sc.gather()
@@ -393,19 +426,20 @@ func (sc *scanner) addFrom(c *Chunk, row Row) {
 
 // copySpilled copies a spilled row to its position in the batch. It returns nil if the row isn't visible or can't be
 // read.
-func (sc *scanner) copySpilled(c *Chunk, row Row) *int8 {
+func (sc *scanner) copySpilled(c *Chunk, row Row) record {
 	if sc.damaged || !sc.scope.sees(row) {
 		return nil
 	}
-	if len(sc.copies) < batchRows*c.dim {
-		sc.copies = make([]int8, batchRows*c.dim)
+	stride := c.dim + cacheLine // so that each record begins a cache line
+	if len(sc.copies) < batchRows*stride {
+		sc.copies = make([]int8, batchRows*stride)
 	}
-	to := sc.copies[sc.batched*c.dim:][:c.dim]
-	if _, i := row.Split(); !c.readRow(i, to) {
+	to := sc.copies[sc.batched*stride:][:c.recordBytes()]
+	if _, i := row.Split(); !c.readRecord(i, to) {
 		sc.damaged = true
 		return nil
 	}
-	return &to[0]
+	return to
 }
 
 // gather compares the rows of the batch.

@@ -5,6 +5,8 @@ import "C"
 
 import (
 	"errors"
+	"hash/crc32"
+	"iter"
 	"os"
 	"slices"
 	"sync"
@@ -12,27 +14,35 @@ import (
 	"unsafe"
 
 	"github.com/cespare/xxhash/v2"
+	"golang.org/x/sys/unix"
 )
 
-// File is a spill file: it has chunks of a set. Searches read the quantized values of a chunk from there while they are
-// not resident in memory. The garbage collector closes a File when no search needs it any more.
+// File is a spill file: it has chunks of a set. Searches read the rows of a chunk from there while they are not
+// resident in memory. The garbage collector closes a File when no search needs it any more.
 //
 // A chunk in the file, with numbers in the byte order of this machine:
 //
-//	size  field
-//	8     number of rows
-//	8     XXH64 of the three fields of each row
-//	8     XXH64 of the quantized values
-//	8     for each row: the snippet's number
-//	8     for each row: XXH64 of the stored vector
-//	12    for each row: scale, error and norm
-//	dim   for each row: the quantized values
+//	size      field
+//	8         number of rows
+//	8         XXH64 of the next two fields
+//	8         for each row: the snippet's number
+//	8         for each row: XXH64 of the stored vector
+//	dim + 24  for each row, a record: the quantized values, and a recordTail
+//
+// A load reads only the header, which is all that precedes the records. A search reads and verifies single records.
 type File struct {
 	*os.File
 	damaged atomic.Bool
 	// mu guards newest, the longest memory map of the file so far.
 	mu     sync.Mutex
 	newest *mapping
+}
+
+// NewFile makes an open file a spill file. The kernel won't read ahead in it: a load wants only the headers of the
+// chunks, and searches ask for exactly the rows that they need (Chunk.prefetch).
+func NewFile(file *os.File) *File {
+	_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_RANDOM) // only a hint
+	return &File{File: file}
 }
 
 // Damaged reports whether a chunk could not be read.
@@ -42,19 +52,53 @@ func (f *File) Damaged() bool { return f.damaged.Load() }
 // ErrDamaged.
 func (f *File) Discard() error { return errors.Join(f.Truncate(0), f.Close()) }
 
-// fileExtent is where the quantized values of a chunk are in a spill file.
+// fileExtent is where the records of a chunk are in a spill file.
 type fileExtent struct {
 	file *File
 	at   int64
-	sum  uint64
 	// mapped is nil until a search needs a row from the file.
-	mapped atomic.Pointer[mappedChunk]
+	mapped atomic.Pointer[mapping]
+}
+
+// recordTail follows the quantized values in a record.
+type recordTail struct {
+	digest uint64
+	params C.snip_row
+	// sum is the CRC-32C of all that precedes it in the record. The snippet number is its seed, so that a record in
+	// the wrong place fails the check too.
+	sum uint32
 }
 
 const (
-	chunkHeaderBytes = 3 * 8
-	rowHeaderBytes   = 8 + 8 + int(unsafe.Sizeof(C.snip_row{}))
+	chunkHeaderBytes = 2 * 8
+	rowHeaderBytes   = 8 + digestBytes
+	recordTailBytes  = int(unsafe.Sizeof(recordTail{}))
 )
+
+// FileBytesPerVector returns the space that a vector of a dimension takes in a spill file.
+func FileBytesPerVector(dimension int) int64 {
+	return int64(rowHeaderBytes + padded(dimension) + recordTailBytes)
+}
+
+func (c *Chunk) recordBytes() int { return c.dim + recordTailBytes }
+
+// record is one row in the form that it has in a spill file.
+type record []int8
+
+func (r record) tail() *recordTail { return (*recordTail)(unsafe.Pointer(&r[len(r)-recordTailBytes])) }
+
+func (r record) data() rowData {
+	return rowData{values: r[:len(r)-recordTailBytes], digest: &r.tail().digest, params: &r.tail().params}
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func (r record) checksum(number uint64) uint32 {
+	return crc32.Update(uint32(number), castagnoli, memoryOf(r[:len(r)-crc32.Size]))
+}
+
+// recordBuffers has the memory for the records of whole chunks.
+var recordBuffers = sync.Pool{New: func() any { return new([]int8) }}
 
 // memoryOf returns the memory of a slice.
 func memoryOf[T any](list []T) []byte {
@@ -64,95 +108,159 @@ func memoryOf[T any](list []T) []byte {
 
 // Write writes a full, resident chunk at the end of a file, and returns the new end.
 func (c *Chunk) Write(f *File, end int64) (int64, error) {
-	bytes := memoryOf(c.Read(nil))
-	rows := slices.Concat(memoryOf(c.numbers), memoryOf(c.digests), memoryOf(c.params))
-	head := []uint64{uint64(len(c.params)), xxhash.Sum64(rows), xxhash.Sum64(bytes)}
-	at := end + chunkHeaderBytes + int64(len(rows))
-	if _, err := f.WriteAt(slices.Concat(memoryOf(head), rows), end); err != nil {
+	block := c.resident()
+	rows := memoryOf(slices.Concat(c.numbers, c.digestsIn(block)))
+	header := slices.Concat(memoryOf([]uint64{uint64(c.capacity()), xxhash.Sum64(rows)}), rows)
+	if _, err := f.WriteAt(header, end); err != nil {
 		return 0, err
 	}
-	if _, err := f.WriteAt(bytes, at); err != nil {
+	records := recordBuffers.Get().(*[]int8)
+	defer recordBuffers.Put(records)
+	*records = resized(*records, c.capacity()*c.recordBytes())
+	for i, number := range c.numbers {
+		r := record((*records)[i*c.recordBytes():][:c.recordBytes()])
+		c.rowIn(block, i).copyTo(r.data())
+		r.tail().sum = r.checksum(number)
+	}
+	at := end + int64(len(header))
+	if _, err := f.WriteAt(memoryOf(*records), at); err != nil {
 		return 0, err
 	}
-	c.inFile.Store(&fileExtent{file: f, at: at, sum: head[2]})
-	return at + int64(len(bytes)), nil
+	c.inFile.Store(&fileExtent{file: f, at: at})
+	return at + int64(len(*records)), nil
 }
 
-// AddSpilled loads the chunk at an offset in a file, and returns its end. The quantized values stay in the file until
-// MakeResident, and the rows count as deleted until Claim. After an error, the rest of the file is of no use.
-func (s *Set) AddSpilled(f *File, at int64) (end int64, err error) {
-	head := make([]uint64, 3)
+// readHeader reads the header of the chunk at an offset.
+func (f *File) readHeader(at int64) (numbers, digests []uint64, err error) {
+	head := make([]uint64, 2)
 	if _, err := f.ReadAt(memoryOf(head), at); err != nil {
-		return 0, err
+		return nil, nil, err
 	}
-	if head[0] == 0 || head[0] > ChunkRows {
-		return 0, ErrDamaged
+	n := head[0]
+	if n == 0 || n > ChunkRows {
+		return nil, nil, ErrDamaged
 	}
-	n := int(head[0])
-	rows := make([]byte, n*rowHeaderBytes)
-	if _, err := f.ReadAt(rows, at+chunkHeaderBytes); err != nil {
-		return 0, err
+	rows := make([]uint64, 2*n)
+	if _, err := f.ReadAt(memoryOf(rows), at+chunkHeaderBytes); err != nil {
+		return nil, nil, err
 	}
-	if xxhash.Sum64(rows) != head[1] {
-		return 0, ErrDamaged
+	if xxhash.Sum64(memoryOf(rows)) != head[1] {
+		return nil, nil, ErrDamaged
 	}
+	return rows[:n], slices.Clone(rows[n:]), nil // a copy, because callers keep the digests without the numbers
+}
+
+// AddSpilled loads the chunk at an offset in a file, and returns the digests of its vectors and its end. The rows stay
+// in the file until MakeResident, and count as deleted until Claim. After an error, the rest of the file is of no use.
+func (s *Set) AddSpilled(f *File, at int64) (digests []uint64, end int64, err error) {
+	numbers, digests, err := f.readHeader(at)
+	if err != nil {
+		return nil, 0, err
+	}
+	n := len(numbers)
 	c := newSpilledChunk(n, s.dim)
-	copy(memoryOf(c.numbers), rows)
-	copy(memoryOf(c.digests), rows[8*n:])
-	copy(memoryOf(c.params), rows[2*8*n:])
+	copy(c.numbers, numbers)
 	c.used.Store(int32(n))
-	at += chunkHeaderBytes + int64(len(rows))
-	end = at + int64(n*s.dim)
-	if _, err := f.ReadAt(rows[:1], end-1); err != nil { // the file is truncated
-		return 0, err
+	at += int64(chunkHeaderBytes + n*rowHeaderBytes)
+	end = at + int64(n*c.recordBytes())
+	// The next chunk's header follows this chunk's last byte, so one read of the disk fetches both.
+	_ = unix.Fadvise(int(f.Fd()), end-1, 1+chunkHeaderBytes+ChunkRows*rowHeaderBytes, unix.FADV_WILLNEED)
+	if _, err := f.ReadAt(make([]byte, 1), end-1); err != nil { // the file is truncated
+		return nil, 0, err
 	}
-	c.inFile.Store(&fileExtent{file: f, at: at, sum: head[2]})
+	c.inFile.Store(&fileExtent{file: f, at: at})
 	s.chunks.Store(new(append(s.Chunks(), c)))
 	s.rows += n
-	s.size += int64(n) * (BytesPerVector(s.dim) - int64(s.dim))
+	s.size += int64(n) * bookkeepingBytes
 	s.written++
 	s.spilled++
-	return end, nil
+	return digests, end, nil
 }
 
-// Claim says that the database has the vector in a row that AddSpilled has loaded, and gives the row an owner.
-func (c *Chunk) Claim(i int, owner uint32) {
-	c.states[i].owner = owner
-	c.states[i].previous = noRow
-	c.states[i].deleted.Store(never)
-}
-
-// resident returns the quantized values of all rows, or nil if they are only in the spill file.
-func (c *Chunk) resident() []int8 {
-	if bytes := c.bytes.Load(); bytes != nil {
-		return unsafe.Slice(bytes, len(c.params)*c.dim)
-	}
-	return nil
-}
-
-// Read returns the quantized values of all rows. If they are not resident, it reads them from the spill file into the
-// buffer, which has room for ChunkRows rows or is nil. The result is nil if the file is damaged.
-func (c *Chunk) Read(buffer []int8) []int8 {
-	if bytes := c.resident(); bytes != nil {
-		return bytes
-	}
-	size := len(c.params) * c.dim
-	if buffer == nil {
-		buffer = allocate[int8](size)
+// digests returns the XXH64 of the chunk's stored vectors. They are zero if the file is damaged.
+func (c *Chunk) digests() []uint64 {
+	if block := c.resident(); block != nil {
+		return c.digestsIn(block)
 	}
 	extent := c.inFile.Load()
-	bytes := memoryOf(buffer[:size])
-	if _, err := extent.file.ReadAt(bytes, extent.at); err != nil || xxhash.Sum64(bytes) != extent.sum {
+	_, digests, err := extent.file.readHeader(extent.at - int64(chunkHeaderBytes+c.capacity()*rowHeaderBytes))
+	if err != nil || len(digests) != c.capacity() {
 		extent.file.damaged.Store(true)
+		return make([]uint64, c.capacity())
+	}
+	return digests
+}
+
+// NewBuffer returns a buffer for Chunk.Read.
+func NewBuffer(dimension int) Block {
+	return make(Block, ChunkRows*(padded(dimension)+digestBytes+paramsBytes))
+}
+
+// Read returns the chunk's block. If the block is not resident, it is read from the spill file into the buffer, which
+// may be nil. The result is nil if the file is damaged.
+func (c *Chunk) Read(buffer Block) Block {
+	if block := c.resident(); block != nil {
+		return block
+	}
+	if buffer == nil {
+		buffer = allocate[int8](int(c.blockBytes()))
+	}
+	records := recordBuffers.Get().(*[]int8)
+	defer recordBuffers.Put(records)
+	*records = resized(*records, c.capacity()*c.recordBytes())
+	extent := c.inFile.Load()
+	_, err := extent.file.ReadAt(memoryOf(*records), extent.at)
+	for i, number := range c.numbers {
+		r := record((*records)[i*c.recordBytes():][:c.recordBytes()])
+		if err != nil || r.tail().sum != r.checksum(number) {
+			extent.file.damaged.Store(true)
+			return nil
+		}
+		r.data().copyTo(c.rowIn(buffer, i))
+	}
+	return buffer[:c.blockBytes()]
+}
+
+// Gather copies the visible rows of some spans into full chunks, and calls emit for each chunk. The chunk is valid
+// during the call. The error is ErrDamaged or emit's.
+func (v *View) Gather(spans iter.Seq[Span], emit func(*Chunk) error) error {
+	to := newChunk(ChunkRows, v.set.dim)
+	buffer := make(record, to.recordBytes())
+	for span := range spans {
+		from, first := v.at(span.From)
+		n := int(span.To - span.From)
+		from.readAhead(first, first+n, n)
+		for row := span.From; row < span.To; row++ {
+			if !v.sees(row) {
+				continue
+			}
+			_, i := row.Split()
+			data := buffer.data()
+			if block := from.resident(); block != nil {
+				data = from.rowIn(block, i)
+			} else if !from.readRecord(i, buffer) {
+				return ErrDamaged
+			}
+			to.append(from.numbers[i], from.states[i].owner, data.copyTo)
+			if to.Len() < ChunkRows {
+				continue
+			}
+			if err := emit(to); err != nil {
+				return err
+			}
+			to.used.Store(0)
+		}
+	}
+	if to.Len() == 0 {
 		return nil
 	}
-	return buffer[:size]
+	return emit(to.trimmed())
 }
 
 // Unwritten returns the full chunks that are not in the spill file yet.
 func (s *Set) Unwritten() []*Chunk {
 	chunks := s.Chunks()[s.written:]
-	if n := len(chunks); n > 0 && chunks[n-1].Len() < len(chunks[n-1].params) {
+	if n := len(chunks); n > 0 && chunks[n-1].Len() < chunks[n-1].capacity() {
 		chunks = chunks[:n-1]
 	}
 	return chunks
@@ -164,14 +272,14 @@ func (s *Set) MarkWritten(more int) { s.written += more }
 // ForgetFile records that the spill file is gone. All chunks must be resident.
 func (s *Set) ForgetFile() { s.written = 0 }
 
-// Spill frees at least want bytes of quantized values that are also in the spill file, or all if there are fewer.
+// Spill frees at least want bytes of blocks that are also in the spill file, or all if there are fewer.
 func (s *Set) Spill(want int64) {
 	chunks := s.Chunks()
 	for ; want > 0 && s.spilled < s.written; s.spilled++ {
 		c := chunks[s.spilled]
-		c.bytes.Store(nil)
-		want -= int64(len(c.params) * s.dim)
-		s.size -= int64(len(c.params) * s.dim)
+		c.block.Store(nil)
+		want -= c.blockBytes()
+		s.size -= c.blockBytes()
 	}
 }
 
@@ -181,13 +289,16 @@ func (s *Set) NextSpilled() (c *Chunk, bytes int64) {
 		return nil, 0
 	}
 	c = s.Chunks()[s.spilled-1]
-	return c, int64(len(c.params) * s.dim)
+	return c, c.blockBytes()
 }
+
+// SpilledChunks returns how many of the first chunks are only in the spill file.
+func (s *Set) SpilledChunks() int { return s.spilled }
 
 // SpilledBytes returns how many bytes are only in the spill file.
 func (s *Set) SpilledBytes() (bytes int64) {
 	for _, c := range s.Chunks()[:s.spilled] {
-		bytes += int64(len(c.params) * s.dim)
+		bytes += c.blockBytes()
 	}
 	return bytes
 }
@@ -195,24 +306,16 @@ func (s *Set) SpilledBytes() (bytes int64) {
 // SpillableBytes returns how many bytes Spill can free.
 func (s *Set) SpillableBytes() (bytes int64) {
 	for _, c := range s.Chunks()[s.spilled:s.written] {
-		bytes += int64(len(c.params) * s.dim)
+		bytes += c.blockBytes()
 	}
 	return bytes
 }
 
 // MakeResident keeps what Read has returned for the chunk that NextSpilled returns.
-func (s *Set) MakeResident(bytes []int8) {
+func (s *Set) MakeResident(block Block) {
 	s.spilled--
 	c := s.Chunks()[s.spilled]
-	c.bytes.Store(&bytes[0])
+	c.block.Store(&block[0])
 	c.releasePages()
-	s.size += int64(len(bytes))
-}
-
-// Copy loads a row of a chunk of another set with the same dimension. bytes are what Read has returned.
-func (s *Set) Copy(from *Chunk, bytes []int8, row int, owner uint32) Row {
-	return s.appendRow(from.numbers[row], owner, from.digests[row], func(to []int8) C.snip_row {
-		copy(to, bytes[row*s.dim:])
-		return from.params[row]
-	})
+	s.size += c.blockBytes()
 }

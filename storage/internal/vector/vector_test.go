@@ -281,7 +281,7 @@ func TestSearchesEqualABruteForceScan(t *testing.T) {
 	spill(t, set)
 	check("spilled")
 	for _, c := range set.Chunks()[:set.spilled] {
-		c.mapped(c.inFile.Load()).mapping = nil
+		c.inFile.Load().mapped.Store(new(mapping))
 	}
 	check("spilled to a file that can't be mapped")
 }
@@ -321,7 +321,7 @@ func spill(tb testing.TB, set *Set) *File {
 	tb.Helper()
 	f, err := os.Create(filepath.Join(tb.TempDir(), "spill"))
 	must(tb, err)
-	file, end := &File{File: f}, int64(0)
+	file, end := NewFile(f), int64(0)
 	for _, c := range set.Unwritten() {
 		end, err = c.Write(file, end)
 		must(tb, err)

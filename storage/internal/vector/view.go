@@ -67,6 +67,53 @@ func (s *Set) BuildLookup() {
 	s.lookup = table
 }
 
+// history has a set's recent commits. Each commit makes a new version of the set, and the loaded set is version 1.
+// Rows record a version of 4 bytes instead of two log indexes, because their bookkeeping limits how many vectors a node
+// can search.
+type history struct {
+	commits []commit
+	// forgotten is the number of earlier commits, and oldest the log index of the last of them.
+	forgotten uint32
+	oldest    uint64
+}
+
+type commit struct {
+	index uint64
+	// firstRow is where the set ended before the commit.
+	firstRow Row
+}
+
+// keptCommits is how many commits a view may be behind when it is taken. Afterwards it stays valid for good.
+const keptCommits = 4096
+
+// versionAfter returns the version that the first n of the recent commits lead to.
+func (h *history) versionAfter(n int) uint32 { return 1 + h.forgotten + uint32(n) }
+
+// OldestView returns the lowest log index that View may be called with.
+func (h *history) OldestView() uint64 { return h.oldest }
+
+// noteCommit records that the set is about to change at a log index, and returns the new version.
+func (s *Set) noteCommit(index uint64) uint32 {
+	if n := len(s.commits); n == 0 || s.commits[n-1].index != index {
+		if n == keptCommits {
+			s.oldest = s.commits[0].index
+			s.forgotten++
+			s.commits = s.commits[1:]
+		}
+		s.commits = append(s.commits, commit{index, s.end()})
+	}
+	return s.versionAfter(len(s.commits))
+}
+
+// end returns the row behind the last one.
+func (s *Set) end() Row {
+	chunks := s.Chunks()
+	if len(chunks) == 0 {
+		return 0
+	}
+	return RowAt(len(chunks)-1, chunks[len(chunks)-1].Len())
+}
+
 // Put gives a snippet a vector from a log index on, and deletes its previous one. The log index must not decrease from
 // call to call.
 func (s *Set) Put(index, number uint64, owner uint32, v snippet.Vector) Row {
@@ -74,12 +121,10 @@ func (s *Set) Put(index, number uint64, owner uint32, v snippet.Vector) Row {
 		s.BuildLookup() // a larger table; the views keep the one that they have
 	}
 	slot, previous := s.lookup.find(s, s.Chunks(), number)
-	s.deleteRow(index, previous)
+	s.deleteRow(s.noteCommit(index), previous)
 	row := s.Append(number, owner, v)
 	chunk, i := row.Split()
-	state := &s.Chunks()[chunk].states[i]
-	state.added = index
-	state.previous = previous
+	s.Chunks()[chunk].states[i].previous = previous
 	s.lookup[slot].Store(uint32(row) + 1)
 	return row
 }
@@ -87,15 +132,15 @@ func (s *Set) Put(index, number uint64, owner uint32, v snippet.Vector) Row {
 // Delete deletes the vector of a snippet from a log index on.
 func (s *Set) Delete(index, number uint64) {
 	_, row := s.lookup.find(s, s.Chunks(), number)
-	s.deleteRow(index, row)
+	s.deleteRow(s.noteCommit(index), row)
 }
 
-func (s *Set) deleteRow(index uint64, row Row) {
+func (s *Set) deleteRow(version uint32, row Row) {
 	if row == noRow {
 		return
 	}
 	chunk, i := row.Split()
-	if c := s.Chunks()[chunk]; c.states[i].deleted.CompareAndSwap(never, index) {
+	if c := s.Chunks()[chunk]; c.states[i].deleted.CompareAndSwap(never, version) {
 		c.hasDeleted.Store(true)
 		s.deleted++
 	}
@@ -104,25 +149,27 @@ func (s *Set) deleteRow(index uint64, row Row) {
 // View is a set as of one log index. It has exactly the vectors that the database had then, whatever the writer does
 // to the set later.
 type View struct {
-	set    *Set
-	index  uint64
-	chunks []*Chunk
-	lookup lookupTable
+	set     *Set
+	index   uint64
+	version uint32
+	chunks  []*Chunk
+	lookup  lookupTable
 	// end is the first row that was added after the log index.
 	end Row
+	// spilled says that some rows were only in the spill file when the view was taken.
+	spilled bool
 }
 
 // View returns the set as of a log index. The set must have all changes up to that index.
 func (s *Set) View(index uint64) View {
-	v := View{set: s, index: index, chunks: s.Chunks(), lookup: s.lookup}
+	seen := sort.Search(len(s.commits), func(i int) bool { return s.commits[i].index > index })
+	v := View{set: s, index: index, version: s.versionAfter(seen), lookup: s.lookup, end: s.end()}
 	// Rows are appended in log order, so those that the view doesn't see yet are all at the end.
-	for len(v.chunks) > 0 && v.chunks[len(v.chunks)-1].states[0].added > index {
-		v.chunks = v.chunks[:len(v.chunks)-1]
+	if seen < len(s.commits) {
+		v.end = s.commits[seen].firstRow
 	}
-	if last := len(v.chunks) - 1; last >= 0 {
-		c := v.chunks[last]
-		v.end = RowAt(last, sort.Search(c.Len(), func(i int) bool { return c.states[i].added > index }))
-	}
+	v.chunks = s.Chunks()[:(v.end+ChunkRows-1)/ChunkRows]
+	v.spilled = s.spilled > 0
 	return v
 }
 
@@ -132,7 +179,7 @@ func (v *View) sees(row Row) bool {
 		return false
 	}
 	c, i := v.at(row)
-	return !c.hasDeleted.Load() || c.states[i].deleted.Load() > v.index
+	return !c.hasDeleted.Load() || c.states[i].deleted.Load() > v.version
 }
 
 // at returns the chunk of a row before v.end, and the row's index in it.

@@ -21,8 +21,8 @@ import (
 // If there is no room for that either, single owners may have sets. Deleted vectors keep their rows until they are so
 // many that the set is loaded again.
 //
-// Invariant V1: for every log index since a set was loaded, the set knows exactly which vectors are visible. Commits
-// update it before they are written to the database, so it is never older than a view.
+// Invariant V1: for every recent log index since a set was loaded, the set knows exactly which vectors are visible.
+// Commits update it before they are written to the database, so it is never older than a view.
 type Cache struct {
 	db   Database
 	opts Options
@@ -92,11 +92,17 @@ type cachedSet struct {
 	element  *list.Element // in Cache.lru
 	// pagingIn is closed when no more spilled chunks are being made resident. It is nil if none are.
 	pagingIn chan struct{}
-	// purged: the set is older than a purge, so it must not be written to a spill file.
-	purged bool
+	// superseded says that a purge or a rewrite has removed the set's spill file. The set must be loaded again, and is
+	// never written: its deleted vectors must not reach the disk after a purge.
+	superseded bool
+	// retryRewriteAt is when the spill file may be rewritten again, after a rewrite has failed.
+	retryRewriteAt time.Time
 	indexState
 	codeState
 }
+
+// knows reports whether the set can tell which vectors were visible at a log index (V1).
+func (s *cachedSet) knows(index uint64) bool { return index >= max(s.loadedAt, s.OldestView()) }
 
 // New returns an empty cache.
 func New(db Database, o Options) *Cache {
@@ -153,8 +159,8 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 		}
 		// The vector may be in two sets: that of the collection, and that of its owner.
 		for _, key := range []setKey{{coll: change.Collection, all: true}, {coll: change.Collection, owner: change.Owner}} {
-			if load := c.loads[key]; load != nil {
-				load.miss(index, change)
+			if load := c.loads[key]; load != nil && !load.abandoned {
+				load.missed.add(index, change)
 			}
 			if set := c.sets[key]; set != nil {
 				if set.indexWanted && set.changedAt != index { // the set's first change in this commit
@@ -199,11 +205,7 @@ func (c *Cache) Retire(spaces []uint32) {
 
 // forget removes all that the cache knows of a deleted collection, except for its files.
 func (c *Cache) forget(coll uint32) {
-	for key, set := range c.sets {
-		if key.coll == coll {
-			c.remove(set)
-		}
-	}
+	c.removeSetsOf(coll)
 	for key, load := range c.loads {
 		if key.coll == coll {
 			load.abandoned = true
@@ -211,6 +213,21 @@ func (c *Cache) forget(coll uint32) {
 	}
 	delete(c.seen, coll)
 	delete(c.unstored, coll)
+}
+
+func (c *Cache) removeSetsOf(coll uint32) {
+	for key, set := range c.sets {
+		if key.coll == coll {
+			c.remove(set)
+		}
+	}
+}
+
+// Loading reports whether the vectors of a whole collection are on their way into the cache.
+func (c *Cache) Loading(coll *snippet.Collection) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.loads[setKey{coll: coll.VectorSpace(), all: true}] != nil
 }
 
 // cachedOrLoading reports whether a set is in the cache, or on its way there.
@@ -250,8 +267,7 @@ func (c *Cache) apply(set *cachedSet, index uint64, change Change) {
 		c.remove(set)
 		return
 	}
-	rows := set.rowsOf(change.Owner)
-	rows.add(set.Put(index, change.Number, rows.number, change.Vector))
+	set.put(index, change.Key, change.Vector)
 	c.account(set)
 }
 
@@ -325,7 +341,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 		return nil, nil, ErrStale
 	}
 	if whole := c.use(all, r.Collection.Dimension); whole != nil {
-		if whole.loadedAt > r.Index { // the set doesn't know what was visible before it was loaded (V1)
+		if !whole.knows(r.Index) {
 			return nil, nil, ErrStale
 		}
 		return c.snapshotOf(whole, r), nil, nil
@@ -341,7 +357,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 		switch set := c.use(key, r.Collection.Dimension); {
 		case set == nil:
 			missing = append(missing, key)
-		case set.loadedAt > r.Index:
+		case !set.knows(r.Index):
 			return nil, nil, ErrStale
 		default:
 			snapshot.Scopes = append(snapshot.Scopes,
@@ -380,6 +396,9 @@ func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
 	scope := vector.Scope{View: set.View(r.Index)}
 	if r.Owners != nil {
 		scope.Spans, scope.Rows = set.spansOf(r.Owners)
+		if set.scattered() { // only searches among owners gain from a rewrite, so only they start one
+			c.startRewrite(set)
+		}
 		return &Snapshot{Scopes: []vector.Scope{scope}, Owners: set.owners}
 	}
 	scope.Rows = set.Len()

@@ -5,7 +5,10 @@
 //	cache.go     commits, and the snapshots that searches take
 //	owners.go    the rows of each owner
 //	load.go      loading a set from the database
-//	spill.go     the spill files, and loading a set with their help
+//	loadfile.go  loading a set with the help of its spill file
+//	catchup.go   the commits that a load has missed
+//	spill.go     writing and removing the spill files
+//	rewrite.go   sorting a spill file by owner
 //	eviction.go  which vectors are resident
 //	codes.go     which collections have 4-bit codes
 //	index.go     keeping the approximate index up to date

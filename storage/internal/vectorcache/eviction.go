@@ -133,7 +133,7 @@ func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64
 // bytesIfSpilled returns the memory that a collection needs if its quantized values stay in the spill file, including
 // a buffer for writing that. resident is what it needs otherwise.
 func bytesIfSpilled(coll *snippet.Collection, resident int64) int64 {
-	inFile := int64(coll.Embedded) * (vector.BytesPerVector(coll.Dimension) - vector.BytesPerVector(0))
+	inFile := int64(coll.Embedded) * (vector.BytesPerVector(coll.Dimension) - vector.BytesPerSpilledVector)
 	return resident - inFile + min(inFile>>Splits, writeBytes)
 }
 
@@ -192,10 +192,10 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 		return
 	}
 	damaged := set.file.damaged()
-	if !damaged && !set.purged && !wasteful(set.Deleted(), set.Len()) {
+	if !damaged && !set.superseded && !wasteful(set.Deleted(), set.Len()) {
 		return
 	}
-	if damaged || set.purged {
+	if damaged || set.superseded {
 		_ = os.Remove(c.spillPath(set.coll)) // if that fails, the next set is found damaged too
 	}
 	if damaged {
@@ -206,9 +206,12 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 		c.startLoad(set.setKey, need, false)
 		return
 	}
+	if c.startRewrite(set) {
+		return
+	}
 	// There is no room for both sets. Unless the old one is still worth keeping, it goes, and the next search loads the
 	// new one. It may be gone already, because it was damaged or because admit has evicted it.
-	worthKeeping := !set.purged && set.Deleted() <= set.Len()/2
+	worthKeeping := !set.superseded && set.Deleted() <= set.Len()/2
 	if !worthKeeping && c.sets[set.setKey] == set {
 		c.remove(set)
 	}

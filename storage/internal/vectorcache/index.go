@@ -64,17 +64,21 @@ func (c *Cache) mayIndex(set *cachedSet) bool {
 	return !set.file.damaged() && !c.now().Before(set.retryIndexAt)
 }
 
-// indexSize returns the memory for building the index of a set. The index has flat codes, unless they would leave no
-// room for it even with all rows spilled: they only speed up searches with a selective filter.
-func (c *Cache) indexSize(set *cachedSet) (need int64, flat bool) {
-	vectors := set.vectors()
-	flat = c.mayFit(set, vector.IndexBytes(vectors, set.dimension, true))
-	return vector.IndexBytes(vectors, set.dimension, flat), flat
+// indexSize returns the best kind of index that fits beside a set if all its rows are spilled, and the memory for
+// building it. If no kind fits, it returns the smallest.
+func (c *Cache) indexSize(set *cachedSet) (need int64, kind vector.IndexKind) {
+	for _, kind = range []vector.IndexKind{vector.ListsAndFlat, vector.ListsOnly, vector.FlatOnly} {
+		need = vector.IndexBytes(set.vectors(), set.dimension, kind)
+		if c.mayFit(set, need) {
+			break
+		}
+	}
+	return need, kind
 }
 
 // mayFit reports whether an index of some size fits beside its set if all rows are spilled.
 func (c *Cache) mayFit(set *cachedSet, indexBytes int64) bool {
-	return int64(set.Len())*vector.BytesPerVector(0)+indexBytes <= c.loadLimit()
+	return set.LeastBytes()+set.ownerBytes()+indexBytes <= c.loadLimit()
 }
 
 // missingIndexBytes returns how much more memory the whole index of a collection would take, if it is searched
@@ -89,7 +93,7 @@ func (c *Cache) missingIndexBytes(coll *snippet.Collection, set *cachedSet) int6
 	if !wanted || coll.Embedded < uint64(c.opts.ApproximateFrom) {
 		return 0
 	}
-	return max(vector.IndexBytes(int(coll.Embedded), coll.Dimension, true)-has, 0)
+	return max(vector.IndexBytes(int(coll.Embedded), coll.Dimension, vector.ListsAndFlat)-has, 0)
 }
 
 // maintainIndex starts a build or an extension of a set's index, if one is due. searched says that a search asks for
@@ -98,27 +102,24 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 	if !c.mayIndex(set) {
 		return
 	}
-	// The builds below run without c.mu, so they use these copies, and never the set.
+	// An extension runs without c.mu, so it uses these copies, and never the set.
 	index := set.index
 	view := set.newest()
 	vectors := set.vectors()
 	outdated := index == nil || index.Outdated(vectors) || set.trainedAfter != c.purges
-	need, flat := c.indexSize(set)
+	need, kind := c.indexSize(set)
+	if index != nil && index.Kind() == vector.FlatOnly && kind != vector.FlatOnly { // the lists may fit by now
+		outdated = true
+	}
+	flatBytes := vector.IndexBytes(vectors, set.dimension, vector.FlatOnly)
 	switch {
 	case outdated && vectors < c.opts.ApproximateFrom: // too few vectors for an index to pay off
 		set.index = nil
 		c.account(set)
 	case outdated && c.findRoomForIndex(set, need, searched):
-		coll := set.coll
-		owners := set.owners
-		c.startIndexing(set, need, c.purges, func(ctx context.Context) (*vector.Index, error) {
-			if index == nil { // otherwise the file has the outdated centroids that this build replaces
-				if stored := c.readIndexFile(coll, view, vectors); stored != nil {
-					return stored.Rebuild(ctx, view, flat)
-				}
-			}
-			return c.buildIndex(ctx, coll, owners, view, vectors, flat)
-		})
+		c.startBuild(set, need, kind)
+	case index == nil && searched && set.SpilledChunks() > 0 && c.findRoomForIndex(set, flatBytes, searched):
+		c.startBuild(set, flatBytes, vector.FlatOnly) // other collections take the room of the lists
 	case index == nil && !set.warnedOfLimit && !c.mayFit(set, need):
 		set.warnedOfLimit = true
 		c.opts.Log.Warn("the approximate index doesn't fit into --vector-memory, so searches are exact; "+
@@ -130,9 +131,28 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 	}
 }
 
+// startBuild builds a new index of a set in the background, with some memory reserved.
+func (c *Cache) startBuild(set *cachedSet, need int64, kind vector.IndexKind) {
+	// The build runs without c.mu, so it uses these copies, and never the set.
+	coll := set.coll
+	owners := set.owners
+	view := set.newest()
+	vectors := set.vectors()
+	// If there is an index, the file has the outdated centroids that this build replaces.
+	useFile := set.index == nil && kind != vector.FlatOnly
+	c.startIndexing(set, need, c.purges, func(ctx context.Context) (*vector.Index, error) {
+		if useFile {
+			if stored := c.readIndexFile(coll, view, vectors); stored != nil {
+				return stored.Rebuild(ctx, view, kind)
+			}
+		}
+		return c.buildIndex(ctx, coll, owners, view, vectors, kind)
+	})
+}
+
 // buildIndex trains a new index. That takes one CPU at a time, however many collections need it.
 func (c *Cache) buildIndex(
-	ctx context.Context, coll uint32, owners []snippet.Owner, rows *vector.View, vectors int, flat bool,
+	ctx context.Context, coll uint32, owners []snippet.Owner, rows *vector.View, vectors int, kind vector.IndexKind,
 ) (*vector.Index, error) {
 	select {
 	case c.training <- struct{}{}:
@@ -147,7 +167,7 @@ func (c *Cache) buildIndex(
 			view.Close()
 		}
 	}()
-	return vector.BuildIndex(ctx, rows, vectors, flat, func(owner uint32, number uint64) (_ snippet.Vector, err error) {
+	return vector.BuildIndex(ctx, rows, vectors, kind, func(owner uint32, number uint64) (_ snippet.Vector, err error) {
 		if view == nil {
 			if view, err = c.db.View(); err != nil {
 				return nil, err
@@ -184,10 +204,10 @@ func (c *Cache) findRoomForIndex(set *cachedSet, need int64, searched bool) bool
 // inheritIndex gives a set that was loaded again an index like that of the set that it replaces.
 func (c *Cache) inheritIndex(set, old *cachedSet) {
 	set.indexWanted = old.indexWanted
-	need, flat := c.indexSize(set)
-	// If this gives up, maintainIndex builds the index when a search next asks for it.
+	need, kind := c.indexSize(set)
+	// If this gives up, maintainIndex builds the index anew.
 	reusable := old.index != nil && !old.index.Outdated(set.vectors()) && old.Takes(set.dimension)
-	if !reusable {
+	if !reusable || kind == vector.FlatOnly || old.index.Kind() == vector.FlatOnly { // only lists are worth reusing
 		return
 	}
 	if !c.mayIndex(set) || c.used+need > c.loadLimit() {
@@ -201,7 +221,7 @@ func (c *Cache) inheritIndex(set, old *cachedSet) {
 		// The old set no longer counts in c.used, so don't keep it alive during the rebuild.
 		oldIndex = nil
 		oldView = nil
-		return assignments.Rebuild(ctx, view, flat)
+		return assignments.Rebuild(ctx, view, kind)
 	})
 }
 

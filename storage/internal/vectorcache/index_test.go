@@ -104,7 +104,7 @@ func TestTheIndexIsTrainedAgainWhenMostVectorsAreReplaced(t *testing.T) {
 	db.mu.Lock()
 	view := db.sets[setKey{coll: c.ID, all: true}].newest()
 	db.mu.Unlock()
-	want, err := db.buildIndex(t.Context(), c.ID, []snippet.Owner{owner(0)}, view, n, true)
+	want, err := db.buildIndex(t.Context(), c.ID, []snippet.Owner{owner(0)}, view, n, vector.ListsAndFlat)
 	must(t, err)
 	if !bytes.Equal(index.Assignments(view).Encode(), want.Assignments(view).Encode()) {
 		t.Error("the index isn't the one that training on the new vectors gives")
@@ -132,7 +132,9 @@ func TestTheIndexStaysWithinTheLimit(t *testing.T) {
 	db.writeAll()
 	check("with a spill file", true)
 	db.setLimit(limit / 2)
-	check("with little memory", false)
+	check("with little memory", true)
+	db.setLimit(limit / 4)
+	check("without memory even for flat codes", false)
 }
 
 // Operators raise the limit by what NotResident reports. If that left out the index, they would have to do so again.
@@ -143,7 +145,7 @@ func TestWhatIsNotResidentIncludesTheIndex(t *testing.T) {
 	for _, tc := range []struct {
 		bytesPerVector int64
 		hasIndex       bool
-	}{{170, false}, {255, true}, {400, true}} {
+	}{{75, false}, {170, true}, {255, true}, {400, true}} {
 		db := newDB(t)
 		c := db.embed("c", n, 3, dim)
 		c.Approximate = true

@@ -70,7 +70,7 @@ func (c *Cache) writeIndexFiles() error {
 	}
 	for key, set := range c.sets {
 		storable := set.index != nil && set.trainedAfter == c.purges // see indexState.trainedAfter
-		if !room || !storable {
+		if !room || !storable || set.index.Kind() == vector.FlatOnly {
 			continue
 		}
 		_, overdue := due[key.coll]

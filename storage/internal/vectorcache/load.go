@@ -35,43 +35,30 @@ type load struct {
 	// written first, which no search waits for.
 	spilled  bool
 	slow     chan struct{}
-	markSlow sync.Once
+	markSlow func()
+	// writtenBytes is how much the load has appended to the spill file.
+	writtenBytes int64
+	// copying says that the load is a rewrite in its first step. inherited is what the new set keeps of the old one.
+	copying   bool
+	inherited indexState
 	// searched is when a search last asked for the set; zero if none did.
 	searched time.Time
-	// missed are the changes that were committed since the load began.
-	missed      []missedChange
-	missedBytes int
-	// abandoned: the collection was deleted meanwhile, or too many changes were missed.
+	missed   missedChanges
+	// abandoned: the collection was deleted or purged meanwhile.
 	abandoned bool
 	// purged: it began before a purge, so it must not write a spill file. Cache.fileMu guards it.
 	purged bool
 }
 
-type missedChange struct {
-	Change
-	index uint64
-}
-
-// maxMissedBytes limits load.missedBytes while a spill file is written, which may take minutes.
-const maxMissedBytes = 64 << 20
-
-// miss keeps a change until the load has ended.
-func (l *load) miss(index uint64, change Change) {
-	if l.abandoned {
-		return
-	}
-	change.Vector = slices.Clone(change.Vector) // the caller reuses its memory
-	l.missed = append(l.missed, missedChange{change, index})
-	l.missedBytes += len(change.Vector)
-	if l.spilled && l.missedBytes > maxMissedBytes {
-		l.abandoned = true // the next search begins again
-		l.missed = nil
-	}
+func newLoad(bytes int64, spilled bool) *load {
+	l := &load{done: make(chan struct{}), bytes: bytes, spilled: spilled, slow: make(chan struct{})}
+	l.markSlow = sync.OnceFunc(func() { close(l.slow) })
+	return l
 }
 
 // startLoad starts a load in the background. The caller holds c.mu.
 func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
-	load := &load{done: make(chan struct{}), bytes: bytes, spilled: spilled, slow: make(chan struct{})}
+	load := newLoad(bytes, spilled)
 	c.loads[key] = load
 	c.addUsed(bytes)
 	c.background.Go(func() {
@@ -79,8 +66,9 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.loads, key)
-		c.used -= bytes
-		if errors.Is(err, errPurged) { // not a failure: the waiting searches start again, with a new load
+		c.used -= load.bytes
+		// After a purge, the waiting searches start again, with a new load. A failed rewrite leaves the old set.
+		if errors.Is(err, errPurged) || load.copying {
 			err = nil
 		}
 		if spilled && err != nil { // until the next try, searches read the stored vectors
@@ -95,6 +83,10 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 			c.install(key, load, read, at)
 		}
 		close(load.done)
+		// The old set of a failed rewrite may hold on to a purged file, so it doesn't wait for the next search.
+		if old := c.sets[key]; old != nil && load.copying {
+			c.reloadIfNeeded(old)
+		}
 	})
 	return load
 }
@@ -104,11 +96,14 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	if load.abandoned {
 		return
 	}
-	set := &cachedSet{setKey: key, ownedSet: read, loadedAt: at, searched: load.searched}
+	set := &cachedSet{setKey: key, ownedSet: read, loadedAt: at, searched: load.searched, indexState: load.inherited}
 	old := c.sets[key]
 	if old != nil {
 		set.searched = old.searched
 		c.remove(old)
+	}
+	if key.all { // no search will use the sets of the collection's owners again
+		c.removeSetsOf(key.coll)
 	}
 	if set.searched.IsZero() { // no search has asked for it, so it is the first to give way
 		set.element = c.lru.PushBack(set)
@@ -124,16 +119,17 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 		c.remove(set)
 		return
 	}
-	for _, missed := range load.missed {
+	for _, missed := range load.missed.list {
 		// The load's view has the changes up to at. And apply removes the set if it meets another dimension.
 		if missed.index > at && c.sets[key] == set {
 			c.apply(set, missed.index, missed.Change)
 		}
 	}
 	c.shrink()
-	if old != nil {
+	if old != nil && set.index == nil {
 		c.inheritIndex(set, old)
 	}
+	c.maintainIndex(set, false)
 	c.pageIn(set)
 }
 
@@ -200,8 +196,33 @@ func (c *Cache) warmIndexes(colls []snippet.Collection) {
 	}
 }
 
-// read reads a set from a view, and returns the view's log index. All later commits add their changes to load.missed.
+// read reads a set, and returns the log index that it has. The changes of all later commits are in load.missed.
 func (c *Cache) read(key setKey, load *load) (*ownedSet, uint64, error) {
+	for {
+		source := c.readView
+		c.mu.Lock()
+		if load.copying {
+			source = c.rewrite
+		}
+		load.missed = missedChanges{} // the source will have all commits so far
+		load.inherited.index = nil
+		c.mu.Unlock()
+		set, at, err := source(key, load)
+		if err == nil {
+			set.BuildLookup()
+			at, err = c.catchUp(set, at, key.coll, load)
+		}
+		if err == nil {
+			return set, at, nil
+		}
+		if !errors.Is(err, errStartOver) {
+			return nil, 0, err
+		}
+	}
+}
+
+// readView reads a set from a view of the database, and returns the view's log index.
+func (c *Cache) readView(key setKey, load *load) (*ownedSet, uint64, error) {
 	v, err := c.db.View()
 	if err != nil {
 		return nil, 0, err
@@ -217,7 +238,6 @@ func (c *Cache) read(key setKey, load *load) (*ownedSet, uint64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	set.BuildLookup()
 	return set, v.Index(), nil
 }
 
@@ -226,6 +246,7 @@ func (c *Cache) readDatabase(v View, key setKey, load *load) (_ *ownedSet, err e
 	all := newOwnedSet(0)
 	if load.spilled {
 		// The set doesn't fit into the memory, so each piece goes to the spill file before the next one is read.
+		load.markSlow()
 		next := new(Key)
 		for next != nil {
 			if all, next, err = addVectors(c.ctx, all, v.VectorsFrom(key.coll, *next), writeBytes); err != nil {
@@ -301,7 +322,7 @@ func (s *ownedSet) with(at Key, v snippet.Vector) (*ownedSet, error) {
 		return nil, errDimensions
 	}
 	rows := s.rowsOf(at.Owner)
-	rows.add(s.Append(at.Number, rows.number, v))
+	s.addRow(rows, s.Append(at.Number, rows.number, v))
 	return s, nil
 }
 

@@ -1,6 +1,8 @@
 package vectorcache
 
 import (
+	"iter"
+
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -15,6 +17,9 @@ type ownedSet struct {
 	// lastOwner and lastRows cache the last lookup in of: consecutive vectors often have the same owner.
 	lastOwner snippet.Owner
 	lastRows  *ownerRows
+	// extraSpans has, for each chunk, how many spans up to its end exist only because their owners' rows aren't
+	// together. It ends at the last chunk that has such a span.
+	extraSpans []int
 	// file has the first chunks.
 	file spillFile
 }
@@ -35,7 +40,9 @@ func newOwnedSet(dimension int) *ownedSet {
 	return &ownedSet{Set: vector.NewSet(dimension), dimension: dimension, of: map[snippet.Owner]*ownerRows{}}
 }
 
-func (s *ownedSet) memory() int64 { return s.Bytes() + int64(len(s.owners)+1)*bytesPerOwner }
+func (s *ownedSet) memory() int64 { return s.Bytes() + s.ownerBytes() }
+
+func (s *ownedSet) ownerBytes() int64 { return int64(len(s.owners)+1) * bytesPerOwner }
 
 // rowsOf returns the rows of an owner. It adds the owner if necessary.
 func (s *ownedSet) rowsOf(o snippet.Owner) *ownerRows {
@@ -52,14 +59,52 @@ func (s *ownedSet) rowsOf(o snippet.Owner) *ownerRows {
 	return s.lastRows
 }
 
-func (r *ownerRows) add(row vector.Row) {
+// put gives a snippet a vector from a log index on.
+func (s *ownedSet) put(index uint64, at Key, v snippet.Vector) {
+	rows := s.rowsOf(at.Owner)
+	s.addRow(rows, s.Put(index, at.Number, rows.number, v))
+}
+
+// addRow gives an owner a row. Rows must be added in ascending order.
+func (s *ownedSet) addRow(r *ownerRows, row vector.Row) {
+	chunk, i := row.Split()
+	if r.count > 0 && i > 0 && r.open.To != row {
+		for len(s.extraSpans) <= chunk {
+			s.extraSpans = append(s.extraSpans, s.extraSpansIn(chunk))
+		}
+		s.extraSpans[chunk]++
+	}
 	// A span is consecutive rows of one chunk, so a new chunk or another owner's row in between ends it.
-	if _, i := row.Split(); i == 0 || r.open.To != row {
+	if i == 0 || r.open.To != row {
 		r.close()
 		r.open.From = row
 	}
 	r.open.To = row + 1
 	r.count++
+}
+
+// extraSpansIn returns how many spans of the first chunks a rewrite would save.
+func (s *ownedSet) extraSpansIn(chunks int) int {
+	if n := min(chunks, len(s.extraSpans)); n > 0 {
+		return s.extraSpans[n-1]
+	}
+	return 0
+}
+
+// spansInOrder yields the spans of one owner after the other.
+func spansInOrder(owners []ownerRows) iter.Seq[vector.Span] {
+	return func(yield func(vector.Span) bool) {
+		for _, rows := range owners {
+			for _, span := range rows.closed {
+				if !yield(span) {
+					return
+				}
+			}
+			if rows.count > 0 && !yield(rows.open) {
+				return
+			}
+		}
+	}
 }
 
 func (r *ownerRows) close() {

@@ -7,7 +7,8 @@ var errPurged = errors.New("vectorcache: the load began before a purge")
 
 // Purge removes the spill and index files, and ensures that no later file has a vector that was deleted before the
 // call. Indexes are trained again (indexState.trainedAfter). The sets still have rows for such vectors, so they are
-// loaded again before they are written. Searches use the old sets meanwhile, if there is room for both.
+// loaded again before they are written. Searches use the old sets meanwhile, if there is room for both in
+// the memory or on the disk.
 func (c *Cache) Purge() error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
@@ -25,7 +26,7 @@ func (c *Cache) Purge() error {
 		// A set with deleted rows would write them to its next file. One that has a file is about to lose it.
 		needsReload := set.Deleted() > 0 || set.file.File != nil
 		if key.all && needsReload {
-			set.purged = true
+			set.superseded = true
 			stale = append(stale, set)
 		}
 	}

@@ -34,7 +34,7 @@ func TestAPurgeKeepsDeletedVectorsOutOfTheFiles(t *testing.T) {
 func TestALoadFromBeforeAPurgeWritesNoFile(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", 4*minWriteRows, 3, 64)
-	key, load := setKey{coll: c.ID, all: true}, &load{spilled: true, slow: make(chan struct{})}
+	key, load := setKey{coll: c.ID, all: true}, newLoad(0, true)
 	db.loads[key] = load
 	must(t, db.Purge())
 	if _, _, err := db.read(key, load); !errors.Is(err, errPurged) || len(spillPaths(db.dir)) > 0 {

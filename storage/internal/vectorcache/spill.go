@@ -1,19 +1,15 @@
 package vectorcache
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"math"
-	"math/bits"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
@@ -28,7 +24,7 @@ import (
 // or incomplete the file is: rows that don't match count as deleted, and missing vectors are read from the database.
 // RocksDB ignores the file, so it is in no checkpoint.
 const (
-	fileMagic       = "snipvec2"
+	fileMagic       = "snipvec3"
 	fileHeaderBytes = len(fileMagic) + 4
 	filePrefix      = "vectors-"
 	fileSuffix      = ".cache"
@@ -49,208 +45,6 @@ const (
 
 func (c *Cache) spillPath(coll uint32) string {
 	return filepath.Join(c.opts.Dir, filePrefix+strconv.FormatUint(uint64(coll), 10)+fileSuffix)
-}
-
-// fileContents is a set that is being loaded from a spill file. It finds rows by snippet number and digest.
-type fileContents struct {
-	*ownedSet
-	// slots is a hash table of length 1 << (64 - shift). A slot has a row plus one, or 0 if it is free.
-	slots []uint32
-	shift int
-	mu    sync.Mutex // guards the owners
-}
-
-// openSpillFile reads a spill file without the quantized values, up to where a crash may have truncated it.
-func openSpillFile(path string) (*fileContents, error) {
-	file, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return nil, err
-	}
-	head := make([]byte, fileHeaderBytes)
-	if _, err := file.ReadAt(head, 0); err != nil || string(head[:len(fileMagic)]) != fileMagic {
-		return nil, errors.Join(err, errors.New("it is of another release"), file.Close())
-	}
-	dimension := int(binary.LittleEndian.Uint32(head[len(fileMagic):]))
-	if dimension < 1 || dimension > snippet.MaxDimension {
-		return nil, errors.Join(fmt.Errorf("it has vectors of %d dimensions", dimension), file.Close())
-	}
-	s := &fileContents{ownedSet: newOwnedSet(dimension)}
-	s.file = spillFile{&vector.File{File: file}, int64(fileHeaderBytes)}
-	for {
-		end, err := s.AddSpilled(s.file.File, s.file.end)
-		if err != nil {
-			break // the end of the file, or of its intact part
-		}
-		s.file.end = end
-	}
-	s.shift = 64 - bits.Len(uint(2*s.Len()))
-	s.slots = make([]uint32, 1<<(64-s.shift))
-	for i, chunk := range s.Chunks() {
-		for row := range chunk.Len() {
-			if at, found := s.find(chunk.Stored(row)); !found {
-				s.slots[at] = uint32(vector.RowAt(i, row)) + 1
-			}
-		}
-	}
-	return s, nil
-}
-
-// find returns the slot that a vector has or would get.
-func (s *fileContents) find(number, sum uint64) (at uint64, found bool) {
-	const golden = 0x9e3779b97f4a7c15 // the product's high bits depend on all bits
-	for at = (number + sum) * golden >> s.shift; s.slots[at] != 0; at = (at + 1) % uint64(len(s.slots)) {
-		chunk, row := s.rowIn(at)
-		if n, digest := chunk.Stored(row); n == number && digest == sum {
-			return at, true
-		}
-	}
-	return at, false
-}
-
-// rowIn returns the row in a slot.
-func (s *fileContents) rowIn(slot uint64) (*vector.Chunk, int) {
-	chunk, i := vector.Row(s.slots[slot] - 1).Split()
-	return s.Chunks()[chunk], i
-}
-
-// errFileUseless means that reading all vectors from the database is quicker.
-var errFileUseless = errors.New("vectorcache: most vectors are not in the file")
-
-// match claims the rows whose vectors the database still has, and returns the vectors that are not in the file.
-func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err error) {
-	scans, err := v.Digests(coll)
-	if err != nil {
-		return nil, err
-	}
-	parts, err := inParallel(c.ctx, scans, func(ctx context.Context, scan Scan[uint64]) (missing []Key, err error) {
-		var owner snippet.Owner // of the previous vector
-		var rows *ownerRows
-		for key, sum := range scan(ctx, &err) {
-			if rows == nil || key.Owner != owner {
-				owner = key.Owner
-				s.mu.Lock()
-				rows = s.rowsOf(owner)
-				s.mu.Unlock()
-			}
-			if at, found := s.find(key.Number, sum); found {
-				chunk, row := s.rowIn(at)
-				chunk.Claim(row, rows.number)
-				continue
-			}
-			missing = append(missing, key)
-			if len(missing) > s.Len() { // readWithFile would give up anyway, so don't collect more
-				return nil, errFileUseless
-			}
-		}
-		return missing, err
-	})
-	return slices.Concat(parts...), err
-}
-
-// groupByOwner gives the claimed rows to their owners, and returns their number.
-func (s *fileContents) groupByOwner() (claimed int) {
-	owners := make([]*ownerRows, len(s.owners))
-	for _, rows := range s.of {
-		owners[rows.number] = rows
-	}
-	for i, chunk := range s.Chunks() {
-		for row := range chunk.Len() {
-			if owner, ok := chunk.Owner(row); ok {
-				owners[owner].add(vector.RowAt(i, row))
-				claimed++
-			}
-		}
-	}
-	return claimed
-}
-
-// compact returns a set with only the claimed rows.
-func (s *fileContents) compact(c *Cache, coll uint32, load *load) (*ownedSet, error) {
-	live := newOwnedSet(s.dimension)
-	buffer := make([]int8, vector.ChunkRows*vector.BytesPerVector(s.dimension))
-	for _, chunk := range s.Chunks() {
-		bytes := chunk.Read(buffer)
-		if bytes == nil {
-			return nil, errFileUseless
-		}
-		for row := range chunk.Len() {
-			if owner, ok := chunk.Owner(row); ok {
-				rows := live.rowsOf(s.owners[owner])
-				rows.add(live.Copy(chunk, bytes, row, rows.number))
-			}
-		}
-		if err := c.spill(live, coll, load); err != nil {
-			return nil, err
-		}
-	}
-	live.Trim()
-	return live, nil
-}
-
-// readWithFile loads a collection's vectors with the help of its file. The error is errFileUseless if the file is
-// missing or doesn't help.
-func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, err error) {
-	s, err := openSpillFile(c.spillPath(coll))
-	if err != nil {
-		return nil, errFileUseless // there is none yet, or it is of no use
-	}
-	missing, err := s.match(c, v, coll)
-	if err != nil {
-		return nil, err
-	}
-	claimed := s.groupByOwner()
-	if len(missing) >= claimed { // point reads of the missing vectors would be slower than a full scan
-		return nil, errFileUseless
-	}
-	all = s.ownedSet
-	// Without compaction, reloadIfNeeded would find the set wasteful, and load it from the same file again.
-	if wasteful(s.Len()-claimed, s.Len()) {
-		if all, err = s.compact(c, coll, load); err != nil {
-			return nil, err
-		}
-	}
-	c.fromFile.Add(uint64(claimed))
-	c.fromDatabase.Add(uint64(len(missing)))
-	// The missing vectors are read in batches, so that a set that doesn't fit can spill each before the next.
-	batch := max(writeBytes/int(vector.BytesPerVector(s.dimension))/minWriteRows, 1) * minWriteRows
-	for some := range slices.Chunk(missing, batch) {
-		parts, err := inParallel(c.ctx, slices.Collect(slices.Chunk(some, minWriteRows)),
-			func(ctx context.Context, list []Key) (*ownedSet, error) {
-				if err := ctx.Err(); err != nil {
-					return nil, err
-				}
-				return readEach(v, coll, list)
-			})
-		if err == nil {
-			all, err = joined(append([]*ownedSet{all}, parts...))
-		}
-		if err == nil {
-			err = c.spill(all, coll, load)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
-}
-
-// readEach reads some vectors from the database, one by one.
-func readEach(view View, coll uint32, list []Key) (*ownedSet, error) {
-	set := newOwnedSet(0)
-	for _, one := range list {
-		v, err := view.Vector(coll, one)
-		if err != nil {
-			return nil, err
-		}
-		if v == nil {
-			continue // the database is damaged, which its verification reports
-		}
-		if set, err = set.with(one, v); err != nil {
-			return nil, err
-		}
-	}
-	set.Trim()
-	return set, nil
 }
 
 // writeFiles appends new chunks to the spill files until the cache is closed.
@@ -317,8 +111,8 @@ func (c *Cache) writeSome() error {
 		if !room || !key.all {
 			continue
 		}
-		// A purged set has deleted vectors, which must not reach the disk. And a running load uses the file itself.
-		if set.purged || c.loads[key] != nil {
+		// A running load uses the file itself, unless it is copying the set to a new one.
+		if load := c.loads[key]; set.superseded || load != nil && !load.copying {
 			continue
 		}
 		chunks := set.Unwritten()
@@ -356,10 +150,7 @@ func (c *Cache) writeSome() error {
 // it removes them. The caller holds c.fileMu.
 func (c *Cache) diskHasRoom() (bool, error) {
 	spare, err := c.opts.SpareBytes()
-	var taken int64
-	for _, size := range c.files {
-		taken += size
-	}
+	taken := c.fileBytes()
 	full := c.opts.OutOfSpace() // spare doesn't reflect quotas
 	databaseNeedsSpace := full || taken > spare
 	if err == nil && databaseNeedsSpace {
@@ -368,13 +159,20 @@ func (c *Cache) diskHasRoom() (bool, error) {
 	return !full && !c.filesDisabled && taken+writeBytes < spare/diskShare, err
 }
 
+// fileBytes returns the size of all files. The caller holds c.fileMu.
+func (c *Cache) fileBytes() (bytes int64) {
+	for _, size := range c.files {
+		bytes += size
+	}
+	return bytes
+}
+
 var errNoRoom = errors.New("vectorcache: no room on the disk for vectors that don't fit into the memory")
 
 // spill moves the full chunks of a set to its file if the load has no memory for them, at the pace of
 // writeFiles. No search may use the set yet.
 func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
 	for chunks := set.Unwritten(); load.spilled && len(chunks) > 0; chunks = set.Unwritten() {
-		load.markSlow.Do(func() { close(load.slow) })
 		left := int64(writeBytes)
 		var written int
 		c.fileMu.Lock()
@@ -394,13 +192,27 @@ func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
 		}
 		set.MarkWritten(written)
 		set.Spill(math.MaxInt64)
-		select {
-		case <-c.ctx.Done():
-			return c.ctx.Err()
-		case <-time.After(writeInterval * time.Duration(writeBytes-left) / writeBytes):
+		load.writtenBytes += writeBytes - left
+		if load.writtenBytes >= writeBytes {
+			load.markSlow()
+		}
+		if err := c.pause(writeTime(writeBytes - left)); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// writeTime returns how long writing some bytes should take, so that the Raft log doesn't wait for the disk.
+func writeTime(bytes int64) time.Duration { return writeInterval * time.Duration(bytes) / writeBytes }
+
+// pause waits, and returns an error if the cache is closed.
+func (c *Cache) pause(d time.Duration) error {
+	select {
+	case <-c.ctx.Done():
+	case <-time.After(d):
+	}
+	return c.ctx.Err()
 }
 
 // spillFile is the file of a set.
@@ -411,6 +223,24 @@ type spillFile struct {
 
 func (f spillFile) damaged() bool { return f.File != nil && f.Damaged() }
 
+// create makes a file without chunks.
+func (f *spillFile) create(path string, dimension int) error {
+	// An old file is unlinked and not truncated, because searches may still read it.
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o640)
+	if err != nil {
+		return err
+	}
+	head := binary.LittleEndian.AppendUint32([]byte(fileMagic), uint32(dimension))
+	if _, err := file.WriteAt(head, 0); err != nil {
+		return errors.Join(err, file.Close())
+	}
+	*f = spillFile{vector.NewFile(file), int64(len(head))}
+	return nil
+}
+
 // append writes chunks to the end of a file until left is used up, and returns how many it wrote. The caller holds
 // c.fileMu.
 func (c *Cache) append(
@@ -418,20 +248,9 @@ func (c *Cache) append(
 ) (written int, err error) {
 	path := c.spillPath(coll)
 	if f.File == nil {
-		// An old file is unlinked and not truncated, because searches may still read it.
-		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := f.create(path, dimension); err != nil {
 			return 0, err
 		}
-		file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o640)
-		if err != nil {
-			return 0, err
-		}
-		head := binary.LittleEndian.AppendUint32([]byte(fileMagic), uint32(dimension))
-		if _, err := file.WriteAt(head, 0); err != nil {
-			return 0, errors.Join(err, file.Close())
-		}
-		f.File = &vector.File{File: file}
-		f.end = int64(len(head))
 	}
 	for _, chunk := range chunks {
 		if *left <= 0 || c.ctx.Err() != nil {

@@ -218,7 +218,7 @@ func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", minWriteRows, 3, 64)
 	key := setKey{coll: c.ID, all: true}
-	load := &load{slow: make(chan struct{})}
+	load := newLoad(0, false)
 	db.loads[key] = load
 	read, at, err := db.read(key, load)
 	must(t, err)

@@ -1,0 +1,117 @@
+package vectorcache
+
+import (
+	"errors"
+	"slices"
+	"sort"
+)
+
+// A load reads one view, and commits go on meanwhile. Usually the load keeps their changes, and install applies them.
+// A load that takes minutes has no memory for that many vectors. It then keeps only the keys of the changes, and
+// catches up in rounds: each round reads the changed vectors from a newer view. Reading vectors is much quicker than
+// committing them, so the rounds get shorter until the remaining changes fit into the memory.
+const (
+	maxMissedBytes   = 16 << 20
+	maxMissedChanges = 1 << 20
+)
+
+// errStartOver means that a load can't catch up. Its next attempt begins with the spill file that it has written.
+var errStartOver = errors.New("vectorcache: the load must start over")
+
+// missedChanges are the changes that were committed since a load began. Cache.mu guards them.
+type missedChanges struct {
+	list []missedChange
+	// bytes counts the vectors that were added to the list in this round.
+	bytes int
+	// keysOnly says that some changes lack their vectors, and overflowed that some are missing altogether.
+	keysOnly, overflowed bool
+	// final says that the load is about to be installed, so all further changes are kept whole.
+	final bool
+}
+
+type missedChange struct {
+	Change
+	index uint64
+}
+
+// add keeps the change of the commit at a log index.
+func (m *missedChanges) add(index uint64, change Change) {
+	m.bytes += len(change.Vector)
+	if !m.final {
+		m.keysOnly = m.bytes > maxMissedBytes
+		m.overflowed = m.overflowed || len(m.list) >= maxMissedChanges
+	}
+	if m.overflowed {
+		m.list = nil
+		return
+	}
+	if m.keysOnly {
+		change.Vector = nil
+	}
+	change.Vector = slices.Clone(change.Vector) // the caller reuses its memory
+	m.list = append(m.list, missedChange{change, index})
+}
+
+// takeUpTo removes and returns the changes up to a log index.
+func (m *missedChanges) takeUpTo(index uint64) []missedChange {
+	n := sort.Search(len(m.list), func(i int) bool { return m.list[i].index > index })
+	taken := m.list[:n]
+	m.list = slices.Clone(m.list[n:]) // a copy, so that the taken changes can be freed
+	return taken
+}
+
+// catchUp updates a set that was read at a log index, until the load has all later changes whole. It returns the log
+// index that the set has reached.
+func (c *Cache) catchUp(set *ownedSet, at uint64, coll uint32, load *load) (_ uint64, err error) {
+	for err == nil {
+		c.mu.Lock()
+		missed := &load.missed
+		missed.takeUpTo(at) // the set has these already
+		overflowed := missed.overflowed
+		final := load.abandoned || !missed.keysOnly && !overflowed
+		missed.final = final
+		missed.bytes = 0
+		missed.keysOnly = false
+		c.mu.Unlock()
+		switch {
+		case final:
+			return at, nil
+		case overflowed:
+			return 0, errStartOver
+		}
+		at, err = c.catchUpOnce(set, coll, load)
+	}
+	return 0, err
+}
+
+// catchUpOnce is one round of catchUp.
+func (c *Cache) catchUpOnce(set *ownedSet, coll uint32, load *load) (at uint64, err error) {
+	view, err := c.db.View()
+	if err != nil {
+		return 0, err
+	}
+	defer view.Close()
+	at = view.Index()
+	c.mu.Lock()
+	changes := load.missed.takeUpTo(at)
+	c.mu.Unlock()
+	for batch := range slices.Chunk(changes, minWriteRows) {
+		for _, change := range batch {
+			v, err := view.Vector(coll, change.Key)
+			switch {
+			case err != nil:
+				return 0, err
+			case v == nil:
+				set.Delete(at, change.Number)
+			case v.Dimension() != set.dimension: // the collection was emptied, and has got another dimension
+				return 0, errStartOver
+			default:
+				set.put(at, change.Key, v)
+			}
+		}
+		if err := errors.Join(c.spill(set, coll, load), c.ctx.Err()); err != nil {
+			return 0, err
+		}
+	}
+	return at, nil
+}

@@ -1,0 +1,219 @@
+package vectorcache
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/bits"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// fileContents is a set that is being loaded from a spill file. It finds rows by snippet number and digest.
+type fileContents struct {
+	*ownedSet
+	// digests has the XXH64 of the vectors, by chunk.
+	digests [][]uint64
+	// slots is a hash table of length 1 << (64 - shift). A slot has a row plus one, or 0 if it is free.
+	slots []uint32
+	shift int
+	mu    sync.Mutex // guards the owners
+}
+
+// openSpillFile reads a spill file without the quantized values, up to where a crash may have truncated it.
+func openSpillFile(path string) (*fileContents, error) {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	head := make([]byte, fileHeaderBytes)
+	if _, err := file.ReadAt(head, 0); err != nil || string(head[:len(fileMagic)]) != fileMagic {
+		return nil, errors.Join(err, errors.New("it is of another release"), file.Close())
+	}
+	dimension := int(binary.LittleEndian.Uint32(head[len(fileMagic):]))
+	if dimension < 1 || dimension > snippet.MaxDimension {
+		return nil, errors.Join(fmt.Errorf("it has vectors of %d dimensions", dimension), file.Close())
+	}
+	s := &fileContents{ownedSet: newOwnedSet(dimension)}
+	s.file = spillFile{vector.NewFile(file), int64(fileHeaderBytes)}
+	for {
+		digests, end, err := s.AddSpilled(s.file.File, s.file.end)
+		if err != nil {
+			break // the end of the file, or of its intact part
+		}
+		s.file.end = end
+		s.digests = append(s.digests, digests)
+	}
+	s.shift = 64 - bits.Len(uint(s.Len()+s.Len()/2+1))
+	s.slots = make([]uint32, 1<<(64-s.shift))
+	for i, chunk := range s.Chunks() {
+		for row := range chunk.Len() {
+			if at, found := s.find(chunk.Number(row), s.digests[i][row]); !found {
+				s.slots[at] = uint32(vector.RowAt(i, row)) + 1
+			}
+		}
+	}
+	return s, nil
+}
+
+// find returns the slot that a vector has or would get.
+func (s *fileContents) find(number, sum uint64) (at uint64, found bool) {
+	const golden = 0x9e3779b97f4a7c15 // the product's high bits depend on all bits
+	for at = (number + sum) * golden >> s.shift; s.slots[at] != 0; at = (at + 1) % uint64(len(s.slots)) {
+		chunk, row := s.rowIn(at)
+		if s.digests[chunk][row] == sum && s.Chunks()[chunk].Number(row) == number {
+			return at, true
+		}
+	}
+	return at, false
+}
+
+// rowIn returns the row in a slot.
+func (s *fileContents) rowIn(slot uint64) (chunk, i int) {
+	return vector.Row(s.slots[slot] - 1).Split()
+}
+
+// errFileUseless means that reading all vectors from the database is quicker.
+var errFileUseless = errors.New("vectorcache: most vectors are not in the file")
+
+// match claims the rows whose vectors the database still has, and returns the vectors that are not in the file.
+func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err error) {
+	scans, err := v.Digests(coll)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := inParallel(c.ctx, scans, func(ctx context.Context, scan Scan[uint64]) (missing []Key, err error) {
+		var owner snippet.Owner // of the previous vector
+		var rows *ownerRows
+		for key, sum := range scan(ctx, &err) {
+			if rows == nil || key.Owner != owner {
+				owner = key.Owner
+				s.mu.Lock()
+				rows = s.rowsOf(owner)
+				s.mu.Unlock()
+			}
+			if at, found := s.find(key.Number, sum); found {
+				chunk, row := s.rowIn(at)
+				s.Chunks()[chunk].Claim(row, rows.number)
+				continue
+			}
+			missing = append(missing, key)
+			if len(missing) > s.Len() { // readWithFile would give up anyway, so don't collect more
+				return nil, errFileUseless
+			}
+		}
+		return missing, err
+	})
+	return slices.Concat(parts...), err
+}
+
+// groupByOwner gives the claimed rows to their owners, and returns their number.
+func (s *fileContents) groupByOwner() (claimed int) {
+	owners := make([]*ownerRows, len(s.owners))
+	for _, rows := range s.of {
+		owners[rows.number] = rows
+	}
+	for i, chunk := range s.Chunks() {
+		for row := range chunk.Len() {
+			if owner, ok := chunk.Owner(row); ok {
+				s.addRow(owners[owner], vector.RowAt(i, row))
+				claimed++
+			}
+		}
+	}
+	return claimed
+}
+
+// compact returns a set with only the claimed rows.
+func (s *fileContents) compact(c *Cache, coll uint32, load *load) (*ownedSet, error) {
+	live := newOwnedSet(s.dimension)
+	buffer := vector.NewBuffer(s.dimension)
+	for _, chunk := range s.Chunks() {
+		block := chunk.Read(buffer)
+		if block == nil {
+			return nil, errFileUseless
+		}
+		for row := range chunk.Len() {
+			if owner, ok := chunk.Owner(row); ok {
+				rows := live.rowsOf(s.owners[owner])
+				live.addRow(rows, live.Copy(chunk, block, row, rows.number))
+			}
+		}
+		if err := c.spill(live, coll, load); err != nil {
+			return nil, err
+		}
+	}
+	live.Trim()
+	return live, nil
+}
+
+// readWithFile loads a collection's vectors with the help of its file. The error is errFileUseless if the file is
+// missing or doesn't help.
+func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, err error) {
+	s, err := openSpillFile(c.spillPath(coll))
+	if err != nil {
+		return nil, errFileUseless // there is none yet, or it is of no use
+	}
+	missing, err := s.match(c, v, coll)
+	if err != nil {
+		return nil, err
+	}
+	claimed := s.groupByOwner()
+	if len(missing) >= claimed { // point reads of the missing vectors would be slower than a full scan
+		return nil, errFileUseless
+	}
+	all = s.ownedSet
+	// Without compaction, reloadIfNeeded would find the set wasteful, and load it from the same file again.
+	if wasteful(s.Len()-claimed, s.Len()) {
+		if all, err = s.compact(c, coll, load); err != nil {
+			return nil, err
+		}
+	}
+	c.fromFile.Add(uint64(claimed))
+	c.fromDatabase.Add(uint64(len(missing)))
+	// The missing vectors are read in batches, so that a set that doesn't fit can spill each before the next.
+	batch := max(writeBytes/int(vector.BytesPerVector(s.dimension))/minWriteRows, 1) * minWriteRows
+	for some := range slices.Chunk(missing, batch) {
+		parts, err := inParallel(c.ctx, slices.Collect(slices.Chunk(some, minWriteRows)),
+			func(ctx context.Context, list []Key) (*ownedSet, error) {
+				if err := ctx.Err(); err != nil {
+					return nil, err
+				}
+				return readEach(v, coll, list)
+			})
+		if err == nil {
+			all, err = joined(append([]*ownedSet{all}, parts...))
+		}
+		if err == nil {
+			err = c.spill(all, coll, load)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// readEach reads some vectors from the database, one by one.
+func readEach(view View, coll uint32, list []Key) (*ownedSet, error) {
+	set := newOwnedSet(0)
+	for _, one := range list {
+		v, err := view.Vector(coll, one)
+		if err != nil {
+			return nil, err
+		}
+		if v == nil {
+			continue // the database is damaged, which its verification reports
+		}
+		if set, err = set.with(one, v); err != nil {
+			return nil, err
+		}
+	}
+	set.Trim()
+	return set, nil
+}

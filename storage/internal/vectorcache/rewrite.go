@@ -1,0 +1,268 @@
+package vectorcache
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// New rows are appended to the spill file as they arrive, so each document of an owner is in another place, and costs
+// that owner's searches a read. A rewrite clusters the file by owner, and leaves out the deleted rows. It is a load
+// whose source is the cached set, and has three steps:
+//
+//  1. copyByOwner writes a new file. That may take minutes, and needs no memory for each row. The old set goes on
+//     serving searches and taking commits.
+//  2. switchFiles puts the new file in the place of the old one, and reserves the memory for the new set.
+//  3. openRewritten makes the new set from the headers of the file's chunks, which takes seconds. The load then catches
+//     up with the commits, like any other.
+const (
+	// A file is rewritten when it has a needless span for every rowsPerExtraSpan rows, and at least minExtraSpans. A
+	// changed vector adds at most one span, so at most rowsPerExtraSpan rows are rewritten for each changed vector.
+	rowsPerExtraSpan = 64
+	minExtraSpans    = 256
+	// rewriteRetry is how long a set isn't rewritten after a rewrite has failed, usually for lack of disk space.
+	rewriteRetry = 10 * time.Minute
+)
+
+var errEvicted = errors.New("vectorcache: the vectors were evicted or deleted meanwhile")
+
+// rewritePath returns the path of a collection's new spill file. Whatever removes all spill files removes it too.
+func (c *Cache) rewritePath(coll uint32) string {
+	return strings.TrimSuffix(c.spillPath(coll), fileSuffix) + ".new" + fileSuffix
+}
+
+// scattered reports whether the owners' spilled rows are in many more places than they need to be.
+func (s *cachedSet) scattered() bool {
+	if s.SpilledChunks() == 0 || s.pagingIn != nil {
+		return false
+	}
+	return s.extraSpansIn(s.SpilledChunks()) >= max(s.Len()/rowsPerExtraSpan, minExtraSpans)
+}
+
+// startRewrite starts to rewrite the file of a set with spilled rows, and reports whether it has. The caller holds c.mu.
+func (c *Cache) startRewrite(set *cachedSet) bool {
+	if c.sets[set.setKey] != set || c.loads[set.setKey] != nil || c.ctx.Err() != nil {
+		return false
+	}
+	if set.SpilledChunks() == 0 || c.now().Before(set.retryRewriteAt) {
+		return false
+	}
+	c.startLoad(set.setKey, 0, true).copying = true
+	return true
+}
+
+// rewritten is a new spill file, and what its rows lack to make a set.
+type rewritten struct {
+	file      spillFile
+	dimension int
+	rows      int
+	// runs say whose the rows are, in order.
+	runs []ownerRun
+	// at is the log index of the rows.
+	at uint64
+	// flatCodes is an index of the kind FlatOnly with a code for each of the rows, or nil.
+	flatCodes *vector.Index
+}
+
+type ownerRun struct {
+	owner snippet.Owner
+	rows  int
+}
+
+// rewrite returns a set with a new file, and the log index that the set has.
+func (c *Cache) rewrite(key setKey, load *load) (*ownedSet, uint64, error) {
+	began := time.Now()
+	var r rewritten
+	err := c.copyByOwner(key, load, &r)
+	if err == nil {
+		err = c.switchFiles(key, load, &r)
+	}
+	if err != nil {
+		c.giveUpRewrite(key, &r, err)
+		return nil, 0, err
+	}
+	c.opts.Log.Info("sorted the vectors on disk by owner", "vectors", r.rows, "bytes", r.file.end,
+		"took", time.Since(began).Round(time.Millisecond))
+	set, err := openRewritten(&r)
+	if err != nil {
+		return nil, 0, errStartOver
+	}
+	if r.flatCodes != nil {
+		load.inherited.index = r.flatCodes.MovedTo(set.Set)
+	}
+	return set, r.at, nil
+}
+
+// copyByOwner writes the newest state of the cached set to a new file, one owner after the other.
+func (c *Cache) copyByOwner(key setKey, load *load, r *rewritten) error {
+	c.mu.Lock()
+	old := c.sets[key]
+	if old == nil {
+		c.mu.Unlock()
+		return errEvicted
+	}
+	view := old.newest()
+	names := old.owners
+	owners := make([]ownerRows, 0, len(old.of))
+	for _, rows := range old.of {
+		owners = append(owners, *rows) // a copy, because commits change it
+	}
+	r.at = max(old.loadedAt, old.changedAt)
+	r.dimension = old.dimension
+	r.rows = old.vectors()
+	c.mu.Unlock()
+
+	// The owners keep their order, so the next rewrite reads most of this file sequentially.
+	slices.SortFunc(owners, func(a, b ownerRows) int { return cmp.Compare(a.number, b.number) })
+	if err := c.mayCopy(key, load, r); err != nil {
+		return err
+	}
+	if err := r.file.create(c.rewritePath(key.coll), r.dimension); err != nil {
+		return err
+	}
+	lastWrite := time.Now()
+	err := view.Gather(spansInOrder(owners), func(chunk *vector.Chunk) (err error) {
+		if err := c.mayCopy(key, load, r); err != nil {
+			return err
+		}
+		r.addRuns(chunk, names)
+		before := r.file.end
+		if r.file.end, err = chunk.Write(r.file.File, before); err != nil {
+			return err
+		}
+		err = c.pause(writeTime(r.file.end-before) - time.Since(lastWrite))
+		lastWrite = time.Now()
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	// There is no memory for a second copy of flat codes, so the new set takes over those of the old one.
+	c.mu.Lock()
+	index := old.index
+	load.inherited = indexState{indexWanted: old.indexWanted, trainedAfter: old.trainedAfter}
+	c.mu.Unlock()
+	if index != nil && index.Kind() == vector.FlatOnly {
+		r.flatCodes, err = index.Extend(c.ctx, view)
+	}
+	return err
+}
+
+// addRuns records the owners of a chunk's rows. names are the owners by number.
+func (r *rewritten) addRuns(chunk *vector.Chunk, names []snippet.Owner) {
+	for i := range chunk.Len() {
+		number, _ := chunk.Owner(i)
+		if len(r.runs) == 0 || r.runs[len(r.runs)-1].owner != names[number] {
+			r.runs = append(r.runs, ownerRun{owner: names[number]})
+		}
+		r.runs[len(r.runs)-1].rows++
+	}
+}
+
+// mayCopy returns why a rewrite must stop, or nil. The disk must have room for all that is left to write, and then
+// still so much spare space that diskHasRoom keeps the other files.
+func (c *Cache) mayCopy(key setKey, load *load, r *rewritten) error {
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
+	spare, err := c.opts.SpareBytes()
+	if err != nil {
+		return err
+	}
+	left := int64(r.rows)*vector.FileBytesPerVector(r.dimension) - r.file.end
+	if c.filesDisabled || c.opts.OutOfSpace() || spare-left < c.fileBytes()+writeBytes {
+		return errNoRoom
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stillWanted(key, load)
+}
+
+// stillWanted returns why a rewrite is of no use any more, or nil. The caller holds c.fileMu and c.mu.
+func (c *Cache) stillWanted(key setKey, load *load) error {
+	switch {
+	case load.purged:
+		return errPurged
+	case c.sets[key] == nil: // the rewrite would keep the set's memory from being freed
+		return errEvicted
+	}
+	return nil
+}
+
+// switchFiles makes the new file the collection's spill file. Searches can still read the old file, which stays open.
+func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
+	// ext4 would write the whole new file to the disk before it lets a rename replace another file.
+	path := c.spillPath(key.coll)
+	if err := c.removeFile(path); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.stillWanted(key, load); err != nil {
+		return err
+	}
+	if err := os.Rename(c.rewritePath(key.coll), path); err != nil {
+		return err
+	}
+	c.files[path] = r.file.end
+	old := c.sets[key]
+	old.superseded = true
+	load.copying = false
+	load.searched = old.searched
+	load.bytes = int64(r.rows)*vector.BytesPerSpilledVector + int64(len(r.runs))*bytesPerOwner
+	c.spillDownTo(c.loadLimit()-load.bytes, c.now())
+	// Without memory for both sets, the old one goes now. Searches of the whole collection then wait for step 3, and
+	// owners get sets of their own.
+	if c.used+load.bytes > c.opts.LimitBytes {
+		c.remove(old)
+		if r.flatCodes != nil {
+			load.bytes += r.flatCodes.Bytes()
+		}
+	}
+	c.addUsed(load.bytes)
+	return nil
+}
+
+// giveUpRewrite removes the new file of a rewrite that has ended with an error.
+func (c *Cache) giveUpRewrite(key setKey, r *rewritten, err error) {
+	if r.file.File != nil {
+		_ = errors.Join(r.file.Discard(), os.Remove(c.rewritePath(key.coll))) // otherwise the next start removes it
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if old := c.sets[key]; old != nil && !errors.Is(err, errPurged) && c.ctx.Err() == nil {
+		old.retryRewriteAt = c.now().Add(rewriteRetry)
+		c.opts.Log.Warn("can't sort the vectors on disk by owner, so searches read more", "err", err)
+	}
+}
+
+// openRewritten makes the set of a new file.
+func openRewritten(r *rewritten) (_ *ownedSet, err error) {
+	set := newOwnedSet(r.dimension)
+	set.file = r.file
+	for at := int64(fileHeaderBytes); at < r.file.end; {
+		if _, at, err = set.AddSpilled(r.file.File, at); err != nil {
+			return nil, err
+		}
+	}
+	// All chunks but the last have vector.ChunkRows rows, so the rows are numbered without gaps.
+	var row vector.Row
+	for _, run := range r.runs {
+		rows := set.rowsOf(run.owner)
+		for range run.rows {
+			chunk, i := row.Split()
+			set.Chunks()[chunk].Claim(i, rows.number)
+			set.addRow(rows, row)
+			row++
+		}
+	}
+	return set, nil
+}

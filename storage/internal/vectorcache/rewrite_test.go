@@ -1,0 +1,242 @@
+package vectorcache
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The rows fill whole chunks, so all of them can be spilled.
+const scatteredRows, scatteredOwners = 12*vector.ChunkRows - 8, 20
+
+// newScattered returns a collection whose owners have written in turns, in a cache with so many bytes for each vector.
+func newScattered(t *testing.T, dim int, bytesPerVector int64) (*memoryDB, *snippet.Collection) {
+	db := newDB(t)
+	c := db.embed("c", scatteredRows, scatteredOwners, dim)
+	db.writeAll()
+	db.setLimit(scatteredRows * bytesPerVector)
+	return db, c
+}
+
+// awaitLoads waits until no set is being loaded or paged in, and returns the collection's set.
+func (db *memoryDB) awaitLoads(c *snippet.Collection) (set *cachedSet) {
+	db.tb.Helper()
+	eventually(db.tb, "the end of the loads", func() bool {
+		db.mu.Lock()
+		defer db.mu.Unlock()
+		set = db.sets[setKey{coll: c.ID, all: true}]
+		return len(db.loads) == 0 && (set == nil || set.pagingIn == nil)
+	})
+	return set
+}
+
+// spans returns in how many places an owner's rows are.
+func (db *memoryDB) spans(c *snippet.Collection) int {
+	s, _ := db.snapshot(c, owner(3))
+	return len(slices.Concat(s.Scopes[0].Spans...))
+}
+
+// holdFileWrites stops the next load when it first asks for disk space, until resume is called.
+func (db *memoryDB) holdFileWrites() (held <-chan struct{}, resume func()) {
+	reached, resumed := make(chan struct{}), make(chan struct{})
+	db.opts.SpareBytes = sync.OnceValues(func() (int64, error) {
+		close(reached)
+		<-resumed
+		return 1 << 40, nil
+	})
+	resume = sync.OnceFunc(func() { close(resumed) })
+	db.tb.Cleanup(resume)
+	return reached, resume
+}
+
+// churn deletes and replaces n of the first vectors.
+func (db *memoryDB) churn(c *snippet.Collection, n, among int) {
+	r := rand.New(rand.NewPCG(db.Index(), 1))
+	changes := make([]Change, n)
+	for i := range changes {
+		number := r.IntN(among)
+		changes[i].Key = Key{owner(number % scatteredOwners), uint64(number)}
+		if i%8 > 0 {
+			changes[i].Vector = randomVector(c.Dimension, r.Uint64())
+		}
+	}
+	db.commit(c, changes)
+}
+
+func TestSpilledRowsAreSortedByOwnerWhileTheOldFileServes(t *testing.T) {
+	db, c := newScattered(t, 256, 150)
+	old := db.awaitLoads(c)
+	if db.check(c); db.awaitLoads(c) != old {
+		t.Error("a search of the whole collection has started a rewrite")
+	}
+	held, resume := db.holdFileWrites()
+	before, view := db.snapshot(c, owner(3))
+	<-held
+	db.churn(c, 100, scatteredRows)
+	if !db.check(c) || !db.check(c, owner(4)) {
+		t.Error("the cache doesn't serve during the rewrite")
+	}
+	resume()
+	sorted := db.awaitLoads(c)
+	checkSnapshot(t, before, view, c, []snippet.Owner{owner(3)})
+	if s := db.Stats(); !db.check(c) || !db.check(c, owner(3)) || db.spans(c) > 20 || s.FromDatabase+s.Loads > 0 {
+		t.Errorf("an owner's rows are in %d places; %+v", db.spans(c), s)
+	}
+
+	db.embedMore(c, 100, scatteredOwners)
+	db.writeAll()
+	db.SetLimit(1<<30, 0)
+	if db.spans(c); db.awaitLoads(c) != sorted {
+		t.Error("a few writes have caused another rewrite")
+	}
+	db.embedMore(c, 3*minWriteRows, scatteredOwners)
+	db.writeAll()
+	db.spans(c)
+	db.awaitLoads(c)
+	db.restart()
+	db.warm()
+	if s := db.Stats(); !db.check(c) || db.spans(c) > 2 || s.FromDatabase > 0 {
+		t.Errorf("after many writes and a restart, an owner's rows are in %d places; %+v", db.spans(c), s)
+	}
+}
+
+// The memory is that of ten million vectors in 1 GiB. It has no room for lists, nor for the bookkeeping of two sets.
+func TestFlatCodesFitWhereListsDoNotAndOutliveARewrite(t *testing.T) {
+	db, c := newScattered(t, 384, 107)
+	db.opts.ApproximateFrom = 1000
+	c.Approximate = true
+	findsItself := func(when string) {
+		t.Helper()
+		s, view := db.snapshot(c)
+		for number := uint64(0); number < scatteredRows; number += 1000 {
+			query := view.colls[c.ID][Key{owner(int(number) % scatteredOwners), number}]
+			matches, ok, err := searchOf(s, query).Approximate(t.Context(), 1, vector.Thorough)
+			if err != nil || !ok || matches[0].Number != number {
+				t.Fatalf("%s, a search for vector %d finds %v; approximately: %v, %v", when, number, matches, ok, err)
+			}
+		}
+		if s := db.Stats(); s.Bytes > s.LimitBytes {
+			t.Errorf("%s: %+v", when, s)
+		}
+	}
+	db.check(c)
+	db.settledIndex(c)
+	findsItself("before the rewrite")
+	db.training <- struct{}{} // no index can be built from now on
+	db.spans(c)
+	if db.awaitLoads(c); db.spans(c) > 2 {
+		t.Errorf("an owner's rows are in %d places", db.spans(c))
+	}
+	findsItself("after the rewrite")
+	<-db.training
+	db.setLimit(1 << 30)
+	db.check(c)
+	if index, _ := db.settledIndex(c); index.Kind() != vector.ListsAndFlat {
+		t.Error("the index gets no lists when there is memory for them")
+	}
+}
+
+func TestARewriteLeavesTheDiskToTheDatabase(t *testing.T) {
+	for name, checksUntilShort := range map[string]int32{"short from the start": 0, "short halfway": 6} {
+		t.Run(name, func(t *testing.T) {
+			db, c := newScattered(t, 256, 150)
+			var checks atomic.Int32
+			db.opts.SpareBytes = func() (int64, error) {
+				if checks.Add(1) > checksUntilShort {
+					return db.fileBytes() + writeBytes, nil
+				}
+				return 1 << 40, nil
+			}
+			old := db.awaitLoads(c)
+			for range 3 {
+				if !db.check(c, owner(3)) || db.awaitLoads(c) != old {
+					t.Fatal("the old set is gone")
+				}
+			}
+			if files := spillPaths(db.dir); len(files) != 1 || checks.Load() != checksUntilShort+1 {
+				t.Errorf("the free space was checked %d times, and the files are %v", checks.Load(), files)
+			}
+		})
+	}
+}
+
+func TestASpilledSetServesWhileAPurgeRewritesItsFile(t *testing.T) {
+	db, c := newScattered(t, 256, 150)
+	db.commit(c, []Change{{Key: Key{owner(0), 0}}})
+	held, resume := db.holdFileWrites()
+	must(t, db.Purge())
+	if !db.check(c) {
+		t.Fatal("the purge has evicted the set")
+	}
+	<-held
+	resume()
+	db.awaitLoads(c)
+	data, err := os.ReadFile(db.spillPath(c.ID))
+	must(t, err)
+	for number, want := range []bool{false, true} {
+		digest := binary.NativeEndian.AppendUint64(nil, xxhash.Sum64(randomVector(256, uint64(number))))
+		if bytes.Contains(data, digest) != want {
+			t.Errorf("vector %d is in the new file: %v", number, !want)
+		}
+	}
+}
+
+// The load misses more vectors than it may keep, or more changes than it may remember.
+func TestSteadyWritesDoNotStarveALoad(t *testing.T) {
+	const dim, rows = 4096, 200
+	for _, overflowed := range []bool{false, true} {
+		db := newDB(t)
+		c := db.embed("c", rows, scatteredOwners, dim)
+		db.restart()
+		held, resume := db.holdFileWrites()
+		db.mu.Lock()
+		load := db.startLoad(setKey{coll: c.ID, all: true}, 1, true)
+		db.mu.Unlock()
+		<-held
+		db.embedMore(c, maxMissedBytes/(4*dim)+1, scatteredOwners)
+		db.churn(c, 50, rows)
+		db.mu.Lock()
+		load.missed.overflowed = overflowed
+		db.mu.Unlock()
+		if !db.Loading(c) {
+			t.Error("a search isn't told that the vectors are on their way")
+		}
+		resume()
+		for range 5 {
+			db.churn(c, 5, rows)
+		}
+		if db.awaitLoads(c) == nil || !db.check(c) || !db.check(c, owner(3)) {
+			t.Errorf("overflowed: %v: the load was abandoned", overflowed)
+		}
+	}
+}
+
+// A set remembers only its recent commits. A snapshot outlives them, and a request for an older one is stale.
+func TestOldViewsAfterManyCommits(t *testing.T) {
+	db := newDB(t)
+	c := db.embed("c", 40, scatteredOwners, 8)
+	before, view := db.snapshot(c)
+	for range 5000 {
+		db.churn(c, 1, 20) // it only deletes, so the set never gets wasteful enough to be loaded again
+	}
+	recent := db.state.Load()
+	db.churn(c, 20, 40)
+	s, err := db.Get(t.Context(), Request{Collection: c, Index: recent.index})
+	must(t, err)
+	checkSnapshot(t, s, recent, c, nil)
+	checkSnapshot(t, before, view, c, nil)
+	db.check(c)
+	if s, _ := db.Get(t.Context(), Request{Collection: c, Index: view.index}); s != nil {
+		t.Error("the cache serves a view that it has forgotten")
+	}
+}
