@@ -23,6 +23,7 @@ import (
 
 // The operator follows the manual while testdata/workers.py keeps writing. The models are a mock, because a change can
 // be cancelled reliably only while the new model is held back. TestModelsPage runs the page's settings with real ones.
+// The operator also undoes two deletions: of documents from before the change, and of the whole collection.
 //
 //test:clients
 func TestApplicationRunsWhileTheModelChanges(t *testing.T) {
@@ -38,9 +39,12 @@ func TestApplicationRunsWhileTheModelChanges(t *testing.T) {
 	app.wantTextsFound(oldModel)
 
 	app.newModelIsAway.Store(false)
+	beforeTheChange := app.deleteDocuments()
 	app.term.run(change)
+	app.undo(beforeTheChange)
 	app.wantTextsFound(newModel)
 	app.rollOut(map[string]string{"local": newModel})
+	app.undo(app.deleteCollection())
 	app.stop()
 	app.wantTextsFound(newModel)
 }
@@ -54,6 +58,7 @@ type application struct {
 	t       *testing.T
 	cluster *proctest.Cluster
 	term    *terminal
+	backups string // the folder of the scheduled backups
 	// settings is the file with the nodes' embedders.
 	settings       string
 	modelServer    *httptest.Server
@@ -71,6 +76,7 @@ type application struct {
 func startApplication(t *testing.T, nodeFlags ...string) *application {
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "a running application")
 	app := &application{t: t, settings: filepath.Join(t.TempDir(), "models.yaml"), ended: make(chan struct{})}
+	app.backups = t.TempDir()
 	app.modelServer = httptest.NewServer(http.HandlerFunc(app.serveEmbeddings))
 	t.Cleanup(app.modelServer.Close)
 	app.configure(map[string]string{"local": oldModel})
@@ -110,6 +116,7 @@ func (app *application) configure(models map[string]string) {
 		settings += fmt.Sprintf("  %s: {url: %q, model: %s, dimensions: %d}\n",
 			name, app.modelServer.URL+"/v1/embeddings", model, modelDimensions[model])
 	}
+	settings += fmt.Sprintf("backup: {to: 'file://%s', log_every: 1s}\n", app.backups)
 	if err := os.WriteFile(app.settings, []byte(settings), 0o600); err != nil {
 		app.t.Fatal(err)
 	}
