@@ -1,12 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -66,18 +68,30 @@ func (s servers) download(p pin) ([]byte, error) {
 	if s.byHash != "" {
 		urls = append(urls, s.byHash+"/"+p.sha1)
 	}
-	var failures []error
-	for _, url := range urls {
-		deb, err := get(url, p.sha256)
-		if err == nil {
-			return deb, nil
-		}
-		failures = append(failures, err)
+	deb, err := firstToDeliver(urls, func(url string) ([]byte, error) { return get(url, p.sha256) })
+	if err != nil {
+		return nil, fmt.Errorf("can't download a library:\n%w\n"+
+			"Try again, or set %s to a URL or file:///folder that has %s below it", err, mirrorVariable, p.path)
 	}
-	return nil, fmt.Errorf("can't download a library:\n%w\n"+
-		"Try again, or set %s to a URL or file:///folder that has %s below it",
-		errors.Join(failures...), mirrorVariable, p.path)
+	return deb, nil
 }
+
+// downloadOnce is download, but keeps the package in a folder, from which a later run takes it.
+func (s servers) downloadOnce(p pin, folder string) ([]byte, error) {
+	kept := filepath.Join(folder, filepath.Base(p.path))
+	// The checksum also rejects a file that an interrupted run has written only in part.
+	if deb, err := os.ReadFile(kept); err == nil && checksum(deb) == p.sha256 {
+		return deb, nil
+	}
+	deb, err := s.download(p)
+	if err != nil {
+		return nil, err
+	}
+	_ = writeFile(kept, bytes.NewReader(deb)) // another build may just have finished, and removed the folder
+	return deb, nil
+}
+
+func checksum(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(content)) }
 
 func get(url, wantSHA256 string) ([]byte, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
@@ -87,19 +101,26 @@ func get(url, wantSHA256 string) ([]byte, error) {
 	client := http.Client{Transport: transport, Timeout: downloadTimeout}
 
 	response, err := client.Get(url)
+	if isBrokenConnection(err) {
+		return nil, temporaryError{error: err}
+	}
 	if err != nil {
 		return nil, err
 	}
 	defer response.Body.Close()
 	url = response.Request.URL.Redacted() // apt's sources may have a password
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", url, response.Status)
+		err := fmt.Errorf("%s: %s", url, response.Status)
+		if isTemporaryStatus(response.StatusCode) {
+			return nil, temporaryError{error: err, retryAfter: response.Header.Get("Retry-After")}
+		}
+		return nil, err
 	}
 	content, err := io.ReadAll(io.LimitReader(response.Body, maxPackageBytes))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", url, err)
+		return nil, temporaryError{error: fmt.Errorf("%s: %w", url, err)}
 	}
-	if got := fmt.Sprintf("%x", sha256.Sum256(content)); got != wantSHA256 {
+	if got := checksum(content); got != wantSHA256 {
 		return nil, fmt.Errorf("%s: the SHA-256 is %s, and should be %s", url, got, wantSHA256)
 	}
 	return content, nil

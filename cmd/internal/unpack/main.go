@@ -9,6 +9,8 @@
 //	lib                the static libraries
 //	licenses           the copyright file of each package, under the package's name
 //	shared-libstdc++   a libstdc++.a that stands for the shared library
+//
+// Until then, the packages that have arrived stay in a folder beside it, for the next run after a failure.
 package main
 
 import (
@@ -51,8 +53,9 @@ func run(list, arch, folder string, from servers) error {
 		return err
 	}
 	defer os.RemoveAll(partial)
+	downloads := filepath.Join(filepath.Dir(folder), "downloads-"+filepath.Base(folder))
 	for _, p := range pins {
-		deb, err := from.download(p)
+		deb, err := from.downloadOnce(p, downloads)
 		if err != nil {
 			return err
 		}
@@ -69,6 +72,7 @@ func run(list, arch, folder string, from servers) error {
 	if err := os.Rename(partial, folder); err != nil && !os.IsExist(err) {
 		return err
 	}
+	_ = os.RemoveAll(downloads) // another build may still be writing there, and then removes the folder itself
 	return nil
 }
 

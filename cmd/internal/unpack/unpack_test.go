@@ -101,7 +101,7 @@ func TestAPackageComesFromTheFirstServerThatHasIt(t *testing.T) {
 	}
 }
 
-func TestAFailureLeavesNothing(t *testing.T) {
+func TestAFailureLeavesNothingUnpacked(t *testing.T) {
 	deb, list := makeDeb(t)
 	from := servers{mirrors: []string{serve(t, debPath, deb)}}
 	for _, row := range []struct{ list, arch, want string }{
@@ -115,9 +115,27 @@ func TestAFailureLeavesNothing(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("got %v, want %q", err, row.want)
 		}
-		if left, _ := os.ReadDir(cache); len(left) > 0 {
+		left, _ := os.ReadDir(cache)
+		if slices.ContainsFunc(left, func(e os.DirEntry) bool { return e.Name() != "downloads-x" }) {
 			t.Errorf("after %q there is still %v", row.want, left)
 		}
+	}
+}
+
+func TestTheNextRunUsesThePackagesThatHaveArrived(t *testing.T) {
+	deb, list := makeDeb(t)
+	const second = "second_amd64.deb"
+	list += fmt.Sprintf("%s %s sha1", second, checksum(deb))
+	cache := t.TempDir()
+	folder := filepath.Join(cache, "x")
+	if err := run(list, "amd64", folder, servers{mirrors: []string{serve(t, debPath, deb)}}); err == nil {
+		t.Fatal("the first run lacks a package, and succeeds")
+	}
+	if err := writeFile(filepath.Join(cache, "downloads-x", second), bytes.NewReader(deb[:10])); err != nil {
+		t.Fatal(err)
+	}
+	if err := run(list, "amd64", folder, servers{mirrors: []string{serve(t, second, deb)}}); err != nil {
+		t.Fatal(err)
 	}
 }
 
