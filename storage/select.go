@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -304,49 +303,4 @@ func (s session) appendSnippetNumbers(
 		numbers = append(numbers, m.Number)
 	}
 	return numbers, err
-}
-
-// Count counts the documents that a listing with the query would return, and groups them by a metadata field unless
-// groupBy is empty. It uses the filter index, and returns nil if there is none or it can't decide on many documents:
-// the caller then counts the pages of Documents with snippet.Count.Add.
-func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
-	count, err := read(v, func(s session) (*snippet.Count, error) { return s.count(ctx, coll, &q, groupBy) })
-	if err != nil {
-		return nil, fmt.Errorf("storage: count documents: %w", err)
-	}
-	return count, nil
-}
-
-func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, groupBy string) (*snippet.Count, error) {
-	selector := q.Selector()
-	t := turn{view: s.v, queue: s.v.db.searchPermits, owners: selector.Owners}
-	defer t.release()
-	if err := t.acquire(ctx); err != nil {
-		return nil, err
-	}
-	m, err := s.matches(ctx, coll, selector)
-	if err != nil {
-		return nil, err
-	}
-	if m == nil || m.Undecided() > fewDocuments {
-		return nil, nil
-	}
-	if err := s.decide(ctx, coll, selector, m); err != nil {
-		return nil, err
-	}
-	count, unknown, err := m.Count(ctx, groupBy, q.Partition, fewDocuments)
-	if err != nil {
-		return nil, err
-	}
-	if len(unknown) > fewDocuments {
-		return nil, nil
-	}
-	// The index doesn't have these documents' values of the field, so they are read.
-	err = s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) error {
-		if !count.TooManyGroups() {
-			count.Add(d.Metadata, groupBy)
-		}
-		return nil
-	})
-	return count, err
 }

@@ -254,3 +254,23 @@ func TestALongPatternRespectsTheDeadline(t *testing.T) {
 		}
 	})
 }
+
+// stalledLoads is a database from which no filter index is loaded until a channel is closed.
+type stalledLoads struct{ ended <-chan struct{} }
+
+func (s stalledLoads) View() (docindex.View, error) {
+	<-s.ended
+	return nil, context.Canceled
+}
+
+func TestAnOwnersSearchDoesNotWaitForTheFilterIndex(t *testing.T) {
+	db := openDB(t, t.TempDir(), small())
+	db.filters.Close()
+	db.filters = docindex.New(stalledLoads{t.Context().Done()}, docindex.Options{Log: db.log})
+	embed(t, db, "c", 200, 2, 4)
+	filter := parseFilter(t, `{"missing": {"$exists": false}}`)
+	found := find(t, db, snippet.Search{Text: "snippet", Owners: []snippet.Owner{owner(1)}, Filter: filter, Limit: 200})
+	if misses := db.filters.Stats().Misses; len(found) != 100 || misses == 0 {
+		t.Errorf("found %d of 100 documents, and asked for the index %d times", len(found), misses)
+	}
+}

@@ -20,6 +20,16 @@ type documentChange struct {
 	same bool
 	// snippets is the number of snippetChanges that come before this change.
 	snippets int
+	// growth is what the change adds to the weight of the collection. It may be negative.
+	growth int64
+}
+
+// weight is a rough measure of what a document takes in an index. It is 0 for nil.
+func weight(d *snippet.Document) int64 {
+	if d == nil {
+		return 0
+	}
+	return bytesPerRow + int64(len(d.ID)+len(d.Metadata))
 }
 
 type snippetChange struct {
@@ -47,7 +57,9 @@ func (c *Changes) RemoveSnippet(coll uint32, d *snippet.Document, number uint64)
 // change afterwards.
 func (c *Changes) Put(coll uint32, d, before *snippet.Document) {
 	same := before != nil && sameInIndex(before, d)
-	c.documents = append(c.documents, documentChange{coll: coll, document: *d, same: same, snippets: len(c.snippets)})
+	c.documents = append(c.documents, documentChange{
+		coll: coll, document: *d, same: same, snippets: len(c.snippets), growth: weight(d) - weight(before),
+	})
 }
 
 // sameInIndex reports whether two versions of a document agree in all fields that the index has and that can change.
@@ -62,7 +74,9 @@ func sameInIndex(a, b *snippet.Document) bool {
 
 // Delete records the deletion of a document.
 func (c *Changes) Delete(coll uint32, d *snippet.Document) {
-	c.documents = append(c.documents, documentChange{coll: coll, document: *d, deleted: true, snippets: len(c.snippets)})
+	c.documents = append(c.documents, documentChange{
+		coll: coll, document: *d, deleted: true, snippets: len(c.snippets), growth: -weight(d),
+	})
 }
 
 // Mark is a length of Changes, for a savepoint.

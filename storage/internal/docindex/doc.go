@@ -17,6 +17,7 @@
 //
 //	indexes.go   the indexes of all collections, and their memory limit
 //	load.go      loading an index in the background
+//	retry.go     when an index that didn't fit is tried again
 //	changes.go   what a commit tells the indexes
 //	index.go     the index of one collection, and how it grows
 //	snippets.go  the snippet numbers of rows

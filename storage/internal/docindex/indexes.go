@@ -20,7 +20,7 @@ const (
 	// idleAfter is how long an index keeps its memory against other collections after a query. Without that, two
 	// collections that don't fit together would evict each other at each query.
 	idleAfter = time.Minute
-	// retryAfter is how long a collection stays without an index after it didn't fit.
+	// retryAfter is the least time that a collection stays without an index after a load has failed.
 	retryAfter = 5 * time.Minute
 	// maxIndexBytes keeps the rows, terms and entries of one index countable in 32 bits.
 	maxIndexBytes = 16 << 30
@@ -56,6 +56,8 @@ type collection struct {
 	queried        time.Time
 	// retry is when a load may be tried again after one has failed.
 	retry time.Time
+	// shortfall is set if the last load ran out of memory.
+	shortfall shortfall
 }
 
 // New returns the indexes of a database. There are none until Snapshot is called.
@@ -130,11 +132,11 @@ func (w *Indexes) use(coll uint32, at uint64) *index {
 	}
 	c.queried = now
 	needsLoad := c.current == nil || c.wasteful()
-	mayLoad := c.load == nil && !now.Before(c.retry)
-	if needsLoad && mayLoad {
+	if needsLoad && w.mayLoad(c, now) {
 		// A wasteful index keeps serving queries while its successor is loaded.
 		l := &load{coll: coll, of: c}
 		c.load = l
+		c.shortfall = shortfall{}
 		w.loads.Go(func() { w.run(l) })
 	}
 	if c.current == nil || c.current.since > at {
@@ -160,6 +162,7 @@ func (w *Indexes) Commit(changes *Changes, dropped []uint32, at uint64) {
 		return
 	}
 	now := w.o.Now()
+	w.noteGrowth(changes)
 	for coll, updates := range changes.updates(w.follows) {
 		c := w.collections[coll]
 		if c.load != nil {

@@ -211,3 +211,29 @@ func TestAnIndexGoesAndReturnsWithItsLimit(t *testing.T) {
 		t.Error("the index isn't loaded although there is room again")
 	}
 }
+
+func TestAnIndexThatDidNotFitIsTriedAgainOnlyIfItMayFit(t *testing.T) {
+	db := newDatabase(t, 100<<10)
+	check := func(when string, wantLoads int64, wantIndex bool) {
+		t.Helper()
+		db.elapsed.Add(int64(retryAfter))
+		hasIndex := db.loaded(1) != nil
+		if loads := db.views.Load(); loads != wantLoads || hasIndex != wantIndex {
+			t.Fatalf("%s: %d loads, want %d; there is an index: %v", when, loads, wantLoads, hasIndex)
+		}
+	}
+	fill(db, 1, 1000)
+	check("at first", 1, false)
+	check("later", 1, false)
+	fill(db, 1, 1100)
+	check("after replacing and adding", 1, false)
+	db.SetLimit(0)
+	db.SetLimit(100 << 10)
+	check("with the same limit again", 1, false)
+	db.commit(func() {
+		for i := range 1000 {
+			db.remove(fmt.Sprint("1-", i))
+		}
+	})
+	check("after most documents were deleted", 2, true)
+}

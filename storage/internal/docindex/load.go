@@ -49,6 +49,8 @@ type load struct {
 	backlogBytes int
 	bytes        int64 // of the new index, as counted in Indexes.used
 	err          error // why the load must give up
+	// weight is the weight of the documents read so far. Only the goroutine of the load uses it, without the lock.
+	weight int64
 }
 
 // postponedCommit has the updates of one commit.
@@ -98,6 +100,9 @@ func (w *Indexes) run(l *load) {
 	defer w.mu.Unlock()
 	w.used -= l.bytes
 	l.of.load = nil
+	if errors.Is(err, errNoRoom) {
+		l.of.shortfall = shortfall{indexBytes: l.bytes, excessWeight: l.weight / shrinkShare}
+	}
 	switch {
 	case errors.Is(err, errEmpty): // or it is deleted, and only an old view still has it
 		w.forget(l.coll)
@@ -128,6 +133,7 @@ func (w *Indexes) read(l *load) (*index, error) {
 	for d := range v.Documents(w.ctx, l.coll, &err) {
 		rows[d.Ordinal] = uint32(len(x.born))
 		x.appendRow(d, 0, x.since)
+		l.weight += weight(d)
 		if bytes := x.bytes(); bytes > reserved {
 			if err := w.reserve(l, bytes); err != nil {
 				return nil, err
