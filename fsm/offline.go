@@ -15,8 +15,12 @@ import (
 // They may still be intact.
 var ErrNotRebuildable = errors.New("the state at this index can't be rebuilt")
 
-// rebuildSlice is how many entries Rebuild applies at once. An entry has at most 2 MiB.
-const rebuildSlice = 32
+// Rebuild and Replay apply up to rebuildSlice entries at once, and stop adding more at rebuildSliceBytes. While entries
+// are applied, they take several times their size in memory.
+const (
+	rebuildSlice      = 32
+	rebuildSliceBytes = 4 << 20
+)
 
 // ReadMembers returns the members in the state of a stopped node.
 func ReadMembers(v *storage.View) ([]*command.Member, error) {
@@ -68,6 +72,7 @@ func (f *FSM) Replay(log raft.LogStore) (last uint64, err error) {
 // replay applies entries from next to end, and returns how many had an effect.
 func (f *FSM) replay(log raft.LogStore, next, end uint64) (entries uint64, err error) {
 	var slice []*raft.Log
+	sliceBytes := 0
 	for ; next <= end; next++ {
 		entry := new(raft.Log)
 		if err := log.GetLog(next, entry); err != nil {
@@ -76,14 +81,16 @@ func (f *FSM) replay(log raft.LogStore, next, end uint64) (entries uint64, err e
 		// Like Raft, skip no-ops and barriers.
 		if entry.Type == raft.LogCommand || entry.Type == raft.LogConfiguration {
 			slice = append(slice, entry)
+			sliceBytes += len(entry.Data)
 		}
-		if len(slice) == rebuildSlice || next == end {
+		if len(slice) == rebuildSlice || sliceBytes >= rebuildSliceBytes || next == end {
 			f.ApplyBatch(slice)
 			if f.stopped != nil {
 				return entries, f.stopped
 			}
 			entries += uint64(len(slice))
 			slice = nil
+			sliceBytes = 0
 		}
 	}
 	return entries, nil

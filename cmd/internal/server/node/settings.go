@@ -60,6 +60,7 @@ func ReadFile(file string, environ []string) (*Config, error) {
 	f := pflag.NewFlagSet("serve", pflag.ContinueOnError)
 	c.Register(f)
 	values, err := c.read(f, file, environ)
+	c.containerMemory = cgroup.MemoryLimit("/")
 	return c, errors.Join(err, c.loadBackup(values))
 }
 

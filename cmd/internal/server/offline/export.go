@@ -32,9 +32,10 @@ const (
 )
 
 type exportFlags struct {
-	config, from, tempDir string
-	owner, filter         string
-	target                backup.Target
+	nodeFlags
+	from, tempDir string
+	owner, filter string
+	target        backup.Target
 }
 
 // ExportCommand returns the command `snipdb export`.
@@ -61,7 +62,7 @@ at the end. Documents that have expired by now are left out.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.config, "config", "", "a node's settings, as for serve: they set --from")
+	f.register(flags, "--from")
 	flags.StringVar(&f.from, "from", "", "URL of the backup store, such as file:///mnt/backups or s3://bucket/folder")
 	flags.StringVar(&f.target.Cluster, "cluster", "", "id of the cluster, if the store has backups of several")
 	flags.StringVar(&f.target.ID, "backup", "", "export the state of this backup (default: the newest state)")
@@ -137,7 +138,7 @@ func (f *exportFlags) export(
 	if err != nil {
 		return fmt.Errorf("create the temporary folder, which --temp-dir can place elsewhere: %w", err)
 	}
-	past := &pastCluster{dir: dir, messages: messages}
+	past := &pastCluster{nodeFlags: f.nodeFlags, dir: dir, messages: messages}
 	defer func() {
 		if err != nil && ctx.Err() != nil { // whatever step has noticed it would only say "context canceled"
 			err = errors.New("the export was interrupted: run it again")

@@ -19,7 +19,6 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/server/node"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/storage"
 )
 
 // pastCluster is a cluster that was restored into a temporary folder, with one node for each shard. The nodes run in
@@ -28,6 +27,7 @@ import (
 // Reading the restored states directly would need no nodes. But at any point in time, documents may be on their way
 // between shards, or in a transaction that is half finished, and only running shards settle that.
 type pastCluster struct {
+	nodeFlags
 	dir      string
 	messages io.Writer
 	shards   []string // the restored ones; the default shard is first
@@ -66,7 +66,7 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 		return err
 	}
 	// The catalog names the other shards, and not the backup, because they may have joined after it.
-	restored, err := openStopped(p.dataDir(shards.Default), storage.DefaultOptions(), quiet(p.messages))
+	restored, err := openStopped(p.dataDir(shards.Default), p.storageSettings(io.Discard), quiet(p.messages))
 	if err != nil {
 		return err
 	}
@@ -88,6 +88,7 @@ func (p *pastCluster) restoreShard(ctx context.Context, shard string, f restoreF
 	f.dataDir = p.dataDir(shard)
 	f.nodeID = pastNodeID(len(p.shards))
 	f.forExport = true
+	f.nodeFlags = p.nodeFlags
 	p.shards = append(p.shards, shard)
 	return restoreNode(ctx, f, io.Discard, p.messages) // its output says how to start a node
 }
@@ -105,6 +106,8 @@ func (p *pastCluster) start(ctx context.Context) (*client.Client, error) {
 	if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
 		return nil, err
 	}
+	// Each node measures the whole process, so all get the whole limit. The restore has shown the warnings.
+	limit := p.storageSettings(io.Discard).MemoryLimit
 	var url string // of the default shard
 	for i, shard := range p.shards {
 		args := []string{
@@ -113,6 +116,7 @@ func (p *pastCluster) start(ctx context.Context) (*client.Client, error) {
 			"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--log-level", "error",
 			// The machine may be a node's too. An export needs no caches, and writes next to nothing.
 			"--profile", "small", "--vector-memory", "64MiB", "--disk-low-bytes", "16MiB",
+			"--memory-limit", limit.String(),
 		}
 		if url != "" {
 			args = append(args, "--join", url)

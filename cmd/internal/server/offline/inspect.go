@@ -151,10 +151,8 @@ func openState(dir *datadir.Dir, warnings io.Writer) (*storage.DB, func() error,
 		return nil, nil, fmt.Errorf("there is no state in %s: the node has never run, or its state is lost. A start "+
 			"rebuilds it from the snapshot and the log, or says what to do", dir.State())
 	}
-	options := storage.DefaultOptions()
+	options := nodeFlags{}.storageSettings(warnings).OfflineOptions(quiet(warnings))
 	options.ReadOnly = true
-	options.Logger = quiet(warnings)
-	options.ProfileSource = settings.Default
 	shared, err := storage.NewShared(options)
 	if err != nil {
 		return nil, nil, err

@@ -4,6 +4,7 @@
 // and replay.go has `inspect --replay`, which rebuilds the state from snapshot and log to compare it with the node's.
 //
 // export.go restores the backups into a temporary cluster (export_cluster.go), and exports a collection from it.
+// settings.go finds the node's memory limit and budgets, with which all commands open storage.
 package offline
 
 import (
@@ -14,48 +15,44 @@ import (
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/raftlog"
 	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/server/node"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/snapshot"
-	"github.com/snipdb/snipdb/storage"
 )
 
 // stoppedNode is a stopped node, opened by an offline command.
 type stoppedNode struct {
 	dir       *datadir.Dir
-	shared    *storage.Shared
-	store     *storage.Store
+	store     *node.OfflineStore
 	snapshots *snapshot.Store
 	fsm       *fsm.FSM
 	log       raftlog.Store
 }
 
 // openStopped opens a stopped node in the same order as serve.
-func openStopped(path string, options storage.Options, logger *slog.Logger) (_ *stoppedNode, err error) {
+func openStopped(path string, config *node.Config, logger *slog.Logger) (_ *stoppedNode, err error) {
 	dir, err := datadir.OpenExisting(path)
 	if err != nil {
 		return nil, err
 	}
-	return openParts(dir, options, logger)
+	return openParts(dir, config, logger)
 }
 
 // openParts opens the parts of a data directory, and takes ownership of the directory.
-func openParts(dir *datadir.Dir, options storage.Options, logger *slog.Logger) (_ *stoppedNode, err error) {
+func openParts(dir *datadir.Dir, config *node.Config, logger *slog.Logger) (_ *stoppedNode, err error) {
 	n := &stoppedNode{dir: dir}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())
 		}
 	}()
-	if n.shared, err = storage.NewShared(options); err != nil {
-		return n, err
-	}
-	if n.store, err = storage.OpenStore(n.dir.State(), options, n.shared); err != nil {
+	if n.store, err = config.OpenOffline(n.dir.State(), logger); err != nil {
 		return n, n.dir.ExplainDamage(err)
 	}
 	if n.snapshots, err = snapshot.NewStore(n.dir.Snapshots(), snapshot.Options{Logger: logger}); err != nil {
 		return n, err
 	}
-	if n.fsm, err = fsm.New(n.store, n.snapshots, fsm.Options{Logger: logger}); err != nil {
+	if n.fsm, err = fsm.New(n.store.Store, n.snapshots, fsm.Options{Logger: logger}); err != nil {
 		return n, err
 	}
 	n.log, err = n.dir.OpenLog()
@@ -77,9 +74,6 @@ func (n *stoppedNode) close() error {
 	}
 	if n.store != nil {
 		errs = append(errs, n.store.Close())
-	}
-	if n.shared != nil {
-		n.shared.Close()
 	}
 	if n.dir != nil {
 		errs = append(errs, n.dir.Close())

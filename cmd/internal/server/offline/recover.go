@@ -16,21 +16,22 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/cluster"
+	"github.com/snipdb/snipdb/cmd/internal/server/node"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
 // RecoverCommand returns the command `snipdb recover`.
 func RecoverCommand() *cobra.Command {
 	var (
+		f      nodeFlags
 		path   string
 		dryRun bool
 		accept bool
 	)
 	cmd := &cobra.Command{
-		Use:   "recover --data-dir DIR",
+		Use:   "recover {--config FILE | --data-dir DIR}",
 		Short: "Start over from one node after a permanent loss of the majority",
 		Long: `Turns a stopped node into a new cluster of one, for when more than half of the voters
 are lost for good. Writes that only the lost nodes had are gone.
@@ -46,21 +47,29 @@ cluster that is in use, stop all its nodes first: this command refuses to run wh
 member answers that it is ready.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return recoverNode(path, dryRun, accept, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			if f.config != "" && !cmd.Flags().Changed("data-dir") {
+				config, err := node.ReadFile(f.config, os.Environ())
+				if err != nil {
+					return err
+				}
+				path = config.DataDir
+			}
+			return recoverNode(path, f, dryRun, accept, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
+	f.register(cmd.Flags(), "--data-dir")
 	cmd.Flags().StringVar(&path, "data-dir", "data", "data directory of a stopped node")
 	cmd.Flags().BoolVar(&accept, "accept-diverged", false, "accept a node that has diverged, if no other is left")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would be done, without doing it")
 	return cmd
 }
 
-func recoverNode(path string, dryRun, accept bool, output, warnings io.Writer) (err error) {
+func recoverNode(path string, f nodeFlags, dryRun, accept bool, output, warnings io.Writer) (err error) {
 	if err := failpoint.Arm(os.Environ()); err != nil {
 		return err
 	}
 	logger := quiet(warnings)
-	node, err := openStopped(path, storage.DefaultOptions(), logger)
+	node, err := openStopped(path, f.storageSettings(warnings), logger)
 	if err != nil {
 		return err
 	}

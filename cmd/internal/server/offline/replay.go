@@ -69,19 +69,14 @@ func (r *Report) replay(dir *datadir.Dir, db *storage.DB, to uint64, warnings io
 		return fmt.Errorf("replay: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	options := storage.DefaultOptions()
-	options.Profile, options.Logger = storage.Small, quiet(warnings)
-	shared, err := storage.NewShared(options)
-	if err != nil {
-		return err
-	}
-	defer shared.Close()
-	store, err := storage.OpenStore(filepath.Join(scratch, "state"), options, shared)
+	config := nodeFlags{}.storageSettings(io.Discard) // openState has shown the warnings
+	config.Profile = string(storage.Small)            // the node's own state is open too
+	store, err := config.OpenOffline(filepath.Join(scratch, "state"), quiet(warnings))
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	switch err := r.rebuild(dir, store, warnings); {
+	switch err := r.rebuild(dir, store.Store, warnings); {
 	case errors.Is(err, fsm.ErrNotRebuildable):
 		r.Replay.Impossible = err.Error()
 		return nil

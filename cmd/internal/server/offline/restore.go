@@ -22,15 +22,15 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/backup"
-	"github.com/snipdb/snipdb/storage"
 )
 
 type restoreFlags struct {
 	from, dataDir, nodeID string
 	target                backup.Target
 	alone                 bool // restore only this shard of a cluster that has several
-	// config is the node's settings file, and shard the shard in it. Both are empty without --config.
-	config, shard string
+	nodeFlags
+	// shard is the shard in the node's settings file. It is empty without --config.
+	shard string
 	// forExport is true for the temporary copy that an export reads, which replaces no cluster.
 	forExport bool
 }
@@ -59,8 +59,7 @@ still in use, the restored node stops instead.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.config, "config", "",
-		"the node's settings, as for serve: they set --from, --data-dir and --node-id")
+	f.register(flags, "--from, --data-dir, --node-id")
 	flags.StringVar(&f.from, "from", "", "URL of the backup store, such as file:///mnt/backups or s3://bucket/folder")
 	flags.StringVar(&f.target.Cluster, "cluster", "", "id of the cluster, if the store has backups of several")
 	flags.StringVar(&f.target.ID, "backup", "",
@@ -170,7 +169,7 @@ func (f *restoreFlags) writeNode(
 	if err != nil {
 		return err
 	}
-	node, err := openParts(dir, storage.DefaultOptions(), logger)
+	node, err := openParts(dir, f.storageSettings(warnings), logger)
 	if err != nil {
 		return err
 	}
