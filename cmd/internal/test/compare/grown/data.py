@@ -101,6 +101,12 @@ class Data:
     def random_small_owner(self) -> int:
         return self.random.randrange(self._owners // 10, self._owners)
 
+    def random_owner_of(self, snippets: int) -> int:
+        """Return an owner with about so many snippets, or with the nearest number that an owner has."""
+        largest = self.snippets / self._owner_weights[-1]
+        place = round(largest / snippets * self.random.uniform(0.8, 1.25))  # Zipf's law
+        return min(max(place, 1), self._owners) - 1
+
     def query(self, rank: int, **more: object) -> str:
         text = " ".join(re.findall(r"\w+", self.random.choice(self._pieces))[:6]) or "memory"
         query = {"text": text, "vector_base64": self.vector(7 * rank), "owners": [_owner(rank)], "limit": 10}

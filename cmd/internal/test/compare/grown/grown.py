@@ -26,7 +26,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--texts", type=Path, help='a folder with *.txt, or *.ndjson with "text"')
     parser.add_argument("--keep", type=Path, help="a folder in which the loaded node stays for the next run")
     parser.add_argument("--flags", type=shlex.split, default=[], help="more flags for all nodes")
-    parser.add_argument("--small-memory", default=SMALL_MEMORY_LIMIT, help='the memory limit in the step "small"')
+    parser.add_argument("--small-memory", default=SMALL_MEMORY_LIMIT, help='the memory limit in "small" and "cold"')
     args = parser.parse_args()
     if args.size < MIN_SIZE:
         parser.error(f"the size must be at least {MIN_SIZE}")

@@ -2,7 +2,7 @@
 //
 //   - grown.py reads the arguments, and runs the steps of steps.py.
 //   - run.py owns a step's processes and files, and table.py measures its parts.
-//   - process.py watches a process, and node.py talks to a node.
+//   - process.py watches a process, pagecache.py counts its disk reads, and node.py talks to a node.
 //   - data.py makes documents and queries from the pieces of texts.py.
 package grown
 
@@ -22,6 +22,9 @@ func TestASmallNodeTakesMoreDataThanMemory(t *testing.T) { pytest(t, "test_small
 
 //test:clients
 func TestTheGrownBenchmarkNoticesFailures(t *testing.T) { pytest(t, "test_failures.py") }
+
+//test:clients
+func TestTheGrownBenchmarkCountsReads(t *testing.T) { pytest(t, "test_pagecache.py") }
 
 func pytest(t *testing.T, file string) {
 	t.Helper()

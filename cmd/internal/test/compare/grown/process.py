@@ -58,6 +58,7 @@ class Process:
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("SNIPDB", "SNIPCTL"))}
         with log.open("w") as output:
             self._child = subprocess.Popen(command, stdout=output, stderr=output, env=environment)  # noqa: S603
+        self.pid = self._child.pid
         self._sampler = threading.Thread(target=self._sample_memory, daemon=True)
         self._sampler.start()
 

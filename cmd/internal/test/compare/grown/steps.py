@@ -5,14 +5,18 @@ import shutil
 import signal
 import time
 from collections.abc import Callable
+from statistics import fmean
 
 from node import COLLECTION, Node
+from pagecache import PageCache, UnmeasurableError
 from process import MB, StepError, disk_bytes, wait_until
 from run import Run
 from table import Row
 
 CLEANUP_SECONDS = 12  # a node may be quiet for a while before it reclaims the space of deleted documents
 HALF_OF_THE_SLOTS = 128
+COLD_SEARCHES = 10  # in each row
+READ_AHEAD_SECONDS = 0.01  # the kernel may still be reading ahead when the response arrives
 
 
 def load(run: Run) -> None:
@@ -152,6 +156,49 @@ def small(run: Run) -> None:
         row.notes.append(node.settle().rewritten_vectors())
 
 
+def cold(run: Run) -> None:
+    """Count the disk reads of searches, which the page cache of a large machine hides from the other steps."""
+    run.copy_loaded()
+    data = run.data
+    limit = run.settings.small_memory
+    node = run.start("n1", f"--memory-limit={limit}").ready().settle()
+    # These fill the node's own caches, and start the loads of its indexes.
+    node.search(data.query(0, owners=None))
+    node.search(data.query(0, filter={"kind": "fact"}))
+    for _ in range(200):
+        node.search(data.query(data.random_small_owner()))
+    node.settle()
+    for snippets in (100, 1000):
+        plain = [data.query(data.random_owner_of(snippets)) for _ in range(COLD_SEARCHES)]
+        _measure_reads(run, node, f"{limit}: cold searches, owners of {snippets:,}", plain)
+        filtered = [data.query(data.random_owner_of(snippets), filter={"kind": "fact"}) for _ in range(COLD_SEARCHES)]
+        _measure_reads(run, node, "  with a filter", filtered)
+    _measure_reads(run, node, f"{limit}: a cold search, all owners", [data.query(1, owners=None)])
+    by_vector = {"owners": None, "text": None, "approximate": True}
+    node.search(data.query(0, **by_vector))  # starts to build the approximate index
+    node.settle()
+    approximate = [data.query(data.random_small_owner(), **by_vector) for _ in range(COLD_SEARCHES)]
+    _measure_reads(run, node, "  approximate searches by vector", approximate)
+
+
+def _measure_reads(run: Run, node: Node, name: str, queries: list[str]) -> None:
+    cache = PageCache(node.process.pid, run.folder / "n1" / "state")
+    with Row(run, name) as row:  # without the light load, whose reads would count too
+        measured = []
+        try:
+            for query in queries:
+                cache.drop()
+                node.search(query)
+                time.sleep(READ_AHEAD_SECONDS)
+                measured.append(cache.reads())
+        except UnmeasurableError as error:
+            row.notes.append(f"not measured: {error}")
+            return
+        requests = fmean(reads.requests for reads in measured)
+        size = fmean(reads.size for reads in measured)
+        row.notes.append(f"{requests:,.0f} reads and {size / MB:,.2f} MB a search")
+
+
 def join(run: Run) -> None:
     node = run.start_loaded()
     _measure_catching_up(run, node, "a new node joins")
@@ -210,5 +257,5 @@ def shard_backup(run: Run) -> None:
 
 STEPS = {
     step.__name__.replace("_", "-"): step
-    for step in (load, restart, owner, snapshot, backup, restore, purge, delete, small, join, shard, shard_backup)
+    for step in (load, restart, owner, snapshot, backup, restore, purge, delete, small, cold, join, shard, shard_backup)
 }
