@@ -353,3 +353,6 @@ func (c stateCheck) StandBack(ctx context.Context) {
 	}
 	g.leadership.transferLeadership(ctx)
 }
+
+// NeedsSpace reports whether this node's disk is low, or was too low for a write after a point in time.
+func (g *Group) NeedsSpace(since time.Time) bool { return g.gate.NeedsSpace(since) }

@@ -96,6 +96,10 @@ typedef struct snip_levels {
 int snip_add_levels(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
                     snip_levels* sum);
 
+// snip_live_blob_bytes returns the number of a column family's blob files. For
+// the oldest len of them, it sets sizes to their bytes without garbage.
+size_t snip_live_blob_bytes(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
+                            int64_t* sizes, size_t len);
 // snip_compact compacts a column family down to its last level. blobs is the
 // share of its blob files, the oldest, whose values are copied to new ones.
 void snip_compact(rocksdb_t* db, rocksdb_column_family_handle_t* cf,

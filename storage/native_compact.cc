@@ -10,6 +10,17 @@ using namespace ROCKSDB_NAMESPACE;
 
 extern "C" {
 
+size_t snip_live_blob_bytes(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
+                            int64_t* sizes, size_t len) {
+  ColumnFamilyMetaData family;
+  db->rep->GetColumnFamilyMetaData(cf->rep, &family);
+  const auto& files = family.blob_files;  // in the order of their numbers
+  for (size_t i = 0; i < files.size() && i < len; i++) {
+    sizes[i] = files[i].blob_file_size - files[i].garbage_blob_bytes;
+  }
+  return files.size();
+}
+
 void snip_compact(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
                   double blobs, char** err) {
   CompactRangeOptions o;

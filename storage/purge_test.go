@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -110,5 +111,34 @@ func TestAPurgeNeedsRoomForACopy(t *testing.T) {
 	w.leaveRoom(0)
 	if err := p.checkRoomForCopy(); err == nil || !strings.Contains(err.Error(), "add disk space") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// RocksDB before 8.11 may keep blob files once no table refers to any of them.
+func TestAPurgeRemovesTheBlobFilesOfTheLastVectors(t *testing.T) {
+	for name, deleteAll := range map[string]func(w *filled){
+		"each document": func(w *filled) { w.deleteEvery(1) },
+		"the collection": func(w *filled) {
+			w.change(func(b *Batch) { must(w.t, b.DeleteCollection(w.coll)) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newFilled(t)
+			blobFiles := func() []string {
+				paths, err := matching(filepath.Join(w.dir, w.Generation()), `\.blob$`)
+				must(t, err)
+				return paths
+			}
+			if len(blobFiles()) == 0 {
+				t.Fatal("the vectors are in no blob file")
+			}
+			deleteAll(w)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // a purge waits for the files to go
+			defer cancel()
+			must(t, w.Purge(ctx, PurgeHooks{Step: func(string) {}, ReleaseViews: func() {}}))
+			if left := blobFiles(); len(left) > 0 {
+				t.Errorf("the purge has left %v", left)
+			}
+		})
 	}
 }

@@ -24,18 +24,26 @@ const (
 	wasteShare = 5
 	// urgency is the factor by which that threshold drops when the disk is close to its low-water mark.
 	urgency = 10
-	// Each flush with vectors leaves a blob file, however few they are. The files are merged when there are
-	// spareBlobFiles more than their bytes would fill at smallBlobFileBytes each.
-	spareBlobFiles     = 256
-	smallBlobFileBytes = 8 * mib
+	// watchInterval is how often the disk is read during a compaction, which writes a few MB in that time.
+	watchInterval = 10 * time.Millisecond
 )
 
 // Reclaim compacts the live database if deleted data takes much of its files, or if the vectors are in many small
-// files. That may take minutes.
+// files. That may take minutes. It doesn't take the disk below Options.DiskLowBytes, unless the disk is there already.
 //
 // snapshot is the size of the newest Raft snapshot in bytes. again tells the caller to take a new snapshot, even
 // after an error, because the old one has hard links to files that the database no longer needs.
 func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err error) {
+	return st.reclaim(ctx, snapshot, false)
+}
+
+// ReclaimUrgently is Reclaim for a node that refuses writes for lack of space. A node does so a little above
+// Options.DiskLowBytes too. If there is too little room above that mark, the compactions may go below it.
+func (st *Store) ReclaimUrgently(ctx context.Context, snapshot uint64) (again bool, err error) {
+	return st.reclaim(ctx, snapshot, true)
+}
+
+func (st *Store) reclaim(ctx context.Context, snapshot uint64, urgent bool) (again bool, err error) {
 	db, release := st.DB()
 	defer release()
 	if err := db.enter("compact"); err != nil {
@@ -55,18 +63,20 @@ func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err 
 	switch {
 	case db.worth(waste, files):
 		db.log.Info("compacting, to give the space of deleted data back", "component", "storage", "bytes", waste)
-		compact = func() error { return errors.Join(db.removeDeadFiles(ctx), db.compactAll()) }
-	case db.blobsAreFragmented():
+		compact = func() error { return errors.Join(db.removeDeadFiles(ctx), db.compactAll(ctx, urgent)) }
+	case db.blobsAreFragmented() && db.blobCutoff(db.usualFloor()) == 1:
+		// RocksDB rewrites the oldest files first, and the small ones are the newest, so a part would be of no use.
 		db.log.Info("merging many small files of vectors", "component", "storage")
-		compact = db.rewriteBlobs
+		compact = func() error {
+			return db.compactAbove(ctx, db.usualFloor(), func() error { return db.compactFamily(cfVectors, 1) })
+		}
 	default:
 		// The database is lean, but the snapshot may still keep much larger files alive.
 		return db.worth(snapshot-min(snapshot, files), snapshot), nil
 	}
 	stop := db.watchCompaction(func() bool {
 		g := st.current.Load()
-		stillLive := g != nil && g.db == db // the store is open, and no snapshot has replaced the database
-		return ctx.Err() == nil && stillLive && db.room() > 0
+		return g != nil && g.db == db // the store is open, and no snapshot has replaced the database
 	})
 	defer stop()
 	if err := compact(); err != nil {
@@ -85,18 +95,6 @@ func (db *DB) worth(waste, total uint64) bool {
 		least = min(least, uint64(mark)/2)
 	}
 	return waste >= total/wasteShare && waste >= least
-}
-
-// blobsAreFragmented reports whether the vectors are in so many small files that merging them is worth rewriting all.
-func (db *DB) blobsAreFragmented() bool {
-	filled := db.familyProperty(cfVectors, "live-blob-file-size") / db.limits.smallBlobFile
-	return db.familyProperty(cfVectors, "num-blob-files") > filled+db.limits.spareBlobFiles
-}
-
-// room returns the bytes that a compaction may write. It leaves half of the low-water mark for the Raft log.
-func (db *DB) room() int64 {
-	free, _ := freeBytes(db.dir) // 0 if it isn't known
-	return free - db.opts.DiskLowBytes/2
 }
 
 func (db *DB) fileBytes(cf int) uint64 {
@@ -159,33 +157,26 @@ func (db *DB) rows(cf int) uint64 {
 	return entries - min(entries, deletions)
 }
 
-// compactAll compacts each column family, and then garbage-collects the blob files of the vectors.
-func (db *DB) compactAll() (first error) {
-	for cf := range familyCount { // also after an error: compacting the other families may free space for this one
-		first = cmp.Or(first, db.compactFamily(cf, 0))
+// compactAll compacts each column family, as far as there is room. For urgent, see Store.ReclaimUrgently.
+func (db *DB) compactAll(ctx context.Context, urgent bool) error {
+	// The floor is chosen once, because it would sink with the space that each compaction takes.
+	floor := db.reclaimFloor()
+	cramped := floor < db.usualFloor() || db.blobCutoff(floor) == 0
+	if urgent && cramped {
+		floor = db.emergencyFloor()
 	}
-	blobs := db.familyProperty(cfVectors, "live-blob-file-size")
-	waste := db.familyProperty(cfVectors, "live-blob-file-garbage-size")
-	// With half the usual threshold, because otherwise the next few deletions would start all compactions again.
-	if db.worth(2*waste, blobs) {
-		first = cmp.Or(first, db.rewriteBlobs())
+	// The vectors get the room first, because they usually have most of the waste.
+	first := db.compactAbove(ctx, floor, func() error { return db.compactVectors(floor) })
+	for cf := range familyCount { // also after an error: a smaller family may still fit
+		if cf != cfVectors {
+			first = cmp.Or(first, db.compactAbove(ctx, floor, func() error { return db.compactFamily(cf, 0) }))
+		}
 	}
 	return first
 }
 
-// rewriteBlobs rewrites the blob files. RocksDB's check for free space before a compaction ignores them, so only as
-// many of the oldest ones are rewritten as there is room for.
-func (db *DB) rewriteBlobs() error {
-	room := db.room()
-	if room <= 0 {
-		return nil
-	}
-	blobs := db.familyProperty(cfVectors, "live-blob-file-size")
-	return db.compactFamily(cfVectors, min(1, float64(room)/2/float64(blobs)))
-}
-
-// compactFamily compacts a column family, and rewrites a share of its blob files, the oldest first. With a share
-// above 0, it rewrites the last level as well.
+// compactFamily compacts a column family, and rewrites a share of the number of its blob files, the oldest first. With
+// a share above 0, it rewrites the last level as well.
 func (db *DB) compactFamily(cf int, blobs float64) error {
 	var text *C.char
 	C.snip_compact(db.n.rocks(), db.n.cf(cf), C.double(blobs), &text)
@@ -197,7 +188,7 @@ func (db *DB) watchCompaction(goOn func() bool) (stop func()) {
 	done := make(chan struct{})
 	cancelled := make(chan bool)
 	go func() {
-		ticker := time.NewTicker(100 * time.Millisecond)
+		ticker := time.NewTicker(watchInterval)
 		defer ticker.Stop()
 		for goOn() {
 			select {

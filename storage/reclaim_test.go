@@ -18,10 +18,12 @@ type filled struct {
 	full uint64 // bytes in files at first
 }
 
-func newFilled(t *testing.T) *filled {
+func newFilled(t *testing.T) *filled { return newFilledIn(t, t.TempDir()) }
+
+func newFilledIn(t *testing.T, dir string) *filled {
 	o := small()
 	o.Overrides = map[string]string{"snippet_text.write_buffer_size": "64KiB", "blob_file_size": "1MiB"}
-	w := &filled{Store: openStore(t, t.TempDir(), o), t: t}
+	w := &filled{Store: openStore(t, dir, o), t: t}
 	w.change(func(b *Batch) {
 		w.coll = newCollection(t, b, "c")
 		for i := range 400 {
@@ -61,7 +63,7 @@ func (w *filled) files() uint64 {
 	return s.LiveSSTBytes + s.BlobBytes
 }
 
-// leaveRoom sets the low-water mark so that compactions may write about so much.
+// leaveRoom sets the low-water mark above the free space, so that compactions may write about so much.
 func (w *filled) leaveRoom(bytes int64) {
 	db, release := w.DB()
 	defer release()
@@ -108,7 +110,7 @@ func TestFewDeletionsAreWorthACompactionOnlyOnALowDisk(t *testing.T) {
 	w.reclaims(0, false, 105)
 	free, err := freeBytes(t.TempDir())
 	must(t, err)
-	w.leaveRoom(free / 2)
+	w.leaveRoom(free / 4)
 	w.reclaims(0, true, 90)
 }
 
@@ -162,7 +164,7 @@ func TestTheFilesOfADeletedCollectionNeedNoRoomToGo(t *testing.T) {
 		})
 		must(t, db.Flush())
 	}
-	must(t, db.compactAll())
+	must(t, db.compactAll(t.Context(), false))
 	full := db.fileBytes(cfText)
 	rows := func() map[string]string {
 		v, err := db.View()

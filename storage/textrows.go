@@ -33,6 +33,7 @@ func (db *DB) openWords() (*textindex.Indexes, error) {
 		CacheBytes:      db.opts.postingsBytes(),
 		DeltaBytes:      int(db.opts.deltaBytes()),
 		ReindexesTitles: level >= TitlesLevel,
+		HasRoom:         db.hasRoomForSegment,
 		PacksRows:       level >= packedWordsLevel,
 	})
 }

@@ -6,6 +6,7 @@ import "C"
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -192,13 +193,18 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 	if spare, err := db.opts.spareBytes(db.dir); err != nil || spare < 0 {
 		return err
 	}
-	defer db.watchCompaction(func() bool { return ctx.Err() == nil && db.room() > 0 })()
-	for cf := range familyCount {
-		if err := db.compactSuspects(ctx, cf); err != nil {
-			return err
+	err := db.compactAbove(ctx, db.usualFloor(), func() error {
+		for cf := range familyCount {
+			if err := db.compactSuspects(ctx, cf); err != nil {
+				return err
+			}
 		}
+		return db.compactDropped(ctx)
+	})
+	if errors.Is(err, errNoRoom) { // scans report the tombstones again
+		return nil
 	}
-	return db.compactDropped(ctx)
+	return err
 }
 
 // compactSuspects probes the rows on both sides of each suspect of a column family, and compacts them if they have

@@ -113,13 +113,8 @@ func (w *Indexes) maintainCollection(ctx context.Context, id uint32, c *collecti
 		err = w.rebuild(ctx, id, c, wanted)
 		w.noteRebuild(c, err)
 	default:
-		from, to := w.mergeable(x)
-		if from == to {
-			from, to, err = w.widenable(x)
-		}
-		if from == to && err == nil {
-			from, to, err = w.rewritable(x)
-		}
+		var from, to int
+		from, to, err = w.nextMerge(x)
 		if from == to {
 			return false, err
 		}

@@ -112,6 +112,9 @@ type Options struct {
 	// PacksRows says that the format level allows rows with several terms, or with several tombstones. The index
 	// travels in snapshots, so until then it must stay readable for the previous release.
 	PacksRows bool
+	// HasRoom reports whether the disk has room for a segment that merely replaces others. freesSpace says that the
+	// purpose is to drop deleted snippets. nil means that there is always room.
+	HasRoom func(bytes uint64, freesSpace bool) bool
 }
 
 // Indexes are the text indexes of a database.
@@ -140,8 +143,10 @@ type Indexes struct {
 
 	// work wakes the background goroutine.
 	work chan struct{}
-	// recheck wakes it while a rewrite waits for deletions to end. Only that goroutine uses it.
+	// recheck wakes it while a rewrite waits for room, or for deletions to end. Only that goroutine uses it.
 	recheck <-chan time.Time
+	// hasRoom is Options.HasRoom.
+	hasRoom func(bytes uint64, freesSpace bool) bool
 	// purgeRequests hands it the calls of Purge.
 	purgeRequests chan purgeRequest
 	// signatureRequests queues the blocks of phrase signatures for the background goroutine to build. All blocks

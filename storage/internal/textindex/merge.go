@@ -27,6 +27,43 @@ const (
 	wideSegmentCacheBytes = 72 << 20
 )
 
+// roomPause is how often a merge that waits for disk space looks again.
+const roomPause = 10 * time.Second
+
+// nextMerge returns the range of segments that should be merged or rewritten now, which may be empty.
+func (w *Indexes) nextMerge(x *Index) (from, to int, err error) {
+	from, to = w.mergeable(x)
+	if from < to && w.fitsOnDisk(x, from, to, false) {
+		return from, to, nil
+	}
+	from, to, err = w.widenable(x)
+	if err != nil {
+		return 0, 0, err
+	}
+	if from < to && w.fitsOnDisk(x, from, to, false) {
+		return from, to, nil
+	}
+	from, to, err = w.rewritable(x)
+	if from < to && w.fitsOnDisk(x, from, to, true) {
+		return from, to, nil
+	}
+	return 0, 0, err
+}
+
+// fitsOnDisk reports whether there is room to merge a range of segments. If not, it schedules another look.
+// For freesSpace, see Options.HasRoom.
+func (w *Indexes) fitsOnDisk(x *Index, from, to int, freesSpace bool) bool {
+	var size uint64
+	for _, s := range x.state.Load().segments[from:to] {
+		size += s.Bytes
+	}
+	if w.hasRoom == nil || w.hasRoom(size, freesSpace) {
+		return true
+	}
+	w.recheck = time.After(roomPause)
+	return false
+}
+
 // mergeable is the merge policy. It returns the range of segments to merge, [from, to), which may be empty. It chooses
 // adjacent segments of similar size (a tiered policy), so that each posting is rewritten only a few times.
 func (w *Indexes) mergeable(x *Index) (from, to int) {

@@ -20,6 +20,7 @@ func Open(db Database, o Options) (*Indexes, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	w := &Indexes{
 		db:                  db,
+		hasRoom:             o.HasRoom,
 		log:                 o.Log,
 		colls:               map[uint32]*collectionIndexes{},
 		segmentSnippets:     int(failpoint.Value(failpoint.WordsSnippets, int64(cmp.Or(o.SegmentSnippets, deltaSnippets)))),

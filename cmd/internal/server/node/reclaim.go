@@ -14,6 +14,8 @@ const (
 	reclaimInterval = 10 * time.Second
 	// maxReclaimBackoff bounds the exponential backoff after attempts that have freed nothing.
 	maxReclaimBackoff = time.Hour
+	// refusalMemory is how long reclaiming stays urgent after a write was refused for lack of space.
+	refusalMemory = time.Minute
 )
 
 // startUpkeep starts the loops that look after the database's files. stop ends them.
@@ -30,7 +32,7 @@ func (s *server) startUpkeep() (stop func()) {
 
 // keepReclaiming returns the space of deleted data to the file system, until ctx ends.
 func (s *server) keepReclaiming(ctx context.Context) {
-	for pause := reclaimInterval; contract.Pause(ctx, pause); {
+	for pause := reclaimInterval; s.awaitReclaim(ctx, pause); {
 		begun := time.Now()
 		tried, freed := s.reclaim(ctx)
 		switch {
@@ -43,6 +45,23 @@ func (s *server) keepReclaiming(ctx context.Context) {
 		}
 	}
 }
+
+// awaitReclaim waits for the next attempt, and returns false if ctx ends first. The pause ends early when the node
+// begins to refuse writes, because the compactions then get more room than the last attempt had.
+func (s *server) awaitReclaim(ctx context.Context, pause time.Duration) bool {
+	neededSpace := s.needsSpace()
+	for ; pause > 0; pause -= reclaimInterval {
+		if !contract.Pause(ctx, min(pause, reclaimInterval)) {
+			return false
+		}
+		if !neededSpace && s.needsSpace() {
+			break
+		}
+	}
+	return true
+}
+
+func (s *server) needsSpace() bool { return s.group.NeedsSpace(time.Now().Add(-refusalMemory)) }
 
 // reclaim compacts the database if it holds enough deleted data. It then takes a new snapshot, because the old
 // snapshot's hard links would keep the replaced files on the disk.
@@ -57,7 +76,11 @@ func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
 	if s.group.LocalStatus().Restoring {
 		return false, false
 	}
-	tried, err := s.store.Reclaim(ctx, snapshot)
+	compact := s.store.Reclaim
+	if s.needsSpace() {
+		compact = s.store.ReclaimUrgently
+	}
+	tried, err := compact(ctx, snapshot)
 	// The snapshot is replaced even after an error, because a part of the files may have been rewritten.
 	replaceSnapshot := tried && snapshot > 0
 	if replaceSnapshot && ctx.Err() == nil {
