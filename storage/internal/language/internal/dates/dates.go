@@ -10,7 +10,7 @@
 //	digits.go        dates in digits alone
 //	ranges.go        two days that share their month
 //	relative.go      the words for another year, which rule out a date without a year
-//	unreadable.go    unread numbers beside such a date, which may be its year and rule it out too
+//	unreadable.go    years that are written but can't be read, which rule it out too
 //	languages.go     reads months.txt, which the command in generate makes from CLDR
 //	prepositions.go  the words that show a month to be a time and not a name, which CLDR doesn't have
 package dates
@@ -93,7 +93,7 @@ func when(query string) (list []found) {
 			list = append(list, f)
 		}
 	}
-	unread := slices.ContainsFunc(list, func(f found) bool { return f.Year == 0 }) && t.lacksWrittenYear(all)
+	unread := t.lacksWrittenYear(all, list)
 	return slices.DeleteFunc(list, func(f found) bool { return f.Year == 0 && (unread || t.speaksOfOtherYear(f)) })
 }
 

@@ -206,27 +206,44 @@ func TestADateWithAnUnreadableYearIsNoDate(t *testing.T) {
 		"2025-12-01 2026-03-01": {"from December 2025 to February", "2025年12月到2月"},
 		"2026-03-17 2026-03-18": {
 			// These numbers are no years.
-			"on 17 March 10:30", "on 17 March 10am", "le 17 mars 14h", "on 17 March 10-11 am", "3月17日10点",
-			"今年的3月17日", "17 มีนาคม",
-			// These are farther from the date than they have digits.
-			"on 17 March at 3 pm", "on 17 March in room 12", "Who paid invoice 4711 by bank transfer on 17 March?",
+			"on 17 March at 1400", "on 17 March 10:30", "on 17 March 10 am", "on 17 March 10am", "le 17 mars 14h",
+			"am 17. März 14 Uhr", "am 17. März 14.30", "Wer hat am 17. März 300 Euro bezahlt?",
+			"On March 17, 20 people came",
+			"Who paid invoice 4711 on 17 March?", "on 17 March for 2500 euros", "on 17 March in room 1204",
+			"on 17 March $2500", "on 17 March 12,500 came", "Who spoke of the 2024 budget on 17 March?",
+			"on 17 March in 20 minutes", "Rechnung 4711, 17. März", "3月17日10点", "今年的3月17日", "17 มีนาคม",
+			"17 มีนาคม ซื้อ 20 เล่ม",
 		},
 		"2026-03-17 2026-04-21": {"on 17 March, 20 April"},
 	})
 }
 
-func TestANumberBesideADateCountsWhateverItMeans(t *testing.T) {
+func TestAQuantityAfterADateIsNoYear(t *testing.T) {
 	expectPeriods(t, map[string][]string{
-		"2023-03-05 2023-03-06": {"On March 5, 2023, 1500 users left", "am 5. März 2023 um 14 Uhr"},
+		"2026-03-05 2026-03-06": {
+			"Wer hat am 5. März 2500 Euro bezahlt?", "am 5. März 25 €", "am 5. März 50 EUR", "am 5. März 10 km weit",
+			"on March 5 20 people came", "on March 5, 2500 people came", "on March 5 (20 people)",
+			"On March 5, 20% were late", "on March 5, 2500.50 was paid", "on March 5 in 1500 words",
+			"3月5日に2500円", "3月5日花了2500元", "3월 5일 25000원",
+			"On March 5, 1500 people came", "on March 5 (1200 people)",
+			// Numbers that don't stand where a year would.
+			"Who paid invoice 4711 on March 5?", "What caused the 500 errors on March 5?", "Did I spend $40 on March 5?",
+			"on March 5 at 10 am", "am 5. März um 14 Uhr", "on March 5 in room 1204", "le 5 mars à 14 heures",
+			// Times of day.
+			"on March 5, 14 UTC", "on March 5, 1430 hrs", "on March 5 10-11 am", "le 5 mars 14 heures",
+			"op 5 maart 14 uur", "on March 5, 1030 am", "on March 5 930 pm", "on March 5, 1215p.m.",
+			"el 5 de marzo 1030 pm", "on March 5, 1430 pm", "on March 5, 1430 hours",
+			// Numbers that belong to what follows.
+			"on March 5, 3 VPN outages", "on March 5, PR 1234 was merged", "on March 5 the 2024 budget passed",
+			"It broke on March 5. 500 errors followed", "It broke on 5 March. 2500 left",
+		},
 		"": {
-			"On March 5, 1500 users left", "On March 5, 2500 users left", "On March 5, 1500 people came",
-			"on March 5 (20 people)", "on March 5, 1430 hrs", "am 5. März 14 Uhr", "am 5. März 25 €", "3月5日に2500円",
-			"Who paid invoice 4711 on 5 March?", "on March 5 in room 1204",
 			"Who on March 5, 1850 was there?", "On March 5, 1850 James came", "What was on 5 Mar. 1850?",
 			"Who saw the March 5, 1770 riots?", "on 17 March 1445 H",
 			"Was geschah am 5. März 1850 am Rhein?", "Wer war im März 1848 am Hof?", "Wer war am 5. März 1230 am Hof?",
 			"Which letter of March 5, 1850 mentions Ana?", "What happened on March 5, 1770 across Boston?",
 			"In March 1848 revolutions began where?", "In March of 1848 revolutions began where?",
+			"On March 5, 1500 users left", // a count, but it has the shape of those above
 			"Was hat am 5. März 1850 Goethe getan?", "am 5. März 1850 hörte er", "3月5日 2566年",
 		},
 	})
