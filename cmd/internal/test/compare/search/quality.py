@@ -20,6 +20,7 @@ SETS = {
     "cosqa": ("CoSQA: Python functions", readers.cosqa),
     "xquad": ("XQuAD: paragraphs of articles", readers.xquad),
 }
+CONVERSATIONS = ("locomo", "longmemeval")
 MODES = ("text", "vector", "hybrid")
 RERANK_EVERY = 10  # Reranking all questions would take as long as the rest of the run.
 
@@ -100,20 +101,52 @@ def recall_conversations(program: str, models: list[str], data: DataSet) -> None
     print_table(header, ([row, *cells] for row, cells in rows.items()))
 
 
+def only_assistant_answers(data: DataSet, question: Query) -> bool:
+    turns = (data.documents[int(id)]["snippets"][index] for id, index in question.relevant)
+    return all(turn["content"].startswith("Assistant:") for turn in turns)
+
+
+def recall_chats(program: str, models: list[str], data: DataSet) -> None:
+    """The questions that only the assistant answers have rows of their own, because long turns are demoted."""
+    by_assistant = [question for question in data.queries if only_assistant_answers(data, question)]
+    searches: list[tuple[str, list[Query], JSON]] = [
+        ("text", data.queries, {"mode": "text"}),
+        ("vector", data.queries, {"mode": "vector"}),
+        ("**hybrid, the default**", data.queries, {}),
+        ('… `"understand": false`', data.queries, {"understand": False}),
+        (f"hybrid, the {len(by_assistant)} that only the assistant answers", by_assistant, {}),
+        ('… `"understand": false`', by_assistant, {"understand": False}),
+    ]
+    header = [f"{len(data.queries):,} questions"]
+    rows = [[name] for name, _, _ in searches]
+    for model in models:
+        progress(f"longmemeval with {model}")
+        header += [f"{short_name(model)}: recall@10", "nDCG@10"]
+        with serve(program, f"--model={model}") as node:
+            node.store("chats", data.documents)
+            for row, (_, questions, options) in zip(rows, searches, strict=True):
+                answers = [(search(node, "chats", question, options), question.relevant) for question in questions]
+                row.extend(score(mean(metric(*answer) for answer in answers)) for metric in (recall, ndcg))
+    print_table(header, rows)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="path of snipdb")
     parser.add_argument("data", type=Path, help="folder with the data sets")
-    parser.add_argument("--sets", nargs="+", choices=[*SETS, "locomo"], default=[*SETS, "locomo"])
+    parser.add_argument("--sets", nargs="+", choices=[*SETS, *CONVERSATIONS], default=[*SETS, *CONVERSATIONS])
     parser.add_argument("--models", nargs="+", default=[MINILM, "intfloat/e5-small-v2"])
     args = parser.parse_args()
     # Everything is read first, so that a missing file ends the run at once.
     sets = {name: read(args.data) for name, (_, read) in SETS.items() if name in args.sets}
     conversations = readers.locomo(args.data) if "locomo" in args.sets else None
+    chats = readers.longmemeval(args.data) if "longmemeval" in args.sets else None
     if sets:
         rank_documents(args.program, args.models, sets)
     if conversations:
         recall_conversations(args.program, args.models, conversations)
+    if chats:
+        recall_chats(args.program, args.models, chats)
 
 
 if __name__ == "__main__":

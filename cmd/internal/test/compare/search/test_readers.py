@@ -78,6 +78,25 @@ def test_locomo(tmp_path: Path) -> None:
     assert answers(data) == {"malformed ids": {"Ana: Hi", "Ben: Look [shares a dog]"}}
 
 
+def test_longmemeval(tmp_path: Path) -> None:
+    def entry(id: str, session: str, answering: str) -> dict[str, object]:
+        turns = [{"role": role, "content": "Hi", "has_answer": role == answering} for role in ("user", "assistant")]
+        return {
+            "question_id": id,
+            "question": id + "?",
+            "haystack_session_ids": [session],
+            "haystack_dates": ["2023/05/03 (Wed) 13:05"],
+            "haystack_sessions": [turns],
+        }
+
+    entries = [entry("a", "shared", "user"), entry("b", "shared", "assistant"), entry("c", "other", "user")]
+    (tmp_path / "longmemeval_oracle.json").write_text(json.dumps(entries))
+    data = readers.longmemeval(tmp_path, sample="a b")
+    [session] = data.documents
+    assert session["created_at"] == "2023-05-03T13:05:00+00:00"
+    assert answers(data) == {"a?": {"User: Hi"}, "b?": {"Assistant: Hi"}}
+
+
 def test_wordnet(tmp_path: Path) -> None:
     for kind in ("noun", "verb", "adj", "adv"):
         (tmp_path / f"data.{kind}").write_text('  1 License\n01 03 n 01 ice_tea 0 000 | tea; cold; "have some"  \n')
