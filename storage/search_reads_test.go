@@ -34,7 +34,7 @@ func (v countedReadsView) Text(coll uint32, number uint64) (search.Text, bool, e
 // beginHybrid begins a hybrid search for ten hits, and returns a function that ends it and counts the texts read.
 func beginHybrid(t *testing.T, db *DB) (end func() (texts int)) {
 	t.Helper()
-	q := snippet.Search{Text: "Lisbon", Vector: snippet.VectorOf([]float32{1, 0}), Limit: 10}
+	q := snippet.Search{Text: "Lisbon", Vector: snippet.VectorOf([]float32{1, 0}), Limit: 10, Understand: true}
 	must(t, q.Normalize())
 	sources, read := db.searchSources(), map[uint64]bool{}
 	sources.Database = countedReads{sources.Database, read}

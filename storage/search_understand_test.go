@@ -53,6 +53,9 @@ func storeTalks(t *testing.T, keeps func(doc int) bool) *Store {
 				for range 1 + r.IntN(8) {
 					content += " " + strings.Fields("dog cat soup rice Lisbon sister job train")[r.IntN(8)]
 				}
+				if i%3 == 1 {
+					content += strings.Repeat(" -", 100+doc) // a long turn
+				}
 				s := &snippet.Snippet{Index: i, Number: c.NextSnippet, Content: content,
 					ContentHash: snippet.HashContent(content), Revision: c.LastOrdinal}
 				if r.IntN(8) > 0 {
@@ -80,13 +83,14 @@ func TestSeveralDatabasesUnderstandWhatOneDoes(t *testing.T) {
 	r := rand.New(rand.NewPCG(47, 1))
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
 	for range 120 {
-		who, when := pick("Ana", "Bo", "Ana and Bo", "Cy"), pick("", " in March", " on 3 March 1970")
+		who, when := pick("Ana", "Bo", "Ana and Bo", "Cy"), pick("", " in March", " on 3 March 1970", " last week")
 		q := snippet.Search{
 			Text:       fmt.Sprintf("Which %s did %s like%s?", pick("dog", "soup or rice", "boat"), who, when),
 			Understand: true, Vector: noteVector(r, 64), Mode: snippet.Mode(pick("text", "hybrid", "hybrid", "hybrid")),
 			Fusion: snippet.Fusion(pick("relative", "relative", "rrf", "dbsf")),
 			Limit:  1 + r.IntN(30), Offset: r.IntN(3) * r.IntN(150), OneADocument: r.IntN(4) == 0,
 		}
+		q.NowMs = 70 * dayMs
 		if q.VectorWithoutNames = r.IntN(3) > 0; q.VectorWithoutNames && r.IntN(3) > 0 {
 			q.WholeVector = noteVector(r, 64)
 		}
@@ -225,6 +229,20 @@ func TestADateWithoutAYearIsTheLatestThatHasDocuments(t *testing.T) {
 			t.Errorf("%q is not understood", when)
 		} else if got := time.UnixMilli(*since).UTC().Format(time.DateOnly); got != want {
 			t.Errorf("%q begins on %s, want %s", when, got, want)
+		}
+	}
+}
+
+func TestAnotherDaysYesterdayIsNotTheQuerys(t *testing.T) {
+	memories := []memory{fact("old", 3, "Yesterday we decided on the logo.", 0.5)}
+	for day := range int64(20) {
+		memories = append(memories, fact(fmt.Sprint("day", day), day, "We decided on the budget.", 0.5))
+	}
+	db := storeMemories(t, snippet.Cosine, 1, append(memories, unrelatedFacts(5)...)...)
+	for _, mode := range []snippet.Mode{snippet.ByText, snippet.Hybrid} {
+		q := snippet.Search{Mode: mode, Text: "What did we decide yesterday?", Understand: true, NowMs: 20 * dayMs}
+		if _, names := recall(t, db, q); names[0] != "day19" {
+			t.Errorf("%s: got %v", mode, names)
 		}
 	}
 }

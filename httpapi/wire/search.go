@@ -21,8 +21,8 @@ type SearchInput struct {
 	// keeps count.
 	Typos *bool `json:"typos,omitempty"`
 	// Understand is true by default: if the text names one speaker of the searched conversations, that speaker's turns
-	// come first, and a date in the text acts as around. The embedder gets the text without the speakers' names. It has
-	// no effect in the mode vector.
+	// come first, and a date in the text acts as around. The embedder gets the text without the speakers' names. A hybrid
+	// search also demotes long turns. It has no effect in the mode vector.
 	Understand *bool `json:"understand,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`

@@ -88,6 +88,9 @@ type Candidate struct {
 	WrittenMs int64
 	// Traits other than BeginsNamedSection are set only if the search's Understanding ranks.
 	Traits Traits
+	// LongTurnWords is the number of its words if it is a single, long turn of a conversation, and otherwise 0. It is
+	// set only for a hybrid search with Understand and the relative fusion.
+	LongTurnWords int
 	// Hit is the hit in full. If it is nil, Shard.Fetch returns it.
 	Hit *snippet.Hit
 }
@@ -505,6 +508,10 @@ func (c *coordinator) Relevance(hit Scored) (float64, error) {
 }
 
 func (c *coordinator) traits(hit Scored) (Traits, error) { return c.hits[hit.Number].Traits, nil }
+
+func (c *coordinator) LongTurnWords(hit Scored) (int, error) {
+	return c.hits[hit.Number].LongTurnWords, nil
+}
 
 func (c *coordinator) Created(hit Scored) (int64, error) { return c.hits[hit.Number].CreatedMs, nil }
 

@@ -53,6 +53,10 @@
 // published formulas and skip the context and the facts. Before the last two steps, scores other than those of the
 // fusion above are squared, so that they fall about as steeply.
 //
+// Length (length.go), with Understand and the fusion above, for a snippet that is one turn of a conversation:
+//
+//	score ·= 100 / its words, within 1/4 and 1
+//
 // Then come the limit on relevance, one hit for each document, and maximal marginal relevance, as far as the search
 // asks for them. If more hits are wanted than these lists have, another round with ten times as many follows
 // (ranking.go).
@@ -69,6 +73,7 @@
 //	speakers.go     demoting the turns of others; the second fusion, for facts
 //	facts.go        the fact about the speaker that comes before the speaker's turns
 //	statements.go   the turns of others that are spared
+//	length.go       demoting long turns
 //	relevance.go    relevance, and the limit on it
 //	distributed.go  the coordinator of several shards, which is a Source; typos.go corrects its query
 package rank

@@ -69,6 +69,9 @@ type Ranking struct {
 	// NearWhole is Source.Near for Search.WholeVector. It is needed if the search has two vectors. Source.Similarity
 	// must know its hits afterwards.
 	NearWhole func(want int) ([]Scored, error)
+
+	// verdicts caches the results of isRelevant, by snippet number.
+	verdicts map[uint64]bool
 }
 
 // Best returns at least the first want hits, or all if there are fewer.
@@ -161,6 +164,9 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 		}
 		if err == nil && r.Understanding.hasSpeaker {
 			err = r.preferSpeaker(c.hits, c.statements, want)
+		}
+		if err == nil && r.weighsLengths() {
+			err = r.preferShortTurns(c.hits, want)
 		}
 		if err != nil {
 			return nil, false, err

@@ -187,6 +187,22 @@ func TestADateInTheQuery(t *testing.T) {
 	}
 }
 
+func TestARelativeDateActsAsTheNamedOne(t *testing.T) {
+	s := withNoise(0.1, fake{content: "soup", day: 70, text: 6, cosine: 0.6},
+		fake{content: "rice", day: 78, text: 5, cosine: 0.5},
+		fake{content: "cooks fish on 20 March", day: 20, text: 5.5, cosine: 0.55})
+	for _, when := range []string{"on 20 March", "yesterday", "last Friday", "on 20 March, as I said last month"} {
+		q := ask("What was cooked " + when + "?")
+		q.NowMs = fake{day: 79}.createdMs()
+		s.wantFirst(t, q, "cooks fish on 20 March", "rice", "soup")
+	}
+	q := ask("How do I restore yesterday's state?")
+	q.NowMs = fake{day: 79}.createdMs()
+	if _, u := (fakeSource{{day: 79, text: 1}}).search(t, q, 1); u.Around.Bounded() {
+		t.Errorf("among today's documents, understood %+v", u)
+	}
+}
+
 func TestADocumentFromTheFutureDoesNotDecideTheYear(t *testing.T) {
 	s := fakeSource{{day: 5, text: 1}, {day: 78, text: 1}, {day: 5000, text: 1}}
 	q := ask("What happened in March?")
@@ -240,6 +256,9 @@ func TestTheOrderDoesNotDependOnHowManyHitsAreWanted(t *testing.T) {
 	var s fakeSource
 	for i := range 1500 {
 		label := []string{"Ana: I say", "Bo: I say", "Bo: It is", "On 3 May"}[r.IntN(4)]
+		if i%3 == 0 {
+			label += strings.Repeat(" -", 150) // a long turn
+		}
 		s = append(s, fake{content: fmt.Sprint(label, " ", i), doc: fmt.Sprint("d", i/10), day: i / 10,
 			text: max(0, 20*r.Float64()-12), cosine: r.Float64(), whole: r.Float64()})
 	}

@@ -110,15 +110,35 @@ func (r *Ranking) relevant(hits []Scored, want int) (kept []Scored, all bool, er
 		if len(kept) >= want && i > 0 && hit.Score != hits[i-1].Score {
 			return kept, false, nil
 		}
-		relevance, err := r.Relevance(hit)
+		relevant, err := r.isRelevant(hit)
 		if err != nil {
 			return nil, false, err
 		}
-		if relevance >= r.Search.MinRelevance {
+		if relevant {
 			kept = append(kept, hit)
 		}
 	}
 	return kept, true, nil
+}
+
+// isRelevant reports whether a hit reaches the search's MinRelevance.
+func (r *Ranking) isRelevant(hit Scored) (bool, error) {
+	if r.Search.MinRelevance == 0 {
+		return true, nil
+	}
+	if verdict, known := r.verdicts[hit.Number]; known {
+		return verdict, nil
+	}
+	relevance, err := r.Relevance(hit)
+	if err != nil {
+		return false, err
+	}
+	if r.verdicts == nil {
+		r.verdicts = map[uint64]bool{}
+	}
+	verdict := relevance >= r.Search.MinRelevance
+	r.verdicts[hit.Number] = verdict
+	return verdict, nil
 }
 
 // exhausted reports whether a longer list of one side would add no hit that reaches MinRelevance: the list has all

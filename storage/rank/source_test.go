@@ -87,6 +87,11 @@ func (s fakeSource) Relevance(hit Scored) (float64, error) {
 	return (VectorRelevance(f.cosine, 0) + VectorRelevance(f.whole, 0)) / 2, nil
 }
 
+func (s fakeSource) LongTurnWords(hit Scored) (int, error) {
+	words, _ := language.LongTurn([]byte(s[hit.Number].content))
+	return words, nil
+}
+
 func (s fakeSource) Created(hit Scored) (int64, error) { return s[hit.Number].createdMs(), nil }
 
 func (f fake) createdMs() int64 {

@@ -47,8 +47,14 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 		}
 		switch score, isStatement := stated[hit.Number]; {
 		case !other:
-			kept++
-			lowestKept = hit.Score
+			weight, err := r.lengthWeight(hit)
+			if err != nil {
+				return err
+			}
+			if weight == 1 { // a long turn loses a part of its score in the next step
+				kept++
+				lowestKept = hit.Score
+			}
 		case isStatement:
 			hits[i].Score = score
 		default:

@@ -46,8 +46,8 @@ func FindClues(q *snippet.Search, docFreq func(term string) (int, error), create
 	if hasOwnTime || q.OnlyUnderstand {
 		return c, nil
 	}
-	list := language.DatesIn(q.Text)
-	if len(list) == 0 {
+	list := language.DatesIn(q.Text, q.NowMs)
+	if list.IsEmpty() {
 		return c, nil
 	}
 	if c.FirstMs, c.LastMs, err = created(snippet.Period{}); err != nil {
@@ -131,7 +131,7 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	if c.YearMs != nil {
 		latest = *c.YearMs
 	}
-	list := language.DatesIn(q.Text)
+	list := language.DatesIn(q.Text, q.NowMs)
 	from, to := list.Span(time.UnixMilli(latest))
 	since := from.UnixMilli()
 	before := to.UnixMilli()
@@ -140,7 +140,9 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	slack := aroundHalfLifeMs(period)
 	outsideAll := before+slack <= *c.FirstMs || since-slack > *c.LastMs
 	spansAll := since <= *c.FirstMs && *c.LastMs < before
-	if outsideAll || spansAll {
+	// In documents that are all from today, "yesterday" is a word like any other.
+	allAreNewer := list.AreRelative() && before <= *c.FirstMs
+	if outsideAll || spansAll || allAreNewer {
 		return u, q
 	}
 	around := *q

@@ -16,6 +16,7 @@
 //	period.go      searches within a period, for the boost by time
 //	understand.go  the speakers and dates that a query names
 //	speakers.go    the reads that show whether a label is a speaker
+//	length.go      the lengths of long turns
 //	sections.go    the headings that a query names
 //	relevance.go   the relevance of a hit; mixups.go caps it where a name misleads
 //	hits.go        reading the texts and documents of hits

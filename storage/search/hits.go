@@ -22,6 +22,8 @@ type foundDocument struct {
 	shown *snippet.Document
 	// indexes maps the numbers of its snippets to their indexes. It is nil until currentIndex needs it.
 	indexes map[uint64]int
+	// isConversation caches the result of the method of that name.
+	isConversation *bool
 }
 
 // document returns the document of a snippet, or nil if the view has no such snippet.

@@ -234,6 +234,11 @@ func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 			}
 			candidate.Traits |= traits
 		}
+		if x.q.Understand && x.q.Mode == snippet.Hybrid && x.q.Fusion == snippet.Relative {
+			if candidate.LongTurnWords, err = (ranked{x}).LongTurnWords(hit); err != nil {
+				return nil, err
+			}
+		}
 		if x.q.MinRelevance > 0 || x.understanding.NeedsRelevance(candidate.Traits) {
 			if candidate.Relevance, err = x.relevance(hit.Number); err != nil {
 				return nil, err

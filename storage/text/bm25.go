@@ -387,6 +387,10 @@ func (s *search) term(c Clause) (term, error) {
 
 func byNumber(p Posting, number uint64) int { return cmp.Compare(p.Number, number) }
 
+// relativeDateWeight is the factor for the words of a date such as "yesterday". In a snippet that was written on
+// another day they mean another date, and they are rare enough to outweigh what the query asks about.
+const relativeDateWeight = 1.0 / 16
+
 // weigh sets the weight of a term with the document frequency n.
 func (s *search) weigh(t *term, n int) {
 	count := min(float64(n), s.snippets) // snippets with two forms of a word were counted twice
@@ -394,6 +398,9 @@ func (s *search) weigh(t *term, n int) {
 	t.docFreq, t.weight = n, idf*(k1+1)*float64(t.Times)
 	if t.StopWord {
 		t.weight *= stopWordWeight
+	}
+	if t.inRelativeDate {
+		t.weight *= relativeDateWeight
 	}
 }
 

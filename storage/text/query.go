@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/storage/internal/language"
 )
 
 // maxClauses limits a query, because a search reads the posting list of every term. A longer query keeps its longest
@@ -45,6 +47,8 @@ type Clause struct {
 	Name bool
 	// InDate means that the term is a word of a date (Query.MarkDate).
 	InDate bool
+	// inRelativeDate means that this date is one such as "yesterday", which has less weight.
+	inRelativeDate bool
 	// Times is how often the clause occurs in the query. Its score is multiplied by that.
 	Times int
 }
@@ -107,10 +111,12 @@ func (q *Query) MarkDate(a *Analyzer, words string) {
 	if words == "" {
 		return
 	}
+	isRelative := language.IsRelativeDate(words)
 	for _, word := range ParsePlain(a, words).Clauses {
 		for i := range q.Clauses {
 			if c := &q.Clauses[i]; !c.operator() && c.Terms[0] == word.Terms[0] {
 				c.InDate = true
+				c.inRelativeDate = isRelative
 			}
 		}
 	}

@@ -1481,16 +1481,18 @@ type CandidateList struct {
 	Ids     []string  `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	Indexes []int64   `protobuf:"varint,3,rep,packed,name=indexes,proto3" json:"indexes,omitempty"`
 	Scores  []float64 `protobuf:"fixed64,4,rep,packed,name=scores,proto3" json:"scores,omitempty"`
-	// Bits: 1 has a text score, 2 a similarity, 4 a vector, 8 a hit, 16 a relevance, 32 created_ms, 64 written_ms.
+	// Bits: 1 has a text score, 2 a similarity, 4 a vector, 8 a hit, 16 a relevance, 32 created_ms, 64 written_ms,
+	// 128 long_turn_words.
 	Present []byte `protobuf:"bytes,5,opt,name=present,proto3" json:"present,omitempty"`
 	// These have one element for each candidate whose bit is set.
-	TextScores   []float64 `protobuf:"fixed64,6,rep,packed,name=text_scores,json=textScores,proto3" json:"text_scores,omitempty"`
-	Similarities []float64 `protobuf:"fixed64,7,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
-	Vectors      [][]byte  `protobuf:"bytes,8,rep,name=vectors,proto3" json:"vectors,omitempty"`
-	Hits         []*Hit    `protobuf:"bytes,9,rep,name=hits,proto3" json:"hits,omitempty"`
-	Relevances   []float64 `protobuf:"fixed64,10,rep,packed,name=relevances,proto3" json:"relevances,omitempty"`
-	CreatedMs    []int64   `protobuf:"varint,11,rep,packed,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	WrittenMs    []int64   `protobuf:"varint,20,rep,packed,name=written_ms,json=writtenMs,proto3" json:"written_ms,omitempty"`
+	TextScores    []float64 `protobuf:"fixed64,6,rep,packed,name=text_scores,json=textScores,proto3" json:"text_scores,omitempty"`
+	Similarities  []float64 `protobuf:"fixed64,7,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
+	Vectors       [][]byte  `protobuf:"bytes,8,rep,name=vectors,proto3" json:"vectors,omitempty"`
+	Hits          []*Hit    `protobuf:"bytes,9,rep,name=hits,proto3" json:"hits,omitempty"`
+	Relevances    []float64 `protobuf:"fixed64,10,rep,packed,name=relevances,proto3" json:"relevances,omitempty"`
+	CreatedMs     []int64   `protobuf:"varint,11,rep,packed,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	WrittenMs     []int64   `protobuf:"varint,20,rep,packed,name=written_ms,json=writtenMs,proto3" json:"written_ms,omitempty"`
+	LongTurnWords []int64   `protobuf:"varint,21,rep,packed,name=long_turn_words,json=longTurnWords,proto3" json:"long_turn_words,omitempty"` // a node that doesn't send it leaves its long turns unweighted
 	// This has one element for each candidate, or none if all are 0.
 	Traits        []byte `protobuf:"bytes,15,opt,name=traits,proto3" json:"traits,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1607,6 +1609,13 @@ func (x *CandidateList) GetCreatedMs() []int64 {
 func (x *CandidateList) GetWrittenMs() []int64 {
 	if x != nil {
 		return x.WrittenMs
+	}
+	return nil
+}
+
+func (x *CandidateList) GetLongTurnWords() []int64 {
+	if x != nil {
+		return x.LongTurnWords
 	}
 	return nil
 }
@@ -2315,7 +2324,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\awarning\x18\b \x01(\fR\awarning\x12\x1a\n" +
 	"\boutdated\x18\t \x01(\bR\boutdated\x125\n" +
 	"\x05whole\x18\n" +
-	" \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x05whole\"\x87\x03\n" +
+	" \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x05whole\"\xaf\x03\n" +
 	"\rCandidateList\x12\x18\n" +
 	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
@@ -2334,7 +2343,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\v \x03(\x03R\tcreatedMs\x12\x1d\n" +
 	"\n" +
-	"written_ms\x18\x14 \x03(\x03R\twrittenMs\x12\x16\n" +
+	"written_ms\x18\x14 \x03(\x03R\twrittenMs\x12&\n" +
+	"\x0flong_turn_words\x18\x15 \x03(\x03R\rlongTurnWords\x12\x16\n" +
 	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xfa\a\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +

@@ -348,6 +348,7 @@ func TestCandidatesWithAShortColumnAreRefused(t *testing.T) {
 		response := goldenResponses()["response-everything"]
 		response.Candidates.Near[0].Relevance, response.Candidates.Near[0].CreatedMs = 0.5, 1
 		response.Candidates.Near[0].WrittenMs = 2
+		response.Candidates.Near[0].LongTurnWords = 300
 		m := responseToProto(response)
 		m.Candidates.Near.ProtoReflect().Clear(columns.Get(i))
 		if columns.Get(i).Name() == "traits" { // it may be absent, but has no other length than the others

@@ -386,6 +386,7 @@ const (
 	hasRelevance
 	hasCreated
 	hasWritten
+	hasLongTurn
 )
 
 // candidateListToProto stores candidates by column. A column of an optional value has elements only for the candidates
@@ -444,6 +445,10 @@ func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
 			m.Present[i] |= hasWritten
 			m.WrittenMs = append(m.WrittenMs, c.WrittenMs)
 		}
+		if c.LongTurnWords != 0 {
+			m.Present[i] |= hasLongTurn
+			m.LongTurnWords = append(m.LongTurnWords, int64(c.LongTurnWords))
+		}
 	}
 	return m
 }
@@ -470,7 +475,8 @@ func columnsMatch(m *searchpb.CandidateList) bool {
 		len(m.Hits) == count(hasHit) &&
 		len(m.Relevances) == count(hasRelevance) &&
 		len(m.CreatedMs) == count(hasCreated) &&
-		len(m.WrittenMs) == count(hasWritten)
+		len(m.WrittenMs) == count(hasWritten) &&
+		len(m.LongTurnWords) == count(hasLongTurn)
 	return requiredMatch && traitsMatch && optionalMatch
 }
 
@@ -488,6 +494,7 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 	relevances := m.Relevances
 	created := m.CreatedMs
 	written := m.WrittenMs
+	turnWords := m.LongTurnWords
 	for i, present := range m.Present {
 		c := &list[i]
 		c.Number = m.Numbers[i]
@@ -517,6 +524,9 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 		}
 		if present&hasWritten != 0 {
 			c.WrittenMs, written = written[0], written[1:]
+		}
+		if present&hasLongTurn != 0 {
+			c.LongTurnWords, turnWords = int(turnWords[0]), turnWords[1:]
 		}
 	}
 	return list

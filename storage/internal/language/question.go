@@ -22,7 +22,7 @@ type Question struct {
 
 	query     string
 	rest      string // the query without Speakers
-	dates     Dates
+	dates     []dates.Date
 	subject   subject
 	inEnglish bool // set only with Preferred
 }
@@ -57,23 +57,49 @@ func asksAboutEvent(question string) bool {
 	return false
 }
 
-// Dates are days, months or years.
-type Dates []dates.Date
+// Dates are the days, months or years of a query.
+type Dates struct {
+	list []dates.Date
+	// relativeWords are the words of the dates if they count back from today, and otherwise "".
+	relativeWords string
+}
 
-// DatesIn returns the dates that a query gives as the time of what it asks for.
-func DatesIn(query string) Dates { return dates.When(query) }
+// DatesIn returns the dates that a query gives as the time of what it asks for. If it names none, those that are
+// relative to nowMs count, unless that is 0.
+func DatesIn(query string, nowMs int64) (d Dates) {
+	d.list = dates.When(query)
+	if d.IsEmpty() && nowMs != 0 {
+		d.list, d.relativeWords = dates.Past(query, time.UnixMilli(nowMs))
+	}
+	return d
+}
+
+// IsEmpty reports whether the query has no date.
+func (d Dates) IsEmpty() bool { return len(d.list) == 0 }
+
+// AreRelative reports whether the dates count back from today, as "yesterday" does.
+func (d Dates) AreRelative() bool { return d.relativeWords != "" }
+
+// IsRelativeDate is Dates.AreRelative for the words that UseDates has returned.
+func IsRelativeDate(words string) bool {
+	list, _ := dates.Past(words, time.Time{})
+	return len(list) > 0
+}
 
 // LacksYear reports whether Span has to choose the year. The last date decides the years of those before it.
-func (d Dates) LacksYear() bool { return len(d) > 0 && d[len(d)-1].Year == 0 }
+func (d Dates) LacksYear() bool { return !d.IsEmpty() && d.list[len(d.list)-1].Year == 0 }
 
 // Span returns the period that covers the dates, in UTC. A date without a year is its last occurrence up to latest.
-func (d Dates) Span(latest time.Time) (from, to time.Time) { return dates.Span(d, latest) }
+func (d Dates) Span(latest time.Time) (from, to time.Time) { return dates.Span(d.list, latest) }
 
 // UseDates makes TraitsOf look for the result of DatesIn, and returns the words of these dates in the query. Parse
 // doesn't do that, because the times of the searched documents decide whether the dates apply.
 func (q *Question) UseDates(d Dates) (words string) {
-	words = dates.Words(q.query)
-	q.dates = d
+	words = d.relativeWords
+	if !d.AreRelative() {
+		words = dates.Words(q.query)
+	}
+	q.dates = d.list
 	q.subject = subjectOf(q.rest, words)
 	return words
 }

@@ -1,6 +1,5 @@
 // Package dates finds days, months and years in texts: "8 May 2023", "2023-05-08", "im März", "3 de marzo de 2023",
-// "2023年3月5日". It knows no relative dates such as "yesterday" or "May last year", and no ambiguous ones such as
-// 05/08/2023.
+// "2023年3月5日". It knows no ambiguous dates such as 05/08/2023, and only a few relative ones.
 //
 //	dates.go         the dates of a query and of a text, and their periods
 //	parse.go         words, and the choice among overlapping dates
@@ -9,6 +8,7 @@
 //	numbered.go      those of Chinese, Japanese and Korean, which number them
 //	digits.go        dates in digits alone
 //	ranges.go        two days that share their month
+//	past.go          English dates that count back from today: "yesterday", "last week"
 //	relative.go      the words for another year, which rule out a date without a year
 //	unreadable.go    years that are written but can't be read, which rule it out too
 //	languages.go     reads months.txt, which the command in generate makes from CLDR

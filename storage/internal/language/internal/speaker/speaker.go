@@ -7,6 +7,7 @@
 // A change to Terms, or to what it calls, needs a new text.Version.
 //
 //	speaker.go     turns and their labels
+//	single.go      single turns, as opposed to transcripts and labelled articles
 //	speech.go      sentences, questions, forms of address and pronouns
 //	terms.go       the terms of a turn for the index
 //	exchanges.go   labels that alternate, which shows a conversation in any language
@@ -16,6 +17,7 @@
 package speaker
 
 import (
+	"bytes"
 	_ "embed"
 	"iter"
 	"strings"
@@ -71,6 +73,12 @@ func Cut(text string) (t Turn, ok bool) {
 	label = strings.Trim(label, "* \u00a0\u202f") // French has a no-break space before a colon
 	label = norm.NFC.String(label)
 	return Turn{label, said}, isLabel(label)
+}
+
+// MayHaveLabel is false only if Cut would find no label. It is much quicker.
+func MayHaveLabel(text []byte) bool {
+	head := text[:min(len(text), maxPrefixBytes)]
+	return bytes.IndexByte(head, ':') >= 0 || bytes.Contains(head, []byte("："))
 }
 
 // indexColon returns the offset of the first colon that may end a label, or -1. The colon of a time or a URL doesn't.

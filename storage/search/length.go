@@ -1,0 +1,58 @@
+package search
+
+import (
+	"github.com/snipdb/snipdb/storage/internal/language"
+	"github.com/snipdb/snipdb/storage/rank"
+)
+
+// openingSnippets is how many snippets at the beginning of a document must show whether it is a conversation.
+const openingSnippets = 6
+
+// LongTurnWords returns rank.Candidate.LongTurnWords of a hit. That depends only on the hit's document, so it is the
+// same on any number of shards.
+func (r ranked) LongTurnWords(hit rank.Scored) (int, error) {
+	t, err := r.x.text(hit.Number)
+	if err != nil {
+		return 0, err
+	}
+	words, sure := language.LongTurn(t.Content)
+	if words == 0 || sure {
+		return words, nil
+	}
+	// The label may be a name, or the keyword of an article.
+	d, err := r.x.documentByID(string(t.DocumentID))
+	if err != nil {
+		return 0, err
+	}
+	isConversation, err := r.x.isConversation(d)
+	if err != nil || !isConversation {
+		return 0, err
+	}
+	return words, nil
+}
+
+// isConversation reports whether a document begins like a conversation with a snippet for each turn.
+func (x *searcher) isConversation(d *foundDocument) (bool, error) {
+	if d.SnippetCount == 1 {
+		return false, nil
+	}
+	if d.isConversation != nil {
+		return *d.isConversation, nil
+	}
+	numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, 0, min(d.SnippetCount, openingSnippets))
+	if err != nil {
+		return false, err
+	}
+	var opening []string
+	shown := false
+	for i := 0; i < len(numbers) && !shown; i++ {
+		content, err := x.content(numbers[i])
+		if err != nil {
+			return false, err
+		}
+		opening = append(opening, content)
+		shown = language.IsConversation(opening)
+	}
+	d.isConversation = &shown
+	return shown, nil
+}
