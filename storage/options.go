@@ -59,8 +59,8 @@ type Options struct {
 	// as much in addition, but at least 16 MiB.
 	VectorBytes int64
 	// SegmentSnippets is how many new snippets the text index keeps in memory before it
-	// writes a segment. 0 means 16,384. More make writes cheaper and a restart slower,
-	// because it reads that many texts.
+	// writes a segment. 0 means 16,384, and up to 65,536 in a burst of writes. More make writes
+	// cheaper and a restart slower, because it reads that many texts.
 	SegmentSnippets int
 	// Overrides sets single options by name ("block_size"), or for one
 	// column family ("embeddings.min_blob_size"). OptionDefaults lists the names.

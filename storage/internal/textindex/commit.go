@@ -159,6 +159,7 @@ type tokenizedText struct {
 	*Text
 	index  *Index
 	tokens text.Tokens
+	bytes  int // the memory of the tokens
 }
 
 // addTexts indexes the new texts. If there are many, as in an import, the work is pipelined: a goroutine tokenizes the
@@ -190,9 +191,9 @@ func (c *commit) tokenize(texts []Text) []tokenizedText {
 	list := make([]tokenizedText, 0, len(texts))
 	for i := range texts {
 		for _, x := range c.of(texts[i].Collection) {
-			s := tokenizedText{Text: &texts[i], index: x}
-			_, s.tokens = x.analyzer.AppendTokens(nil, s.Title, s.Content)
-			list = append(list, s)
+			t := &texts[i]
+			buf, tokens := x.analyzer.AppendTokens(nil, t.Title, t.Content)
+			list = append(list, tokenizedText{Text: t, index: x, tokens: tokens, bytes: cap(buf) + len(t.Title)})
 		}
 	}
 	return list
@@ -204,7 +205,7 @@ func (c *commit) add(texts []tokenizedText) error {
 		if err != nil {
 			return err
 		}
-		c.totalDeltaBytes.Add(int64(s.index.add(s.Number, counts.number, s.tokens)))
+		c.totalDeltaBytes.Add(int64(s.index.add(queuedText{s.Number, counts.number, s.tokens, s.bytes})))
 		c.smallOwners.apply(s.index.ownerID(counts.number), ownerChange{number: s.Number, tokens: s.tokens})
 		counts.add(Counts{Snippets: 1, tokens: int64(s.tokens.Count)})
 		s.index.total.add(Counts{Snippets: 1, tokens: int64(s.tokens.Count)})
@@ -213,14 +214,13 @@ func (c *commit) add(texts []tokenizedText) error {
 }
 
 // add adds a text to the newest delta, and returns by how many bytes the delta grew.
-func (x *Index) add(number uint64, owner uint32, tokens text.Tokens) int {
+func (x *Index) add(t queuedText) int {
+	// An index that is being built has had no search, but may replace one that has many.
+	eager := x.queries.within(recentSearchTime) || x.building.Load()
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	deltas := x.state.Load().deltas
-	delta := deltas[len(deltas)-1]
-	before := delta.Bytes()
-	delta.Add(number, owner, tokens)
-	return delta.Bytes() - before
+	return deltas[len(deltas)-1].add(t, eager)
 }
 
 // remove subtracts a text from the counts and marks it as deleted.
@@ -237,8 +237,11 @@ func (c *commit) remove(gone *Text) error {
 		counts.add(Counts{Snippets: -1, tokens: -count})
 		x.total.add(Counts{Snippets: -1, tokens: -count})
 		x.mu.Lock()
-		x.state.Load().tombstones.Mark(gone.Number, c.at)
+		state := x.state.Load()
+		state.tombstones.Mark(gone.Number, c.at)
 		x.mu.Unlock()
+		newest := state.deltas[len(state.deltas)-1]
+		c.totalDeltaBytes.Add(-int64(newest.release(gone.Number)))
 		c.smallOwners.apply(x.ownerID(counts.number), ownerChange{number: gone.Number, deletedAt: c.at})
 		x.deletions.note()
 		// Without new texts no delta fills, and nothing else would make the goroutine rewrite segments.
@@ -343,9 +346,11 @@ func (c *commit) write() {
 }
 
 // wake makes the background goroutine call maintain. It doesn't block: one pending signal is enough.
-func (w *Indexes) wake() {
+func (w *Indexes) wake() { signal(w.work) }
+
+func signal(work chan<- struct{}) {
 	select {
-	case w.work <- struct{}{}:
+	case work <- struct{}{}:
 	default:
 	}
 }

@@ -19,6 +19,7 @@
 //	database.go     what the index needs of the database
 //	index.go        the indexes of all collections, and the keys of their rows
 //	commit.go       applying a commit
+//	delta.go        the newest texts, and when they are inverted
 //	open.go         loading the indexes, and deleting what a crash has left
 //	background.go   the background goroutine
 //	flush.go        turning deltas into segments

@@ -4,15 +4,20 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/text"
 )
 
 const (
-	// deltaSnippets is the size at which a delta becomes a segment. Merging such segments twice,
-	// eight at a time, results in maxSegmentSnippets.
+	// deltaSnippets is the size at which a delta usually becomes a segment.
 	deltaSnippets = 1 << 14
+	// In a burst of writes, a delta may grow to burstDeltaSnippets. Fewer segments are then merged, and snippets that are
+	// soon replaced never reach one. But a large delta slows down searches and a restart, so it is flushed when a search
+	// reads it, or after maxBurstTime.
+	burstDeltaSnippets = 1 << 16
+	maxBurstTime       = 2 * time.Minute
 	// MaxDeltaBytes limits the deltas of all collections together, because a restart has to index their texts again.
 	// Above the limit, the largest deltas are flushed.
 	MaxDeltaBytes = 64 << 20
@@ -22,7 +27,26 @@ const (
 func (w *Indexes) full(x *Index) bool {
 	deltas := x.state.Load().deltas
 	last := deltas[len(deltas)-1]
-	return len(deltas) > 1 || last.Snippets() >= w.segmentSnippets
+	snippets := last.Snippets()
+	switch {
+	case len(deltas) > 1 || snippets >= w.burstSnippets:
+		return true
+	case snippets < w.segmentSnippets:
+		return false
+	}
+	return x.searches.within(recentSearchTime) || last.burstEnded(w.work)
+}
+
+// burstEnded reports whether maxBurstTime has passed since its first call. At that time it signals work, because there
+// may be no further commit to do so.
+func (d *delta) burstEnded(work chan<- struct{}) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.burstEnd.IsZero() {
+		d.burstEnd = time.Now().Add(maxBurstTime)
+		time.AfterFunc(maxBurstTime, func() { signal(work) }) // harmless after a flush or Close
+	}
+	return !time.Now().Before(d.burstEnd)
 }
 
 // flush writes the oldest delta as a segment. The delta ends between two commits, so the segment
@@ -34,14 +58,15 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	if len(state.deltas) == 1 {
 		// Freeze the delta: later commits add to a new one, and searches read both until the segment is installed.
 		// If there are two already, an earlier flush has failed after this step.
-		delta := state.deltas[0]
+		frozen := state.deltas[0]
 		next := *state
-		next.deltas = []*text.Delta{delta, text.NewDelta(delta.First + uint64(delta.Snippets()))}
+		next.deltas = []*delta{frozen, newDelta(frozen.First + uint64(frozen.Snippets()))}
 		w.swap(x, &next)
 	}
 	delta := x.state.Load().deltas[0]
 	x.mu.Unlock()
 	release()
+	w.invert(delta, state.tombstones, at)
 	out := w.newSegment(x, delta.First, delta.First+uint64(delta.Snippets()))
 	segment := out.segment
 	deleted := deletedIn(segment, x.state.Load().tombstones, at)
@@ -55,7 +80,7 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 		return err
 	}
 	w.keepSignatures(x, delta.Signatures())
-	x.keepVocabularyOfFlush(delta, segment)
+	x.keepVocabularyOfFlush(delta.Delta, segment)
 	return w.install(x, out, at, func(s *indexState) {
 		s.deltas = s.deltas[1:]
 		if segment.Bytes > 0 { // otherwise all its snippets were deleted
@@ -67,6 +92,10 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 // flushFull writes all full deltas, and also the largest others if all together take too much
 // memory.
 func (w *Indexes) flushFull(ctx context.Context) error {
+	if w.totalDeltaBytes.Load() > w.deltaLimit.Load() {
+		// The size of a backlog is a high estimate, so the inverted deltas may still fit.
+		w.invertAll()
+	}
 	type sized struct {
 		*Index
 		bytes int

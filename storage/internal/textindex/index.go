@@ -99,7 +99,8 @@ func (c *Counts) add(d Counts) {
 // Options are for Open.
 type Options struct {
 	Log *slog.Logger
-	// SegmentSnippets is the size at which a delta becomes a segment; 0 means deltaSnippets.
+	// SegmentSnippets is the size at which a delta becomes a segment; 0 means deltaSnippets, and up to
+	// burstDeltaSnippets in a burst of writes.
 	SegmentSnippets int
 	// DeltaBytes limits the deltas of all collections together; 0 means MaxDeltaBytes.
 	DeltaBytes int
@@ -122,6 +123,7 @@ type Indexes struct {
 	db              Database
 	log             *slog.Logger
 	segmentSnippets int // see Options
+	burstSnippets   int // replaces segmentSnippets in a burst of writes
 	deltaLimit      atomic.Int64
 	postings        *postingsCache
 	smallOwners     *ownerCache
@@ -215,6 +217,8 @@ type Index struct {
 	removed atomic.Uint64
 	// deletions, and searches that read the segments, decide how soon these are rewritten.
 	deletions, searches activity
+	// queries are all searches by text, including those that read no segment. They decide when texts are inverted.
+	queries activity
 
 	singles    singles
 	signatures signatureCache
@@ -234,7 +238,7 @@ type Index struct {
 // tombstones.
 type indexState struct {
 	segments   []*Segment
-	deltas     []*text.Delta // new texts are added to the last one
+	deltas     []*delta // new texts are added to the last one
 	tombstones *text.Tombstones
 }
 
@@ -244,7 +248,7 @@ func newIndex(coll, build uint32, analyzer string, first uint64) (*Index, error)
 		return nil, fmt.Errorf("textindex: create the index of collection %d: %w", coll, err)
 	}
 	x := &Index{coll: coll, build: build, analyzer: a, name: analyzer, version: text.Version}
-	x.state.Store(&indexState{deltas: []*text.Delta{text.NewDelta(first)}, tombstones: text.NewTombstones()})
+	x.state.Store(&indexState{deltas: []*delta{newDelta(first)}, tombstones: text.NewTombstones()})
 	return x, nil
 }
 
@@ -295,6 +299,16 @@ func (w *Indexes) of(coll uint32) []*Index {
 		return c.all()
 	}
 	return nil
+}
+
+// all returns the indexes of all collections.
+func (w *Indexes) all() (indexes []*Index) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	for _, c := range w.colls {
+		indexes = append(indexes, c.all()...)
+	}
+	return indexes
 }
 
 // Stats are statistics of all text indexes.

@@ -27,10 +27,10 @@ func TestNumbersOfASearchStayTheSame(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.add(1, 1, text.Tokens{})
-	s := &Search{x: x, coll: &snippet.Collection{NextSnippet: 1 << 20}}
+	x.add(queuedText{number: 1, owner: 1})
+	s := &Search{indexes: &Indexes{}, x: x, coll: &snippet.Collection{NextSnippet: 1 << 20}}
 	part := s.Text(t.Context(), nil, 1).Parts[0]
-	x.add(1<<20, 1, text.Tokens{})
+	x.add(queuedText{number: 1 << 20, owner: 1})
 	if from, to := part.Numbers(); from != 0 || to != 2 {
 		t.Errorf("the numbers are now [%d, %d), and were [0, 2)", from, to)
 	}

@@ -69,10 +69,10 @@ func (w *Indexes) fitsOnDisk(x *Index, from, to int, freesSpace bool) bool {
 func (w *Indexes) mergeable(x *Index) (from, to int) {
 	state := x.state.Load()
 	// A segment's level is about how many merges have made it. The factor 2 keeps a segment that is somewhat too small
-	// on the level of its peers.
+	// on the level of its peers. Flushed deltas of all sizes are on level 0.
 	level := func(s *Segment) int {
-		size := float64(max(s.To-s.From, 1)) / float64(w.segmentSnippets)
-		return int(portable.Log(size*2) / portable.Log(float64(mergeSegments)))
+		size := float64(max(s.To-s.From, 1)) / float64(w.burstSnippets)
+		return max(int(portable.Log(size*2)/portable.Log(float64(mergeSegments))), 0)
 	}
 	segments := state.segments
 	for from = 0; from < len(segments); from = to {
@@ -155,9 +155,11 @@ type activity struct{ last atomic.Pointer[time.Time] }
 
 func (a *activity) note() { a.last.Store(new(time.Now())) }
 
-func (a *activity) ongoing() bool {
+func (a *activity) ongoing() bool { return a.within(activityPause) }
+
+func (a *activity) within(period time.Duration) bool {
 	last := a.last.Load()
-	return last != nil && time.Since(*last) < activityPause
+	return last != nil && time.Since(*last) < period
 }
 
 // rewritable returns a range with one segment that should be rewritten without its deleted snippets, or an empty range.

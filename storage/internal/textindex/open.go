@@ -18,12 +18,14 @@ import (
 // Open loads the indexes, and starts the goroutine that writes segments.
 func Open(db Database, o Options) (*Indexes, error) {
 	ctx, stop := context.WithCancel(context.Background())
+	chosenSnippets := int(failpoint.Value(failpoint.WordsSnippets, int64(o.SegmentSnippets)))
 	w := &Indexes{
 		db:                  db,
 		hasRoom:             o.HasRoom,
 		log:                 o.Log,
 		colls:               map[uint32]*collectionIndexes{},
-		segmentSnippets:     int(failpoint.Value(failpoint.WordsSnippets, int64(cmp.Or(o.SegmentSnippets, deltaSnippets)))),
+		segmentSnippets:     cmp.Or(chosenSnippets, deltaSnippets),
+		burstSnippets:       cmp.Or(chosenSnippets, burstDeltaSnippets),
 		work:                make(chan struct{}, 1),
 		stop:                stop,
 		done:                make(chan struct{}),

@@ -152,6 +152,7 @@ func TestAnOwnerThatWritesAndSearchesInTurnsReadsNoSegmentAndFewTexts(t *testing
 func TestAViewFromBeforeTheLoadDoesNotGetTheOwnersIndex(t *testing.T) {
 	f, o := newFixture(t, Options{CacheBytes: 1 << 20}), numberedOwner(1)
 	f.write(o, "old")
+	f.invertAll() // otherwise the old view would become stale (W5)
 	s, err := f.Search(memoryView{db: f.db}, new(f.coll), []snippet.Owner{o})
 	f.must(err)
 	at, texts := f.db.index, slices.Clone(f.db.texts)

@@ -51,13 +51,7 @@ func (w *Indexes) purge(ctx context.Context) error {
 	if err := w.maintain(ctx); err != nil {
 		return err
 	}
-	var indexes []*Index
-	w.mu.RLock()
-	for _, c := range w.colls {
-		indexes = append(indexes, c.all()...)
-	}
-	w.mu.RUnlock()
-	for _, x := range indexes {
+	for _, x := range w.all() {
 		if err := w.rewriteSegments(ctx, x); err != nil {
 			return err
 		}

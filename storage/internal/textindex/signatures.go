@@ -54,7 +54,7 @@ type signatureRequest struct {
 
 // signatures returns the phrase signatures that cover a text, or nil. It remembers the result, because searches call it
 // with ascending numbers.
-func (s *Search) signatures(deltas []*text.Delta, number uint64) *text.PhraseSignatures {
+func (s *Search) signatures(deltas []*delta, number uint64) *text.PhraseSignatures {
 	if s.lastSignatures != nil && s.lastSignatures.Has(number) {
 		return s.lastSignatures
 	}
@@ -90,7 +90,7 @@ func (s *Search) signatures(deltas []*text.Delta, number uint64) *text.PhraseSig
 func (x *Index) signatureLength(number uint64) int {
 	for _, delta := range slices.Backward(x.state.Load().deltas) {
 		if number >= delta.First {
-			return delta.Signatures().Length(number)
+			return delta.length(number)
 		}
 	}
 	x.signatures.mu.Lock()

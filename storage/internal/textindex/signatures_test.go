@@ -77,12 +77,12 @@ func TestSignaturesComeFromTheDeltas(t *testing.T) {
 		return list
 	}
 	const last = 3*SignatureBlockSize + 100
-	delta := text.NewDelta(SignatureBlockSize / 2)
-	for number := delta.First; number <= last; number++ {
-		delta.Add(number, 1, tokens(number))
+	newest := text.NewDelta(SignatureBlockSize / 2)
+	for number := newest.First; number <= last; number++ {
+		newest.Add(number, 1, tokens(number))
 		if number%7001 == 0 || number == last-50 {
-			w.keepSignatures(x, delta.Signatures())
-			delta = text.NewDelta(number + 1)
+			w.keepSignatures(x, newest.Signatures())
+			newest = text.NewDelta(number + 1)
 		}
 	}
 	for first, end := range map[uint64]uint64{
@@ -93,7 +93,7 @@ func TestSignaturesComeFromTheDeltas(t *testing.T) {
 			want.Add(number, tokens(number))
 		}
 		s := &Search{indexes: w, x: x}
-		if got := s.signatures([]*text.Delta{delta}, first); !reflect.DeepEqual(got, want) {
+		if got := s.signatures([]*delta{{Delta: newest}}, first); !reflect.DeepEqual(got, want) {
 			t.Errorf("the texts from %d to %d have other signatures", first, end)
 		}
 	}

@@ -66,7 +66,7 @@ func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocab
 		}
 	}
 	for _, delta := range state.deltas {
-		v.addDelta(delta)
+		v.addDelta(delta.Delta)
 	}
 	return v.Vocabulary, nil
 }
