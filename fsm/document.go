@@ -76,6 +76,32 @@ func (c *change) store(d *snippet.Document, outcome command.Outcome) (*command.R
 
 // putDocument creates or replaces a whole document.
 func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
+	d, err := c.claimForPut(in)
+	if err != nil {
+		return nil, err
+	}
+	d.Title = in.GetTitle()
+	d.Metadata = in.GetMetadata()
+	d.ExpiresMs = in.GetExpiresMs()
+	// A large put has sent its snippets ahead, in chunks. They are read only now, so that a refused put needs none.
+	if in.GetStaged() != nil {
+		if in, err = c.assemble(d, in); err != nil {
+			return nil, err
+		}
+	}
+	c.textChanged, err = c.replaceSnippets(d, in)
+	if err != nil {
+		return nil, err
+	}
+	c.setTimes(d, in)
+	if c.stored == nil {
+		return c.store(d, command.Outcome_CREATED)
+	}
+	return c.store(d, command.Outcome_UPDATED)
+}
+
+// claimForPut checks that a put is allowed. It returns the stored document, or a new one if the id is free.
+func (c *change) claimForPut(in *command.PutDocument) (d *snippet.Document, err error) {
 	if err := c.validateDocument(in); err != nil {
 		return nil, err
 	}
@@ -84,32 +110,38 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	if err := cmp.Or(c.checkScope(owner), c.claimDocument(c.name, in.GetId())); err != nil {
 		return nil, err
 	}
-	var d *snippet.Document
-	var err error
 	if c.coll != nil {
 		if d, err = c.read(in.GetId()); err != nil {
 			return nil, err
 		}
+		// These checks matter only with shards: the document may be moving here, or its id may be changing owners.
 		if err := cmp.Or(c.checkArrivingDocument(d, owner), c.checkReleased(d, touchedBefore)); err != nil {
 			return nil, err
 		}
 	}
 	if d == nil {
-		if err := c.checkCreation(in.GetId(), owner); err != nil {
-			return nil, c.withoutMoveIfRemoved(in.GetId(), err)
-		}
-		if err := c.dependOnOldShard(); err != nil {
-			return nil, err
-		}
+		return c.createForPut(in.GetId(), owner)
 	}
-	if c.hides(d) { // before the condition, which would tell the revision
+	if c.hides(d) { // checked before the condition, whose refusal would reveal the revision
 		return nil, refuse(command.Outcome_OWNER_CONFLICT, "the id %q is taken by another owner's document", d.ID)
 	}
-	revision := uint64(0)
-	if d != nil {
-		revision = d.Revision
+	err = c.checkCondition("document", in.GetId(), d.Revision)
+	if err == nil && !owner.IsZero() && owner != d.Owner {
+		return nil, refuse(command.Outcome_OWNER_CONFLICT, "the owner of document %q was fixed when it was created", d.ID)
 	}
-	if err := c.checkCondition("document", in.GetId(), revision); err != nil {
+	return d, err
+}
+
+// createForPut returns a new document, and creates the collection if there is none.
+func (c *change) createForPut(id string, owner snippet.Owner) (*snippet.Document, error) {
+	// With shards, a document that is missing here may exist in another shard. The first two checks rule that out.
+	if err := c.checkCreation(id, owner); err != nil {
+		return nil, c.withoutMoveIfRemoved(id, err)
+	}
+	if err := c.dependOnOldShard(); err != nil {
+		return nil, err
+	}
+	if err := c.checkCondition("document", id, 0); err != nil {
 		return nil, err
 	}
 	if c.coll == nil {
@@ -118,62 +150,44 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 			return nil, err
 		}
 	}
-	outcome := command.Outcome_UPDATED
-	if d == nil {
-		outcome = command.Outcome_CREATED
-		d = c.newDocument(in.GetId(), owner)
-	} else if !owner.IsZero() && owner != d.Owner {
-		return nil, refuse(command.Outcome_OWNER_CONFLICT, "the owner of document %q was fixed when it was created", d.ID)
-	}
+	return c.newDocument(id, owner), nil
+}
+
+// setTimes sets a document's times after a put. An ordinary put brings no times, and only renews a document whose text
+// it has changed. A put from an export brings the times of the original document.
+func (c *change) setTimes(d *snippet.Document, in *command.PutDocument) {
 	if in.CreatedMs != nil {
 		d.CreatedMs = in.GetCreatedMs()
 	}
-	d.Title = in.GetTitle()
-	d.Metadata = in.GetMetadata()
-	d.ExpiresMs = in.GetExpiresMs()
-	if in.GetStaged() != nil { // last, so that a put which is refused anyway needs no chunks
-		if in, err = c.assemble(d, in); err != nil {
-			return nil, err
-		}
-	}
-	changed, err := c.replaceSnippets(d, in)
-	if err != nil {
-		return nil, err
-	}
-	c.textChanged = changed
 	switch {
-	case in.GetRenewedMs() != 0: // the put brings the time along, for example from an export
+	case in.GetRenewedMs() != 0:
 		d.RenewedMs = in.GetRenewedMs()
 	case c.stored == nil: // a new document replaces no text
-	case in.CreatedMs == nil && changed:
+	case in.CreatedMs == nil && c.textChanged:
 		c.renew(d)
-	case changed || d.CreatedMs != c.stored.CreatedMs: // the client says how old the text is
+	case c.textChanged || d.CreatedMs != c.stored.CreatedMs: // the client says how old the text is
 		d.RenewedMs = 0
 	}
-	if in.CreatedMs != nil && c.sys.level >= command.BackdatedLevel {
-		c.backdateCopy(d, in.GetSavedMs())
+	if in.CreatedMs == nil || c.sys.level < command.BackdatedLevel {
+		return
 	}
-	return c.store(d, outcome)
-}
-
-// backdateCopy keeps the time of the last change if a put with a time of creation is a copy. It may also be an edit,
-// because clients put that time back.
-func (c *change) backdateCopy(d *snippet.Document, savedMs int64) {
-	if savedMs == 0 || savedMs < d.WrittenMs() { // an earlier time is that of an earlier version
+	// A copy keeps the time at which its original was last saved. But a put with a creation time may also be an edit,
+	// because clients write back the time that they have read. An edit matches neither case below.
+	savedMs := in.GetSavedMs()
+	if savedMs == 0 || savedMs < d.WrittenMs() { // a time before the text was written belongs to an earlier version
 		savedMs = d.WrittenMs()
 	}
 	switch old := c.stored; {
-	case old == nil:
-		c.backdate(d, savedMs)
-	case old.Backdated && savedMs > max(old.OriginalSavedMs, old.WrittenMs()):
-		// A newer export updates a copy. old.SavedMs won't do: it is earlier if the client's clock was ahead.
+	case old == nil, old.Backdated && savedMs > max(old.OriginalSavedMs, old.WrittenMs()):
+		// The put creates a copy, or updates a copy from a newer export. The comparison can't use old.SavedMs, which
+		// is too early if the client's clock was ahead.
 		c.backdate(d, savedMs)
 	case c.repeatsStored(d):
 		c.backdate(d, old.SavedMs())
 	}
 }
 
-// backdate makes a time that of the document's last change, instead of this command's.
+// backdate records savedMs as the time of the document's last change, instead of this command's time.
 func (c *change) backdate(d *snippet.Document, savedMs int64) {
 	c.backdates = true
 	d.OriginalSavedMs = 0
@@ -199,10 +213,7 @@ func (c *change) renew(d *snippet.Document) {
 
 // ownerFor returns the owner that a document gets if it is new.
 func (c *change) ownerFor(in *command.PutDocument) snippet.Owner {
-	if owner := ownerOf(in.GetOwner()); !owner.IsZero() {
-		return owner
-	}
-	return c.scope
+	return cmp.Or(ownerOf(in.GetOwner()), c.scope)
 }
 
 // validateDocument refuses what can't be stored. The proposer has checked the same, with
