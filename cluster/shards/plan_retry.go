@@ -2,10 +2,18 @@ package shards
 
 import "github.com/snipdb/snipdb/fsm/command"
 
-// A retry under an idempotency key finds its result by way of the redirects that the shards have stored under the key.
-// They store only those of the first operation. But the operations on one id share a route, so the refusal of a later
-// operation can redirect the first one too. That is harmless while the route stays in the shard that has accepted the
-// first operation. If the document then moves, no stored redirect leads to the shard that commits.
+// A client may repeat a command under its idempotency key, and must then get the stored result. Usually that needs
+// nothing from this file. A shard that redirects the command's first operation stores the redirect under the key, so
+// the retry follows the same redirects to the shard that has the result.
+//
+// The exception is a batch with several operations on one id, because these operations share a route:
+//
+//  1. Shard A accepts the first operation, but redirects a later one to another slot of A. The first operation's route
+//     changes too, but A stores no redirect, because shards store redirects only for the first operation.
+//  2. The document moves to shard B, and the batch commits there.
+//  3. A retry begins at A, and finds no redirect that leads to B.
+//
+// So before step 2 commits, the plan starts the route over. A then redirects the first operation, and stores that.
 
 // firstOperation is what a plan remembers of its first operation.
 type firstOperation struct {
@@ -16,37 +24,36 @@ type firstOperation struct {
 	accepted bool
 	// redirectedIn is the shard that had accepted the operation when a later one changed its route, or "".
 	redirectedIn string
-	// restartedFor is the version of the last id index entry for which the route has started over. It does so only once
-	// for an entry, because a stale entry must be followed before it can be fenced.
+	// restartedFor is the version of the last id index entry for which the route has started over. A route starts
+	// over only once for each entry, because the plan must follow a stale entry before it can fence that entry.
 	restartedFor uint64
 }
 
-// restartFirstRoute is called before each attempt. If the first operation would go to another shard without a stored
-// redirect, it resets the operation's route, so that the first shard redirects the operation itself. It then returns
-// true, and the caller must build the operations again.
+// restartFirstRoute is called before each attempt. Usually it only notes where the first operation goes, and returns
+// false. If that operation would leave its shard without a stored redirect, restartFirstRoute resets the route and
+// returns true. The caller must then build the operations again.
 func (p *plan) restartFirstRoute(c *command.Catalog) (restarted bool) {
 	at := p.operations[0].route
-	first := &p.first
 	if at == nil || c == nil || p.cmd.GetIdempotency() == nil {
-		return false
+		return false // without a route, shards or a key, no retry follows redirects
 	}
-	if at.slot != first.slot {
+	if at.slot != p.first.slot {
 		// The route has changed since the last attempt. If the shard had accepted the first operation, a later one was
 		// redirected, and the shard has stored nothing.
-		first.redirectedIn = ""
-		if first.accepted && at.followed != nil {
-			first.redirectedIn = first.shard
+		p.first.redirectedIn = ""
+		if p.first.accepted && at.followed != nil {
+			p.first.redirectedIn = p.first.shard
 		}
 	}
 	version := at.followed.GetVersion()
-	leavesWithoutRedirect := first.redirectedIn != "" && at.shard(c) != first.redirectedIn
-	if leavesWithoutRedirect && version != first.restartedFor {
-		first.redirectedIn = ""
-		first.restartedFor = version
-		restarted = true
+	leavesWithoutRedirect := p.first.redirectedIn != "" && at.shard(c) != p.first.redirectedIn
+	restarted = leavesWithoutRedirect && version != p.first.restartedFor
+	if restarted {
+		p.first.redirectedIn = ""
+		p.first.restartedFor = version
 		at.reset()
 	}
-	first.slot = at.slot
-	first.shard = at.shard(c)
+	p.first.slot = at.slot
+	p.first.shard = at.shard(c)
 	return restarted
 }

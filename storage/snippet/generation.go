@@ -5,29 +5,44 @@ import (
 	"strings"
 )
 
-// While a collection changes its model, it has two generations of vectors. Each is stored in its own space, which is a
-// number from the same counter as the ids of collections. cluster/embedder/DESIGN.md has the states and invariants.
+// A generation is the set of vectors that one model has made for a collection. Usually a collection has one generation,
+// which serves all reads and searches. A change of the model has three steps:
+//
+//  1. The new model fills a second generation, which waits while the old generation still serves.
+//  2. At the switch, the new generation begins to serve, and the old generation is retired.
+//  3. The retired vectors are removed in the background.
+//
+// Each generation is stored under a key prefix of its own, called its space. Spaces and the ids of collections come
+// from the same counter. cluster/embedder/DESIGN.md has the invariants.
+
+// VectorSpace returns the space of the vectors that serve.
+func (c *Collection) VectorSpace() uint32 { return cmp.Or(c.Space, c.ID) }
+
+// Changing reports whether a generation waits for the switch.
+func (c *Collection) Changing() bool { return c.Next.Space != 0 }
 
 // NextGeneration is the generation that waits for the switch. It is zero unless the model is changing.
 type NextGeneration struct {
-	// Generation identifies it in all shards. It is the time at which the change began, in Unix milliseconds.
+	// Generation is the time at which the change began, in Unix milliseconds. Unlike Space, it is equal in all shards.
 	Generation int64
 	Space      uint32
-	// Embedder, Model and Dimension become the collection's. The last two are fixed once Embedded is above 0.
+	// The switch copies Embedder, Model and Dimension to the collection. The first vector fixes Model and Dimension.
 	Embedder, Model string
 	Dimension       int
-	// Embedded counts the snippets that have a vector of this generation, and Refused those that the model has refused.
+	// Embedded counts the snippets that have a new vector. Refused counts the texts that the new model has refused.
 	Embedded, Refused uint64
-	// Paired and Lost count those of them that have a serving vector too.
+	// Paired counts the snippets that have both an old and a new vector. Lost counts the refused snippets that have an
+	// old vector, which they lose at the switch.
 	Paired, Lost uint64
-	// Late counts the snippets from the number LateFrom on, where the change began, that have only a client's serving
-	// vector. The switch doesn't wait for the last of these, because clients may never stop writing them.
+	// LateFrom is the number of the first snippet that was written during the change. Late counts the snippets from
+	// there on that have an old vector from a client, and no new vector yet. The switch doesn't wait for Late to reach
+	// 0, because clients may never stop writing such snippets.
 	LateFrom, Late uint64
-	// Closings counts the attempts to switch. During each, texts get their waiting vector first.
+	// Closings counts the attempts to switch. During an attempt, a text gets its new vector before its old one.
 	Closings uint64
 	// Confirmed allows the switch however many vectors are lost.
 	Confirmed bool
-	// OldModelGone means that the collection's embedder doesn't make vectors like the serving ones.
+	// OldModelGone means that no embedder could reproduce the old vectors when reembed was called.
 	OldModelGone bool
 }
 
@@ -48,23 +63,17 @@ func (n *NextGeneration) Add(other NextGeneration) {
 type RetiredGeneration struct {
 	Space     uint32
 	Dimension int
-	// Below is the number from which on no snippet has such a vector.
+	// Below is how far the removal has come: only snippets with a lower number may still have a retired vector.
 	Below uint64
 }
 
-// VectorSpace returns the space of the vectors that serve.
-func (c *Collection) VectorSpace() uint32 { return cmp.Or(c.Space, c.ID) }
-
-// Changing reports whether a generation waits for the switch.
-func (c *Collection) Changing() bool { return c.Next.Space != 0 }
-
-// LatestEmbedder returns the embedder that was set last: that of the waiting generation, if there is one.
+// LatestEmbedder returns the new embedder during a change, and otherwise the collection's embedder.
 func (c *Collection) LatestEmbedder() string { return cmp.Or(c.Next.Embedder, c.Embedder) }
 
 // Retiring reports whether the vectors of a generation are being removed.
 func (c *Collection) Retiring() bool { return c.Retired.Space != 0 }
 
-// Waiting returns a changing collection with its waiting generation in the place of the one that serves.
+// Waiting returns a copy of a changing collection that looks as if the waiting generation served already.
 func (c *Collection) Waiting() *Collection {
 	w := *c
 	w.Space = c.Next.Space
@@ -87,14 +96,13 @@ func (c *Collection) NeedsConfirmation() bool {
 	return !c.Next.Confirmed && 100*c.Next.Lost > c.Embedded
 }
 
-// Identify reports whether a client's vector belongs to the waiting generation. known is false if neither its dimension
-// nor the name of its model tells, and then it does.
+// Identify reports whether a client's vector belongs to the waiting generation. Usually the model isn't changing, or
+// the vector's dimension fits only one generation. If the dimension fits both, the name of the vector's model decides.
+// If that name matches both models or neither, known is false and waiting is true, and the caller must choose.
 func (c *Collection) Identify(dimension int, model string) (waiting, known bool) {
-	if !c.Changing() || dimension != c.Next.Dimension {
-		return false, true
-	}
-	if dimension != c.Dimension {
-		return true, true
+	fitsWaiting := c.Changing() && dimension == c.Next.Dimension
+	if !fitsWaiting || dimension != c.Dimension {
+		return fitsWaiting, true
 	}
 	isNew := namesModel(model, c.Next.Model)
 	isOld := namesModel(model, c.Model)
@@ -115,6 +123,6 @@ func namesModel(name, recorded string) bool {
 	return name != "" && recorded != "" && strings.EqualFold(base(name), base(recorded))
 }
 
-// CountsLag reports whether the counts of embedded snippets in documents and in the text index may not be those of the
-// generation that serves in c. They count each snippet's first vector.
+// CountsLag reports whether the counts of embedded snippets in documents and in the text index may be wrong for c.
+// These counts cover each snippet's first vector, which is the old one until the retired generation has been removed.
 func (c *Collection) CountsLag() bool { return c.Retiring() || c.IsWaiting() }
