@@ -68,6 +68,9 @@ func (c *change) uncountDocument(d *snippet.Document) error {
 	return nil
 }
 
+// unidentifiedServesLevel is the format level from which a vector serves if it could belong to either generation.
+const unidentifiedServesLevel = 11
+
 // isWaitingVector reports whether a written vector belongs to the waiting generation. m is the snippet if it has the
 // text already, and otherwise nil.
 func (c *change) isWaitingVector(in *command.SnippetInput, m *storage.SnippetMeta) bool {
@@ -75,7 +78,11 @@ func (c *change) isWaitingVector(in *command.SnippetInput, m *storage.SnippetMet
 	if known {
 		return waiting
 	}
-	// The client may only be writing back what it has read.
+	if c.sys.level >= unidentifiedServesLevel {
+		// The embedder can make the new vector, but nobody could make the client's again after a cancellation.
+		return false
+	}
+	// At lower levels the vector waits, unless the client only writes back what it has read.
 	isServing := in.GetByEmbedder() || m != nil && xxhash.Sum64(in.GetVector()) == m.AsServed(c.coll).VectorDigest
 	return !isServing
 }

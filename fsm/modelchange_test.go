@@ -132,18 +132,29 @@ func TestDeletingACollectionDeletesBothGenerations(t *testing.T) {
 	}
 }
 
+// The level rises in the middle of the change, as in an upgrade.
 func TestAClientsVectorJoinsTheGenerationThatItsModelNames(t *testing.T) {
 	m := newChangingMachine(t)
 	begin := modelStep(command.ModelChange_BEGIN, 8, 2)
 	begin.GetPutCollection().ModelChange.Model = "publisher/next@sha256:0123"
 	m.must(begin)
-	for model, waiting := range map[string]bool{"Made:latest": false, "next": true, "another": true, "": true} {
-		s := embedded("text of "+model, 2)
-		s.Model = model
-		m.must(putDoc("own", s))
-		if _, got := m.document("c", "own"); got[0].Waiting != waiting || got[0].Embedded == waiting {
-			t.Errorf("a vector of the model %q is stored as %+v", model, got[0])
+	for _, level := range []uint32{command.GenerationsLevel, unidentifiedServesLevel} {
+		m.one(setLevel(level))
+		unidentifiedWaits := level < unidentifiedServesLevel
+		for model, waiting := range map[string]bool{
+			"Made:latest": false, "next": true, "another": unidentifiedWaits, "": unidentifiedWaits,
+		} {
+			s := embedded(fmt.Sprint("text of ", model, level), 2)
+			s.Model = model
+			m.must(putDoc("own"+model, s))
+			if _, got := m.document("c", "own"+model); got[0].Waiting != waiting || got[0].Embedded == waiting {
+				t.Errorf("at level %d, a vector of the model %q is stored as %+v", level, model, got[0])
+			}
 		}
+	}
+	m.must(modelStep(command.ModelChange_CANCEL, 0, 0), dropRetired())
+	if _, got := m.document("c", "own"); !got[0].Embedded {
+		t.Error("the cancellation has deleted a client's vector")
 	}
 }
 
@@ -188,6 +199,9 @@ func TestGenerationsSurviveRandomWrites(t *testing.T) {
 		m.one(setLevel(command.GenerationsLevel))
 		m.must(putQuota(0, 1<<30), putColl(&command.PutCollection{Embedder: new("old"), Dimension: new(uint32(2))}))
 		for step := range 120 {
+			if step == 60 {
+				m.one(setLevel(unidentifiedServesLevel))
+			}
 			before := m.collection("c")
 			for _, mu := range drawModelWrites(r, before, int64(step+1)) {
 				m.one(mutation(mu))

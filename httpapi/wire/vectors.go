@@ -41,7 +41,8 @@ func (r VectorReport) Explain() (notes []string) {
 	if r.Unidentified > 0 {
 		notes = append(notes, "the collection is changing its model, and "+
 			counted(r.Unidentified, "vector names", "vectors name")+" neither the old one nor the new one. "+
-			"Such vectors count as the new one's, unless they are stored already")
+			"Such vectors count as the old one's, and the switch replaces them. "+
+			"Until an upgrade to format level 11 is finished, they count as the new one's")
 	}
 	return notes
 }

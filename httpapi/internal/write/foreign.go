@@ -123,8 +123,8 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	if err != nil || coll == nil {
 		return ""
 	}
-	waiting, _ := coll.Identify(sample.texts[0].vector.Dimension(), sample.texts[0].model)
-	if waiting && !sample.stored {
+	waiting, known := coll.Identify(sample.texts[0].vector.Dimension(), sample.texts[0].model)
+	if waiting && known && !sample.stored {
 		coll = coll.Waiting()
 	}
 	if coll.Embedder == "" {
