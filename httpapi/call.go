@@ -48,6 +48,8 @@ type call struct {
 	leave func()
 	// activity is what the operator will see of the request.
 	activity activity.Request
+	// oldModelWarning caches what waitingVectorCounts has found out; nil before its first call.
+	oldModelWarning *string
 
 	// documentOwner is the owner whose documents a request by id or ids means, from the query or else the token. Zero
 	// means any owner, or with ids per owner the ownerless document.

@@ -185,3 +185,15 @@ func (s *service) renderChange(c *snippet.Collection, progress *wire.Embedding) 
 			next.Lost, c.Embedded, c.Name) + cause
 	}
 }
+
+// waitingVectorCounts reports whether a snippet that has only the new model's vector is shown as embedded, and warns if
+// so. Clients wait for many documents by polling that field, so it follows the same rule as wait=embedded.
+func (c *call) waitingVectorCounts() bool {
+	if c.oldModelWarning == nil {
+		c.oldModelWarning = new(c.s.writer.OldModelWarning(c.ctx(), c.collection))
+		if *c.oldModelWarning != "" {
+			c.g.Writer.Header().Set(wire.HeaderWarning, *c.oldModelWarning)
+		}
+	}
+	return *c.oldModelWarning != ""
+}

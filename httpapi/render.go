@@ -82,6 +82,8 @@ func (c *call) renderSnippet(s *snippet.Snippet) wire.Snippet {
 	out.Vector, out.VectorBase64 = renderVector(s.Vector, c.query.vectors)
 	if c.query.vectors != noVectors {
 		out.EmbeddedBy = c.s.embeddedBy(s)
+	} else if s.Waiting && !s.Embedded {
+		out.Embedded = c.waitingVectorCounts()
 	}
 	return out
 }

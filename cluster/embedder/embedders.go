@@ -130,6 +130,9 @@ func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text strin
 		return nil, fmt.Errorf("%w: %w", contract.ErrOtherModel, noVector(c, err))
 	}
 	m.expireCache(c)
+	if c.Changing() {
+		return e.queryDuringChange(ctx, m, c, text)
+	}
 	v, err := e.query(ctx, m, text)
 	if err != nil {
 		return nil, noVector(c, err)

@@ -46,6 +46,8 @@ type callError struct {
 	wantsTexts bool
 	// unavailable means that the server can't be reached, or has a fault of its own.
 	unavailable bool
+	// denied means that the server rejects the key, or doesn't have the model. Waiting rarely helps.
+	denied bool
 	// slow means that the call timed out.
 	slow bool
 	// limited means that the server has rate-limited the call. after is how long the server asks to be left alone; 0
@@ -158,6 +160,8 @@ func (p endpoint) failure(response *http.Response, content []byte) error {
 		e.wantsTexts = strings.Contains(message, "missing field `texts`")
 	case http.StatusInternalServerError: // llama.cpp, Ollama and LocalAI send this for a text that is too long
 		e.refused = tooLong.MatchString(message)
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusGone:
+		e.denied = true
 	case http.StatusTooManyRequests:
 		e.refused = aboveRateLimit.MatchString(message)
 		e.limited = !e.refused

@@ -62,6 +62,13 @@ func (g *gate) succeeded() {
 	g.failures = 0
 }
 
+// open ends the present pause.
+func (g *gate) open() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.until = time.Time{}
+}
+
 func (g *gate) failed(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -50,6 +50,8 @@ type calls struct {
 	// Queries have their own circuit breaker, because a server that is busy with a long batch answers them late but is
 	// not down. A single failure trips it, so a query reports one only if the server seems to be down.
 	batches, queries *gate
+	// health sees the outcomes of all calls to a server.
+	health health
 	// queryQueue is where queries wait for their turn.
 	queryQueue *callqueue.Queue
 	// The slots limit the batches of each lane that are being embedded or stored. For a server they are the same. In
@@ -123,6 +125,7 @@ func (m *model) call(ctx context.Context, priority bert.Priority, timeout time.D
 	if m.local != nil {
 		return m.embedLocally(ctx, priority, timeout, texts)
 	}
+	defer func() { m.recordHealth(ctx, start, texts, err) }()
 	in := embeddingsRequest{Model: m.Model, Input: texts}
 	if m.SendDimensions {
 		in.Dimensions = m.Dimensions

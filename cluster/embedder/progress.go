@@ -31,6 +31,12 @@ func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
 	if served := e.withKnownStandIn(c); served.Embedder != c.Embedder {
 		out.ServedBy = served.Embedder
 	}
+	if err := e.OldModelOutage(c); err != nil {
+		if out.Error != "" {
+			out.Error += "; "
+		}
+		out.Error += "searches use only words until the switch, because " + err.Error()
+	}
 	return out
 }
 

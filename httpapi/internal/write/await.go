@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -61,9 +62,13 @@ func (o *Operation) unembedded(
 	if err != nil || coll == nil { // the texts of a deleted collection are gone, so none is left to wait for
 		return nil, false, err
 	}
-	waitingWillDo := o.w.lacksOldModel(ctx, coll)
+	warning := o.w.oldModelWarning(ctx, coll)
 	for _, texts := range all {
-		embedded, err := texts.embedded(ctx, v, coll.ID, waitingWillDo)
+		embedded, err := texts.embedded(ctx, v, coll.ID, false)
+		if err == nil && !embedded && warning != "" {
+			o.Warning = cmp.Or(o.Warning, warning)
+			embedded, err = texts.embedded(ctx, v, coll.ID, true)
+		}
 		if err != nil {
 			return all, false, err
 		}
@@ -77,15 +82,46 @@ func (o *Operation) unembedded(
 	return waiting, coll.LatestEmbedder() != "", nil
 }
 
-// lacksOldModel reports whether a collection is changing its model, and new texts get only the new one's vectors.
-func (w *Writer) lacksOldModel(ctx context.Context, coll *snippet.Collection) bool {
+// oldModels is implemented by Embedders that know whether the old model of a changing collection works.
+type oldModels interface {
+	Serves(c *snippet.Collection) bool
+	OldModelOutage(c *snippet.Collection) error
+}
+
+// oldModelWarning returns a warning if a collection is changing its model, and new texts get only the new model's
+// vectors. Otherwise it returns "".
+func (w *Writer) oldModelWarning(ctx context.Context, coll *snippet.Collection) string {
 	if !coll.Changing() {
-		return false
+		return ""
 	}
-	e, ok := w.opts.Embedders.(interface {
-		Serves(c *snippet.Collection) bool
-	})
-	return coll.Embedder == "" || ok && !e.Serves(query.WithStandIn(ctx, e, coll))
+	const warning = "until the switch to the new model, new texts are found only by their words, because "
+	e, ok := w.opts.Embedders.(oldModels)
+	if coll.Embedder == "" || ok && !e.Serves(query.WithStandIn(ctx, e, coll)) {
+		return warning + "the node lacks the model of the old vectors"
+	}
+	if ok {
+		if err := e.OldModelOutage(coll); err != nil {
+			// A header must be ASCII, and the error may quote the model server.
+			return warning + strings.Map(printableASCII, err.Error())
+		}
+	}
+	return ""
+}
+
+// OldModelWarning is oldModelWarning for a collection in the node's local state. It is "" if that can't be read.
+func (w *Writer) OldModelWarning(ctx context.Context, collection string) string {
+	coll, err := query.CollectionAt(ctx, w.node, collection, contract.Local)
+	if err != nil || coll == nil {
+		return ""
+	}
+	return w.oldModelWarning(ctx, coll)
+}
+
+func printableASCII(r rune) rune {
+	if r < ' ' || r > '~' {
+		return '?'
+	}
+	return r
 }
 
 // writtenTexts are the texts that one mutation has written to a document.

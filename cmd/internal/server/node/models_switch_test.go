@@ -241,3 +241,54 @@ func TestWithoutTheOldModelSearchesUseWordsUntilTheSwitch(t *testing.T) {
 	waitForChange(t, base, "the collection switches", hasSwitched)
 	wantMatch(t, base, "a")
 }
+
+// startStalledChange begins a change that can't switch, because the new model fails in the second shard. The first
+// shard has the document id with both vectors. The results are the first shard's address and models.
+func startStalledChange(t *testing.T) (base, id string, old, next *axisModel) {
+	t.Helper()
+	base, old, next = startWithTwoModels(t, "n1")
+	_, _, stalled := startWithTwoModels(t, "n2", "--shard", "b", "--bootstrap-expect", "1", "--join", base)
+	waitForTwoShards(t, base)
+	id, inSecond := idsByShard("notes")
+	putNote(t, base, id, "crane")
+	putNote(t, base, inSecond, "crane")
+	stalled.status.Store(503)
+	nodetest.Request(t, "POST", base+notes+"/reembed", `{"embedder":"next"}`)
+	waitForChange(t, base, "one shard is complete", func(c *wire.ModelChange) bool { return c.Embedded == 1 })
+	return base, id, old, next
+}
+
+func TestCallsGoOnWhileTheOldModelsKeyIsRevoked(t *testing.T) {
+	t.Parallel()
+	base, id, old, _ := startStalledChange(t)
+	old.status.Store(401)
+	response, err := http.Post(base+notes+"/docs/"+id+"/snippets?wait=embedded", "application/json",
+		strings.NewReader(`{"content":"ship"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	warning := response.Header.Get(wire.HeaderWarning)
+	if response.StatusCode > 201 || !strings.Contains(warning, "401") {
+		t.Errorf("an append gets %s, with the warning %q", response.Status, warning)
+	}
+	if d := request[wire.Document](t, "GET", base+notes+"/docs/"+id, ""); !d.Snippets[1].Embedded {
+		t.Errorf("a client that polls the document would go on waiting: %+v", d)
+	}
+	const search = `{"text":"ship","mode":"vector"}`
+	found := request[searchResult](t, "POST", base+notes+"/search", search)
+	if len(found.Hits) != 1 || !strings.Contains(found.Warning, "401") {
+		t.Errorf("a search finds %+v", found)
+	}
+	if c := request[wire.Collection](t, "GET", base+notes, ""); !strings.Contains(c.Embedding.Error, "401") {
+		t.Errorf("the collection shows %+v", c.Embedding)
+	}
+	old.status.Store(0)
+	proctest.Eventually(t, "the old model serves all texts again", func() error {
+		found := request[searchResult](t, "POST", base+notes+"/search", search)
+		if len(found.Hits) != 3 || found.Warning != "" {
+			return fmt.Errorf("%+v", found)
+		}
+		return nil
+	})
+}

@@ -52,6 +52,7 @@ var _ interface {
 var _ interface {
 	FormerDimensions(name string) int
 	Serves(c *snippet.Collection) bool
+	OldModelOutage(c *snippet.Collection) error
 	KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error)
 	ModelFor(ctx context.Context, c *snippet.Collection) (dimensions int, check func(stored string) error, err error)
 	Reproduces(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
