@@ -11,6 +11,9 @@ import (
 // This file applies the steps by which a collection changes its model. cluster/embedder/DESIGN.md has the states and
 // invariants. generations.go has what writes to snippets do meanwhile.
 
+// resumeLevel is the format level from which a COPY updates OldModelGone in a shard that has the change.
+const resumeLevel = 11
+
 // changeModel applies a step.
 func (c *change) changeModel(in *command.ModelChange) error {
 	isPresent := c.coll.Changing() && c.coll.Next.Generation == in.GetGeneration()
@@ -23,6 +26,9 @@ func (c *change) changeModel(in *command.ModelChange) error {
 		}
 		if c.lacksChange(in) {
 			return c.beginChange(in)
+		}
+		if isPresent && c.sys.level >= resumeLevel { // a repeated reembed has compared the old model again
+			c.coll.Next.OldModelGone = in.GetOldModelGone()
 		}
 	case command.ModelChange_CLOSE:
 		if isPresent {

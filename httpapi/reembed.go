@@ -19,6 +19,7 @@ type modelChecker interface {
 	CheckWorks(ctx context.Context, name string) (transient bool, err error)
 	// ModelOf returns the name with which an embedder's vectors are stored, or "" if there is no such embedder.
 	ModelOf(name string) string
+	CanResume(ctx context.Context, c *snippet.Collection) (bool, error)
 	VectorsDiffer(ctx context.Context, view snippet.Reader, c *snippet.Collection) (bool, error)
 }
 
@@ -76,11 +77,14 @@ func (c *call) proposeStep(step *command.ModelChange) (*reply, error) {
 		return nil, err
 	}
 	m.GetPutCollection().ModelChange = step
+	if step.GetStep() == command.ModelChange_COPY { // this step would bring back a collection that was just deleted
+		c.write.ExistingCollection = true
+	}
 	return c.proposeRebuild(m)
 }
 
-// planChange tries the new model, and returns the step that begins a change with two generations of vectors. It is nil
-// if the old vectors are to be dropped first, or there are none to keep.
+// planChange tries the new model, and returns the step that begins or continues a change with two generations of
+// vectors. The step is nil if the old vectors are to be dropped first, or there are none to keep.
 func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
@@ -88,12 +92,15 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	}
 	defer v.Close()
 	coll, err := v.Collection(c.collection)
-	// The stand-in follows from this shard's own counts, so it is chosen before they are summed.
-	served := query.WithStandIn(c.ctx(), c.s.opts.Embedders, coll)
-	if err == nil && coll != nil {
-		coll, err = withShardTotals(v, coll)
-	}
 	if err != nil || coll == nil { // the state machine refuses a missing collection
+		return nil, err
+	}
+	// The old model is looked for afresh, whatever an earlier reembed has found. That takes this shard's own counts.
+	old := *coll
+	old.Next.OldModelGone = false
+	served := query.WithStandIn(c.ctx(), c.s.opts.Embedders, &old)
+	coll, err = withShardTotals(v, coll)
+	if err != nil || coll == nil {
 		return nil, err
 	}
 	name := *cmp.Or(in.Embedder, new(coll.LatestEmbedder()))
@@ -107,9 +114,14 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 			Dimension:  uint32(coll.Dimension),
 		}
 	}
+	repeated := begin != nil && coll.Changing() && name == coll.Next.Embedder
 	checker, ok := c.s.opts.Embedders.(modelChecker)
 	if !ok || c.s.opts.Embedders.Dimensions(name) == 0 {
-		return begin, nil // this node lacks the embedder, so only the leaders can try it
+		// This node lacks the embedder, so only the leaders can try it.
+		if repeated {
+			return command.CopyOfChange(coll), nil
+		}
+		return begin, nil
 	}
 	ctx, cancel := context.WithDeadline(c.ctx(), query.HalfTime(c.ctx())) // the write needs time too
 	defer cancel()
@@ -118,21 +130,50 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 	}
 	begin.Model = checker.ModelOf(name)
 	begin.Dimension = uint32(c.s.opts.Embedders.Dimensions(name))
+	resumes := repeated && c.mayResume(ctx, checker, coll)
 	differ, err := checker.VectorsDiffer(ctx, v, served)
+	if resumes {
+		resume := command.CopyOfChange(coll)
+		if err == nil {
+			resume.OldModelGone = differ
+		}
+		return resume, nil
+	}
 	// The usual reason to embed again with the same embedder is that its model has changed, so that is assumed if it
 	// can't be compared now.
 	assumed := err != nil && name == served.Embedder
 	begin.OldModelGone = differ || assumed
 	if assumed {
-		warning := "the embedder could not be compared with the stored vectors, so searches by text use only words " +
-			"until the switch. Another reembed compares it again"
-		header := c.g.Writer.Header()
-		if earlier := header.Get(wire.HeaderWarning); earlier != "" { // clients read only one
-			warning += "; " + earlier
-		}
-		header.Set(wire.HeaderWarning, warning)
+		c.prependWarning("the embedder could not be compared with the stored vectors, so searches by text use only " +
+			"words until the switch. Another reembed compares it again")
 	}
 	return begin, nil
+}
+
+// mayResume reports whether a repeated reembed keeps the new vectors. In doubt it does, because they may have cost
+// hours, and a busy model is the usual reason for the doubt.
+func (c *call) mayResume(ctx context.Context, checker modelChecker, coll *snippet.Collection) bool {
+	const startOver = "To start over, first run: snipctl collection reembed --cancel"
+	same, err := checker.CanResume(ctx, coll)
+	switch {
+	case err != nil:
+		c.prependWarning(fmt.Sprintf("the change continues, but its vectors could not be compared with the model: "+
+			"%v. %s", err, startOver))
+	case same && coll.Next.Refused > 0:
+		c.prependWarning("the change continues, and the texts that the model has refused aren't retried. " + startOver)
+	case !same && coll.Next.Embedded > 0:
+		c.prependWarning("the change starts over, because the new model now makes other vectors")
+	}
+	return same || err != nil
+}
+
+// prependWarning joins a warning with any earlier one, because clients read only one header.
+func (c *call) prependWarning(warning string) {
+	header := c.g.Writer.Header()
+	if earlier := header.Get(wire.HeaderWarning); earlier != "" {
+		warning += "; " + earlier
+	}
+	header.Set(wire.HeaderWarning, warning)
 }
 
 // checkNewModel refuses to give up vectors for a model that makes none. It only warns if there are none to lose, or if

@@ -269,6 +269,33 @@ func (v *View) WaitingVector(
 	return vector, about, err
 }
 
+// WithWaitingVector calls found for each text whose number is in [from, to), and for which an embedder has made a
+// vector of the waiting generation.
+func (v *View) WithWaitingVector(
+	ctx context.Context, c *snippet.Collection, from, to uint64, found func(snippet.NumberedText, snippet.Vector),
+) error {
+	var docs []snippet.Document
+	var snippets []*snippet.Snippet
+	all := func(string, []byte) bool { return true }
+	err := v.FindSnippets(ctx, c.ID, from, to, all, func(d *snippet.Document, s *snippet.Snippet) {
+		docs = append(docs, *d)
+		snippets = append(snippets, s)
+	})
+	if err != nil {
+		return err
+	}
+	for i, s := range snippets {
+		vector, about, err := v.WaitingVector(c, &docs[i], s.Index)
+		if err != nil {
+			return err
+		}
+		if vector != nil && about.ByEmbedder {
+			found(snippet.NumberedText{Number: s.Number, Title: docs[i].Title, Content: s.Content}, vector)
+		}
+	}
+	return nil
+}
+
 // WithoutVector is Unembedded for the generation that serves in c, which may be a result of Collection.Waiting. It is
 // exact while the collection retires a generation, too.
 func (v *View) WithoutVector(

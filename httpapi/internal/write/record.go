@@ -75,7 +75,7 @@ func (o *Operation) actionOf(m *command.Mutation, r *command.Result) (action str
 			return "cancel_reembed", false
 		case step == command.ModelChange_CONFIRM:
 			return "confirm_reembed", false
-		case step == command.ModelChange_BEGIN, op.PutCollection.GetReembed():
+		case step == command.ModelChange_BEGIN, step == command.ModelChange_COPY, op.PutCollection.GetReembed():
 			return "reembed", false
 		case op.PutCollection.GetReindex():
 			return "reindex", false

@@ -292,3 +292,34 @@ func TestCallsGoOnWhileTheOldModelsKeyIsRevoked(t *testing.T) {
 		return nil
 	})
 }
+
+func TestARepeatedReembedKeepsTheVectorsThatTheModelStillMakes(t *testing.T) {
+	t.Parallel()
+	base, id, old, next := startStalledChange(t)
+	// A client's new vector shows whether the generation is still the same, because the embedder can't make it again.
+	nodetest.Request(t, "POST", base+notes+"/docs/"+id+"/snippets",
+		`{"snippets":[{"content":" ","vector":[1,1],"model":"next"}]}`)
+	repeat := func(when string, wantKept bool) {
+		t.Helper()
+		nodetest.Request(t, "POST", base+notes+"/reembed", `{"embedder":"next"}`)
+		change := request[wire.Collection](t, "GET", base+notes+settled, "").Embedding.Change
+		if kept := change.Embedded == 2; kept != wantKept {
+			t.Fatalf("%s, the change is %+v", when, change)
+		}
+	}
+	repeat("with the same model", true)
+	old.axis.Store(1)
+	repeat("without the old model", true)
+	found := request[searchResult](t, "POST", base+notes+"/search"+settled, `{"text":"crane"}`)
+	if !strings.Contains(found.Warning, "replaced") {
+		t.Errorf("without the old model, a search finds %+v", found)
+	}
+	old.axis.Store(0)
+	repeat("with the old model back", true)
+	wantMatch(t, base, id)
+	next.status.Store(503)
+	repeat("while the new model is away", true)
+	next.status.Store(0)
+	next.axis.Store(0)
+	repeat("with other weights", false)
+}

@@ -38,6 +38,7 @@ var _ interface {
 var _ interface {
 	CheckWorks(ctx context.Context, name string) (transient bool, err error)
 	ModelOf(name string) string
+	CanResume(ctx context.Context, c *snippet.Collection) (bool, error)
 	VectorsDiffer(ctx context.Context, view snippet.Reader, c *snippet.Collection) (bool, error)
 } = (*embedder.Embedders)(nil)
 
@@ -72,6 +73,8 @@ var _ interface {
 	FindSnippets(ctx context.Context, coll uint32, from, to uint64,
 		match func(title string, text []byte) bool, found func(*snippet.Document, *snippet.Snippet)) error
 	WithoutVector(ctx context.Context, c *snippet.Collection, from, to uint64) ([]snippet.NumberedText, error)
+	WithWaitingVector(ctx context.Context, c *snippet.Collection, from, to uint64,
+		found func(snippet.NumberedText, snippet.Vector)) error
 } = (*fsm.View)(nil)
 
 // What httpapi/internal/query looks for in the Reranker. Only a model in the process has a known vocabulary.

@@ -1,0 +1,99 @@
+package embedder
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A repeated reembed keeps the new vectors that have been made, and paid for. But the operator may also repeat it
+// because the new model has changed again, so this file compares the model with those vectors.
+
+// waitingState is implemented by a State whose waiting vectors can be read, such as *storage.View.
+type waitingState interface {
+	WithWaitingVector(ctx context.Context, c *snippet.Collection, from, to uint64,
+		found func(snippet.NumberedText, snippet.Vector)) error
+}
+
+// CanResume reports whether the new embedder of a changing collection still makes the vectors that wait for the switch.
+// c has the counts of all shards. An error means that this is unknown, and is meant to be shown to clients.
+func (e *Embedders) CanResume(ctx context.Context, c *snippet.Collection) (bool, error) {
+	m := e.forNewCollections(c.Next.Embedder)
+	if m == nil {
+		return false, e.unknown(c.Next.Embedder)
+	}
+	if c.Next.Embedded == 0 { // there is no vector to compare, but the change may have been confirmed
+		return m.Dimensions == c.Next.Dimension && m.hasMade(c.Next.Model) && c.Next.Refused == 0, nil
+	}
+	if node, ok := e.node.(shardedNode); ok {
+		shards, err := node.CollectionInShards(ctx, c.Name)
+		if err != nil {
+			return false, err
+		}
+		for _, part := range shards {
+			if part.Changing() && m.matches(part.Waiting()) != nil {
+				return false, nil
+			}
+		}
+	}
+	// The recorded names fit. But a model server may have other weights under the same name.
+	if m.local != nil {
+		return true, nil
+	}
+	texts, vectors, err := e.sampleWaiting(ctx, c)
+	if err != nil {
+		return false, err
+	}
+	cosines, err := e.Similarities(ctx, c.Waiting(), texts, vectors)
+	return err == nil && slices.Min(cosines) >= sameModelCosine, err
+}
+
+var errNoWaitingSample = errors.New("this node's shard has none of them")
+
+// sampleWaiting returns a few texts of this shard, at least one, with the waiting vectors that the embedder has made.
+// The sample has the earliest vectors, which differ if the weights have changed since, and vectors of the newest texts.
+func (e *Embedders) sampleWaiting(
+	ctx context.Context, c *snippet.Collection,
+) (texts []snippet.NumberedText, vectors []snippet.Vector, err error) {
+	state, err := e.node.State(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer state.Close()
+	waiting, ok := state.(waitingState)
+	if !ok {
+		return nil, nil, errNoWaitingSample
+	}
+	type pair struct {
+		text   snippet.NumberedText
+		vector snippet.Vector
+	}
+	sample := map[uint64]pair{}
+	// The leader began at LateFrom. From there it works downwards, and follows the new texts upwards.
+	for _, below := range []uint64{c.Next.LateFrom, c.NextSnippet} {
+		var found []pair
+		add := func(text snippet.NumberedText, v snippet.Vector) { found = append(found, pair{text, v}) }
+		for below > 0 && len(found) == 0 {
+			from := below - min(below, scanStep)
+			if err := waiting.WithWaitingVector(ctx, c, from, below, add); err != nil {
+				return nil, nil, err
+			}
+			below = from
+		}
+		if n := len(found); n > 0 {
+			for _, p := range []pair{found[0], found[n/2], found[n-1]} {
+				sample[p.text.Number] = p
+			}
+		}
+	}
+	if len(sample) == 0 {
+		return nil, nil, errNoWaitingSample
+	}
+	for _, p := range sample {
+		texts = append(texts, p.text)
+		vectors = append(vectors, p.vector)
+	}
+	return texts, vectors, nil
+}
