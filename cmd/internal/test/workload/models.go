@@ -138,22 +138,28 @@ func (m *Models) search(ctx context.Context, rng *rand.Rand) {
 	query := fmt.Sprint("query ", rng.IntN(20))
 	in := wire.SearchInput{Text: query, Mode: "vector", Limit: new(2 * modelDocuments * modelSnippets)}
 	result, _, err := m.client.Search(ctx, collModels, in, client.OnEndpoint(n.URL), client.WithConsistency(level))
-	if err != nil {
-		return
+	if err == nil { // an error is no violation, because a fault may have hit the node or its majority
+		m.checkSearch(n.ID, level, query, result)
 	}
+}
+
+// checkSearch notes what is wrong with a node's answer.
+func (m *Models) checkSearch(node string, level client.Consistency, query string, result *wire.SearchResult) {
+	// Both models always work, and a search that lacks a majority fails. So no fault excuses a search by words.
 	hits := slices.DeleteFunc(result.Hits, func(h wire.Hit) bool { return h.Similarity == nil })
-	if len(hits) == 0 && result.Warning != "" { // it has used words
+	if len(hits) == 0 && result.Warning != "" {
+		m.found.Add("model_gap", collModels, "a %s search at %s has used words: %s", level.Level, node, result.Warning)
 		return
 	}
 	m.searches++
 	if !rankedByOneModel(query, hits) {
 		m.found.Add("one_model", collModels, "a %s search for %q at %s mixes models: %.2000s",
-			level.Level, query, n.ID, asJSON(hits))
+			level.Level, query, node, asJSON(hits))
 	}
 	stable := slices.DeleteFunc(hits, func(h wire.Hit) bool { return !strings.HasPrefix(h.ID, stablePrefix) })
 	if want := modelDocuments * modelSnippets; level.Level == client.LevelLinearizable && len(stable) != want {
 		m.found.Add("model_vectors", collModels, "a search at %s finds %d of %d unchanged snippets",
-			n.ID, len(stable), want)
+			node, len(stable), want)
 	}
 }
 

@@ -3,6 +3,7 @@ package workload
 import (
 	"testing"
 
+	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -24,5 +25,13 @@ func TestMixedModelsAreFound(t *testing.T) {
 		if got := rankedByOneModel("q", c.hits); got != c.want {
 			t.Errorf("%s: got %v", name, got)
 		}
+	}
+}
+
+func TestASearchByWordsIsAViolation(t *testing.T) {
+	var m Models
+	m.checkSearch("n1", client.Local(), "q", &wire.SearchResult{Warning: "only the text was searched"})
+	if len(m.found) != 1 {
+		t.Errorf("the violations are %v", m.found)
 	}
 }
