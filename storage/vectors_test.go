@@ -609,3 +609,29 @@ func TestSearchesAtAnyMemoryLimit(t *testing.T) {
 		}
 	}
 }
+
+// A node that has no memory for its vectors has none for the filter index either.
+//
+//test:long
+func TestSpilledVectorsAreSearchedApproximatelyWithoutAFilterIndex(t *testing.T) {
+	const documents, dim = 12_000, 256
+	db := openDB(t, t.TempDir(), small())
+	db.filters.SetLimit(0)
+	next := aroundTopics(rand.New(rand.NewPCG(1, 1)), dim, 100)
+	embedEach(t, db, "c", documents, next)
+	reopenVectors(db, func(o *vectorcache.Options) {
+		o.ApproximateFrom = documents / 2
+		o.LimitBytes = documents * 100
+	})
+	for _, text := range []string{`{"n":{"$ne":1}}`, `{"n":1}`} {
+		filter, err := snippet.ParseFilter("filter", []byte(text))
+		must(t, err)
+		q := snippet.Search{Vector: next(0), Filter: filter}
+		awaitIndex(t, db, q)
+		want := idsOf(mustSearch(t, db, "c", q))
+		q.Approximate = true
+		if got := idsOf(mustSearch(t, db, "c", q)); len(got) != 10 || !slices.Equal(got, want) {
+			t.Errorf("the filter %s finds %v, want %v", text, got, want)
+		}
+	}
+}

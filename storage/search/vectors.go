@@ -110,7 +110,8 @@ func (x *searcher) minSimilarity() float64 {
 // nearest returns the want snippets with the nearest vectors, or all if there are fewer; then all is true.
 func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
 	// A search that begins with post-filtering stays exact, or its order would change when the filter is resolved.
-	x.approximate = x.approximate && !x.unresolved()
+	// That isn't worth reading all vectors from the disk, so a search of spilled vectors accepts the change.
+	x.approximate = x.approximate && x.cached != nil && (!x.unresolved() || x.cached.Spilled())
 	switch {
 	case x.query == nil: // the collection has no vectors
 	case x.cached == nil:
@@ -168,6 +169,31 @@ func (x *searcher) nearestExact(want int, before []rank.Scored) ([]rank.Scored, 
 	}
 }
 
+// approximateMatches searches the approximate index for k matches that the filter keeps. While the filter is
+// unresolved, it asks for ever more matches, and post-filters them. ok is false if an exact scan is the better choice.
+func (x *searcher) approximateMatches(k int, effort vector.Effort) (matches []vector.Match, ok bool, err error) {
+	for depth := 4 * k; x.unresolved(); depth *= 4 {
+		matches, ok, err = x.filteredCache().Approximate(x.ctx, depth, effort)
+		if err != nil || !ok || len(matches) < depth {
+			return matches, ok, err
+		}
+		missing := k
+		for _, m := range matches {
+			kept, err := x.keeps(m.Number)
+			if err != nil {
+				return nil, false, err
+			}
+			if kept {
+				missing--
+			}
+			if missing == 0 {
+				return matches, true, nil
+			}
+		}
+	}
+	return x.filteredCache().Approximate(x.ctx, k, effort)
+}
+
 // firstTier is the number of hits in the first tier of an approximate search. Each further tier ends at ten times as
 // many hits as the one before.
 const firstTier = 10
@@ -178,7 +204,7 @@ const firstTier = 10
 func (x *searcher) nearestInTiers(want int) (hits []rank.Scored, err error) {
 	for end := firstTier; len(hits) < want; end *= 10 {
 		k := end + (end-firstTier)/10 // a tenth more, to make up for dropped hits
-		matches, ok, err := x.filteredCache().Approximate(x.ctx, k, vector.Thorough)
+		matches, ok, err := x.approximateMatches(k, vector.Thorough)
 		if err != nil {
 			return nil, err
 		}
@@ -204,7 +230,7 @@ func (x *searcher) nearestInTiers(want int) (hits []rank.Scored, err error) {
 // nearestForFusion is the vector side of an approximate hybrid search. That needs no tiers, because the lengths of the
 // fused lists don't depend on the page.
 func (x *searcher) nearestForFusion(want int) ([]rank.Scored, error) {
-	matches, ok, err := x.filteredCache().Approximate(x.ctx, want, vector.Quick)
+	matches, ok, err := x.approximateMatches(want, vector.Quick)
 	if err != nil {
 		return nil, err
 	}

@@ -86,6 +86,11 @@ func (s *Search) selected() int {
 	return math.MaxInt32
 }
 
+// Spilled reports whether a scan would read rows from a spill file.
+func (s *Search) Spilled() bool {
+	return slices.ContainsFunc(s.Scopes, func(scope Scope) bool { return scope.spilled })
+}
+
 func (s *Search) filtered() bool { return s.Filter != nil || s.Only != nil }
 
 func (s *Search) passes(number uint64) bool {

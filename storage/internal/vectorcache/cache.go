@@ -371,6 +371,9 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	if c.ctx.Err() != nil {
 		return nil, nil, ErrClosed
 	}
+	if whole := c.loads[all]; whole != nil && whole.quickerThanOwners(r) {
+		missing = []setKey{all}
+	}
 	var loads []*load
 	need := r.Vectors*vector.BytesPerVector(r.Collection.Dimension) + min(r.OwnerCount, r.Vectors)*bytesPerOwner
 	for _, key := range missing {

@@ -56,6 +56,21 @@ func newLoad(bytes int64, spilled bool) *load {
 	return l
 }
 
+// storedReadCost is about how many vectors a load takes from a spill file in the time of reading one stored vector.
+const storedReadCost = 32
+
+// quickerThanOwners reports whether the load of a whole collection will probably end before a load of the request's
+// owners would. That is so for the few owners who have a large part of a large collection.
+func (l *load) quickerThanOwners(r Request) bool {
+	select {
+	case <-l.slow:
+		return false
+	default:
+		storedBytes := r.Vectors * 4 * int64(r.Collection.Dimension)
+		return storedBytes >= splitBytes && uint64(r.Vectors)*storedReadCost >= r.Collection.Embedded
+	}
+}
+
 // startLoad starts a load in the background. The caller holds c.mu.
 func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 	load := newLoad(bytes, spilled)

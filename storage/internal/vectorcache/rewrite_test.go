@@ -240,3 +240,20 @@ func TestOldViewsAfterManyCommits(t *testing.T) {
 		t.Error("the cache serves a view that it has forgotten")
 	}
 }
+
+func TestOnlyALargeOwnerWaitsForTheLoadOfItsCollection(t *testing.T) {
+	db := newDB(t)
+	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
+	whole := newLoad(0, true)
+	db.loads[setKey{coll: c.ID, all: true}] = whole
+	waits := func(who int, vectors int64) bool {
+		_, loads, _ := db.find(Request{Collection: c, Owners: []snippet.Owner{owner(who)}, Vectors: vectors})
+		return slices.Contains(loads, whole)
+	}
+	if waits(1, 10_000) || !waits(2, 800_000) {
+		t.Error("the small owner waits, or the large one reads its stored vectors")
+	}
+	if whole.markSlow(); waits(3, 800_000) {
+		t.Error("an owner waits while the spill file is written")
+	}
+}
