@@ -26,6 +26,8 @@ import (
 type flatSegment struct {
 	codes []uint8
 	words []flatWord
+	// from is a lower bound on the rows of the codes.
+	from Row
 }
 
 // flatWord says which of 64 snippet numbers have codes. It is a rank dictionary, so unused numbers take no memory.
@@ -83,7 +85,7 @@ func (x *Index) reserveCodes(v *View, from Row) func(Row) []uint8 {
 			words[i] = flatWord{index: index, present: present[index], first: int32(codes)}
 			codes += bits.OnesCount64(present[index])
 		}
-		added = append(added, flatSegment{codes: allocate[uint8](codes * size), words: words})
+		added = append(added, flatSegment{codes: allocate[uint8](codes * size), words: words, from: from})
 		x.bytes += int64(codes*size + len(memoryOf(words)))
 	}
 	x.segments = slices.Concat(x.segments, added)
@@ -133,11 +135,31 @@ func (x *Index) extendFlatOnly(ctx context.Context, v *View) (*Index, error) {
 	return &next, nil
 }
 
+// FlatCodesOf returns an index of the kind FlatOnly with a code for each row of a view, for MovedTo. It leaves out the
+// segments of later rows, because the new set encodes these rows again. The error is ErrDamaged or ctx's.
+func (x *Index) FlatCodesOf(ctx context.Context, v *View) (*Index, error) {
+	cut := *x
+	cut.segments = nil
+	for _, segment := range x.segments {
+		if segment.from < v.end {
+			cut.segments = append(cut.segments, segment)
+			continue
+		}
+		cut.bytes -= int64(len(segment.codes) + len(memoryOf(segment.words)))
+		cut.added -= len(segment.codes) / codeBytes(x.dim, x.kind)
+	}
+	return cut.extendFlatOnly(ctx, v)
+}
+
 // MovedTo returns an index of the kind FlatOnly for a set that has the same vectors in another order. The two indexes
 // share their codes, which don't refer to rows.
 func (x *Index) MovedTo(s *Set) *Index {
 	moved := *x
 	moved.end = s.end()
+	moved.segments = slices.Clone(x.segments)
+	for i := range moved.segments {
+		moved.segments[i].from = 0
+	}
 	return &moved
 }
 

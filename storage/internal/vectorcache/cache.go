@@ -399,7 +399,10 @@ func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
 	scope := vector.Scope{View: set.View(r.Index)}
 	if r.Owners != nil {
 		scope.Spans, scope.Rows = set.spansOf(r.Owners)
-		if set.scattered() { // only searches among owners gain from a rewrite, so only they start one
+		// Only searches among owners gain from a rewrite, so only they start one. A rewrite cancels the build of an
+		// index, so the build goes first: under steady writes, it might never end otherwise.
+		awaitsIndex := set.index == nil && set.stopIndexing != nil
+		if set.scattered() && !awaitsIndex {
 			c.startRewrite(set)
 		}
 		return &Snapshot{Scopes: []vector.Scope{scope}, Owners: set.owners}

@@ -189,9 +189,11 @@ func (c *Cache) findRoomForIndex(set *cachedSet, need int64, searched bool) bool
 	if set.bytes-set.SpillableBytes()+need > c.loadLimit() { // evicting all others wouldn't help
 		return false
 	}
-	if c.admit(need) {
-		return true
-	}
+	return c.admit(need) || c.spillForIndex(set, need)
+}
+
+// spillForIndex makes room for building the index of a set by spilling the set's own rows, or returns false.
+func (c *Cache) spillForIndex(set *cachedSet, need int64) bool {
 	excess := c.used + need - c.loadLimit()
 	if excess > set.SpillableBytes() {
 		return false

@@ -57,7 +57,7 @@ func (c *Cache) readIndexFile(coll uint32, rows *vector.View, vectors int) (stor
 func (c *Cache) writeIndexFiles() error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
-	room, err := c.diskHasRoom()
+	room, err := c.diskHasRoom(0)
 	if err != nil {
 		return err
 	}

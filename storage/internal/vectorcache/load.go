@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -41,6 +42,10 @@ type load struct {
 	// copying says that the load is a rewrite in its first step. inherited is what the new set keeps of the old one.
 	copying   bool
 	inherited indexState
+	// replacedBytes is the size of the old spill file, once a rewrite has replaced that file.
+	replacedBytes int64
+	// withoutFile says that the load reads all stored vectors, because no spill file helps.
+	withoutFile atomic.Bool
 	// searched is when a search last asked for the set; zero if none did.
 	searched time.Time
 	missed   missedChanges
@@ -62,6 +67,9 @@ const storedReadCost = 32
 // quickerThanOwners reports whether the load of a whole collection will probably end before a load of the request's
 // owners would. That is so for the few owners who have a large part of a large collection.
 func (l *load) quickerThanOwners(r Request) bool {
+	if l.withoutFile.Load() {
+		return false
+	}
 	select {
 	case <-l.slow:
 		return false
@@ -98,9 +106,13 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 			c.install(key, load, read, at)
 		}
 		close(load.done)
-		// The old set of a failed rewrite may hold on to a purged file, so it doesn't wait for the next search.
-		if old := c.sets[key]; old != nil && load.copying {
+		switch old := c.sets[key]; {
+		case old == nil:
+		case load.copying || load.purged: // the old set may keep a purged file open, so don't wait for a search
 			c.reloadIfNeeded(old)
+		case old.superseded && load.replacedBytes > 0:
+			// The rewrite has failed to catch up. The next load can use its file, whereas the old set would repeat it.
+			c.remove(old)
 		}
 	})
 	return load
@@ -183,7 +195,7 @@ func (c *Cache) warmOne(coll *snippet.Collection) {
 			load = c.startLoad(key, bytesIfSpilled(coll, bytes), true)
 		}
 	}
-	for load != nil {
+	for load != nil && !load.copying { // during a rewrite, the old set serves
 		c.mu.Unlock()
 		<-load.done // a search that needs the vectors reports the error
 		c.mu.Lock()
@@ -206,6 +218,11 @@ func (c *Cache) warmIndexes(colls []snippet.Collection) {
 		set := c.sets[setKey{coll: colls[i].VectorSpace(), all: true}]
 		if set != nil && colls[i].Approximate && CanApproximate(&colls[i]) {
 			set.indexWanted = true
+			// The rows of a set that doesn't fit have filled the memory, but its searches gain more from the index.
+			if set.SpilledChunks() > 0 && set.index == nil && c.mayIndex(set) {
+				need, _ := c.indexSize(set)
+				c.spillForIndex(set, need)
+			}
 			c.maintainIndex(set, false)
 		}
 	}
@@ -258,6 +275,7 @@ func (c *Cache) readView(key setKey, load *load) (*ownedSet, uint64, error) {
 
 // readDatabase reads all vectors of a set from the database.
 func (c *Cache) readDatabase(v View, key setKey, load *load) (_ *ownedSet, err error) {
+	load.withoutFile.Store(true)
 	all := newOwnedSet(0)
 	if load.spilled {
 		// The set doesn't fit into the memory, so each piece goes to the spill file before the next one is read.

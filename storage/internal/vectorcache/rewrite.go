@@ -45,7 +45,7 @@ func (s *cachedSet) scattered() bool {
 	return s.extraSpansIn(s.SpilledChunks()) >= max(s.Len()/rowsPerExtraSpan, minExtraSpans)
 }
 
-// startRewrite starts to rewrite the file of a set with spilled rows, and reports whether it has. The caller holds c.mu.
+// startRewrite starts to rewrite the file of a set with spilled rows, or returns false. The caller holds c.mu.
 func (c *Cache) startRewrite(set *cachedSet) bool {
 	if c.sets[set.setKey] != set || c.loads[set.setKey] != nil || c.ctx.Err() != nil {
 		return false
@@ -150,7 +150,7 @@ func (c *Cache) copyByOwner(key setKey, load *load, r *rewritten) error {
 	load.inherited = indexState{indexWanted: old.indexWanted, trainedAfter: old.trainedAfter}
 	c.mu.Unlock()
 	if index != nil && index.Kind() == vector.FlatOnly {
-		r.flatCodes, err = index.Extend(c.ctx, view)
+		r.flatCodes, err = index.FlatCodesOf(c.ctx, view)
 	}
 	return err
 }
@@ -167,7 +167,7 @@ func (r *rewritten) addRuns(chunk *vector.Chunk, names []snippet.Owner) {
 }
 
 // mayCopy returns why a rewrite must stop, or nil. The disk must have room for all that is left to write, and then
-// still so much spare space that diskHasRoom keeps the other files.
+// still so much spare space that diskHasRoom keeps the files, both before and after the switch.
 func (c *Cache) mayCopy(key setKey, load *load, r *rewritten) error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
@@ -175,8 +175,10 @@ func (c *Cache) mayCopy(key setKey, load *load, r *rewritten) error {
 	if err != nil {
 		return err
 	}
-	left := int64(r.rows)*vector.FileBytesPerVector(r.dimension) - r.file.end
-	if c.filesDisabled || c.opts.OutOfSpace() || spare-left < c.fileBytes()+writeBytes {
+	size := int64(r.rows) * vector.FileBytesPerVector(r.dimension)
+	left := size - r.file.end
+	growth := max(size-c.files[c.spillPath(key.coll)], 0) // after a purge, c.files lacks the old file
+	if c.filesDisabled || c.opts.OutOfSpace() || spare-left < c.fileBytes()+growth+writeBytes {
 		return errNoRoom
 	}
 	c.mu.Lock()
@@ -199,14 +201,14 @@ func (c *Cache) stillWanted(key setKey, load *load) error {
 func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
-	// ext4 would write the whole new file to the disk before it lets a rename replace another file.
-	path := c.spillPath(key.coll)
-	if err := c.removeFile(path); err != nil {
-		return err
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.stillWanted(key, load); err != nil {
+		return err
+	}
+	// ext4 would write the whole new file to the disk before it lets a rename replace another file.
+	path := c.spillPath(key.coll)
+	if err := c.removeFile(path); err != nil {
 		return err
 	}
 	if err := os.Rename(c.rewritePath(key.coll), path); err != nil {
@@ -216,6 +218,7 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	old := c.sets[key]
 	old.superseded = true
 	load.copying = false
+	load.replacedBytes = old.file.end
 	load.searched = old.searched
 	load.bytes = int64(r.rows)*vector.BytesPerSpilledVector + int64(len(r.runs))*bytesPerOwner
 	c.spillDownTo(c.loadLimit()-load.bytes, c.now())

@@ -3,6 +3,7 @@ package vectorcache
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -255,5 +256,153 @@ func TestOnlyALargeOwnerWaitsForTheLoadOfItsCollection(t *testing.T) {
 	}
 	if whole.markSlow(); waits(3, 800_000) {
 		t.Error("an owner waits while the spill file is written")
+	}
+}
+
+// holdRewrite starts a rewrite on a disk with so much spare space, and stops it before it copies the first row.
+func (db *memoryDB) holdRewrite(c *snippet.Collection, spare int64) (resume func()) {
+	held, resume := db.holdFileWrites()
+	wait := db.opts.SpareBytes
+	db.opts.SpareBytes = func() (int64, error) {
+		_, err := wait()
+		return spare, err
+	}
+	db.spans(c)
+	<-held
+	return resume
+}
+
+// rewriteAndCatchUp runs a rewrite that has to append missed vectors to its new file, and returns the cached set.
+func (db *memoryDB) rewriteAndCatchUp(c *snippet.Collection, spare int64) *cachedSet {
+	resume := db.holdRewrite(c, spare)
+	db.embedMore(c, minWriteRows, scatteredOwners)
+	db.mu.Lock()
+	db.loads[setKey{coll: c.ID, all: true}].missed.keysOnly = true
+	db.mu.Unlock()
+	resume()
+	return db.awaitLoads(c)
+}
+
+//test:long
+func TestARewriteCatchesUpWhileTheOldFileStillTakesSpace(t *testing.T) {
+	db, c := newScattered(t, 256, 150)
+	old := db.awaitLoads(c)
+	spare := diskShare*(db.fileBytes()+writeBytes) - db.fileBytes()/4 // a little too little for an append
+	if set := db.rewriteAndCatchUp(c, spare); set == old || set == nil || !db.check(c) {
+		t.Error("the rewrite has failed")
+	}
+}
+
+//test:long
+func TestARewriteThatCannotCatchUpIsNotRepeated(t *testing.T) {
+	db, c := newScattered(t, 256, 150)
+	db.rewriteAndCatchUp(c, 3*db.fileBytes()+writeBytes)
+	sorted, err := os.ReadFile(db.spillPath(c.ID))
+	must(t, err)
+	db.check(c, owner(3))
+	db.awaitLoads(c)
+	if now, _ := os.ReadFile(db.spillPath(c.ID)); !bytes.Equal(now, sorted) {
+		t.Error("the next search has thrown the sorted file away")
+	}
+}
+
+// A purged file has no name any more, but takes its space until the rewrite has ended.
+func TestARewriteAfterAPurgeLeavesSpareSpaceForItsFile(t *testing.T) {
+	db, c := newScattered(t, 256, 150)
+	spare := db.fileBytes()*3/2 + writeBytes
+	db.opts.SpareBytes = func() (int64, error) { return spare, nil }
+	must(t, db.Purge())
+	if db.awaitLoads(c); len(spillPaths(db.dir)) > 0 {
+		t.Error("the rewrite has taken the spare space")
+	}
+}
+
+func TestAPurgeDuringAReloadReplacesTheSetWithoutASearch(t *testing.T) {
+	db, c := newScattered(t, 64, 1000)
+	old := db.awaitLoads(c)
+	db.commits.Lock() // the reload of the first purge waits for its view
+	err := errors.Join(db.Purge(), db.Purge())
+	db.commits.Unlock()
+	must(t, err)
+	if db.awaitLoads(c) == old {
+		t.Error("the old set keeps the purged file open")
+	}
+}
+
+//test:long
+func TestARewriteDoesNotCancelTheBuildOfAnIndex(t *testing.T) {
+	db, c := newScattered(t, 384, 107)
+	db.opts.ApproximateFrom = 1000
+	c.Approximate = true
+	old := db.awaitLoads(c)
+	db.training <- struct{}{}
+	db.snapshot(c)
+	if db.spans(c); db.awaitLoads(c) != old {
+		t.Error("the set was replaced during the build")
+	}
+	<-db.training
+	db.settledIndex(c)
+	if db.spans(c); db.awaitLoads(c) == old {
+		t.Error("there is no rewrite after the build")
+	}
+}
+
+//test:long
+func TestVectorsWrittenDuringARewriteGetOneFlatCode(t *testing.T) {
+	db, c := newScattered(t, 384, 150)
+	db.opts.ApproximateFrom = 1000
+	c.Approximate = true
+	db.snapshot(c)
+	db.settledIndex(c)
+	for range 2 { // the second rewrite must keep the codes that the first has moved
+		resume := db.holdRewrite(c, 1<<40)
+		db.embedMore(c, vector.ChunkRows, scatteredOwners)
+		var before *vector.Index
+		eventually(t, "the extension of the old index", func() bool {
+			db.mu.Lock()
+			defer db.mu.Unlock()
+			old := db.sets[setKey{coll: c.ID, all: true}]
+			before = old.index
+			return old.stopIndexing == nil
+		})
+		resume()
+		db.awaitLoads(c)
+		if after, _ := db.settledIndex(c); after.Kind() != vector.FlatOnly || after.Bytes() != before.Bytes() {
+			t.Fatalf("the index of the kind %v has %d bytes, and had %d", after.Kind(), after.Bytes(), before.Bytes())
+		}
+		db.writeAll()
+		db.SetLimit(scatteredRows*160, 0)
+	}
+}
+
+func TestAStartBuildsTheIndexOfSpilledVectors(t *testing.T) {
+	db, c := newScattered(t, 384, 107)
+	c.Approximate = true
+	db.restart()
+	db.opts.ApproximateFrom = 1000
+	db.setLimit(scatteredRows * 107)
+	db.warm()
+	if index, _ := db.settledIndex(c); index == nil {
+		t.Error("the first approximate searches would read the whole file")
+	}
+}
+
+func TestAStartDoesNotWaitForARewrite(t *testing.T) {
+	db, c := newScattered(t, 256, 150)
+	db.holdRewrite(c, 1<<40)
+	db.warming = 1
+	db.background.Go(func() { db.warmOne(c) })
+	eventually(t, "the end of the start", func() bool { return db.Stats().Warming == 0 })
+}
+
+func TestNoOwnerWaitsForALoadOfAllStoredVectors(t *testing.T) {
+	db := newDB(t)
+	c := db.embed("c", 10, 1, 384)
+	whole := newLoad(0, false)
+	_, _, err := db.read(setKey{coll: c.ID, all: true}, whole)
+	must(t, err)
+	c.Embedded = 10_000_000
+	if whole.quickerThanOwners(Request{Collection: c, Vectors: 800_000}) {
+		t.Error("an owner waits for a load that has no spill file")
 	}
 }

@@ -92,7 +92,7 @@ func (c *Cache) noteFileWork() {
 func (c *Cache) writeSome() error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
-	room, err := c.diskHasRoom()
+	room, err := c.diskHasRoom(0)
 	if err != nil {
 		return err
 	}
@@ -147,8 +147,8 @@ func (c *Cache) writeSome() error {
 }
 
 // diskHasRoom reports whether there is room for writeBytes on the disk. If the database needs the space of the files,
-// it removes them. The caller holds c.fileMu.
-func (c *Cache) diskHasRoom() (bool, error) {
+// it removes them. replacedBytes is the size of a file whose space will soon be free. The caller holds c.fileMu.
+func (c *Cache) diskHasRoom(replacedBytes int64) (bool, error) {
 	spare, err := c.opts.SpareBytes()
 	taken := c.fileBytes()
 	full := c.opts.OutOfSpace() // spare doesn't reflect quotas
@@ -156,7 +156,7 @@ func (c *Cache) diskHasRoom() (bool, error) {
 	if err == nil && databaseNeedsSpace {
 		err = c.removeFiles()
 	}
-	return !full && !c.filesDisabled && taken+writeBytes < spare/diskShare, err
+	return !full && !c.filesDisabled && taken+writeBytes < (spare+replacedBytes)/diskShare, err
 }
 
 // fileBytes returns the size of all files. The caller holds c.fileMu.
@@ -176,7 +176,7 @@ func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
 		left := int64(writeBytes)
 		var written int
 		c.fileMu.Lock()
-		room, err := c.diskHasRoom()
+		room, err := c.diskHasRoom(load.replacedBytes)
 		if err == nil && !room {
 			err = errNoRoom
 		}

@@ -251,7 +251,7 @@ func TestNoFilesAfterOneFailed(t *testing.T) {
 	db.fileMu.Lock()
 	defer db.fileMu.Unlock()
 	db.opts.SpareBytes = func() (int64, error) { return math.MaxInt64, nil }
-	if room, err := db.diskHasRoom(); room || err != nil {
+	if room, err := db.diskHasRoom(0); room || err != nil {
 		t.Errorf("there is room for files: %v, %v", room, err)
 	}
 }
