@@ -30,32 +30,28 @@ const (
 // roomPause is how often a merge that waits for disk space looks again.
 const roomPause = 10 * time.Second
 
-// nextMerge returns the range of segments that should be merged or rewritten now, which may be empty.
+// nextMerge returns the range of segments that should be merged or rewritten now, which may be empty. The policies pass
+// over a range for which the disk has no room, so that a large segment doesn't hold up the work on smaller ones.
 func (w *Indexes) nextMerge(x *Index) (from, to int, err error) {
 	from, to = w.mergeable(x)
-	if from < to && w.fitsOnDisk(x, from, to, false) {
-		return from, to, nil
+	if from == to {
+		from, to, err = w.widenable(x)
 	}
-	from, to, err = w.widenable(x)
-	if err != nil {
-		return 0, 0, err
+	if from == to && err == nil {
+		from, to, err = w.rewritable(x)
 	}
-	if from < to && w.fitsOnDisk(x, from, to, false) {
-		return from, to, nil
-	}
-	from, to, err = w.rewritable(x)
-	if from < to && w.fitsOnDisk(x, from, to, true) {
-		return from, to, nil
-	}
-	return 0, 0, err
+	return from, to, err
 }
 
 // fitsOnDisk reports whether there is room to merge a range of segments. If not, it schedules another look.
 // For freesSpace, see Options.HasRoom.
 func (w *Indexes) fitsOnDisk(x *Index, from, to int, freesSpace bool) bool {
+	state := x.state.Load()
 	var size uint64
-	for _, s := range x.state.Load().segments[from:to] {
-		size += s.Bytes
+	for _, s := range state.segments[from:to] {
+		// Deleted snippets aren't copied. The estimate assumes that all snippets are equally long.
+		deletedShare := float64(state.tombstones.Count(s.From, s.To)) / float64(max(s.To-s.From, 1))
+		size += uint64(float64(s.Bytes) * (1 - deletedShare))
 	}
 	if w.hasRoom == nil || w.hasRoom(size, freesSpace) {
 		return true
@@ -80,7 +76,8 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 		for to < len(segments) && to-from < mergeSegments && level(segments[to]) <= level(segments[from]) {
 			to++
 		}
-		if to-from == mergeSegments && segments[to-1].To-segments[from].From <= maxSegmentSnippets {
+		due := to-from == mergeSegments && segments[to-1].To-segments[from].From <= maxSegmentSnippets
+		if due && w.fitsOnDisk(x, from, to, false) {
 			return from, to
 		}
 		to = from + 1
@@ -88,15 +85,15 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 	return 0, 0
 }
 
-// widenable returns a range of ordinary segments that fills a wide one, or an empty range. A cold search within an owner
-// takes a disk read for each term in each segment, so a large collection with many owners needs few segments.
+// widenable returns a range of ordinary segments that fills a wide one, or an empty range. A cold search within an
+// owner takes a disk read for each term in each segment, so a large collection with many owners needs few segments.
 func (w *Indexes) widenable(x *Index) (from, to int, err error) {
 	from, to = fillingWideSegment(x.state.Load().segments)
 	if from == to || w.postings.limit < wideSegmentCacheBytes {
 		return 0, 0, nil
 	}
 	total, err := w.storedTotal(x)
-	if err != nil || total.Owners() < wideSegmentOwners {
+	if err != nil || total.Owners() < wideSegmentOwners || !w.fitsOnDisk(x, from, to, false) {
 		return 0, 0, err
 	}
 	return from, to, nil
@@ -166,8 +163,8 @@ func (a *activity) within(period time.Duration) bool {
 func (w *Indexes) rewritable(x *Index) (from, to int, err error) {
 	from, to, err = w.rewritableBy(eagerRewrites, x)
 	if from < to && x.deletions.ongoing() && !x.searches.ongoing() {
-		w.recheck = time.After(activityPause / 4)
-		return w.rewritableBy(lazyRewrites, x)
+		from, to, err = w.rewritableBy(lazyRewrites, x)
+		w.recheck = time.After(activityPause / 4) // last, because fitsOnDisk may set a longer pause
 	}
 	return from, to, err
 }
@@ -180,7 +177,10 @@ func (w *Indexes) rewritableBy(policy rewritePolicy, x *Index) (from, to int, er
 	for i, s := range state.segments {
 		gone := state.tombstones.Count(s.From, s.To)
 		if gone > w.fewTombstones() && float64(gone) > policy.ofSegment*float64(s.To-s.From) {
-			return i, i + 1, nil
+			if w.fitsOnDisk(x, i, i+1, true) {
+				return i, i + 1, nil
+			}
+			continue // rewriting other segments wouldn't remove these tombstones, so they don't count below
 		}
 		all += gone
 		if density := float64(gone) / float64(s.Bytes); density > worstDensity {
@@ -192,7 +192,8 @@ func (w *Indexes) rewritableBy(policy rewritePolicy, x *Index) (from, to int, er
 		return 0, 0, nil
 	}
 	total, err := w.storedTotal(x)
-	if err != nil || float64(all) <= policy.ofIndex*float64(total.Snippets) {
+	due := err == nil && float64(all) > policy.ofIndex*float64(total.Snippets)
+	if !due || !w.fitsOnDisk(x, worst, worst+1, true) {
 		return 0, 0, err
 	}
 	return worst, worst + 1, nil
