@@ -73,13 +73,18 @@ func writeSegment(t *testing.T, c *proctest.Cluster, n int, nodes ...*proctest.N
 	t.Helper()
 	const docs = "/v1/collections/words/docs/"
 	leader := c.LeaderOf(nodes)
+	var written uint64
 	for i := range segmentDocuments {
 		word := segmentWord(n, i)
 		body := map[string]any{"content": strings.Fields(strings.Repeat(word+" ", 512))}
-		leader.Must(http.StatusCreated, http.MethodPut, docs+word, body, nil)
+		written = leader.Must(http.StatusCreated, http.MethodPut, docs+word, body, nil).Index()
 	}
 	for _, node := range nodes {
+		node.WaitApplied(written)
 		proctest.Eventually(t, node.ID+" has written the segment", func() error {
+			// Without a search, the node would let its delta grow for two more minutes.
+			query := map[string]any{"text": segmentWord(n, 0), "limit": 1}
+			node.Must(http.StatusOK, http.MethodPost, "/v1/collections/words/search?consistency=local", query, nil)
 			if node.Metric(`snipdb_storage_word_segments{group="default"}`) < float64(n) {
 				return errors.New("its texts are still in the delta")
 			}
