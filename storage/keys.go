@@ -269,6 +269,7 @@ var keyForms = [familyCount][]string{
 		"collection %i build %i[a]", "collection %i build %i[t] all owners", "collection %i build %i[o] owner %o",
 		"collection %i build %i[r] removed number %n",
 		"collection %i build %i[s] segment %i",
+		"collection %i build %i[s] segment %i[\x00] word list",
 		"collection %i build %i[s] segment %i word %q[\x00] up to owner %i number %n",
 	},
 }

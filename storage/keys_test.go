@@ -262,3 +262,10 @@ func FuzzDescribeKey(f *testing.F) {
 		}
 	})
 }
+
+func TestDescribeKeyKnowsTheWordListOfASegment(t *testing.T) {
+	got, err := DescribeKey("words", []byte{0, 0, 0, 1, 0, 0, 0, 2, 's', 0, 0, 0, 3, 0})
+	if want := "collection 1 build 2 segment 3 word list"; got != want || err != nil {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}

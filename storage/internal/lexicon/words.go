@@ -71,6 +71,8 @@ const MaxWordLetters = 40
 
 // WordLength returns the number of letters of a term that belongs in a vocabulary, and otherwise 0. Such a term has no
 // digits or symbols, and is in a script with spaces between words.
+//
+// The text index stores lists of these terms, so a change of the rule needs a new text.Version.
 func WordLength(term string) (letters int) {
 	for _, r := range term {
 		if r < 'a' || r > 'z' {

@@ -50,9 +50,7 @@ func (w *Indexes) run(ctx context.Context) {
 			}
 			continue
 		case x := <-w.vocabularyRequests:
-			if err := w.preloadVocabulary(ctx, x); err != nil && ctx.Err() == nil {
-				w.log.Error("can't load the words of a text index after the start; the first search will", "err", err)
-			}
+			w.serveVocabularyRequest(ctx, x)
 			continue
 		}
 		retry = nil

@@ -11,8 +11,8 @@ import (
 )
 
 // To invert a text is to add it to the posting list of each of its terms. While nobody searches an index, commits only
-// tokenize their texts and queue them in a backlog, which the next search or flush inverts. That is cheaper, because the
-// posting lists then stay in the CPU's caches, and the texts that were deleted meanwhile are skipped.
+// tokenize their texts and queue them in a backlog, which the next search or flush inverts. That is cheaper, because
+// the posting lists then stay in the CPU's caches, and the texts that were deleted meanwhile are skipped.
 //
 // Invariant W5: a search inverts the backlogs before it compares Swaps. Whoever skips a deleted text counts a swap
 // first. So a search whose view is old enough to have that text starts again with a newer view.
@@ -132,7 +132,8 @@ func (d *delta) length(number uint64) int {
 }
 
 // release gives up the memory that is reserved for the postings of a deleted text, and returns by how many bytes the
-// delta shrank. Postings take about as much as tokens. The text's terms stay reserved, because other texts may have them.
+// delta shrank. Postings take about as much as tokens. The text's terms stay reserved, because other texts may have
+// them.
 func (d *delta) release(number uint64) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -166,18 +167,24 @@ func (d *delta) nextBatch(done int) []queuedText {
 func (w *Indexes) invert(d *delta, tombstones *text.Tombstones, at uint64) {
 	d.inverting.Lock()
 	defer d.inverting.Unlock()
-	skipped := false
 	for batch := d.nextBatch(0); len(batch) > 0; batch = d.nextBatch(len(batch)) {
 		for _, t := range batch {
 			if tombstones.Has(t.number, at) {
-				if !skipped {
-					w.swaps.Add(1) // W5
-					skipped = true
-				}
+				w.invalidateViewsBefore(at)
 				t.tokens = text.Tokens{} // the delta must still cover the number
 			}
 			d.Add(t.number, t.owner, t.tokens)
 		}
+	}
+}
+
+// invalidateViewsBefore makes the searches start again that are beginning with a view from before the Raft index at
+// (W5). One swap for each Raft index is enough. With a swap for each of many collections, searches would run out of
+// tries.
+func (w *Indexes) invalidateViewsBefore(at uint64) {
+	if w.invalidatedBefore.Load() < at {
+		w.swaps.Add(1) // first, because another goroutine that sees the new index relies on this swap
+		w.invalidatedBefore.Store(at)
 	}
 }
 

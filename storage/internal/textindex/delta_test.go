@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -132,5 +133,50 @@ func TestALargeDeltaIsFlushedWhenItsBurstEnds(t *testing.T) {
 				t.Errorf("there are %d segments before %s, and %d after it", before, name, after)
 			}
 		})
+	}
+}
+
+// Each swap makes the searches of all collections start again, and a search gives up after some tries.
+func TestInvertingManyCollectionsCountsOneSwap(t *testing.T) {
+	f := newFixture(t, Options{})
+	changes := &Changes{}
+	for id := uint32(2); id < 100; id++ {
+		changes.Collections = append(changes.Collections, Collection{ID: id, Analyzer: text.Standard})
+		changes.Added = append(changes.Added, Text{Collection: id, Content: "same"})
+	}
+	changes.Removed = changes.Added
+	f.commit(changes)
+	before := f.Swaps()
+	f.invertAll()
+	if swaps := f.Swaps() - before; swaps != 1 {
+		t.Errorf("%d swaps were counted", swaps)
+	}
+}
+
+func TestConcurrentInvertingKeepsEachTextOnce(t *testing.T) {
+	const texts = 8 * invertBatch
+	f := newFixture(t, Options{})
+	d := f.delta()
+	_, tokens := f.index().analyzer.AppendTokens(nil, "", "same")
+	var searches sync.WaitGroup
+	for number := range uint64(texts) {
+		d.add(queuedText{number: number, owner: 1, tokens: tokens}, number%3 == 0)
+		if length := d.length(number / 2); length != 1 {
+			t.Errorf("text %d has the length %d", number/2, length)
+		}
+		if number%100 == 0 {
+			searches.Go(func() {
+				f.invert(d, noTombstones, 1)
+				if !d.Signatures().Has(number) {
+					t.Errorf("a search misses text %d", number)
+				}
+			})
+		}
+	}
+	searches.Wait()
+	f.coll.NextSnippet = texts
+	n, err := f.open(nil).DocFreq(t.Context(), "same", nil)
+	if err != nil || n != texts || d.Snippets() != texts {
+		t.Errorf("a search finds %d of %d texts, want %d: %v", n, d.Snippets(), texts, err)
 	}
 }

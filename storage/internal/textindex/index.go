@@ -136,6 +136,8 @@ type Indexes struct {
 	// swaps counts the state changes of all indexes. If it has the same value before and after a view is opened, the
 	// current states match the view (W2).
 	swaps atomic.Uint64
+	// invalidatedBefore is the Raft index for which invalidateViewsBefore has last counted a swap.
+	invalidatedBefore atomic.Uint64
 
 	mu    sync.RWMutex
 	colls map[uint32]*collectionIndexes
@@ -219,6 +221,8 @@ type Index struct {
 	deletions, searches activity
 	// queries are all searches by text, including those that read no segment. They decide when texts are inverted.
 	queries activity
+	// preloadFailures are the failed attempts to load the vocabulary in the background.
+	preloadFailures activity
 
 	singles    singles
 	signatures signatureCache

@@ -262,6 +262,7 @@ func (w *Indexes) mergeTerms(
 			return err
 		}
 		failpoint.Hit(failpoint.WordsMerge)
+		w.pollVocabularyRequests(ctx)
 		// Commits go on during a long merge, and their deltas must stay within the memory limit. A flush only appends a
 		// segment, so the merged segments keep their places.
 		if w.totalDeltaBytes.Load() > w.deltaLimit.Load() {

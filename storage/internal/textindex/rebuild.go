@@ -143,6 +143,7 @@ func (r *rebuildRun) run() error {
 		return r.segment(full)
 	}
 	err := r.texts(func(number uint64, owner uint32, tokens text.Tokens) error {
+		r.pollVocabularyRequests(r.ctx)
 		// Between two texts there may be millions of unused numbers.
 		maxBytes := int(r.deltaLimit.Load())
 		if delta != nil && (number-delta.First >= uint64(r.segmentSnippets) || delta.Bytes() >= maxBytes) {

@@ -59,7 +59,10 @@ func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocab
 		fewTexts := s.small() && s.Snippets*pointReadBytes < v.missingBytes(state.segments)
 		if readsTexts && fewTexts && s.owners != nil && s.x.matchesTexts() {
 			s.indexes.requestVocabulary(s.x)
-			return s.ownersVocabulary(ctx, r)
+			// If a text can't be read, the segments give the same result, and the search may not need that text.
+			if words, err := s.ownersVocabulary(ctx, r); err == nil {
+				return words, nil
+			}
 		}
 		if err := s.loadSegments(ctx, v, state.segments); err != nil {
 			return nil, err
@@ -125,6 +128,28 @@ func (w *Indexes) requestVocabulary(x *Index) {
 	select {
 	case w.vocabularyRequests <- x:
 	default:
+	}
+}
+
+// pollVocabularyRequests serves one waiting request, if there is any. Merges and rebuilds call it, because they can
+// occupy the background goroutine for minutes, during which each search of a small owner would read all its texts.
+func (w *Indexes) pollVocabularyRequests(ctx context.Context) {
+	select {
+	case x := <-w.vocabularyRequests:
+		w.serveVocabularyRequest(ctx, x)
+	default:
+	}
+}
+
+func (w *Indexes) serveVocabularyRequest(ctx context.Context, x *Index) {
+	// Each search of a small owner repeats the request. Without a pause, scans of a damaged segment would hold up the
+	// rebuild that repairs the index.
+	if x.preloadFailures.within(retryAfter) {
+		return
+	}
+	if err := w.preloadVocabulary(ctx, x); err != nil && ctx.Err() == nil {
+		x.preloadFailures.note()
+		w.log.Error("can't load the words of a text index; a later search will try again", "err", err)
 	}
 }
 

@@ -82,3 +82,45 @@ func TestVerifyFindsADamagedWordList(t *testing.T) {
 		t.Errorf("the error is %v", err)
 	}
 }
+
+// Until the vocabulary is loaded, each search of a small owner reads all texts of that owner.
+func TestAVocabularyIsLoadedDuringLongBackgroundWork(t *testing.T) {
+	for name, work := range map[string]func(*fixture) error{
+		"merge": func(f *fixture) error { return f.merge(t.Context(), f.index(), 0, 2) },
+		"rebuild": func(f *fixture) error {
+			x, err := newIndex(f.coll.ID, 2, f.index().name, f.coll.NextSnippet)
+			f.must(err)
+			r := &rebuildRun{Indexes: f.Indexes, ctx: t.Context(), x: x, view: memoryView{db: f.db},
+				collection: &f.coll, owners: map[snippet.Owner]*Counts{}}
+			return r.run()
+		},
+	} {
+		f := newFixture(t, Options{SegmentSnippets: 10, CacheBytes: 1 << 20})
+		f.add(10, wordOfItsOwn)
+		f.add(10, wordOfItsOwn)
+		f.LoadVocabularies()
+		f.must(work(f))
+		if x := f.index(); !f.vocabularyOf(x).hasSegments(x.state.Load().segments) {
+			t.Errorf("the vocabulary has waited for the end of a %s", name)
+		}
+	}
+}
+
+func TestAnUnreadableTextDoesNotFailTheFirstSearchOfItsOwner(t *testing.T) {
+	f, _ := newLargeSegment(t, 2000, true)
+	f.db.afterTexts = func() error { return snippet.ErrCorrupt }
+	f.findsPaintWithoutAScan([]uint64{1}, numberedOwner(1))
+}
+
+func TestAFailedLoadIsNotRepeatedForEachSearch(t *testing.T) {
+	f, segment := newLargeSegment(t, 2000, false)
+	f.db.NewRows().Put(f.index().keyAfter(segment.Id, "zzzz"), nil, nil) // a malformed row
+	for _, wantScan := range []bool{true, false} {
+		f.findsPaintWithoutAScan([]uint64{1}, numberedOwner(1))
+		f.db.scanned = 0
+		f.pollVocabularyRequests(t.Context())
+		if (f.db.scanned > 0) != wantScan {
+			t.Errorf("%d bytes were scanned; want a scan: %t", f.db.scanned, wantScan)
+		}
+	}
+}
