@@ -46,3 +46,15 @@ func TestAnAgentFindsSeveralPassagesAndReadsFromThem(t *testing.T) {
 	a.isRefused("read", toolInput{"id": "manual", "index": 60}, "has 60 passages")
 	a.isRefused("read", toolInput{"id": "manual", "index": -1}, "has 60 passages")
 }
+
+func TestWeakPassagesDoNotCrowdOutAWeakNote(t *testing.T) {
+	m := newMemoryTest(t)
+	manual := toolInput{"content": []string{"crane one", "crane two", "crane three"}}
+	for _, id := range []string{"first", "second"} {
+		m.request(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), manual, nil)
+	}
+	a := m.agent()
+	a.stores(toolInput{"id": "note", "text": "Ana has said that one old crane at the north quay needs new paint."})
+	a.must("search", toolInput{"query": "crane colour varnish supplier"},
+		"all matches are weak", `"id":"note"`, "further weak matches were left out")
+}

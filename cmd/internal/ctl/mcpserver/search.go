@@ -114,7 +114,13 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	}
 	// A model that has set a bound of its own gets all hits within it.
 	fewWeak := in.MinRelevance == nil && in.Limit <= 0
+	documents := map[documentKey]bool{}
 	for rank, fact := range found.Facts {
+		// A document's best passage is ranked among the documents, or two manuals would use up the weak ranks.
+		if key := keyOf(&fact); !documents[key] {
+			rank = len(documents)
+			documents[key] = true
+		}
 		memory := m.shown(&fact)
 		if !memory.Weak || !fewWeak || rank < weakRanks {
 			out.Memories = append(out.Memories, memory)
