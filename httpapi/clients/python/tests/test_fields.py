@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pickle
 from base64 import b64decode
-from dataclasses import astuple, fields, is_dataclass, make_dataclass
+from dataclasses import astuple, field, fields, is_dataclass, make_dataclass
 
 import httpx
 import pytest
@@ -74,6 +74,17 @@ def test_pages_leave_pickles_working_both_ways(monkeypatch: pytest.MonkeyPatch, 
         assert pickle.loads(new_pickle) == released(*names)  # noqa: S301
         old_pickle = pickle.dumps(released(*names))
     assert [pickle.loads(saved).page for saved in (old_pickle, new_pickle)] == [None, 9]  # noqa: S301
+
+
+@pytest.mark.parametrize("name", ["Fact", "Hit"])
+def test_a_subclass_keeps_its_own_page(name: str) -> None:
+    """Programs for released clients take the page from the text themselves."""
+    values = RELEASED[name].split()
+    bases = (getattr(snipdb, name),)
+    with_field = make_dataclass("Cited", [("page", int, field(default=0))], bases=bases)
+    with_property = type("Cited", bases, {"page": property(lambda _: 9)})
+    for cited in (with_field(*values, page=9), with_property(*values)):
+        assert (cited.page, cited.slide) == (9, None)
 
 
 # Client("http://n1:8001").collection("notes", owner=("user", "ana")), as a51f90c pickles it.

@@ -146,8 +146,11 @@ class Hit:
     after: _HitNeighbors = ()
 
     def __post_init__(self, *attributes: Any) -> None:
-        for name, value in zip(_HIT_ATTRIBUTES, attributes, strict=False):  # a subclass may pass only the times
-            setattr(self, name, value)
+        names: Sequence[str] = _HIT_ATTRIBUTES
+        if len(attributes) < len(names):  # a subclass has a field such as page, or passes only the times
+            taken = {one.name for one in fields(self)}
+            names = [name for name in names if name not in taken]
+        vars(self).update(zip(names, attributes, strict=False))  # setattr would fail on a subclass's property
 
 
 class Correction(NamedTuple):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal, SupportsIndex
@@ -33,7 +34,10 @@ class _HasPlace:
 
     def __new__(cls, place: object = None, /, *_args: object, **_kwargs: object) -> Self:
         fact = super().__new__(cls)
-        fact.page, fact.slide = place if isinstance(place, tuple) else (None, None)  # or it is an id
+        numbers = place if isinstance(place, tuple) else (None, None)  # or it is an id
+        for name, number in zip(_HasPlace.__slots__, numbers, strict=False):
+            with suppress(AttributeError):  # a subclass has a property of that name
+                setattr(fact, name, number)
         return fact
 
     def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
