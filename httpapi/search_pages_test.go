@@ -30,6 +30,7 @@ func TestHitsAndFactsHaveTheirPageOrSlide(t *testing.T) {
 		"hidden-slide":  {slides, []string{"# Slide 3 (hidden)\n\ncrane"}, 0, 3},
 		"cut":           {pdf, cutTwice("# Page 4\n\n" + strings.Repeat("hook ", 50) + "crane"), 4, 0},
 		"cut-chinese":   {slides, cutTwice("# Slide 4\n\n" + strings.Repeat("文", 90) + " crane"), 0, 4},
+		"cut-in-a-word": {pdf, cutTwice("# Page 4\n\n" + strings.Repeat("9f3a", 70) + " crane"), 4, 0},
 		"added-note":    {pdf, []string{"# Page 1\n\nhook", "crane"}, 0, 0},
 		"markdown":      {`{"format":"markdown"}`, []string{"# Page 2\n\ncrane"}, 0, 0},
 		"nested-format": {`{"source":` + pdf + `}`, []string{"# Page 2\n\ncrane"}, 0, 0},

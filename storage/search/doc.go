@@ -13,6 +13,7 @@
 //	fusion.go      the vector scores that a hybrid search fuses
 //	ties.go        the order of hits with equal scores
 //	ranked.go      the searcher as a rank.Source
+//	places.go      the documents and indexes of candidates, for ranking by context
 //	period.go      searches within a period, for the boost by time
 //	understand.go  the speakers and dates that a query names
 //	speakers.go    the reads that show whether a label is a speaker

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"bytes"
 	"unicode"
 	"unicode/utf8"
 
@@ -80,9 +81,11 @@ func (x *searcher) placeOf(d *snippet.Document, index int, content string) (snip
 	return place, nil
 }
 
-// mayEndAtCut reports whether the next snippet may continue this one. The importer trims whole snippets, while a cut
-// follows white space, except in scripts that have none.
+// mayEndAtCut reports whether the next snippet may continue this one. The importer trims whole snippets. A cut follows
+// white space or a Chinese full stop, unless the second half of the text has neither, as with a long URL.
 func mayEndAtCut(content []byte) bool {
 	last, _ := utf8.DecodeLastRune(content)
-	return unicode.IsSpace(last) || last > unicode.MaxLatin1
+	// The cut may have moved back to the start of a character, which also moves the middle.
+	middle := min((len(content)+utf8.UTFMax)/2, len(content))
+	return unicode.IsSpace(last) || last == '。' || !bytes.ContainsAny(content[middle:], " \n")
 }
