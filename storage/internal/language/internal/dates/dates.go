@@ -164,7 +164,7 @@ func (d Date) end() time.Time {
 // AnyIn reports whether a text names one of some dates, or a day or a month within it. The text may leave out the year
 // of a month.
 func AnyIn(text string, list []Date) bool {
-	if !slices.ContainsFunc(list, func(d Date) bool { return d.mayBeIn(text) }) {
+	if !anyMayBeIn(text, list) {
 		return false
 	}
 	t := split(text)
@@ -175,6 +175,17 @@ func AnyIn(text string, list []Date) bool {
 			if f.within(d) && (!assumesYear || !t.hasUnreadYear(f, named)) {
 				return true
 			}
+		}
+	}
+	return false
+}
+
+// anyMayBeIn calls mayBeIn once for consecutive days of a month, such as those of "last week", since it ignores days.
+func anyMayBeIn(text string, list []Date) bool {
+	for i, d := range list {
+		repeatsMonth := i > 0 && d.Month != 0 && d.Month == list[i-1].Month
+		if !repeatsMonth && d.mayBeIn(text) {
+			return true
 		}
 	}
 	return false

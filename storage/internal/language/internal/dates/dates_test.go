@@ -225,7 +225,7 @@ func TestAQuantityAfterADateIsNoYear(t *testing.T) {
 			"on March 5 20 people came", "on March 5, 2500 people came", "on March 5 (20 people)",
 			"On March 5, 20% were late", "on March 5, 2500.50 was paid", "on March 5 in 1500 words",
 			"3月5日に2500円", "3月5日花了2500元", "3월 5일 25000원",
-			"On March 5, 1500 people came", "on March 5 (1200 people)",
+			"On March 5, 1500 people came", "on March 5 (1200 people)", "on March 5, 1200 dollars",
 			// Numbers that don't stand where a year would.
 			"Who paid invoice 4711 on March 5?", "What caused the 500 errors on March 5?", "Did I spend $40 on March 5?",
 			"on March 5 at 10 am", "am 5. März um 14 Uhr", "on March 5 in room 1204", "le 5 mars à 14 heures",

@@ -1,7 +1,6 @@
 package dates
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -9,88 +8,135 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// counts are the numbers that a phrase may spell out, from 1 on.
-const counts = "one|two|three|four|five|six|seven|eight|nine|ten|eleven|twelve"
-
 var (
-	// pastPhrase matches the English dates that count back from today.
-	pastPhrase = regexp.MustCompile(`(?i)\b(` + strings.Join([]string{
-		`(the day before )?yesterday`,
-		`([1-9]\d{0,2}|a|` + counts + `) (day|week|month)s? ago`,
-		`last (week|month|(mon|tues|wednes|thurs|fri|satur|sun)day)`,
-	}, "|") + `)\b`)
-	// beforeOpenEnd matches the text before a phrase that is only one end of a time: "since about a week ago".
-	beforeOpenEnd = regexp.MustCompile(`(?i)\b(since|until|till|by|before|after|than|prior to|as of|least|most) ` +
-		`((about|around|roughly|early|late|the (start|beginning|end) of) )?$`)
-	// beforeFinal and afterFinal match around a "last" that means "final" or "past": "the last week", "last week of".
-	beforeFinal = regexp.MustCompile(`(?i)(\b(the|my|your|his|its|our|their|every|very|(in|during) her)|['’]s) $`)
-	afterFinal  = regexp.MustCompile(`(?i)^ of\b`)
-	// beforePartOfCount matches the text before the end of a longer count: "1.5", "twenty-two", "a year and two".
-	beforePartOfCount = regexp.MustCompile(
-		`(?i)(\d[.,/]|\b((twen|thir|for|fif|six|seven|eigh|nine)ty|half|(hundred|(year|month|week)s?)( and)?)[ -])$`)
+	weekdays = strings.Fields("sunday monday tuesday wednesday thursday friday saturday")
+	// spelledCounts are the numbers from 1 on.
+	spelledCounts = strings.Fields("one two three four five six seven eight nine ten eleven twelve thirteen " +
+		"fourteen fifteen sixteen seventeen eighteen nineteen twenty")
+	// countPrefixes begin a longer count: "twenty two days ago", "a year and two months ago".
+	countPrefixes = strings.Fields("twenty thirty forty fifty sixty seventy eighty ninety hundred half " +
+		"year years month months week weeks")
+	// qualifiers may stand between a preposition and its date: "since the end of last week".
+	qualifiers = append(strings.Fields("about around roughly early late the start beginning middle end of"), weekdays...)
 )
 
-// Past returns the dates that a query gives relative to now, such as "yesterday", and the words that name them. Days
-// are in UTC, and a week is returned as its seven days.
+// Past returns the English dates that a query gives relative to now, such as "yesterday", and the words that name them.
+// Days are in UTC, and a week is returned as its seven days. Unlike a named date, such a date counts after "about" and
+// "for", because it takes no preposition: "What did we talk about yesterday?"
 func Past(query string, now time.Time) (list []Date, words string) {
 	lower := strings.ToLower(query)
 	if !strings.Contains(lower, "yesterday") && !strings.Contains(lower, " ago") && !strings.Contains(lower, "last ") {
-		return nil, "" // this spares most queries the regular expression
+		return nil, ""
 	}
+	t := split(query)
 	var written []string
-	for _, at := range pastPhrase.FindAllStringIndex(query, -1) {
-		before, phrase, after := query[:at[0]], query[at[0]:at[1]], query[at[1]:]
-		endsRange := len(list) > 0 && strings.HasSuffix(before, " until ") // "from last Monday until yesterday"
-		if endsRange || isTime(before, phrase, after) {
-			list = append(list, countBack(strings.Fields(strings.ToLower(phrase)), now.UTC())...)
-			written = append(written, phrase)
+	for i := 0; i < len(t.words); i++ {
+		dates, length := t.pastAt(i, now.UTC())
+		if length == 0 {
+			continue
 		}
+		last := i + length - 1
+		endsRange := len(list) > 0 && t.isAny(i-1, "until", "till") // "from last Monday until yesterday"
+		if t.isProse(i, last) && (endsRange || !t.isOpenEnd(i, last)) {
+			list = append(list, dates...)
+			written = append(written, t.s[t.words[i].from:t.words[last].to])
+		}
+		i = last
 	}
 	return list, strings.Join(written, " ")
 }
 
-// isTime reports whether a match of pastPhrase says when something happened, given the text around it. Unlike a named
-// date, it does so after "about" and "for", because it takes no preposition: "What did we talk about yesterday?"
-func isTime(before, phrase, after string) bool {
-	lower := strings.ToLower(phrase)
-	isFinal := strings.HasPrefix(lower, "last") && (beforeFinal.MatchString(before) || afterFinal.MatchString(after))
-	isPartOfCount := strings.HasSuffix(lower, "ago") && beforePartOfCount.MatchString(before)
-	return !isFinal && !isPartOfCount && !isTitle(before, phrase) && !beforeOpenEnd.MatchString(before)
-}
-
-// isTitle reports whether a phrase is quoted, or capitalized within a sentence: "Who wrote Yesterday?"
-func isTitle(before, phrase string) bool {
-	isQuoted := strings.ContainsAny(lastRunes(before, 1), "\"“'‘`")
-	previous := lastRunes(strings.TrimRight(before, " "), 1)
-	followsLowerCase := previous != strings.ToUpper(previous)
-	return isQuoted || followsLowerCase && lexicon.IsCapitalized(phrase)
-}
-
-// countBack returns the dates of a match of pastPhrase, given its words in lower case.
-func countBack(words []string, now time.Time) []Date {
+// pastAt returns the dates of the relative phrase that begins with the word at i, and its length in words, or 0.
+func (t *text) pastAt(i int, now time.Time) (list []Date, length int) {
+	isLast := t.key(i) == "last" && !t.meansFinal(i)
+	count := t.countAgo(i)
 	switch {
-	case len(words) == 1: // yesterday
-		return days(now, 1, 1)
-	case words[0] == "the": // the day before yesterday
-		return days(now, 2, 1)
-	}
-	n := max(1, number(words[0], 1, 999), 1+slices.Index(strings.Split(counts, "|"), words[0]))
-	switch unit := strings.TrimSuffix(words[1], "s"); {
-	case unit == "day":
-		return days(now, n, 1)
-	case unit == "month":
-		first := time.Date(now.Year(), now.Month()-time.Month(n), 1, 0, 0, 0, 0, time.UTC)
-		return []Date{{Year: first.Year(), Month: first.Month()}}
-	case unit == "week" && words[0] == "last":
+	case t.key(i) == "yesterday" && t.key(i-1) != "ago": // not "a year ago yesterday"
+		return days(now, 1, 1), 1
+	case t.key(i) == "day" && t.key(i+1) == "before" && t.key(i+2) == "yesterday":
+		return days(now, 2, 1), 3
+	case isLast && t.isAny(i+1, weekdays...):
+		weekday := slices.Index(weekdays, t.key(i+1))
+		return days(now, 1+(int(now.Weekday())+6-weekday)%7, 1), 2
+	case isLast && t.key(i+1) == "week":
 		sinceMonday := int(now.Weekday()+6) % 7
-		return days(now, sinceMonday+7, 7)
-	case unit == "week": // "two weeks ago" is rounded, so it has three days on each side
-		return days(now, 7*n+3, 7)
+		return days(now, sinceMonday+7, 7), 2
+	case isLast && t.key(i+1) == "month":
+		return monthsAgo(now, 1), 2
+	case count > 0 && t.isAny(i+1, "day", "days"):
+		return days(now, count, 1), 3
+	case count > 0 && t.isAny(i+1, "week", "weeks"): // the count is rounded, so it has three days on each side
+		return days(now, 7*count+3, 7), 3
+	case count > 0 && t.isAny(i+1, "month", "months"):
+		return monthsAgo(now, count), 3
 	}
-	for n < 7 && !strings.EqualFold(now.AddDate(0, 0, -n).Weekday().String(), words[1]) {
-		n++
+	return nil, 0
+}
+
+func (t *text) isAny(i int, keys ...string) bool { return slices.Contains(keys, t.key(i)) }
+
+// countAgo returns the number at i if it is the whole count of a phrase such as "two days ago", and otherwise 0.
+func (t *text) countAgo(i int) int {
+	switch {
+	case t.key(i+2) != "ago", t.isAny(i-1, countPrefixes...), t.key(i-1) == "and" && t.isAny(i-2, countPrefixes...):
+		return 0
+	case t.key(i) == "a":
+		return 1
 	}
-	return days(now, n, 1)
+	return max(number(t.key(i), 1, 999), 1+slices.Index(spelledCounts, t.key(i)))
+}
+
+// meansFinal reports whether the "last" at i means "final" or "past": "the last week", "last week of May".
+func (t *text) meansFinal(i int) bool {
+	// The "s" is that of "Ana's last week", but not of "at Ana's last week" or "Where's last week's plan?"
+	isOwned := t.key(i-1) == "s" && t.key(i-3) != "at" && t.key(i+2) != "s"
+	isHers := t.key(i-1) == "her" && t.isAny(i-2, "in", "during")
+	hasDeterminer := t.isAny(i-1, "the", "my", "your", "his", "its", "our", "their", "every", "very")
+	return isOwned || isHers || hasDeterminer || t.key(i+2) == "of"
+}
+
+// isOpenEnd reports whether the words from first to last are only one end of a time: "since about a week ago".
+func (t *text) isOpenEnd(first, last int) bool {
+	i := first - 1
+	for t.isAny(i, qualifiers...) {
+		i--
+	}
+	if i < 0 || strings.TrimSpace(t.gapBefore(i+1)) != "" {
+		return false
+	}
+	switch t.key(i) {
+	case "as":
+		return t.key(i+1) == "of"
+	case "to":
+		return t.key(i-1) == "prior"
+	case "least", "most":
+		return t.key(i-1) == "at"
+	case "from":
+		return t.isAny(last+1, "onward", "onwards")
+	case "by":
+		return !t.isAny(i-1, "come", "came", "stop", "stopped", "drop", "dropped", "pass", "passed")
+	}
+	return t.isAny(i, "since", "until", "till", "before", "after", "than", "starting")
+}
+
+// isProse reports whether the words from first to last are a phrase of the sentence. They aren't if they are quoted,
+// a title ("Who wrote Yesterday?"), or part of an identifier or a number ("get_yesterday", "1.5 weeks ago").
+func (t *text) isProse(first, last int) bool {
+	joinsPrevious := func(i int) bool {
+		return 0 < i && i < len(t.words) && slices.Contains([]string{"_", ".", ","}, t.gapBefore(i))
+	}
+	before := t.s[:t.words[first].from]
+	phrase := t.s[t.words[first].from:t.words[last].to]
+	previous := lastRunes(strings.TrimRight(before, " "), 1)
+	isTitle := previous != strings.ToUpper(previous) && lexicon.IsCapitalized(phrase)
+	isQuoted := strings.ContainsAny(lastRunes(before, 1), "\"“'‘`")
+	isInterrupted := strings.ContainsAny(phrase, ".,;?!_")
+	return !isTitle && !isQuoted && !isInterrupted && !joinsPrevious(first) && !joinsPrevious(last+1)
+}
+
+func monthsAgo(now time.Time, count int) []Date {
+	first := time.Date(now.Year(), now.Month()-time.Month(count), 1, 0, 0, 0, 0, time.UTC)
+	return []Date{{Year: first.Year(), Month: first.Month()}}
 }
 
 // days returns count consecutive days, of which the first is some days ago.

@@ -30,7 +30,7 @@ var (
 		`\d\d? ?(h|am)([^\pL]|$)`, // 14 h, but neither the Hijri year 1445 H nor "1850 am Rhein"
 		`\d+ ?[%°\p{Sc}]`,         // 25 €
 		`\d+ ?(p\.?m|a\.m|hrs|hours|o.clock|uhr|uur|heures|utc|gmt)([^\pL]|$)`,
-		`\d+ ?(euros?|eur|usd|gbp|chf|km|kg|[kmgt]b)([^\pL]|$)`,
+		`\d+ ?(euros?|dollars?|pounds|eur|usd|gbp|chf|km|kg|[kmgt]b)([^\pL]|$)`,
 	}, "|") + `)`)
 	// englishTime matches a text that begins with a time without a colon: "1030 am". In German, "am" follows years too.
 	englishTime = regexp.MustCompile(`^(?i:(0?[1-9]|1[0-2])[0-5]\d ?am([^\pL]|$))`)
