@@ -341,8 +341,8 @@ func (b *Batch) deleteRange(cf int, lo, hi []byte) {
 
 // writeRows writes the changed rows to rep: each once, and sorted, because RocksDB inserts a row
 // right behind the last one without a search. It also invalidates them in the row cache (C1), for the commit
-// with the log index at. Range deletions needn't: in the cached families they only delete whole collections, and no
-// later view asks for the rows of a deleted collection.
+// with the log index at. Range deletions needn't: in the cached families they only delete whole collections or
+// documents, and no later view asks for their rows.
 func (b *Batch) writeRows(at uint64) {
 	b.rep = newRep(b.rep.b)
 	for cf := range b.overlays {

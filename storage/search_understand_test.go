@@ -247,6 +247,20 @@ func TestAnotherDaysYesterdayIsNotTheQuerys(t *testing.T) {
 	}
 }
 
+func TestAHitThatNamesTheDayMatchesARelativeDate(t *testing.T) {
+	memories := []memory{fact("named", 20, "Ana swam on 20 January 1970.", 0)}
+	for day := range int64(20) {
+		memories = append(memories, fact(fmt.Sprint("day", day), day, "Ana cooked.", 0))
+	}
+	db := storeMemories(t, snippet.Cosine, 1, memories...)
+	for _, when := range []string{"on 20 January 1970", "yesterday"} {
+		q := snippet.Search{Text: "Where was Ana " + when, Understand: true, NowMs: 20 * dayMs, MinRelevance: 0.3}
+		if _, names := recall(t, db, q); !slices.Contains(names, "named") {
+			t.Errorf("%s: got %v", when, names)
+		}
+	}
+}
+
 func TestAHitFromTheTimeOfTheQueryMatchesItsDate(t *testing.T) {
 	const may8 = 127
 	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(20),

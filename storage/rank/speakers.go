@@ -46,6 +46,7 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 			}
 		}
 		switch score, isStatement := stated[hit.Number]; {
+		case !other && want >= len(hits): // all hits are read, so the kept ones needn't be counted
 		case !other:
 			weight, err := r.lengthWeight(hit)
 			if err != nil {

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"github.com/snipdb/snipdb/storage/internal/language"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -56,9 +57,15 @@ func (x *searcher) textRelevance(number uint64) (float64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if traits&rank.AboutDate == 0 { // otherwise its score counts the date already
+		namesDate := traits&rank.AboutDate != 0
+		timeMs := d.CreatedMs
+		if namesDate {
+			timeMs = *x.understanding.Around.Since
+		}
+		// The score of a hit that names the date counts it already, unless the query has other words: "yesterday".
+		if !namesDate || language.IsRelativeDate(x.understanding.DateWords) {
 			relevance = rank.DatedRelevance(score, x.index.Expected, x.index.ExpectedOfDate, snippets,
-				x.understanding.Around, d.CreatedMs)
+				x.understanding.Around, timeMs)
 		}
 	}
 	if x.textQuery.OnlyStopWords() {
