@@ -83,6 +83,8 @@ func (j *Job) warnOfDifferences(exported wire.CollectionInput, stored *wire.Coll
 	compare("quota", describeQuota(exported.Quota), describeQuota(stored.Quota),
 		fmt.Sprintf("update %s --quota-documents=%d --quota-bytes=%d", j.Collection, quota.Documents, quota.Bytes))
 	compare("point_vector", valueOr(exported.PointVector, "none"), valueOr(stored.PointVector, "none"), "")
+	compare("point_indexes", string(canonicalMetadata(valueOr(exported.PointIndexes, nil))),
+		string(canonicalMetadata(valueOr(stored.PointIndexes, nil))), "")
 }
 
 func valueOr[T any](value *T, absent T) T {
@@ -158,8 +160,8 @@ func (j *Job) checkMetric(ctx context.Context, exported wire.CollectionInput, st
 	reason := fmt.Sprintf("the export's metric is %s and the collection's is cosine, which would scale vectors to "+
 		"length 1, as in the document %q", display.Clean(metric), id)
 	if stored.Embedded == 0 {
-		return conflictError(reason, fmt.Sprintf("The collection has no vectors yet. Change its metric, and import again:\n"+
-			"  snipctl collection update %s --metric %s", j.Collection, display.Clean(metric)))
+		return conflictError(reason, "The collection has no vectors yet. Change its metric, and import again:\n"+
+			fmt.Sprintf("  snipctl collection update %s --metric %s", j.Collection, display.Clean(metric)))
 	}
 	return conflictError(reason, j.stepsToRecreate(exported, stored))
 }
@@ -197,14 +199,41 @@ func (j *Job) stepsToRecreate(exported wire.CollectionInput, stored *wire.Collec
 	steps := []string{
 		fmt.Sprintf("snipctl export %s %s", j.Collection, later),
 		fmt.Sprintf("snipctl collection delete %s --yes", j.Collection),
-		fmt.Sprintf("snipctl import %s %s --only-missing", j.Collection, display.ShellQuote(j.Name)),
+		j.undoCommandLine(),
 		fmt.Sprintf("snipctl import %s %s", j.Collection, later),
 	}
+	caution := ""
 	if stored.Dimension > 0 && valueOr(exported.Dimension, stored.Dimension) != stored.Dimension {
 		steps[len(steps)-1] += " --drop-vectors" // the later documents would be refused with their vectors
+		caution = "\nThe last command leaves out the vectors of the later writes, also your own, because the " +
+			"export has another dimension. They stay in " + later + "."
 	}
 	return "A write after the collection's deletion may have created it again, with the default settings.\n" +
 		"To get the settings back and keep the later writes, pause the programs that write to the collection.\n" +
 		"Then run these commands, each with the endpoints and the token of this one:\n  " +
-		strings.Join(steps, " &&\n  ")
+		strings.Join(steps, " &&\n  ") + caution
+}
+
+// undoCommandLine returns the job's command, with the flags that decide what becomes of an export's documents.
+func (j *Job) undoCommandLine() string {
+	words := []string{"snipctl import", j.Collection, display.ShellQuote(j.Name), "--only-missing"}
+	if j.Options.Prefix != "" {
+		words = append(words, "--prefix", display.ShellQuote(j.Options.Prefix))
+	}
+	if j.Options.Owner != nil {
+		words = append(words, "--owner", display.ShellQuote(display.Owner(j.Options.Owner)))
+	}
+	if j.Options.ForceOwner {
+		words = append(words, "--force-owner")
+	}
+	if j.Options.DropVectors {
+		words = append(words, "--drop-vectors")
+	}
+	if j.Embedder != "" {
+		words = append(words, "--embedder", display.ShellQuote(j.Embedder))
+	}
+	if j.ContinueFrom > 1 {
+		words = append(words, fmt.Sprint("--continue-from ", j.ContinueFrom))
+	}
+	return strings.Join(words, " ")
 }

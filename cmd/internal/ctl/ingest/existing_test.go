@@ -24,6 +24,10 @@ func TestAnImportComparesTheSettingsWithAnExistingCollection(t *testing.T) {
 	long := vectorLine("d", "[3,4]")
 	for i, tt := range []struct{ name, settings, lines, flags, report, message string }{
 		{"owners share an id", perOwner, shared, undo, stops, "snipctl export"},
+		{
+			"the way out repeats the flags", perOwner, shared, undo + " --prefix old- --owner agent/a --drop-vectors",
+			stops, `--only-missing --prefix "old-" --owner "agent/a" --drop-vectors &&`,
+		},
 		{"a dry run stops too", perOwner, shared, undo + " --dry-run", stops, "per_owner"},
 		{"a later write has taken an id", perOwner, exportLine("later", "b", "y"), undo, stops, `"later"`},
 		{"the owner has written its own id", perOwner, exportLine("later", "a", "y"), undo, "0 0 0 0", "in text"},
@@ -35,6 +39,7 @@ func TestAnImportComparesTheSettingsWithAnExistingCollection(t *testing.T) {
 		{"a plain import only warns", dot, long, "", "1 0 0 0", "keeps its metric"},
 		{"another analyzer", `{"analyzer":"german"}`, one, undo, "1 0 0 0", "--analyzer=german"},
 		{"a quota", `{"quota":{"documents":5}}`, one, undo, "1 0 0 0", "--quota-documents=5"},
+		{"indexes of points", `{"point_indexes":{"town":"keyword"}}`, one, undo, "1 0 0 0", "point_indexes"},
 		{"a damaged file", `{`, one, undo, "1 0 0 0", "not compared"},
 		{"the same settings", `{"ids":"global","metric":"cosine","embedder":"","alpha":0}`, one, "", "1 0 0 0", ""},
 	} {

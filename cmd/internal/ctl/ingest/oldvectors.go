@@ -16,8 +16,8 @@ import (
 // A node embeds a text again if its exported vector names another model than the collection's. But a model server can
 // get other weights under the same name, and only the import can suspect that. When a document was created decides:
 //
-//   - After the last change of the collection's settings, which includes a reembed: the vectors are kept.
-//   - Between the collection's creation and that change: the vectors are left out, and the embedder makes new ones.
+//   - After the collection's last update, which is a reembed or any PUT of its settings: the vectors are kept.
+//   - Between the collection's creation and that update: the vectors are left out, and the embedder makes new ones.
 //   - Before the collection: the times say nothing. A plain import is a copy, and trusts the model's name. An undo has
 //     one document embedded again as a sample, and keeps the vectors of the others if the sample's are unchanged.
 //

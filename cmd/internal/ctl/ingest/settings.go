@@ -93,7 +93,8 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	}
 	_, _, err := j.Client.GetCollection(ctx, j.Collection, remote.Linearizable)
 	if err == nil || remote.IsForbidden(err) {
-		return j.compareSettings(ctx, name) // an existing collection keeps its settings, or the token may not choose them
+		// An existing collection keeps its settings, or the token may not choose them.
+		return j.compareSettings(ctx, name)
 	}
 	if !remote.IsMissing(err) {
 		return err
@@ -190,6 +191,10 @@ func (j *Job) createLike(ctx context.Context, in wire.CollectionInput, mayChange
 		other.Dimension = nil
 		if j.hasClientVectors() { // they may not fit that embedder
 			other.Embedder = new("")
+		} else if in.Dimension != nil { // a model of another dimension may have taken over the embedder's name
+			resized := in
+			resized.Dimension = nil
+			attempts = append(attempts, attempt{resized, fmt.Sprintf(" the dimension %d", *in.Dimension)})
 		}
 		attempts = append(attempts, attempt{other, fmt.Sprintf(" the embedder %q", *in.Embedder)})
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,6 +39,7 @@ func TestTheWayOutOfARefusedUndoKeepsTheLaterWrites(t *testing.T) {
 	s.run(0, `{"snippets":[{"content":"new","vector":[1,2]}]}`, "doc put c profile --owner agent/a")
 
 	refused := s.run(1, "", "import c --only-missing "+file)
+	wantText(t, refused, "leaves out the vectors of the later writes")
 	newTerminal(t, []string{s.base}).followAdvice(refused)
 	nodetest.Holds(t, s.base+"/v1/collections/c", "", "profile@a=new profile@b=old")
 	if out := s.run(0, "", "import c --only-missing "+file); strings.Contains(out, "warning") {
@@ -95,6 +97,26 @@ func TestAnUndoEmbedsAgainOnlyAfterAChangeOfModel(t *testing.T) {
 	undo(deleteCollection, "--only-missing", len(texts))
 	s.run(0, "", "export c "+file)
 	undo(deleteCollection, "--only-missing", 1) // only the sample
+}
+
+// The export is from before a model with longer vectors took over the name of an embedder, which isn't the default one.
+func TestADeletedCollectionComesBackWithTheNewModelOfItsEmbedder(t *testing.T) {
+	t.Parallel()
+	base, stop := runningWith(t, newModelServer(t).config("words"), t.TempDir(), nodetest.Log(t))
+	defer stop()
+	file := filepath.Join(t.TempDir(), "past.ndjson")
+	const line = `{"id":"a","snippets":[{"content":"x","vector":[1,0],"model":"old","embedded_by":"embedder"}]}`
+	for suffix, text := range map[string]string{"": line, ".snipdb-settings": `{"embedder":"words","dimension":2}`} {
+		if err := os.WriteFile(file+suffix, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := shell{t: t, base: base}
+	out := s.run(0, "", "import c --only-missing --wait "+file)
+	got := decode[wire.Collection](t, nodetest.Request(t, "GET", base+"/v1/collections/c", ""))
+	if got.Embedder != "words" || got.Dimension != 32 || got.Embedded != 1 {
+		t.Errorf("the collection is %+v after:\n%s", got, out)
+	}
 }
 
 //test:shards
