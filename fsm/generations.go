@@ -16,6 +16,7 @@ import (
 func (c *change) editVectors(d *snippet.Document, m *storage.SnippetMeta, edit func()) (grown int) {
 	before := m.ChargedVectorBytes(c.coll)
 	c.countVectors(d, m, -1)
+	c.keepUnnamedVector(d, m)
 	c.b.Retire(c.coll, d, m)
 	edit()
 	c.countVectors(d, m, 1)
@@ -85,6 +86,25 @@ func (c *change) isWaitingVector(in *command.SnippetInput, m *storage.SnippetMet
 	// At lower levels the vector waits, unless the client only writes back what it has read.
 	isServing := in.GetByEmbedder() || m != nil && xxhash.Sum64(in.GetVector()) == m.AsServed(c.coll).VectorDigest
 	return !isServing
+}
+
+// keepUnnamedVector saves a client's vector from the removal of a cancelled generation. Below unidentifiedServesLevel,
+// a vector without a model's name joined the waiting generation. If the snippet has no other vector, that vector now
+// serves, as if it had been written at the present level.
+func (c *change) keepUnnamedVector(d *snippet.Document, m *storage.SnippetMeta) {
+	cancelled := c.coll.Retiring() && m.Second.Space == c.coll.Retired.Space
+	if !cancelled || m.Embedded || c.sys.level < unidentifiedServesLevel {
+		return
+	}
+	unnamed := !m.Second.ByEmbedder && m.Second.Model == ""
+	// A reembed that drops all vectors first cancels the change too, and its new model must not inherit any.
+	fits := c.coll.Retired.Dimension == c.coll.Dimension && c.coll.StaleBelow == 0
+	if !unnamed || !fits {
+		return
+	}
+	if v := c.b.SecondVector(d, m); v != nil {
+		c.b.PutVector(c.coll.ID, d, m, "", v)
+	}
 }
 
 // secondOf describes a written vector of the waiting generation.

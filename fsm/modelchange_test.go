@@ -158,6 +158,38 @@ func TestAClientsVectorJoinsTheGenerationThatItsModelNames(t *testing.T) {
 	}
 }
 
+func TestCancellingKeepsUnnamedVectorsFromBeforeAnUpgrade(t *testing.T) {
+	for name, test := range map[string]struct {
+		level     uint32
+		dimension int
+		want      []int
+	}{
+		"after the upgrade":      {unidentifiedServesLevel, 2, []int{2, 0}},
+		"with another dimension": {unidentifiedServesLevel, 3, []int{0, 0}},
+		"in an old log":          {command.GenerationsLevel, 2, []int{0, 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMachine(t)
+			m.one(setLevel(command.GenerationsLevel))
+			m.must(putDoc("earlier", embedded("zero", 2)))
+			m.must(modelStep(command.ModelChange_BEGIN, 7, uint32(test.dimension)))
+			unnamed, ofNewModel := embedded("one", test.dimension), embedded("two", test.dimension)
+			unnamed.Model = ""
+			ofNewModel.Model = "made"
+			m.must(putDoc("d", unnamed, ofNewModel))
+			m.one(setLevel(test.level))
+			m.must(modelStep(command.ModelChange_CANCEL, 0, 0), dropRetired())
+			if got := m.dimensions(); !slices.Equal(got, test.want) {
+				t.Errorf("readers get vectors of %v values, want %v", got, test.want)
+			}
+			if c := m.collection("c"); m.hitsOf(2) != int(c.Embedded) {
+				t.Errorf("a search has %d hits in %+v", m.hitsOf(2), c)
+			}
+			m.verified()
+		})
+	}
+}
+
 func TestAClientsOldModelIsKnownWithoutARecord(t *testing.T) {
 	m := newMachine(t)
 	m.one(setLevel(command.GenerationsLevel))

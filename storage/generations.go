@@ -225,6 +225,18 @@ func (b *Batch) PutSecondVector(d *snippet.Document, m *SnippetMeta, second Seco
 	m.Second = second
 }
 
+// SecondVector returns a snippet's second vector, or nil if it has none. A failed read fails the batch.
+func (b *Batch) SecondVector(d *snippet.Document, m *SnippetMeta) snippet.Vector {
+	if !m.Second.isStored() || b.usable() != nil {
+		return nil
+	}
+	row, err := b.get(cfVectors, appendVectorKey(b.key(), m.Second.Space, d.Owner, m.Number))
+	if err != nil {
+		b.fail(err)
+	}
+	return bytes.Clone(row)
+}
+
 // DropSecondVector deletes a snippet's second vector, if it has one, and updates m, which the caller writes.
 func (b *Batch) DropSecondVector(d *snippet.Document, m *SnippetMeta) {
 	if m.Second.isStored() {
