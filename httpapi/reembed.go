@@ -43,7 +43,7 @@ func reembedCollection(c *call) (*reply, error) {
 		return nil, err
 	}
 	dropping.GetPutCollection().Reembed = true
-	begin, err := c.planChange(&in)
+	begin, err := c.planChange(&in, dropping.GetPutCollection())
 	if err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
@@ -84,8 +84,9 @@ func (c *call) proposeStep(step *command.ModelChange) (*reply, error) {
 }
 
 // planChange tries the new model, and returns the step that begins or continues a change with two generations of
-// vectors. The step is nil if the old vectors are to be dropped first, or there are none to keep.
-func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
+// vectors. The step is nil if the old vectors are to be dropped first, or there are none to keep. dropping is the
+// command for that case, and gets the new model's dimension.
+func (c *call) planChange(in *wire.ReembedInput, dropping *command.PutCollection) (*command.ModelChange, error) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return nil, err
@@ -123,13 +124,16 @@ func (c *call) planChange(in *wire.ReembedInput) (*command.ModelChange, error) {
 		}
 		return begin, nil
 	}
+	dimension := uint32(c.s.opts.Embedders.Dimensions(name))
+	// Dropping the last vector sets the dimension too, but a shard that has never had a text drops nothing.
+	dropping.Dimension = &dimension
 	ctx, cancel := context.WithDeadline(c.ctx(), query.HalfTime(c.ctx())) // the write needs time too
 	defer cancel()
 	if err := c.checkNewModel(ctx, checker, coll, name, begin != nil); err != nil || begin == nil {
 		return nil, err
 	}
 	begin.Model = checker.ModelOf(name)
-	begin.Dimension = uint32(c.s.opts.Embedders.Dimensions(name))
+	begin.Dimension = dimension
 	resumes := repeated && c.mayResume(ctx, checker, coll)
 	differ, err := checker.VectorsDiffer(ctx, v, served)
 	if resumes {

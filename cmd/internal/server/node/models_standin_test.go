@@ -52,3 +52,19 @@ func TestTheOldModelServesUnderAnotherName(t *testing.T) {
 		})
 	}
 }
+
+// A collection that has never had a text has no vectors to drop, but still has the old model's dimension.
+func TestReembedGivesAnEmptyCollectionTheNewDimension(t *testing.T) {
+	t.Parallel()
+	next := &axisModel{}
+	next.extraDimensions.Store(1)
+	base, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), "embedders:\n"+embedderLine(t, "local", "next", next)))
+	nodetest.Request(t, "PUT", base+notes, `{"embedder":"local"}`)
+	nodetest.Request(t, "PUT", base+notes, `{"dimension":2}`)
+	nodetest.Request(t, "POST", base+notes+"/reembed", `{}`)
+	if c := request[wire.Collection](t, "GET", base+notes+settled, ""); c.Dimension != 3 {
+		t.Fatalf("the collection is %+v", c)
+	}
+	putNote(t, base, "a", "crane")
+	wantMatch(t, base, "a")
+}
