@@ -113,7 +113,9 @@ var sentinels = []struct {
 	{snippet.ErrSlow, wire.CodeTimeout,
 		"the search did not finish before the deadline, because it covers many documents or a node is slow or down; " +
 			"allow more time (X-Snipdb-Timeout), or check the nodes with snipctl doctor"},
-	{contract.ErrExpired, wire.CodeTimeout, "the deadline passed before the write was proposed; nothing was written"},
+	{contract.ErrExpired, wire.CodeTimeout,
+		"the deadline passed before the write was proposed; nothing was written. " +
+			"A node or a shard may be slow or down: check them with snipctl doctor"},
 	{contract.ErrDiverged, wire.CodeDiverged,
 		"this node's state differs from that of the majority, so it serves nothing; ask another node. " +
 			"Its operator must stop it, empty its data directory and start it again: it gets the state from the leader"},
