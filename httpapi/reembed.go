@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -31,7 +32,11 @@ func reembedCollection(c *call) (*reply, error) {
 	}
 	switch in {
 	case wire.ReembedInput{Cancel: true}:
-		return c.steerChange("cancel", command.ModelChange_CANCEL)
+		rep, err := c.steerChange("cancel", command.ModelChange_CANCEL)
+		if err == nil {
+			c.checkKeptModel()
+		}
+		return rep, err
 	case wire.ReembedInput{Confirm: true}:
 		return c.steerChange("confirm", command.ModelChange_CONFIRM)
 	}
@@ -69,6 +74,39 @@ func (c *call) steerChange(field string, step command.ModelChange_Step) (*reply,
 				`While it still waits for the new model, setting the embedder to "" keeps them`, field)}
 	}
 	return rep, err
+}
+
+// keptModelTimeout is the longest that a model which hangs delays the response to a cancellation.
+const keptModelTimeout = 5 * time.Second
+
+// checkKeptModel warns if a cancellation has left the collection with a model that can't serve it. During the change,
+// searches fell back on words, so the operator may not have noticed. The cancellation is already applied, so a failed
+// read only skips the check.
+func (c *call) checkKeptModel() {
+	checker, ok := c.s.opts.Embedders.(modelChecker)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.ctx(), min(keptModelTimeout, time.Until(query.HalfTime(c.ctx()))))
+	defer cancel()
+	v, _, err := c.s.backend.View(ctx, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return
+	}
+	defer v.Close()
+	coll, err := v.Collection(c.collection)
+	if err != nil || coll == nil || coll.Embedder == "" {
+		return
+	}
+	served := query.WithStandIn(ctx, c.s.opts.Embedders, coll)
+	const advice = "To search by meaning, restore the old model, or run reembed again"
+	if _, err := checker.CheckWorks(ctx, served.Embedder); err != nil {
+		c.prependWarning(fmt.Sprintf("the embedder %q made no vector: %v. %s", served.Embedder, err, advice))
+		return
+	}
+	if differ, err := checker.VectorsDiffer(ctx, v, served); err == nil && differ {
+		c.prependWarning(fmt.Sprintf("the embedder %q no longer makes the stored vectors. %s", served.Embedder, advice))
+	}
 }
 
 func (c *call) proposeStep(step *command.ModelChange) (*reply, error) {

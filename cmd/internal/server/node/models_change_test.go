@@ -173,3 +173,27 @@ func TestTheReportNoticesOtherWeightsUnderTheSameName(t *testing.T) {
 	wantFinding("with new vectors", false)
 	wantSameVector(t, base+notes, "a cached query")
 }
+
+func TestCancellingWarnsIfTheOldModelCannotServe(t *testing.T) {
+	t.Parallel()
+	base, old, next := startWithTwoModels(t, "n1")
+	putNote(t, base, "a", "crane")
+	next.status.Store(503)
+	for _, c := range []struct {
+		status, axis int32
+		want         string
+	}{{}, {axis: 1, want: "no longer makes the stored vectors"}, {status: 404, want: "own words"}} {
+		nodetest.Request(t, "POST", base+notes+"/reembed", `{"embedder":"next"}`)
+		old.status.Store(c.status)
+		old.axis.Store(c.axis)
+		response, err := http.Post(base+notes+"/reembed", "application/json", strings.NewReader(`{"cancel":true}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		warning := response.Header.Get(wire.HeaderWarning)
+		if response.StatusCode != 202 || !strings.Contains(warning, c.want) || c.want == "" && warning != "" {
+			t.Errorf("got %s with the warning %q, want %q", response.Status, warning, c.want)
+		}
+	}
+}
