@@ -246,7 +246,11 @@ func (w *Writer) parserError(err error, requestID, what string) error {
 	case errors.Is(err, parser.ErrNoMemory):
 		return w.opts.Memory.Exhausted(fmt.Sprintf(
 			"%s now: %v; try again, send smaller parts, use snipctl import, or raise --memory-limit", what, err))
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+	case errors.Is(err, context.DeadlineExceeded):
+		advice := apierr.New(wire.CodeTimeout, "", "%s: the deadline passed before it was parsed; "+
+			"allow more time (X-Snipdb-Timeout), send smaller parts, or use snipctl import", what)
+		return fmt.Errorf("%w: %w", contract.ErrExpired, advice)
+	case errors.Is(err, context.Canceled):
 		return contract.ErrExpired
 	}
 	return &contract.NotAppliedError{Cause: err}
