@@ -26,10 +26,12 @@ func TestASearchUnderstandsWithTheDocumentsThatATokenSees(t *testing.T) {
 		{a1, `{"text":"Did Bo like pears in March 2020?"}`, ``},
 		{a1, `{"text":"Do Ana and Bo like pears?"}`, `{"speakers":["Ana"]}`},
 	} {
-		var result map[string]json.RawMessage
-		n.want(t, 200, &result, "POST", "/v1/collections/notes/search", test.body, n.as(test.token)...)
-		if string(result["understood"]) != test.want {
-			t.Errorf("%s: understood %s, want %s", test.body, result["understood"], test.want)
+		for _, call := range []string{"search", "recall"} {
+			var result map[string]json.RawMessage
+			n.want(t, 200, &result, "POST", "/v1/collections/notes/"+call, test.body, n.as(test.token)...)
+			if string(result["understood"]) != test.want {
+				t.Errorf("%s %s: understood %s, want %s", call, test.body, result["understood"], test.want)
+			}
 		}
 	}
 }

@@ -85,11 +85,12 @@ type RecallInput struct {
 	AllSnippets bool `json:"all_snippets,omitempty"`
 	// MaxTextBytes returns only the beginning of longer texts.
 	MaxTextBytes int `json:"max_text_bytes,omitempty"`
-	// MinRelevance, recency, around and rerank are those of a search. Without a text they have no effect.
+	// MinRelevance, recency, around, rerank and understand are those of a search. Without a text they have no effect.
 	MinRelevance float64 `json:"min_relevance,omitempty"`
 	Recency      string  `json:"recency,omitempty"`
 	Around       *Period `json:"around,omitempty"`
 	Rerank       *bool   `json:"rerank,omitempty"`
+	Understand   *bool   `json:"understand,omitempty"`
 }
 
 // RecallResult is the response of POST …/recall.

@@ -102,7 +102,7 @@ func (r *recallCall) search(ctx context.Context) error {
 func (r *recallCall) plan(ctx context.Context) ([]wire.SearchInput, error) {
 	in := &r.in
 	wide := wire.SearchInput{
-		Text: in.Text, Syntax: "plain", Owners: in.Owners,
+		Text: in.Text, Syntax: "plain", Understand: in.Understand, Owners: in.Owners,
 		MinRelevance: in.MinRelevance, Recency: in.Recency, Around: in.Around, Rerank: in.Rerank,
 	}
 	if !in.AllSnippets {

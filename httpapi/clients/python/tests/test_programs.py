@@ -236,6 +236,8 @@ def test_options_of_searches(notes: Any) -> None:
     assert (hits[0].index, hits.speakers, hits.around[0].year) == (0, ["Ana"], 2021)
     hits = notes.search("Which ships did Ana like in 2021?", understand=False)
     assert (hits.speakers, hits.around) == ([], None)
+    assert notes.recall("cranes or barges in 2021")[0].id == "2021"
+    assert notes.recall("cranes or barges in 2021", understand=False)[0].id == "other"
 
 
 def test_partial_listing() -> None:

@@ -474,7 +474,7 @@ export interface Remembered<Meta extends object = Record<string, unknown>> {
 export interface RecallOptions<Meta extends object = Record<string, unknown>>
   extends ReadOptions,
     OwnersOptions,
-    Pick<SearchOptions<Meta>, "where" | "limit" | "minRelevance" | "recency" | "around" | "rerank">,
+    Pick<SearchOptions<Meta>, "where" | "limit" | "minRelevance" | "recency" | "around" | "rerank" | "understand">,
     Pick<SearchOptions<Meta>, "createdSince" | "createdBefore" | "updatedSince" | "updatedBefore"> {
   /** Only facts with all these tags. */
   tags?: string | readonly string[];
@@ -737,7 +737,7 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   rerank?: boolean;
   /** false turns the correction of typos off. */
   typos?: boolean;
-  /** false ignores the speakers and the dates that the query names. */
+  /** false ignores the speakers and the dates that the query names, and doesn't demote long turns. */
   understand?: boolean;
   /** Prefers new documents, with this half-life: milliseconds, or a string such as `30d`. */
   recency?: number | string;

@@ -79,7 +79,7 @@ const calls = {
     remember: [[...write, "replaces", "title", "tags", "metadata", "days", "id", "new"], leaveToNode],
     recall: [
         [...counting, ...ranking, "tags", "bySaved", "savedSince", "savedBefore", "history", "cursor", "allSnippets",
-            "maxTextBytes"],
+            "maxTextBytes", "understand"],
         leaveToNode,
     ],
     forget: [common, leaveToNode],

@@ -150,6 +150,9 @@ test("searches take time, typos and relevance", options, async () => {
   const { understood } = await notes.search("Which ships did Ana like in 2021?");
   assert.deepEqual([understood.speakers, understood.around.from], [["Ana"], new Date("2021-01-01T00:00:00Z")]);
   assert.deepEqual((await notes.search("What does Ana like?", { understand: false })).understood.speakers, []);
+  const strict = new Snipdb({ endpoints, strict: true }).collection(notes.name);
+  assert.equal((await strict.recall("receive ships in 2021"))[0].id, "2021");
+  assert.equal((await strict.recall("receive ships in 2021", { understand: false }))[0].id, "chat");
 });
 
 test("a partial listing names the missing shards", async () => {

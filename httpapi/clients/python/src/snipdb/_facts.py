@@ -201,6 +201,7 @@ class FactCalls(Scope):
         recency: timedelta | str | None = None,
         around: tuple[datetime | str | None, datetime | str | None] | None = None,
         rerank: bool | None = None,
+        understand: bool | None = None,
         consistency: Literal["session", "local", "linearizable"] | None = None,
     ) -> Steps[Facts]:
         """Find the current facts for a question, best first. Without one, list the last changed.
@@ -230,6 +231,7 @@ class FactCalls(Scope):
             recency=f"{recency.total_seconds():f}s" if isinstance(recency, timedelta) else recency,
             around=None if around is None else given(dict(zip(("from", "to"), around, strict=True))),
             rerank=rerank,
+            understand=understand,
         )
         request = Request("POST", f"{self._settings.path}/recall", query=given({"consistency": consistency}), body=body)
         raw = json.loads((yield from self._cluster.call(request)).body)
