@@ -635,13 +635,14 @@ groups:
     rules:
       - alert: SnipdbVectorsBeyondMemory
         # Searches are correct but slower. Give the process more memory or raise `--vector-memory`; `snipctl doctor`
-        # says how much is needed, and for which collections. A cached vector needs one byte per dimension plus 64
+        # says how much is needed, and for which collections. A cached vector needs one byte per dimension plus 52
         # bytes. Once searches are approximate, the index needs up to half a byte per dimension plus 75 bytes more. Each
         # owner needs 250 bytes, and a tenth of the limit stays free for new vectors.
         #
-        # Approximate searches stay fast with as little as 0.4 bytes per dimension plus 130 bytes for each vector, since
-        # they read few vectors. Below that they are exact, and the log says so. A collection that was searched in the
-        # last minute is not evicted; other collections' vectors are read from a file until there is room.
+        # Approximate searches stay fast with as little as 0.4 bytes per dimension plus 100 bytes for each vector, since
+        # they read few vectors. Down to 0.14 bytes per dimension plus 45 bytes, they take more CPU time, but still read
+        # few vectors. Below that they are exact, and the log says so. A collection that was searched in the last minute
+        # is not evicted; other collections' vectors are read from a file until there is room.
         expr: >-
           sum by (cluster, instance) (rate(snipdb_storage_vector_misfits_total[5m]) + rate(snipdb_storage_vector_loads_total[5m]))
           / sum by (cluster, instance) (rate(snipdb_httpapi_search_duration_seconds_count{mode!="text"}[5m])) > 0.1
