@@ -168,7 +168,7 @@ func TestASilentShardHidesNoOlderOne(t *testing.T) {
 	all = append(all, startNode(t, "b", all...))
 	awaitBalanced(t, all)
 	awaitBalanced(t, append(all, startNodeWith(t, "c", bootstrapBelowCatalogLevel, all[0])))
-	all[0].raiseToCatalogLevel()
+	all[0].raiseToNewestLevel()
 	all[1].stop()
 	if err := all[0].shards.RequireLevel(t.Context(), command.BackdatedLevel); !errors.Is(err, command.ErrLevel) {
 		t.Errorf("got %v", err)

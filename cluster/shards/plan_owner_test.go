@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 )
 
 func ownersWrite(key, owner string, m *command.Mutation) *command.Command {
@@ -44,9 +45,9 @@ func bootstrapBelowCatalogLevel(n *node) {
 	n.bootstrap()
 }
 
-func (n *node) raiseToCatalogLevel() {
+func (n *node) raiseToNewestLevel() {
 	n.tb.Helper()
-	in := &command.SetLevel{Level: command.CatalogLevel, Release: "test"}
+	in := &command.SetLevel{Level: storage.NewestLevel, Release: "test"}
 	_, err := n.apply(&command.Command{Op: &command.Command_SetLevel{SetLevel: in}})
 	must(n.tb, err)
 }
@@ -79,7 +80,7 @@ func TestAnOwnersDeletionIsAppliedOnceAcrossAnUpgrade(t *testing.T) {
 	b.propose(put("d", "first", owner))
 	b.wantChanged(ownersDeletion("before", owner, "d"), 1)
 
-	b.raiseToCatalogLevel()
+	b.raiseToNewestLevel()
 	eventually(t, "the catalog has the level", func() error {
 		if b.shards.catalog.current().GetLevel() == 0 {
 			return errors.New("not yet")
@@ -123,7 +124,7 @@ func TestAnOldShardJoinsOnlyAfterItsUpgrade(t *testing.T) {
 		}
 		return nil
 	})
-	c.raiseToCatalogLevel()
+	c.raiseToNewestLevel()
 	awaitBalanced(t, append(all, c))
 }
 
