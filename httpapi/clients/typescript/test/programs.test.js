@@ -137,7 +137,8 @@ test("sync deletes the rows that a file no longer has", options, async () => {
 });
 
 test("searches take time, typos and relevance", options, async () => {
-  const notes = new Snipdb({ endpoints }).collection(newName());
+  // Without an embedder, the order doesn't depend on the mock model's arbitrary vectors, or on when they arrive.
+  const notes = new Snipdb({ endpoints, strict: true }).collection(newName(), { embedder: "" });
   await notes.putMany([2020, 2021, 2022].map((id) => ({ id, content: "We receive", createdAt: new Date(id, 5) })));
   assert.equal((await notes.search("receive", { recency: 30 * 86_400_000 }))[0].id, "2022");
   const around = { from: new Date(2021, 0), to: new Date(2021, 11) };
@@ -150,9 +151,8 @@ test("searches take time, typos and relevance", options, async () => {
   const { understood } = await notes.search("Which ships did Ana like in 2021?");
   assert.deepEqual([understood.speakers, understood.around.from], [["Ana"], new Date("2021-01-01T00:00:00Z")]);
   assert.deepEqual((await notes.search("What does Ana like?", { understand: false })).understood.speakers, []);
-  const strict = new Snipdb({ endpoints, strict: true }).collection(notes.name);
-  assert.equal((await strict.recall("receive ships in 2021"))[0].id, "2021");
-  assert.equal((await strict.recall("receive ships in 2021", { understand: false }))[0].id, "chat");
+  assert.equal((await notes.recall("receive ships in 2021"))[0].id, "2021");
+  assert.equal((await notes.recall("receive ships in 2021", { understand: false }))[0].id, "chat");
 });
 
 test("a partial listing names the missing shards", async () => {
