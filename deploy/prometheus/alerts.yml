@@ -1,8 +1,8 @@
 # Alerts for snipdb. The comment below an alert's name says what to do about it. `make manual` generates
 # deploy/manual/ALERTS.md from this file, and the links in the comments are relative to that page.
 #
-# Tests in cmd/internal/test/e2e check that all metrics exist. increase() extrapolates, so that one event may count as
-# 1.01: hence round().
+# Tests in cmd/internal/test/e2e check that all metrics exist. Rules that count events use round(), because increase()
+# extrapolates, and may count one event as 1.01.
 groups:
   - name: snipdb-cluster
     rules:
@@ -20,15 +20,16 @@ groups:
       - alert: SnipdbNodeNotReady
         # `GET /readyz` gives the reason:
         #
-        # - installing a snapshot, or no vote yet: wait.
-        # - the leader's Raft port can't be reached: open it in the firewall. `snipctl doctor` says from which nodes it
-        #   is closed.
-        # - no cluster found: compare `--join` and `--bootstrap-expect` with the other nodes.
-        # - removed from the cluster, or its shard was drained or removed: stop it.
-        # - something else about its shard: [Shards](SHARDS.md#add-a-shard) explains the messages of new and restored
-        #   nodes.
-        # - its cluster was replaced: [another cluster has the same data](RUNBOOK.md#two-clusters-have-the-same-data),
-        #   and this node is fenced.
+        # - The node is installing a snapshot, or has no vote yet: wait.
+        # - The node can't reach the leader's Raft port: open the port in the firewall. `snipctl doctor` says which
+        #   nodes can't reach it.
+        # - The node has found no cluster: compare its `--join` and `--bootstrap-expect` with the other nodes' settings.
+        # - The node was removed from the cluster, or its shard was drained or removed: stop the node.
+        # - The node reports another problem with its shard: look up the message for a [new node](reference/JOINING.md)
+        #   or a [restored node](RUNBOOK.md#a-restore-of-shards-fails).
+        # - The node's cluster was replaced:
+        #   [another cluster has the same data](RUNBOOK.md#two-clusters-have-the-same-data), so this node has stopped
+        #   serving.
         expr: snipdb_cluster_ready == 0
         for: 2m
         labels:
@@ -38,8 +39,9 @@ groups:
           description: "The process runs but serves no requests: it has no leader, looks for its cluster, or installs a snapshot."
           runbook_url: deploy/manual/ALERTS.md#snipdbnodenotready
       - alert: SnipdbNoLeader
-        # Normal for a few seconds after a leader died. Otherwise more than half of the voters must be up and reach each
-        # other's Raft ports: start those that are down, then look for refused connections and slow disks in the logs.
+        # It is normal to have no leader for a few seconds after a leader dies. To elect a new one, more than half of
+        # the voters must be up and reach each other's Raft ports. Start the voters that are down, then look for refused
+        # connections and slow disks in the logs.
         expr: max by (cluster, group) (snipdb_cluster_leader_known) == 0
         for: 15s
         labels:
@@ -49,8 +51,8 @@ groups:
           description: "Writes and linearizable reads fail."
           runbook_url: deploy/manual/ALERTS.md#snipdbnoleader
       - alert: SnipdbNodeSeesNoLeader
-        # Check the network between this node's Raft port and the others', in both directions. Clients can use the other
-        # nodes.
+        # Check that this node can reach the other nodes' Raft ports, and that they can reach this node's port.
+        # Meanwhile, clients can use the other nodes.
         expr: >-
           snipdb_cluster_leader_known == 0
           and on (cluster, group) max by (cluster, group) (snipdb_cluster_leader_known) == 1
@@ -62,7 +64,7 @@ groups:
           description: "Other nodes can. Writes and linearizable reads through this node fail."
           runbook_url: deploy/manual/ALERTS.md#snipdbnodeseesnoleader
       - alert: SnipdbTwoLeaders
-        # Keep the logs of all nodes and report a bug. A leader without a majority can't acknowledge writes.
+        # Keep the logs of all nodes and report a bug. Only a leader that a majority follows can acknowledge writes.
         expr: >-
           sum by (cluster_id, group)
           (snipdb_cluster_is_leader * on (job, instance, group) group_left (cluster_id) snipdb_cluster_info) > 1
@@ -74,10 +76,10 @@ groups:
           description: "They have done so for longer than a leader's lease lasts."
           runbook_url: deploy/manual/ALERTS.md#snipdbtwoleaders
       - alert: SnipdbSecondCluster
-        # `snipctl status` names the node. It was started with an empty data directory and without `--join`, so it
-        # bootstrapped a cluster of its own; or a backup was restored there. Stop it, move its data directory away, and
-        # start it with the `--join` of the others. If clients have written to it,
-        # [copy that](reference/UNDO.md#copy-from-an-old-data-directory) from the old directory.
+        # A member has formed a cluster of its own, and `snipctl status` names it. Either it was started with an empty
+        # data directory and without `--join`, or a backup was restored on it. Stop the node, move its data directory
+        # away, and start it with the same `--join` as the other nodes. If clients have written to it,
+        # [copy their documents](reference/UNDO.md#copy-from-an-old-data-directory) from the old directory.
         expr: snipdb_cluster_stray_members > 0
         for: 30s
         labels:
@@ -98,7 +100,8 @@ groups:
           description: "Each change stops writes for a few seconds."
           runbook_url: deploy/manual/ALERTS.md#snipdbleaderflapping
       - alert: SnipdbTooManyElections
-        # As for [SnipdbNodeSeesNoLeader](#snipdbnodeseesnoleader). If the node was removed from the cluster, stop it.
+        # Check the network, as for [SnipdbNodeSeesNoLeader](#snipdbnodeseesnoleader). If the node was removed from the
+        # cluster, stop it.
         expr: round(increase(snipdb_cluster_raft_became_candidate_total[15m])) > 5
         labels:
           severity: warning
@@ -116,8 +119,8 @@ groups:
           description: "It lost contact with the majority."
           runbook_url: deploy/manual/ALERTS.md#snipdbleaderlosesquorum
       - alert: SnipdbFollowerLagging
-        # If `snipctl status` shows that it restores a snapshot, wait. Otherwise check its disk and CPU; a node that
-        # never catches up is too small.
+        # If `snipctl status` shows that the node is restoring a snapshot, wait. Otherwise check its disk and CPU. A
+        # node that never catches up needs a faster machine.
         expr: >-
           max by (cluster, group) (snipdb_cluster_commit_index) - on (cluster, group) group_right () snipdb_cluster_applied_index > 5000
         for: 2m
@@ -139,8 +142,8 @@ groups:
           description: "Reads with consistency=bounded wait or fail. A value of -1 means that the node has never been up to date."
           runbook_url: deploy/manual/ALERTS.md#snipdbstalenode
       - alert: SnipdbPeerRefused
-        # The log names the address. Usually a data directory was copied, an address was reused for another machine, or
-        # `--join` names a node of another cluster.
+        # The node's log names the address whose connection it refused. Usually a data directory was copied, an address
+        # was reused for another machine, or `--join` names a node of another cluster.
         expr: >-
           increase(snipdb_cluster_peer_connections_refused_total{reason=~"cluster|node|version|certificate"}[10m]) > 0
         labels:
@@ -170,9 +173,10 @@ groups:
           description: "It has stopped serving reads and writes until its data is replaced."
           runbook_url: deploy/manual/ALERTS.md#snipdbstatediverged
       - alert: SnipdbStateDisputed
-        # Start the voters that are down: with a majority, the wrong node stops by itself. Otherwise run
-        # `snipctl check consistency --deep` and empty the node whose own data fails. If all pass, copy every data
-        # directory before you do anything else.
+        # The nodes' data differs, and no majority agrees on one version. Start the voters that are down: once a
+        # majority agrees, the node with the wrong data stops serving by itself. If that doesn't settle it, run
+        # `snipctl check consistency --deep`, and restart the node that fails the scan with an empty data directory. If
+        # all nodes pass, copy every data directory before you do anything else.
         expr: snipdb_cluster_state_disputed == 1
         for: 30s
         labels:
@@ -182,8 +186,8 @@ groups:
           description: "{{ $labels.instance }} differs from another node. Clients get different responses from different nodes."
           runbook_url: deploy/manual/ALERTS.md#snipdbstatedisputed
       - alert: SnipdbStateUnchecked
-        # `snipctl check consistency` shows which nodes can't be reached and why. Until then a divergence would go
-        # unnoticed.
+        # `snipctl check consistency` shows which nodes can't be reached and why. While the nodes can't compare their
+        # data, a divergence would go unnoticed.
         expr: >-
           increase(snipdb_cluster_state_comparisons_total[15m]) == 0 and snipdb_cluster_members > 1
         for: 5m
@@ -194,9 +198,9 @@ groups:
           description: "A divergence would go unnoticed."
           runbook_url: deploy/manual/ALERTS.md#snipdbstateunchecked
       - alert: SnipdbStateVerificationFailed
-        # Run `snipctl check consistency --deep` on all nodes. If only this one fails, its disk or memory is bad: move
-        # its data directory away and start it empty. If all fail, it is a bug in snipdb, and the data may be fine:
-        # report it.
+        # Run `snipctl check consistency --deep` on all nodes. If only this node fails the check, its disk or memory is
+        # bad: move its data directory away and start it empty. If all nodes fail, report a bug in snipdb; the data
+        # itself may be fine.
         expr: snipdb_cluster_state_verify_problems > 0
         labels:
           severity: critical
@@ -220,10 +224,10 @@ groups:
           description: "It still accepts tokens that were revoked since then, and its requests for documents in default fail."
           runbook_url: deploy/manual/ALERTS.md#snipdbcatalogstale
       - alert: SnipdbMoveStuck
-        # `snipctl shards` shows what is moving. If a shard has no leader, start its nodes; if they are
-        # [gone for good](SHARDS.md#give-up-a-dead-shard), restore or remove it. If the destination shard refuses
-        # writes, `snipctl doctor` says why; most often its disk is full. Otherwise the log of the source shard's leader
-        # has the reason.
+        # `snipctl shards` shows what is moving. If a shard has no leader, start its nodes. If these nodes are
+        # [gone for good](SHARDS.md#give-up-a-dead-shard), restore or remove the shard. If the destination shard refuses
+        # writes, `snipctl doctor` says why; most often its disk is full. Otherwise, look for the reason in the log of
+        # the source shard's leader.
         expr: >-
           max by (cluster, group) (snipdb_shards_leaving_slots) > 0
           unless sum by (cluster, group) (increase(snipdb_shards_moved_documents_total[15m])) > 0
@@ -235,9 +239,10 @@ groups:
           description: "Its slots have not finished moving to other shards. Clients notice nothing, but the shard gets no smaller."
           runbook_url: deploy/manual/ALERTS.md#snipdbmovestuck
       - alert: SnipdbJointWriteStuck
-        # A cross-shard transaction is prepared in this shard, but the shard with its commit record is unavailable, so
-        # its documents stay locked. Start the nodes of the shard that has no leader in `snipctl shards`. The
-        # transaction is then resolved automatically. [Removing that shard](SHARDS.md#give-up-a-dead-shard) aborts it.
+        # This shard has prepared a cross-shard transaction, but can't reach the shard that records whether it was
+        # committed. The transaction's documents stay locked meanwhile. Start the nodes of the shard that has no leader
+        # in `snipctl shards`, and the transaction is resolved automatically.
+        # [Removing the unavailable shard](SHARDS.md#give-up-a-dead-shard) aborts the transaction.
         expr: >-
           snipdb_shards_joint_wait_seconds > 60
         for: 1m
@@ -248,8 +253,9 @@ groups:
           description: "Its documents are locked until it is resolved."
           runbook_url: deploy/manual/ALERTS.md#snipdbjointwritestuck
       - alert: SnipdbShardsUnequal
-        # `snipctl shards` shows the sizes. If a shard is drained, stop its nodes. If one owner has most of the data,
-        # that data can't be split across shards: give the nodes of that shard larger disks.
+        # `snipctl shards` shows the sizes. If the smallest shard has been drained, stop its nodes. If one owner has
+        # most of the data, give the nodes of that owner's shard larger disks, because an owner's data can't be split
+        # across shards.
         expr: >-
           max by (cluster) (max by (cluster, group) (snipdb_storage_live_sst_bytes + snipdb_storage_blob_bytes) > 10e9)
           / min by (cluster) (max by (cluster, group) (snipdb_storage_live_sst_bytes + snipdb_storage_blob_bytes)) > 2
@@ -263,8 +269,9 @@ groups:
   - name: snipdb-writes
     rules:
       - alert: SnipdbUnknownOutcomes
-        # Look for leader changes, and for commits that take longer than the clients' deadlines. Clients must retry such
-        # writes with the same `Idempotency-Key`; the Go client does.
+        # Look for leader changes, and for commits that take longer than the clients' deadlines. A client must retry a
+        # write whose outcome is unknown with the same `Idempotency-Key`, so that it isn't applied twice. The Go client
+        # does that automatically.
         expr: >-
           increase(snipdb_cluster_proposals_total{outcome="unknown"}[5m]) > 0
         for: 10m
@@ -301,8 +308,9 @@ groups:
           description: "Usually 503, which clients retry. Other alerts say why."
           runbook_url: deploy/manual/ALERTS.md#snipdbservererrors
       - alert: SnipdbLogSyncSlow
-        # Every write waits for this. Run `snipctl doctor --data-dir DIR` on the node and look for other processes on
-        # the disk, a failing or full SSD, or a throttled cloud volume. Give the data directory a disk of its own.
+        # Every write waits for the Raft log to be synced to disk. Run `snipctl doctor --data-dir DIR` on the node, and
+        # look for other processes that use the disk, a failing or full SSD, or a throttled cloud volume. Give the data
+        # directory a disk of its own.
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(snipdb_cluster_log_write_seconds_bucket[5m]))) > 0.25
         for: 5m
@@ -310,7 +318,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} takes {{ $value | humanizeDuration }} to sync the Raft log (p99)"
-          description: "Every write waits for this. The node exits if one sync takes longer than 10 seconds."
+          description: "Every write waits for this. The node exits if one sync takes longer than 10 seconds, unless it is the only voter."
           runbook_url: deploy/manual/ALERTS.md#snipdblogsyncslow
       - alert: SnipdbCommitSlow
         # Find the slow part in the panels "Log sync latency", "Heartbeats and replication (p99)" and "Apply latency".
@@ -349,8 +357,9 @@ groups:
   - name: snipdb-admission
     rules:
       - alert: SnipdbQueueFull
-        # Clients retry, so ignore a short burst. If it lasts, send all embeddings of a document in one call, use
-        # batches or imports, or get faster disks. Higher limits only make the queue longer.
+        # Clients retry, so ignore a short burst. If the queue stays full, send fewer and larger writes: use batches or
+        # imports, and send all embeddings of a document in one call. Faster disks help too. Raising the queue's limits
+        # doesn't, because writes would only wait longer.
         expr: >-
           rate(snipdb_cluster_refusals_total{reason="queue_full"}[2m]) > 1
         for: 2m
@@ -384,7 +393,8 @@ groups:
           description: "Compaction or flushing can't keep up."
           runbook_url: deploy/manual/ALERTS.md#snipdbstoragestalled
       - alert: SnipdbDiskLow
-        # See [A disk is full](RUNBOOK.md#a-disk-is-full). On a leader, this alert means that no other node has space.
+        # See [A disk is full](RUNBOOK.md#a-disk-is-full). A leader with a low disk hands over to a node that has space,
+        # so if this alert fires for the leader, no other node has space either.
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="disk_low"} > 0
         for: 30s
@@ -406,9 +416,9 @@ groups:
           description: "It serves the data it has and falls behind."
           runbook_url: deploy/manual/ALERTS.md#snipdbdiskfull
       - alert: SnipdbMemoryLow
-        # The panels "Memory", "Block cache", "Memtables", "Go heap" and "Request bodies in memory" show what uses it.
-        # The node has given up its caches already. Give it [more memory](reference/SETTINGS.md#memory); `snipctl doctor`
-        # says how much.
+        # The panels "Memory", "Block cache", "Memtables", "Go heap" and "Request bodies in memory" show what uses the
+        # memory. The node has already dropped its caches, so give it [more memory](reference/SETTINGS.md#memory).
+        # `snipctl doctor` says how much it needs.
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="memory_low"} > 0
         for: 1m
@@ -419,8 +429,9 @@ groups:
           description: "The process uses 95 % of --memory-limit."
           runbook_url: deploy/manual/ALERTS.md#snipdbmemorylow
       - alert: SnipdbConcurrencyLimit
-        # Find out why requests of this class are slow: large responses for `read`, commit latency for `write`, too many
-        # parallel imports for `bulk`.
+        # The alert names the class of requests that has reached its limit. Find out why these requests are slow. The
+        # usual causes are large responses for `read`, commit latency for `write`, and too many parallel imports for
+        # `bulk`.
         expr: >-
           sum by (cluster, instance, gate) (rate(snipdb_httpapi_refused_total{gate=~"read|write|bulk|admin",reason="concurrency"}[2m])) > 1
         for: 2m
@@ -442,8 +453,9 @@ groups:
           description: "New connections can only use health and admin routes."
           runbook_url: deploy/manual/ALERTS.md#snipdbconnectionlimit
       - alert: SnipdbBodyMemory
-        # Send large data as an import, which streams. Send fewer long filters at a time, or raise `--memory-limit`, of
-        # which [requests get fixed shares](reference/LIMITS.md#the-memory-of-requests).
+        # Send large amounts of data as an import, which the node reads as a stream. Send fewer requests with long
+        # filters at a time. You can also raise `--memory-limit`, because
+        # [requests get a fixed share of it](reference/LIMITS.md#the-memory-of-requests).
         expr: >-
           rate(snipdb_httpapi_refused_total{gate="body_memory"}[2m]) > 0
         for: 2m
@@ -454,7 +466,8 @@ groups:
           description: "Concurrent large requests need more memory than request bodies may take."
           runbook_url: deploy/manual/ALERTS.md#snipdbbodymemory
       - alert: SnipdbRateLimited
-        # Nothing, if the limit is intended. `snipctl limits get` shows it, `snipctl limits set` changes it.
+        # If the rate limit is intended, do nothing. Otherwise, look at it with `snipctl limits get`, and change it with
+        # `snipctl limits set`.
         expr: >-
           rate(snipdb_httpapi_refused_total{gate="rate"}[5m]) > 1
         for: 10m
@@ -479,7 +492,7 @@ groups:
   - name: snipdb-storage
     rules:
       - alert: SnipdbStorageSlowdown
-        # Ignore it if it passes within minutes. Otherwise see [SnipdbCompactionBehind](#snipdbcompactionbehind).
+        # Ignore a slowdown that ends within minutes. Otherwise see [SnipdbCompactionBehind](#snipdbcompactionbehind).
         expr: >-
           snipdb_storage_stall{condition="slowdown"} == 1
         for: 1m
@@ -502,10 +515,11 @@ groups:
           description: "Nothing is applied until compaction or flushing has caught up."
           runbook_url: deploy/manual/ALERTS.md#snipdbstoragestopped
       - alert: SnipdbCompactionBehind
-        # The panels "Stalls by cause" and "Background work limits" show what is missing. With CPU to spare, raise
-        # `max_background_jobs`; with disk bandwidth to spare, raise `rate_limiter_bytes_per_sec`; with many level-0
-        # files, raise `write_buffer_size`; or use the next larger `--profile`. All are explained in
-        # [RocksDB options](reference/ROCKSDB.md). If disk and CPU are busy, the machine is too small.
+        # The panels "Stalls by cause" and "Background work limits" show the bottleneck. If the CPU has spare capacity,
+        # raise `max_background_jobs`. If the disk has spare bandwidth, raise `rate_limiter_bytes_per_sec`. If there are
+        # many level-0 files, raise `write_buffer_size`. Alternatively, use the next larger `--profile`.
+        # [RocksDB options](reference/ROCKSDB.md) explains these settings. If both disk and CPU are busy, the machine is
+        # too small.
         expr: snipdb_storage_pressure_ratio > 0.5
         for: 10m
         labels:
@@ -526,7 +540,7 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbstorageerrors
       - alert: SnipdbStorageClosed
         # If the process doesn't exit within 15 seconds, kill it with SIGKILL and restart it. No acknowledged write is
-        # lost. Keep the log.
+        # lost. Keep the node's log output for a bug report.
         expr: snipdb_storage_up == 0
         for: 1m
         labels:
@@ -536,8 +550,8 @@ groups:
           description: "The process is still running: it is shutting down, or hangs."
           runbook_url: deploy/manual/ALERTS.md#snipdbstorageclosed
       - alert: SnipdbDiskFilling
-        # "Data by column family", "Blob files" and "Raft log size" show what grows. Installing a snapshot needs room
-        # for a second copy of the data.
+        # The panels "Data by column family", "Blob files" and "Raft log size" show what is growing. Leave room for a
+        # second copy of the data, which the node needs when it installs a snapshot.
         expr: >-
           snipdb_storage_disk_free_bytes / snipdb_storage_disk_total_bytes < 0.15
           or predict_linear(snipdb_storage_disk_free_bytes[1h], 4 * 3600) < 0 and snipdb_storage_disk_free_bytes
@@ -560,8 +574,8 @@ groups:
           description: "RocksDB can't delete old data meanwhile."
           runbook_url: deploy/manual/ALERTS.md#snipdboldview
       - alert: SnipdbBlobGarbage
-        # Ignore it if the disk has room. Otherwise look in the log why reclaiming fails, or raise
-        # `blob_garbage_collection_age_cutoff`.
+        # Ignore this alert if the disk has room. Otherwise, check the node's log for why it can't reclaim the space, or
+        # raise `blob_garbage_collection_age_cutoff`.
         expr: snipdb_storage_blob_garbage_bytes / (snipdb_storage_blob_bytes > 1e9) > 0.6
         for: 1h
         labels:
@@ -634,15 +648,9 @@ groups:
   - name: snipdb-search
     rules:
       - alert: SnipdbVectorsBeyondMemory
-        # Searches are correct but slower. Give the process more memory or raise `--vector-memory`; `snipctl doctor`
-        # says how much is needed, and for which collections. A cached vector needs one byte per dimension plus 52
-        # bytes. Once searches are approximate, the index needs up to half a byte per dimension plus 75 bytes more. Each
-        # owner needs 250 bytes, and a tenth of the limit stays free for new vectors.
-        #
-        # Approximate searches stay fast with as little as 0.4 bytes per dimension plus 100 bytes for each vector, since
-        # they read few vectors. Down to 0.14 bytes per dimension plus 45 bytes, they take more CPU time, but still read
-        # few vectors. Below that they are exact, and the log says so. A collection that was searched in the last minute
-        # is not evicted; other collections' vectors are read from a file until there is room.
+        # Searches are correct but slower, because they read vectors from disk. Give the process more memory or raise
+        # `--vector-memory`. `snipctl doctor` says how much is needed, and for which collections. You can also
+        # [calculate the memory for vectors](reference/SETTINGS.md#memory-for-vectors).
         expr: >-
           sum by (cluster, instance) (rate(snipdb_storage_vector_misfits_total[5m]) + rate(snipdb_storage_vector_loads_total[5m]))
           / sum by (cluster, instance) (rate(snipdb_httpapi_search_duration_seconds_count{mode!="text"}[5m])) > 0.1
@@ -654,8 +662,8 @@ groups:
           description: "The vectors don't fit into memory. Results are correct, but slow."
           runbook_url: deploy/manual/ALERTS.md#snipdbvectorsbeyondmemory
       - alert: SnipdbReindexingLong
-        # `snipctl collection get NAME` on this node shows the progress. A million short texts take minutes. If it makes
-        # no progress, the log says why; a restart begins from zero.
+        # `snipctl collection get NAME` on this node shows the progress. Indexing a million short texts takes minutes.
+        # If the rebuild makes no progress, the node's log says why. Restarting the node starts the rebuild over.
         expr: >-
           snipdb_storage_reindexing_collections > 0
         for: 1h
@@ -666,10 +674,13 @@ groups:
           description: "Searches use the old index, if there is one."
           runbook_url: deploy/manual/ALERTS.md#snipdbreindexinglong
       - alert: SnipdbEmbedderFailing
-        # `snipctl collection get NAME` shows the last error. "can't be reached" or "did not answer": check the model
-        # server and the network. 401 or 403: correct the key and restart the node. 429: the provider's rate limit is
-        # too low; snipdb pauses for up to a minute then. 400: compare `model` and `dimensions` with what the server
-        # offers. Nothing is lost; embedding resumes by itself.
+        # Nothing is lost, and embedding resumes by itself once the calls succeed. `snipctl collection get NAME` shows
+        # the last error:
+        #
+        # - "can't be reached" or "did not answer": check the model server and the network.
+        # - 401 or 403: correct the API key, and restart the node.
+        # - 429: the provider's rate limit is too low. snipdb pauses for up to a minute after this status.
+        # - 400: compare the settings `model` and `dimensions` with what the server offers.
         expr: >-
           sum by (cluster, instance, embedder, kind) (rate(snipdb_embedder_call_seconds_count{result!="ok"}[10m]))
           / sum by (cluster, instance, embedder, kind) (rate(snipdb_embedder_call_seconds_count[10m])) > 0.5
@@ -695,13 +706,14 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbembedderbehind
       # Each node has one series of snipdb_embedder_pending_snippets for each of its embedders.
       - alert: SnipdbEmbedderMissing
-        # `snipctl doctor` says what the node lacks. Restart it with the same `--model` and `embedders` as the others;
-        # the snippets that wait are then embedded. If it leads and can't be restarted yet, run
-        # `snipctl transfer-leader`. Collections that were created through it may have no embedder: give them one with
+        # `snipctl doctor` says what the node lacks. Restart the node with the same `--model` and `embedders` as the
+        # other nodes, and the pending snippets get their vectors. If the node is the leader and you can't restart it
+        # yet, run `snipctl transfer-leader`, because only the leader embeds snippets. Collections that were created
+        # through this node may have no embedder. Give them one with
         # `snipctl collection update NAME --embedder EMBEDDER`.
         #
         # If you have removed an embedder or changed its model on all nodes,
-        # [embed its collections again](MODELS.md#change-the-model), or turn their embedder off with
+        # [embed the collections that used it again](MODELS.md#change-the-model), or turn their embedding off with
         # `--embedder ''`.
         expr: >-
           (count by (cluster, instance) (snipdb_embedder_pending_snippets)
@@ -729,9 +741,9 @@ groups:
   - name: snipdb-backups
     rules:
       - alert: SnipdbBackupFailing
-        # The node's log says why (`backup task failed`, or `archiving the log failed`). If a check found damage, delete
-        # the file that it names from the store and make a new backup. With several shards, the error names the shard
-        # that has failed.
+        # The node's log says why (`backup task failed`, or `archiving the log failed`). If a verification found a
+        # damaged file, delete that file from the store and make a new backup. With several shards, the error names the
+        # shard that has failed.
         expr: >-
           increase(snipdb_backup_failures_total[1h]) > 0
           or min_over_time(snipdb_backup_schedule_failing[15m]) == 1
@@ -753,8 +765,9 @@ groups:
           description: "A lost cluster would lose all writes since then."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackupold
       - alert: SnipdbBackupLogOld
-        # `snipctl status -o json` names the node that makes backups (`backup_node`); its log says why it can't archive.
-        # The nodes keep the log meanwhile, [up to a limit](reference/SETTINGS.md#the-raft-log).
+        # `snipctl status -o json` names the node that makes backups (`backup_node`). That node's log output says why it
+        # can't archive the Raft log. Meanwhile, the nodes keep the entries that aren't archived yet,
+        # [up to a limit](reference/SETTINGS.md#the-raft-log).
         expr: >-
           time() - max by (cluster, group) (max_over_time(snipdb_backup_log_timestamp_seconds[7d]) != 0) > 900
         labels:
@@ -764,10 +777,12 @@ groups:
           description: "The archive of the log is behind or has a gap. A lost cluster would lose all writes since then."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackuplogold
       - alert: SnipdbBackupLogGap
-        # Entries were dropped before they were archived, and `snipctl doctor` names them. Make the store reachable.
-        # The schedule then makes a backup at once, which ends this alert.
+        # The nodes dropped entries of the Raft log before they were archived, and `snipctl doctor` says which. Make
+        # sure that the nodes can reach the backup store. The schedule then makes a backup at once, which ends this
+        # alert.
         expr: |
-          # The offset bridges a change of the archiving node, which takes up to log_every. Raise it with that.
+          # The offset keeps the alert firing while another node takes over the archiving, which takes up to log_every.
+          # If you raise log_every, raise the offset too.
           max by (cluster, group) (snipdb_backup_log_gap_entries > 0 or snipdb_backup_log_gap_entries offset 30s > 0)
         for: 90s
         labels:
@@ -777,8 +792,8 @@ groups:
           description: "No write after the gap can be restored until there is a newer backup."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackuploggap
       - alert: SnipdbNoBackup
-        # Set up backups as in [BACKUP.md](BACKUP.md#set-up). If there is a `backup` section already, the log of the
-        # node that makes them (`backup_node` in `snipctl status -o json`) says why there is none. Silence this alert
+        # [Set up backups](BACKUP.md#set-up). If the settings already have a `backup` section, look for the error in the
+        # log of the node that should make the backups (`backup_node` in `snipctl status -o json`). Silence this alert
         # for a cluster whose data you can recreate.
         expr: >-
           max by (cluster, group) (max_over_time(snipdb_backup_newest_timestamp_seconds[7d])) == 0
@@ -803,11 +818,14 @@ groups:
           description: "Other nodes have one. When it is this node's turn to make the backups, there are none."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackupnotconfigured
       - alert: SnipdbBackupIncomplete
-        # `snipctl backup list` shows these backups with "none" under RESTORE POINT, and the shard that is missing.
-        # Check that `snipctl doctor` finds backups being made in that shard, that all nodes reach the same store, and
-        # that nothing else deletes from it. Then run `snipctl backup create`. Pruning removes an incomplete backup when
-        # its hour, day or week has a complete one or is no longer kept. Until then, each shard can still be
-        # [restored alone](SHARDS.md#restore-one-shard) from it.
+        # Some backups lack the data of a shard. `snipctl backup list` shows them with "none" under RESTORE POINT, and
+        # names the missing shard. Check with `snipctl doctor` that this shard makes backups, and that all nodes reach
+        # the same store. Make sure that no other program deletes files from the store. Then run
+        # `snipctl backup create`.
+        #
+        # An incomplete backup is pruned once there is a complete backup for the same hour, day or week, or once that
+        # period is too old to be kept. Until then, you can still use it to
+        # [restore a single shard](SHARDS.md#restore-one-shard).
         expr: >-
           max by (cluster) (
             snipdb_backup_incomplete
@@ -821,9 +839,9 @@ groups:
           description: "The store lacks a backup or the archived log of another shard for their time."
           runbook_url: deploy/manual/ALERTS.md#snipdbbackupincomplete
       - alert: SnipdbBackupsIdle
-        # `snipctl backup list` shows the backups of all clusters in the store. A cluster that was
-        # [restored](BACKUP.md#restore) has a new id, so the backups of its predecessor stay, too. When you no longer
-        # need them: `snipctl backup prune --to URL --cluster ID --keep 0`.
+        # `snipctl backup list` shows the backups of all clusters in the store. Each cluster prunes only its own
+        # backups. A [restored](BACKUP.md#restore) cluster has a new id, so it doesn't prune the backups from before the
+        # restore. When you no longer need them, run `snipctl backup prune --to URL --cluster ID --keep 0`.
         expr: >-
           max by (cluster) (snipdb_backup_idle_clusters) > 0
         labels:
@@ -840,9 +858,9 @@ groups:
         # assigned as the leader (`created_at`, `updated_at`) stay as they are; a
         # [point-in-time restore](BACKUP.md#restore) corrects for the offset.
         #
-        # The alert fires at an offset of 5 seconds, because two such nodes may be 10 seconds apart. Beyond that, a
-        # restore of [several shards](SHARDS.md#back-up-restore-recover) may keep only part of a cross-shard
-        # transaction.
+        # The alert fires at an offset of 5 seconds, because a clock that is 5 seconds fast and one that is 5 seconds
+        # slow are 10 seconds apart. If clocks differ by more than that, a restore of
+        # [several shards](SHARDS.md#back-up-restore-recover) may keep only part of a cross-shard transaction.
         expr: >-
           abs(snipdb_process_clock_seconds - timestamp(snipdb_process_clock_seconds)) > 5
         for: 5m
@@ -864,8 +882,8 @@ groups:
           description: "At 95 % it rejects writes."
           runbook_url: deploy/manual/ALERTS.md#snipdbmemoryhigh
       - alert: SnipdbFileDescriptors
-        # Raise the limit: `LimitNOFILE=` in systemd, or `ulimit -n`. Clients get at most half of it; more connections
-        # wait.
+        # Raise the limit on open files, with `LimitNOFILE=` in systemd or with `ulimit -n`. Client connections may use
+        # at most half of the limit, and further connections have to wait.
         expr: >-
           process_open_fds{job="snipdb"} / process_max_fds{job="snipdb"} > 0.8
         for: 5m
@@ -876,8 +894,8 @@ groups:
           description: "The process exits when it runs out."
           runbook_url: deploy/manual/ALERTS.md#snipdbfiledescriptors
       - alert: SnipdbRestarting
-        # Read the end of the log before each start. If the node rejects its data directory, `snipdb inspect` says why.
-        # If the kernel's log says "Killed", it ran out of memory.
+        # Read the last lines that the node logged before each restart. If the node rejects its data directory,
+        # `snipdb inspect` says why. If the kernel's log says "Killed", the node ran out of memory.
         expr: >-
           changes(process_start_time_seconds{job="snipdb"}[30m]) > 2
         labels:
@@ -897,8 +915,8 @@ groups:
           description: "After that, other nodes and clients refuse to talk to it."
           runbook_url: deploy/manual/ALERTS.md#snipdbcertificateexpiressoon
       - alert: SnipdbCertificateExpires
-        # As for [SnipdbCertificateExpiresSoon](#snipdbcertificateexpiressoon), but now. If it has expired already, the
-        # same commands help.
+        # Less than a week is left, so [renew the certificate](CLUSTER.md#renew-the-certificates) now. The same commands
+        # work if it has already expired.
         expr: >-
           (snipdb_certificate_expiry_timestamp_seconds - time()) / 86400 < 7
         labels:
