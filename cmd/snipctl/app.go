@@ -39,7 +39,7 @@ type app struct {
 	hasOwnTimeout bool
 	// started is true once the command line is parsed. Errors before that are usage errors.
 	started bool
-	// statusForbidden is set once the token was denied the status.
+	// statusForbidden is set once a node has refused to show the cluster's status to this token.
 	statusForbidden bool
 	// explainsWarnings is set by a command that says itself why vectors are missing.
 	explainsWarnings bool
@@ -89,7 +89,8 @@ func (a *app) client() (*client.Client, error) {
 		o := a.clientOptions()
 		o.OnRetry = a.retrying
 		if !a.hasOwnTimeout && o.Timeout == client.DefaultTimeout {
-			o.Timeout = 0 // the same limit, except that --wait goes on while there is progress
+			// 0 also means client.DefaultTimeout, but lets --wait take longer while embedding makes progress.
+			o.Timeout = 0
 		}
 		cl, err := client.New(a.endpoints, o)
 		if err != nil {

@@ -83,7 +83,8 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 			err = fmt.Errorf("%s on node %s failed: %s", use, task.Node, task.Error)
 		}
 		switch {
-		case in.Action == wire.BackupVerify: // also after a failure, which this may explain
+		case in.Action == wire.BackupVerify:
+			// Check after a failure too, because a folder that the nodes don't share may be the cause.
 			err = errors.Join(err, a.checkSharedFolder(ctx, task, in.To))
 		case in.Action == wire.BackupCreate && !failed:
 			if notShared := a.checkSharedFolder(ctx, task, in.To); notShared != nil {
@@ -98,8 +99,9 @@ func (a *app) backupTask(in *wire.BackupInput, use, short string) *cobra.Command
 	return cmd
 }
 
-// statusNearLeader replaces the status of a node that doesn't reach its shard's leader with that of a member that does,
-// if there is one. A node that is cut off sees only itself, and would back up its old state.
+// statusNearLeader returns status if its sender reaches the shard's leader. Otherwise it returns the status from a
+// member that does, if there is one. A node that is cut off sees only itself, so it would name itself as the backup
+// node, and back up an outdated state.
 func (a *app) statusNearLeader(ctx context.Context, status *wire.Status) *wire.Status {
 	if reachesLeader(status) {
 		return status
@@ -234,7 +236,8 @@ func (a *app) runBackupTask(
 	}
 	if meta.Status != http.StatusAccepted {
 		err := fmt.Errorf("node %s is busy with another backup task (%s); try again later", task.Node, task.Action)
-		if task.Status == wire.BackupRunning && task.Error != "" { // the node knows of a gap without a check
+		// The busy node has verified nothing, but reports a gap in the archived log that it already knows of.
+		if task.Status == wire.BackupRunning && task.Error != "" {
 			return nil, fmt.Errorf("%s; %w", display.Clean(task.Error), err)
 		}
 		return nil, &exitError{exitUnavailable, err}

@@ -154,8 +154,8 @@ func (a *app) verifyShards(
 	return joinTasks(tasks), nil
 }
 
-// newestOf returns the id of a cluster's newest complete backup, or else of its newest; "" if there is none. A listing
-// has the newest first.
+// newestOf returns the id of a cluster's newest complete backup. If none is complete, it returns the id of the newest
+// backup, or "" if there is none. backups must be sorted newest first, as in a listing.
 func newestOf(backups []wire.Backup, cluster string) (id string) {
 	for _, b := range backups {
 		if b.ClusterID != cluster {

@@ -52,7 +52,8 @@ func TestListingBackupsWarnsOfAFailingSchedule(t *testing.T) {
 	}
 }
 
-// A weekly check may meet the hourly backup, and must not look as if it had found damage.
+// A weekly verify may find the node busy with the hourly backup. Its exit code must not suggest that the backups are
+// damaged.
 func TestABusyBackupNodeIsUnavailable(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", wire.TypeJSON)

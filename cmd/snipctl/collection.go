@@ -279,8 +279,8 @@ func allCollections(ctx context.Context, cl *client.Client, opts ...client.ReadO
 	}
 }
 
-// embeddingProgress asks the leaders, because only they know the embedder's speed and errors, each for its own shard.
-// Without an answer it returns what the collection says.
+// embeddingProgress returns the progress of embedding, summed over all shards. It asks each shard's leader, because
+// only the leader knows the embedder's speed and errors in its shard. If no leader responds, it returns c.Embedding.
 func (a *app) embeddingProgress(ctx context.Context, cl *client.Client, c *wire.Collection) *wire.Embedding {
 	var parts []*wire.Embedding
 	for _, leader := range a.leaderAddresses(ctx, cl) {
@@ -301,7 +301,8 @@ func (a *app) embeddingProgress(ctx context.Context, cl *client.Client, c *wire.
 	return parts[0]
 }
 
-// addShardProgress adds what only the leader of a further shard knows. The other fields cover all shards already.
+// addShardProgress adds to all the figures that each leader knows only for its own shard. The other fields already
+// cover all shards.
 func addShardProgress(all, shard *wire.Embedding) {
 	all.PerSecond += shard.PerSecond
 	all.Stored += shard.Stored
@@ -310,9 +311,10 @@ func addShardProgress(all, shard *wire.Embedding) {
 	all.Error = cmp.Or(all.Error, shard.Error)
 }
 
-// leaderAddresses returns the API's address at the leader of each shard, as far as they are known.
+// leaderAddresses returns the API address of each shard's leader, leaving out those that it can't find.
 func (a *app) leaderAddresses(ctx context.Context, cl *client.Client) (all []string) {
-	if !a.statusForbidden { // each forbidden request of a watch would be a line of the audit log
+	// Don't ask again after a refusal. With --watch, every refused request would add a line to the audit log.
+	if !a.statusForbidden {
 		status, _, err := cl.Status(ctx)
 		a.statusForbidden = remote.IsForbidden(err)
 		if err == nil {
@@ -326,7 +328,8 @@ func (a *app) leaderAddresses(ctx context.Context, cl *client.Client) (all []str
 	if len(all) > 0 {
 		return all
 	}
-	// A token for some collections may not read the status, but the members of one shard.
+	// A token that is limited to some collections isn't allowed to read the status, but it can list the members of one
+	// shard.
 	members, _, err := cl.Members(ctx)
 	if err != nil {
 		return nil

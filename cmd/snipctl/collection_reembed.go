@@ -61,21 +61,24 @@ Reads and writes go on. If the embedder fails, the command shows its error and c
 	return cmd
 }
 
-// reembed sends the request. A node of an older release always drops the vectors first, and neither knows that option
-// nor warns.
+// reembed sends the request, and handles nodes of an older release. Such a node always drops the old vectors first,
+// without a warning, and refuses the option drop_first. So reembed retries without the option, or prints the warning
+// itself.
 func (a *app) reembed(
 	ctx context.Context, cl *client.Client, collection string, in wire.ReembedInput,
 ) (*wire.Collection, error) {
 	keepsVectors := !in.DropFirst && !in.Cancel && !in.Confirm
 	c, meta, err := cl.Reembed(ctx, collection, in)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Problem.Field == "drop_first" {
-		in.DropFirst = false // while the cluster has such a node, all others drop first too
+		// Leaving the option out changes nothing: while the cluster has an older node, all nodes drop the vectors
+		// first.
+		in.DropFirst = false
 		c, meta, err = cl.Reembed(ctx, collection, in)
 	}
 	if err != nil || !keepsVectors || meta.Warning != "" {
 		return c, err
 	}
-	// Each shard has a level of its own, so only the node that has responded can tell.
+	// Ask the node that has handled the request for its format level, because each shard has its own level.
 	_ = a.once(ctx, meta.Endpoint, func(ctx context.Context, cl *client.Client) error {
 		status, _, err := cl.Status(ctx)
 		if err == nil && lacksGenerations(status) {
@@ -104,7 +107,7 @@ func reembedNote(in *wire.ReembedInput, c *wire.Collection) string {
 		c.Embedder, c.Name)
 }
 
-// describeChange says how far the new vectors of so many snippets are.
+// describeChange describes the progress of a change of model. snippets is the number of snippets in the collection.
 func describeChange(change *wire.ModelChange, snippets uint64) string {
 	text := fmt.Sprintf("%d of %d snippets have a new vector", change.Embedded, snippets)
 	if change.Refused > 0 {

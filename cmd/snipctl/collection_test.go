@@ -142,7 +142,8 @@ func TestReembedSaysWhatItHasConfirmed(t *testing.T) {
 	}
 }
 
-// The upgraded node is in a shard that has the new format level. The older one drops the vectors whatever it is asked.
+// The upgraded node's shard has the new format level. But the request reaches an older node in another shard, which
+// always drops the vectors first.
 func TestReembedAtAnOlderNodeOfAnotherShard(t *testing.T) {
 	var hasWritten atomic.Bool
 	older := fakeNode(t, "n2", func(w http.ResponseWriter, r *http.Request) any {

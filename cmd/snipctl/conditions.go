@@ -10,11 +10,12 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// conditionFlags say which documents a command covers. If one is repeated, its last value counts. That is only a
-// warning, because released scripts override a default that way.
+// conditionFlags are the flags that select the documents of a command. If such a flag is repeated, only its last value
+// applies. snipctl warns of that instead of failing, because scripts written for earlier releases repeat a flag to
+// override a default.
 var conditionFlags = []string{"owner", "filter", "created-since", "created-before", "updated-since", "updated-before"}
 
-// watchedValue is the value of a condition's flag, with all texts that it was given.
+// watchedValue wraps the value of one of the conditionFlags, and records every argument that the flag was given.
 type watchedValue struct {
 	pflag.Value
 	given []string
@@ -42,7 +43,8 @@ func watchConditions(cmd *cobra.Command) {
 	}
 }
 
-// warnOfRepeatedConditions names the flags that were given a value which doesn't count.
+// warnOfRepeatedConditions warns of each of the conditionFlags that was given different values, because only the last
+// value applies.
 func (a *app) warnOfRepeatedConditions(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
 		value, watched := flag.Value.(*watchedValue)
@@ -65,7 +67,8 @@ func (a *app) warnOfRepeatedConditions(cmd *cobra.Command) {
 	})
 }
 
-// repeatableOwnerFlag is an ownerFlag all of whose owners count.
+// repeatableOwnerFlag is an ownerFlag for a command that uses every owner given, so repeating the flag causes no
+// warning.
 type repeatableOwnerFlag struct{ ownerFlag }
 
 // addOwners declares --owners for a read that has --owner.

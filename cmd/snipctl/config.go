@@ -58,7 +58,8 @@ func (a *app) applySettings(cmd *cobra.Command) error {
 		}
 	})
 	a.hasOwnTimeout = cmd.Flags().Changed("timeout")
-	if a.tokenFile != "" && precedence["token-file"] > precedence["token"] { // they are two forms of one setting
+	// token and token-file are two forms of one setting, so the one from the source with higher precedence wins.
+	if a.tokenFile != "" && precedence["token-file"] > precedence["token"] {
 		a.token = ""
 	}
 	return errors.Join(errs...)

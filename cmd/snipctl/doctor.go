@@ -47,7 +47,8 @@ Each finding says what to do. The exit code is 1 if a check fails.
 					Advice:  "Use --data-dir with a node's data directory to measure its disk.",
 				})
 			}
-			// Running nodes are judged by their own limits and settings, and may be on other machines.
+			// Check this machine only on request. Running nodes may be on other machines, and are judged by the limits
+			// and settings that they report.
 			if local || memory > 0 {
 				checks = append(checks, doctor.Machine(uint64(memory))...)
 			} else {
@@ -133,8 +134,8 @@ func (a *app) ownCertificate() (checks []doctor.Check, usable bool) {
 	return checks, true
 }
 
-// accessAdvice says what to do if a node runs, but it and snipctl don't accept each other's credentials. For other
-// errors it returns otherwise.
+// accessAdvice returns advice for an error that shows that the node is running, but that a token or a certificate was
+// refused. For any other error, it returns the argument otherwise.
 func accessAdvice(err error, otherwise string) string {
 	switch code := client.CodeOf(err); {
 	case code == wire.CodeUnauthorized || code == wire.CodeForbidden:

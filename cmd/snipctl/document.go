@@ -269,7 +269,8 @@ func (a *app) listDocuments(
 		return a.printJSON(out)
 	}
 	facts, err := readFacts(ctx, cl, coll, out.Items, opts)
-	if err != nil { // the list is still of use, as when a shard is down
+	// This may fail while a shard is down. The list is still useful, so print it anyway.
+	if err != nil {
 		fmt.Fprintf(a.stderr, "texts and former versions may not be shown: %s\n", remote.Message(err))
 	}
 	if err := documentTable(out.Items, facts).render(a.stdout); err != nil {
@@ -396,7 +397,9 @@ func (a *app) deleteDocuments(ctx context.Context, cl *client.Client, coll strin
 func (a *app) deleteFound(ctx context.Context, cl *client.Client, coll string, filter client.Filter) error {
 	var facts deletedFacts
 	isWholeOwner := reflect.DeepEqual(filter, client.Filter{Owner: filter.Owner})
-	if !isWholeOwner { // all versions of a fact have the same owner, so none would stay
+	// Deleting all documents of an owner leaves no former versions behind, because all versions of a fact have the same
+	// owner.
+	if !isWholeOwner {
 		facts = findFacts(ctx, cl, coll, filter)
 	}
 	total, meta, err := cl.DeleteMatching(ctx, coll, filter)

@@ -44,7 +44,8 @@ If "doc delete" has deleted a fact already, this deletes the former versions tha
 	return cmd
 }
 
-// deletedFacts are the facts among the documents of a plain deletion, which leaves their former versions.
+// deletedFacts are the facts among the documents that an ordinary deletion removes. Unlike "doc forget", such a
+// deletion leaves their former versions behind.
 type deletedFacts struct {
 	collection string
 	keys       []string
@@ -111,7 +112,7 @@ func withFormerVersions(
 		if err != nil {
 			return nil, err
 		}
-		// Only the node can tell whether a link still counts.
+		// Ask the node which of these documents are still former versions. A link is void if the text was edited since.
 		linked, err := readFacts(ctx, cl, collection, page.Items, []client.ReadOption{remote.Linearizable})
 		if err != nil {
 			return nil, err

@@ -17,10 +17,12 @@ import (
 )
 
 const (
-	// headlineLength is how many characters of a text stand in for a title, and headlineBytes is enough for them.
+	// A document without a title is shown with the first headlineLength characters of its text. headlineBytes is how
+	// much of the text is fetched for that.
 	headlineLength = 60
 	headlineBytes  = 400
-	// factsPerRequest is so low that a response is never cut, even with the largest metadata.
+	// factsPerRequest is low enough that a node never truncates a response, even if all facts have the largest
+	// metadata.
 	factsPerRequest = 200
 )
 
@@ -36,7 +38,8 @@ func listedMetadataOf(d *wire.Document) (m listedMetadata) {
 	return m
 }
 
-// readFacts returns, by document key, the facts of the documents that have no title or may be former versions.
+// readFacts reads some of the documents as facts, and returns them by document key. It reads those without a title, to
+// get the beginning of their text, and those that may be former versions, to get their successor.
 func readFacts(
 	ctx context.Context, cl *client.Client, coll string, docs []wire.Document, opts []client.ReadOption,
 ) (map[string]wire.Fact, error) {
@@ -62,10 +65,11 @@ func readFacts(
 	return facts, nil
 }
 
-// successors has the ids of the successors of former versions, by document key.
+// successors maps the document key of a former version to the id of its successor.
 type successors map[string]string
 
-// successorsOf finds out which hits are former versions. A link alone doesn't tell, because it may no longer count.
+// successorsOf asks the node which hits are former versions. The link in a hit's metadata doesn't prove that, because
+// it is void if, for example, the text was edited since.
 func successorsOf(
 	ctx context.Context, cl *client.Client, coll string, hits []wire.Hit, opts []client.ReadOption,
 ) (successors, error) {
@@ -93,8 +97,9 @@ func (s successors) mark(hit *wire.Hit) string {
 	return fmt.Sprintf("former (replaced by %s):", display.Clean(clip(successor, 40)))
 }
 
-// documentTable returns a row for each document. A former version stands below its successor, or else below its current
-// version. If neither is listed, it keeps its place and names its successor.
+// documentTable returns a table with a row for each document. A former version is nested below its successor, or below
+// the fact's current version if the successor isn't listed. If neither is listed, the former version keeps its place,
+// and its row names the successor.
 func documentTable(docs []wire.Document, facts map[string]wire.Fact) *table {
 	listed := map[string]bool{}
 	for _, d := range docs {
@@ -130,7 +135,9 @@ func documentTable(docs []wire.Document, facts map[string]wire.Fact) *table {
 		}
 	}
 	add(top, false)
-	add(docs, false) // links that have changed between two requests may form a cycle, which has no top
+	// Add any documents that are left. Links that changed between two requests may form a cycle, which can't be reached
+	// from a top-level row.
+	add(docs, false)
 	return t
 }
 

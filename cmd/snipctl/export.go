@@ -41,9 +41,10 @@ func (f *filterFlags) addTimes(cmd *cobra.Command) {
 	flags.TimeVar(&f.UpdatedBefore, "updated-before", time.Time{}, formats, "only documents changed before this time")
 }
 
-// checkEmpty is for a change or deletion. It refuses a flag whose value a client.Filter takes for no condition, such
-// as that of an unset variable, because the command would then cover too many documents. An empty --filter beside an
-// owner only gets a warning, because released scripts select all of an owner's documents that way.
+// checkEmpty validates the filter flags of a command that changes or deletes documents. It refuses an empty or zero
+// value, which may come from an unset shell variable. client.Filter would treat that value as no condition, and the
+// command would affect too many documents. An empty --filter together with --owner only gets a warning, because scripts
+// written for earlier releases select all of an owner's documents that way.
 func (f *filterFlags) checkEmpty(cmd *cobra.Command, warn func(string)) error {
 	for name, empty := range map[string]bool{
 		"filter":         f.Match == "" && len(f.owner) == 0,
@@ -75,7 +76,7 @@ func (f *filterFlags) filter() client.Filter {
 	return f.Filter
 }
 
-// withOwners is filter for a command that also has --owners.
+// withOwners is like the method filter, but also applies the flag --owners.
 func (f *filterFlags) withOwners(cmd *cobra.Command) (_ client.Filter, err error) {
 	f.Owners, err = ownersOf(cmd)
 	return f.filter(), err
@@ -133,14 +134,17 @@ newer snapshot. Without such a file, and on standard output, --after gives only 
 			file = args[1]
 			sum, err = a.exportToFile(file, query, export)
 		}
-		a.warnOfMissingShards(sum.MissingShards()) // also after an error, because a continued export keeps the gaps
+		// Warn after an error too, because continuing the export won't add the documents that it has skipped so far.
+		a.warnOfMissingShards(sum.MissingShards())
 		if err != nil {
 			return withResumeAdvice(err, sum, file)
 		}
 		fmt.Fprintf(a.stderr, "%d documents\n", sum.Documents)
 		var settings *wire.Collection
-		if len(sum.MissingShards()) == 0 { // otherwise the collection can't be read either
-			settings, _, _ = cl.GetCollection(ctx, args[0], opts...) // exportSettings tells if there are none
+		// While a shard is missing, the collection's settings can't be read either.
+		if len(sum.MissingShards()) == 0 {
+			// After an error, settings is nil, which exportSettings reports to the user.
+			settings, _, _ = cl.GetCollection(ctx, args[0], opts...)
 		}
 		return a.exportSettings(settings, file)
 	})
@@ -148,7 +152,7 @@ newer snapshot. Without such a file, and on standard output, --after gives only 
 }
 
 // exportToFile runs export into a file. With query.After, it continues an unfinished export to that file, if there is
-// one, and the summary counts the documents of both.
+// one. The summary then includes the documents that the file already had.
 func (a *app) exportToFile(
 	file string, query client.ExportQuery, export exportfile.Export,
 ) (sum client.ExportSummary, err error) {
@@ -171,7 +175,7 @@ func (a *app) exportToFile(
 	return sum, err
 }
 
-// withResumeAdvice adds to an export's error how to continue. file is "" for standard output.
+// withResumeAdvice adds advice on how to continue to the error of an export. file is "" for standard output.
 func withResumeAdvice(err error, sum client.ExportSummary, file string) error {
 	flags := resumePoint{ID: sum.LastID, Owner: sum.LastOwner}.flags()
 	_, outputFailed := errors.AsType[*fs.PathError](err)

@@ -22,7 +22,8 @@ type resumePoint struct {
 	bytes     int64
 }
 
-// flags returns the flags that continue at p. The owner does no harm in a collection with global ids.
+// flags returns the flags that make an export continue after p. They include the owner even in a collection with global
+// ids, where it is unnecessary but harmless.
 func (p resumePoint) flags() string {
 	flags := "--after " + display.ShellQuote(p.ID)
 	if p.Owner != (wire.Owner{}) {
@@ -31,8 +32,9 @@ func (p resumePoint) flags() string {
 	return flags
 }
 
-// findResumePoint returns the last document with the id after in a partial export. It returns the zero point if the
-// file has nothing that an export after that id would lack, and an error if it has, but the two wouldn't join.
+// findResumePoint finds where to continue a partial export: at the last document whose id equals the argument after. It
+// returns the zero value if the file has no document up to that id, so that nothing needs to be kept. It returns an
+// error if the file has earlier documents but not that id, because continuing could leave a gap.
 func findResumePoint(partial, after string) (found resumePoint, err error) {
 	file, err := os.Open(partial)
 	if errors.Is(err, fs.ErrNotExist) {

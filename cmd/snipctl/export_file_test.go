@@ -67,7 +67,8 @@ func TestFollowingTheAdviceCompletesAnExport(t *testing.T) {
 			t.Errorf("to %s, the advice is %q", target, got.errOut)
 		}
 		text := got.out
-		snipctl(t, exportServer(t, 0), "", "export", "c", target) // an attempt that gets nothing must lose nothing
+		// An attempt that receives no documents must leave the partial file intact.
+		snipctl(t, exportServer(t, 0), "", "export", "c", target)
 		for range len(exportedKeys) - 1 {
 			got = snipctl(t, url, "", append([]string{"export", "c", target}, advisedFlags(t, got.errOut)...)...)
 			text += got.out

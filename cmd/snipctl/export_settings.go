@@ -22,7 +22,8 @@ func (a *app) exportSettings(c *wire.Collection, file string) error {
 		fmt.Fprintln(a.stderr, noSettings)
 		name := file + exportfile.SettingsSuffix
 		if _, err := os.Stat(name); file != "" && err == nil {
-			return os.Remove(name) // an import would apply an earlier export's settings to this export
+			// Remove an earlier export's settings file, or an import would apply it to this export.
+			return os.Remove(name)
 		}
 	case file != "":
 		return exportfile.WriteSettings(file, c, a.stderr)
@@ -37,8 +38,8 @@ func (a *app) exportSettings(c *wire.Collection, file string) error {
 	return nil
 }
 
-// settingsFlags returns the flags of "collection create" for the settings that differ from the defaults. It always has
-// the embedder, whose default is up to the other cluster.
+// settingsFlags returns the flags of "collection create" for the settings that differ from the defaults. It always
+// includes --embedder, because the target cluster may have a different default embedder.
 func settingsFlags(c *wire.Collection) (flags string) {
 	quota := cmp.Or(c.Quota, &wire.Quota{})
 	for _, one := range []struct{ name, value, usual string }{

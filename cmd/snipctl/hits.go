@@ -102,11 +102,12 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 	if len(hit.Before)+len(hit.After) == 0 {
 		return append(rows, passage(own)...)
 	}
-	// The user wants to read across the snippets, so no row is left out.
+	// The user has asked for the neighboring snippets in order to read continuous text, so the hit isn't shortened.
 	return slices.Concat(rows, p.neighborRows(hit.Before, source), own, p.neighborRows(hit.After, source))
 }
 
-// neighborRows returns the rows of the snippets beside a hit. A bar in the margin tells them from the hit's own.
+// neighborRows returns the rows of the snippets before or after a hit. A bar in the margin distinguishes them from the
+// hit's own rows.
 func (p hitPage) neighborRows(neighbors []wire.Neighbor, source hitSource) (rows []string) {
 	for _, neighbor := range neighbors {
 		text := readSnippet(neighbor.Content, source.Format, source.line(neighbor.Index))
@@ -129,7 +130,7 @@ func (p hitPage) location(hit *wire.Hit, source hitSource, page string) []string
 		location = append(location, ", ", lineStyle+"slide "+strconv.Itoa(hit.Slide)+noStyle)
 	case hit.Page > 0:
 		location = append(location, ", ", lineStyle+"page "+strconv.Itoa(hit.Page)+noStyle)
-	case page != "": // a node of an older release sends only the heading
+	case page != "": // an older node doesn't send hit.Page, so the page comes from the heading
 		location = append(location, ", ", lineStyle+"page "+page+noStyle)
 	case hit.Index > 0:
 		facts = append(facts, fmt.Sprintf("index %d ", hit.Index), "· ")

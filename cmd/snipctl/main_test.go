@@ -290,7 +290,8 @@ func TestInputFromATerminal(t *testing.T) {
 }
 
 func TestNodeWithCertificates(t *testing.T) {
-	// Otherwise the first handshake loads the roots, which on a busy machine takes longer than status waits.
+	// Load the system's root certificates now. Otherwise the first handshake loads them, and on a busy machine that
+	// takes longer than the timeout of "snipctl status".
 	_, _ = x509.SystemCertPool()
 	node := httptest.NewUnstartedServer(http.NotFoundHandler())
 	node.Config.ErrorLog = log.New(io.Discard, "", 0)

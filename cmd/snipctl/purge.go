@@ -46,11 +46,13 @@ the exit code is 0. To get the exit code 5 instead, name that store with --backu
 		if err := a.printPurge(purge); err != nil {
 			return err
 		}
-		for _, warning := range purge.Warnings { // with every output format, because the exit code doesn't tell
+		// Print the warnings with every output format, because the exit code is 0 in spite of them.
+		for _, warning := range purge.Warnings {
 			a.warn("the backups were not checked, and may still have the deleted data: " + warning +
 				". If the store is away, the archived log has a gap until the next backup")
 		}
-		if purge.Status == wire.PurgeOK || len(purge.Warnings) > 0 { // with warnings, only a listing has failed
+		// Warnings mean that all nodes are purged, and that only the listing of a backup store has failed.
+		if purge.Status == wire.PurgeOK || len(purge.Warnings) > 0 {
 			return nil
 		}
 		return &exitError{exitUnavailable, fmt.Errorf("the purge did not finish: %s", purge.Error)}

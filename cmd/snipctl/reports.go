@@ -22,12 +22,13 @@ const (
 	patientTimeout = 3 * time.Second
 	// reportTimeout limits the request for a report, for which a node gets the status and then runs its probes.
 	reportTimeout = patientTimeout + probe.Timeout
-	// recheckPause is the time after which a finding is checked again. A node loads new certificates within it.
+	// recheckPause is the pause before a finding is checked again. It is long enough for a node to load new
+	// certificates.
 	recheckPause = time.Second
 )
 
-// confirmed runs checks, and once more if they find something. The nodes are not asked at the same instant, so a
-// backup or an election in between looks like a fault.
+// confirmed runs checks. If they find a problem, it runs them again after a pause, and returns the second result. The
+// nodes aren't asked at the same instant, so a backup or an election between two responses can look like a fault.
 func confirmed(ctx context.Context, run func(context.Context) []doctor.Check) []doctor.Check {
 	checks := run(ctx)
 	if doctor.Worst(checks) == doctor.OK {
@@ -41,7 +42,8 @@ func confirmed(ctx context.Context, run func(context.Context) []doctor.Check) []
 	}
 }
 
-// withMembers adds the views of the members that are not among the endpoints, and merges all.
+// withMembers also asks the members that are not among the endpoints for their status. It returns all views, and their
+// merged status.
 func (a *app) withMembers(ctx context.Context, views []view, limit time.Duration) ([]view, *wire.Status, error) {
 	status, err := merge(views)
 	if err != nil {
@@ -52,7 +54,8 @@ func (a *app) withMembers(ctx context.Context, views []view, limit time.Duration
 	return views, status, err
 }
 
-// isOfMember reports whether a member has responded, and not a node of another cluster or a second one with its id.
+// isOfMember reports whether v is a response from a member of the cluster. It is false for a node of another cluster,
+// and for a second node that uses a member's id.
 func (v view) isOfMember(views []view) bool {
 	return v.err == nil && !v.foreign(homeCluster(views)) && v.original(views) == nil
 }
@@ -68,8 +71,8 @@ func memberViews(views []view) (members []view) {
 	return members
 }
 
-// reports asks the nodes what they see, in parallel. only and store are as in client.Report. For a node that gives no
-// report, it uses the status, and missing says why.
+// reports asks all members for their reports, in parallel. only and store are as in client.Report. If a node gives no
+// report, a substitute is derived from its status, and a check in missing gives the reason.
 func (a *app) reports(
 	ctx context.Context, views []view, only, store string,
 ) (reports []wire.Report, missing []doctor.Check) {
@@ -144,8 +147,9 @@ func (a *app) checkRaftPorts(ctx context.Context, views []view) error {
 	if err != nil {
 		return err
 	}
-	// Reports decide, because a status uses open connections, which a firewall may have spared, and soon times out
-	// on a busy node. But they would wait for a machine that is down, so then it takes a suspicion.
+	// The nodes' reports are more reliable than their statuses. A status uses connections that are already open, which
+	// a new firewall rule may not affect, and it times out quickly on a busy node. But a report is slow while a machine
+	// is down. So in that case, ask for reports only if the statuses already suggest a closed port.
 	someDown := slices.ContainsFunc(status.Nodes, func(n wire.NodeStatus) bool { return !n.Reachable })
 	if someDown && closedPorts(views) == nil {
 		return nil

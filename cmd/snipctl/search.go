@@ -112,7 +112,8 @@ it may be unrelated, or the answer in other words.`,
 			return a.printJSON(found)
 		}
 		former, factsErr := successorsOf(ctx, cl, args[0], found.Hits, opts)
-		if factsErr != nil { // the hits are still of use, as when a shard is down
+		// This may fail while a shard is down. The hits are still useful, so print them anyway.
+		if factsErr != nil {
 			fmt.Fprintf(a.stderr, "former versions may not be marked: %s\n", remote.Message(factsErr))
 		}
 		switch {

@@ -11,7 +11,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Only the node can tell whether a link still counts.
+// Both hits have a link to a successor, but only the one that the node confirms is marked as a former version.
 func TestSearchMarksFormerVersions(t *testing.T) {
 	link := json.RawMessage(`{"_snipdb_replaced_by":"new"}`)
 	hits := []wire.Hit{{ID: "old", Content: "MySQL", Metadata: link}, {ID: "edited", Content: "Redis", Metadata: link}}

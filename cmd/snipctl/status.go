@@ -90,7 +90,8 @@ func (a *app) showStatus(ctx context.Context, storage bool) error {
 	return nil
 }
 
-// lowestLevel returns the lowest format level of the shards that respond. A node reports only that of its own.
+// lowestLevel returns the lowest format level among the shards that respond. It asks each shard's leader, because a
+// node reports only its own shard's level.
 func (a *app) lowestLevel(ctx context.Context, views []view, status *wire.Status) uint32 {
 	level := status.FormatLevel
 	if len(status.Shards) == 0 {

@@ -97,7 +97,8 @@ func merge(views []view) (*wire.Status, error) {
 			silent = append(silent, v)
 		case v.foreign(home):
 			foreign = append(foreign, v)
-		case v.original(views) != nil: // the member's own errors name the second node
+		case v.original(views) != nil:
+			// Skip a second node that uses a member's id. The real member's errors already mention it.
 		default:
 			members = append(members, v)
 		}
@@ -213,7 +214,8 @@ func (v view) foreign(home string) bool {
 	return v.err == nil && v.status.ClusterID != "" && v.status.ClusterID != home
 }
 
-// original returns the member that has the id of the view's node, if the others reach it at another address.
+// original detects a node that uses another member's id. If the other nodes reach a member with the id of v's node at a
+// different address, original returns that member. Otherwise it returns nil.
 func (v view) original(views []view) *wire.NodeStatus {
 	own := v.statusOf(v.node)
 	if own == nil {

@@ -116,7 +116,8 @@ func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
 	notReady := a.allReady(ctx)
 	views := a.survey(ctx)
 	if notReady != nil {
-		// A node doesn't know that its own port is closed. It only misses its leader.
+		// Also look for closed Raft ports. A node can't tell that its own port is closed, and only reports that it has
+		// no leader.
 		return nil, errors.Join(notReady, closedPorts(views))
 	}
 	if err := oneCluster(views); err != nil {
@@ -132,7 +133,7 @@ func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
 	return status, a.checkRaftPorts(ctx, views)
 }
 
-// checkMembers has the conditions of complete that the status decides.
+// checkMembers checks those conditions of app.complete that can be decided from the status alone.
 func checkMembers(status *wire.Status, nodes int) error {
 	reachable := 0
 	var without []string

@@ -23,9 +23,9 @@ const (
 	SettingsSuffix = ".snipdb-settings"
 )
 
-// Write writes to a temporary file, after its first keep bytes, and renames it when it is complete. Unlike
-// atomicfile.Write, it keeps what a failed export has written. It has no buffer, so that every line that an export has
-// counted is in the file.
+// Write writes to the file name+PartialSuffix, and renames that file to name when it is complete. To continue an
+// unfinished export, it keeps the first keep bytes of the file. Unlike atomicfile.Write, it leaves the partial file in
+// place after a failure. Writes are unbuffered, so every line that an export has counted is in the file.
 func Write(name string, keep int64, write func(io.Writer) error) error {
 	out, err := openPartial(name, keep)
 	if err != nil {
@@ -34,10 +34,10 @@ func Write(name string, keep int64, write func(io.Writer) error) error {
 	return out.finish(write(out))
 }
 
-// partialFile replaces the end of a temporary file. It truncates the file only at the first write, so that an export
-// that reaches no node leaves an earlier one as it is.
+// partialFile writes to a temporary file from an offset on. It truncates the file only at the first write, so an export
+// that reaches no node doesn't destroy what an earlier, unfinished export has written.
 type partialFile struct {
-	name      string // that it gets when it is complete
+	name      string // the file's final name
 	file      *os.File
 	offset    int64
 	truncated bool
@@ -48,10 +48,10 @@ func openPartial(name string, keep int64) (*partialFile, error) {
 	return &partialFile{name: name, file: file, offset: keep}, err
 }
 
-// finish closes the file. Unless writing has failed, it renames it.
+// finish closes the file, and gives the file its final name unless writing has failed with err.
 func (w *partialFile) finish(err error) error {
 	if err == nil {
-		err = w.file.Truncate(w.offset) // there may have been nothing to write
+		err = w.file.Truncate(w.offset) // if nothing was written, the file isn't truncated yet
 	}
 	err = cmp.Or(err, w.file.Sync(), w.file.Close())
 	if err != nil {

@@ -16,11 +16,12 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// TimesSuffix ends the name of the file with the saved_at of the documents that have changed since their text was
-// written. These times have a file of their own, because older releases refuse a line that has one.
+// TimesSuffix ends the name of the times file, which accompanies an export. It has the saved_at of each document that
+// has changed since its text was written. The times are in a separate file, because older releases refuse to import a
+// line with saved_at.
 const TimesSuffix = ".snipdb-times"
 
-// savedTime is a line of that file.
+// savedTime is a line of the times file.
 type savedTime struct {
 	ID      string      `json:"id"`
 	Owner   *wire.Owner `json:"owner,omitempty"`
@@ -30,7 +31,8 @@ type savedTime struct {
 // An Export is client.Client.Export for one collection.
 type Export func(io.Writer, client.ExportQuery) (client.ExportSummary, error)
 
-// WithTimes exports lines with saved_at. If the cluster is too old for that, it says so, and exports them without.
+// WithTimes runs the export with saved_at in its lines. If the cluster is too old for that field, WithTimes prints a
+// message, and exports without the field.
 func (export Export) WithTimes(
 	w io.Writer, query client.ExportQuery, messages io.Writer,
 ) (client.ExportSummary, error) {
@@ -44,7 +46,8 @@ func (export Export) WithTimes(
 	return export(w, query)
 }
 
-// split writes the times apart from the documents, unless the query wants them in the lines.
+// split runs the export, and moves each saved_at from its line to the writer times. With query.WithSavedAt, the field
+// stays in the line instead.
 func (export Export) split(
 	documents, times io.Writer, query client.ExportQuery, messages io.Writer,
 ) (client.ExportSummary, error) {
@@ -54,7 +57,8 @@ func (export Export) split(
 	return export.WithTimes(documents, query, messages)
 }
 
-// StreamDocuments writes the documents of an export to a pipe, which has no file beside it. It says if times are lost.
+// StreamDocuments writes the documents of an export to a pipe. A pipe has no times file, so StreamDocuments prints a
+// message if any saved_at is left out.
 func StreamDocuments(
 	w io.Writer, query client.ExportQuery, export Export, messages io.Writer,
 ) (client.ExportSummary, error) {
@@ -74,8 +78,8 @@ func (n *lineCounter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// WriteDocuments writes the documents of an export to a file, after the first keep bytes of an unfinished one. If there
-// are times, it writes these beside it, and says so.
+// WriteDocuments writes the documents of an export to a file. keep is the number of bytes to keep of an unfinished
+// export. If any document has a saved_at, WriteDocuments also writes the times file, and prints its name.
 func WriteDocuments(
 	name string, keep int64, query client.ExportQuery, export Export, messages io.Writer,
 ) (sum client.ExportSummary, err error) {
@@ -89,7 +93,7 @@ func WriteDocuments(
 		if err := cmp.Or(err, times.file.Sync()); err != nil {
 			return err
 		}
-		// The times of an earlier export must never lie beside these documents.
+		// Remove an earlier export's times file first, so that an import can't apply it to the new documents.
 		if err := os.Remove(times.name); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -97,11 +101,12 @@ func WriteDocuments(
 	})
 	if err != nil {
 		if info, statErr := times.file.Stat(); statErr == nil && info.Size() == 0 {
-			_ = os.Remove(times.file.Name()) // an empty one does no harm
+			_ = os.Remove(times.file.Name()) // if this fails, the empty file does no harm
 		}
 		return sum, err
 	}
-	sum.LastID = "" // the documents are complete, so no error may advise to continue them
+	// All documents are written, so a later error must not come with advice on how to continue the export.
+	sum.LastID = ""
 	if times.offset == 0 {
 		return sum, os.Remove(times.file.Name())
 	}
@@ -137,7 +142,7 @@ type timeSplitter struct{ documents, times io.Writer }
 func (s timeSplitter) Write(line []byte) (int, error) {
 	document := line
 	var saved []byte
-	// Without the field, a line ends with the list of its snippets.
+	// saved_at is the last field of a line. A line without it ends with the list of snippets.
 	at := -1
 	if !bytes.HasSuffix(line, []byte("]}\n")) {
 		at = bytes.LastIndex(line, []byte(`],"saved_at":`))
@@ -151,7 +156,8 @@ func (s timeSplitter) Write(line []byte) (int, error) {
 		saved = append(saved, '\n')
 		document = append(line[:at:at], "]}\n"...)
 	}
-	// This also writes nothing, which drops the times of an earlier export together with its documents.
+	// Write even if saved is empty. The first write truncates a partialFile, and an earlier export's times must be
+	// dropped together with its documents.
 	if _, err := s.times.Write(saved); err != nil {
 		return 0, err
 	}

@@ -18,7 +18,7 @@ const (
 	withTime = `{"id":"b","snippets":[{"content":"hi"}],"saved_at":"1970-01-01T00:00:07.000Z"}` + "\n"
 )
 
-// sends returns an export of these lines that ends with an error.
+// sends returns an Export that writes the lines, and then returns end as its error.
 func sends(end error, lines ...string) Export {
 	return func(w io.Writer, _ client.ExportQuery) (sum client.ExportSummary, _ error) {
 		for _, line := range lines {

@@ -92,7 +92,7 @@ func (s SearchVectors) Run(ctx context.Context, env *Env) (*SearchResult, error)
 	return r.finish()
 }
 
-// changeKind is what the changes do to a document.
+// changeKind says whether the benchmark keeps, deletes or updates a document.
 type changeKind int
 
 const (

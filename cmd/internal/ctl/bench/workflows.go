@@ -140,8 +140,8 @@ func (r *workflowRun) id(n int64) string { return fmt.Sprintf("%s-%07d", r.name,
 
 func (r *workflowRun) owner() *wire.Owner { return &wire.Owner{Type: "bench", ID: r.name} }
 
-// owned returns the option of a call by id. It names the owner only where that is needed, because nodes of releases
-// without ids per owner refuse it.
+// owned returns the owner option for a call that addresses a document by its id. The option names the owner only if the
+// collection has ids per owner, because nodes of releases without that feature refuse an owner here.
 func (r *workflowRun) owned() client.CallOption {
 	if !r.perOwner {
 		return client.OwnedBy(nil)

@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	// backupWarn is how old the newest backup may be if the schedule is unknown, as in the alert.
+	// backupWarn is the maximum age of the newest backup if the schedule is unknown. The alert has the same threshold.
 	backupWarn = 26 * time.Hour
-	// logFail is how long ago the archived log may end, as in the alert. A slower schedule raises it.
+	// logFail is how far the archived log may lag behind the present. The alert has the same threshold. A node that
+	// archives its log less often is allowed a longer lag.
 	logFail = 15 * time.Minute
-	// A backup may be overdue by two turns of the schedule, but by a time between these.
+	// A backup may be overdue by twice the schedule's interval. That allowance is clamped to this range.
 	minOverdue, maxOverdue = time.Minute, 2 * time.Hour
 	// firstBackup is how long after its start a node may be without a backup.
 	firstBackup = time.Minute
@@ -46,7 +47,7 @@ func (n BackupNode) metric(name string) float64 {
 	return 0
 }
 
-// interval returns a setting of the node's schedule; 0 if it is unknown.
+// interval returns the value of a duration setting in the node's backup schedule, or 0 if it is unknown.
 func (n BackupNode) interval(setting string) (d time.Duration) {
 	for _, o := range n.Report.Observations {
 		if o.Name == probe.Setting && o.Subject == setting {
@@ -65,7 +66,8 @@ func (n BackupNode) maxBackupAge() time.Duration {
 	return every + min(max(2*every, minOverdue), maxOverdue)
 }
 
-// newest returns the Unix times of the newest backup that the node knows, and of the end of its log; 0 without one.
+// newest returns two Unix times: when the newest backup that the node knows was taken, and where the archived log after
+// that backup ends. Both are 0 if there is no backup.
 func (n BackupNode) newest() (taken, until int64) {
 	if r := n.Report; r.BackupTaken != nil && r.BackupUntil != nil {
 		return r.BackupTaken.Unix(), r.BackupUntil.Unix()
@@ -93,7 +95,8 @@ func Backups(nodes []BackupNode) (checks []Check) {
 		}
 		switch {
 		case scheduled && n.Chosen:
-			// While the turn passes to another node, both may think that it is theirs.
+			// While one node takes over the backups from another, both may claim the role. List the same finding only
+			// once.
 			if check := scheduleCheck(n, nodes); !slices.Contains(checks, check) {
 				checks = append(checks, check)
 			}
@@ -116,7 +119,7 @@ const configureAdvice = "Give the node the same backup section as the others, an
 // scheduleCheck judges the node whose turn it is to make the backups.
 func scheduleCheck(n BackupNode, all []BackupNode) Check {
 	const name = "backups"
-	// The turn may have just passed to this node, so what the others know counts too.
+	// This node may have just taken over the backups, so use the latest times that any node of its shard reports.
 	var newest, log int64
 	for _, other := range all {
 		if other.Shard == n.Shard {

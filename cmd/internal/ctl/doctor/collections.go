@@ -6,8 +6,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Collections warns of a change of the model that waits for an operator, and passes on the nodes' suggestions. Exact
-// search is a valid choice, so its verdict is ok.
+// Collections warns of each change of model that waits for an operator's confirmation. It also lists the collections
+// for which the nodes suggest approximate search. These get the verdict OK, because exact search is a valid choice.
 func Collections(all []wire.Collection) (checks []Check) {
 	for i := range all {
 		c := &all[i]

@@ -55,7 +55,8 @@ const (
 	// writes a second. With 100 ms, a slow write comes close to the election timeout.
 	fsyncWarn = 10 * time.Millisecond
 	fsyncFail = 100 * time.Millisecond
-	// A leader hands over above logSyncWarn, and a follower misses heartbeats above logSyncFail.
+	// These are limits for one sync of the Raft log. Above logSyncWarn, a leader hands over its leadership. Above
+	// logSyncFail, a follower misses heartbeats.
 	logSyncWarn = 100 * time.Millisecond
 	logSyncFail = 1500 * time.Millisecond
 	// No disk that survives a power loss is faster.
@@ -81,13 +82,14 @@ const (
 	certificateWarn = 30 * 24 * time.Hour
 	certificateFail = 7 * 24 * time.Hour
 
-	// How long after the last start of a node the versions may differ.
+	// The nodes' versions may differ for this long after any node has started, because an upgrade may be in progress.
 	upgradeTime = 24 * time.Hour
 
-	// How long a node may be behind. Its local reads are outdated by as much.
+	// How far, in time, a node may lag behind its leader. The node's local reads are stale by that time.
 	stalenessWarn = 5 * time.Second
 	stalenessFail = time.Minute
-	// The same in entries, for a node that reports no time: it hasn't caught up since its start, or its release is older.
+	// How many log entries a node may lag behind. These limits apply to a node that doesn't report its lag as a time,
+	// because it hasn't caught up since its start or runs an older release.
 	lagWarn = 1000
 	lagFail = 100_000
 )
@@ -247,7 +249,8 @@ func lagCheck(n wire.NodeStatus) Check {
 		"The node can't keep up with the leader. Check its disk, CPU and storage stalls, and its link to the leader.")
 }
 
-// diskSpeedCheck judges the syncs of a running node. They may be large, so the limits are above those for a directory.
+// diskSpeedCheck judges how long a running node takes to sync its log. Such a sync may write a lot of data, so the
+// limits are higher than fsyncWarn and fsyncFail, which apply to doctor's own test of a directory.
 func diskSpeedCheck(n wire.NodeStatus) Check {
 	verdict := judge(n.SyncSeconds > logSyncFail.Seconds(), n.SyncSeconds > logSyncWarn.Seconds())
 	found := fmt.Sprintf("a sync of the log takes %.1f ms", 1000*n.SyncSeconds)
@@ -356,7 +359,7 @@ func Versions(s *wire.Status, own string) Check {
 		strings.Join(found, ", "),
 		"Upgrade all nodes and snipctl to the same version, one node at a time, the leader last.")
 	if upgrading && len(byVersion) > 1 {
-		c.Verdict = OK // with the advice
+		c.Verdict = OK // the check keeps its advice
 	}
 	return c
 }
@@ -443,7 +446,8 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 			found = bytesText(uint64(held)) + " resident without file pages"
 		}
 		if budget > 0 {
-			// Vectors, indexes and requests come on top of the budget, and a node may fill its limit with them.
+			// Vectors, indexes and requests need memory on top of RocksDB's budget, so a healthy node may use all of
+			// its memory limit.
 			expected := max(2*float64(budget)+1<<30, values["snipdb_process_memory_limit_bytes"])
 			verdict = judge(false, resident > expected)
 			found += fmt.Sprintf(", %s budgeted for RocksDB", bytesText(budget))
@@ -514,8 +518,9 @@ func vectorMemory(node string, values map[string]float64) (checks []Check) {
 	vectors := math.Ceil(needed / loadedShare / (1 << 20))
 	advice := fmt.Sprintf("Searches in it are slower, and exact if the approximate index doesn't fit. "+
 		"Raise the nodes' --vector-memory to at least %.0fMiB", vectors)
-	// The other indexes and caches of searches grow with the vectors, and together take up to as much again. What
-	// the node needs now may include the present setting.
+	// Estimate the memory limit that the larger vector cache would need. The new size counts twice, because the other
+	// search indexes and caches grow with the vector cache, and together take up to the same amount. The present size
+	// is subtracted, because the node's reported need may already include it.
 	enough := values["snipdb_process_memory_needed_bytes"] + 2*vectors*(1<<20) - present
 	if limit := values["snipdb_process_memory_limit_bytes"]; limit > 0 && enough > limit {
 		advice += fmt.Sprintf(", and --memory-limit and the container's limit to %.0fMiB", math.Ceil(enough/(1<<20)))

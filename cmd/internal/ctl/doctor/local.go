@@ -98,14 +98,15 @@ func space(dir string) Check {
 		"Free space, or move the data directory.")
 }
 
-// goMemory is what a node needs in addition to RocksDB's budget, unless that is smaller.
+// goMemory is the memory that a node needs on top of RocksDB's budget. If the budget is smaller than goMemory, the node
+// needs twice the budget in total.
 const goMemory = 512 << 20
 
 // defaultBudget is RocksDB's budget in the default profile.
 const defaultBudget = 1 << 30
 
-// Machine checks the limits of this machine and shell, for a node with the given memory budget. 0 means the most
-// that a node would choose here.
+// Machine checks the limits of this machine and shell, for a node with the given memory budget. A budget of 0 stands
+// for the largest budget that a node would choose by default on this machine.
 func Machine(budget uint64) []Check {
 	return []Check{openFiles(), machineMemory(budget)}
 }
@@ -134,7 +135,7 @@ func machineMemory(budget uint64) Check {
 	return judgeMemory(available, limit, budget)
 }
 
-// judgeMemory judges a machine's available memory. limit is that of the container, or 0.
+// judgeMemory judges a machine's available memory. limit is the container's memory limit, or 0 if there is none.
 func judgeMemory(available, limit, budget uint64) Check {
 	if limit > 0 {
 		available = min(available, limit)

@@ -11,11 +11,11 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// rule says what it means if a probe fails on a node, or if nodes get different values.
+// rule says how doctor reports a probe that fails on a node, or that returns different values on different nodes.
 type rule struct {
 	verdict Verdict
-	fine    string // the finding if neither is the case
-	differ  string // introduces different values
+	fine    string // the message if the probe succeeds and all nodes agree
+	differ  string // the words before the list of differing values
 	advice  string
 }
 
@@ -106,13 +106,13 @@ var rules = map[string]rule{
 	},
 }
 
-// laterRule is for the probes of a later release.
+// laterRule applies to probes that this snipctl doesn't know, because a later release has added them.
 var laterRule = rule{verdict: Warn, fine: "no problem", differ: "the nodes differ", advice: "See the nodes' logs."}
 
-// topic is what several nodes have observed.
+// topic identifies what a probe has examined, so that several nodes' observations of it can be compared.
 type topic struct{ subject, peer string }
 
-// nodesBy has the ids of the nodes that have reported each text.
+// nodesBy maps a value or an error message to the ids of the nodes that have reported it.
 type nodesBy map[string][]string
 
 func (n nodesBy) String() string {
@@ -132,8 +132,8 @@ type tally struct {
 	definite bool
 }
 
-// Compare judges the nodes' reports: no probe may fail, and all nodes must get the same values. It ignores probes of
-// peers that are down according to nodes, because Nodes reports those.
+// Compare judges the nodes' reports: no probe may fail, and all nodes must get the same values. It ignores probes of a
+// peer that is listed as unreachable in nodes, because the function Nodes already reports that peer.
 func Compare(reports []wire.Report, nodes []wire.NodeStatus) (checks []Check) {
 	running := map[string]bool{}
 	for _, n := range nodes {
@@ -194,7 +194,8 @@ func (t *tally) judge(name string, r rule) (checks []Check) {
 		checks = append(checks, newCheck(name, "cluster", r.verdict, found, r.advice))
 	}
 	verdict := r.verdict
-	if !t.definite { // a store or a model server may only be slow
+	// Timeouts alone are only a warning, because a store or a model server may just be slow.
+	if !t.definite {
 		verdict = Warn
 	}
 	for _, text := range slices.Sorted(maps.Keys(t.errors)) {
@@ -203,8 +204,9 @@ func (t *tally) judge(name string, r rule) (checks []Check) {
 	return checks
 }
 
-// ReportOfStatus returns what a node's status says about the others' Raft ports, through which it has asked them. It
-// stands in for a report, which takes an administrator and a node that knows the route.
+// ReportOfStatus derives a report from a node's status. A node collects its status through the other nodes' Raft ports,
+// so each unreachable node counts as a failed probe of that port. This is the fallback if the real report is
+// unavailable: that request needs an administrator's token, and older nodes don't support it.
 func ReportOfStatus(node string, s *wire.Status) wire.Report {
 	report := wire.Report{Node: node}
 	for _, n := range probe.Nodes(s) {

@@ -3,7 +3,7 @@
 //
 // # Files
 //
-// Every import passes these:
+// These files serve every kind of import:
 //
 //   - job.go has the entry points, and settings.go creates the collection of an export.
 //   - existing.go compares the settings of an export with a collection that exists already.
@@ -11,7 +11,7 @@
 //   - vectors.go creates the collection of a table with vectors.
 //   - run.go sends the documents as lines of a bulk import, and keeps the report.
 //   - large.go writes what is too large for a line, and deletes the former parts of a shortened text.
-//   - missing.go takes the place of these two for --only-missing.
+//   - missing.go takes the place of run.go and large.go for --only-missing.
 //   - parts.go writes what is too large for a request, and undoes that if a part fails. partwriter.go sends the parts.
 //   - owner.go has the checks of --force-owner.
 //   - documents.go reads and deletes stored documents.
@@ -19,55 +19,69 @@
 // A sync has no local state. All it knows of earlier runs is the metadata field _import (origin.go). Its steps are:
 //
 //  1. folder.go finds the documents that came from the folder, which may have moved.
-//  2. holdback.go sets aside those whose files are missing, but not known to be deleted. files.go looks at the folder
-//     for it. folder.go records the result in the documents, before any other write.
-//  3. sync.go compares the files with the documents, and passes on the changes. text.go, versions.go and metadata.go
-//     let added metadata follow a text that has moved. groups.go postpones documents that a quota must not separate.
-//  4. stale.go deletes the documents that no file has given, and quota.go retries refused ones in their place.
+//  2. holdback.go holds back the documents whose files are missing, but not known to be deleted: this run neither
+//     deletes nor replaces them. files.go inspects the folder for this step. folder.go records the result in the
+//     documents, before any other write.
+//  3. sync.go compares the files with the documents, and passes on the changes. If a text has moved to another
+//     document, text.go, versions.go and metadata.go carry over the metadata that users have added. groups.go postpones
+//     documents that a quota must accept or refuse together.
+//  4. stale.go deletes the documents that no file has produced. quota.go retries the documents that a quota has
+//     refused, using the room of the deleted ones.
 //
 // watch.go repeats the sync whenever the size or the modification time of a file has changed.
 //
-// The rules for long texts and quotas are those of package loader, which a node's uploads follow too. It says why each
-// finds its stale rows itself.
+// Package loader has the rules for long texts and quotas, which a node's uploads follow too. Its documentation explains
+// why a sync and an upload each have their own way to find stale rows.
 //
 // # Which documents are the folder's
 //
-// They have the same prefix and owner, and the folder's path, or a path from which it has moved. Each document records
-// its folder's inode and birth time (inodeOf), which a rename keeps and a copy doesn't. If they don't show a move, the
-// files do: a third of them (sameShare) must be here, one of them unchanged, and less than a third at the old path. If
-// the old path is an empty folder, as of an unmounted drive, all must be here. Tables, JSON and plain text have no hash
-// as a whole, so their names suffice if there are no other files to compare.
+// A document belongs to the folder if it was imported with the same prefix and owner, either from the folder's path or
+// from a path from which the folder has moved.
+//
+// Each document records its folder's inode and birth time (inodeOf). A rename keeps both and a copy doesn't, so a match
+// proves a move. Without a match, the files decide. The folder counts as moved if at least a third of the files
+// (sameShare) are at the new path, one of them is unchanged, and less than a third are still at the old path. If the
+// old path is an empty folder, it may be an unmounted drive, so all files must be at the new path. Tables, JSON and
+// plain text have no hash of the whole file. If there are no other files to compare, matching names are enough.
 //
 // # Which missing files are deleted
 //
-// Only the folder that has had a file can show that it was deleted. So if a document has this folder's inode, it goes
-// with its file, however many go. Any other folder, and any whose inode is unknown, is a copy. A copy may lack a few
-// files, as a fresh checkout does: at most 20 (maxVanished), and at most a third. Renamed and ignored files don't
-// count, and emptied ones do. If it lacks more, it is incomplete:
+// A missing file is known to be deleted only if this very folder once had it. So a document that records this folder's
+// inode is deleted when its file is gone, however many files are gone.
 //
-//   - The documents of the missing files are held back, and marked (origin.Held). They stay even when the copy has
-//     grown until it lacks only a few. The mark goes when the file arrives, or when the original is synchronised.
-//   - The rows that a table lacks are held back too, because it may be cut short.
-//   - With less than a third of the file names, it may be another folder. If the inodes differ, a file with a known
-//     name and other content then gets a document of its own, with a suffix. So it does if the earlier folder lies
-//     beside this one, has added metadata, and shares no unchanged file with it.
+// A folder with a different or unknown inode counts as a copy. A copy may lack a few files, as a fresh checkout does,
+// and their documents are deleted. "A few" means at most 20 (maxVanished), and at most a third. Renamed and ignored
+// files don't count as missing, but emptied files do. A copy that lacks more files is incomplete:
 //
-// A complete copy writes its inode into the unchanged documents if it has another path, or if an earlier run shows that
-// it is in use (recordPaths). An incomplete copy never does, so no run makes the next take it for the original.
+//   - The documents of the missing files are held back, and marked (origin.Held). The mark protects them even when the
+//     copy has grown so far that it lacks only a few files. It is removed when the file arrives, or when the original
+//     folder is synchronised.
+//   - The rows that a table lacks are held back too, because the table may be only partly copied.
+//   - If the copy has less than a third of the file names, it may be an unrelated folder. If the inodes differ too, a
+//     file with a known name but different content doesn't replace the stored document. It gets a new document, whose
+//     id has a suffix. The same applies if the earlier folder is now beside this one under another name, its documents
+//     have added metadata, and the two folders share no unchanged file.
 //
-// The inode doesn't show what is mounted below the folder, or whether a file was written in full. So in any folder, the
-// documents of empty subfolders and files are held back if there are more than 20 in all. So are more than 20 of
-// replaced subfolders: those that have less than a third of their file names, and no unchanged or renamed file. An
-// empty note is the exception: the importer gives its name as its text, which replaces the document like any edit.
+// A complete copy records its own inode in the unchanged documents if it has a different path, or if an earlier run
+// shows that the copy is in regular use (recordPaths). An incomplete copy never does, because the next run would
+// mistake it for the original.
+//
+// The inode doesn't show what is mounted below the folder, or whether a file was written in full. So even in the
+// original folder, the documents of empty subfolders and empty files are held back if there are more than 20 such
+// documents. The same limit applies separately to the documents of replaced subfolders. A subfolder counts as replaced
+// if it has less than a third of its former file names, and no unchanged or renamed file. An empty note is an
+// exception: the importer uses the file's name as its text, which replaces the document like any edit.
 //
 // # Which documents wait for their replacement
 //
-// A document stays while a file that is refused or can't be read may be its new version (findReplacements): the file
-// has its name, its hash, or a third of its text (similarShare). The bytes of most formats can't be compared with a
-// text. So such a file, if it is new or stored only in part, keeps the documents of all missing files with its
-// extension. The former rows and continuations of a file stay while one of its documents is refused.
+// A document isn't deleted while its new version may be in a file that is refused or can't be read (findReplacements).
+// That is assumed if the file has the document's file name, its hash, or a third of its text (similarShare). In most
+// formats, a file's raw bytes can't be compared with a text. If such a file is new or only partly stored, the sync
+// keeps the documents of all missing files with the same extension. A file's former rows and continuations are also
+// kept while one of the file's documents is refused.
 //
 // # A new field of a document
 //
-// Documents pass through whole. If the field counts toward a quota, see package loader.
+// This package passes documents on whole, so a new field needs no code here. If the field counts toward a quota, see
+// package loader.
 package ingest

@@ -22,7 +22,7 @@ type collection struct {
 	cl          *client.Client
 	name        string
 	idsPerOwner bool
-	// withVectors makes the snippets that are read have their vectors.
+	// withVectors makes reads return the snippets' vectors too.
 	withVectors bool
 }
 

@@ -16,8 +16,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// An import never changes an existing collection to the settings of an export. But the first write after a collection
-// was deleted creates it again with the defaults, which may not fit the documents that an undo brings back.
+// An import never applies an export's settings to an existing collection. That matters when a user undoes the deletion
+// of a collection with --only-missing: any write since the deletion has created the collection again, with default
+// settings that may not fit the exported documents. This file detects such differences.
 
 // compareSettings warns of each setting in which the collection differs from the settings file. With OnlyMissing, it
 // returns an error if a difference would lose or alter data.
@@ -61,7 +62,7 @@ func (j *Job) warnOfDifferences(exported wire.CollectionInput, stored *wire.Coll
 	compareFlag := func(setting string, was, is any, verb string) {
 		compare(setting, was, is, fmt.Sprintf("%s %s --%s=%v", verb, j.Collection, setting, was))
 	}
-	// A setting that the file lacks is no difference.
+	// A setting that the file lacks counts as equal.
 	compare("ids", cmp.Or(valueOr(exported.IDs, ""), stored.IDs), stored.IDs, "")
 	compare("metric", valueOr(exported.Metric, stored.Metric), stored.Metric, "")
 	compareFlag("analyzer", valueOr(exported.Analyzer, stored.Analyzer), stored.Analyzer, "reindex")
@@ -75,7 +76,8 @@ func (j *Job) warnOfDifferences(exported wire.CollectionInput, stored *wire.Coll
 		} else {
 			compare("embedder", embedder, stored.Embedder, "")
 		}
-		if stored.Dimension > 0 { // otherwise the first vector sets it
+		// A collection without a dimension takes it from the first vector, so there is nothing to compare.
+		if stored.Dimension > 0 {
 			compare("dimension", valueOr(exported.Dimension, stored.Dimension), stored.Dimension, "")
 		}
 	}
@@ -115,7 +117,8 @@ func (j *Job) checkIDs(ctx context.Context, exported wire.CollectionInput, store
 	return conflictError(reason, j.stepsToRecreate(exported, stored))
 }
 
-// findSharedID returns an id that two owners have, both in the export or one in the collection; "" if there is none.
+// findSharedID returns an id that two different owners use, or "" if there is none. Either both documents are in the
+// export, or one is in the export and the other in the collection.
 func (j *Job) findSharedID(ctx context.Context) (shared string, err error) {
 	owners := map[string]*wire.Owner{} // by id
 	shared, err = j.findDocument(ctx, func(doc *wire.DocumentInput) bool {
@@ -166,8 +169,8 @@ func (j *Job) checkMetric(ctx context.Context, exported wire.CollectionInput, st
 	return conflictError(reason, j.stepsToRecreate(exported, stored))
 }
 
-// findDocument reads the export ahead, and returns the id of the first document that matches, or "". It skips invalid
-// documents, which the import reports.
+// findDocument scans the export before the import, and returns the id of the first document that matches, or "". It
+// skips invalid documents, which the import will report.
 func (j *Job) findDocument(ctx context.Context, matches func(*wire.DocumentInput) bool) (id string, err error) {
 	o := j.Options
 	o.IDsPerOwner = true // so that the importer passes shared ids on as they are
@@ -193,8 +196,8 @@ func conflictError(reason, wayOut string) error {
 
 // stepsToRecreate says how to create the collection with the export's settings, and keep the documents that it has now.
 func (j *Job) stepsToRecreate(exported wire.CollectionInput, stored *wire.Collection) string {
-	// If a program creates the collection yet again between these steps, the next attempt sees another revision, and so
-	// doesn't overwrite this file.
+	// The file name includes the collection's revision. If a program creates the collection yet again between these
+	// steps, the user has to repeat them. The revision then differs, so the first attempt's file isn't overwritten.
 	later := fmt.Sprintf("%s-later-%d.ndjson", j.Collection, stored.Revision)
 	steps := []string{
 		fmt.Sprintf("snipctl export %s %s", j.Collection, later),
@@ -214,7 +217,8 @@ func (j *Job) stepsToRecreate(exported wire.CollectionInput, stored *wire.Collec
 		strings.Join(steps, " &&\n  ") + caution
 }
 
-// undoCommandLine returns the job's command, with the flags that decide what becomes of an export's documents.
+// undoCommandLine returns the command that runs this job with --only-missing. It includes those of the job's flags that
+// affect which documents are stored, and how.
 func (j *Job) undoCommandLine() string {
 	words := []string{"snipctl import", j.Collection, display.ShellQuote(j.Name), "--only-missing"}
 	if j.Options.Prefix != "" {

@@ -140,7 +140,8 @@ func (s *folderSync) cameFromHere(folder string, docs []*storedDocument) []*stor
 	for _, doc := range moved {
 		doc.moved = true
 	}
-	// If the documents' folder is unreachable, the user may mistake this folder for it, and wonder why they stay.
+	// The documents came from a folder that can't be reached. The user may think that this is the same folder, so
+	// explain why the documents are not deleted.
 	if len(moved) < len(docs) && thereErr != nil {
 		s.notes[fmt.Sprintf("the document stays, because it came from another folder, %q", folder)] += len(docs)
 	}
@@ -218,8 +219,9 @@ func (s *folderSync) hashes(file importer.File) []string {
 	return hashes
 }
 
-// recordPaths stores in the documents' origins where their files are now, and which of them are held back. It comes
-// before all other writes, because those change what the next run concludes.
+// recordPaths stores in the documents' origins where their files are now, and which documents are held back. It must
+// run before all other writes, because those writes change the evidence from which the next run detects a moved or
+// incomplete folder.
 func (s *folderSync) recordPaths(ctx context.Context) error {
 	// A copy that is used only once, like the checkout of a CI job, must not rewrite all documents just for its inode.
 	// An earlier run from here has written a document, or has held back one whose file has arrived since.
@@ -264,7 +266,8 @@ func (s *folderSync) canVouchFor(doc *storedDocument) bool {
 // patchOrigin returns the operation that records the folder's path in a document's origin.
 func (s *folderSync) patchOrigin(doc *storedDocument, inode string) wire.Operation {
 	changes := map[string]any{"folder": s.origin.Folder, "inode": inode, "held": nil}
-	if doc.Fields != "" { // originOf may have inferred the fields, which is impossible once the document is patched
+	// Store the fields too. originOf may have inferred them, and can't do so again once the document is patched.
+	if doc.Fields != "" {
 		changes["fields"] = doc.Fields
 	}
 	if doc.holdFor != "" {

@@ -148,7 +148,8 @@ func (s *folderSync) holdBackInCopy(ctx context.Context, docs []*storedDocument)
 		doc.holdFor = cmp.Or(doc.Held, mark)
 		s.setAside(doc)
 		if s.isEmptied(doc) {
-			delete(s.files, doc.File) // or the file would be stored beside its document, with its name as the text
+			// Skip the empty file. Otherwise it would be stored as a second document, with the file's name as its text.
+			delete(s.files, doc.File)
 		}
 	}
 	if len(held) > 0 {

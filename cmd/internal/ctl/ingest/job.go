@@ -41,7 +41,8 @@ type Job struct {
 	LastRefusal func() time.Time
 
 	quota *wire.Quota // to set after the documents: see importQuota
-	// collectionOptions sets hasEmbedder, and mayGetEmbedder if the collection is missing and there may be a default.
+	// hasEmbedder is true if the collection exists and has an embedder. mayGetEmbedder is true if the collection is
+	// missing, and the cluster may have a default embedder for it. collectionOptions sets both.
 	hasEmbedder, mayGetEmbedder bool
 	// createdForVectors is set if createForOwnVectors has created the collection.
 	createdForVectors bool
@@ -209,8 +210,9 @@ func (j *Job) write(ctx context.Context, r *importRun) error {
 // It is that of the smallest common models.
 const usualWindow = 256
 
-// collectionOptions returns the options with those that depend on the collection's settings: the window is that of its
-// model, or of the model that it is going to get. The times of an export depend on the cluster's release.
+// collectionOptions returns j.Options, completed with the options that depend on the cluster. For example, the window
+// is the token limit of the collection's model, or of the default model if the collection doesn't exist yet. An
+// export's saved_at times are included only if the cluster's release can store them.
 func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	o := j.Options
 	settings, ownersToken, err := j.collection(o).settings(ctx, j.DryRun)
@@ -253,8 +255,8 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	return o, err
 }
 
-// defaultEmbedder returns the embedder that a new collection gets, as far as the token may know it. An unknown
-// dimension is negative.
+// defaultEmbedder returns the embedder that a new collection gets. If the token may not read the status, it assumes
+// that there is an embedder with the usual window, and returns a negative dimension to mean "unknown".
 func defaultEmbedder(ctx context.Context, cl *client.Client) (wire.Embedder, error) {
 	status, _, err := cl.Status(ctx)
 	switch {

@@ -13,8 +13,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// sendLarge writes r.sent, which is a document that is too large for a line of an import, and its continuations. An
-// error ends the import.
+// sendLarge writes the documents in r.sent: one that is too large for a line of a bulk import, and its continuations,
+// which hold the rest of a long text. If sendLarge returns an error, the import ends.
 func (r *importRun) sendLarge(ctx context.Context) error {
 	parts := make([]*importer.Document, len(r.sent))
 	for i := range r.sent {
@@ -37,9 +37,9 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 	return nil
 }
 
-// deleteContinuations deletes the former continuations of the texts that were written. They must go with the version
-// that they belong to, also without --sync. A sync judges the documents with an origin itself, so it passes withOrigin
-// false.
+// deleteContinuations deletes the continuation documents that are left over from longer, earlier versions of the texts
+// that were written. They are part of a replaced version, so they are deleted even without --sync. If withOrigin is
+// false, documents that record an origin are spared. A sync passes false, because it decides about those itself.
 func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) error {
 	mayDelete := func(_ string, doc *wire.Document) bool {
 		return !isOffLimits(&r.options, doc) && (withOrigin || originOf(doc).Source == "")
@@ -75,7 +75,7 @@ func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created ui
 	return created, refusal, err
 }
 
-// isTooLarge reports whether a request was refused for its size, so that its parts may still pass.
+// isTooLarge reports whether a request was refused for its size. The document may then still be written in parts.
 func isTooLarge(err error) bool {
 	refused, ok := errors.AsType[*client.Error](err)
 	return ok && refused.Status == http.StatusRequestEntityTooLarge && !client.OutcomeUnknown(err)

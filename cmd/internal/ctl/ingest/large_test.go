@@ -9,7 +9,8 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 )
 
-// longText returns a text that --target 20 splits into so many snippets. version has the word for each 10,000 of them.
+// longText returns a text that --target 20 splits into the given number of snippets. The first 10,000 snippets begin
+// with the word version[0], the next 10,000 with version[1], and so on.
 func longText(snippets int, version ...string) string {
 	var text strings.Builder
 	for i := range snippets {
@@ -33,17 +34,18 @@ func TestImportOfATextThatIsContinued(t *testing.T) {
 	f.Run("3 0 0 0", sync...)
 	f.Quota(`"bytes":%d`, f.Usage().Bytes)
 
-	// A longer version that doesn't fit replaces nothing, although its beginning is unchanged.
+	// A longer version that exceeds the quota replaces nothing, although its beginning is unchanged.
 	f.Write("big.txt", longText(30_000, "aa", "cc", "cc"))
 	f.Run("0 1 0 2", sync...)
 	f.Has("aa paragraph", 20_100)
 
-	// A version with fewer parts that doesn't fit deletes nothing, and replaces nothing although its last part fits.
+	// This version has fewer parts, but exceeds the quota. Nothing is deleted or replaced, although its last part alone
+	// would fit.
 	f.Write("big.txt", strings.Repeat(strings.Repeat("b", 38)+"\n\n", 12_000))
 	f.Run("0 0 0 2", sync...)
 	f.Has("aa paragraph", 20_100)
 
-	// This one fits only after the last part is deleted.
+	// This version fits into the quota only after the stored version's last part is deleted.
 	f.Write("big.txt", longText(20_000, "d", "ddddd"))
 	f.Run("2 0 1 0", sync...)
 	f.Has("d paragraph", 20_000)

@@ -103,7 +103,8 @@ func (s *folderSync) keepAdded(item *importer.Item, v *version, stored *storedDo
 	}
 }
 
-// hasUnparsedCell reports whether metadata has a vector, an array or JSON as a string, as earlier releases stored them.
+// hasUnparsedCell reports whether a metadata field is a string that looks like a vector, an array or a JSON object.
+// Earlier releases stored such cells of a table as strings, without parsing them.
 func hasUnparsedCell(metadata json.RawMessage) bool {
 	for _, value := range fieldsOf(metadata) {
 		if strings.HasPrefix(string(value), `"[`) || strings.HasPrefix(string(value), `"{`) {

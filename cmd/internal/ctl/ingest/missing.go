@@ -20,17 +20,17 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// An import of the missing documents compares a group of documents with the stored ones, and then puts each that is
-// missing, on the condition that it still is. The lines of a bulk import have no condition, while every release
-// honours that of a put.
+// An import with --only-missing compares a group of documents with the stored ones. It then writes each missing
+// document with a conditional put, which fails if the document exists by then. It can't use a bulk import, whose lines
+// take no condition. Nodes of every release support conditional puts.
 
 const (
-	// comparedDocuments and comparedBytes bound a group.
+	// comparedDocuments and comparedBytes limit how many documents are compared at once.
 	comparedDocuments = 200
 	comparedBytes     = 8 << 20
 	// parallelPuts is how many documents are written at once, so that they share log entries.
 	parallelPuts = 16
-	// listedRunes is how much of a text is shown, since an id may say nothing.
+	// listedRunes is how many characters of a document's text are printed, because its id may mean nothing to the user.
 	listedRunes = 60
 )
 
@@ -38,12 +38,12 @@ const (
 type Comparison struct {
 	// Different counts the documents that exist but differ.
 	Different int `json:"different"`
-	// Missing and Differing have the first 1000 of their documents. The messages have all.
+	// Missing and Differing list at most 1000 documents each. The messages on standard error list all of them.
 	Missing   []Listed `json:"missing"`
 	Differing []Listed `json:"differing"`
 }
 
-// Listed is a document of the input.
+// Listed identifies a document of the input in one of the lists of a Comparison.
 type Listed struct {
 	Number int         `json:"number"`
 	ID     string      `json:"id"`
@@ -58,21 +58,22 @@ type missingWriter struct {
 	onlyList bool
 }
 
-// writeMissing is write for Job.OnlyMissing.
+// writeMissing takes the place of Job.write if OnlyMissing is set.
 func (j *Job) writeMissing(ctx context.Context, r *importRun) error {
 	r.missing = &missingWriter{importRun: r, onlyList: j.DryRun}
 	r.dryRun = false // prepare must pass the documents on, to be compared
 	r.withVectors = true
 	r.report.Comparison = &Comparison{Missing: []Listed{}, Differing: []Listed{}}
 	err := j.write(ctx, r)
-	r.report.ContinueFrom = 0 // the same command finds by itself what is still missing
+	// There is no need for --continue-from: repeating the command finds the documents that are still missing.
+	r.report.ContinueFrom = 0
 	if err == nil && j.DryRun {
 		fmt.Fprintln(j.Stderr, "nothing is changed; this is what --only-missing would do")
 	}
 	return err
 }
 
-// send handles the documents from this number on, in groups.
+// send compares and writes the documents in groups. from is the number of the first document to handle.
 func (w *missingWriter) send(ctx context.Context, from int) error {
 	var group []sentDocument
 	var size int64
@@ -87,11 +88,12 @@ func (w *missingWriter) send(ctx context.Context, from int) error {
 			continue
 		}
 		key := w.keyOf(&doc.First)
-		if err := snippet.ValidateDocumentKey("id", key); err != nil { // it would fail the read of its whole group
+		// Report an invalid key here, because it would make the read of its whole group fail.
+		if err := snippet.ValidateDocumentKey("id", key); err != nil {
 			w.fail(item.File, Failure{Number: doc.Number, ID: doc.First.ID, Detail: err.Error()})
 			continue
 		}
-		// A key that comes again begins a new group, so that the two don't race.
+		// A repeated key begins a new group, so that two puts of the same document don't race.
 		if len(group) == comparedDocuments || size > comparedBytes || keys[key] {
 			if err := w.sendGroup(ctx, group); err != nil {
 				return err
@@ -142,7 +144,8 @@ func (w *missingWriter) sendGroup(ctx context.Context, group []sentDocument) err
 	return nil
 }
 
-// settle reports the outcome of a creation. It returns an error that ends the import.
+// settle records in the report whether a document was created or refused. It returns an error only if the import must
+// end.
 func (w *missingWriter) settle(ctx context.Context, doc sentDocument, outcome error) error {
 	if outcome == nil {
 		w.countMissing("stored", doc)
@@ -160,7 +163,7 @@ func (w *missingWriter) settle(ctx context.Context, doc sentDocument, outcome er
 	return err
 }
 
-// compare reports the documents that exist, and returns the others.
+// compare counts each document that exists as unchanged or different, and returns the missing documents.
 func (w *missingWriter) compare(ctx context.Context, group []sentDocument) (missing []sentDocument, err error) {
 	byKey := map[string]*importer.Document{}
 	var keys []string
@@ -224,8 +227,8 @@ func (w *missingWriter) create(ctx context.Context, doc *importer.Document) erro
 	return err
 }
 
-// createInParts is create for a document that no single request can carry. If a part is refused, the others are deleted
-// again, or the next import would not find the document missing.
+// createInParts creates a document that is too large for one request. If a part is refused, it deletes the incomplete
+// document. Otherwise the next import with --only-missing would find that document, and skip it.
 func (w *missingWriter) createInParts(ctx context.Context, doc *importer.Document) error {
 	parts := &partWriter{run: w.importRun, doc: doc, count: w.countVectors}
 	err := parts.write(ctx)
@@ -275,7 +278,8 @@ func canonicalMetadata(raw []byte) []byte {
 	return canonical
 }
 
-// sameVector reports whether a snippet has the vector that an export has for it. An embedder's follows from the text.
+// sameVector reports whether a stored snippet has the same vector as the exported one. Only clients' own vectors are
+// compared, because an embedder's vector is determined by the text.
 func sameVector(in wire.SnippetInput, stored wire.Snippet) bool {
 	if !hasClientVector(in) {
 		return true

@@ -13,18 +13,20 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// A node embeds a text again if its exported vector names another model than the collection's. But a model server can
-// get other weights under the same name, and only the import can suspect that. When a document was created decides:
+// A node embeds a text again if its exported vector names a different model than the collection uses. But a model
+// server may have been given new weights under the same name, which the node can't detect. So the import decides
+// whether to keep a document's vectors, by the time at which the document was created:
 //
 //   - After the collection's last update, which is a reembed or any PUT of its settings: the vectors are kept.
-//   - Between the collection's creation and that update: the vectors are left out, and the embedder makes new ones.
-//   - Before the collection: the times say nothing. A plain import is a copy, and trusts the model's name. An undo has
-//     one document embedded again as a sample, and keeps the vectors of the others if the sample's are unchanged.
+//   - Between the collection's creation and its last update: the vectors are left out, and the embedder makes new ones.
+//   - Before the collection's creation: the times prove nothing. A plain import trusts the model's name. An undo
+//     (--only-missing) has one document embedded again as a sample. If the sample gets the vector that it has in the
+//     export, the other documents keep their vectors.
 //
 // A client's own vectors are never left out.
 
 const (
-	// sampleTimeout is how long an undo waits for the vectors of its sample.
+	// sampleTimeout is how long an import with --only-missing waits for its sample document to be embedded.
 	sampleTimeout = 20 * time.Second
 	// sameModelCosine is the least cosine similarity of two vectors that one model makes of one text. It is below 1,
 	// because the results of a model server vary with its hardware and its batches.
@@ -34,15 +36,16 @@ const (
 // modelHistory decides which vectors of an export may be from before a change of model. Its zero value, which is for a
 // collection without an embedder, keeps all vectors.
 type modelHistory struct {
-	// created and changed are the times of the collection.
+	// created is when the collection was created, and changed is when its settings were last updated.
 	created, changed time.Time
 	// distrustsOlder is set if the documents that are older than the collection are embedded again.
 	distrustsOlder bool
 	sampled        bool
 }
 
-// hasUnprovenVector reports whether a snippet has an embedder's vector whose model is known only by its name. The name
-// of a model that runs in a node has a checksum, which the node compares.
+// hasUnprovenVector reports whether a snippet's vector comes from an embedder whose model is identified only by a name,
+// so that its weights may have changed. That isn't so for a model that runs inside a node: its name includes a
+// checksum, which the node compares.
 func hasUnprovenVector(s wire.SnippetInput) bool {
 	return s.EmbeddedBy == wire.EmbeddedByEmbedder && !strings.Contains(s.Model, "@sha256:")
 }
@@ -75,7 +78,9 @@ func (r *importRun) dropOldVectors(doc *importer.Document) {
 	r.countVectors(wire.VectorReport{Reembedded: dropped})
 }
 
-// storeSample stores one of the missing documents as the sample, if one is needed, and returns the other documents.
+// storeSample tests whether the model still makes the export's vectors, by storing one missing document without its
+// vectors. It does so once, with a document that is older than the collection. It returns the documents that remain to
+// be stored.
 func (w *missingWriter) storeSample(ctx context.Context, missing []sentDocument) ([]sentDocument, error) {
 	i := slices.IndexFunc(missing, func(doc sentDocument) bool {
 		isOlder := createdBefore(&doc.Document, w.models.created)

@@ -10,15 +10,16 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file has what --force-owner needs besides importer.Options.ForceOwner.
+// This file has the checks for --force-owner. Package importer sets the owner: see importer.Options.ForceOwner.
 
 // isOffLimits reports whether --force-owner forbids the import to replace or delete a stored document.
 func isOffLimits(o *importer.Options, doc *wire.Document) bool {
 	return o.ForceOwner && !remote.SameOwner(doc.Owner, o.Owner)
 }
 
-// checkCollisions reads the source ahead, and refuses it if --force-owner would give two documents the same id.
-// Otherwise a colleague's document could replace the owner's own before the second one fails.
+// checkCollisions scans the source before the import, and returns an error if --force-owner would give two documents
+// the same id. The import itself would fail only at the second document. By then the first, which may come from another
+// owner, could have replaced the owner's own document.
 func (j *Job) checkCollisions(ctx context.Context, o importer.Options) error {
 	if !o.ForceOwner || !j.canReadTwice() {
 		return nil
@@ -39,7 +40,8 @@ func (j *Job) checkCollisions(ctx context.Context, o importer.Options) error {
 	return nil
 }
 
-// skipWholeFiles is an importer.Previous that skips the files which are one document each. Only those have a hash.
+// skipWholeFiles is an importer.Previous that skips each file that becomes a single document. It recognizes such a file
+// by its hash, which other files lack.
 type skipWholeFiles struct{}
 
 func (skipWholeFiles) FileOf(string) string { return "" }

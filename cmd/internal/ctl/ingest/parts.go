@@ -17,30 +17,34 @@ import (
 )
 
 // A document is written in parts if it is refused as too large: by a proxy, by a cluster below format level 7, or by a
-// node's limit for one request. The first part replaces the stored version, so that is read before, and put back if a
-// later part fails. The clients for Python and TypeScript follow the same rules: see httpapi/clients/CASES.md.
+// node's limit for one request. The first part replaces the stored version. So the import reads the stored version
+// beforehand, and puts it back if a later part fails. The clients for Python and TypeScript follow the same rules: see
+// httpapi/clients/CASES.md.
 
-// writtenInParts is the note for such a document.
+// writtenInParts is the report's note for a document that is written in parts.
 const writtenInParts = "it is written in parts and not atomically, because it is too large for one write to this " +
 	"cluster or its proxy (in nginx, raise client_max_body_size)"
 
-// maxPartAttempts is how often the stored version is read, if others keep changing it before the first part.
+// maxPartAttempts limits the attempts of putInParts, which starts again if another writer changes the document between
+// the read of the stored version and the write of the first part.
 const maxPartAttempts = 5
 
-// An undo may take undoTimeout, which outlasts an election or a restart, and undoTimePerMiB for the stored version.
+// The time limit for undoing a failed write in parts is undoTimeout, plus undoTimePerMiB for each MiB that must be put
+// back. undoTimeout is long enough for an election or a restart.
 const (
 	undoTimeout    = time.Minute
 	undoTimePerMiB = 5 * time.Second
 )
 
-// storedVersion is a document as an export has it. The revision is 0 if there is none.
+// storedVersion is a stored document in the format of an export. revision is 0 if the document doesn't exist.
 type storedVersion struct {
 	revision uint64
 	updated  time.Time
 	doc      wire.DocumentInput
 }
 
-// putInParts writes a document in several requests. created is its revision if it is new.
+// putInParts writes a document in several requests. created is the revision of a new document, and 0 if an existing one
+// was replaced.
 func (r *importRun) putInParts(ctx context.Context, doc *importer.Document) (created uint64, _ error) {
 	for attempt := 1; ; attempt++ {
 		old, err := r.readStored(ctx, &doc.First)
@@ -70,8 +74,9 @@ func (r *importRun) putInParts(ctx context.Context, doc *importer.Document) (cre
 	}
 }
 
-// checkQuota refuses to replace a document of an owner that is above its quota and would stay so. The first part would
-// pass if it is smaller. But the last wouldn't, and neither would the stored version.
+// checkQuota refuses to replace a document if its owner is above the quota, and would still be afterwards. Such a write
+// would lose text: the node accepts the first part if that shrinks the document, but then refuses both a later part and
+// the attempt to put the stored version back.
 func (r *importRun) checkQuota(ctx context.Context, doc *importer.Document, old *wire.DocumentInput) error {
 	if old.Owner == nil {
 		return nil
@@ -95,7 +100,7 @@ func (r *importRun) checkQuota(ctx context.Context, doc *importer.Document, old 
 	}}
 }
 
-// quotaBytes returns about how much snippets count toward a quota. An embedder's vectors are free.
+// quotaBytes estimates how many bytes of a quota the snippets use. An embedder's vectors don't count.
 func quotaBytes(snippets []wire.SnippetInput) (n int64) {
 	for _, s := range snippets {
 		n += int64(len(s.Content))
@@ -106,12 +111,13 @@ func quotaBytes(snippets []wire.SnippetInput) (n int64) {
 	return n
 }
 
-// undo takes back the parts, unless another writer has changed the texts. It returns the failure of the next part, with
-// what is stored now.
+// undo restores the old version after a part has failed, or deletes the document if it was new. It changes nothing if
+// another writer has changed the texts. It always returns failure, wrapped with a note on whether the undo worked.
 func (w *partWriter) undo(ctx context.Context, old storedVersion, failure error) error {
 	interrupted := ctx.Err() != nil
 	timeout := undoTimeout + time.Duration(importer.Item{Doc: old.doc}.Size()>>20)*undoTimePerMiB
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // an interrupt must not cost the text
+	// The undo goes on after an interrupt, because the old text would otherwise be lost.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	id := w.doc.First.ID
 	err := w.whileOwn(ctx, func() error {
@@ -132,10 +138,12 @@ func (w *partWriter) undo(ctx context.Context, old storedVersion, failure error)
 	return fmt.Errorf("%w; %s", failure, damage)
 }
 
-// putBack replaces a revision by a stored version, with its times.
+// putBack writes the old version back, including its times, provided that the document still has the given revision.
 func (r *importRun) putBack(ctx context.Context, old wire.DocumentInput, revision uint64) error {
 	text := old
-	text.SavedAt = nil // during an upgrade, the next node may refuse the field, which must not cost the text
+	// keepTimes sets saved_at separately. During an upgrade, an older node may refuse a put with that field, and the
+	// old text would then be lost.
+	text.SavedAt = nil
 	stored, _, err := r.cl.PutDocument(ctx, r.name, text.ID, text, client.IfMatch(revision))
 	if err == nil {
 		r.keepTimes(ctx, &old, nil, stored.Revision)
@@ -155,8 +163,9 @@ func (r *importRun) putBack(ctx context.Context, old wire.DocumentInput, revisio
 	return nil
 }
 
-// readStored returns the version that a put of doc would replace. Only an export has all that a put needs, but it has
-// no revision. It is read second, so a write on condition of that revision proves that both belong together.
+// readStored returns the version that a put of doc would replace. That takes two reads, because only an export has all
+// the fields needed to put the version back, but an export lacks the revision. The revision is read first. If a later
+// write that is conditional on this revision succeeds, the document can't have changed between the two reads.
 func (r *importRun) readStored(ctx context.Context, doc *wire.DocumentInput) (old storedVersion, _ error) {
 	var found wire.Document
 	err := r.Read(ctx, []string{r.keyOf(doc)}, false, func(_ string, stored *wire.Document) { found = *stored })
@@ -183,13 +192,17 @@ func (r *importRun) readStored(ctx context.Context, doc *wire.DocumentInput) (ol
 			return storedVersion{revision: found.Revision, updated: found.UpdatedAt.Time, doc: exported}, nil
 		}
 	}
-	return old, nil // it has changed between the two reads; if it still exists, the first part is refused
+	// The document has changed between the two reads. Treat it as missing: if it still exists, the node refuses the
+	// first part, and putInParts tries again.
+	return old, nil
 }
 
-// keepVectors returns a document with the vectors that its texts have in the stored version. The first request replaces
-// that version, and keeps only the vectors of its own snippets.
+// keepVectors returns doc with the stored vectors copied into those snippets of its later parts whose texts are
+// unchanged. These vectors would otherwise be lost: the first part replaces the stored version, and the node keeps only
+// the vectors of the snippets in that part.
 func keepVectors(doc *importer.Document, old *wire.DocumentInput) (importer.Document, error) {
-	if len(old.Snippets) == 0 || old.Title != doc.First.Title { // a model reads the title too
+	// The title is embedded with each text, so the stored vectors are of no use if it has changed.
+	if len(old.Snippets) == 0 || old.Title != doc.First.Title {
 		return *doc, nil
 	}
 	stored := map[string]wire.SnippetInput{}
@@ -204,5 +217,6 @@ func keepVectors(doc *importer.Document, old *wire.DocumentInput) (importer.Docu
 			*s = known
 		}
 	}
-	return importer.Item{Doc: whole}.Divide() // the vectors have made the groups too large
+	// Divide the document again, because the added vectors may have made its parts too large.
+	return importer.Item{Doc: whole}.Divide()
 }

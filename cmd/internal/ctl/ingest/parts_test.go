@@ -14,7 +14,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// smallProxy returns the URL of a proxy that takes up to 1 MiB. beforeBatch runs once.
+// smallProxy returns the URL of a proxy that refuses bodies above 1 MiB. If beforeBatch holds a function, the proxy
+// calls it once, before the next batch.
 func smallProxy(t *testing.T, base string, beforeBatch *atomic.Pointer[func()]) string {
 	t.Helper()
 	target, err := url.Parse(base)
@@ -38,7 +39,7 @@ func smallProxy(t *testing.T, base string, beforeBatch *atomic.Pointer[func()]) 
 	return proxy.URL
 }
 
-// snippets returns the field with n texts of 100 kB.
+// snippets returns the JSON field "snippets", with n texts of 100 kB each.
 func snippets(letter string, n int) string {
 	one := fmt.Sprintf(`{"content":%q,"vector":[1,0]}`, strings.Repeat(letter, 100_000))
 	return `"snippets":[` + strings.Repeat(one+",", n-1) + one + "]"
@@ -72,7 +73,9 @@ func TestPartsGiveTheExpiryOfOnePut(t *testing.T) {
 	proxy := smallProxy(t, base, new(atomic.Pointer[func()]))
 	const expiry = `"expires_at":"2999-01-01T00:00:00Z",`
 	const mark = `"metadata":{"_snipdb_replaced_text":{"expires_ms":32472144000000,"own_expires_ms":%d}},`
-	for count := 1; count <= 12; count++ { // one is the length of the first part, and the last leaves the text as it is
+	// One of these counts equals the number of snippets in the first part. With the last count, the import doesn't
+	// change the text.
+	for count := 1; count <= 12; count++ {
 		f := newFolder(t, proxy, fmt.Sprint("c", count), t.TempDir())
 		docs := fmt.Sprint(base, "/v1/collections/c", count, "/docs/")
 		ownMs := count % 2 * 40_000_000_000_000
@@ -102,11 +105,13 @@ func TestAFailedPartIsUndone(t *testing.T) {
 	export := func() string { return string(nodetest.Request(t, "GET", collection+"/export?with_saved_at=true", "")) }
 	nodetest.Request(t, "PUT", collection+"/docs/a", `{"content":"a namesake"}`)
 
-	// It is a former version, which loses its successor's expiry if a text is appended.
+	// The stored document is a former version. Appending a text would remove the expiry that it has inherited from its
+	// successor.
 	const mark = `"_snipdb_replaced_text":{"expires_ms":32472144000000,"own_expires_ms":0}`
 	const head = `{"title":"Old","metadata":{"n":18446744073709551615,` + mark + `},` +
 		`"expires_at":"2999-01-01T00:00:00Z",`
-	const edited = head + `"created_at":"2020-01-01T00:00:00Z",` // so that its last change comes after its text
+	// With an old created_at, the document's last change is later than the time of its text.
+	const edited = head + `"created_at":"2020-01-01T00:00:00Z",`
 	for _, old := range []string{
 		"", head + snippets("o", 1) + "}", edited + snippets("e", 1) + "}", head + snippets("o", 12) + "}",
 	} {
@@ -120,7 +125,7 @@ func TestAFailedPartIsUndone(t *testing.T) {
 		}
 	}
 
-	// Above its quota, the owner couldn't get the stored version back.
+	// The import is refused if the owner is above its quota, because an undo couldn't put the stored version back.
 	want := export()
 	nodetest.Request(t, "PUT", collection, `{"quota":{"bytes":1000000}}`)
 	wantText(t, importFolder(f).Messages, "above its quota")
@@ -129,7 +134,8 @@ func TestAFailedPartIsUndone(t *testing.T) {
 	}
 	nodetest.Request(t, "PUT", collection, `{"quota":{"bytes":1500000}}`)
 
-	// Another writer's version is neither continued nor undone.
+	// If another writer replaces the document between two parts, the import neither appends to that version nor undoes
+	// it.
 	beforeBatch.Store(new(func() { nodetest.Request(t, "PUT", collection+path, "{"+snippets("r", 3)+"}") }))
 	wantText(t, importFolder(f).Messages, "couldn't be undone")
 	doc := nodetest.Decode[wire.Document](t, nodetest.Request(t, "GET", collection+path, ""))

@@ -26,7 +26,7 @@ type partWriter struct {
 	doc   *importer.Document
 	count func(wire.VectorReport)
 
-	// revision is the last known one, or 0 if the document doesn't exist.
+	// revision is the document's last known revision, or 0 if the document doesn't exist.
 	revision uint64
 	// begun is set once the first part is known to have replaced the stored version.
 	begun bool
@@ -36,13 +36,14 @@ type partWriter struct {
 	patched bool
 }
 
-// write replaces w.revision by the document. After an error, w.begun says whether there are parts to undo.
+// write writes all parts, provided that the stored document has the revision w.revision. After an error, w.begun says
+// whether there are parts to undo.
 func (w *partWriter) write(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	// If an interrupt abandoned the first part, that part could still replace the stored version after the undo has
-	// found nothing to do. The client's timeout bounds the requests.
+	// An interrupt doesn't cancel the first part. A cancelled request could still replace the stored version later,
+	// after the import has concluded that there is nothing to undo. The client's timeout still applies.
 	if err := w.putFirst(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
@@ -62,7 +63,8 @@ func (w *partWriter) putFirst(ctx context.Context) error {
 	}
 	stored, meta, err := w.run.cl.PutDocument(ctx, w.run.name, w.doc.First.ID, w.doc.First, condition)
 	w.stored = len(w.doc.First.Snippets)
-	if client.OutcomeUnknown(err) { // only the response may have been lost
+	// The put may have been applied although its response was lost, so read the document to find out.
+	if client.OutcomeUnknown(err) {
 		w.begun = w.refresh(ctx) == nil && w.revision != replaced
 	}
 	if err != nil {

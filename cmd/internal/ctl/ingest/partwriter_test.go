@@ -55,7 +55,7 @@ func TestAPatchBetweenPartsCostsNoText(t *testing.T) {
 		t.Errorf("the patch is lost: %s, %v", doc.Metadata, doc.ExpiresAt)
 	}
 
-	// The undo meets a patch too, before each of its own parts.
+	// During the undo too, a patch causes a conflict before each part.
 	refused.Store(batches.Load() + 3)
 	f.Write("a.jsonl", `{"id":"a",`+snippets("n", 13)+"}\n")
 	wantText(t, importFolder(f).Messages, "the earlier parts were undone")

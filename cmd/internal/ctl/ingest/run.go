@@ -67,7 +67,7 @@ type Report struct {
 	// there is none.
 	ContinueFrom int `json:"continue_from,omitempty"`
 	wire.VectorReport
-	// Comparison is set with --only-missing, for which Unchanged counts the documents that are stored as they are.
+	// Comparison is set with --only-missing. Unchanged then counts the documents that equal their stored versions.
 	*Comparison
 
 	Synced bool `json:"-"`
@@ -100,7 +100,7 @@ type importRun struct {
 	options importer.Options // of the source
 	dryRun  bool             // count the documents instead of sending them
 	begin   time.Time
-	// missing, if set, writes the documents instead of send.
+	// missing is set with --only-missing. Its send method then replaces importRun.send.
 	missing *missingWriter
 	// onRefusal, if set, is told of each document that was read but not stored. With true, it takes over the report.
 	onRefusal func(sentDocument, Failure) bool
@@ -243,7 +243,9 @@ func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, 
 	switch {
 	case item.Err != nil:
 		r.fail(item.File, Failure{Number: item.Number, ID: item.Doc.ID, Detail: item.Err.Error()})
-	case err != nil: // the item exceeds a limit. A sync needs its text, to keep the documents that it replaces
+	case err != nil:
+		// The item exceeds a limit. Pass on its text anyway: a sync uses the text to find the documents that the item
+		// would have replaced, and keeps them.
 		failure := Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()}
 		undivided := importer.Document{First: item.Doc, Bytes: int64(item.Size())}
 		r.refuse(sentDocument{undivided, item.File}, failure)

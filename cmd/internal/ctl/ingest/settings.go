@@ -21,12 +21,13 @@ const sharedID = "the id is taken by a document with another owner or none, and 
 	"If owners share ids, as in the export of a collection with ids per owner, import into a new collection with " +
 	"--ids per_owner"
 
-// besideExport returns the name of the export's file with this suffix, or "" if the source has none.
+// besideExport returns the name of the file that accompanies the export and has this suffix, such as the settings file.
+// It returns "" if there is no such file.
 func (j *Job) besideExport(suffix string) string {
 	if info, err := os.Stat(j.Name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	// The export may have been compressed since.
+	// The user may have compressed the export, which adds an extension that the accompanying file lacks.
 	for _, extension := range []string{"", ".gz", ".zst", ".zstd", ".bz2", ".xz"} {
 		name := strings.TrimSuffix(j.Name, extension) + suffix
 		if _, err := os.Stat(name); err == nil {
@@ -84,8 +85,8 @@ func (j *Job) previewEmbedder(ctx context.Context, file string) {
 		*in.Embedder)
 }
 
-// importSettings creates a missing collection with the settings beside the export, if there are any. Those of the flags
-// take precedence. The quota is left to importQuota.
+// importSettings creates a missing collection from the settings file beside the export, if there is such a file. Flags
+// override the file's settings. importQuota sets the quota later.
 func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) error {
 	name := j.besideExport(exportfile.SettingsSuffix)
 	if name == "" {
@@ -93,7 +94,7 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	}
 	_, _, err := j.Client.GetCollection(ctx, j.Collection, remote.Linearizable)
 	if err == nil || remote.IsForbidden(err) {
-		// An existing collection keeps its settings, or the token may not choose them.
+		// Only compare the settings: either the collection exists and keeps its own, or the token may not set any.
 		return j.compareSettings(ctx, name)
 	}
 	if !remote.IsMissing(err) {
@@ -106,19 +107,20 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	in.IDs = cmp.Or(flags.IDs, in.IDs)
 	if flags.Embedder != nil {
 		in.Embedder = flags.Embedder
-		in.Dimension = nil // it is that embedder's
+		in.Dimension = nil // the chosen embedder determines the dimension
 	}
 	if j.Options.DropVectors {
-		in.Dimension = nil // the new vectors may have another
+		in.Dimension = nil // the new vectors may have a different dimension
 		if valueOr(in.Embedder, "") == "" {
-			in.Embedder = nil // the default embedder, if there is one, makes them
+			in.Embedder = nil // the default embedder, if there is one, makes the new vectors
 		}
 	}
 	j.fitToVectors(&in)
 	quota := in.Quota
 	in.Quota = nil
 	err = j.createLike(ctx, in, flags.Embedder == nil)
-	// Without these settings, documents would be refused, have no limit or be other points.
+	// The import must not go on without these settings. Without ids per owner, documents would be refused. Without the
+	// quota, owners would have no limit. Without point_vector, Qdrant's API wouldn't see the same points.
 	isEssential := in.IDs != nil && *in.IDs == wire.IDsPerOwner || quota != nil || in.PointVector != nil
 	switch {
 	case err == nil:
@@ -135,7 +137,8 @@ func (j *Job) importSettings(ctx context.Context, flags wire.CollectionInput) er
 	return nil
 }
 
-// fitToVectors adapts the settings of an export whose vectors have been replaced by longer or shorter ones.
+// fitToVectors handles an export whose vectors don't have the dimension in its settings, because somebody has replaced
+// them. The collection then gets the vectors' dimension, and no embedder.
 func (j *Job) fitToVectors(in *wire.CollectionInput) {
 	if in.Dimension == nil || *in.Dimension == 0 {
 		return
@@ -150,7 +153,8 @@ func (j *Job) fitToVectors(in *wire.CollectionInput) {
 	in.Embedder = new("")
 }
 
-// firstWithVector returns the export's first snippet with a vector, or the zero value. The import reports errors.
+// firstWithVector returns the export's first snippet with a vector, or the zero value. It ignores errors, which the
+// import will report.
 func (j *Job) firstWithVector() wire.SnippetInput {
 	source, err := j.Open(j.Options)
 	if err != nil {
@@ -169,8 +173,8 @@ func (j *Job) firstWithVector() wire.SnippetInput {
 // dimensionOf returns the length of a snippet's vector, or 0 if it has none.
 func dimensionOf(s wire.SnippetInput) int { return len(vectorOf(s)) }
 
-// createLike creates the collection with an export's settings. If this cluster lacks the models that they name, it
-// leaves out as few of them as it can, and warns.
+// createLike creates the collection with an export's settings. The cluster may refuse them because it lacks the
+// embedder or a reranker. createLike then retries, leaving out as few settings as it can, and prints a warning.
 func (j *Job) createLike(ctx context.Context, in wire.CollectionInput, mayChangeEmbedder bool) error {
 	create := func(in wire.CollectionInput) error {
 		_, _, err := j.Client.PutCollection(ctx, j.Collection, in, client.IfAbsent())
@@ -189,7 +193,7 @@ func (j *Job) createLike(ctx context.Context, in wire.CollectionInput, mayChange
 		other := in
 		other.Embedder = nil // the default embedder, if there is one, makes the vectors again
 		other.Dimension = nil
-		if j.hasClientVectors() { // they may not fit that embedder
+		if j.hasClientVectors() { // the clients' own vectors may not fit the default embedder
 			other.Embedder = new("")
 		} else if in.Dimension != nil { // a model of another dimension may have taken over the embedder's name
 			resized := in
@@ -225,7 +229,8 @@ func refusesSettings(err error) bool {
 	return err != nil && client.CodeOf(err) != "" && !remote.IsUnavailable(err) && !client.IsAlreadyExists(err)
 }
 
-// hasClientVectors reports whether the export has a vector that no embedder has made. The import itself reports errors.
+// hasClientVectors reports whether the export has a vector that no embedder has made. It ignores errors, which the
+// import will report.
 func (j *Job) hasClientVectors() bool {
 	source, err := j.Open(j.Options)
 	if err != nil {
@@ -244,8 +249,9 @@ func hasClientVector(s wire.SnippetInput) bool {
 	return s.VectorBase64 != "" && s.EmbeddedBy != wire.EmbeddedByEmbedder
 }
 
-// importQuota sets the quota of a collection that importSettings has created. It comes after the documents, because an
-// owner may have more than the quota allows, and is set even if the import was interrupted.
+// importQuota sets the quota of a collection that importSettings has created. It runs after the documents are written,
+// because an owner in the export may have more than the quota allows. It sets the quota even if the import was
+// interrupted.
 func (j *Job) importQuota(ctx context.Context) error {
 	if j.quota == nil {
 		return nil

@@ -125,7 +125,7 @@ func (s *folderSync) stale(r *importRun) (docs []*storedDocument) {
 			docs = append(docs, doc)
 		}
 	}
-	// The listing may have had files, but no file produced a document.
+	// If no file has produced a document, treat the folder as empty, even if the listing had files.
 	if !s.force && len(s.read) == 0 && len(docs) > maxVanished {
 		s.keep(len(docs), fmt.Sprintf(emptyReason, s.origin.Folder, len(docs)))
 		return nil
@@ -178,8 +178,9 @@ func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) b
 	return isOneText && strings.TrimSpace(s.head(doc.File)) != ""
 }
 
-// findReplacements sets waitsFor of the stale documents that a file replaces which is not stored in full. A file that
-// fails for good must not keep unrelated documents from being deleted, so their texts are compared where they can be.
+// findReplacements sets waitsFor on each stale document whose new version may be in a file that isn't completely
+// stored. It compares texts where it can, so that a file that always fails doesn't keep unrelated documents from being
+// deleted.
 func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocument) error {
 	if len(s.refused)+len(s.failed) == 0 {
 		return nil

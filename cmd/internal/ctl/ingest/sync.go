@@ -67,7 +67,7 @@ type storedDocument struct {
 
 	lastPath string // where its folder was last seen
 	moved    bool   // the folder has moved away from lastPath
-	holdFor  string // what origin.Held is to be
+	holdFor  string // the value that this run stores in origin.Held
 
 	wanted    bool            // the folder still has it
 	followed  bool            // it is the former version of a document: see matchVersions
@@ -198,7 +198,9 @@ func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item])
 		}
 		for item := range items {
 			if _, listed := s.files[item.File]; !listed && !errors.Is(item.Err, importer.ErrInput) {
-				continue // the file appeared after the listing, perhaps with a drive whose documents are held back
+				// Skip a file that appeared after the listing. It may be on a drive that was just mounted, and whose
+				// documents this run holds back.
+				continue
 			}
 			s.read[item.File] = true
 			waiting = append(waiting, item)
@@ -298,7 +300,8 @@ func (s *folderSync) isTaken(
 	item *importer.Item, holder *wire.Document,
 ) (taken bool, added map[string]json.RawMessage) {
 	key, suffixedKey := s.keys(item)
-	hasSuffix := s.own[suffixedKey] != nil && s.own[key] == nil // a suffix stays, even if the plain id is free again
+	// A document whose id has a suffix keeps it, even if the plain id is free again.
+	hasSuffix := s.own[suffixedKey] != nil && s.own[key] == nil
 	if hasSuffix || s.held[key] != nil {
 		return true, nil
 	}
@@ -376,7 +379,8 @@ func (s *folderSync) isEarlierImport(doc *wire.Document, item *importer.Item) bo
 		now = display.OneSpace(now)
 		return was[:min(len(was), enough)] == now[:min(len(now), enough)]
 	}
-	// Earlier releases added the cells of a row with a vector or JSON to its text, and saw no title in that JSON.
+	// If a row had a cell with a vector or JSON, earlier releases added the row's cells to its text, and took no title
+	// from the JSON. So compare only the first paragraphs, and accept a missing title.
 	if len(doc.Snippets) > 0 && (doc.Title == "" || doc.Title == item.Doc.Title) {
 		lead, _, _ := strings.Cut(doc.Snippets[0].Content, "\n\n")
 		_, said, _ := strings.Cut(lead, ": ")

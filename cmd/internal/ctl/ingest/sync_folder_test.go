@@ -47,7 +47,7 @@ func TestSyncOfAFolder(t *testing.T) {
 		f.Run("0 2 0 1", "--sync")
 		f.Want("d/b.txt=B first.csv#1=other r.md=A")
 
-		// What is missing in the collection comes back.
+		// A document that was deleted from the collection is imported again.
 		f.Write("r.md", "A")
 		nodetest.Request(t, "DELETE", f.URL()+"/docs/r.md", "")
 		f.Run("1 2 0 0", "--sync")

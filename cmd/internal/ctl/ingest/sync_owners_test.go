@@ -42,7 +42,7 @@ func TestSyncWithIDsPerOwner(t *testing.T) {
 	f.Run("0 1 0 0", "--sync", "--owner", "agent/a1")
 }
 
-// A token for one owner needs no --owner, and what it has imported is not another's to delete.
+// A token for one owner needs no --owner. A sync for a different owner doesn't delete what that token has imported.
 func TestSyncWithAnOwnersToken(t *testing.T) {
 	t.Parallel()
 	foldertest.NeedInodes(t)

@@ -36,7 +36,8 @@ type randomFolder struct {
 	files              []*randomFile
 	names              int
 	unmounted, limited bool
-	swapped            bool // a sync must follow, because a text that is edited and loses its name too is not followed
+	// A sync must come next, because a sync can't track a text that has both been edited and lost its file name.
+	swapped bool
 }
 
 func (r *randomFolder) newName() string {
@@ -60,7 +61,8 @@ func (r *randomFolder) save(f *randomFile) {
 
 func (r *randomFolder) addFile(dir string) {
 	name, extension := r.newName(), []string{".md", ".txt", ".csv"}[r.random.IntN(3)]
-	if len(r.files) == 0 { // it identifies the folder by its hash, which tables and text files lack
+	// The first file is Markdown, so that its hash identifies the folder. Tables and text files have no hash.
+	if len(r.files) == 0 {
 		extension = ".md"
 	}
 	f := &randomFile{name: path.Join(dir, name+extension), marker: "=" + name + "="}
@@ -158,8 +160,8 @@ func (r *randomFolder) relocate() {
 	importFolder(old, asOwner...) // it may hold documents back
 }
 
-// copyInSteps plays a second machine, to which the folder is copied in random order and which synchronises meanwhile.
-// Then either the copy is completed and used from now on, or the original is.
+// copyInSteps simulates a second machine that runs syncs while the folder is still being copied to it, in random order.
+// Afterwards, the test either completes the copy and goes on with it, or returns to the original.
 func (r *randomFolder) copyInSteps() {
 	var files []*randomFile
 	for _, f := range r.files {
@@ -167,7 +169,7 @@ func (r *randomFolder) copyInSteps() {
 			files = append(files, f)
 		}
 	}
-	rest := files[1:] // the first identifies the folder at another path
+	rest := files[1:] // the first file is always copied, so that a sync recognizes the folder
 	r.random.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
 	// At first, more than a third have arrived, and more than a third are missing.
 	arrived := len(files)*2/5 + r.random.IntN(len(files)/5)
@@ -181,7 +183,8 @@ func (r *randomFolder) copyInSteps() {
 	copied := r.CopyTo(name, hasArrived)
 	before := foldertest.TextOfDocuments(r.Documents()...)
 	for range 1 + r.random.IntN(3) {
-		if last := files[arrived]; r.random.IntN(2) == 0 { // it is created, and not yet written
+		// Sometimes the next file has been created, but is still empty.
+		if last := files[arrived]; r.random.IntN(2) == 0 {
 			copied.Create(last.name, nil)
 		}
 		r.T.Logf("%d of %d files are copied to %s", arrived, len(files), name)
@@ -303,7 +306,8 @@ func TestSyncOfRandomChanges(t *testing.T) {
 					}
 				}
 			}
-			// Once nothing is in the way, one sync mends everything.
+			// Without a quota, an unmounted drive or another obstacle, one sync makes the collection equal to the
+			// folder.
 			if r.Quota(""); r.unmounted {
 				r.Mount("mnt")
 			}

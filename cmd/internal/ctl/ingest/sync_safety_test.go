@@ -14,7 +14,7 @@ import (
 
 var asOwner = []string{"--sync", "--owner", "user/u1"}
 
-// unreadableEnd makes a file no text.
+// unreadableEnd is appended to a file so that the importer takes it for binary data.
 const unreadableEnd = "\x00\x01"
 
 func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
@@ -207,7 +207,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.Write("t.csv", "", "m2", "", "m2/x", "x", "m2/x", "")
 		wantText(f.T, f.Run("0 31 15 0", "--sync"), "m1 is empty", "m2 is empty")
 		f.Mount("m1")
-		f.Run("0 46 15 0", "--sync") // few go
+		f.Run("0 46 15 0", "--sync") // few enough files are missing, so their documents are deleted
 	})
 
 	for _, name := range []string{"%d.md", "other%d.md"} {
@@ -280,7 +280,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 			f.Run(fmt.Sprint("0 0 0 ", rows+1), asOwner...)
 			f.Has(fmt.Sprintf("row %d.", rows), 1)
 
-			f.Quota(`"documents":1`) // an owner beyond the quota may write what doesn't grow
+			f.Quota(`"documents":1`) // an owner above its quota may still write if its usage doesn't grow
 			f.Write("t.csv", foldertest.NumberedRows(2, rows))
 			f.Run(fmt.Sprint(rows-1, " 0 1 0"), asOwner...)
 			f.WantField("tag", fmt.Sprintf("t.csv:%d=1", rows-1))
@@ -332,7 +332,8 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	run("added metadata follows a renamed file that an earlier release read differently", func(f *foldertest.Folder) {
 		const page = "<p>10<sup>6</sup></p>"
 		f.Write("a.html", page, "t.csv", "text,town\npays late,Leeds\n")
-		f.Notes("unchanged/%d.md", 4) // so that the folder, which has no inode on record, lacks few of its files
+		// The folder has no recorded inode, so it counts as a copy. These files keep the share of missing files small.
+		f.Notes("unchanged/%d.md", 4)
 		f.Run("6 0 0 0", "--sync")
 		files, err := importer.List(f.Dir, importer.Options{})
 		if err != nil {
@@ -361,7 +362,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		}
 		f.Write("n.txt", "Words")
 		f.Run("1 0 0 0", "--sync")
-		f.Patch("n.txt", `{"tag":1,"_import":{"lines":null}}`) // as f7ad437 wrote it
+		f.Patch("n.txt", `{"tag":1,"_import":{"lines":null}}`) // as an earlier release wrote it
 		wantLines("1")
 		f.Write("n.txt", "\n\nWords")
 		wantLines("3")

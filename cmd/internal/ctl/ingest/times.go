@@ -15,8 +15,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file keeps the time of a document's last change, by which MCP lists memories, through a copy or an undo. A
-// node takes each part of a document for an edit, which changes that time, and ends the expiry of a former version.
+// This file preserves a document's saved_at through an import or an undo. saved_at is the time of the last change, by
+// which MCP lists memories. A document that is written in parts needs its times corrected afterwards, because a node
+// treats each part as an edit. An edit updates saved_at, and removes the expiry that a former version has inherited.
 
 // maxExpiresMs is the end of the year 9999, the last time that the API takes.
 const maxExpiresMs = 253_402_300_799_999
@@ -27,8 +28,8 @@ func (j *Job) savedTimes(ctx context.Context) (exportfile.Times, error) {
 	if name == "" || j.DryRun {
 		return nil, nil
 	}
-	// A cluster lists these times only if it can also import them. Unlike the status, a list is open to a token for one
-	// owner.
+	// Find out whether the cluster can import saved_at, by asking for that field in a list: a cluster supports both or
+	// neither. The status can't be used for this, because a token for one owner may not read it.
 	probe := client.ListQuery{WithSavedAt: true, Partial: true, Limit: 1}
 	_, _, err := j.Client.ListDocuments(ctx, j.Collection, probe)
 	if exportfile.RefusesTimes(err) {
@@ -46,8 +47,9 @@ func lastChange(doc *wire.DocumentInput) *wire.Time {
 	return cmp.Or(doc.SavedAt, doc.RenewedAt, doc.CreatedAt)
 }
 
-// finish calls keepTimes after the last part, and returns the revision. A patch between the parts counts as a later
-// write, whose times stay. Only the expiry of a former version needs correcting even then.
+// finish corrects the document's times after the last part, and returns the final revision. If another client has
+// patched the document between two parts, the patch counts as the later write, and the times are left alone. The
+// exception is a former version, whose expiry must be corrected even then.
 func (w *partWriter) finish(ctx context.Context, doc *wire.DocumentInput, old *storedVersion) uint64 {
 	mark := []byte(`"_snipdb_replaced_text"`)
 	isFormerVersion := bytes.Contains(doc.Metadata, mark) || old != nil && bytes.Contains(old.doc.Metadata, mark)
@@ -57,13 +59,15 @@ func (w *partWriter) finish(ctx context.Context, doc *wire.DocumentInput, old *s
 	return w.run.keepTimes(ctx, doc, old, w.revision)
 }
 
-// keepTimes gives a revision the times that it would have if doc had replaced old in one put. old is nil for a new
-// document and for an undo. It returns the revision after that. The texts are stored, so a failure is only noted.
+// keepTimes patches the document so that it has the times that it would have if doc had replaced old in one put. old is
+// nil for a new document and for an undo. keepTimes returns the resulting revision. A failure only adds a note to the
+// report, because the texts are already stored.
 func (r *importRun) keepTimes(
 	ctx context.Context, doc *wire.DocumentInput, old *storedVersion, revision uint64,
 ) uint64 {
 	var patches []wire.DocumentPatch
-	if doc.ExpiresAt != nil { // by itself, because an older cluster refuses saved_at
+	// The expiry gets a separate patch, because an older cluster refuses a patch with saved_at.
+	if doc.ExpiresAt != nil {
 		patches = append(patches, wire.DocumentPatch{ExpiresAt: expiryAfter(doc, old)})
 	}
 	if saved := savedAfter(doc, old); saved != nil {
@@ -77,8 +81,8 @@ func (r *importRun) keepTimes(
 			continue
 		}
 		switch client.CodeOf(err) {
-		case wire.CodeInvalidJSON, wire.CodeInvalidField: // the cluster is too old to have that time
-		case wire.CodeRevisionMismatch, wire.CodeNotFound: // it has changed since
+		case wire.CodeInvalidJSON, wire.CodeInvalidField: // the cluster is too old to support saved_at
+		case wire.CodeRevisionMismatch, wire.CodeNotFound: // another writer has changed the document
 		default:
 			r.note("check its saved_at and expires_at, which couldn't be set after its parts: " + remote.Message(err))
 		}
@@ -87,8 +91,9 @@ func (r *importRun) keepTimes(
 	return revision
 }
 
-// expiryAfter returns the expiry after a put that has one. A former version's new text must not expire with its
-// successor: see restoreOwnExpiry in package fsm.
+// expiryAfter returns the expiry that a single put of doc would leave. That is usually doc.ExpiresAt, which must be
+// set. But a former version that gets a new text also gets its own expiry back, so that the new text doesn't expire
+// with the successor: see restoreOwnExpiry in package fsm.
 func expiryAfter(doc *wire.DocumentInput, old *storedVersion) wire.Expiry {
 	given := wire.ExpiresAt(doc.ExpiresAt.Time)
 	if old == nil || sameTexts(doc, &old.doc) || !sameTime(doc.ExpiresAt, old.doc.ExpiresAt) {
@@ -111,7 +116,8 @@ func expiryAfter(doc *wire.DocumentInput, old *storedVersion) wire.Expiry {
 	return given
 }
 
-// savedAfter returns the time of the last change after a put, or nil for an edit: see backdateCopy in package fsm.
+// savedAfter returns the saved_at that a single put of doc would leave. It returns nil if the put counts as an edit,
+// which gets the current time: see backdateCopy in package fsm.
 func savedAfter(doc *wire.DocumentInput, replaced *storedVersion) *wire.Time {
 	if doc.CreatedAt == nil {
 		return nil
@@ -137,7 +143,7 @@ func sameTexts(a, b *wire.DocumentInput) bool {
 	return slices.EqualFunc(a.Snippets, b.Snippets, func(x, y wire.SnippetInput) bool { return x.Content == y.Content })
 }
 
-// sameTime compares two times as a node stores them. They may be nil.
+// sameTime reports whether two times are equal to the millisecond, which is a node's precision. Either may be nil.
 func sameTime(a, b *wire.Time) bool {
 	return cmp.Or(a, &wire.Time{}).UnixMilli() == cmp.Or(b, &wire.Time{}).UnixMilli()
 }

@@ -19,8 +19,9 @@ func ownDimension(item *importer.Item) int {
 	return len(item.Doc.Snippets[0].Vector)
 }
 
-// createForOwnVectors creates a missing collection with the settings of the flags and no embedder, if the source begins
-// with vectors that don't fit the default one. The settings alone would give it that embedder.
+// createForOwnVectors creates a missing collection without an embedder, if the source begins with vectors whose
+// dimension differs from the default embedder's. Creating the collection with only the flags' settings would give it
+// the default embedder, and the vectors wouldn't fit.
 func (j *Job) createForOwnVectors(ctx context.Context, settings wire.CollectionInput) error {
 	if settings.Embedder != nil {
 		return nil
@@ -42,8 +43,9 @@ func (j *Job) createForOwnVectors(ctx context.Context, settings wire.CollectionI
 	return err
 }
 
-// firstDimension returns the dimension of the vector with which the source begins, after any nulls. It returns 0 if
-// there is none, and for a pipe, which can't be read twice. The import itself reports errors.
+// firstDimension returns the dimension of the vector in the source's first row, skipping rows whose vector is null. It
+// returns 0 if that row has no vector, and for a pipe, which can't be read twice. It ignores errors, which the import
+// will report.
 func (j *Job) firstDimension() int {
 	if !j.canReadTwice() {
 		return 0
@@ -62,9 +64,10 @@ func (j *Job) firstDimension() int {
 	return 0
 }
 
-// creatingCollection creates a missing collection before the first vector is sent, as importer.Options.Dimension
-// predicts it. Otherwise the lines of the import would race: one without a vector gives the collection the default
-// embedder, and one with a vector gives it none. Leading rows whose vector is null wait for a row that tells.
+// creatingCollection returns the source's items, and creates a missing collection before it yields the first vector.
+// The settings follow the rule described at importer.Options.Dimension. Otherwise the lines of the import would race to
+// create the collection: a line without a vector gives it the default embedder, and a line with a vector gives it none.
+// Leading rows whose vector is null are buffered until a later row shows which settings are needed.
 func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[importer.Item] {
 	items := r.source.Items
 	defaultDimension := r.options.DefaultDimension
@@ -121,8 +124,9 @@ func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[imp
 	}
 }
 
-// embeddedFiles returns importer.Options.EmbeddedFiles for a collection with an embedder. Earlier releases didn't read
-// pgvector's vectors, and a sync must not replace vectors that work by those of an unknown model.
+// embeddedFiles returns the value of importer.Options.EmbeddedFiles: the files whose stored documents took no vector
+// from the file. Earlier releases didn't read pgvector's vectors, so the collection's embedder made new ones. A sync
+// must not replace these working vectors with the file's, whose model is unknown.
 func (s *folderSync) embeddedFiles() map[string]bool {
 	embedded := map[string]bool{}
 	for file, docs := range s.byFile {

@@ -100,7 +100,8 @@ func (a *agent) isRefused(tool string, arguments toolInput, text string) {
 	}
 }
 
-// has checks all memories, given in alphabetical order as "text" or, for a former version, as "text>its successor's".
+// has checks the complete list of memories. want is in alphabetical order. A current memory is written as "text", and a
+// former version as "text>successor's text".
 func (a *agent) has(want ...string) {
 	a.t.Helper()
 	type memory struct {

@@ -42,8 +42,8 @@ func argumentKey(name string) string {
 	return strings.NewReplacer("_", "", "-", "", " ", "").Replace(strings.ToLower(name))
 }
 
-// decodeArguments decodes the arguments of a tool call into the struct that schema describes. It returns those that
-// the tool doesn't have.
+// decodeArguments decodes the arguments of a tool call into the struct that schema describes. It returns the arguments
+// that the tool doesn't know.
 func decodeArguments(
 	raw json.RawMessage, schema *jsonschema.Schema, into any,
 ) (ignored map[string]json.RawMessage, err error) {
@@ -60,7 +60,7 @@ func decodeArguments(
 		isKnown := slices.ContainsFunc(known, func(own string) bool {
 			return argumentKey(own) == key || slices.Contains(synonyms[own], key)
 		})
-		// An unknown argument may be a flag, whose presence alone has a meaning.
+		// An unknown argument is kept even if it is empty, because it may be a flag whose presence alone has a meaning.
 		return string(value) == "null" || isKnown && isAbsent(value)
 	})
 	ignored = map[string]json.RawMessage{}

@@ -18,7 +18,7 @@ type forgetInput struct {
 
 type forgetOutput struct {
 	Forgotten []string `json:"forgotten"`
-	// FormerVersions is how many further memories were deleted, as the history of the forgotten ones.
+	// FormerVersions counts the former versions that were deleted together with the forgotten memories.
 	FormerVersions int      `json:"former_versions,omitempty"`
 	NotFound       []string `json:"not_found,omitempty"`
 	notes
@@ -45,8 +45,8 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 	return out, nil
 }
 
-// idList returns a model's ids without repetitions. It accepts "a, b" for two ids, if they are of the kind that
-// remember returns. Other ids may have commas.
+// idList returns the ids that a model has sent, without duplicates. It splits "a, b" into two ids only if both are
+// UUIDs, such as remember generates, because other ids may contain commas.
 func idList(given []string) (ids []string) {
 	parts := splitCommas(given)
 	if len(parts) > 0 && !slices.ContainsFunc(parts, func(id string) bool { return uuid.Validate(id) != nil }) {

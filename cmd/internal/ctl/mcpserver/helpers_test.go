@@ -27,7 +27,7 @@ type memoryTest struct {
 	t          *testing.T
 	node       string // the URL of a node
 	base       string // the URL that the servers use: the node's or a proxy's
-	token      string // of the servers and of request; may be ""
+	token      string // the token that the servers and the method request send; may be ""
 	collection string
 }
 

@@ -36,7 +36,8 @@ func (m memoryTest) expiry(id string) time.Time {
 
 func textHash(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
-// putReleased stores a memory as an earlier release did, long ago: with any id, and the hash of the text as written.
+// putReleased stores a memory with an old creation time, in the format of an earlier release: its id is arbitrary, and
+// its hash covers the text exactly as written.
 func (m memoryTest) putReleased(id, text string) {
 	m.t.Helper()
 	metadata := toolInput{"text_sha256": textHash(text)}
@@ -50,7 +51,7 @@ func (m memoryTest) behind(handle func(w http.ResponseWriter, r *http.Request, n
 	return m.agent()
 }
 
-// withoutFactRoutes makes a node look like one of a release without them.
+// withoutFactRoutes makes a node look like an older release, which lacks the routes remember, recall and forget.
 func withoutFactRoutes(w http.ResponseWriter, r *http.Request, node http.Handler) {
 	if isFactRoute(r) {
 		r.URL.Path += "-unknown"
@@ -79,13 +80,14 @@ var readByPost = regexp.MustCompile(`^/v1/collections/[^/]+/(search|recall|list|
 
 // isWrite reports whether a request changes something.
 func (m memoryTest) isWrite(r *http.Request) bool {
-	if isFactRoute(r) && m.base != m.node { // it meets withoutFactRoutes
+	if isFactRoute(r) && m.base != m.node { // withoutFactRoutes makes this request fail
 		return false
 	}
 	return r.Method != http.MethodGet && !readByPost.MatchString(r.URL.Path)
 }
 
-// overtakenBy starts a server whose first write waits for a rival, which thus acts between its reads and that write.
+// overtakenBy starts a server, and calls rival just before the server's first write reaches the node. The rival thus
+// acts between the server's reads and its write.
 func (m memoryTest) overtakenBy(rival func()) *agent {
 	var once sync.Once
 	return m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
@@ -101,7 +103,8 @@ func TestFactsChange(t *testing.T) {
 	t.Parallel()
 	m := newMemoryTest(t)
 	m.addShard()
-	// Each case runs twice: with the rules in the node, and with the rules in the MCP server.
+	// Each case runs twice. Either the node applies the rules for facts, or the MCP server does, as it must for an
+	// older node.
 	bases := map[string]string{"": m.node, "-fallback": m.proxy(withoutFactRoutes)}
 	for _, test := range []struct {
 		name string
@@ -254,7 +257,7 @@ func factsLifetimes(m memoryTest) {
 		m.t.Errorf("a replacement has extended the life of a former version to %v", got)
 	}
 
-	// Replacing in a second call has the same result as in the first.
+	// Remembering a text first and adding "replaces" in a second call has the same result as doing both in one call.
 	temporary := a.stores(toolInput{"text": "G", "days": 7})
 	successor := a.remember("H")
 	a.stores(toolInput{"text": "H", "replaces": temporary}, `"expires"`, "!longer lifetime")
@@ -275,7 +278,7 @@ func factsLifetimes(m memoryTest) {
 // No passage is hidden or deleted that the agent hasn't seen.
 func factsPassages(m memoryTest) {
 	a := m.agent()
-	// So many chats match better than the fact that they fill a page of hits.
+	// These chats match better than the fact, and there are enough of them to fill a page of hits.
 	var operations []toolInput
 	for i := range 110 {
 		doc := toolInput{"content": []string{"Ben: Ben now drives a Fiat.", "Ben: I am allergic to penicillin."}}
@@ -300,7 +303,8 @@ func factsPassages(m memoryTest) {
 	a.must("forget", toolInput{"ids": successor}, `"former_versions":1`, "live")
 	a.must("search", toolInput{"query": "bye"}, `"id":"live"`)
 
-	// The agent may name such a document itself, and is told what that has deleted.
+	// The agent may forget or overwrite a document with several passages by naming its id. The result says how many
+	// passages were deleted.
 	a.must("forget", toolInput{"ids": "chat-1"}, "2 passages")
 	a.stores(toolInput{"text": kia, "id": "chat-2"}, `"lost":{"passages":2}`)
 }
@@ -367,7 +371,7 @@ func factsByID(m memoryTest) {
 	a.stores(toolInput{"id": id, "text": "Room 15.", "tags": "y"}, `"status":"overwritten"`, "!lost")
 	a.stores(toolInput{"id": id[:8], "text": "Room 16."}, `"status":"created"`, "no memory had this id", id)
 
-	// Each round leaves another of the ids that are derived from the text taken.
+	// Each round overwrites the new memory, so one more of the ids that are derived from "Running." is taken.
 	for i := range 10 {
 		fresh := a.stores(toolInput{"text": "Running."}, `"status":"created"`)
 		a.stores(toolInput{"id": fresh, "text": fmt.Sprint("Done ", i)})
@@ -488,7 +492,8 @@ func factsQuota(m memoryTest) {
 	a.has("A>B", "B")
 }
 
-// A token implies its owner. With global ids, an owner can't derive the id that another one has for a text.
+// A token for one owner needs no --owner. With global ids, one owner can't compute the id under which another owner
+// stores a text.
 func factsTokens(m memoryTest, admin string) {
 	a1 := m.withAgentsToken(admin, "a1").agent()
 	a2 := m.withAgentsToken(admin, "a2").agent()

@@ -32,27 +32,28 @@ func factsNotes(m memoryTest) {
 	a.stores(toolInput{"text": "ten", "days": 7}, week)
 	a.has("nine", "ten")
 
-	// The last version outlives the note's successor, which is two links away.
+	// The note stays hidden after its direct successor expires, because a version two links later is still current.
 	a.replace("ten", "note")
 	inherits := a.replace("eleven", week)
 	month := a.stores(toolInput{"text": "twelve", "replaces": inherits, "days": 30})
 	m.expire(week, inherits)
 	a.has("nine>twelve", "twelve")
 
-	// So it does if it is said again.
+	// The note also stays hidden if the last version lives longer because its text was remembered again.
 	last := a.replace("one", month)
 	a.remember("one")
 	m.expire(month)
 	a.has("nine>one", "one")
 
-	// A wrong replacement for a day is undone.
+	// The agent undoes a wrong replacement that had a lifetime of one day.
 	wrong := a.stores(toolInput{"text": "two", "replaces": last, "days": 1})
 	a.remember("one")
 	m.expire(wrong)
 	a.has("nine>one", "one")
 }
 
-// A case of TestFactsChange: an earlier release left a note linked to a fact that it then replaced in turn.
+// A case of TestFactsChange: a fact has replaced a note, and was then replaced itself. An earlier release left the note
+// linked to that outdated fact.
 func factsNotesOfEarlierReleases(m memoryTest) {
 	a := m.agent()
 	week := a.stores(toolInput{"text": "ten", "days": 7})
@@ -90,7 +91,7 @@ func (m memoryTest) putHistory(versions int) {
 	m.request(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
 }
 
-// The rules run in the MCP server here, so that each of their reads is a request.
+// The MCP server applies the rules for facts here, instead of the node, so each read is a request that can be counted.
 func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
 	t.Parallel()
 	m := newMemoryTest(t)
@@ -102,7 +103,8 @@ func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
 		withoutFactRoutes(w, r, node)
 	})
 	id := fmt.Sprint("v", versions-1)
-	texts := []string{"The status is new", fmt.Sprint("The status is ", versions-2)} // the second restores
+	// The second text restores a former version.
+	texts := []string{"The status is new", fmt.Sprint("The status is ", versions-2)}
 	for _, text := range texts {
 		requests.Store(0)
 		id = a.stores(toolInput{"text": text, "replaces": id, "days": 30})

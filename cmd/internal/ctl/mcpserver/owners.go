@@ -17,7 +17,8 @@ import (
 // If a collection has ids per owner, an id alone doesn't identify a memory. So a server that reads several owners names
 // the owner in its results, and the tools that take an id also take an owner.
 
-// offersOwners reports whether the tools have arguments that name owners. Otherwise --owner decides.
+// offersOwners reports whether the tools have arguments that name owners. If not, all calls use the owner set by
+// --owner.
 func (m *memories) offersOwners() bool { return m.owner == nil || len(m.readOwners) > 0 }
 
 // namesOwners reports whether a tool's argument is one that names owners.
@@ -29,7 +30,8 @@ var (
 	unescapeOwnerType = strings.NewReplacer("%25", "%", "%2F", "/")
 )
 
-// shownOwner returns the owner of a memory as results have it; "" if it has none, or if it is that of --owner.
+// shownOwner formats a memory's owner for a tool's result, as TYPE/ID. It returns "" if the memory has no owner, or
+// belongs to the owner set by --owner.
 func (m *memories) shownOwner(owner *wire.Owner) string {
 	if owner == nil || remote.SameOwner(owner, m.owner) {
 		return ""
@@ -46,8 +48,9 @@ func (m *memories) sharingInstructions() string {
 		`You can't replace or forget it, and what you remember is not shared.`
 }
 
-// readOnlyAdvice explains an id that a write doesn't find under --read-owner. The node looks only at the memories of
-// --owner, and its advice to search would lead the model to the same id again.
+// readOnlyAdvice is what a model is told if a write doesn't find an id while --read-owner is set. The id may belong to
+// another owner, since a write sees only the memories of --owner. The node's own advice is to search, which would lead
+// the model to the same id again.
 const readOnlyAdvice = "search results of other owners are read-only, so you can't replace or forget them"
 
 // lacksReplaced reports whether remember has failed because an id in replaces was not found.
@@ -64,7 +67,8 @@ func (m *memories) mayChange(owner *wire.Owner) bool {
 	return m.owner == nil || remote.SameOwner(owner, m.owner)
 }
 
-// ownerToChange returns the owner of a tool's argument, or else that of --owner; nil if there is neither.
+// ownerToChange returns the owner whose memories a call changes: the owner in the tool's argument, or else the one set
+// by --owner, or else nil.
 func (m *memories) ownerToChange(argument string) (*wire.Owner, error) {
 	if argument == "" {
 		return m.owner, nil
@@ -79,8 +83,9 @@ func (m *memories) ownerToChange(argument string) (*wire.Owner, error) {
 	return owner, nil
 }
 
-// limitToOwners limits a read to the owners of a tool's arguments, or else to those of the flags. If the model
-// passes a single owner beside the list, both must hold.
+// limitToOwners limits a read to the owners in a tool's arguments, or else to the owners set by --owner and
+// --read-owner. If the model passes both a single owner and a list, the list must contain that owner, and only that
+// owner is read.
 func (m *memories) limitToOwners(request *wire.RecallInput, single string, list []string) error {
 	if single != "" {
 		if len(list) > 0 && !slices.Contains(list, single) {
@@ -151,7 +156,8 @@ func (m *memories) named(ctx context.Context, c caller, givenOwner, id string) (
 	case len(docs) == 1:
 		return &docs[0], nil
 	}
-	// Several memories have the id. If results show one of them without an owner, that one is meant.
+	// Several memories have the id. Choose the memory that search results show without an owner, if there is one,
+	// because the model has no owner to pass for it.
 	if i := slices.IndexFunc(docs, func(f wire.Fact) bool { return m.shownOwner(f.Owner) == "" }); i >= 0 {
 		return &docs[i], nil
 	}

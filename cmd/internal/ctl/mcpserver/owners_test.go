@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// fakeNode returns a client of a server that responds with what answer returns, as JSON. It is of a release
-// without the routes of facts.
+// fakeNode returns a client of a fake node, which responds with the result of answer as JSON. Like an older release,
+// the node lacks the routes remember, recall and forget.
 func fakeNode(t *testing.T, answer func(http.ResponseWriter, *http.Request) any) *client.Client {
 	t.Helper()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

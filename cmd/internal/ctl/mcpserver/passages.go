@@ -23,8 +23,8 @@ type recalled struct {
 	capped bool
 }
 
-// recallPassages returns the best passages, but at most maxPassages of each document. The places that this frees go to
-// the best passages of further documents, which takes a second request.
+// recallPassages returns the best passages, but at most maxPassages of each document. If this limit shortens the
+// result, a second request fills it up with the best passages of other documents.
 func (m *memories) recallPassages(ctx context.Context, c caller, request wire.RecallInput) (recalled, error) {
 	request.AllSnippets = request.Text != ""
 	found, advice, err := fallback.Recall(ctx, c.client, m.collection, request, remote.Linearizable)
@@ -76,8 +76,8 @@ func keyOf(f *wire.Fact) documentKey {
 	return key
 }
 
-// passageCursor returns the cursor with which a list of a document's snippets begins at an index. The nodes of all
-// releases give such cursors this form.
+// passageCursor builds the cursor that lists a document's snippets from the given index on. It can do so without asking
+// a node, because all releases use the same format for these cursors.
 func passageCursor(doc *wire.Fact, index int) (string, error) {
 	if index < 0 || index >= doc.SnippetCount {
 		return "", fmt.Errorf("this memory has %d passages, and none with index %d; search again, or leave index out",

@@ -42,7 +42,7 @@ type lostParts struct {
 	Title    string          `json:"title,omitempty"`
 	Metadata json.RawMessage `json:"metadata,omitempty"`
 	Expires  string          `json:"expires,omitempty"`
-	// Passages is their number, if there were several. The model may have seen only one.
+	// Passages is how many passages the overwritten memory had, if it had several. The model may have seen only one.
 	Passages int `json:"passages,omitempty"`
 }
 
@@ -117,7 +117,7 @@ func (m *memories) remembered(r *wire.RememberResult) *rememberOutput {
 	return out
 }
 
-// explainWriteError adds to an error what a model can do.
+// explainWriteError adds advice that a model can follow to the error of a write.
 func explainWriteError(err error) error {
 	if client.OutcomeUnknown(err) {
 		return fmt.Errorf("%w; it is safe to repeat this call", err)
@@ -131,7 +131,8 @@ func explainWriteError(err error) error {
 	return err
 }
 
-// splitCommas accepts "a, b" for two tags. The same happens in a search, so a tag with a comma is still found.
+// splitCommas splits a single string such as "a, b" into two tags. A search splits its tags in the same way, so a
+// memory that was given a tag with a comma is still found.
 func splitCommas(given []string) (tags []string) {
 	if len(given) != 1 {
 		return given
@@ -145,16 +146,19 @@ func splitCommas(given []string) (tags []string) {
 	return tags
 }
 
-// createCollection creates the collection if it is missing and --ids is set; without the flag, the write creates it. It
-// runs before each write, because the collection may have been deleted. An existing collection with other ids stays in
-// use, so that adding the flag to a configuration doesn't take an agent's memories away.
+// createCollection creates the collection if it is missing and --ids is set. Without that flag, the write itself
+// creates the collection. createCollection runs before each write, because the collection may have been deleted.
+//
+// If the collection exists with a different ids setting, otherIDs is true, and the server uses the collection anyway.
+// Adding --ids to a configuration must not cut an agent off from its memories.
 func (m *memories) createCollection(ctx context.Context, cl *client.Client) (otherIDs bool, err error) {
 	if m.ids == "" {
 		return false, nil
 	}
 	c, _, err := cl.GetCollection(ctx, m.collection, remote.Linearizable)
 	if remote.IsMissing(err) || remote.IsForbidden(err) {
-		// A token for one owner can't read settings. Its PUT creates the collection, or only compares them.
+		// A token for one owner can't read a collection's settings. With such a token, a PUT creates a missing
+		// collection, and only compares the settings of an existing one.
 		c, _, err = cl.PutCollection(ctx, m.collection, wire.CollectionInput{IDs: &m.ids})
 	}
 	switch {

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// An unknown argument is ignored, unless it may have been meant to restrict what a call destroys. Its name tells: it
-// speaks of a limit, a dry run, ids, an owner, a filter, a time, or another way to write. The TypeScript client has the
-// same lists, apart from the ways to write, and httpapi/clients/option-names.json tests both.
+// An unknown argument is usually ignored. But a call that destroys text is refused if the argument may have been meant
+// to restrict the call, as dry_run would. These patterns recognize such an argument by its name, which suggests a
+// limit, a dry run, ids, an owner, a filter, a time, or a write mode such as append. The TypeScript client has the same
+// lists, except for the write modes. httpapi/clients/option-names.json has test cases for both.
 var (
-	// restrictingStem matches anywhere in a name, so that it needs no separators.
+	// restrictingStem matches anywhere in a name, so it also works on names without separators, such as "dryrun".
 	restrictingStem = anyOf(
 		"limit ^max count offset cursor keep retain retention skip amount quantity sample preserv protect",
 		"dry preview simulat pretend whatif noop only rehears",
@@ -23,7 +24,7 @@ var (
 		"earlier later between within recent stale",
 		"append prepend merge patch insert concat extend partial exist absent archiv trash passage snippet",
 	)
-	// These match whole words, because they are also parts of harmless ones, as "id" is of "provider".
+	// These match only as whole words, because they also occur inside harmless words, such as "id" in "provider".
 	wholeWords = anyOf(
 		"n k max min top first last take most size cap num number page",
 		"test testing trial fake mock check plan validate soft (no|not|dont|donot|never)delete",
@@ -34,13 +35,15 @@ var (
 		"mode action op operation method strategy command add update edit new find text content part line",
 		"index position section field version history",
 	)
-	// fillers say nothing alone, but join those words in a name without separators, such as "batchsize".
+	// fillers are harmless alone, but may be joined to one of wholeWords without a separator, as "batch" is in
+	// "batchsize".
 	fillers         = anyOf("is per up prior ago run mode batch list row item record session memory")
 	restrictingWord = regexp.MustCompile(fmt.Sprintf("^(%[1]s)*(%[2]s)s?((%[2]s|%[1]s)s?)*$", fillers, wholeWords))
 	// aboutRequest matches names that have a restricting word, but describe the request and not its memories.
 	aboutRequest = regexp.MustCompile(
 		`^((request|trace|span|correlation)id|idempotencykey|useragent|max(retries|attempts))$`)
-	// consent matches a switch that asks for the destruction if it is true, and forbids it otherwise.
+	// consent matches a boolean argument, such as confirm, that permits the destruction if it is true and forbids it
+	// otherwise.
 	consent = regexp.MustCompile(`^(confirm|force|overwrite|replace|upsert|permanent|hard|commit|execute|apply)`)
 	negated = regexp.MustCompile(`^(no|not|dont|donot|never)(overwrite|replace|clobber)`)
 
@@ -66,7 +69,7 @@ func restrictions(unknown map[string]json.RawMessage) (names []string) {
 func restricts(name string, value json.RawMessage) bool {
 	words := nameWords.FindAllString(name, -1)
 	if len(words) == 0 {
-		return true // nothing shows that it is harmless
+		return true // a name without words can't be shown to be harmless
 	}
 	key := strings.ToLower(strings.Join(words, ""))
 	if aboutRequest.MatchString(key) {

@@ -50,7 +50,7 @@ func TestImportedMemoriesKeepTheirTime(t *testing.T) {
 	m.addShard()
 	check()
 
-	// A change counts, as in a chat that goes on.
+	// An append, such as the next turn of a chat, makes the memory the newest.
 	m.request(http.StatusOK, http.MethodPost, m.path("/docs/c/snippets"), toolInput{"content": []string{"more"}}, nil)
 	list(toolInput{"limit": 2}, "[{c} {b}][{d} {a}]")
 	list(toolInput{"since": "7d"}, "[{c}]")
@@ -73,7 +73,7 @@ func TestAListHasTheLastChangeFirst(t *testing.T) {
 	a.finds(toolInput{}, "hello", "tea")
 }
 
-// awaitLaterTime changes another document until its time is later than that of this one.
+// awaitLaterTime writes to another collection until new writes get a later time than the given document's updated_at.
 func (m memoryTest) awaitLaterTime(id string) {
 	var doc, other wire.Document
 	m.request(http.StatusOK, http.MethodGet, m.path("/docs/"+id), nil, &doc)
@@ -83,7 +83,8 @@ func (m memoryTest) awaitLaterTime(id string) {
 	}
 }
 
-// Such a former version is a new document with an old time of creation, like an imported one.
+// An overwritten text is kept as a former version in a new document. That document has an old creation time, so it
+// could be mistaken for an imported one.
 func TestTheCopyOfAnOverwrittenTextIsSavedWhenItIsReplaced(t *testing.T) {
 	t.Parallel()
 	m := newMemoryTest(t)

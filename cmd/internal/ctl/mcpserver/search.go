@@ -22,8 +22,9 @@ import (
 const (
 	// foundMemories is how many memories a search returns unless the model wants another number.
 	foundMemories = 10
-	// weakRanks is how many of the best hits are returned by default even if they are weak. A threshold would hide
-	// right answers: "Which foods must I avoid?" and "allergic to peanuts" are as far apart as many unrelated texts.
+	// weakRanks is how many of the top hits are returned by default even if their relevance is low. A plain threshold
+	// on relevance would hide right answers: the vectors of "Which foods must I avoid?" and "allergic to peanuts" are
+	// as far apart as those of many unrelated texts.
 	weakRanks = 5
 )
 
@@ -64,7 +65,8 @@ type foundMemory struct {
 	Metadata  map[string]json.RawMessage `json:"metadata,omitempty"`
 	Saved     string                     `json:"saved"`
 	Expires   string                     `json:"expires,omitempty"`
-	// MatchedFormer explains a result whose text has nothing of the query, as after a wrong replacement.
+	// MatchedFormer is set if the query has matched a former version of this memory. It explains a result whose current
+	// text is unrelated to the query, for example after a wrong replacement.
 	MatchedFormer bool `json:"matched_former_version,omitempty"`
 	// Only a former version has these two.
 	Created    string `json:"created,omitempty"`
@@ -76,7 +78,8 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 		return nil, errors.New("a search can't be limited to ids; leave them out, or call read with an id")
 	}
 	var owner string
-	if m.offersOwners() { // beside "owners", the decoder leaves this synonym over
+	// "owner" is a synonym of "owners". If a call has both, decodeArguments leaves "owner" among the unknown arguments.
+	if m.offersOwners() {
 		converted, _ := convert(c.ignored["owner"], "array") // any value converts to a list, or to nil
 		named, _ := converted.([]string)
 		if len(named) > 1 {
@@ -112,11 +115,12 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	if found.Unembedded > 0 {
 		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
 	}
-	// A model that has set a bound of its own gets all hits within it.
+	// Weak hits are dropped only by default. A model that sets min_relevance or limit gets all hits within that bound.
 	fewWeak := in.MinRelevance == nil && in.Limit <= 0
 	documents := map[documentKey]bool{}
 	for rank, fact := range found.Facts {
-		// A document's best passage is ranked among the documents, or two manuals would use up the weak ranks.
+		// For a document's best passage, the rank counts documents instead of passages. Otherwise the passages of two
+		// long documents could fill the first weakRanks places, and hide all other weak hits.
 		if key := keyOf(&fact); !documents[key] {
 			rank = len(documents)
 			documents[key] = true
@@ -145,8 +149,9 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	return out, nil
 }
 
-// takeConditions removes the conditions of a search from another tool's unknown arguments, and returns them. Synonyms
-// don't count, because "from" or "metadata" may mean something else there.
+// takeConditions extracts search conditions, such as tags, from the unknown arguments of a tool other than search. It
+// removes them from unknown. It accepts only their exact names, because a synonym such as "from" or "metadata" may mean
+// something else for that tool.
 func (m *memories) takeConditions(unknown map[string]json.RawMessage) (in searchInput, err error) {
 	schema := &jsonschema.Schema{Properties: map[string]*jsonschema.Schema{
 		"owners": {Type: "array"}, "tags": {Type: "array"}, "filter": {Type: "object"},
@@ -168,8 +173,9 @@ func (m *memories) takeConditions(unknown map[string]json.RawMessage) (in search
 	return in, err
 }
 
-// parseNext returns the time at which a list began, and its cursor. A cursor is valid only for the same conditions, so
-// "7d" must mean the same time on every page.
+// parseNext splits the argument next into the time at which the first page was requested, and the node's cursor. A
+// cursor is valid only for unchanged conditions, so every page must resolve a relative time such as "7d" from the same
+// instant.
 func parseNext(next string) (began time.Time, cursor string, err error) {
 	if next == "" {
 		return time.Now().Truncate(time.Millisecond), "", nil
@@ -221,7 +227,9 @@ func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
 	}
 	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
 		r.Text = ""
-		if r.Around != nil { // a list has no ranking that could prefer that period, so it is used as a filter
+		// Without a query, there is no ranking that could prefer the period in "around", so the period becomes a
+		// filter.
+		if r.Around != nil {
 			r.SavedSince = cmp.Or(r.SavedSince, r.Around.From)
 			r.SavedBefore = cmp.Or(r.SavedBefore, r.Around.To)
 		}
@@ -237,13 +245,14 @@ func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
 func (m *memories) shown(f *wire.Fact) foundMemory {
 	var metadata map[string]json.RawMessage
 	_ = json.Unmarshal(f.Metadata, &metadata) // the node has checked that it is an object
-	// An import records the line of every snippet of a file, which would cost an agent tokens with each hit.
+	// Leave out the line numbers that an import records for all snippets of a file. They would cost the agent tokens
+	// with each hit.
 	var origin map[string]json.RawMessage
 	if json.Unmarshal(metadata["_import"], &origin) == nil && origin["lines"] != nil {
 		delete(origin, "lines")
 		metadata["_import"], _ = json.Marshal(origin) // it was valid JSON
 	}
-	saved := cmp.Or(f.SavedAt, f.UpdatedAt) // an older node has only the last change
+	saved := cmp.Or(f.SavedAt, f.UpdatedAt) // an older node doesn't send saved_at
 	memory := foundMemory{
 		ID: f.ID, Title: f.Title, Text: f.Text, Partial: f.SnippetCount > 1, Metadata: metadata,
 		Owner: m.shownOwner(f.Owner), ReadOnly: !m.mayChange(f.Owner), Saved: saved.Format(time.RFC3339),
@@ -264,7 +273,7 @@ func (m *memories) shown(f *wire.Fact) foundMemory {
 	return memory
 }
 
-// shownExpiry returns an expiry as results have it; "" for never.
+// shownExpiry formats an expiry for a tool's result. It returns "" if the memory never expires.
 func shownExpiry(expiry *wire.Time) string {
 	if expiry == nil {
 		return ""

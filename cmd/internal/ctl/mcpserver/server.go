@@ -1,6 +1,6 @@
 // Package mcpserver gives agents a memory, through the Model Context Protocol. It presents a collection as the tools
 // search, read, remember and forget, and reaches the nodes with the HTTP client. snipctl mcp runs it. The rules
-// of facts and their versions are the server's, in httpapi/internal/facts.
+// of facts and their versions belong to the nodes, and are in httpapi/internal/facts.
 //
 //   - server.go has the transports: standard input and output, and HTTP.
 //   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
@@ -10,7 +10,7 @@
 //
 // # A new field of a document
 //
-// A model sees only those fields that foundMemory and readOutput have, and sets those of rememberInput.
+// A model sees only the fields in foundMemory and readOutput, and can set only the fields in rememberInput.
 package mcpserver
 
 import (
@@ -35,12 +35,12 @@ const shutdownTimeout = 5 * time.Second
 // Options says what a server offers.
 type Options struct {
 	Collection string
-	IDs        string       // of the collection if it has to be created; "" for the default
+	IDs        string       // the ids setting for a new collection; "" for the default
 	Owner      *wire.Owner  // nil: everybody's memories
 	ReadOwners []wire.Owner // with Owner: further owners, whose memories are only read
 	ReadOnly   bool         // offer only the tools that read
-	Version    string       // of the program, which clients are told
-	Token      string       // the client's, for ServeStdio; the ids of new memories are derived with it
+	Version    string       // the program's version, which is reported to clients
+	Token      string       // the client's token, for ServeStdio; used to derive the ids of new memories
 }
 
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.

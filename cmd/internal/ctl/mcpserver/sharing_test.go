@@ -52,7 +52,7 @@ func TestASearchAndAReadTakeTheSameOwners(t *testing.T) {
 	ana.stores(toolInput{"id": "plan", "text": "My own plan."})
 	m.agent(ownedBy("ben")).stores(toolInput{"text": "The secret plan."})
 
-	// With only --owner, neither tool lets the model choose.
+	// With --owner and no --read-owner, search and read both ignore the argument "owners".
 	ana.must("search", toolInput{"owners": "me"}, "My own", "!secret", "ignored: owners")
 	ana.must("read", toolInput{"id": "plan", "owners": "me"}, "My own", "ignored: owners")
 

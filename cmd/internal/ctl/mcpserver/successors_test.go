@@ -12,7 +12,7 @@ import (
 
 // These are cases of TestFactsChange.
 
-// putForeign creates a document as another program does. The id may be followed by a query.
+// putForeign creates a document through the HTTP API, as another program would. id may end in a URL query string.
 func (m memoryTest) putForeign(id, text string, metadata toolInput) {
 	m.t.Helper()
 	doc := toolInput{"content": text, "metadata": metadata}
@@ -31,7 +31,7 @@ func factsSuccessors(m memoryTest) {
 	a.must("search", toolInput{"query": "Leeds"}, `"matched_former_version":true`)
 	a.must("search", toolInput{"query": "Bath"}, "!matched_former_version")
 
-	// The conditions are those of the successor.
+	// If the query matches a former version, the tags are checked against the successor.
 	a.finds(toolInput{"query": "Leeds", "tags": "new"}, bath)
 	a.finds(toolInput{"query": "Leeds", "tags": "old"})
 	var doc wire.Document
@@ -50,7 +50,7 @@ func factsSuccessors(m memoryTest) {
 	a.finds(toolInput{"query": "zebra"})
 }
 
-// Text that comes after a replacement is never hidden, expired or deleted.
+// Text that is written to a document after the document was replaced is never hidden, expired or deleted.
 func factsLaterText(m memoryTest) {
 	a := m.agent()
 	m.putForeign("chat", "chat", nil)
@@ -81,7 +81,8 @@ func factsLaterText(m memoryTest) {
 	a.has("chat", "edited", "note 2", "own 2", "unhashed", "untouched")
 }
 
-// A former version gets its own lifetime back with another text, however often that was shortened.
+// A former version that gets a new text also gets its original expiry back, however often replacements have shortened
+// its lifetime.
 func factsOwnExpiry(m memoryTest) {
 	a := m.agent()
 	permanent := a.remember("A")
@@ -98,7 +99,8 @@ func factsOwnExpiry(m memoryTest) {
 	a.must("forget", toolInput{"ids": day}, temporary+`\"] will still expire`)
 	a.has("A", "B")
 
-	// So it does if the replacement is undone, but it doesn't outlive its own successor.
+	// Undoing a replacement also restores the original expiry. But a former version still doesn't outlive its
+	// successor.
 	oldest := a.remember("E")
 	month := a.stores(toolInput{"text": "F", "replaces": oldest, "days": 30})
 	other := a.remember("G")
@@ -113,7 +115,8 @@ func factsOwnExpiry(m memoryTest) {
 	a.stores(toolInput{"text": "F"}, "was to expire")
 }
 
-// A retry has the result of the first request. Of so many ids and owners, some are in different shards.
+// A retry has the same result as the first request. The test uses enough ids and owners that some are in different
+// shards.
 func factsRetries(m memoryTest, ids string) {
 	m.create(toolInput{"ids": ids})
 	for i := range 12 {
@@ -168,7 +171,7 @@ func factsRetries(m memoryTest, ids string) {
 	m.agent().has("D0", "D1", "D10", "D11", "D2", "D3", "D4", "D5", "D6", "D7", "D8", "D9")
 }
 
-// Without --owner, a text alone means a memory without an owner.
+// Without --owner, a call of remember that has only a text refers to a memory without an owner.
 func factsUndoWithOwner(m memoryTest) {
 	own := m.agent(ownedBy("a1"))
 	peanuts := own.remember("peanuts", "food")
@@ -183,7 +186,7 @@ func factsUndoWithOwner(m memoryTest) {
 	own.must("search", toolInput{"tags": "food"}, "peanuts", "!expires")
 }
 
-// The steps are those of the tools' descriptions.
+// The test undoes a replacement with the steps that the tools' descriptions give.
 func factsUndo(m memoryTest) {
 	a := m.agent()
 	m.putForeign("note", "shellfish", toolInput{"tags": []string{"food"}})
@@ -217,7 +220,7 @@ func factsUnknownArguments(m memoryTest) {
 	a.has()
 }
 
-// An agent with fixed ids names the same one in id and in replaces.
+// An agent that chooses its own ids passes the same id in both "id" and "replaces".
 func factsSameID(m memoryTest) {
 	collection := m.collection
 	for i, options := range [][]option{{}, {ownedBy("a1")}, {ownedBy("a1"), idsPerOwner}} {

@@ -52,8 +52,8 @@ type caller struct {
 	ignored map[string]json.RawMessage
 }
 
-// refuseUnknown returns the error of a call that would destroy text. An unknown argument such as dry_run or append may
-// have been meant to prevent just that.
+// refuseUnknown returns the error for a call that would destroy text, but has an unknown argument such as dry_run or
+// append. The model may have meant that argument to prevent the loss.
 func (c caller) refuseUnknown(effect string) error {
 	return fmt.Errorf("nothing was changed, because these arguments are unknown: %.200s. "+
 		"Without them, the call would %s", strings.Join(c.restrictions, ", "), effect)
@@ -224,7 +224,8 @@ func (m *memories) read(ctx context.Context, c caller, in readInput) (*readOutpu
 	if err != nil {
 		return nil, err
 	}
-	if in.Index != 0 && in.Next == "" { // a model that continues with next often repeats the other arguments
+	// next overrides index, because a model that asks for the next page often repeats its other arguments.
+	if in.Index != 0 && in.Next == "" {
 		in.Next, err = passageCursor(doc, in.Index)
 		if err != nil {
 			return nil, err

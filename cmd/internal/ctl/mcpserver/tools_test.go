@@ -61,7 +61,7 @@ func TestMemoriesAreFaithful(t *testing.T) {
 	a.must("search", toolInput{"query": unrelated, "min_relevance": 0.35}, `"memories":[]`)
 	a.must("search", toolInput{"query": unrelated, "min_relevance": 0}, fact)
 
-	// After a replacement, the old text is new again.
+	// Once a memory is overwritten, remembering its old text creates a new memory.
 	a.must("remember", toolInput{"id": ids[0], "text": "Ada prefers juice."})
 	if a.remember(fact) == ids[0] {
 		t.Error("the old text has overwritten its replacement")
