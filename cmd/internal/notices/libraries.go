@@ -75,7 +75,8 @@ func (l library) texts() []text {
 	return texts
 }
 
-// unpackedTexts returns the copyright file that deploy/libraries.sh has put beside the library, if the build uses that.
+// unpackedTexts returns the copyright file that deploy/libraries.sh has unpacked with the library. It returns nil if
+// the build doesn't use the unpacked libraries.
 func (l library) unpackedTexts() []text {
 	for flag := range strings.FieldsSeq(os.Getenv("CGO_LDFLAGS")) {
 		folder, isFolder := strings.CutPrefix(flag, "-L")

@@ -33,7 +33,8 @@ const (
 // NoBackup is the value of BackupStore for an empty store.
 const NoBackup = "no backup"
 
-// The subjects of the settings by which the age of backups is judged.
+// These are the subjects of the Setting probes that report the backup schedule. Doctor needs the schedule to judge
+// whether a backup is overdue.
 const (
 	BackupEvery    = "backup.every"
 	BackupLogEvery = "backup.log_every"
@@ -42,15 +43,16 @@ const (
 const (
 	// Timeout limits a probe.
 	Timeout = 3 * time.Second
-	// maxRunning bounds the probes of one name. A system call on a dead network share never returns, so each report
-	// would leave another thread behind.
+	// maxRunning limits how many probes with the same name may run at once. A system call on a dead network share never
+	// returns, so without a limit each report would leave another blocked thread behind.
 	maxRunning = 256
 )
 
 // Probe looks at one thing, and changes nothing. Name, Subject and Peer are as in wire.Observation.
 type Probe struct {
 	Name, Subject, Peer string
-	// Run returns a value that all nodes should have in common, or "". Neither result may have a secret.
+	// Run returns a value that should be the same on all nodes, or "". Neither the value nor the error may contain a
+	// secret.
 	Run func(ctx context.Context) (value string, err error)
 }
 
@@ -94,7 +96,8 @@ func (r *Runner) Run(ctx context.Context, probes []Probe) []wire.Observation {
 	return all
 }
 
-// await returns when the context ends, even if the probe doesn't. The probe then keeps its slot.
+// await runs a probe and waits for its result. It returns when the context ends, even if the probe is still running.
+// Such a probe counts against maxRunning until it ends.
 func (r *Runner) await(ctx context.Context, p Probe) (string, error) {
 	stored, _ := r.slots.LoadOrStore(p.Name, make(chan struct{}, maxRunning))
 	slots := stored.(chan struct{})

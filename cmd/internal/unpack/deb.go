@@ -76,7 +76,8 @@ func arMember(archive []byte, name string) ([]byte, error) {
 	return nil, errors.New("this is no Debian package with a " + name)
 }
 
-// writeFile syncs the file, because a folder that exists is never checked again.
+// writeFile writes and syncs a file. The sync matters because later builds trust the unpacked folder without checking
+// its files, even after a crash.
 func writeFile(name string, content io.Reader) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err

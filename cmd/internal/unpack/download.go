@@ -23,27 +23,31 @@ const (
 	downloadTimeout = 10 * time.Minute // for one package
 )
 
-// servers are the places that may have a package. None needs to be trusted, because the checksum decides.
+// servers are the places from which a package may be downloaded. They needn't be trusted, because each download is
+// verified against its pinned checksum.
 type servers struct {
-	mirrors []string // have a package under its path
-	byHash  string   // has it under its SHA-1; may be ""
+	mirrors []string // serve a package by its path
+	byHash  string   // serves a package by its SHA-1; may be ""
 }
 
 // snapshots is Debian's archive of every version. Mirrors are faster, but drop a version when a newer one replaces it.
 const snapshots = "https://snapshot.debian.org/file"
 
-// debianSource matches a mirror of Debian in both formats of apt's sources. The group is the URL above its folders.
+// debianSource matches a Debian mirror in both formats of apt's sources. The capture group is the URL without the final
+// /debian or /debian-security.
 var debianSource = regexp.MustCompile(
 	`(?m)^(?:deb|URIs:)[ \t](?:.*[ \t])?(https?://\S+)/debian(?:-security)?/?(?:[ \t]|$)`)
 
 var disabled = regexp.MustCompile(`(?mi)^Enabled:\s*no\b`)
 
-// systemMirrors returns the mirrors of Debian that apt's folder names. Most other systems have none.
+// systemMirrors returns the Debian mirrors in apt's configuration folder. On systems other than Debian, there are
+// usually none.
 func systemMirrors(apt fs.FS) (mirrors []string) {
 	lists, _ := fs.Glob(apt, "sources.list.d/*.list") // only a bad pattern is an error
 	stanzas, _ := fs.Glob(apt, "sources.list.d/*.sources")
 	for _, name := range slices.Concat(lists, stanzas, []string{"sources.list"}) {
-		sources, _ := fs.ReadFile(apt, name) // without it, the snapshots serve
+		// Skip a file that can't be read. Without any mirror, the snapshot archive is used.
+		sources, _ := fs.ReadFile(apt, name)
 		for stanza := range strings.SplitSeq(string(sources), "\n\n") {
 			if disabled.MatchString(stanza) {
 				continue
@@ -76,7 +80,7 @@ func (s servers) download(p pin) ([]byte, error) {
 	return deb, nil
 }
 
-// downloadOnce is download, but keeps the package in a folder, from which a later run takes it.
+// downloadOnce is like download, but caches the package in a folder, so that a later run doesn't download it again.
 func (s servers) downloadOnce(p pin, folder string) ([]byte, error) {
 	kept := filepath.Join(folder, filepath.Base(p.path))
 	// The checksum also rejects a file that an interrupted run has written only in part.
@@ -87,7 +91,8 @@ func (s servers) downloadOnce(p pin, folder string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = writeFile(kept, bytes.NewReader(deb)) // another build may just have finished, and removed the folder
+	// Ignore an error, because another build may just have finished and removed the folder.
+	_ = writeFile(kept, bytes.NewReader(deb))
 	return deb, nil
 }
 

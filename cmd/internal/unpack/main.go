@@ -10,7 +10,8 @@
 //	licenses           the copyright file of each package, under the package's name
 //	shared-libstdc++   a libstdc++.a that stands for the shared library
 //
-// Until then, the packages that have arrived stay in a folder beside it, for the next run after a failure.
+// Until FOLDER is complete, the downloaded packages are kept in a folder beside it, so that a run after a failure
+// doesn't download them again.
 package main
 
 import (
@@ -63,7 +64,8 @@ func run(list, arch, folder string, from servers) error {
 			return fmt.Errorf("%s: %w", p.path, err)
 		}
 	}
-	// The linker reads a file that isn't an archive as a script.
+	// This libstdc++.a is a linker script that redirects to the shared library. The linker reads any file that isn't an
+	// archive as a script.
 	script := strings.NewReader("INPUT(-l:libstdc++.so)\n")
 	if err := writeFile(filepath.Join(partial, "shared-libstdc++", "libstdc++.a"), script); err != nil {
 		return err

@@ -18,22 +18,24 @@ const (
 	maxWait      = 10 * time.Minute
 )
 
-// temporaryError is a failure that another attempt may not have.
+// temporaryError is a failure that is worth a retry.
 type temporaryError struct {
 	error
-	retryAfter string // the header of that name; may be ""
+	retryAfter string // the response's Retry-After header; may be ""
 }
 
 func isTemporaryStatus(status int) bool {
 	return status == http.StatusTooManyRequests || status == http.StatusRequestTimeout || status >= 500
 }
 
-// isBrokenConnection is false for a server that can't be reached at all, so a build without a network fails at once.
+// isBrokenConnection reports whether an established connection broke, which is worth a retry. It is false for a server
+// that can't be reached at all, so a build without a network fails at once.
 func isBrokenConnection(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// wait returns how long to wait after so many attempts. Retry-After has either seconds or a date.
+// wait returns the pause before the next attempt, given the number of attempts so far. It follows Retry-After, which is
+// either a number of seconds or a date, and otherwise backs off exponentially.
 func (e temporaryError) wait(attempts int) time.Duration {
 	if seconds, err := strconv.ParseUint(e.retryAfter, 10, 32); err == nil {
 		return time.Duration(seconds) * time.Second
@@ -44,7 +46,7 @@ func (e temporaryError) wait(attempts int) time.Duration {
 	return firstBackoff << (attempts - 1)
 }
 
-// source is a URL that may still deliver.
+// source is a URL that is still to be tried, or retried.
 type source struct {
 	url      string
 	attempts int
@@ -52,7 +54,8 @@ type source struct {
 	failure  error     // of the last attempt
 }
 
-// firstToDeliver tries the URLs in order. It then retries those with a temporary error, whichever is due first.
+// firstToDeliver returns the content of the first URL that works. It tries each URL once, in order. It then retries the
+// URLs that had a temporary error, in the order in which their waits end.
 func firstToDeliver(urls []string, get func(url string) ([]byte, error)) ([]byte, error) {
 	var queue []source
 	for _, url := range urls {

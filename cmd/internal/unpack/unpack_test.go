@@ -83,7 +83,7 @@ func TestAPackageComesFromTheFirstServerThatHasIt(t *testing.T) {
 		"a folder":      {mirrors: []string{"file://" + local}},
 	} {
 		cache := t.TempDir()
-		// The second run is that of a build that another one has overtaken.
+		// The second run finds the folder in place, as when a concurrent build has finished first.
 		for range 2 {
 			if err := run(list, "amd64", filepath.Join(cache, "x"), from); err != nil {
 				t.Fatalf("%s: %v", name, err)

@@ -10,18 +10,22 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// maxMarks is about a day of rounds.
+// maxMarks limits the marks in memory. Each round of the schedule adds one, so by default this is enough for about a
+// day.
 const maxMarks = 10_000
 
-// mark says that the log up to an index has every write that was acknowledged before a time.
+// mark records that the log up to index contains every write that was acknowledged before the time clock.
 type mark struct {
 	index uint64
 	clock time.Time
 }
 
-// addMark marks the applied index, and returns it. Marks are also made while the store is away, so that a backlog can
-// be restored to a point in time before all of it is archived. A restart loses them, which only delays that.
-// If this node can't catch up, it returns the applied index with an error, and makes no mark.
+// addMark catches up with the leader, records a mark for the applied index, and returns that index. If this node can't
+// catch up, addMark records nothing, and returns the applied index with an error.
+//
+// Marks are also recorded while the store is unreachable. When the backlog is archived later, they date its segments,
+// so the earlier points in time can be restored before the whole backlog is stored. A restart loses the marks, which
+// only delays such a restore.
 func (s *scheduler) addMark(ctx context.Context) (applied uint64, err error) {
 	clock, err := s.appliedUntil(ctx)
 	applied, _ = s.tasks.fsm.Applied()
@@ -31,7 +35,8 @@ func (s *scheduler) addMark(ctx context.Context) (applied uint64, err error) {
 	return applied, err
 }
 
-// completeUntil returns the time up to which the archive is complete once it continues from a part up to an index.
+// completeUntil returns the time up to which the archive will have every acknowledged write, once the entries up to
+// index are stored. last is the part with which the archive ends now.
 func (s *scheduler) completeUntil(last backup.Part, index uint64) time.Time {
 	s.marks = slices.DeleteFunc(s.marks, func(m mark) bool { return m.index <= last.Last })
 	clock := last.Clock
@@ -58,7 +63,8 @@ func (s *scheduler) lastPart() backup.Part {
 func (s *scheduler) recordLeaderClock(status *wire.Status) {
 	ahead := s.tasks.compareClocks(status)
 	if s.tasks.shards.Several() && ahead.Abs() < shards.ClockSkew {
-		// The timestamps of all shards' logs are causally consistent. Correcting those of one shard would break that.
+		// The timestamps in the logs of different shards are causally consistent. Correcting one shard's timestamps
+		// would break that order, so a small offset is ignored.
 		ahead = 0
 	}
 	s.ahead[status.Term] = ahead.Milliseconds()
@@ -73,8 +79,10 @@ func (s *scheduler) appliedUntil(ctx context.Context) (time.Time, error) {
 	return clock, s.tasks.catchUp(ctx)
 }
 
-// firstUsable returns the entry at which the archive resumes after a gap, given the oldest entry of the log. A restore
-// can only use what follows a backup: one in the store, one that is being made, or else the next one.
+// firstUsable returns the index at which archiving resumes after a gap. oldest is the oldest entry in this node's log.
+// A restore can only replay entries that follow a backup, so archiving resumes at the earliest backup that the log
+// continues, whether stored or in progress. If there is none, it resumes at the applied index, ready for the next
+// backup.
 func (s *scheduler) firstUsable(backups []backup.Entry, oldest, applied uint64) uint64 {
 	indexes := []uint64{s.tasks.backupFrom.Load()}
 	for _, b := range backups {
@@ -89,8 +97,8 @@ func (s *scheduler) firstUsable(backups []backup.Entry, oldest, applied uint64) 
 	return max(first, oldest)
 }
 
-// archive continues the archive up to an applied index. The schedule leaves the rest of a long backlog to its next
-// round, because a backup may be due, or the turn may have passed to another node.
+// archive uploads the log up to the index applied. In a scheduled round, it stops after archiveLimit and leaves the
+// rest to the next round, because a backup may have become due, or another node may have become the backup node.
 func (s *scheduler) archive(ctx context.Context, cluster string, backups []backup.Entry, applied uint64) error {
 	begun := time.Now()
 	for last := s.lastPart(); last.Last < applied; {
@@ -109,7 +117,8 @@ func (s *scheduler) archive(ctx context.Context, cluster string, backups []backu
 			}
 			if slices.ContainsFunc(stored, func(p backup.Part) bool { return p.Last > last.Last }) {
 				s.archived = stored
-				if s.ofSchedule { // the round must note the gaps in these parts before the archive goes on
+				// Start a new round, which records any gaps in the other node's parts before archiving goes on.
+				if s.ofSchedule {
 					s.tasks.requestRound()
 					return nil
 				}
@@ -148,7 +157,8 @@ func (s *scheduler) archive(ctx context.Context, cluster string, backups []backu
 				s.tasks.group.LogHold().NoteGap(first-segment.Skipped, first-1)
 			}
 			s.tasks.group.LogHold().NoteArchived(last.Last)
-			s.noteOutcome(nil) // now, because the rest of a backlog takes long
+			// Record the success now, because archiving the rest of a backlog may take long.
+			s.noteOutcome(nil)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ func TestABacklogBecomesRestorableAsItIsArchived(t *testing.T) {
 	}
 }
 
-// The entries before 20 are lost, and 50 is applied.
+// The node's log begins at entry 20, and its applied index is 50.
 func TestAfterAGapTheArchiveResumesAtABackup(t *testing.T) {
 	for what, c := range map[string]struct {
 		stored        []backup.Entry

@@ -15,18 +15,19 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// A backup of a cluster of several shards covers all of them, whichever node was asked. The backup node of the default
+// In a cluster of several shards, a backup covers all shards, whichever node was asked. The backup node of the default
 // shard coordinates it:
 //
-//  1. The backup node of each shard pins its log and makes a backup, all at the same time.
-//  2. Each archives its log up to now, so that all shards can be restored to when the last backup was taken.
-//  3. The coordinator reads the store, and checks that they can.
+//  1. The backup nodes of all shards pin their logs and make their backups, in parallel.
+//  2. Each of these nodes archives its log up to now, so that all shards can be restored to the time of the latest of
+//     these backups.
+//  3. The coordinator reads the store, and checks that such a restore is possible.
 //
-// Requests that arrive meanwhile join this backup. Step 2 runs after the last of them has arrived, so the store has
-// every write that was acknowledged before any of them.
+// Requests that arrive meanwhile join the running backup. Step 2 runs after the last request has arrived, so the store
+// has every write that was acknowledged before any of the requests.
 //
-// A shard without a leader fails: its state is older than the other shards' backups, so they have no common restore
-// point.
+// The backup fails for a shard without a leader. That shard's state is older than the other shards' backups, so the
+// shards would have no common restore point.
 
 const (
 	// joinWindow is how long a requested backup waits before it starts. A client may send its request to all shards at
@@ -63,7 +64,8 @@ func (b *Runner) createAll(
 func (b *Runner) backupNode(ctx context.Context, shard string) (string, error) {
 	node, err := b.askBackupNode(ctx, shard, "", false)
 	if err == nil && node != "" {
-		// The node may have fallen behind so recently that it still has the turn.
+		// Ask the chosen node to catch up. It may have fallen behind so recently that it still counts as the backup
+		// node.
 		node, err = b.askBackupNode(ctx, shard, node, true)
 	}
 	switch {
@@ -151,7 +153,8 @@ func (b *Runner) coordinate(
 		if err != nil {
 			return made, fmt.Errorf("archive the log: %w", err)
 		}
-		if deadline.IsZero() { // only now, because archiving a backlog may have taken long
+		// The deadline starts only now, because archiving a backlog may have taken long.
+		if deadline.IsZero() {
 			deadline = time.Now().Add(shards.ClockSkew + clockNoise)
 		}
 		stored, err := readBack(ctx, store, made)

@@ -14,14 +14,14 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// catchUpLimit is how long a backup waits for the newest writes. It is longer than package cluster lets the backup node
-// lag, so a node that waits in vain has lost its turn by then.
+// catchUpLimit is how long a backup waits for this node to apply the newest writes. Package cluster replaces a lagging
+// backup node sooner than that, so a node whose wait times out has already lost the role.
 const catchUpLimit = 10 * time.Second
 
 // errBehind means that a node has made no backup, because it couldn't catch up.
 var errBehind = errors.New("the backup could lack acknowledged writes")
 
-// freshness says which state a backup may have.
+// freshness says how recent the state in a backup must be.
 type freshness int
 
 const (
@@ -31,8 +31,9 @@ const (
 	lastKnown
 )
 
-// createUnsharded backs up a cluster of one shard. If this node can't catch up, a member that keeps up makes the
-// backup. Without a leader none can, and an older backup is better than none.
+// createUnsharded backs up a cluster of one shard. Usually this node makes the backup. If it can't catch up, it
+// delegates to a member that is up to date. Without a leader, no member can catch up. This node then backs up the state
+// that it has, with a warning, because an outdated backup is better than none.
 func (b *Runner) createUnsharded(
 	ctx context.Context, store *backup.Store, in wire.BackupInput, progress progressFunc,
 ) (made []wire.Backup, warning string, err error) {
@@ -45,7 +46,7 @@ func (b *Runner) createUnsharded(
 	if err != nil {
 		return nil, "", err
 	}
-	// A node that is cut off from the leader may still hear of it from another member.
+	// Look at all members, because another one may know a leader from which this node is cut off.
 	hasLeader := slices.ContainsFunc(status.Nodes, func(n wire.NodeStatus) bool { return n.Leader != "" })
 	switch other := status.BackupNode; {
 	case !hasLeader && b.fsm.ClusterID() != "":
@@ -63,12 +64,12 @@ func (b *Runner) createUnsharded(
 		}
 		return made, fmt.Sprintf("node %s is behind, so node %s has made the backup", b.node, other), nil
 	}
-	// No member is better off. An election may just have ended, so a second wait is worthwhile.
+	// No other member can take over. An election may just have ended, so try once more to catch up.
 	made, err = render(b.create(ctx, store, in.To, upToDate, progress))
 	return made, "", err
 }
 
-// create makes a backup of this node's shard. Entries are applied meanwhile.
+// create makes a backup of this node's shard. The node keeps applying log entries meanwhile.
 func (b *Runner) create(
 	ctx context.Context, store *backup.Store, url string, want freshness, progress progressFunc,
 ) (made []backup.Backup, err error) {
@@ -78,7 +79,7 @@ func (b *Runner) create(
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	// A restore would spread a state that differs from the other nodes' to the whole shard.
+	// Never back up a state that has diverged from the other nodes. A restore would spread it to the whole shard.
 	if err := b.group.Diverged(); err != nil {
 		return nil, err
 	}
@@ -109,8 +110,9 @@ func (b *Runner) create(
 		StateHash: at.Sum.String(),
 	}
 	if want == lastKnown {
-		// Rounded up, because entries are dated in whole milliseconds. The leader's clock may have been ahead.
-		// The replicated clock stands in if the log has no command, as after the install of a snapshot.
+		// Date the backup by its last command. If the log has none, as after installing a snapshot, use the replicated
+		// clock. Add a millisecond to round up, because entries are dated in whole milliseconds. Cap the result at the
+		// present, because the leader's clock may have been ahead.
 		stateMs := cmp.Or(b.group.ProposedMs(at.Index), b.fsm.ClockMs()) + 1
 		m.Taken = time.UnixMilli(min(stateMs, m.Taken.UnixMilli()))
 	}
@@ -120,7 +122,9 @@ func (b *Runner) create(
 	}
 	b.newestBackup.Set(float64(m.Taken.Unix()))
 	b.locateArchive(ctx, url)
-	if b.schedule == nil || b.isScheduled(url) { // the schedule can't reuse the files in another store
+	// This node should make the next backups too, because it can reuse the files that it has just stored. That doesn't
+	// apply if the schedule uses a different store.
+	if b.schedule == nil || b.isScheduled(url) {
 		if err := b.group.NoteBackup(m.Index); err != nil {
 			b.log.Warn("another node may make the next backup, and copy all files again", "error", err)
 		}

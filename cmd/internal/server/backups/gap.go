@@ -11,8 +11,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// The archive has a gap if entries after the newest backup were dropped before they were archived: at the limit of the
-// log, on a low disk, or by a purge. Nothing after it can be restored until there is a newer backup.
+// The archive has a gap if log entries after the newest backup were dropped before they were archived. That happens
+// when the log reaches its limit, when disk space is low, or in a purge. No write after the gap can be restored until
+// there is a newer backup.
 
 // coverage says how far the newest backup of a shard and the archived log after it reach.
 type coverage struct {
@@ -31,7 +32,8 @@ func withLog(entry backup.Entry, log []backup.Part) (b backup.Backup, c coverage
 	return b, c
 }
 
-// continuedFrom adds the gap that the store doesn't show yet, given the oldest entry of the archiver's log.
+// continuedFrom returns c with a gap if the archiver's log, which begins at oldest, no longer has the next entry to
+// archive. The store doesn't show such a gap until later entries are archived.
 func (c coverage) continuedFrom(oldest uint64) coverage {
 	if c.resumes == 0 && c.last > 0 && oldest > c.last+1 {
 		c.resumes = oldest
@@ -39,10 +41,12 @@ func (c coverage) continuedFrom(oldest uint64) coverage {
 	return c
 }
 
-// advancedTo adds the index of a usable backup, and where the archive ends.
+// advancedTo returns c extended by a usable backup at the index backedUp, and by an archive that ends at the index
+// archived.
 func (c coverage) advancedTo(archived, backedUp uint64) coverage {
 	c.last = max(c.last, backedUp)
-	if c.missing() > 0 { // the backup hasn't closed the gap, so the archive after it is of no use
+	// The backup hasn't closed the gap, so the entries that were archived after the gap can't be restored.
+	if c.missing() > 0 {
 		return c
 	}
 	return coverage{last: max(c.last, archived)}
@@ -51,7 +55,8 @@ func (c coverage) advancedTo(archived, backedUp uint64) coverage {
 // missing returns the number of entries in the gap.
 func (c coverage) missing() uint64 { return max(c.resumes, c.last+1) - (c.last + 1) }
 
-// knownCoverage returns what the archiver knows without the store, which may be away. It is zero on other nodes.
+// knownCoverage returns the coverage without reading the store, which may be unreachable. It returns the zero value
+// unless this node is the archiver.
 func (b *Runner) knownCoverage() coverage {
 	if !b.isArchiver.Load() {
 		return coverage{}
@@ -59,9 +64,12 @@ func (b *Runner) knownCoverage() coverage {
 	return b.rememberedCoverage()
 }
 
-// rememberedCoverage returns what any member has seen of the store, also before a restart, if this node archives.
+// rememberedCoverage computes the coverage from what the members have recorded about the store. These records survive a
+// restart. The result is valid only on the archiver, because it takes this node's log into account.
 func (b *Runner) rememberedCoverage() (c coverage) {
-	oldest := b.group.OldestEntry() // first, because it follows the archiver
+	// Read the start of the log first. The log is truncated as archiving advances, so reading the two in the other
+	// order could show a gap that doesn't exist.
+	oldest := b.group.OldestEntry()
 	known := b.group.LogHold().Positions()
 	if known.GapFirst > 0 {
 		c = coverage{last: known.GapFirst - 1, resumes: known.GapLast + 1}
@@ -72,8 +80,9 @@ func (b *Runner) rememberedCoverage() (c coverage) {
 // archivedIndex returns the last entry that any member is known to have archived; 0: unknown.
 func (b *Runner) archivedIndex() uint64 { return b.group.LogHold().Positions().Archived }
 
-// knownBackup is the newest usable backup that any member has seen, and how often the store has lost that backup. It is
-// read before the store is listed, so that a stale listing can't overrule what was seen since.
+// knownBackup is the index of the newest usable backup that any member has seen. losses counts how often the newest
+// usable backup has disappeared from the store. Callers read both before they list the store, so that a backup made
+// after the listing isn't mistaken for a lost one.
 type knownBackup struct{ index, losses uint64 }
 
 func (b *Runner) knownBackup() knownBackup {
@@ -81,14 +90,16 @@ func (b *Runner) knownBackup() knownBackup {
 	return knownBackup{index: known.UsableBackup, losses: known.Losses}
 }
 
-// isLost reports whether a listing has neither the backup nor a later usable one.
+// isLost reports whether the known backup has disappeared: the store's listing has neither that backup nor a later
+// usable one.
 func (k knownBackup) isLost(listed []backup.Entry, usable backup.Entry) bool {
 	isListed := slices.ContainsFunc(listed, func(e backup.Entry) bool { return e.Index == k.index })
 	return !isListed && usable.Index < k.index
 }
 
-// archiveEnd returns the entry after which the archive must continue, given a shard's backups, newest first, and its
-// archived log. An archive that hasn't begun must continue the oldest backup. It returns 0 for an empty store.
+// archiveEnd returns the index after which archiving must continue. That is usually the last archived entry. If nothing
+// is archived yet, it is the index of the oldest backup, or 0 if the store is empty. backups must be sorted newest
+// first.
 func archiveEnd(backups []backup.Entry, log []backup.Part) uint64 {
 	if len(log) == 0 && len(backups) > 0 {
 		return backups[len(backups)-1].Index
@@ -96,15 +107,17 @@ func archiveEnd(backups []backup.Entry, log []backup.Part) uint64 {
 	return lastArchived(log)
 }
 
-// recordArchive only warns of a failure, which a full disk may cause, because archiving can go on.
+// recordArchive saves the archive's position on this node's disk. A failure, for example on a full disk, is only
+// logged, because archiving can go on without the record.
 func (b *Runner) recordArchive() {
 	if err := b.group.RecordArchive(); err != nil {
 		b.log.Warn("could not record where the archive ends", "error", err)
 	}
 }
 
-// locateArchive is readCoverage if the URL is the schedule's. Call it when that store has responded: it may be away by
-// the schedule's next round, and a gap can be named only if the ends are known.
+// locateArchive reads and records where the backups and the archived log end, if url is the schedule's store. Call it
+// whenever a store has just responded. The store may be unreachable by the schedule's next round, and a gap can then be
+// reported only if these positions are known.
 func (b *Runner) locateArchive(ctx context.Context, url string) {
 	if b.isScheduled(url) {
 		_, _ = b.readCoverage(ctx) // the schedule reports a store that can't be read
@@ -140,7 +153,8 @@ func (b *Runner) noteStored(ctx context.Context, archive storedArchive, known kn
 	return c
 }
 
-// FindGap returns an error only if this shard's archive in the schedule's store has a gap. Only the archiver looks.
+// FindGap returns an error if this shard's archived log in the schedule's store has a gap, and for no other reason. On
+// any node but the archiver, it returns nil without checking.
 func (b *Runner) FindGap(ctx context.Context) error {
 	oldest := b.group.OldestEntry()
 	if status, err := b.group.Status(ctx); err != nil || status.BackupNode != b.node {
@@ -161,15 +175,17 @@ func (b *Runner) FindGap(ctx context.Context) error {
 // gapLimit is how long askForGaps takes at most, because a request may wait for it.
 const gapLimit = 6 * time.Second
 
-// askForGaps returns an error only if a request verifies a whole store, and the archiver of a shard knows of a gap in
-// it. It ignores shards that are down or of an older release: what the store shows of them is checked anyway.
+// askForGaps asks each shard's archiver whether it knows of a gap in the store, and returns the gaps as an error. It
+// does so only for a request that verifies a whole store. It skips shards that are down or run an older release. The
+// verification still finds those of their gaps that the store itself shows.
 func (b *Runner) askForGaps(ctx context.Context, in wire.BackupInput) error {
 	if in.Action != wire.BackupVerify || in.Backup != "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, gapLimit)
 	defer cancel()
-	return inEach(b.shards.Clusters(), func(shard string) error { // each by itself, so that a silent one hides no other
+	// Ask the shards in parallel, so that a shard that doesn't respond can't hide another shard's gap.
+	return inEach(b.shards.Clusters(), func(shard string) error {
 		archiver, _ := b.askBackupNode(ctx, shard, "", false)
 		if archiver == "" {
 			return nil
@@ -195,16 +211,19 @@ func (b *Runner) serveGap(ctx context.Context, url string) (state jobState) {
 	return state
 }
 
-// repairGap starts a backup if the archive has a gap after the newest one, or is about to get one.
+// repairGap starts a backup if the archived log has a gap after the newest backup, or is about to get a gap.
 func (s *scheduler) repairGap(backups []backup.Entry) {
 	if len(backups) == 0 {
 		return
 	}
 	oldest := s.tasks.group.OldestEntry()
-	// The newest backup counts here even before it is usable, because another one wouldn't be usable sooner.
+	// Use the newest backup even if the archived log hasn't reached it yet. A further backup wouldn't become usable any
+	// sooner.
 	_, c := withLog(backups[0], s.archived)
 	c = c.continuedFrom(oldest)
-	if c.missing() == 0 { // the members may remember a gap that was filled since, and only a backup ends that alert
+	// The members may still remember a gap that has been filled since. Repair it anyway, because only a new backup
+	// clears the alert.
+	if c.missing() == 0 {
 		c = coverage{last: backups[0].Index, resumes: s.tasks.rememberedCoverage().resumes}
 	}
 	switch {
@@ -218,8 +237,9 @@ func (s *scheduler) repairGap(backups []backup.Entry) {
 	}
 }
 
-// awaitsMember reports whether the archiver, if it would skip entries, should wait for a member that may have them: one
-// that is silent, or that gets the turn only when it has caught up. Once they are skipped, all members drop them.
+// awaitsMember reports whether the archiver should wait before it skips entries that its own log lacks. It waits for up
+// to memberWait if another member may have the entries. That member may be unreachable, or may have to catch up before
+// it can become the archiver. Skipping is final, because all members then drop the entries.
 func (s *scheduler) awaitsMember(status *wire.Status, skips bool) bool {
 	next := s.lastPart().Last + 1
 	mayHaveThem := func(n wire.NodeStatus) bool {

@@ -70,8 +70,9 @@ func lastArchived(log []backup.Part) (last uint64) {
 	return last
 }
 
-// newestUsable returns the newest backup from which the cluster can be restored. There must be one. A shard's backup
-// counts only once the archive has reached it, because all shards need their logs for a common point in time.
+// newestUsable returns the newest backup from which the cluster can be restored. a.backups must not be empty. With
+// several shards, a backup is usable only once the archived log has reached its index, because each shard must replay
+// its log up to a common point in time.
 func (a storedArchive) newestUsable(ctx context.Context) backup.Entry {
 	newest := a.backups[0]
 	archived := lastArchived(a.log)
@@ -79,7 +80,8 @@ func (a storedArchive) newestUsable(ctx context.Context) backup.Entry {
 	if reached <= 0 {
 		return newest
 	}
-	// Only the manifest says whether the cluster has shards. One that can't be read must not end the alert of a gap.
+	// Only the manifest says whether the cluster has several shards. If the manifest can't be read, assume that it has,
+	// so that the alert about a gap isn't cleared too early.
 	found, err := a.store.Find(ctx, backup.Target{Cluster: newest.ClusterID, ID: newest.ID})
 	if err == nil && found.Shard == "" {
 		return newest
@@ -87,8 +89,8 @@ func (a storedArchive) newestUsable(ctx context.Context) backup.Entry {
 	return a.backups[reached]
 }
 
-// FindDamage returns an error only if a cluster's newest backup in a store lacks files. Summarize reports a store that
-// can't be read.
+// FindDamage returns an error if files of a cluster's newest backup are missing from a store. It returns nil for a
+// store that can't be read, because Summarize reports that.
 func FindDamage(ctx context.Context, url, cluster string) error {
 	store, err := backup.Open(ctx, url, 0, time.Now)
 	if err == nil && cluster != "" {

@@ -27,7 +27,7 @@ const (
 	opLog     = "log"     // start a job that archives the shard's log up to now
 	opPin     = "pin"     // pin the shard's log for a job of the sender, or renew that pin
 	opUnpin   = "unpin"   // remove that pin
-	opGap     = "gap"     // return the gap in the shard's archive in a store, as the error of the state
+	opGap     = "gap"     // report a gap in the shard's archived log, in jobState.Error
 	opPoll    = "poll"    // return the state of a job once it has ended, or after a short wait
 )
 
@@ -48,14 +48,16 @@ type jobRequest struct {
 	Input wire.BackupInput `json:"input,omitzero"`
 	// Scheduled makes opCluster back up the shards that respond, even if others don't.
 	Scheduled bool `json:"scheduled,omitempty"`
-	// CatchUp makes the receiver of opNode try to catch up first, and name itself if it can.
+	// CatchUp makes the receiver of opNode try to catch up with the leader. If it succeeds, it names itself as the
+	// backup node.
 	CatchUp bool `json:"catch_up,omitempty"`
 }
 
 // jobState is the response to every operation.
 type jobState struct {
 	BackupNode string `json:"backup_node,omitempty"` // for opNode
-	// AskInstead, for opNode, has the other members if the receiver doesn't reach a leader.
+	// AskInstead, lists the shard's other members. It is set in the response to opNode if the receiver can't reach a
+	// leader.
 	AskInstead []string `json:"ask_instead,omitempty"`
 	ID         string   `json:"id,omitempty"`
 	// Joined is true in the response to an opCluster that has joined a running job.
@@ -124,15 +126,16 @@ func (b *Runner) serveNode(ctx context.Context, in jobRequest) (jobState, error)
 	return state, nil
 }
 
-// reachesLeader reports whether the leader has contributed to a status.
+// reachesLeader reports whether the node that has collected a status could reach the leader.
 func reachesLeader(status *wire.Status) bool {
 	return slices.ContainsFunc(status.Nodes, func(n wire.NodeStatus) bool {
 		return n.Reachable && contract.Role(n.Role) == contract.Leader
 	})
 }
 
-// askBackupNode asks a member of a shard, or any if node is "", for the shard's backup node. A member that is cut off
-// sees only itself, so the answer of one that reaches the leader takes precedence.
+// askBackupNode asks a member of a shard which node is the shard's backup node. If node is "", it asks any member. A
+// member that is cut off sees only itself. In that case askBackupNode asks the other members too, and prefers the
+// answer of a member that reaches the leader.
 func (b *Runner) askBackupNode(ctx context.Context, shard, node string, catchUp bool) (string, error) {
 	first, err := b.call(ctx, shard, node, jobRequest{Op: opNode, CatchUp: catchUp})
 	for _, other := range first.AskInstead {

@@ -8,8 +8,9 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-// A backup of several shards ends by archiving what each shard has written meanwhile, so its coordinator pins their
-// logs. A pin is a lease, because the coordinator may die.
+// A backup of several shards ends by archiving the entries that each shard has written during the backup. So the
+// coordinator pins the shards' logs, which keeps these entries from being truncated. A pin expires unless it is
+// renewed, because the coordinator may die.
 const (
 	pinLease   = time.Minute
 	pinRenewal = pinLease / 6
@@ -21,8 +22,9 @@ type leasedPin struct {
 	unpin  func()
 }
 
-// pinLogs pins the logs of the shards' backup nodes until unpin is called. It ignores errors: a node of an older
-// release may still have the log, and the backup fails at its end if a node doesn't.
+// pinLogs pins the logs of the shards' backup nodes until unpin is called. It ignores errors, such as from an older
+// release that doesn't support pins. An unpinned log may still keep the entries long enough. If it doesn't, the backup
+// fails at its last step.
 func (b *Runner) pinLogs(ctx context.Context, id string, nodes map[string]string) (unpin func()) {
 	send := func(ctx context.Context, op string) {
 		_ = inEach(nodes, func(shard string) error {

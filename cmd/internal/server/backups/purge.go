@@ -15,21 +15,23 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file has what a purge needs of backups: it lets the archiver catch up before it erases the log, and it reports
-// what the stores still have.
+// This file has what a purge needs from backups. A purge waits for the archiver to catch up before the log is erased,
+// and finally reports what the stores still hold.
 
 const (
-	// archiveStall is how long the archiver may make no progress before a purge takes the store to be away. That is
-	// enough to repeat a stalled upload. failedStall takes its place once the archiver has failed.
+	// A purge treats the store as unreachable if the archiver makes no progress for archiveStall, which is long enough
+	// to retry a stalled upload. The shorter failedStall applies if the archiver's last attempt has failed.
 	archiveStall, failedStall = 100 * time.Second, 10 * time.Second
-	// Meanwhile its progress is checked after each archivePoll, and a round is requested after each archiveRetry.
+	// While a purge waits, it checks the archiver's progress every archivePoll, and requests a round of the schedule
+	// every archiveRetry.
 	archivePoll, archiveRetry = 50 * time.Millisecond, 2 * time.Second
 	// reachLimit is how long a purge waits for the first response of a store. It allows for one stalled request.
 	reachLimit = 40 * time.Second
 )
 
-// ArchiveLog returns when the schedule has archived the log up to an index, which this node has applied, or when the
-// store is away. Call it on the shard's backup node. Without a schedule it does nothing.
+// ArchiveLog waits until the schedule has archived the log up to index, which this node must have applied. If the store
+// is unreachable, it logs a warning and returns nil. Call it on the shard's backup node. Without a schedule it does
+// nothing.
 func (b *Runner) ArchiveLog(ctx context.Context, index uint64) error {
 	if b.schedule == nil || b.awaitArchiver(ctx, index) || ctx.Err() != nil {
 		return ctx.Err()
@@ -93,17 +95,19 @@ func (b *Runner) Scheduled() string {
 	return b.schedule.To
 }
 
-// Before lists what a store has from before a purge. purged has the cluster id of each shard, with the last log index
-// that the shard's nodes have erased. For the clusters from which shards were recovered, that is math.MaxUint64.
+// Before lists the backups and archived logs in a store that may still hold purged data. purged maps each shard's
+// cluster id to the last log index that the shard's nodes have erased. For an earlier cluster from which a shard was
+// recovered, the index is math.MaxUint64.
 //
-// All backups count, whatever their index: until the end of the purge, the nodes' files had deleted rows.
+// All backups are listed, whatever their index, because the nodes' files contained deleted rows until the purge ended.
 func (b *Runner) Before(ctx context.Context, url string, purged map[string]uint64) (wire.PurgeStore, error) {
 	out := wire.PurgeStore{URL: Redact(url)}
 	store, err := backup.Open(ctx, url, 0, b.now)
 	if err != nil {
 		return out, err
 	}
-	// A cheap request first, because reading a large store may take as long as giving up on one that is away.
+	// First check with a cheap request that the store is reachable. A timeout on the full listing couldn't tell a large
+	// store from an unreachable one.
 	reach, cancel := context.WithTimeout(ctx, reachLimit)
 	defer cancel()
 	if _, err := store.Names(reach, b.fsm.ClusterID()); err != nil {

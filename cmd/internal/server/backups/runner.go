@@ -1,5 +1,6 @@
 // Package backups runs a node's backup tasks and its backup schedule. Package fsm/backup has the format of a backup
-// store, and package offline restores from one.
+// store, and package offline restores from one. In each shard, one node at a time makes the backups and archives the
+// Raft log. It is called the backup node, or the archiver.
 //
 //   - runner.go has the tasks that clients request and see: create, list, verify and prune. verify.go judges gaps.
 //   - create.go backs up this node's shard, and decides what happens if the node is behind.
@@ -80,7 +81,7 @@ type Runner struct {
 	creating chan struct{}
 	// rounds asks the schedule for a round at once: see ArchiveLog.
 	rounds chan struct{}
-	// isArchiver says that this node had the turn in the schedule's last round.
+	// isArchiver is true if this node was its shard's backup node in the schedule's last round.
 	isArchiver atomic.Bool
 	// backupFrom is the applied index at which this node last began a backup for the schedule's store; 0: never.
 	backupFrom atomic.Uint64
@@ -122,7 +123,7 @@ type Runner struct {
 type task struct {
 	wire.BackupTask
 	requested bool // by a client, not by the schedule
-	pruning   bool // it is the schedule's, and has made its backup
+	pruning   bool // the task is a scheduled one that has made its backup, and now prunes the store
 }
 
 func (t *task) running() bool { return t != nil && t.Status == wire.BackupRunning }
@@ -224,8 +225,9 @@ func (b *Runner) Backup() wire.BackupTask {
 	return b.newest.BackupTask
 }
 
-// StartBackup starts a task, unless one is running. A verify then still gets the known gaps, as the error of the
-// running task: their repair is what keeps the node busy.
+// StartBackup starts a task. If another task is running, it returns that task instead. For a request to verify, it then
+// puts any known gaps of the archive into the returned task's Error. The node may be busy precisely because it is
+// repairing a gap, which the operator should still learn of.
 func (b *Runner) StartBackup(in wire.BackupInput) (now wire.BackupTask, started bool) {
 	now, started = b.start(in, true, func(ctx context.Context) ([]wire.Backup, error) { return b.do(ctx, in) })
 	if !started {
@@ -269,8 +271,9 @@ func (b *Runner) start(
 	return t.BackupTask, true
 }
 
-// startRepair runs the backup that repairs a gap beside a running verify or prune, which may take hours. It does
-// nothing if neither is running. Clients don't see the task, so do must report no progress.
+// startRepair starts a backup to repair a gap while a verify or prune task is running, because such a task may take
+// hours. It does nothing if neither is running. Clients don't see the repair, so the function do must not report
+// progress.
 func (b *Runner) startRepair(in wire.BackupInput, do func(context.Context) ([]wire.Backup, error)) (started bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -285,7 +288,8 @@ func (b *Runner) startRepair(in wire.BackupInput, do func(context.Context) ([]wi
 	return true
 }
 
-// notePruning is called by the schedule's task when it has made its backup, so that a repair needn't wait for its end.
+// notePruning records that the scheduled task has made its backup, and is only pruning now. The repair of a gap may
+// then start without waiting for the task to end.
 func (b *Runner) notePruning() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -406,7 +410,7 @@ func (b *Runner) open(ctx context.Context, in wire.BackupInput) (*backup.Store, 
 
 // do runs a task that somebody asked for.
 func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []wire.Backup, err error) {
-	// The store may be away, or not show a gap yet.
+	// Ask the archivers for gaps first, because the store may be unreachable, or may not show a gap yet.
 	if err := b.askForGaps(ctx, in); err != nil {
 		return nil, err
 	}
@@ -415,7 +419,8 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []wire.Back
 		return nil, err
 	}
 	defer func() {
-		if err == nil && in.Action != wire.BackupCreate { // the node that makes a backup does it then
+		// After a backup, Runner.create has already called locateArchive, on the node that has made the backup.
+		if err == nil && in.Action != wire.BackupCreate {
 			b.locateArchive(ctx, in.To)
 		}
 	}()

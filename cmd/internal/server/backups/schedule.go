@@ -25,7 +25,7 @@ type Schedule struct {
 	MiBPerSecond int           `yaml:"mib_per_second"`
 }
 
-// DefaultSchedule returns the defaults of a schedule. To has none.
+// DefaultSchedule returns a schedule with the default settings. The field To has no default.
 func DefaultSchedule() *Schedule {
 	return &Schedule{
 		Every:        time.Hour,
@@ -59,7 +59,7 @@ func (s *Schedule) Validate() error {
 const (
 	// roundLimit is how long one round of the schedule may take, not counting the backup that it starts.
 	roundLimit = 5 * time.Minute
-	// archiveLimit is how much of that time it may spend on a backlog of the log.
+	// archiveLimit is how long one round may spend on archiving a backlog of the log.
 	archiveLimit = 20 * time.Second
 	// memberWait is how long the archiver waits for another member before it skips entries.
 	memberWait = time.Minute
@@ -67,7 +67,7 @@ const (
 	restoreWait = time.Hour
 	// backupRetry is how long the schedule waits before it retries a failed backup.
 	backupRetry = 5 * time.Minute
-	// repairRetry takes its place while the archive has a gap.
+	// repairRetry replaces backupRetry while the archive has a gap.
 	repairRetry = 30 * time.Second
 	// checkEvery is the longest time between two checks for backups that can't be restored with all shards.
 	checkEvery = 5 * time.Minute
@@ -75,35 +75,38 @@ const (
 	segmentBytes = 4 << 20
 )
 
-// scheduler makes backups and archives the log while this node is its shard's backup node. It reads from the store what
-// is due, so it survives a restart, and two nodes that both think they are the backup node do no harm.
+// scheduler makes backups and archives the log while this node is its shard's backup node. It works out what is due
+// from the contents of the store. So the schedule survives a restart, and no harm is done if two nodes both think that
+// they are the backup node.
 type scheduler struct {
 	Schedule
 	tasks *Runner
-	// ofSchedule is false for the scheduler of archiveNow, whose progress doesn't release the log.
+	// ofSchedule is false for the temporary scheduler that archiveNow uses. Only the real schedule's progress allows
+	// the Raft log to be truncated.
 	ofSchedule bool
 	store      *backup.Store // nil: not open yet
 	// archived caches the parts of the archived log, at least those since the newest backup. nil: read the store.
 	archived []backup.Part
-	// knownBackup is from before this round's listing of the store.
+	// knownBackup is what the members knew of the newest usable backup just before this round listed the store.
 	knownBackup knownBackup
-	// marks are those of the log that isn't archived yet, oldest first.
+	// marks has the marks for the entries that aren't archived yet, oldest first.
 	marks []mark
 	// ahead maps each term of the log that isn't archived yet to how many milliseconds its leader's clock was ahead of
 	// the cluster's.
 	ahead  map[uint64]int64
 	newest string    // id of the newest backup
 	tried  time.Time // when this node last started a backup
-	// repaired is the applied index at which it last started one for a new gap.
+	// repaired is the applied index at which this node last started a backup to repair a new gap.
 	repaired uint64
-	// waitingSince is when awaitsMember began to wait; zero: it doesn't.
+	// waitingSince is when awaitsMember began to wait, or zero if it isn't waiting.
 	waitingSince time.Time
 	// awaitingShardsSince is when awaitsShards began to wait; zero: never.
 	awaitingShardsSince time.Time
 	// checked is when this node last looked for backups that can't be restored with all shards.
 	checked time.Time
-	// nothingToAdd says that this node reaches no leader, and that the store has a backup of its state, or a later
-	// state. Such a backup is dated by its state, so the next one would always be due.
+	// nothingToAdd suppresses backups. It is set if this node reaches no leader, and the store already has this node's
+	// state or a later one. A backup made without a leader is dated by its last entry, so it would look overdue at
+	// once, and the node would keep backing up the same state.
 	nothingToAdd bool
 	// failed says that archiving has failed, and hasn't worked since.
 	failed bool
@@ -113,7 +116,7 @@ type scheduler struct {
 	backedUp, wanted []backup.Shard
 }
 
-// run ends when the tasks are closed.
+// run runs a round every LogEvery, and on request, until the Runner is closed.
 func (s *scheduler) run() {
 	ticker := time.NewTicker(s.LogEvery)
 	defer ticker.Stop()
@@ -126,7 +129,8 @@ func (s *scheduler) run() {
 		}
 		hadFailed := s.failed
 		err := s.round()
-		if hadFailed && err == nil { // the store is back, so a backup that has failed meanwhile needn't wait
+		// The store works again, so retry a failed backup without the usual pause.
+		if hadFailed && err == nil {
 			s.tried = time.Time{}
 		}
 		s.noteOutcome(err)
@@ -135,7 +139,8 @@ func (s *scheduler) run() {
 
 // noteOutcome records how a round has ended, or that a segment was stored.
 func (s *scheduler) noteOutcome(err error) {
-	if s.failed && err == nil && len(s.archived) > 0 { // without parts, the turn has passed to another node
+	// An empty s.archived means that another node has taken over archiving, so the round says nothing about the store.
+	if s.failed && err == nil && len(s.archived) > 0 {
 		s.tasks.log.Info("archiving the log works again", "to", Redact(s.To), "archived", s.lastPart().Last)
 	}
 	s.failed = err != nil && s.tasks.ctx.Err() == nil
@@ -161,8 +166,8 @@ func (s *scheduler) round() error {
 		return err
 	}
 	s.recordLeaderClock(status)
-	// After an error, this node may lack acknowledged writes, for example without a leader. It archives the entries
-	// that it has, but doesn't claim that the archive is complete up to a later time.
+	// addMark fails if this node may lack acknowledged writes, for example without a leader. The node then still
+	// archives the entries that it has, but doesn't advance the time up to which the archive counts as complete.
 	applied, _ := s.addMark(ctx)
 	cluster := s.tasks.fsm.ClusterID()
 	backups, err := s.readStore(ctx, cluster)
@@ -177,7 +182,8 @@ func (s *scheduler) round() error {
 	}
 	skips := len(s.archived) > 0 && s.tasks.group.OldestEntry() > s.lastPart().Last+1
 	if skips {
-		// The members may only now have learned where the archive ends, and another may still have the entries.
+		// Before skipping entries, check again which node should archive. The members may only now have learned where
+		// the archive ends, and another member may still have the entries.
 		status, chosen, err = s.takeTurn(ctx)
 		if err != nil || !chosen {
 			return err
@@ -190,7 +196,8 @@ func (s *scheduler) round() error {
 	if err := s.archive(ctx, cluster, backups, applied); err != nil {
 		return err
 	}
-	if s.lastPart().Last >= applied { // the entries of earlier terms are archived, with their leaders' clock offsets
+	// All entries of earlier terms are archived, so the clock offsets of those terms' leaders are no longer needed.
+	if s.lastPart().Last >= applied {
 		maps.DeleteFunc(s.ahead, func(term uint64, _ int64) bool { return term < status.Term })
 	}
 	if len(backups) == 0 {
@@ -199,7 +206,7 @@ func (s *scheduler) round() error {
 		}
 		return nil
 	}
-	// The archive may have reached a backup, which makes that usable.
+	// The archived log may have just reached the index of a backup, which makes that backup usable.
 	s.tasks.noteStored(ctx, storedArchive{s.store, backups, s.archived}, s.knownBackup)
 	s.repairGap(backups)
 	newest, _ := withLog(backups[0], s.archived)
@@ -257,7 +264,8 @@ func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []ba
 		s.newest = backups[0].ID
 		s.backupFailed.Store(false)
 	}
-	// Another node may have had a short turn, and the log may be truncated up to where that ended.
+	// Also reload the list if another node has archived further meanwhile. The Raft log may be truncated up to that
+	// point, which would look like a gap.
 	if s.archived == nil || s.tasks.archivedIndex() > s.lastPart().Last {
 		s.archived, err = s.store.Log(ctx, cluster)
 		if err != nil {
@@ -268,9 +276,9 @@ func (s *scheduler) readStore(ctx context.Context, cluster string) (backups []ba
 	return backups, nil
 }
 
-// coordinates reports whether this node's schedule backs up the whole cluster. The schedules of the other shards
-// archive their logs, and back up their own shard only if it can't wait: if it has no backup yet, if its log has a gap,
-// or if the default shard has missed a turn.
+// coordinates reports whether this node's schedule backs up the whole cluster, which is the job of the default shard.
+// The other shards' schedules archive their logs. Such a shard makes its own backup only if it has no backup yet, if
+// its archived log has a gap, or if the default shard has missed a scheduled backup.
 func (s *scheduler) coordinates() bool { return s.tasks.shards.Name() == shards.Default }
 
 // maxAge returns the age of the newest backup at which this node starts another.
@@ -281,7 +289,8 @@ func (s *scheduler) maxAge() time.Duration {
 	return 2 * s.Every
 }
 
-// backUp starts a backup, and prunes the store after it. It does nothing within a pause after the last start.
+// backUp starts a task that makes a backup and then prunes the store. It does nothing if less time than pause, or than
+// the schedule's interval if that is shorter, has passed since the last start.
 func (s *scheduler) backUp(pause time.Duration) (started bool) {
 	if s.nothingToAdd || s.tasks.now().Sub(s.tried) < min(pause, s.Every) {
 		return false
@@ -300,7 +309,7 @@ func (s *scheduler) backUp(pause time.Duration) (started bool) {
 		return made, errors.Join(err, s.prune(ctx))
 	})
 	if !started && s.tasks.knownCoverage().missing() > 0 {
-		// Without pruning, which could remove what the running task is about to read.
+		// The repair doesn't prune, because pruning could remove files that the running task is about to read.
 		started = s.tasks.startRepair(in, func(ctx context.Context) ([]wire.Backup, error) {
 			return s.create(ctx, in, func(_, _ int64) {})
 		})

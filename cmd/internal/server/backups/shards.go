@@ -60,8 +60,9 @@ func (s *scheduler) shardsChanged(ctx context.Context, cluster string) bool {
 	return !slices.Equal(current, s.backedUp)
 }
 
-// awaitsShards reports whether the first backup after a restore should wait. Until all shards are restored, it would
-// fail and have no restore point. The wait is limited, because a shard may never come, and the others take writes.
+// awaitsShards reports whether the first backup after a restore should wait for other shards. Until all shards are
+// restored, the backup would fail and have no restore point. The wait is limited, because a shard may never be
+// restored, while the running shards accept writes that need a backup.
 func (s *scheduler) awaitsShards() bool {
 	if !s.tasks.shards.AwaitsRestore() {
 		return false
@@ -109,7 +110,8 @@ func (b *Runner) archiveNow(
 	}
 	s.archived = newest.Log
 	if b.isScheduled(to) {
-		if b.isArchiver.Load() { // or both would upload a backlog
+		// Let the schedule archive its backlog first. Otherwise this job would upload the same entries.
+		if b.isArchiver.Load() {
 			b.awaitArchiver(ctx, newest.Index)
 		}
 		// The schedule continues after the last archived entry, so it would never fill a gap before the backup.
@@ -122,7 +124,8 @@ func (b *Runner) archiveNow(
 		s.archived = []backup.Part{{Last: newest.Index, Clock: newest.Taken}}
 	}
 	applied, err := s.addMark(ctx)
-	if err != nil { // a change of the leader may have lost the marker
+	// Try once more, because the marker that addMark writes to the log can be lost in a change of leader.
+	if err != nil {
 		applied, err = s.addMark(ctx)
 	}
 	if err != nil {

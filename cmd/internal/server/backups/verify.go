@@ -10,7 +10,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/backup"
 )
 
-// partsApart is how far apart the shards' checkpoints of one backup may be dated.
+// partsApart is the largest difference in time at which the backups of two shards still count as parts of the same
+// backup of the cluster.
 const partsApart = time.Minute
 
 // verifyCoverage returns an error if this cluster's archived log has a gap that no backup has repaired, or if a backup
@@ -35,8 +36,9 @@ func (b *Runner) verifyCoverage(ctx context.Context, store *backup.Store) error 
 	return errors.Join(err, b.verifyRestorePoints(others))
 }
 
-// splitFailed separates what failed backups of several shards have left in a list, if there is a complete one to use
-// instead. The store doesn't record a failure, so it is inferred from the log, which a backup archives last.
+// splitFailed separates the remains of failed backups of several shards from the other backups. If the list has no
+// complete backup to use instead, none counts as failed. The store doesn't record failures. But a backup archives the
+// log as its last step, so an incomplete backup counts as failed if one of its shards has no log.
 func splitFailed(all []backup.Backup) (others, failed []backup.Backup) {
 	if !slices.ContainsFunc(all, func(b backup.Backup) bool { return b.Incomplete == nil }) {
 		return all, nil

@@ -9,7 +9,8 @@ import (
 // damageText matches the errors of a database whose files are damaged or missing. RocksDB's errors have no codes.
 var damageText = regexp.MustCompile(`the data is corrupt|IO error: No such file`)
 
-// ExplainDamage adds advice to the error of opening or reading a state that isn't whole.
+// ExplainDamage adds advice to an error that says that the state's files are damaged or missing. It returns other
+// errors unchanged.
 func (d *Dir) ExplainDamage(err error) error {
 	if err == nil || !strings.Contains(err.Error(), d.State()) || !damageText.MatchString(err.Error()) {
 		return err

@@ -32,7 +32,8 @@ import (
 type Dir struct {
 	path string
 	lock *os.File
-	// user gets the files that an offline command has created as root, and the directory itself if it isNew.
+	// user is the node's user. Close makes it the owner of the files that an offline command has created as root. If
+	// isNew is set, it also becomes the owner of the directory itself.
 	user  owner
 	isNew bool
 }
@@ -64,7 +65,7 @@ func (d *Dir) Models() string { return filepath.Join(d.path, "models.json") }
 // folders returns the folders that hold a node's data.
 func (d *Dir) folders() []string { return []string{d.Node(), d.Log(), d.State(), d.Snapshots()} }
 
-// files returns the files beside those folders that hold a node's data.
+// files returns the node's data files that are directly in the data directory, outside its folders.
 func (d *Dir) files() []string { return []string{d.Catalog(), d.Catalog() + ".ids", d.Models()} }
 
 func (d *Dir) lockFile() string { return filepath.Join(d.path, "LOCK") }
@@ -124,7 +125,8 @@ func (d *Dir) takeLock() error {
 	return nil
 }
 
-// Close releases the lock, if it is held. After an offline command of root, it gives the files to the node's user.
+// Close releases the lock, if it is held. If root has run an offline command, Close first makes the node's user the
+// owner of the files.
 func (d *Dir) Close() error {
 	if d.lock == nil {
 		return nil

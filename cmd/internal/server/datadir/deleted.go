@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// dataFile matches the Raft log's files, and RocksDB's write-ahead logs, tables and manifests. These are closed before
-// they are deleted. A healthy node does delete other files while they are open, such as blobs and the vector cache's.
+// dataFile matches the Raft log's files, and RocksDB's write-ahead logs, tables and manifests. A healthy node always
+// closes these files before it deletes them. Other files, such as blob files and the vector cache's files, may be
+// deleted while they are open, so they aren't checked.
 var dataFile = regexp.MustCompile(`(\.log|\.sst|/MANIFEST-\d+)$`)
 
 // CheckOpenFiles returns an error if a file of the log or the state was deleted while this process has it open. Writes
@@ -22,7 +23,8 @@ func (d *Dir) CheckOpenFiles() error {
 		if err != nil {
 			return err
 		}
-		// This fails if the folder is moved or unreadable, which doesn't mean that its files are lost.
+		// Ignore an error: the folder may have been moved or made unreadable, which doesn't mean that its files are
+		// lost.
 		resolved, _ := filepath.EvalSymlinks(absolute)
 		prefix := cmp.Or(resolved, absolute) + "/"
 		for _, file := range deleted {

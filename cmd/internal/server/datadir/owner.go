@@ -22,8 +22,9 @@ func ownerOf(info fs.FileInfo) owner {
 	return owner{uid: int(stat.Uid), gid: int(stat.Gid)}
 }
 
-// nodeUser returns whom root works for in a data directory: the owner of the node's folder, or else of the directory,
-// or of its parent if it doesn't exist yet. It returns root if there is no such user, or this process isn't root's.
+// nodeUser returns the user who should own the files that root creates in a data directory. That is the owner of the
+// node's folder, or else the owner of the data directory. If the directory doesn't exist yet, it is the owner of the
+// parent. nodeUser returns root if these belong to root, or if this process doesn't run as root.
 func nodeUser(path string) owner {
 	if os.Geteuid() != 0 {
 		return owner{}
@@ -80,8 +81,9 @@ func (o owner) take(dir *os.Root, name string) error {
 	return dir.Lchown(name, o.uid, o.gid)
 }
 
-// takeContents takes everything in a folder. The folder may be a symbolic link to another disk, but must belong to o:
-// otherwise that user could get any of root's files by linking to them.
+// takeContents makes o the owner of all of root's files in a folder. The folder may be a symbolic link to another disk,
+// but its target must already belong to o. Otherwise that user could take over any of root's files by linking to their
+// folder.
 func (o owner) takeContents(folder string) error {
 	dir, err := os.OpenRoot(folder)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -121,7 +123,8 @@ func (d *Dir) Explain(err error) error {
 	return err
 }
 
-// explain is Explain for this package's own errors. A new volume belongs to root.
+// explain is like Explain, but for this package's own errors, which wrap os.ErrPermission. A common cause is a new
+// volume, which belongs to root.
 func (d *Dir) explain(err error) error {
 	if !errors.Is(err, os.ErrPermission) {
 		return err

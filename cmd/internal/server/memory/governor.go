@@ -1,8 +1,9 @@
-// Package memory keeps a node within its memory limit. It measures the whole process, because much of the memory is
-// RocksDB's, which Go's runtime doesn't see. As the process grows, it gives up garbage, then caches, then indexes, and
-// only then refuses writes.
+// Package memory keeps a node within its memory limit. It measures the whole process, because RocksDB allocates much of
+// the memory, which Go's runtime doesn't see. As the process grows, the package collects garbage, then shrinks the
+// caches, then drops indexes from memory, and only then refuses writes.
 //
-// Invariant M1: whatever can be freed is freed without a write, so a refusal ends on an idle node too.
+// Invariant M1: freeing memory never depends on a write. Otherwise a node that refuses writes, or is idle, would never
+// recover.
 //
 //	governor.go      the watermarks, and the background loop
 //	pressure.go      shrinking the caches, and letting them grow again
@@ -31,34 +32,38 @@ const (
 	// Above highPercent, the caches shrink until the process is below lowPercent. The gap is hysteresis.
 	lowPercent  = 80
 	highPercent = 90
-	// goPercent is how far Go's garbage may take the process.
+	// goPercent is the size to which uncollected garbage may grow the process. Go's soft memory limit is set from it.
 	goPercent = 85
-	// Above gatePercent, the indexes go, and then writes are refused. The rest is for bursts between two checks.
+	// Above gatePercent, called the gate, the indexes are dropped from memory. If that isn't enough, writes are
+	// refused. The memory above the gate is headroom for bursts between two measurements.
 	gatePercent = 95
-	// Up to gracePercent, the gate stays open for graceTime while memory is being freed.
+	// Between gatePercent and gracePercent, a write waits up to graceTime for memory to be freed, instead of being
+	// refused at once.
 	gracePercent = 98
 )
 
 const (
-	// The process is measured before it can reach the high watermark at maxGrowth bytes a second, so a node with much
-	// free memory seldom wakes up.
+	// maxGrowth is the fastest growth that the governor expects, in bytes a second. It sleeps for as long as the
+	// process would need to reach the high watermark at that rate, so it seldom wakes up on a node with much free
+	// memory.
 	maxGrowth   = 1 << 30
 	minInterval = 50 * time.Millisecond
 	// reviewInterval is how often the caches may grow again, and the longest pause between two measurements.
 	reviewInterval = 10 * time.Second
-	// See gracePercent. The process is measured after each gracePause.
+	// A write waits up to graceTime for memory to be freed, and checks again every gracePause. See gracePercent.
 	graceTime, gracePause = 500 * time.Millisecond, 10 * time.Millisecond
 )
 
 func percent(limit, n int64) int64 { return int64(float64(limit) * float64(n) / 100) }
 
-// limitFor returns the lowest limit, in whole MiB, of which so many bytes are less than n percent.
+// limitFor returns the lowest memory limit, rounded up to whole MiB, such that bytes is less than n percent of the
+// limit.
 func limitFor(bytes, n int64) int64 { return (bytes/n*100/mebibyte + 1) * mebibyte }
 
 // Gate returns how much of a limit the process may use before writes are refused.
 func Gate(limit int64) int64 { return percent(limit, gatePercent) }
 
-// LimitFor returns the lowest limit with which a process of some size needn't give anything up.
+// LimitFor returns the lowest memory limit under which a process of the given size doesn't have to shrink its caches.
 func LimitFor(bytes int64) int64 { return limitFor(bytes, highPercent) }
 
 // Store has the caches. It is a *storage.Store.
@@ -69,7 +74,7 @@ type Store interface {
 	Flush() error
 }
 
-// Budget is what a node has planned, in bytes.
+// Budget is how a node plans to divide its memory, in bytes.
 type Budget struct {
 	// RocksDB and Vectors are the store's MemoryBytes and VectorBytes.
 	RocksDB, Vectors int64
@@ -77,7 +82,8 @@ type Budget struct {
 	Reserved int64
 }
 
-// Governor trades caches for free memory. Its methods may be called from any goroutine.
+// Governor shrinks the caches when memory is short, and lets them grow again later. Its methods may be called from any
+// goroutine.
 type Governor struct {
 	limit int64 // 0: unknown, so the governor does nothing
 	store Store
@@ -86,13 +92,15 @@ type Governor struct {
 	used    func() int64
 	release func()
 
-	// reserved is Budget.Reserved. shortage is the limit that a node needs that can't keep any cache; otherwise 0.
+	// reserved is a copy of Budget.Reserved. shortage is usually 0. While the node has no room for any cache, shortage
+	// is the memory limit that it would need.
 	reserved, shortage atomic.Int64
 	// level is len(freed), for readers who must not wait for mu.
 	level atomic.Int64
-	// exhausted says that watch has last failed to get below the gate.
+	// exhausted is true if watch's last attempt to free memory left the process above gatePercent.
 	exhausted atomic.Bool
-	// flushes has at most one request for keepFlushing, which closes it when the flush has ended.
+	// flushes holds at most one request for keepFlushing. A request is a channel, which is closed when the flush has
+	// ended.
 	flushes chan chan struct{}
 	stop    context.CancelFunc
 	loops   sync.WaitGroup
@@ -100,13 +108,15 @@ type Governor struct {
 	// mu is held while memory is freed, and guards the rest.
 	mu     sync.Mutex
 	budget Budget
-	// freed has the bytes that each step down the levels has freed, so its length is the present level.
+	// freed has one element for each stepDown that is in effect: the bytes that the step has freed. Its length is
+	// therefore the current index into levels.
 	freed []int64
-	// shrunk is when the level last went down, and flushed when the memtables were last flushed.
+	// shrunk is the time of the last stepDown, and flushed is when the memtables were last flushed.
 	shrunk, flushed time.Time
-	// nextCollection is when garbage may be collected again although no cache has shrunk.
+	// nextCollection is the earliest time for the next forced garbage collection. It doesn't apply while caches are
+	// being shrunk.
 	nextCollection time.Time
-	// warned is the highest need that the log has named.
+	// warned is the highest memory requirement that a warning has reported so far.
 	warned int64
 }
 
@@ -154,7 +164,8 @@ func (g *Governor) SetBudget(b Budget) {
 	defer g.mu.Unlock()
 	g.budget = b
 	g.reserved.Store(b.Reserved)
-	g.warned = LimitFor(b.Reserved) // the node warns of that itself, because it knows the settings
+	// Don't warn if only the reserved memory exceeds the limit. Package node does that, and can name the settings.
+	g.warned = LimitFor(b.Reserved)
 	g.resize()
 }
 
@@ -176,8 +187,9 @@ func (g *Governor) watch(ctx context.Context, heap *goHeap) {
 	}
 }
 
-// Low reports whether writes must be refused. Above the gate, it gives watch a moment to free memory. It frees none
-// itself, because that can take seconds, in which writes would go on unchecked.
+// Low reports whether writes must be refused for lack of memory. If the process is above gatePercent, Low waits up to
+// graceTime for watch to free memory. Low doesn't free memory itself, because that can take seconds, during which
+// writes would go on unchecked.
 func (g *Governor) Low() (low bool, detail string) {
 	deadline := time.Now().Add(graceTime)
 	for g.limit > 0 && !g.fits(0, gatePercent) {
@@ -192,12 +204,13 @@ func (g *Governor) Low() (low bool, detail string) {
 // CacheShare returns the share of their budgets that the caches may use now, from 0 to 1.
 func (g *Governor) CacheShare() float64 { return levels[g.level.Load()].caches }
 
-// Needed returns the lowest limit that has room for what the node can't give up.
+// Needed returns the lowest memory limit that has room for all the memory that the node can't free.
 func (g *Governor) Needed() int64 {
 	return max(LimitFor(g.reserved.Load()+g.store.MemoryUse().Required), g.shortage.Load())
 }
 
-// warnOfShortage logs what the node needs if that is more than it has, and again whenever it has grown by a tenth.
+// warnOfShortage logs a warning if the node needs more memory than its limit. It repeats the warning whenever the need
+// has grown by another tenth.
 func (g *Governor) warnOfShortage() {
 	needed := g.Needed()
 	alreadySaid := g.warned > g.limit && needed < g.warned+g.warned/10

@@ -7,18 +7,19 @@ import (
 )
 
 const (
-	// ballastBytes are allocated and never touched, so they take no memory themselves. Go collects garbage whenever the
-	// heap has doubled: without them, a busy node with 12 MiB in use does so eight times a second, for 5 % of its CPU
-	// time.
+	// ballastBytes is the size of a heap ballast, which makes garbage collections rarer. The ballast is never touched,
+	// so it takes no physical memory. Go collects garbage whenever the heap has doubled. Without the ballast, a busy
+	// node with a live heap of 12 MiB collects eight times a second, which takes 5 % of its CPU time.
 	ballastBytes = 64 * mebibyte
-	// Go always has 1/garbageShare of the limit for garbage, and at least minGarbageBytes. With less, the collector
-	// would do nothing but run.
+	// The soft limit always leaves room for garbage above the live heap: 1/garbageShare of the memory limit, and at
+	// least minGarbageBytes. With less room, the collector would run continuously.
 	garbageShare    = 20
 	minGarbageBytes = 12 * mebibyte
 )
 
-// goHeap keeps Go's soft memory limit at what the rest of the process leaves. A fixed limit would be too high when
-// RocksDB's caches are full, or too low for a large request when they are empty. It is nil if GOMEMLIMIT is set.
+// goHeap keeps adjusting Go's soft memory limit to the memory that the rest of the process leaves free. A fixed limit
+// would be too high when RocksDB's caches are full, or too low for a large request when they are empty. If GOMEMLIMIT
+// is set, the goHeap is nil and does nothing.
 type goHeap struct {
 	ballast [ballastBytes / mebibyte][]byte
 	// original is the soft limit that the process began with, and soft the one that was set last, without the ballast.
@@ -30,13 +31,15 @@ func newGoHeap() *goHeap {
 		return nil
 	}
 	h := &goHeap{original: debug.SetMemoryLimit(-1)}
-	for i := range h.ballast { // in blocks, because Go clears one that contains memory it has used before
+	// Allocate the ballast in small blocks. If an allocation includes memory that was used before, Go zeroes all of it,
+	// which makes its pages resident.
+	for i := range h.ballast {
 		h.ballast[i] = make([]byte, mebibyte)
 	}
 	return h
 }
 
-// adjust sets the soft limit for a process that uses so much of its limit.
+// adjust sets Go's soft limit, given the memory limit of the process and the bytes that it uses now.
 func (h *goHeap) adjust(limit, used int64) {
 	if h == nil {
 		return
@@ -76,7 +79,7 @@ func readHeap() heapUse {
 	return heapUse{held: held, live: held - free - (objects - marked)}
 }
 
-// softLimit returns the soft limit with which garbage takes the process up to goPercent of its limit.
+// softLimit returns the soft limit that lets Go's heap grow until the whole process uses goPercent of its memory limit.
 func softLimit(limit, used int64, heap heapUse) int64 {
 	offHeap := max(used-heap.held, 0)
 	garbage := max(limit/garbageShare, minGarbageBytes)

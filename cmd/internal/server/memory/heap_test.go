@@ -6,7 +6,8 @@ import (
 )
 
 func TestGoGetsWhatTheRestOfTheProcessLeaves(t *testing.T) {
-	for name, row := range map[string]struct{ used, held, live, want int64 }{ // in MiB of 1,000
+	// The sizes are in MiB, and the memory limit is 1,000 MiB.
+	for name, row := range map[string]struct{ used, held, live, want int64 }{
 		"empty caches":              {100, 80, 40, 830},
 		"full caches":               {700, 200, 100, 350},
 		"garbage always has room":   {880, 380, 370, 420},

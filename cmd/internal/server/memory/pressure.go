@@ -7,7 +7,8 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// levels are the steps in which memory is given up, as the shares of storage.MemoryLimits.
+// levels are the steps in which memory is given up. Each has the fractions of their budgets that the caches and the
+// indexes may still use: see storage.MemoryLimits.
 var levels = [...]struct{ caches, indexes float64 }{
 	{1, 1},
 	{0.75, 1},
@@ -26,16 +27,19 @@ const (
 const (
 	// flushWait bounds the wait for a flush, which doesn't end on a full disk.
 	flushWait = 2 * time.Second
-	// These keep lasting pressure from filling RocksDB's level 0 with tiny files.
+	// These limit how often and how little is flushed, so that lasting memory pressure doesn't fill RocksDB's level 0
+	// with tiny files.
 	flushInterval = 10 * time.Second
 	minFlushBytes = 4 * mebibyte
-	// calmTime is how long after they have shrunk the caches may grow beyond the low watermark.
+	// Once the caches haven't shrunk for calmTime, they may grow until the process reaches goPercent instead of
+	// lowPercent.
 	calmTime = time.Minute
-	// Collections that follow no shrinking take at most 1/collectionShare of the time.
+	// Forced garbage collections may take at most 1/collectionShare of the time, except while caches are being shrunk.
 	collectionShare = 10
 )
 
-// MakeRoom frees memory so that the process can grow by some bytes, and reports whether it then stays below the gate.
+// MakeRoom frees memory so that the process can grow by the given number of bytes. It reports whether the process would
+// then stay within gatePercent of its limit.
 func (g *Governor) MakeRoom(bytes int64) bool {
 	if g.limit == 0 || g.fits(bytes, highPercent) {
 		return true
@@ -45,8 +49,9 @@ func (g *Governor) MakeRoom(bytes int64) bool {
 	if g.fits(bytes, highPercent) { // another caller has made room
 		return true
 	}
-	// A node that refuses work allocates too little for Go to collect by itself. And garbage must not cost a cache or
-	// an index, so the rate limit applies only if nothing would be given up.
+	// Force a garbage collection, because a node that refuses work allocates too little to trigger one. Forced
+	// collections are rate-limited, except when a cache or an index is about to be dropped: collecting the garbage may
+	// make that unnecessary.
 	if len(g.freed) < noCaches || g.mustDropIndexes(bytes) || !time.Now().Before(g.nextCollection) {
 		g.collect()
 	}
@@ -57,15 +62,16 @@ func (g *Governor) MakeRoom(bytes int64) bool {
 	return g.fits(bytes, gatePercent)
 }
 
-// DropCaches gives up the caches, but not the indexes, for work of unknown size that has run out of memory.
+// DropCaches empties the caches, but keeps the indexes. It is for an operation that has run out of memory, and doesn't
+// know how much more it needs.
 func (g *Governor) DropCaches() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.shrinkCaches(g.limit)
 }
 
-// Free returns by how much the process can grow below the gate. If that seems to be less than wanted, it collects
-// garbage first.
+// Free returns how many bytes the process can grow before it reaches gatePercent. If that is less than wanted, Free
+// first collects garbage, subject to the rate limit.
 func (g *Governor) Free(wanted int64) int64 {
 	if !g.fits(wanted, gatePercent) {
 		g.mu.Lock()
@@ -82,14 +88,16 @@ func (g *Governor) fits(bytes, watermark int64) bool {
 	return g.used()+bytes <= percent(g.limit, watermark)
 }
 
-// The callers of the following methods hold mu, except for those of review and keepFlushing.
+// The following methods must be called with mu held, except for review and keepFlushing.
 
-// shrinkCaches makes room for some bytes below the low watermark, as far as the caches and memtables have it.
+// shrinkCaches shrinks the caches until the process could grow by bytes and stay below the low watermark. If that isn't
+// enough, it flushes the memtables.
 func (g *Governor) shrinkCaches(bytes int64) {
 	for len(g.freed) < noCaches && !g.fits(bytes, lowPercent) {
 		g.stepDown()
 	}
-	// RocksDB enforces the limit of the memtables only when it gets a write (M1).
+	// RocksDB enforces the memtables' limit only during a write. So flush them here, because memory must be freed on an
+	// idle node too (invariant M1).
 	if g.fits(bytes, lowPercent) || time.Since(g.flushed) < flushInterval {
 		return
 	}
@@ -98,8 +106,9 @@ func (g *Governor) shrinkCaches(bytes int64) {
 	}
 }
 
-// mustDropIndexes reports whether the indexes stand between some work and the gate. They stay for a request that
-// wouldn't fit without them either.
+// mustDropIndexes reports whether indexes must be dropped. That is so if the process is already above gatePercent, or
+// if dropping them would let it grow by bytes without exceeding gatePercent. The indexes are kept if the request
+// wouldn't fit even without them.
 func (g *Governor) mustDropIndexes(bytes int64) bool {
 	if len(g.freed) == noIndexes || g.fits(bytes, gatePercent) {
 		return false
@@ -107,7 +116,7 @@ func (g *Governor) mustDropIndexes(bytes int64) bool {
 	return !g.fits(0, gatePercent) || g.fits(bytes-g.store.MemoryUse().Caches, gatePercent)
 }
 
-// stepDown goes to the next level.
+// stepDown shrinks the caches or indexes to the next entry of levels, and records how much that has freed.
 func (g *Governor) stepDown() {
 	if len(g.freed) == 0 {
 		g.log.Info("shrinking the caches, because memory is short", "used", inMiB(g.used()), "limit", inMiB(g.limit))
@@ -157,7 +166,7 @@ func (g *Governor) flush() {
 	}
 }
 
-// keepFlushing serves flush until ctx ends.
+// keepFlushing performs the flushes that the method flush requests, until ctx ends.
 func (g *Governor) keepFlushing(ctx context.Context) {
 	for {
 		select {
@@ -182,7 +191,9 @@ func (g *Governor) review() {
 	g.warnOfShortage()
 }
 
-// stepUp takes back each step for whose bytes there is room below the watermark under the one that has caused it.
+// stepUp undoes the calls of stepDown, latest first, as long as there is room for the bytes that each has freed. To
+// avoid oscillation, the process must stay below a lower watermark than the one that triggers the step. For example,
+// indexes are dropped above gatePercent, and come back only if they fit below highPercent.
 func (g *Governor) stepUp() {
 	g.collect()
 	used := g.used()
@@ -191,7 +202,8 @@ func (g *Governor) stepUp() {
 		switch {
 		case level > noCaches:
 			watermark = highPercent
-		case time.Since(g.shrunk) >= calmTime: // otherwise one spike would cost a full node its caches for good
+		case time.Since(g.shrunk) >= calmTime:
+			// Otherwise a node that normally runs above lowPercent would never get its caches back after one spike.
 			watermark = goPercent
 		}
 		if used+g.freed[level-1] > percent(g.limit, watermark) {
@@ -200,7 +212,9 @@ func (g *Governor) stepUp() {
 		used += g.freed[level-1]
 		g.freed = g.freed[:level-1]
 	}
-	g.resize() // also at the same level, because vocabularies and vectors may have become idle (M1)
+	// Resize even if the level is unchanged, to evict vocabularies and vectors that have become idle since (invariant
+	// M1).
+	g.resize()
 	if len(g.freed) == 0 {
 		g.log.Info("the caches have their full size again")
 	}

@@ -17,11 +17,11 @@ const (
 	mebibyte = 1 << 20
 	// baseMemory is what a node takes besides its budgets and models: the Go runtime, Raft, and compactions.
 	baseMemory = 64 * mebibyte
-	// The bounds of the memory for request bodies. The lower one is the largest ordinary body.
+	// These bound the memory for request bodies. The minimum is the size of the largest ordinary body.
 	minBodyMemory, maxBodyMemory = 16 * mebibyte, 256 * mebibyte
 )
 
-// These divide the memory limit.
+// These are divisors of the memory limit. For example, request bodies get 1/16 of the limit.
 const (
 	bodyShare       = 16
 	requestShare    = 8
@@ -31,10 +31,11 @@ const (
 	minVectorShare  = 10
 )
 
-// memoryBudget is the division of a node's memory, in bytes. 0 means the default of the package that gets the part.
+// memoryBudget says how a node's memory is divided, in bytes. If a field is 0, the package that uses it applies its own
+// default.
 type memoryBudget struct {
-	// bodies is for the bodies of requests, and requests for what they decode or read. They seldom fill it with both
-	// at once, and then the caches give way.
+	// bodies is the memory for raw request bodies, and requests is the memory for the data that requests decode or
+	// read. Both are seldom full at once. If they are, the caches shrink to make room.
 	bodies, requests int64
 	// rocksDB is for the block cache and the memtables.
 	rocksDB int64
@@ -42,11 +43,12 @@ type memoryBudget struct {
 	vectors int64
 }
 
-// divideMemory divides what lies below the gate of a memory limit, which is 0 if it is unknown. Models, requests and
-// explicit settings come first, then searches. RocksDB gets the rest, because the kernel caches its files too.
+// divideMemory divides the memory that a node may use before it refuses writes (memory.Gate). limit is 0 if the memory
+// limit is unknown. Models, requests and explicit settings are served first, then the indexes and caches of searches.
+// RocksDB gets the rest, because it also benefits from the kernel's page cache.
 //
-// The parts add up to more only if the explicit settings and the minimums do. Package memory then shrinks the caches
-// when they fill.
+// The parts exceed the available memory only if the explicit settings and the minimums already do. Package memory then
+// shrinks the caches when they fill.
 func (c *Config) divideMemory(limit, models int64) memoryBudget {
 	b := memoryBudget{bodies: maxBodyMemory, rocksDB: int64(c.Memory), vectors: int64(c.VectorMemory)}
 	if limit == 0 {
@@ -64,7 +66,9 @@ func (c *Config) divideMemory(limit, models int64) memoryBudget {
 	if b.rocksDB == 0 {
 		fitting := largestFitting(min(limit/maxRocksDBShare, profile), caches-searchMemory(b.vectors), c.rocksDBMemory)
 		budget := max(fitting, leastRocksDB)
-		if budget < profile { // otherwise the status names the profile as the source
+		// If the profile's budget fits, leave the field at 0, so that the status names the profile as the budget's
+		// source.
+		if budget < profile {
 			b.rocksDB = budget
 		}
 	}
@@ -73,20 +77,21 @@ func (c *Config) divideMemory(limit, models int64) memoryBudget {
 
 func wholeMiB(bytes int64) int64 { return bytes / mebibyte * mebibyte }
 
-// largestFitting returns the largest setting up to most, in whole MiB, whose cost is within room; 0 if there is none.
+// largestFitting returns the largest setting, a multiple of 1 MiB, such that setting <= most and cost(setting) <= room.
+// It returns 0 if there is none.
 func largestFitting(most, room int64, cost func(setting int64) int64) int64 {
 	exceeds := func(n int) bool { return cost(int64(n+1)*mebibyte) > room }
 	return int64(sort.Search(int(most/mebibyte), exceeds)) * mebibyte
 }
 
-// searchMemory returns the memory of all indexes and caches of searches, given that of the vector cache.
+// searchMemory returns the total memory of all search indexes and caches, given the size of the vector cache.
 func searchMemory(vectors int64) int64 {
 	options := storage.Options{VectorBytes: vectors}
 	return options.SearchBytes() + options.RowCacheBytes()
 }
 
-// rocksDBMemory returns the memory that RocksDB takes with a budget, where 0 means the smallest. --rocksdb-option can
-// make the parts of the budget larger than the whole.
+// rocksDBMemory returns the memory that RocksDB uses with a budget. A budget of 0 stands for the minimum. The result
+// exceeds the budget if --rocksdb-option has enlarged the block cache or the memtables beyond it.
 func (c *Config) rocksDBMemory(budget int64) int64 {
 	budget = max(budget, minMemoryBudget)
 	effective := c.storageOptionsWith(memoryBudget{rocksDB: budget}).Effective()
@@ -96,8 +101,9 @@ func (c *Config) rocksDBMemory(budget int64) int64 {
 	return max(budget, int64(cache+memtables))
 }
 
-// reservedMemory returns the memory that a node needs without any data: for itself, its models, and the budgets that
-// its settings promise. The default budgets of searches and requests don't count, because they follow the limit.
+// reservedMemory returns the memory that a node needs without any data: baseMemory, its models, and the budgets set by
+// --memory and --vector-memory. The default budgets of searches and requests aren't included, because they shrink with
+// the memory limit.
 func (c *Config) reservedMemory(models int64) int64 {
 	return baseMemory + models + c.rocksDBMemory(int64(c.Memory)) + int64(c.VectorMemory)
 }
@@ -118,9 +124,9 @@ func (s *server) cacheBudget() memory.Budget {
 	return memory.Budget{RocksDB: b.rocksDB, Vectors: b.vectors, Reserved: s.config.reservedMemory(s.modelMemory)}
 }
 
-// reserveModelMemory takes a model that is about to be loaded out of the budget, and warns if it doesn't fit. The
-// warning comes first, because the kernel may kill the process while the model loads. The budget can't count the models
-// from the start, because the open database says which revisions they have.
+// reserveModelMemory subtracts a model's memory from the budget, and warns if the model doesn't fit. Call it before
+// loading the model, because the kernel may kill the process during the load. The initial budget can't include the
+// models, because their revisions are known only once the database is open.
 func (s *server) reserveModelMemory(ctx context.Context, source *hub.Source) error {
 	size, err := bert.MemoryBytes(ctx, source)
 	if err != nil {
@@ -132,7 +138,8 @@ func (s *server) reserveModelMemory(ctx context.Context, source *hub.Source) err
 	return nil
 }
 
-// warnOfLowerContainerLimit says so if --memory-limit doesn't apply.
+// warnOfLowerContainerLimit logs a warning if the container's memory limit is below --memory-limit, and so overrides
+// it.
 func (s *server) warnOfLowerContainerLimit() {
 	if limit := s.config.memoryLimit(); limit < uint64(s.config.MemoryLimit) {
 		s.log.Warn("the container or service has a lower memory limit than --memory-limit, so the node uses that one",

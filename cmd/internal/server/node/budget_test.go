@@ -63,7 +63,7 @@ func (s *limitedStore) SetMemoryLimits(l storage.MemoryLimits) error {
 	return nil
 }
 
-// The warning comes before the weights are read, and names a limit with which there is none.
+// The node warns before it reads the model's weights. With the limit that the warning recommends, it no longer warns.
 func TestANodeSaysWhatMemoryItNeeds(t *testing.T) {
 	for name, row := range map[string]struct {
 		config Config

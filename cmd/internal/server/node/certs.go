@@ -56,7 +56,8 @@ func (s *server) authorityProbes() []probe.Probe {
 	}
 	trusted := func(context.Context) (string, error) {
 		all := readAuthorities(s.config.CertsDir)
-		// An organization's own bundle may have several CAs for good, but snipdb makes a second only to replace the first.
+		// Count only the CAs that snipdb has made: two of them mean that the replacement of a CA is unfinished. An
+		// organization's own bundle may have several CAs permanently.
 		ours := slices.DeleteFunc(slices.Clone(all), func(ca *x509.Certificate) bool {
 			return !strings.HasPrefix(ca.Subject.CommonName, "snipdb")
 		})

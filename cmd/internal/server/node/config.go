@@ -56,7 +56,7 @@ type Config struct {
 
 	LogFormat string
 	LogLevel  string
-	// SlowRequest is the time above which a request is logged; 0: none is.
+	// SlowRequest is the duration above which a request is logged as slow. 0 turns this logging off.
 	SlowRequest time.Duration
 
 	// For tests; see registerHidden.

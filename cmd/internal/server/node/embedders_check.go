@@ -223,8 +223,9 @@ func (s *server) otherModels() (problems []string) {
 	return problems
 }
 
-// mayHaveStandIn reports whether any embedder fits a collection's vectors in this node's shard. A shard without
-// snippets knows only their dimension.
+// mayHaveStandIn reports whether some configured embedder may have the model that made a collection's vectors, and so
+// could serve in place of the collection's own embedder. If this node's shard has no snippets of the collection, it
+// doesn't know the model, so a matching dimension is enough.
 func (s *server) mayHaveStandIn(c *snippet.Collection) bool {
 	_, configured := s.embedderOptions[c.Embedder]
 	for _, options := range s.embedderOptions {
@@ -285,8 +286,8 @@ func (s *server) registerEmbedderChecks() {
 	})
 }
 
-// lastingGenerations puts the waiting generation in the place of each changing collection. A node needs its model, and
-// may do without the old one.
+// lastingGenerations replaces each collection whose model is being changed by its waiting generation, which describes
+// the new model. A node must have the new model, but can do without the old one.
 func lastingGenerations(all []snippet.Collection) []snippet.Collection {
 	for i := range all {
 		if all[i].Changing() {

@@ -119,7 +119,8 @@ type constant struct{ prometheus.Metric }
 func (c constant) Describe(to chan<- *prometheus.Desc) { to <- c.Desc() }
 func (c constant) Collect(to chan<- prometheus.Metric) { to <- c.Metric }
 
-// A rule that adds up released series would have no result if one of them were missing.
+// The series that earlier releases exported must stay. A Prometheus rule that adds them up has no result if one is
+// missing.
 func TestTheBlockCacheHasItsReleasedKinds(t *testing.T) {
 	counters := prometheus.CollectorFunc(func(send chan<- prometheus.Metric) {
 		collectCounters(send, &storage.Counters{})

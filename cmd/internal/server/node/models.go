@@ -36,7 +36,9 @@ func (s *server) loadModels(ctx context.Context) error {
 		options := c.options
 		if c.isLocal() {
 			models := stored[name]
-			if len(models) == 0 { // an embedder that no collection names may be a stand-in for any of them
+			// An embedder that no collection names may still be meant to serve some collection's old vectors during a
+			// change of model. So consider the models of all collections.
+			if len(models) == 0 {
 				models = slices.Concat(slices.Collect(maps.Values(stored))...)
 			}
 			options, err = s.loadEmbedder(ctx, name, c, models)

@@ -40,7 +40,8 @@ func TestTheOldModelServesUnderAnotherName(t *testing.T) {
 			putNote(t, first, inFirst, "crane")
 			wantMatch(t, second, inFirst)
 
-			// A program repeats its settings. That expires what the second shard has learned, so its leader asks again.
+			// A program puts the same settings again. That invalidates what the second shard has learned about the
+			// model, so its leader asks the other shard again.
 			nodetest.Request(t, "PUT", second+notes, `{"embedder":"local"}`)
 			putNote(t, first, inSecond, "ship")
 			wantMatch(t, first, inSecond)

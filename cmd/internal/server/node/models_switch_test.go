@@ -17,7 +17,8 @@ import (
 
 const settled = "?consistency=linearizable"
 
-// waitForChange waits until the notes' change of the model, which is nil after the switch, meets a condition.
+// waitForChange waits until done accepts the state of the model change in the collection "notes". After the switch,
+// done gets nil.
 func waitForChange(t *testing.T, base, what string, done func(change *wire.ModelChange) bool) (c wire.Collection) {
 	t.Helper()
 	proctest.Eventually(t, what, func() error {
@@ -35,7 +36,8 @@ func waitForChange(t *testing.T, base, what string, done func(change *wire.Model
 
 func hasSwitched(change *wire.ModelChange) bool { return change == nil }
 
-// wantMatch fails unless a search by meaning compares the query with the document's vector of the same model.
+// wantMatch checks that a vector search finds the document with a similarity near 1, which shows that one model has
+// embedded both the query and the document.
 func wantMatch(t *testing.T, base, id string) {
 	t.Helper()
 	status, text := nodetest.Send(t, "POST", base+notes+"/search"+settled,
@@ -242,8 +244,9 @@ func TestWithoutTheOldModelSearchesUseWordsUntilTheSwitch(t *testing.T) {
 	wantMatch(t, base, "a")
 }
 
-// startStalledChange begins a change that can't switch, because the new model fails in the second shard. The first
-// shard has the document id with both vectors. The results are the first shard's address and models.
+// startStalledChange begins a change of model that can't finish, because the new model fails in the second shard. It
+// returns the first shard's address, the id of a document in that shard with both an old and a new vector, and the
+// shard's two models.
 func startStalledChange(t *testing.T) (base, id string, old, next *axisModel) {
 	t.Helper()
 	base, old, next = startWithTwoModels(t, "n1")
@@ -296,7 +299,8 @@ func TestCallsGoOnWhileTheOldModelsKeyIsRevoked(t *testing.T) {
 func TestARepeatedReembedKeepsTheVectorsThatTheModelStillMakes(t *testing.T) {
 	t.Parallel()
 	base, id, old, next := startStalledChange(t)
-	// A client's new vector shows whether the generation is still the same, because the embedder can't make it again.
+	// Store a client's own vector for the new model. The embedder can't recreate it, so it survives only if a repeated
+	// reembed keeps the new vectors instead of starting over.
 	nodetest.Request(t, "POST", base+notes+"/docs/"+id+"/snippets",
 		`{"snippets":[{"content":" ","vector":[1,1],"model":"next"}]}`)
 	repeat := func(when string, wantKept bool) {

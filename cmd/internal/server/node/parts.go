@@ -142,7 +142,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 	rootToken, err := s.config.rootToken()
 	o := httpapi.Options{
 		Logger:           s.log,
-		SlowRequest:      cmp.Or(s.config.SlowRequest, -1), // in the options, 0 means the default
+		SlowRequest:      cmp.Or(s.config.SlowRequest, -1), // -1 turns it off; 0 would select the default
 		Registerer:       s.registry,
 		Gatherer:         s.registry,
 		Now:              s.now,
@@ -260,7 +260,8 @@ func (s *server) verifyState(
 // staleBytes implements cluster.Parts.StaleBytes.
 func (s *server) staleBytes(snapshotID string) uint64 {
 	live, err := storage.LiveDir(s.dir.State())
-	if err != nil { // without the live files, none is known to be replaced
+	// Without the live database's folder, there is no telling which files are stale.
+	if err != nil {
 		return 0
 	}
 	return s.dir.StaleBytes(live, snapshotID)

@@ -46,8 +46,9 @@ func (s *server) keepReclaiming(ctx context.Context) {
 	}
 }
 
-// awaitReclaim waits for the next attempt, and returns false if ctx ends first. The pause ends early when the node
-// begins to refuse writes, because the compactions then get more room than the last attempt had.
+// awaitReclaim waits until the next attempt to reclaim space, and returns false if ctx ends first. The pause ends early
+// when the node begins to refuse writes for lack of space. Compactions may then use the disk's reserve too, so they may
+// succeed where the last attempt had no room.
 func (s *server) awaitReclaim(ctx context.Context, pause time.Duration) bool {
 	neededSpace := s.needsSpace()
 	for ; pause > 0; pause -= reclaimInterval {
@@ -72,7 +73,8 @@ func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
 		return stats.DataBytes(), uint64(newest.Size)
 	}
 	data, snapshot := size()
-	// A leader's snapshot is stored before it replaces the database, and would look like wasted space until then.
+	// Don't reclaim while the node installs a snapshot from the leader. Until that snapshot has replaced the database,
+	// its files would look like wasted space.
 	if s.group.LocalStatus().Restoring {
 		return false, false
 	}

@@ -29,7 +29,8 @@ type reporter struct {
 	runner   probe.Runner
 }
 
-// Report runs all probes, or only those of one name. store replaces the backup store of the settings.
+// Report runs the probes with the name only, or all probes if only is "". If store is set, it is probed instead of the
+// configured backup store.
 func (r *reporter) Report(ctx context.Context, only, store string) (*wire.Report, error) {
 	status, err := r.s.shards.Status(ctx, r.s.group.Status)
 	if err != nil {
@@ -55,8 +56,8 @@ func (r *reporter) Report(ctx context.Context, only, store string) (*wire.Report
 	return report, nil
 }
 
-// newestBackup returns the times of this shard's newest backup, or nil. A failure is no observation, because a healthy
-// store may take longer to list a day's log than a probe has.
+// newestBackup returns when this shard's newest backup was taken and where its archived log ends, or nil. A failure
+// isn't reported, because even a healthy store may need more than probe.Timeout to list a day's log.
 func (r *reporter) newestBackup(ctx context.Context, store string) (taken, until *wire.Time) {
 	cluster := r.s.fsm.ClusterID()
 	var from, to time.Time // may be read only if the probe has ended
@@ -70,7 +71,7 @@ func (r *reporter) newestBackup(ctx context.Context, store string) (taken, until
 	return &wire.Time{Time: from}, &wire.Time{Time: to}
 }
 
-// check returns a probe without a value.
+// check returns a probe that only succeeds or fails, and has no value to compare between nodes.
 func check(name, subject string, f func(context.Context) error) probe.Probe {
 	run := func(ctx context.Context) (string, error) { return "", f(ctx) }
 	return probe.Probe{Name: name, Subject: subject, Run: run}
@@ -102,8 +103,8 @@ func (r *reporter) peerProbes(status *wire.Status) (probes []probe.Probe) {
 	return probes
 }
 
-// hasPublishedPort reports whether a node advertises its API on loopback, but Raft elsewhere, as under Compose. That
-// address is for clients on the containers' host, so only snipctl can check it.
+// hasPublishedPort reports whether a node advertises a loopback address for its API, but not for Raft, as under Docker
+// Compose. Such an API address works only on the containers' host, so snipctl can check it, but other nodes can't.
 func hasPublishedPort(n wire.NodeStatus) bool {
 	api, err := url.Parse(n.HTTPAddr)
 	raftHost, _, _ := net.SplitHostPort(n.RaftAddr)
@@ -124,8 +125,8 @@ func (r *reporter) storeProbes(store string) []probe.Probe {
 	return probes
 }
 
-// checkStore returns a probe that ends early: a healthy store may take longer to list than a probe has, which must not
-// become a finding.
+// checkStore returns a probe that cancels find before probe.Timeout is reached. Even a healthy store may be slow to
+// list, which must not be reported as a timeout.
 func checkStore(name string, find func(context.Context) error) probe.Probe {
 	return check(name, "", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, probe.Timeout*2/3)
@@ -134,8 +135,9 @@ func checkStore(name string, find func(context.Context) error) probe.Probe {
 	})
 }
 
-// folderProbes check that the node has its files, and can create more. Open files keep working after they were deleted
-// or their folder was moved or made read-only, and a node writes backups only when it is its turn.
+// folderProbes check that the node's files still exist, and that it can create files in its folders. Such faults would
+// otherwise go unnoticed for a while. Open files keep working after they are deleted, or after their folder is moved or
+// made read-only. And a node writes to the backup folder only while it is the backup node.
 func (r *reporter) folderProbes() []probe.Probe {
 	dir := r.s.dir
 	probes := []probe.Probe{check(probe.Folder, "data directory", func(context.Context) error {
@@ -144,7 +146,8 @@ func (r *reporter) folderProbes() []probe.Probe {
 	probes = append(probes, check(probe.DataFiles, "", func(context.Context) error { return dir.CheckOpenFiles() }))
 	if store, err := url.Parse(r.s.backups.Scheduled()); err == nil && store.Scheme == "file" {
 		probes = append(probes, check(probe.Folder, "backups", func(context.Context) error {
-			return checkWritable(nearestExisting(filepath.Join(store.Path, "data"))) // a backup creates the rest
+			// Check the closest folder that exists, because a backup creates the missing ones below it.
+			return checkWritable(nearestExisting(filepath.Join(store.Path, "data")))
 		}))
 	}
 	return probes
@@ -159,7 +162,7 @@ func checkWritable(folders ...string) error {
 	return nil
 }
 
-// nearestExisting returns an absolute path, or else its closest ancestor that exists.
+// nearestExisting returns path if it exists, and otherwise its closest ancestor that does. path must be absolute.
 func nearestExisting(path string) string {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nearestExisting(filepath.Dir(path))
@@ -167,7 +170,8 @@ func nearestExisting(path string) string {
 	return path
 }
 
-// modelProbes send short texts to each model server. A follower's wrong key would otherwise show when it leads.
+// modelProbes send short texts to each model server. Otherwise a wrong API key on a follower might go unnoticed until
+// that node becomes the leader.
 func (r *reporter) modelProbes() (probes []probe.Probe) {
 	config := r.s.config
 	for _, name := range slices.Sorted(maps.Keys(config.Embedders)) {

@@ -27,7 +27,7 @@ import (
 // loaded is what Load has read, so that a report can load the settings again and compare.
 type loaded struct {
 	file string
-	// repeatable is false if the file or that of a key can be read only once, as a pipe can.
+	// repeatable is false if the settings file, or the file of an API key, can be read only once, like a pipe.
 	repeatable bool
 	flags      *pflag.FlagSet
 	// values has the settings by name. Some have secrets, so only the names may be shown.
@@ -37,7 +37,7 @@ type loaded struct {
 // rootTokenValue is the name of the root token among loaded.values.
 const rootTokenValue = "root token"
 
-// remember sets c.loaded. The settings are valid.
+// remember records the settings in c.loaded. They must have been validated.
 func (c *Config) remember(f *pflag.FlagSet, file string) {
 	values := map[string]string{}
 	for name := range c.sources {
@@ -92,7 +92,8 @@ func (c *Config) reload() (*Config, error) {
 
 // probes report on the settings, and on the files that they name.
 func (c *Config) probes() []probe.Probe {
-	reload := sync.OnceValues(c.reload) // it runs within a probe, because reading the files may hang
+	// Reload lazily, inside a probe and so under its timeout, because reading the files may hang.
+	reload := sync.OnceValues(c.reload)
 	probes := []probe.Probe{
 		check(probe.NextStart, "", func(context.Context) error { return c.checkNextStart(reload) }),
 		check(probe.SettingsFile, "", func(context.Context) error { return c.checkUnchanged(reload) }),
@@ -105,7 +106,8 @@ func (c *Config) probes() []probe.Probe {
 	return probes
 }
 
-// checkNextStart repeats the steps of a start that read the operator's files.
+// checkNextStart returns an error if a restart would fail with the settings, certificates and model folders as they are
+// now.
 func (c *Config) checkNextStart(reload func() (*Config, error)) error {
 	next, err := reload()
 	if err != nil {
@@ -121,7 +123,7 @@ func (c *Config) checkNextStart(reload func() (*Config, error)) error {
 	if err := next.storageOptions().Validate(); err != nil {
 		return err
 	}
-	// The limit that is in effect is judged by the node's metrics.
+	// Check the memory limit only if it was lowered. Doctor judges the current limit from the node's metrics.
 	if limit := next.memoryLimit(); limit < baseMemory && limit < c.memoryLimit() {
 		return fmt.Errorf("it would refuse writes with a memory limit of %d bytes; give it at least %dMiB",
 			limit, next.neededMemory(0)/mebibyte)
@@ -166,8 +168,9 @@ func (c *Config) checkUnchanged(reload func() (*Config, error)) error {
 	return fmt.Errorf("changed since the start, and not in effect: %s", strings.Join(changed, ", "))
 }
 
-// sharedSettings returns the settings that must not depend on which node serves a request, leads or makes the backups.
-// The status compares the embedders' models.
+// sharedSettings returns the settings that must be the same on all nodes, so that it doesn't matter which node serves a
+// request, leads or makes the backups. The embedders' models are left out, because the cluster's status already
+// compares them.
 func (c *Config) sharedSettings() map[string]string {
 	shared := map[string]string{
 		"root-token-file": "",
@@ -180,7 +183,7 @@ func (c *Config) sharedSettings() map[string]string {
 	if token := c.loaded.values[rootTokenValue]; token != "" {
 		shared["root-token-file"] = "a token with checksum " + fingerprint([]byte(token))
 	}
-	// Each machine may have its own model server, or its own path to the model.
+	// Compare only the model's name, because each machine may have its own model server, or its own path to the model.
 	if c.Reranker.isRemote() {
 		shared["reranker"] = cmp.Or(c.Reranker.Model, "a rerank API")
 	} else if c.Reranker.Source != "" {

@@ -11,11 +11,13 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// comparedCollections limits what a report sends to a model server, which may cost money.
+// comparedCollections is how many collections a report checks for each embedder. Each check calls the model server,
+// which may cost money.
 const comparedCollections = 8
 
-// vectorsProbe fails if an embedder no longer makes the vectors that it has stored. A server that fails or is slow is
-// the finding of another probe, so this one ends early, with what it has found until then.
+// vectorsProbe returns a probe that fails if an embedder now returns different vectors for texts that it has embedded
+// before. Another probe reports a model server that fails or is slow. So this probe ignores errors, stops before the
+// timeout, and reports the differences that it has found by then.
 func (r *reporter) vectorsProbe(name string) probe.Probe {
 	return check(probe.Vectors, "embedder "+name, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, probe.Timeout*2/3)
@@ -34,12 +36,13 @@ func (r *reporter) vectorsProbe(name string) probe.Probe {
 	})
 }
 
-// collectionsToCompare returns collections with vectors of an embedder. Those whose settings are oldest come first, so
-// one that is embedded again makes room for the next.
+// collectionsToCompare returns up to comparedCollections collections that have vectors from an embedder. It prefers the
+// collections whose settings are oldest. A reembed updates the settings, so once the operator has repaired a
+// collection, the next report checks another.
 func (r *reporter) collectionsToCompare(name string) []snippet.Collection {
 	all := slices.DeleteFunc(storedCollections(r.s.store), func(c snippet.Collection) bool {
-		// No model is recorded for clients' vectors, or for those that are being dropped. The status reports a model
-		// with another name.
+		// Skip a collection without a recorded model: its vectors come from clients, or are being dropped. Also skip
+		// one whose model has a different name than the embedder's, because the status already reports that.
 		fits := r.s.embedderOptions[name].CheckCollection(&c) == nil
 		return c.Embedder != name || c.Changing() || c.Embedded == 0 || c.Model == "" || !fits
 	})

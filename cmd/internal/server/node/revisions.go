@@ -145,7 +145,7 @@ func (s *server) storedModels() (map[string][]string, error) {
 	for _, c := range collections {
 		if c.Changing() { // both models are needed until the switch
 			if c.Embedder == c.Next.Embedder {
-				c.Embedder = "" // the new model has taken over the name
+				c.Embedder = "" // the embedder's name now refers to the new model
 			}
 			c.Next = snippet.NextGeneration{}
 			collections = append(collections, c)

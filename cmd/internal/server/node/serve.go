@@ -409,7 +409,8 @@ func (s *server) serveAPI() error {
 	return nil
 }
 
-// fatalLogTimeout bounds the wait for the last line of the log, which may be on the very disk that hangs.
+// fatalLogTimeout limits how long fatal tries to log its error before the process exits. The log may be on the disk
+// whose hanging has caused the error.
 const fatalLogTimeout = 5 * time.Second
 
 // fatal ends the process when going on could lose or fork data. It doesn't close

@@ -18,7 +18,8 @@ func (s *server) openShards(ctx context.Context) (err error) {
 	if err := s.checkShard(); err != nil {
 		return err
 	}
-	// The endpoint of a Raft group is named after its shard, and no shard's name has a slash.
+	// This name can't collide with a Raft group's endpoint, which is named after its shard, because no shard's name has
+	// a slash.
 	endpoint := s.host.NewEndpoint("/shards")
 	s.ping = endpoint.Ping
 	s.shards, err = shards.Open(ctx, shards.Options{

@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// readyTimeout is how long the restored shards may take to serve. They first finish the transactions that were open
-	// at the point in time.
+	// readyTimeout is how long the restored shards may take to become ready. They must first finish the transactions
+	// that were open at the restored point in time.
 	readyTimeout = 10 * time.Minute
 	readyPoll    = 100 * time.Millisecond
 )
@@ -77,8 +77,8 @@ at the end. Documents that have expired by now are left out.`,
 	return cmd
 }
 
-// query checks the flags that select documents, so that a mistake doesn't show only after the restore. An empty one may
-// be an unset variable, and would export too much.
+// query builds the export's query from the flags. It validates them now, so that a mistake shows before the long
+// restore. It refuses an empty flag, which may come from an unset shell variable and would select too many documents.
 func (f *exportFlags) query(given func(flag string) bool) (query client.ExportQuery, err error) {
 	if given("to-index") && f.target.Index == 0 {
 		return query, errors.New("--to-index must be above 0")
@@ -129,7 +129,8 @@ func (f *exportFlags) export(
 	if err != nil {
 		return err
 	}
-	if !signal.Ignored(syscall.SIGHUP) { // a closed terminal must not leave a copy of all data behind
+	// Clean up on SIGHUP too, so that closing the terminal doesn't leave the temporary copy of all data behind.
+	if !signal.Ignored(syscall.SIGHUP) {
 		var stop func()
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer stop()
@@ -140,7 +141,8 @@ func (f *exportFlags) export(
 	}
 	past := &pastCluster{nodeFlags: f.nodeFlags, dir: dir, messages: messages}
 	defer func() {
-		if err != nil && ctx.Err() != nil { // whatever step has noticed it would only say "context canceled"
+		// After an interrupt, the failed step's own error would only say "context canceled".
+		if err != nil && ctx.Err() != nil {
 			err = errors.New("the export was interrupted: run it again")
 		}
 		err = errors.Join(err, past.close())
@@ -184,7 +186,7 @@ func exportCollection(
 	}
 	sum, err := exportfile.WriteDocuments(file, 0, query, export, messages)
 	if err != nil {
-		// Nothing can continue them.
+		// Remove the partial files, because an export from backups can't be continued.
 		_ = os.Remove(file + exportfile.PartialSuffix)
 		_ = os.Remove(file + exportfile.TimesSuffix + exportfile.PartialSuffix)
 		return err

@@ -32,7 +32,7 @@ type pastCluster struct {
 	messages io.Writer
 	shards   []string // the restored ones; the default shard is first
 
-	// running ends when a node fails, or with stop. Both are nil before start.
+	// running is cancelled when a node fails, or when stop is called. Both fields are nil before start.
 	running context.Context
 	stop    context.CancelCauseFunc
 	nodes   sync.WaitGroup
@@ -54,7 +54,7 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 		}
 	}
 	first := restoreFlags{from: from, target: target}
-	found, err := first.find(ctx, store) // it settles the point in time, for all shards
+	found, err := first.find(ctx, store) // find also chooses the point in time for all shards
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,8 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 	if err := p.restoreShard(ctx, shards.Default, first); err != nil {
 		return err
 	}
-	// The catalog names the other shards, and not the backup, because they may have joined after it.
+	// Take the list of other shards from the restored catalog. The backup's manifest would lack any shard that has
+	// joined after the backup was taken.
 	restored, err := openStopped(p.dataDir(shards.Default), p.storageSettings(io.Discard), quiet(p.messages))
 	if err != nil {
 		return err
@@ -90,7 +91,8 @@ func (p *pastCluster) restoreShard(ctx context.Context, shard string, f restoreF
 	f.forExport = true
 	f.nodeFlags = p.nodeFlags
 	p.shards = append(p.shards, shard)
-	return restoreNode(ctx, f, io.Discard, p.messages) // its output says how to start a node
+	// Discard the restore's instructions for starting the node, which don't apply to an export.
+	return restoreNode(ctx, f, io.Discard, p.messages)
 }
 
 func (p *pastCluster) dataDir(shard string) string { return filepath.Join(p.dir, "shard-"+shard) }
@@ -100,13 +102,15 @@ func pastNodeID(i int) string { return fmt.Sprint("export-", i+1) }
 // start starts the nodes, and returns a client for them. They may not be ready yet.
 func (p *pastCluster) start(ctx context.Context) (*client.Client, error) {
 	p.running, p.stop = context.WithCancelCause(ctx)
-	// The token replaces those of that time, and keeps the machine's other users from the API.
+	// With a new root token, the export needs none of the tokens in the restored data. The token also keeps the
+	// machine's other users out of the API.
 	token := rand.Text() + rand.Text()
 	tokenFile := filepath.Join(p.dir, "token")
 	if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
 		return nil, err
 	}
-	// Each node measures the whole process, so all get the whole limit. The restore has shown the warnings.
+	// Each node gets the whole memory limit, because each measures the memory of the whole process. The restore has
+	// already printed any warnings about the settings.
 	limit := p.storageSettings(io.Discard).MemoryLimit
 	var url string // of the default shard
 	for i, shard := range p.shards {
@@ -114,7 +118,8 @@ func (p *pastCluster) start(ctx context.Context) (*client.Client, error) {
 			"--node-id", pastNodeID(i), "--shard", shard, "--data-dir", p.dataDir(shard),
 			"--root-token-file", tokenFile,
 			"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--log-level", "error",
-			// The machine may be a node's too. An export needs no caches, and writes next to nothing.
+			// Use few resources, because a real node may run on this machine too. An export needs no caches, and writes
+			// almost nothing.
 			"--profile", "small", "--vector-memory", "64MiB", "--disk-low-bytes", "16MiB",
 			"--memory-limit", limit.String(),
 		}

@@ -118,7 +118,8 @@ func inspect(path string, replay bool, replayTo uint64, warnings io.Writer) (_ *
 		return nil, err
 	}
 	if r.TakeSnapshot {
-		// The snapshot needs every file of the state, and opening it doesn't notice all that are missing.
+		// The snapshot will need every file of the state. Check them, because opening the database doesn't detect every
+		// missing file.
 		if err := verifyFiles(dir); err != nil {
 			r.Violation = err.Error()
 		}

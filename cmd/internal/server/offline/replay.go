@@ -70,7 +70,7 @@ func (r *Report) replay(dir *datadir.Dir, db *storage.DB, to uint64, warnings io
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
 	config := nodeFlags{}.storageSettings(io.Discard) // openState has shown the warnings
-	config.Profile = string(storage.Small)            // the node's own state is open too
+	config.Profile = string(storage.Small)            // save memory, because the node's own state is open too
 	store, err := config.OpenOffline(filepath.Join(scratch, "state"), quiet(warnings))
 	if err != nil {
 		return err

@@ -152,8 +152,8 @@ func (f *restoreFlags) find(ctx context.Context, store *backup.Store) (found *ba
 	return f.alignWithShards(ctx, store, found)
 }
 
-// writeNode fills the data directory, which the caller has locked, with the first node of a new cluster. It writes
-// the operator's next steps to report, and its progress to warnings.
+// writeNode fills the data directory, which the caller has locked, with the first node of a new cluster. It prints the
+// operator's next steps to the writer report, and its progress to the writer warnings.
 func (f *restoreFlags) writeNode(
 	ctx context.Context, store *backup.Store, found *backup.Backup, report, warnings io.Writer,
 ) (err error) {

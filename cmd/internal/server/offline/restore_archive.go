@@ -46,7 +46,8 @@ type archiveEnd struct {
 	at    time.Time
 }
 
-// archiveEnds returns the ends of a backup's cluster and of its other shards, by cluster id.
+// archiveEnds returns the archiveEnd of a backup's own shard and of each other shard in its cluster, keyed by the
+// shards' cluster ids.
 func archiveEnds(ctx context.Context, store *backup.Store, found *backup.Backup) (map[string]archiveEnd, error) {
 	ends := map[string]archiveEnd{found.ClusterID: {}}
 	for _, shard := range found.Shards {
@@ -73,12 +74,14 @@ func archiveEnds(ctx context.Context, store *backup.Store, found *backup.Backup)
 	return ends, nil
 }
 
-// printLeftOut says what the store has beyond a restore that has ended at the entry last. others are the cluster ids,
-// by name, of the shards that must be restored to the same point in time.
+// printLeftOut tells the operator about data in the store that is newer than the restored state, which ends at the log
+// index last. others maps the name of each other shard that must be restored to the same point in time to its cluster
+// id.
 func (f *restoreFlags) printLeftOut(
 	warnings io.Writer, ends map[string]archiveEnd, cluster string, last uint64, others map[string]string,
 ) {
-	// An export of an earlier state loses no later write. Where the store ends still tells how recent it can be.
+	// Unlike a restore, an export of an earlier state loses no writes, so don't warn. Just say where the store ends, in
+	// case the user wants a more recent export.
 	if f.forExport && ends[cluster].index > last {
 		fmt.Fprintf(warnings, "the export is of an earlier state; the store continues up to %s\n",
 			ends[cluster].at.UTC().Format(time.RFC3339))

@@ -23,7 +23,8 @@ func (p *progress) step(what string) {
 	p.printed = time.Now()
 }
 
-// count says how much of the step is done, now and then and at its end.
+// count prints how much of the step is done. It prints at most once per progressEvery, and always when the step is
+// complete.
 func (p *progress) count(done, total int64, unit string) {
 	if done != total && time.Since(p.printed) < progressEvery {
 		return
@@ -36,7 +37,7 @@ func (p *progress) count(done, total int64, unit string) {
 type countedLog struct {
 	raft.LogStore
 	shown       *progress
-	after, last uint64 // the entries that are replayed
+	after, last uint64 // the replay covers the indexes from after+1 to last
 }
 
 // GetLog reads an entry, and counts it as done.

@@ -12,13 +12,14 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 )
 
-// nodeFlags tell a command the settings of the node in whose place it runs.
+// nodeFlags are the flags through which an offline command gets the node's settings.
 type nodeFlags struct {
 	config      string // the node's settings file; may be empty
 	memoryLimit settings.Bytes
 }
 
-// register adds the flags. configSets names the command's other flags that the file sets.
+// register adds the flags. configSets goes into the help of --config, and lists the command's other flags that take
+// their values from that file.
 func (f *nodeFlags) register(flags *pflag.FlagSet, configSets string) {
 	flags.StringVar(&f.config, "config", "",
 		"the node's settings, as for serve: they set "+configSets+" and --memory-limit")

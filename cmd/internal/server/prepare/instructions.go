@@ -57,7 +57,8 @@ func (p *plan) instructions() string {
 	return s.String()
 }
 
-// sayRestartOthers is for a user who moves a node of a shard that hasn't formed yet, which this command can't see.
+// sayRestartOthers adds the instruction for moving a node before its shard has formed: the shard's other nodes must be
+// restarted too. The instruction begins with "if", because this command can't know whether the shard has formed.
 func (p *plan) sayRestartOthers(s *steps) {
 	if p.movesFirstNode() {
 		s.say("If the shard %s hasn't formed yet, also start or restart its other nodes, with their new folders.",
@@ -65,7 +66,8 @@ func (p *plan) sayRestartOthers(s *steps) {
 	}
 }
 
-// sayBeginAgain is for a user who removes a node that such a shard needs to form. Only that run says so.
+// sayBeginAgain adds the instruction for removing a node that its shard needs in order to form: if the nodes have never
+// run, the user must set the shard up again. Only the run that removes the node prints this.
 func (p *plan) sayBeginAgain(s *steps) {
 	before := &inventory{Nodes: p.previous}
 	for _, shard := range p.inventory.shardNames() {

@@ -12,13 +12,13 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 )
 
-// warning is about a change of settings that the nodes would accept without a word, although it may do harm.
+// warning describes a change of settings that the nodes would accept silently, although it may do harm.
 type warning struct {
 	text  string
 	nodes []member
 }
 
-// losses say what follows if a setting disappears.
+// losses lists the settings whose removal causes a warning, each with its effect on a node.
 var losses = []struct{ key, effect string }{
 	{backups.ConfigKey, "makes no scheduled backups"},
 	{"model", "can't embed texts or queries with that model"},
@@ -67,7 +67,7 @@ func dataDirOf(values map[string]any) string {
 	return dir
 }
 
-// warn adds a warning for a node. Nodes with the same text share one.
+// warn adds a warning for a node. If several nodes get the same text, they are listed in one warning.
 func (p *plan) warn(m member, text string) {
 	if i := slices.IndexFunc(p.warnings, func(w warning) bool { return w.text == text }); i >= 0 {
 		p.warnings[i].nodes = append(p.warnings[i].nodes, m)

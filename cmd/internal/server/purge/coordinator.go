@@ -163,7 +163,7 @@ func (c *coordinator) show(n shards.Node, state wire.PurgeNode) {
 
 // listBackups records what the backup stores still have.
 func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
-	urls := map[string]bool{}     // true if the request names it
+	urls := map[string]bool{}     // the stores; true for those that the request names
 	purged := map[string]uint64{} // by cluster id, the last log index that may have deleted data
 	for _, url := range c.in.Backups {
 		urls[strings.TrimRight(url, "/")] = true
@@ -190,12 +190,13 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 		}
 		err = fmt.Errorf("all nodes are purged, but the backups in %s can't be listed: %w", store.URL, err)
 		errs = append(errs, err)
-		if !urls[url] && !errors.Is(err, backup.ErrDamaged) { // a purge doesn't depend on the store of the schedule
+		// An unreachable store is only a warning if it comes from the schedule, and the request hasn't named it.
+		if !urls[url] && !errors.Is(err, backup.ErrDamaged) {
 			warnings = append(warnings, err.Error())
 		}
 	}
-	// The status is failed all the same: to a client that doesn't read warnings, ok says that no other store has
-	// backups.
+	// Even if all errors are only warnings, the purge's status is "failed". A client that doesn't read warnings would
+	// take "ok" to mean that the list of remaining backups is complete.
 	if len(warnings) == len(errs) {
 		c.update(func(p *wire.Purge) { p.Warnings = warnings })
 	}

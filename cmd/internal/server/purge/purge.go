@@ -10,9 +10,10 @@
 //  3. scrub, on one node of each shard: remove, through the log, the rows that still name deleted documents.
 //  4. erase, on every node: rewrite the database, replace the snapshot, and erase the log up to here.
 //
-// A node runs a step as a job in the background (jobs.go). One request both starts and polls a job, so a node that has
-// restarted begins its step again. So does a node that has received a snapshot, because the sender may not have been
-// purged yet. The purge is done when the coordinator polls all members, and none has begun again.
+// A node runs a step as a job in the background (jobs.go). The same request both starts and polls a job, so a node that
+// has restarted begins its step again at the next poll. A node that has received a snapshot also begins again, because
+// the snapshot's sender may not have been purged yet. The purge is done when a poll of all members finds that none has
+// had to begin again.
 package purge
 
 import (

@@ -287,8 +287,8 @@ func (r *Runner) replaceSnapshot(ctx context.Context, index uint64, doing func(s
 	})
 }
 
-// awaitArchive has the shard's backup node archive the log up to an index, unless the store is away. Any node may be
-// the next to continue the archive, so none may erase entries before that.
+// awaitArchive asks the shard's backup node to archive the log up to index, and waits until it has, unless the store is
+// unreachable. Every node must wait before it erases these entries, because any node may become the next backup node.
 func (r *Runner) awaitArchive(ctx context.Context, index uint64) error {
 	status, err := r.o.Group.Status(ctx)
 	if err != nil {
