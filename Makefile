@@ -20,7 +20,9 @@ PYTHON := python3
 # Unless RocksDB 7.8 is installed, every command gets the flags for the libraries that `setup` unpacks.
 LIBRARIES := $(dir $(lastword $(MAKEFILE_LIST)))deploy/libraries.sh
 libraries  = $(shell CXX='$(CXX)' $(LIBRARIES) $1)
-# This runs before `setup`. With flags that apt's RocksDB then makes needless, the next build would compile all again.
+# UNPACKED holds the preprocessor flags for the unpacked libraries. make computes it before `setup` runs, so it must
+# already be empty if `setup` is about to install RocksDB with apt. Otherwise the first and the second build would have
+# different flags, and Go would compile everything twice.
 UNPACKED  := $(shell export CXX='$(CXX)'; $(dir $(LIBRARIES))setup.sh installs-rocksdb || $(LIBRARIES) --print CGO_CPPFLAGS)
 ifneq ($(UNPACKED),)
 export CGO_LDFLAGS  := $(call libraries,--print CGO_LDFLAGS)
@@ -61,7 +63,8 @@ setup: ## check the tools, and download RocksDB if it is missing; build does thi
 
 BUILD_SNIPCTL = CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/snipctl ./cmd/snipctl
 
-# Without the static C and C++ libraries, the server is linked with the shared ones. Only packaging refuses that.
+# The server is linked statically if the static C and C++ libraries are available, and dynamically otherwise. Only the
+# packaging targets refuse a dynamically linked server.
 STATIC_IF_POSSIBLE = $(if $(or $(LIBC),$(call libraries,--can-link-statically && echo yes)),$(STATIC))
 
 build: setup ## build bin/snipdb and bin/snipctl
@@ -132,7 +135,7 @@ FULL_STEPS := test-long test-e2e test-shards test-clients test-models test-chaos
 lint: setup ## check Go, Python, TypeScript and shell scripts
 	@.ci/steps $(LINT_STEPS)
 
-# A released name for test-unit.
+# quick is an alias for test-unit. It stays because earlier releases had it.
 quick: setup
 	@.ci/steps test-unit
 
@@ -150,8 +153,10 @@ lint-and-test: setup ## lint, test and test-full with one summary, as in CI
 $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
 $(TEST_STEPS) $(FULL_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
 
-# CACHED is `go test` with a report of the skipped tests, and leaves vet to lint-vet. GOTEST also bypasses the test cache.
-# So does CACHED in CI, and with other settings of rapid, which reads them before Go records what a test depends on.
+# CACHED runs `go test` and reports the skipped tests. It turns vet off, because lint-vet runs vet. GOTEST is the same
+# command, but always bypasses Go's test cache. CACHED bypasses the cache only in CI, or if a RAPID_* variable differs
+# from our default. The property-testing library rapid reads these variables before Go starts to record a test's inputs,
+# so Go would reuse a result that was cached with different settings.
 OTHER_INPUTS := $(filter-out 1,$(RAPID_SEED))$(filter-out RAPID_SEED,$(filter RAPID_%,$(.VARIABLES)))
 CACHED := go run ./cmd/internal/test/gotest -vet=off -timeout 15m $(if $(CI)$(OTHER_INPUTS),-count 1)
 GOTEST := $(CACHED) -count 1
@@ -162,16 +167,16 @@ COZO      := $(HARNESSES)/compare/postgres/cozo
 SEARCH    := $(HARNESSES)/compare/search
 GROWN     := $(HARNESSES)/compare/grown
 
-# A directive such as //test:shards gives a test its step: see $(HARNESSES)/steps. TESTS selects those of the current
-# target. Its pattern would fill a screen, so the commands with it aren't echoed. Every test command needs a -run:
-# without one, only the tests of test-unit and test-cluster run (see storage/teststep).
+# A directive such as //test:shards assigns a test to a step: see $(HARNESSES)/steps. TESTS expands to the arguments
+# that select the tests of the current target. They would fill a screen, so commands that use TESTS aren't echoed. Every
+# test command needs a -run flag: without it, only the tests of test-unit and test-cluster run (see storage/teststep).
 steps = $(or $(shell go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(TEST_STEPS) $(FULL_STEPS) test-arm64' $1), \
 	$(error can't select the tests of $@))
 TESTS = $(call steps,run $@)
 
-# test-unit and test-long run more at once than two cores would by default, because many of their tests wait for a disk
-# or a timer. The steps after them start Raft clusters, whose election timers would fire if other tests took the CPU away.
-# So they run one package at a time, and only tests that mostly wait run in parallel.
+# test-unit and test-long run more tests at once than Go does by default on two cores, because many of their tests wait
+# for a disk or a timer. The steps after them start Raft clusters, whose election timers would fire if other tests took
+# the CPU away. So those steps run one package at a time, and only tests that mostly wait run in parallel.
 test-unit:
 	@$(CACHED) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
 
@@ -196,8 +201,9 @@ test-upgrade:
 test-smoke test-models test-chaos test-crash test-mutants:
 	@$(GOTEST) -p 1 $(TESTS)
 
-# After its own tests, the short race run repeats the packages that are mostly about concurrency. The race detector
-# needs its own build of every dependency, so the server is left to `make race`.
+# test-race runs the tests of its own step under the race detector, and then the packages that are mostly about
+# concurrency. The race detector needs a separate build of every dependency, so only the longer `make race` builds the
+# whole server with it.
 test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
 test-race:
 	@$(GOTEST) -race $(TESTS)
@@ -250,7 +256,8 @@ lint-typescript:
 		echo "$$out" | head -n 3; echo "eslint and tsc: npm can't install them" $(SKIPPED); exit 0; fi; \
 	npm run --silent lint && echo "eslint, tsc: ok"
 
-# The test host's suites source their neighbors by their paths in that host, which shellcheck can't follow (SC1091).
+# SC1091 is excluded because the suites of `make test-host` source other scripts by their paths inside the virtual
+# machine, which shellcheck can't follow.
 lint-shell:
 	@if ! command -v shellcheck >/dev/null; then echo "shellcheck: it isn't installed" $(SKIPPED); exit 0; fi; \
 	shellcheck --exclude SC1091 $$(git ls-files '*.sh') && echo "shellcheck: ok"
@@ -283,8 +290,8 @@ race: setup ## run the Go tests with the race detector, also against servers bui
 	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
 		go test -race -count 1 -timeout 30m -v -run '^TestChaos$$' $(HARNESSES)/chaos
 
-# At the end of its time go test now and then fails with "context deadline
-# exceeded" and no input: that is no finding.
+# When the fuzzing time runs out, go test sometimes fails with "context deadline exceeded" and no failing input. This
+# target doesn't count that as a failure.
 fuzz: setup ## run each fuzz test for FUZZ_TIME (10s)
 	@failed=; out=$$(mktemp); trap 'rm -f "$$out"' EXIT; for file in $$(git grep -l '^func Fuzz' -- '*_test.go'); do \
 		for name in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$file); do \
@@ -355,11 +362,12 @@ bench: setup ## run each Go benchmark once
 
 COMPARE = go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^$$' -benchtime 1x $(HARNESSES)/compare
 
-# The server that a benchmark measures: WITH=path/to/snipdb, or that of these sources.
+# MEASURED is the server that a benchmark measures: bin/snipdb by default, or the program given as WITH=path/to/snipdb.
 MEASURED = $(abspath $(or $(WITH),bin/snipdb))
 
-# The next two need Postgres 17 or newer with pgvector, and say how to install them. The data is in /var/tmp, because /tmp
-# may be in memory, where a sync costs nothing. deploy/manual/reference/METHODS.md explains the variables.
+# bench-postgres and bench-cozo need Postgres 17 or newer with pgvector, and say how to install them. They keep their
+# data in /var/tmp, because /tmp may be in memory, where an fsync costs nothing. deploy/manual/reference/METHODS.md
+# explains the variables.
 COMPARE_POSTGRES = SNIPDB_COMPARE_PROGRAMS='$(abspath $(POSTGRES))' SNIPDB_COMPARE_TEXTS='$(abspath $(TEXTS))' \
 	SNIPDB_COMPARE_SCALE='$(SCALE)' PROCTEST_SNIPDB='$(MEASURED)' TMPDIR="$${TMPDIR:-/var/tmp}" \
 	$(COMPARE)/postgres
@@ -386,7 +394,8 @@ bench-quality: $(if $(WITH),,build) ## how well searches rank public data sets; 
 bench-models: $(if $(WITH),,build) ## the memory that a node takes with each model
 	@$(PYTHON) $(SEARCH)/models.py '$(MEASURED)'
 
-# The snipctl beside the measured server, or else that of these sources.
+# MEASURED_SNIPCTL is the snipctl in the same folder as the server that WITH names. If there is none, the variable is
+# empty, and bench-grown uses bin/snipctl.
 MEASURED_SNIPCTL = $(if $(WITH),$(wildcard $(dir $(MEASURED))snipctl))
 
 bench-grown: $(if $(WITH),$(if $(MEASURED_SNIPCTL),,build-snipctl),build) ## what operating a large node costs; SIZE=1000000 STEPS="small purge"

@@ -35,11 +35,11 @@ x-settings: &settings
   HF_TOKEN: ${HF_TOKEN-}
   NO_PROXY: n1,n2,n3 # Docker passes its own proxy settings on to containers
 
-# All nodes share the backups: a volume, or the folder of this machine that BACKUP_DIR names.
+# All nodes share one store for backups. It is a Docker volume by default, or the host's folder that BACKUP_DIR names.
 x-backups: &backups ${BACKUP_DIR:-backups}:/mnt/backups
 
 configs:
-  settings: # those that have no environment variable
+  settings: # the settings that have no environment variable
     content: |
       backup:
         to: file:///mnt/backups
@@ -50,7 +50,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-      args: [BASE=poppler, GO_IMAGE, DEBIAN_IMAGE, VERSION] # the last three from the environment, if they are set
+      args: [BASE=poppler, GO_IMAGE, DEBIAN_IMAGE, VERSION] # those without a value come from the environment, if set
     environment:
       <<: *settings
       SNIPDB_NODE_ID: n1

@@ -32,8 +32,8 @@ claim_manifest() {
   }' <<<"$definition"
 }
 
-# pod_manifest prints the node's pod with other arguments. It lacks the label by which the Services would select it, and
-# sidecars, which would never end.
+# pod_manifest prints the manifest of a pod like the node's, which runs snipdb with the given arguments. It removes the
+# label by which the Services would select the pod. It also removes any sidecars, because they would never exit.
 pod_manifest() {
   local args
   args=$(printf '%s\n' "$@" | jq -R . | jq -s .)

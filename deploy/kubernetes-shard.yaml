@@ -1,6 +1,6 @@
-# A further shard, named b, for the cluster of kubernetes.yaml. manual/reference/KUBERNETES.md says how to make
-# the secret snipdb-b-certs first. The Services of that file cover these pods too, and the data moves by itself.
-# For another shard, replace snipdb-b and "shard: b" everywhere.
+# An additional shard, named b, for the cluster of kubernetes.yaml. Create the secret snipdb-b-certs first, as
+# manual/reference/KUBERNETES.md describes. The Services in kubernetes.yaml cover these pods too, and data moves to the
+# new shard automatically. For yet another shard, replace snipdb-b and "shard: b" everywhere.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -67,7 +67,7 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: snipdb}
-          preferredDuringSchedulingIgnoredDuringExecution: # a shard in three zones survives the loss of one
+          preferredDuringSchedulingIgnoredDuringExecution: # a shard in three zones survives the loss of a zone
             - weight: 100
               podAffinityTerm:
                 topologyKey: topology.kubernetes.io/zone
@@ -77,7 +77,7 @@ spec:
         - name: snipdb
           image: registry.example.com/snipdb:VERSION
           args: [serve, --config, /etc/snipdb/snipdb.yaml]
-          envFrom: # such as the credentials of the store for backups
+          envFrom: # optional variables, such as the credentials of the backup store
             - secretRef: {name: snipdb-environment, optional: true}
           env:
             - name: SNIPDB_NODE_ID

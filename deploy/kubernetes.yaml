@@ -1,6 +1,6 @@
-# Three nodes of snipdb on Kubernetes 1.27 or newer. manual/reference/KUBERNETES.md says how to make the image and the
-# secret snipdb-certs first. The names in it, snipdb-0 to snipdb-2, are those of the pods.
-# These nodes are the shard default. To add a shard, also apply kubernetes-shard.yaml.
+# Three nodes of snipdb on Kubernetes 1.27 or newer. Create the image and the secret snipdb-certs first, as
+# manual/reference/KUBERNETES.md describes. The node names in the secret, snipdb-0 to snipdb-2, are the pods' names.
+# These nodes form the shard named default. To add a shard, also apply kubernetes-shard.yaml.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -93,7 +93,7 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: snipdb}
-          preferredDuringSchedulingIgnoredDuringExecution: # a shard in three zones survives the loss of one
+          preferredDuringSchedulingIgnoredDuringExecution: # a shard in three zones survives the loss of a zone
             - weight: 100
               podAffinityTerm:
                 topologyKey: topology.kubernetes.io/zone
@@ -104,7 +104,7 @@ spec:
         - name: snipdb
           image: registry.example.com/snipdb:VERSION
           args: [serve, --config, /etc/snipdb/snipdb.yaml]
-          envFrom: # such as the credentials of the store for backups
+          envFrom: # optional variables, such as the credentials of the backup store
             - secretRef: {name: snipdb-environment, optional: true}
           env:
             - name: SNIPDB_NODE_ID

@@ -20,35 +20,39 @@ fail() {
   exit 1
 }
 
-# compiler runs the C++ compiler. As for Go, CXX may have arguments.
+# compiler runs the C++ compiler. CXX is unquoted because it may include arguments, which Go allows too.
 # shellcheck disable=SC2086
 compiler() { ${CXX:-g++} "$@"; }
 
-# compiler_lacks succeeds if there is a compiler, and it doesn't have a library.
+# compiler_lacks FILE succeeds if the compiler is installed but can't find the library FILE.
 compiler_lacks() { [ "$(compiler -print-file-name="$1" 2>/dev/null)" = "$1" ]; }
 
-# are_installed succeeds if the compiler finds the right libraries as it is: Debian 12's packages, or the user's own.
-# grocksdb v1.7.14 is written against RocksDB 7.8, and another major version has another C API. Nodes also send each
-# other RocksDB's files, so all of them should have the same version.
+# are_installed succeeds if the compiler finds the right libraries without this script's help, from Debian 12's packages
+# or from the user's own installation. The version matters: grocksdb v1.7.14 is written against RocksDB 7.8, and other
+# major versions have a different C API. Nodes also send each other RocksDB's files, so all nodes should have the same
+# version.
 are_installed() {
   # shellcheck disable=SC2086 # the variables have several flags
   compiler ${CGO_CPPFLAGS:-} ${CGO_CXXFLAGS:-} -imacros rocksdb/version.h -x c++ - -o /dev/null ${CGO_LDFLAGS:-} \
     -l:lib{rocksdb,snappy,lz4,zstd,z,bz2,stdc++}.a 2>/dev/null <<<'static_assert(ROCKSDB_MAJOR == 7); int main() {}'
 }
 
-# use_folder sets folder, and the flags with which Go finds the libraries in it. Go's build cache doesn't notice that a
-# library has changed, but it does notice other flags. So the name has a checksum of the versions.
+# use_folder sets $folder to the place of the unpacked libraries, and exports the flags with which Go finds them. Go's
+# build cache doesn't notice a changed library, but it does notice changed flags. So the folder's name includes a
+# checksum of the pinned versions.
 use_folder() {
   local checksum cache=~/.cache
   checksum=$(grep -v '^#' "$pins" | cksum)
   folder=${XDG_CACHE_HOME:-$cache}/snipdb/libraries-$arch-${checksum%% *}
   export CGO_CPPFLAGS="${CGO_CPPFLAGS:+$CGO_CPPFLAGS }-I$folder/include"
   export CGO_LDFLAGS="${CGO_LDFLAGS:--O2 -g} -L$folder/lib"
-  # Package storage links libstdc++.a, which Fedora and others have in a package that is rarely installed.
+  # Package storage links libstdc++.a, which is rarely installed on Fedora and some other systems. If it is missing, use
+  # a stand-in that links the shared library.
   if compiler_lacks libstdc++.a; then CGO_LDFLAGS+=" -L$folder/shared-libstdc++"; fi
 }
 
-# check_compiler fails with a reason where the linker would list hundreds of undefined symbols.
+# check_compiler fails with a clear message if the compiler's glibc or libstdc++ is too old for Debian's libraries.
+# Otherwise the linker would fail later, with hundreds of undefined symbols.
 check_compiler() {
   compiler -x c++ -E - >/dev/null 2>&1 <<'END' ||
 #include <cstddef>
@@ -65,7 +69,7 @@ unpack() {
     fail "Go can't use libraries in $folder. Set XDG_CACHE_HOME to an absolute path without spaces and quotes."
   if [ -d "$folder" ]; then return; fi
   echo "Downloading RocksDB and its compression libraries (6 MB) into $folder" >&2
-  # With the Makefile's flags, the build that follows reuses the compiled standard library.
+  # Use the same flags as the Makefile, so that the build that follows can reuse the compiled standard library.
   GOOS='' GOARCH='' CGO_ENABLED=0 go -C "$root" run -trimpath -tags=netgo,osusergo -buildvcs=false \
     ./cmd/internal/unpack "$pins" "$arch" "$folder"
 }

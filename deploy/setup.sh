@@ -1,29 +1,29 @@
 #!/usr/bin/env bash
 # Makes sure that this machine can build snipdb, and does nothing if it can. It checks Go, installs a missing compiler,
 # make or root certificates if there is apt, and gets RocksDB from libraries.sh. Only apt needs root.
-# If a tool is missing, the first line says how to build with Docker instead.
+# If a tool is missing, the first line of the error message says how to build with Docker instead.
 #
-#   deploy/setup.sh              as make does it
-#   deploy/setup.sh unattended   without asking for a password: pip hides the output of a build
-#   deploy/setup.sh packages     only what apt installs, so it doesn't need Go, which may not be in root's PATH
-#   deploy/setup.sh installs-rocksdb   changes nothing, and succeeds if apt is yet to install RocksDB
+#   deploy/setup.sh              the default, which `make setup` runs
+#   deploy/setup.sh unattended   never asks for a password; for pip, which would hide the prompt
+#   deploy/setup.sh packages     installs only apt's packages. This doesn't need Go, which may not be in root's PATH
+#   deploy/setup.sh installs-rocksdb   changes nothing, and succeeds if a default run would install RocksDB with apt
 set -euo pipefail
 
 readonly mode=${1:-}
 
 have() { command -v "${1%% *}" >/dev/null; } # CC and CXX may have arguments
 
-# missing_packages prints what is missing, by the names of Debian's packages.
+# missing_packages prints the Debian package name of each missing tool.
 missing_packages() {
   have "${CC:-gcc}" || echo gcc
   have "${CXX:-g++}" || echo g++
   have make || echo make
   have awk || echo gawk # the smallest images of Fedora lack it
-  # Other systems keep the certificates elsewhere.
+  # Check the root certificates only on systems with apt, because other systems keep them elsewhere.
   if have apt-get && [ ! -e /etc/ssl/certs/ca-certificates.crt ]; then echo ca-certificates; fi
 }
 
-# fail prints the way with Docker, then each argument as a line, and exits.
+# fail prints how to build with Docker, then each argument as a line, and exits.
 fail() {
   echo "Can't build here. deploy/Dockerfile needs only Docker: docker compose -f deploy/compose.yaml up" >&2
   printf 'deploy/setup.sh: ' >&2
@@ -77,19 +77,20 @@ install_packages() {
 
 is_debian_12() { [[ -r /etc/os-release && $(</etc/os-release) == *VERSION_CODENAME=bookworm* ]]; }
 
-# installs_rocksdb succeeds if apt should install RocksDB, with which a plain `go build` works too. Of the systems with
-# apt, only Debian 12 has version 7.8. It isn't worth asking for a password, since libraries.sh needs none.
+# installs_rocksdb succeeds if this script should install RocksDB with apt. The advantage of apt's RocksDB is that a
+# plain `go build` finds it. Among the systems with apt, only Debian 12 has version 7.8. By default, only root installs
+# RocksDB this way: it isn't worth a sudo password, because libraries.sh provides RocksDB without one.
 installs_rocksdb() {
   if ! have apt-get || ! is_debian_12 || [ -e /usr/include/rocksdb/c.h ]; then return 1; fi
   if [ "$mode" = packages ]; then return 0; fi
-  # A machine that has got its libraries in another way may have no network.
+  # Don't use apt if the libraries are already there or come from a mirror, because such a machine may have no network.
   [ "$EUID" = 0 ] && [ -z "${LIBRARIES_MIRROR:-}" ] && ! "${0%/*}/libraries.sh" --are-there
 }
 
 main() {
   local missing
   if [[ $OSTYPE != linux* ]]; then fail "the server runs only on Linux. For snipctl alone: make build-snipctl"; fi
-  # Go comes first, so that nobody types a password in vain.
+  # Check Go first, so that nobody types a sudo password only to learn that Go is missing.
   if [ "$mode" != packages ]; then check_go; fi
   mapfile -t missing < <(missing_packages)
   if installs_rocksdb; then missing+=(librocksdb-dev); fi

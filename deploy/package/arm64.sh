@@ -1,3 +1,4 @@
 #!/usr/bin/env bash
-# A released name for `deploy/libraries.sh --arm64`, which runs a command with the cross compiler for arm64.
+# An alias for `deploy/libraries.sh --arm64`, which runs a command with the cross compiler for arm64. It stays because
+# earlier releases had it.
 exec "$(dirname "$0")/../libraries.sh" --arm64 "$@"
