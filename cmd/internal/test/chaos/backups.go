@@ -65,8 +65,8 @@ func (r *Run) copyRefusesWrites() error {
 	return nil
 }
 
-// longShardFaults returns the faults of this file for a cluster of several shards, the purge and the change of a model.
-// They need all nodes, so they never begin during another fault.
+// longShardFaults returns the slow faults for a cluster of several shards: a shard's recovery, a purge, a backup and a
+// model change. They need all nodes, so they never begin during another fault.
 func longShardFaults(o Options) []shardFault {
 	if o.isDefaultRound() {
 		return nil // they take too long for a short run, unless it names them

@@ -135,7 +135,8 @@ func TestOneIllNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts processes, and takes two minutes")
 	}
-	// The hold outlasts a call's default timeout, so a call that only waits for the cure fails.
+	// An illness lasts longer than a call's default timeout. So a call fails if it just waits for the ill node to
+	// recover.
 	o := illOptions{Options: settings(t), memoryMiB: 512, hold: client.DefaultTimeout + 5*time.Second}
 	o.Disks = proctest.DisksWork() == nil
 	o.workflows = environment.workflows != ""
@@ -145,6 +146,6 @@ func TestOneIllNode(t *testing.T) {
 		o.hold = 4 * time.Second
 	}
 	t.Logf("seed %d", o.Seed)
-	t.Cleanup(func() { _ = os.Remove(o.Keep) }) // only if it is empty
+	t.Cleanup(func() { _ = os.Remove(o.Keep) }) // this removes the folder only if it is empty
 	runIllnesses(t, o)
 }

@@ -35,12 +35,14 @@ func (s *dialers) dialer(from, to net.Addr) string {
 	return s.owner(inode, time.Now())
 }
 
-// owner returns the name of the process with a socket that was open at the given time.
+// owner returns the name of the process that owns the socket with this inode, or "" if it isn't found. open is a time
+// at which the socket was known to be open.
 func (s *dialers) owner(inode uint32, open time.Time) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// A socket that a later scan has missed will never be found. If each dial that timed out while it waited here
-	// caused another scan, the dials behind it would time out too.
+	// Scan only if no scan has begun since the socket was open. If such a scan has missed the socket, no later scan
+	// will find it. That happens when a dial times out while it waits for the mutex. Scanning again for each of these
+	// dials would make the dials queued behind them time out too.
 	if _, known := s.of[inode]; !known && !s.scanned.After(open) {
 		s.scanned = time.Now()
 		s.of = map[uint32]string{}

@@ -13,7 +13,8 @@
 // client does, but not how the processes interleave: runs with the same seed
 // are similar, not the same.
 //
-// Faults of disks need root, for mounts, and come in runs of a minute or more.
+// Disk faults need root, because they mount file systems. By default, they
+// occur only in runs that last a minute or more.
 //
 // A failed run leaves history, events, logs and data in a folder of its own, in
 // the temporary directory or PROCTEST_KEEP, and prints the command that

@@ -32,7 +32,7 @@ var illnesses = []illness{
 	{"behind", (*illRun).leaveBehind},
 }
 
-// chooseIllnesses returns those that the options name, or else all that are possible.
+// chooseIllnesses returns the illnesses that o.Faults names. By default, it returns all that can run on this machine.
 func chooseIllnesses(tb testing.TB, o Options) (chosen []illness) {
 	tb.Helper()
 	possible := slices.Clone(illnesses)
@@ -71,8 +71,8 @@ func (r *illRun) freeze(n *proctest.Node) {
 	r.holdAndBackUp()
 }
 
-// moveAway puts a round trip of 300 ms between a node and everybody else. A short outage first breaks the open
-// connections, so that new ones have to be made over that distance.
+// moveAway adds a round-trip time of 300 ms between n and all other nodes and users. A short outage first breaks the
+// open connections, so that new connections have to be set up over the slow links.
 func (r *illRun) moveAway(n *proctest.Node) {
 	defer r.network.Heal()
 	others := []string{usersHost}
@@ -91,22 +91,23 @@ func (r *illRun) moveAway(n *proctest.Node) {
 	r.holdAndBackUp()
 }
 
-// cutOff parts a node from the other nodes, but not from the users.
+// cutOff partitions n from the other nodes. The users can still reach it.
 func (r *illRun) cutOff(n *proctest.Node) {
 	r.network.isolate(n)
 	defer r.network.Heal()
 	r.holdAndBackUp()
 }
 
-// fillDisk leaves a node far less space than it needs to take entries. With none at all, the process may exit, which
-// the fault disk_full_follower tests.
+// fillDisk fills n's disk until the node has far less free space than it requires to accept log entries. A little space
+// stays free, because the process may exit on a completely full disk. The fault disk_full_follower tests that case.
 func (r *illRun) fillDisk(n *proctest.Node) {
 	r.disks[n.ID].Fill(32 << 20)
 	defer r.disks[n.ID].Release()
 	r.holdAndBackUp()
 }
 
-// leaveBehind keeps a node down while more than its memory is written. The backup begins while the node catches up.
+// leaveBehind keeps n down while the cluster receives more data than fits into n's memory limit. It then restarts n,
+// and begins the backup while n catches up.
 func (r *illRun) leaveBehind(n *proctest.Node) {
 	n.Kill()
 	r.writeBulk((r.o.memoryMiB + r.o.memoryMiB/4) << 20)
@@ -115,18 +116,19 @@ func (r *illRun) leaveBehind(n *proctest.Node) {
 		_, err := n.Self()
 		return err
 	})
-	// Entries pile up only if they arrive faster than they are applied. A stall of the state machine ensures that on
-	// any machine, and without the CPU time that indexing much text would take.
+	// Log entries pile up in the node only if they arrive faster than it applies them. Stalling the state machine makes
+	// that happen on any machine. Slowing it down with a lot of text to index would cost CPU time.
 	n.Arm("fsm.commit.before=sleep(12000)@1")
 	defer n.Arm("")
 	r.backUp()
 	n.WaitReady()
 }
 
-// The size of a document of writeBulk.
+// Each document that writeBulk writes has bulkSnippets snippets, each with a vector of bulkVectorBytes bytes.
 const bulkSnippets, bulkVectorBytes = 100, 6 << 10
 
-// writeBulk adds about so many bytes to the log. It keeps replacing a few documents, so that backups stay small.
+// writeBulk adds roughly the given number of bytes to the Raft log. It keeps replacing the same few documents, so that
+// backups stay small.
 func (r *illRun) writeBulk(bytes int64) {
 	versions := []wire.DocumentInput{bulkDocument(), bulkDocument()}
 	const writers = 4

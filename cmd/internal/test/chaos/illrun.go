@@ -23,11 +23,12 @@ import (
 )
 
 const (
-	// illDiskBytes leaves room for the whole log that a node misses, so that it gets no snapshot instead.
+	// illDiskBytes is the size of each node's disk. It has room for all log entries that an ill node misses, so that
+	// the node catches up from the log and not from a snapshot.
 	illDiskBytes = 8 << 30
 	// memorySampleEach is how often the nodes' memory is read.
 	memorySampleEach = 20 * time.Millisecond
-	// usersHost is the network's name for all programs other than the nodes.
+	// usersHost is the host name that the simulated network gives to every program that isn't a node.
 	usersHost = "users"
 )
 
@@ -41,22 +42,23 @@ type illOptions struct {
 	workflows bool
 }
 
-// illRun is three nodes with default settings and a memory limit, of which one at a time is ill. Unlike Run, it checks
-// what users get during a fault.
+// illRun is a test run on three nodes with default settings and a memory limit. One node at a time is ill. Unlike Run,
+// illRun checks the service that users get during a fault.
 type illRun struct {
 	tb        testing.TB
 	o         illOptions
 	network   *clusterNetwork
 	cluster   *proctest.Cluster
-	disks     map[string]*proctest.Disk // empty without root
-	endpoints []string                  // behind the proxies
+	disks     map[string]*proctest.Disk // empty unless the test runs as root
+	endpoints []string                  // the nodes' endpoints, which lead through the proxies
 	admin     *client.Client
 	users     *users
 	store     string       // a folder for backups
 	peakBytes atomic.Int64 // the most memory that a node has had during the current illness
 }
 
-// runIllnesses runs whole rounds of illnesses until the duration has passed, and at least one.
+// runIllnesses runs rounds of all chosen illnesses until o.Duration has passed. It runs at least one round, and always
+// finishes the current round.
 func runIllnesses(tb testing.TB, o illOptions) {
 	tb.Helper()
 	round := chooseIllnesses(tb, o.Options)
@@ -71,7 +73,7 @@ func runIllnesses(tb testing.TB, o illOptions) {
 	begun := time.Now()
 	for rounds := 0; rounds == 0 || time.Since(begun) < o.Duration; rounds++ {
 		for i, ill := range round {
-			// In six rounds, each node has each illness in both roles.
+			// Over six rounds, each node has each illness once as the leader and once as a follower.
 			turn := int(o.Seed%6) + rounds + i
 			r.endure(ill, r.cluster.Nodes[turn%3], turn%2 == 0)
 		}
@@ -84,7 +86,8 @@ func runIllnesses(tb testing.TB, o illOptions) {
 	for _, endpoint := range r.endpoints {
 		r.users.checkStored(r.admin, endpoint)
 	}
-	// This shows that the last backup's files have the state of the index that backUp has checked.
+	// backUp has checked only the log index that a backup reports. Verify that the files of the last backup really hold
+	// the state at that index.
 	r.snipctl("backup", "verify", "--to", "file://"+r.store)
 	r.snipctl("check", "consistency")
 }
@@ -94,7 +97,8 @@ func startIllRun(tb testing.TB, o illOptions) *illRun {
 	r := &illRun{tb: tb, o: o, network: newClusterNetwork(tb), disks: map[string]*proctest.Disk{}, store: tb.TempDir()}
 	dialingNode := r.network.dialer
 	r.network.dialer = func(from, to net.Addr) string { return cmp.Or(dialingNode(from, to), usersHost) }
-	proctest.Binary(tb, "snipctl") // so that the compiler doesn't compete with the nodes
+	// Build snipctl now, so that the compiler doesn't compete with the nodes for the CPU.
+	proctest.Binary(tb, "snipctl")
 	r.cluster = proctest.Start(tb, proctest.Options{
 		Production: true,
 		Tags:       []string{"failpoints"},
@@ -119,7 +123,7 @@ func startIllRun(tb testing.TB, o illOptions) *illRun {
 	return r
 }
 
-// keepLogs saves the nodes' logs after a failure. Their data would be gigabytes.
+// keepLogs saves the nodes' logs after a failure. It doesn't save their data directories, which take gigabytes.
 func (r *illRun) keepLogs() {
 	if !r.tb.Failed() {
 		return
@@ -161,8 +165,8 @@ func (r *illRun) endure(ill illness, n *proctest.Node, leads bool) {
 		time.Since(begun).Seconds(), turns, longest.Seconds(), r.peakBytes.Swap(0)>>20, r.o.memoryMiB)
 }
 
-// giveBackupTurn has a node make a backup into the emptied store, because the node of the newest backup is preferred
-// for the next one.
+// giveBackupTurn makes n the preferred node for the next backup. The cluster prefers the node that made the newest
+// backup, so giveBackupTurn switches to an empty store and has n make a backup there.
 func (r *illRun) giveBackupTurn(n *proctest.Node) {
 	if err := os.RemoveAll(r.store); err != nil {
 		r.tb.Fatal(err)
@@ -179,7 +183,7 @@ func (r *illRun) giveBackupTurn(n *proctest.Node) {
 	})
 }
 
-// giveRole transfers the leadership to a node, or away from it.
+// giveRole makes n the leader if leads is true, and a follower otherwise.
 func (r *illRun) giveRole(n *proctest.Node, leads bool) {
 	to := ""
 	if leads {
@@ -208,8 +212,9 @@ func (r *illRun) backUp() {
 	}
 }
 
-// startWorkflows starts a benchmark that outlasts the hold, and returns when it has begun to write. The benchmark fails
-// if a workflow fails, or if a node lacks one of its writes in the end. Otherwise it deletes its collection.
+// startWorkflows starts a benchmark that runs for longer than r.o.hold, and returns once the benchmark has begun to
+// write. The benchmark fails if a workflow fails, or if a node lacks one of the writes in the end. After a success, the
+// benchmark deletes its collection.
 func (r *illRun) startWorkflows(running *sync.WaitGroup) {
 	const collection = "workflows"
 	running.Go(func() {
@@ -226,7 +231,8 @@ func (r *illRun) startWorkflows(running *sync.WaitGroup) {
 	})
 }
 
-// snipctl runs a command with the addresses of all nodes. If it fails, the test fails and goes on.
+// snipctl runs a snipctl command with the addresses of all nodes. If the command fails, the test is marked as failed
+// but continues.
 func (r *illRun) snipctl(args ...string) (out []byte, ok bool) {
 	ctx, cancel := context.WithTimeout(r.tb.Context(), commandWait)
 	defer cancel()

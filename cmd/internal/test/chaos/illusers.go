@@ -18,7 +18,8 @@ const (
 	userCollection = "notes"
 )
 
-// users are programs that each have a Go client with its default options. None of their calls may fail.
+// users simulates application programs, each with its own Go client and default options. Any failed call fails the
+// test.
 type users struct {
 	tb      testing.TB
 	clients []*client.Client
@@ -48,7 +49,7 @@ func newUsers(tb testing.TB, endpoints []string) *users {
 	return u
 }
 
-// run lets the users take turns until ctx ends. It doesn't interrupt their last turns.
+// run has all users call turn in a loop, concurrently, until ctx ends. A turn that is in progress then still finishes.
 func (u *users) run(ctx context.Context) {
 	var running sync.WaitGroup
 	for user, c := range u.clients {
@@ -102,7 +103,7 @@ func (u *users) acknowledged() uint64 {
 	return u.highest
 }
 
-// takeFigures returns the number of turns since the last call, and the time of the longest.
+// takeFigures returns the number of turns since the last call, and the duration of the longest turn.
 func (u *users) takeFigures() (turns int, longest time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -5,14 +5,17 @@ import (
 	"time"
 )
 
-// A change of the model doesn't wait for its switch, so the next fault may hit that too.
+// The fault change_model doesn't wait until the collection has switched to the new model. So the next fault may hit the
+// switch.
 
-// changesModel reports whether the run has the fault change_model, and so the collection and the embedders for it.
+// changesModel reports whether the run includes the fault change_model. Such a run needs an extra collection and
+// embedders.
 func (o Options) changesModel() bool {
 	return slices.Contains(o.Faults, "change_model") || len(o.Faults) == 0 && !o.isDefaultRound()
 }
 
-// changeModel begins a change of the model. Half of the time it then kills a node, and a third of the time it cancels.
+// changeModel begins a change of the embedding model. It then kills a node with a probability of 1/2, and cancels the
+// change with a probability of 1/3.
 func (r *Run) changeModel(p Planned) {
 	rng := p.rng()
 	if err := r.load.Models().Change(); err != nil {
@@ -21,7 +24,8 @@ func (r *Run) changeModel(p Planned) {
 	}
 	time.Sleep(p.Hold)
 	if rng.IntN(2) == 0 {
-		victims := append(r.mortals(), r.mortal(r.leader())) // the leader is twice as likely
+		// The leader is listed twice, which doubles its chance of being killed.
+		victims := append(r.mortals(), r.mortal(r.leader()))
 		r.crash(p, victims[rng.IntN(len(victims))])
 	}
 	if rng.IntN(3) == 0 {
@@ -32,7 +36,8 @@ func (r *Run) changeModel(p Planned) {
 	}
 }
 
-// changeModel does the same with shards, where it may kill all leaders.
+// changeModel is like Run.changeModel, for a cluster with several shards. It may kill one node, or the leaders of all
+// shards.
 func (r *shardRun) changeModel() {
 	if err := r.load.Models().Change(); err != nil {
 		r.tb.Fatal(err)

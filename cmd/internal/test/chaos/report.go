@@ -158,14 +158,15 @@ func (r *Run) Report(w io.Writer, took time.Duration) {
 	}
 }
 
-// soakReport returns the Markdown that BENCHMARKS.md shows of a soak.
+// soakReport returns the results of a soak as Markdown, for BENCHMARKS.md.
 func (r *Run) soakReport() string {
 	table := soakTable(r.samples[r.spared[0].ID], r.samples[r.spared[1].ID])
 	return fmt.Sprintf("%s\nSeed %d, for %v: %d voters, %d calls, %d faults, %d violations.\n",
 		table, r.o.Seed, r.o.Duration, len(r.voters), r.figures.total, len(r.figures.windows), len(r.violations))
 }
 
-// soakTable returns the median resources of the two spared nodes in each third of a soak.
+// soakTable returns a table of the median resource usage in each third of a soak. It covers the voter and the learner
+// that the soak's faults never kill.
 func soakTable(voter, learner []Held) string {
 	if min(len(voter), len(learner)) < 3 {
 		return "The table of resources needs three quiet phases. Give the soak a longer DURATION.\n"

@@ -169,7 +169,8 @@ func CheckFlat(node string, samples []Held) (found workload.Violations) {
 	return found
 }
 
-// mediansOfThirds returns the median of a resource in each third of the samples, of which there are at least three.
+// mediansOfThirds returns the median usage of a resource in the first, middle and last third of the samples. It needs
+// at least three samples.
 func mediansOfThirds(samples []Held, what string) (early, middle, late int64) {
 	median := func(part []Held) int64 {
 		var all []int64

@@ -21,9 +21,9 @@ const (
 	// wholeWait. Both are long, because the machine may be busy.
 	recoverWait = 60 * time.Second
 	wholeWait   = 60 * time.Second
-	// commandWait bounds an operator's command in a long run or with shards. The slowest is a purge. It rewrites all
-	// data under load, which takes minutes late in a soak. It also waits for views in other shards whose release was
-	// lost, for up to 3 minutes.
+	// commandWait is the timeout of an operator's command in a long run or in a run with shards. The slowest command is
+	// a purge, which rewrites all data under load. That takes minutes late in a soak. A purge also waits for up to 3
+	// minutes for a read view in another shard, if the request to release the view was lost.
 	commandWait = 6 * time.Minute
 	// A phase is a fault and the calm after it. phaseOps calls must succeed in it, and phaseRate per second
 	// of the calm.
@@ -83,7 +83,7 @@ type Run struct {
 	cluster *proctest.Cluster
 	nodes   []*proctest.Node // the voters and the learner
 	voters  []*proctest.Node
-	spared  []*proctest.Node // no fault of a soak ends them
+	spared  []*proctest.Node // the nodes that no fault kills during a soak
 	extra   *proctest.Node   // is added and removed by a fault
 	other   *proctest.Node   // a cluster of its own
 	disks   map[string]*proctest.Disk

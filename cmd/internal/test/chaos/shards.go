@@ -258,8 +258,8 @@ func (r *shardRun) growAndDrain() {
 	added[0].Kill()
 }
 
-// awaitWithFaults injects other faults until check returns nil. Slots can't finish moving while a node keeps dying, so
-// the number of faults is limited, and the deadline begins after the last.
+// awaitWithFaults injects random faults until check returns nil. It injects at most r.overlap faults, because slots
+// can't finish moving while a node keeps dying. The timeout for check starts after the last fault.
 func (r *shardRun) awaitWithFaults(what string, check func() error) {
 	const pause = 1500 * time.Millisecond
 	for range r.overlap {

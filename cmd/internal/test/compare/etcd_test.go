@@ -13,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// etcdPeer is the name of a node of etcd, and the addresses of its port for the other nodes.
+// etcdPeer holds the name of an etcd node, and the listen address and the advertised address of its peer port.
 type etcdPeer struct{ name, listens, advertised string }
 
 func newEtcdPeers(tb testing.TB, count int) (peers []etcdPeer) {

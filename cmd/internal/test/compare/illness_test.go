@@ -25,15 +25,15 @@ const (
 	slowSync = 500 * time.Millisecond
 	// recoveryLimit bounds the wait for a recovery, so that the benchmark's time has a bound too.
 	recoveryLimit = 30 * time.Second
-	// attemptLimit bounds a plain request, unless a scenario wants it repeated sooner.
+	// attemptLimit is the default timeout of one HTTP request. A scenario that retries sooner passes a shorter timeout.
 	attemptLimit = 10 * time.Second
 )
 
 // reportFunc records one system's figure in a row of the table.
 type reportFunc func(row, figure string)
 
-// BenchmarkIllNode is `make bench-illness`: what one frozen, slow or far node costs the users of the others.
-// deploy/manual/reference/METHODS.md describes the scenarios.
+// BenchmarkIllNode is `make bench-illness`. It measures how one frozen, slow or distant node affects the clients of the
+// other nodes. deploy/manual/reference/METHODS.md describes the scenarios.
 func BenchmarkIllNode(b *testing.B) {
 	if os.Getenv("SNIPDB_COMPARE_ILLNESS") == "" {
 		b.Skip("make bench-illness runs it")
@@ -80,7 +80,8 @@ func frozenLeader(tb testing.TB, s system, report reportFunc) {
 	freeze(tb, s, 0, "frozen leader", report)
 }
 
-// freeze stops one of three voters, and measures a writer at the last one, and snipdb's Go client.
+// freeze starts three voters, and suspends voters[voter] with SIGSTOP. It reports the longest pause of the writes at
+// the third voter, which is healthy. For snipdb, it also reports how long the Go client is held up.
 func freeze(tb testing.TB, s system, voter int, what string, report reportFunc) {
 	voters := s.startVoters(tb)
 	var turn func() error
@@ -103,7 +104,8 @@ func freeze(tb testing.TB, s system, voter int, what string, report reportFunc) 
 	report(what+": longest pause of writes at a healthy node, in seconds", seconds(writes.longestPause()))
 }
 
-// goClientTurn returns a put and three gets by a client with all addresses and default options. It has run once.
+// goClientTurn returns a function that makes a put and three gets, using a Go client with the addresses of all voters
+// and default options. It calls the function once before returning it.
 func goClientTurn(tb testing.TB, voters []member) (turn func() error) {
 	c, err := client.New([]string{voters[0].url, voters[1].url, voters[2].url}, client.Options{})
 	if err != nil {
@@ -165,14 +167,16 @@ func blip(tb testing.TB, s system, report reportFunc) {
 
 // calls is the result of repeat.
 type calls struct {
-	// ends are the times from the start at which calls succeeded, in ascending order and up to illFor.
+	// ends holds the time at which each successful call ended, measured from the start and in ascending order. Calls
+	// that ended after illFor are left out.
 	ends []time.Duration
 	// heldUp is the total time of the calls that took more than half a second.
 	heldUp  time.Duration
-	failure error // the last one
+	failure error // the error of the last call that failed
 }
 
-// repeat has clients repeat a call for illFor, each at most once in an interval. Missed calls aren't made up for.
+// repeat runs concurrent clients that repeat call for the duration illFor. Each client makes at most one call per
+// interval, and doesn't catch up on the intervals that it misses during a slow call.
 func repeat(clients int, interval time.Duration, call func() error) (result calls) {
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), illFor)
@@ -193,7 +197,8 @@ func repeat(clients int, interval time.Duration, call func() error) (result call
 	var running sync.WaitGroup
 	for i := range clients {
 		running.Go(func() {
-			time.Sleep(interval * time.Duration(i) / time.Duration(clients)) // or all calls would share their syncs
+			// Stagger the clients. Otherwise their calls would arrive together and share one fsync.
+			time.Sleep(interval * time.Duration(i) / time.Duration(clients))
 			for ctx.Err() == nil {
 				begun := time.Now()
 				err := call()

@@ -35,7 +35,7 @@ type system interface {
 type member struct {
 	url   string
 	pid   int
-	syncs *proctest.Syncs // nil if they can't be delayed
+	syncs *proctest.Syncs // nil if the node's fsyncs can't be delayed
 }
 
 func (m member) signal(tb testing.TB, s syscall.Signal) {
@@ -76,8 +76,8 @@ const noteText = "a note"
 
 func newKey() string { return rand.Text() }
 
-// farLink is the link between the two nodes of a cluster. Its two directions always have the same mode, so it needn't
-// know which node has opened a connection.
+// farLink is the simulated network link between the two nodes of a cluster. A delay or an outage always applies to both
+// directions, so farLink doesn't need to know which node has opened a connection.
 type farLink struct{ network *chaos.Network }
 
 func newFarLink(tb testing.TB) farLink {
@@ -86,7 +86,7 @@ func newFarLink(tb testing.TB) farLink {
 	return farLink{network}
 }
 
-// proxy returns the address at which the other node reaches a port.
+// proxy returns an address that forwards to target over the link.
 func (l farLink) proxy(tb testing.TB, target string) string {
 	addr, err := l.network.Proxy("listener", target)
 	if err != nil {

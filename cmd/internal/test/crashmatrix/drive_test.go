@@ -26,7 +26,8 @@ type drive struct {
 	former int
 	// wipe empties the node's directory while it is down.
 	wipe bool
-	// noSnapshot means that the node dies without a snapshot, so its state can't be replayed then.
+	// noSnapshot means that the node has no snapshot when it dies. The replay check after the crash is skipped, because
+	// it needs a snapshot.
 	noSnapshot bool
 	// still pauses the clients until the node is ready again. Otherwise the leader may truncate its log again
 	// and send another snapshot, which repairs whatever the crash broke.
@@ -151,7 +152,7 @@ func killInPurge(c *crash, n *proctest.Node) *proctest.Node {
 func killPurgingLeader(c *crash) *proctest.Node   { return killInPurge(c, c.Leader()) }
 func killPurgingFollower(c *crash) *proctest.Node { return killInPurge(c, c.Followers()[0]) }
 
-// killInModelChange begins a change of the model, in which the chosen node dies.
+// killInModelChange arms the failpoint on n, and begins a change of the embedding model, during which n dies.
 func killInModelChange(c *crash, n *proctest.Node) *proctest.Node {
 	c.arm(n, c.result.point, c.result.hit)
 	if err := c.load.Models().Change(); err != nil {
@@ -229,7 +230,8 @@ func (c *crash) away() *proctest.Node {
 	return n
 }
 
-// killWithoutSnapshot deletes the snapshot of a follower, which then dies while its start takes another.
+// killWithoutSnapshot stops a follower, deletes its snapshots and restarts it. The follower dies while it takes a
+// replacement snapshot at startup.
 func killWithoutSnapshot(c *crash) *proctest.Node {
 	n := c.Followers()[0]
 	proctest.Eventually(c.t, "the log is truncated", func() error {

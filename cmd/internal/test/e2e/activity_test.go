@@ -15,7 +15,7 @@ func TestAnOperatorSeesWhoDidItWithShards(t *testing.T) {
 	c := proctest.Start(t, proctest.Options{Nodes: 1, Args: steady})
 	first := c.Nodes[0]
 	second := c.AddShard("b", 1)[0]
-	const notes, owners = "/v1/collections/notes", 8 // so that both shards have some
+	const notes, owners = "/v1/collections/notes", 8 // enough owners for both shards to have some
 	ids := ""
 	for i := range owners {
 		for _, id := range []string{"a", "b", "c"} {
@@ -30,10 +30,11 @@ func TestAnOperatorSeesWhoDidItWithShards(t *testing.T) {
 	second.Must(200, "DELETE", notes+"/docs?metadata.k=b", nil, nil)
 	second.Must(204, "DELETE", notes, nil, nil)
 
-	// The three puts and the search have gone to different nodes, and snipctl is given only one.
+	// snipctl is given only one node, but must count all four requests of u0: three puts at one node, and a search at
+	// the other.
 	newTerminal(t, []string{first.URL}).run(`snipctl top | grep -E 'user/u0 +notes +4 '`)
 
-	second.Stop() // which logs the sums
+	second.Stop() // on shutdown, the node logs its totals of the deletions
 	for pattern, want := range map[string]int{
 		`owner=user/u\d collection=notes .* action=delete_by_id index=[1-9]\d* count=1\n`: owners,
 		`owner=(user/u\d,){7}user/u7 .* action=delete_by_filter index=[1-9]\d* count=8\n`: 1,

@@ -21,9 +21,11 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// The operator follows the manual while testdata/workers.py keeps writing. The models are a mock, because a change can
-// be cancelled reliably only while the new model is held back. TestModelsPage runs the page's settings with real ones.
-// The operator also undoes two deletions: of documents from before the change, and of the whole collection.
+// An operator follows the manual to change the embedding model while testdata/workers.py keeps writing. The operator
+// also undoes two deletions: one of documents that were deleted before the change, and one of the whole collection.
+//
+// The model server is a mock, because the test can cancel a change reliably only while it keeps the new model
+// unavailable. TestModelsPage runs the manual's settings with real models.
 //
 //test:clients
 func TestApplicationRunsWhileTheModelChanges(t *testing.T) {
@@ -64,7 +66,8 @@ type application struct {
 	modelServer    *httptest.Server
 	newModelIsAway atomic.Bool
 
-	// Closing input ends the program. ended is closed after that, or after the program has failed.
+	// input is the program's standard input, and closing it ends the program. The channel ended is closed when the
+	// program has exited, whether normally or by a failure.
 	input io.Closer
 	ended chan struct{}
 
@@ -122,7 +125,8 @@ func (app *application) configure(models map[string]string) {
 	}
 }
 
-// rollOut restarts one node at a time with other embedders. Each node must then find a new text by its meaning.
+// rollOut configures the given embedders, and restarts one node at a time. After its restart, each node must find a
+// newly written text by vector search.
 func (app *application) rollOut(models map[string]string) {
 	app.t.Helper()
 	app.configure(models)
@@ -135,7 +139,7 @@ func (app *application) rollOut(models map[string]string) {
 	}
 }
 
-// manualCommand returns the first reembed command with a flag in the manual's section on changing the model.
+// manualCommand returns the first reembed command that contains flag, from the section "Change the model" of MODELS.md.
 func (app *application) manualCommand(flag string) string {
 	app.t.Helper()
 	_, section, _ := strings.Cut(readRepositoryFile(app.t, "deploy/manual/MODELS.md"), "\n## Change the model\n")
@@ -176,7 +180,7 @@ func (app *application) startWorkers(python string) {
 	app.t.Cleanup(app.stop)
 }
 
-// stop lets the last worker finish.
+// stop tells the program to end, and waits until its last worker has finished.
 func (app *application) stop() {
 	_ = app.input.Close()
 	<-app.ended
@@ -188,10 +192,11 @@ func (app *application) storedIDs() []string {
 	return slices.Clone(app.stored)
 }
 
-// awaitWorkers waits until a worker has begun and finished, unless the program has ended. It returns all stored ids.
+// awaitWorkers waits until a worker that began after this call has stored its document, or until the program has ended.
+// It returns the ids of all stored documents.
 func (app *application) awaitWorkers() []string {
 	app.t.Helper()
-	want := len(app.storedIDs()) + 2 // the first of them may have begun before this call
+	want := len(app.storedIDs()) + 2 // two more writes, because the first may have begun before this call
 	proctest.Eventually(app.t, "the workers go on", func() error {
 		select {
 		case <-app.ended:
@@ -208,7 +213,8 @@ func (app *application) awaitWorkers() []string {
 	return app.storedIDs()
 }
 
-// wantTextsFound waits for another worker. Then the model must serve, and find each stored text by its meaning.
+// wantTextsFound waits for one more worker to finish. It then checks that a vector search finds each stored text, and
+// that the collection uses the given model.
 func (app *application) wantTextsFound(model string) {
 	app.t.Helper()
 	nodes := app.cluster.Nodes

@@ -14,7 +14,7 @@ import (
 type mistake struct {
 	// before is the flag of snipdb export that selects the state before the deletion.
 	before string
-	index  uint64 // of the deletion's log entry
+	index  uint64 // the log index of the deletion
 }
 
 // deleteDocuments deletes the application's first two documents.
@@ -39,7 +39,7 @@ func (app *application) deleteCollection() mistake {
 	leader := app.cluster.Leader()
 	index := leader.Must(http.StatusNoContent, http.MethodDelete, "/v1/collections/notes", nil, nil).Index()
 	app.awaitWorkers()
-	// A time would miss the documents that were written just before the deletion.
+	// Select the state by log index. --to-time would miss the documents that were written just before the deletion.
 	return mistake{fmt.Sprint("--to-index ", index-1), index}
 }
 
@@ -49,7 +49,7 @@ func (app *application) undo(m mistake) {
 	app.awaitArchive(m.index)
 	script := strings.Join(commandsUnder(app.t, runbookPage, "Somebody deleted or changed the wrong data"), "\n")
 	script = regexp.MustCompile(`--to-time \S+`).ReplaceAllString(script, m.before)
-	// At an operator's terminal, the import waits without the flag.
+	// The runbook omits --wait, because the import waits by default at a terminal. This test has no real terminal.
 	app.term.run(strings.ReplaceAll(script, "/mnt/backups", app.backups) + " --wait")
 }
 

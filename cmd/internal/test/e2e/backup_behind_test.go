@@ -10,7 +10,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// restartOutOfSpace restarts the node with an id so that it takes no more entries, and waits until it knows the leader.
+// restartOutOfSpace restarts the node with the given id, with a threshold at which its disk counts as full. The node
+// then accepts no more log entries. restartOutOfSpace returns once the node knows the leader.
 func restartOutOfSpace(t *testing.T, c *proctest.Cluster, id string) *proctest.Node {
 	t.Helper()
 	n := c.Nodes[slices.IndexFunc(c.Nodes, func(n *proctest.Node) bool { return n.ID == id })]

@@ -44,7 +44,8 @@ func TestExportFromTheBackupsOfTwoShards(t *testing.T) {
 	if left, _ := os.ReadDir(filepath.Dir(file)); len(left) != 2 {
 		t.Errorf("the folder has %v, want the export and its settings", left)
 	}
-	// The cluster hasn't met its copy, which could have stopped one of them.
+	// The export's temporary nodes are a copy of the cluster, and must never contact the live nodes. A contact could
+	// have stopped either side.
 	for _, n := range nodes {
 		if strings.Contains(n.Log(), "peer=export-") {
 			t.Errorf("a node of the export has called the cluster:\n%s", n.Log())

@@ -48,7 +48,8 @@ func TestVerifyFailsUntilAGapIsRepaired(t *testing.T) {
 	}
 }
 
-// Shard b drops entries before it gets a schedule, whose first round is an hour away. So only its node knows the gap.
+// Shard b truncates log entries that were never archived. It then gets a backup schedule, whose first round is an hour
+// away. So the store doesn't show the gap yet, and only shard b's node knows about it.
 //
 //test:shards
 func TestVerifyNamesAGapThatTheStoreDoesNotShowYet(t *testing.T) {
@@ -106,7 +107,8 @@ func TestRestoreAndVerifyPassOverAFailedBackup(t *testing.T) {
 	}
 	wantText(t, out, "restoring backup "+good[0].ID, "bytes (100%)", "not the newest state in the store")
 
-	// The remains don't fail later checks. But a damaged or lost manifest is no failed backup.
+	// What the failed backup has left behind doesn't fail later checks. But a backup whose manifest is damaged or lost
+	// must cause an error, and must not be skipped like a failed backup.
 	newest := backupTask(t, nodes, store, "create").Backups[1]
 	backupTask(t, nodes, store, "verify")
 	backupTask(t, nodes, store, "prune", "--keep", "1")

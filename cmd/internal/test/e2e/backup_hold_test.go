@@ -20,7 +20,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// share is a backup store that can be unmounted: a symbolic link to a folder or to a file.
+// share is a backup store that can be unmounted, like a network share. It is a symbolic link, which points to a folder
+// while the store is mounted, and to /dev/null otherwise.
 type share struct {
 	t            *testing.T
 	link, folder string
@@ -40,7 +41,7 @@ func (s share) pointTo(target string) {
 func (s share) mount()   { s.pointTo(s.folder) }
 func (s share) unmount() { s.pointTo(os.DevNull) }
 
-// refuseBackups makes the store take only the log, until accept is called.
+// refuseBackups makes new backups fail until accept is called. The store still accepts the archived log.
 func (s share) refuseBackups() (accept func()) {
 	files := filepath.Join(s.folder, "data")
 	if err := errors.Join(os.Rename(files, files+".away"), os.WriteFile(files, nil, 0o600)); err != nil {
@@ -53,7 +54,8 @@ func (s share) refuseBackups() (accept func()) {
 	}
 }
 
-// waitArchived writes a document, and returns the backups once the newest one's log has it.
+// waitArchived writes a document, and waits until the log that is archived after the newest backup contains the write.
+// It returns all backups in the store.
 func (s share) waitArchived(c *proctest.Cluster, id string) (all []backup.Backup) {
 	s.t.Helper()
 	index := fill(s.t, []*proctest.Node{c.Leader()}, id, 1)[0].index
@@ -70,7 +72,7 @@ func (s share) waitArchived(c *proctest.Cluster, id string) (all []backup.Backup
 	return all
 }
 
-// startWithShare starts nodes with a short log and a schedule.
+// startWithShare starts nodes that keep only a short Raft log, and make scheduled backups to a share.
 func startWithShare(t *testing.T, nodes int) (*proctest.Cluster, share) {
 	t.Helper()
 	store, config := scheduledBackups(t)
@@ -142,7 +144,7 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 		t.Errorf("after the repair:\n%s", out)
 	}
 
-	// The store loses the repair, and then leaves.
+	// The store loses the backups that have repaired the gap, and is then unmounted.
 	store.refuseBackups()
 	for _, repair := range all[:len(all)-1] {
 		if err := os.Remove(filepath.Join(store.folder, "backups", repair.ClusterID, repair.ID)); err != nil {
@@ -150,7 +152,8 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 		}
 	}
 	waitGapAlert(t, c.Nodes, true)
-	_, out = snipctl(t, c.Nodes, "doctor") // which also makes the node record the gap, without a wait for its round
+	// doctor also makes the node record the gap at once, instead of in the schedule's next round.
+	_, out = snipctl(t, c.Nodes, "doctor")
 	wantText(t, out, "the archived log has a gap")
 	store.unmount()
 	c.Nodes[0].Kill()
@@ -167,7 +170,7 @@ func TestVerifyNamesAGapWithoutTheStoreAndBesideABackup(t *testing.T) {
 	n := c.Nodes[0]
 	store.waitArchived(c, "first")
 	store.unmount()
-	for i := range 80 { // random texts, which take a backup seconds
+	for i := range 80 { // enough incompressible text to make a backup last seconds
 		n.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/large%d", docs, i), ownedBy(i, noise()), nil)
 	}
 	if code, out := snipctl(t, c.Nodes, "purge"); code != 0 {
@@ -185,7 +188,8 @@ func TestVerifyNamesAGapWithoutTheStoreAndBesideABackup(t *testing.T) {
 	verify()
 }
 
-// The store comes back only for the log, so the archive resumes after the gap, and no backup repairs it.
+// When the store comes back, it accepts the archived log but refuses backups. So archiving resumes after the gap, and
+// no new backup repairs the gap.
 func TestAnyMemberNamesAGapAfterWhichArchivingHasResumed(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -245,7 +249,8 @@ func waitGapAlert(t *testing.T, nodes []*proctest.Node, fires bool) {
 	})
 }
 
-// The schedule's first round is an hour away, so only the client's request has reached the store.
+// The schedule's first round is an hour away. So when the store is unmounted, the node has used it only once, for the
+// backup that the test has requested.
 func TestAGapIsNamedIfTheStoreLeavesBeforeTheFirstRound(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -287,7 +292,8 @@ func TestAGapIsNamedIfTheStoreLeavesBeforeTheFirstRound(t *testing.T) {
 	}
 }
 
-// The log says when the schedule stops failing for doctor and the metrics.
+// doctor and the metrics must stop reporting a failing schedule as soon as archiving works again, not only after the
+// whole backlog is archived. The test finds that moment in the node's log messages.
 func TestTheScheduleWorksAgainBeforeItsBacklogIsArchived(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -297,7 +303,7 @@ func TestTheScheduleWorksAgainBeforeItsBacklogIsArchived(t *testing.T) {
 	store.unmount()
 	n.WaitLog("archiving the log failed")
 	var last uint64
-	for range 10 { // more than a segment
+	for range 10 { // the backlog must exceed one segment of the archived log
 		large := map[string]any{"content": "a" + strings.Repeat("-", 600_000) + "z"}
 		answer, err := n.Do(t.Context(), http.MethodPut, docs+"/large", large)
 		if err != nil || answer.Status >= 300 {
@@ -319,7 +325,8 @@ func TestTheScheduleWorksAgainBeforeItsBacklogIsArchived(t *testing.T) {
 	}
 }
 
-// Shard b drops entries before it gets a schedule. What its log has after them is older than the repairing backup.
+// Shard b truncates log entries before it gets a backup schedule, which leaves a gap in the archive. The entries
+// between the gap and the backup that repairs it are of no use to any restore, so they aren't archived.
 //
 //test:shards
 func TestTheRepairOfAGapSkipsTheLogThatNoRestoreCanUse(t *testing.T) {
@@ -368,7 +375,7 @@ func TestABackupOfShardsKeepsTheLogThatItNeeds(t *testing.T) {
 	t.Parallel()
 	nodes := startBothShards(t, "--trailing-log-bytes", "1")
 	in := wire.BackupInput{To: "file://" + filepath.Join(t.TempDir(), "store"), MiBPerSecond: 1}
-	for i := range 40 { // random texts, which take the backup seconds
+	for i := range 40 { // enough incompressible text to make the backup last seconds
 		nodes[0].Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/large%d", docs, i), ownedBy(i, noise()), nil)
 	}
 	var task wire.BackupTask

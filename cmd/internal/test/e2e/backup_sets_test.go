@@ -41,8 +41,8 @@ func putOwned(nodes []*proctest.Node, from, to int) {
 	}
 }
 
-// A request to any node backs up all shards, and requests to several nodes join one backup. Each backup restores by its
-// id, and verify says when one no longer does.
+// A request to any node backs up all shards, and concurrent requests to several nodes share one backup. Each backup can
+// be restored by its id, and verify reports a backup that can no longer be restored.
 //
 //test:shards
 func TestOneRequestBacksUpAllShards(t *testing.T) {
@@ -85,7 +85,8 @@ func TestOneRequestBacksUpAllShards(t *testing.T) {
 	}
 }
 
-// The schedule prunes the log after the daily backups. They must still restore with all shards.
+// The schedule keeps daily backups, but prunes the archived log that follows them. It must still be possible to restore
+// all shards from such a backup.
 //
 //test:shards
 func TestDailyBackupsOfShardsRestore(t *testing.T) {
@@ -122,8 +123,9 @@ func TestDailyBackupsOfShardsRestore(t *testing.T) {
 	sameDocuments(t, allDocuments(t, restoreShards(t, store, "--backup", daily.ID)[1]), want)
 }
 
-// A shard is restored to a state from before documents of the other shard were written, and so lacks their id index
-// entries. As soon as it serves, every listed document is found by its id.
+// Shard b alone is restored from an older backup. Its part of the id index then lacks the entries for documents that
+// were written to the other shard since. Even so, as soon as shard b serves requests, every listed document must be
+// found by its id.
 //
 //test:shards
 func TestRestoringOneShardHidesNoDocuments(t *testing.T) {

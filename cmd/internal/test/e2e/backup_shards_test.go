@@ -103,7 +103,8 @@ func ownedBy(i int, content string) map[string]any {
 
 var nextCommand = regexp.MustCompile(`(?m)^  snipdb (restore .*)$`)
 
-// restoreDirs restores all shards into new directories, with the command that the first restore prints for the next.
+// restoreDirs restores both shards into new directories. For the second shard, it runs the command that the first
+// shard's restore prints.
 func restoreDirs(t *testing.T, store string, args ...string) []string {
 	t.Helper()
 	dirs := []string{filepath.Join(t.TempDir(), "default"), filepath.Join(t.TempDir(), "b")}

@@ -21,8 +21,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// A program in each language makes its calls through a proxy to a real node. It must use each operation on documents
-// in openapi.json, and each query parameter of those with the tag "documents", unless that is listed here.
+// These tests check that the clients cover the API. A program in each language calls a real node through a proxy that
+// records the requests. The program must use every operation on documents in openapi.json, and every query parameter of
+// the operations tagged "documents". The exceptions are listed below.
 
 // leftOutOfAll are the operations and parameters that no client has, with the reasons.
 var leftOutOfAll = map[string]string{
@@ -30,7 +31,7 @@ var leftOutOfAll = map[string]string{
 	"putDocument?owner_id":   "the owner is in the body",
 }
 
-// leftOutOfScripts are those that only the Go client has.
+// leftOutOfScripts are the operations and parameters that only the Go client has, with the reasons.
 var leftOutOfScripts = map[string]string{
 	"createDocument":           "put makes the id itself, and has the option new",
 	"deleteDocument":           "delete takes a list of ids, and batch a revision",
@@ -51,7 +52,8 @@ var leftOutOfScripts = map[string]string{
 	"listDocuments?with_saved_at": "every read asks for the times in its Accept header",
 }
 
-// transportParams belong to all reads or all writes. The clients' shared cases cover them.
+// transportParams are the query parameters that apply to all reads or to all writes. They aren't checked here, because
+// the test cases that all clients share cover them.
 var transportParams = []string{
 	wire.ParamTimeout, wire.ParamRedirect, wire.ParamCreateCollection,
 	wire.ParamConsistency, wire.ParamMaxStaleness, wire.ParamMinIndex, wire.ParamClusterID,
@@ -159,7 +161,8 @@ func (op describedOperation) wanted() []string {
 		return nil
 	}
 	names := []string{op.OperationID}
-	// A client makes a body form from the query form, with all its parameters.
+	// The parameters of a ByPost operation need no check: a client derives that request from the variant with a query
+	// string, and carries all parameters over.
 	if tag != "documents" || strings.HasSuffix(op.OperationID, "ByPost") {
 		return names
 	}
@@ -185,7 +188,7 @@ func checkCoverage(t *testing.T, leftOut map[string]string, program func(endpoin
 	}
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	proxy.ModifyResponse = func(r *http.Response) error {
-		r.Header.Del(wire.HeaderLeader) // the client would go there directly
+		r.Header.Del(wire.HeaderLeader) // otherwise the client would bypass the proxy and call the leader
 		return nil
 	}
 	var wanted []string
@@ -201,7 +204,7 @@ func checkCoverage(t *testing.T, leftOut map[string]string, program func(endpoin
 			routes.HandleFunc(strings.ToUpper(method)+" "+route, func(w http.ResponseWriter, r *http.Request) {
 				used.Store(op.OperationID, true)
 				for param := range r.URL.Query() {
-					name, _, _ := strings.Cut(param, ".") // metadata.lang
+					name, _, _ := strings.Cut(param, ".") // for example, metadata.lang counts as metadata
 					used.Store(op.OperationID+"?"+name, true)
 				}
 				_ = http.NewResponseController(w).EnableFullDuplex() // an import responds while it reads

@@ -17,8 +17,8 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// wantFindings waits until each pattern matches a warning or failure of doctor. Without patterns, it waits until there
-// is none.
+// wantFindings waits until each pattern matches a warning or failure that `snipctl doctor` reports. Without patterns,
+// it waits until doctor reports none. Findings about the test machine, such as its disk space, are ignored.
 func wantFindings(t *testing.T, c *proctest.Cluster, patterns ...string) {
 	t.Helper()
 	ofTheMachine := []string{"disk space", "open files", "memory", "memory limit"}
@@ -182,7 +182,7 @@ func TestDoctorNamesWhatARestartOrRestoreWouldMiss(t *testing.T) {
 		`fail data files n1 .*\.log`,
 	)
 
-	// Following the advice ends the findings.
+	// After the operator has followed doctor's advice, the findings disappear.
 	for _, n := range c.Nodes {
 		configure(n.ID, "")
 	}

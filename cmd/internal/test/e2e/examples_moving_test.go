@@ -11,11 +11,12 @@ import (
 
 const movingPage = "deploy/manual/MOVING.md"
 
-// chromaExport writes what the page's export from Chroma does. Chroma is too large to install for one example.
+// chromaExport is a command that writes the file which the Chroma example in MOVING.md would export. Chroma is too
+// large to install for one example.
 const chromaExport = `echo '{"ids": ["1"], "embeddings": [[1.0, 0.0, 0.0]], "documents": ["Refunds take five days."],` +
 	` "metadatas": [{"lang": "en"}]}' > recipes.jsonl`
 
-// qdrantSource creates the collection that the page exports from Qdrant, whose part a node plays.
+// qdrantSource creates the collection that MOVING.md exports from Qdrant. A snipdb node stands in for Qdrant.
 const qdrantSource = `
 curl -X PUT http://127.0.0.1:8001/collections/tickets -d '{"vectors": {"size": 3, "distance": "Cosine"}}'
 curl -X PUT http://127.0.0.1:8001/collections/tickets/points \
@@ -23,7 +24,8 @@ curl -X PUT http://127.0.0.1:8001/collections/tickets/points \
 
 var importedCollection = regexp.MustCompile(`snipctl import (\S+)`)
 
-// followMovingPage runs the page's exports and imports. Each must bring along a row's text, metadata and vector.
+// followMovingPage runs the exports and imports in MOVING.md. Each import must preserve a row's text, metadata and
+// vector.
 func followMovingPage(term *terminal, python string) {
 	startPostgres(term)
 	term.run("psql -v ON_ERROR_STOP=1 <<'END'\n" +

@@ -48,8 +48,8 @@ var userGuides = []string{
 	"deploy/manual/QUICKSTART.md",
 }
 
-// Each page starts with an empty folder and no collections, so that it can't rely on another page. The models are the
-// real ones, because the pages promise hits by meaning.
+// Each page starts with an empty folder and no collections, so that it can't rely on another page. The test uses real
+// models, because the pages show hits that only a semantic search finds.
 //
 //test:clients
 func TestExamplesOfTheUserGuides(t *testing.T) {
@@ -108,7 +108,7 @@ func (term *terminal) runExample(c *proctest.Cluster, python, language, code str
 		term.playAgent(code)
 	case kills:
 		c.Leader().Kill()
-		// Without the proxies, which would turn a refused connection into a 502.
+		// Bypass the proxies, which would turn the dead node's refused connection into a 502.
 		newTerminal(term.t, proctest.URLs(c.Nodes)).run(rest)
 	default:
 		term.run(code)
@@ -155,9 +155,10 @@ type terminal struct {
 	dir       string
 	env       []string
 	addresses *strings.Replacer
-	// question is how playAgent asks for the closing time. By default, only a search by meaning answers it.
+	// question is the query with which playAgent searches for "The office closes at six." The default question finds
+	// that text only in a semantic search.
 	question string
-	promises int // how many hits the examples have promised so far
+	promises int // how many comments of the form # finds "…" the examples have had so far
 }
 
 // newTerminal returns a terminal in which the URLs take the place of those of `make run`.
@@ -215,7 +216,7 @@ func (term *terminal) runPython(python, code string) {
 	term.run(fmt.Sprintf("%q - <<'END'\n%sEND\n", python, code))
 }
 
-// runJavaScript is run for a module that imports the TypeScript client.
+// runJavaScript is like run, but code is a JavaScript module, which can import the TypeScript client.
 func (term *terminal) runJavaScript(code string) {
 	term.t.Helper()
 	if _, err := exec.LookPath("node"); err != nil {
@@ -225,7 +226,7 @@ func (term *terminal) runJavaScript(code string) {
 	term.run("node --input-type=module <<'END'\n" + code + "END\n")
 }
 
-// runGo is run for a program that imports the Go client. It is built within this module.
+// runGo is like run, but code is a Go program. It is built within this Go module, so it can import the Go client.
 func (term *terminal) runGo(code string) {
 	term.t.Helper()
 	flags := strings.Join(proctest.BuildFlags(), " ")

@@ -76,7 +76,8 @@ func TestAgentsReplaceOneFactWhileAShardLosesItsLeader(t *testing.T) {
 	all.Wait()
 }
 
-// replaceAtOnce has two agents replace a fact. Exactly one must succeed, and the other must be told so.
+// replaceAtOnce has two agents replace the same fact concurrently. Exactly one must succeed, and the other must get a
+// revision mismatch.
 func replaceAtOnce(ctx context.Context, agents [2]*client.Client, id string, round int) (wire.Fact, error) {
 	var stored [2]wire.Fact
 	var errs [2]error
@@ -109,7 +110,8 @@ func rememberUntilAnswered(ctx context.Context, cl *client.Client, in wire.Remem
 	}
 }
 
-// checkHistory checks that an owner has just the acknowledged facts, in one chain whose first leads to its last.
+// checkHistory checks that an owner has exactly the acknowledged facts, each replaced by the next. A search for the
+// text of the first fact must return the last fact.
 func checkHistory(t *testing.T, cl *client.Client, want []wire.Fact) {
 	ctx, cancel := context.WithTimeout(t.Context(), proctest.Timeout)
 	defer cancel()

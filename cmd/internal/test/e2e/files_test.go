@@ -10,8 +10,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// The server's own program parses uploads. With two shards and an owner's token, an upload or a split write that is
-// retried at the other shard is not applied again.
+// This test runs the real server binary, because that binary also parses the uploads. It uses two shards, and a token
+// that is limited to one owner. If an upload or a split write is retried at a node of the other shard, it must not be
+// applied twice.
 //
 //test:shards
 func TestUploadsWithShardsAndOwners(t *testing.T) {

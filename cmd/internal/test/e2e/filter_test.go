@@ -92,7 +92,8 @@ func TestFiltersAcrossShardsOfTwoReleases(t *testing.T) {
 	}
 }
 
-// Whatever selects documents returns what a scan of a model returns. FILTER_SEED chooses other data and filters.
+// Every operation that selects documents by a filter must give the same result as a scan of the test's in-memory copy
+// of the documents. Set FILTER_SEED for different random data and filters.
 //
 //test:shards
 func TestFiltersEqualAScanOnOneShardAndTwo(t *testing.T) {

@@ -13,7 +13,8 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// onMachine is the comment by which a page says where a command runs. All others run on the administrator's machine.
+// onMachine matches the comment by which the manual says where a command runs, such as "# on 10.0.0.1". A command
+// without such a comment runs on the administrator's machine.
 var onMachine = regexp.MustCompile(` +# on (10\.0\.0\.\d+)$`)
 
 func readRepositoryFile(t *testing.T, name string) string {
@@ -47,17 +48,19 @@ func commandsUnder(t *testing.T, page, heading string) (commands []string) {
 	return commands
 }
 
-// operator runs the commands of the manual on a lan, with the addresses and paths that they are written with.
+// operator runs the manual's commands on simulated machines (see lan), without changing their addresses and paths.
 type operator struct {
 	*lan
-	exports string             // the page's export commands so far
+	exports string             // the shell's `export` commands that the page has run so far
 	nodes   map[string]*daemon // by address
 	server  *machine           // where the commands with sudo run
-	// values are what the operator has read in the output of commands, by the word that stands for it on the page.
+	// values maps a placeholder on the page, such as TOKEN, to its real value, usually from an earlier command's
+	// output.
 	values map[string]string
 }
 
-// newOperator returns an operator with a desk, and with so many machines from 10.0.0.1 on.
+// newOperator returns an operator whose lan has the administrator's machine and the given number of other machines,
+// with addresses from 10.0.0.1 on.
 func newOperator(t *testing.T, machines int) *operator {
 	t.Helper()
 	o := &operator{lan: newLAN(t), nodes: map[string]*daemon{}, values: map[string]string{}}
@@ -67,7 +70,7 @@ func newOperator(t *testing.T, machines int) *operator {
 	return o
 }
 
-// printedValues say where those values are in the output.
+// printedValues maps each placeholder in the manual to the pattern that finds its real value in a command's output.
 var printedValues = map[string]*regexp.Regexp{
 	"TOKEN":    regexp.MustCompile(`(?m)^token +(\S+)$`),
 	"TOKEN_ID": regexp.MustCompile(`(?m)^id +(\S+)\ntoken `),
@@ -112,7 +115,8 @@ func (o *operator) follow(commands []string) {
 // healthCheck matches the commands that fail while a cluster is settling, such as before its first backup.
 var healthCheck = regexp.MustCompile(`^snipctl (status|doctor|check|wait|shards *(#|$))`)
 
-// run runs a command of the page, checks the hit that it promises, and notes the values that it prints.
+// run runs one of the page's commands on m. If the command has a comment # finds "…", its output must contain that
+// text. run also records the placeholder values that the command prints.
 func (o *operator) run(m *machine, command string) {
 	o.t.Helper()
 	script := command
@@ -121,7 +125,7 @@ func (o *operator) run(m *machine, command string) {
 	}
 	proctest.Eventually(o.t, command, func() error {
 		output, err := m.run(script)
-		// A backup by hand may meet a scheduled one.
+		// A manual backup is refused while a scheduled backup is running, so it is retried.
 		transient := strings.Contains(output, "busy with another backup task") || healthCheck.MatchString(command)
 		if err != nil && !transient {
 			o.t.Fatal(err)
@@ -138,7 +142,7 @@ func (o *operator) run(m *machine, command string) {
 	})
 }
 
-// expect runs a command that isn't on the page, to check the result of those that are.
+// expect runs a script of the test's own, to check the effect of the page's commands. The output must contain want.
 func (o *operator) expect(script string, want ...string) {
 	o.t.Helper()
 	wantText(o.t, o.desk.must(o.exports+script), want...)
@@ -152,7 +156,8 @@ func (o *operator) loseData(addr string) {
 	o.at(addr).must("mv n?/data old-data")
 }
 
-// servicePath is the folder of a service's program. Unlike /usr/bin, each machine has its own.
+// servicePath is the folder from which the service runs snipdb. Each simulated machine has its own, whereas they all
+// share /usr/bin.
 const servicePath = "/var/lib/bin"
 
 func unitSetting(t *testing.T, key string) string {
@@ -172,7 +177,7 @@ func (o *operator) startServices(program string) {
 			continue
 		}
 		o.server = o.at(where[1])
-		o.sudo("mount --bind -o ro /usr /usr") // it is the host's, which no example may change
+		o.sudo("mount --bind -o ro /usr /usr") // /usr belongs to the real host, so no example may change it
 		o.sudo("install -d /etc/snipdb " + servicePath + "; ln -s /mnt/bin/installed " + servicePath + "/snipdb")
 		o.values["n1"] = "n" + strings.TrimPrefix(where[1], "10.0.0.")
 		o.followSections(clusterPage, "Run as a service")
@@ -181,7 +186,8 @@ func (o *operator) startServices(program string) {
 	o.expect("snipctl wait --nodes 3 --timeout 80s")
 }
 
-// sudo runs a command as root on o.server. The machines have no systemd, so it starts and stops the service itself.
+// sudo runs a command as root on o.server. The simulated machines have no systemd, so this method emulates the
+// systemctl commands that start and stop the service.
 func (o *operator) sudo(command string) {
 	o.t.Helper()
 	command, _, _ = strings.Cut(command, " #")

@@ -137,7 +137,7 @@ func TestDocumentedLimitsCanBeReachedOnOneShardAndTwo(t *testing.T) {
 	})
 }
 
-// A full page of documents with the largest metadata is more than one message between two nodes can carry.
+// A full page of documents with metadata of the maximum size doesn't fit into one message between two nodes.
 //
 //test:shards
 func TestLargestPageOfAnotherShard(t *testing.T) {

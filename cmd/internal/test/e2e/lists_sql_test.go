@@ -68,7 +68,8 @@ func (s *sqlRun) owner() *wire.Owner {
 	return &wire.Owner{Type: "user", ID: fmt.Sprint("u", s.rand.IntN(6))}
 }
 
-// hour returns one of a few times, so that many documents are on the bound of a period.
+// hour returns one of only 50 timestamps at random, so that many documents fall exactly on the boundary of a filter's
+// time range.
 func (s *sqlRun) hour() time.Time { return time.Date(2024, 1, 1, s.rand.IntN(50), 0, 0, 0, time.UTC) }
 
 func (s *sqlRun) metadata() json.RawMessage {
@@ -84,7 +85,8 @@ func (s *sqlRun) metadata() json.RawMessage {
 	return json.RawMessage("{" + strings.Join(fields, ",") + "}")
 }
 
-// put creates or replaces some documents. Only the time of the write is taken from the node.
+// put creates or replaces random documents, in snipdb and in SQL. The SQL rows are built from the test's input, except
+// for updated_at, which comes from the node's response.
 func (s *sqlRun) put() {
 	for range 25 {
 		id := fmt.Sprint("d", s.rand.IntN(150))
@@ -97,7 +99,7 @@ func (s *sqlRun) put() {
 	}
 }
 
-// filter returns random conditions, also as SQL.
+// filter returns a random filter, and the equivalent SQL condition.
 func (s *sqlRun) filter() (f client.Filter, where string) {
 	where = "true"
 	sometimes := func() bool { return s.rand.IntN(4) == 0 }
@@ -129,7 +131,7 @@ var sqlOrders = map[string]string{
 	"priority":    "metadata ->> 'priority' ?",
 	"due":         "unixepoch(metadata ->> 'due') ?",
 	"source.name": "metadata ->> '$.source.name' ?",
-	// SQLite sorts numbers before texts, and those before blobs.
+	// SQLite sorts numbers before texts, and texts before blobs. Booleans become blobs here, to sort after texts.
 	"mixed": `CASE json_type(metadata, '$.mixed') WHEN 'false' THEN x'00' WHEN 'true' THEN x'01'
 		WHEN 'array' THEN NULL WHEN 'object' THEN NULL ELSE metadata ->> 'mixed' END ?`,
 }
@@ -155,7 +157,8 @@ func (s *sqlRun) list() {
 		times["created_at"] = append(times["created_at"], fmt.Sprint(d.CreatedAt.UnixMilli()))
 		times["updated_at"] = append(times["updated_at"], fmt.Sprint(d.UpdatedAt.UnixMilli()))
 	}
-	// The order of equal times depends on the shards, so the times and the set of documents are compared separately.
+	// The order of documents with equal timestamps depends on the shards. So compare the sequence of timestamps and the
+	// set of documents separately.
 	if got, byTime := times[name]; byTime {
 		s.expect(fmt.Sprintf("SELECT %s FROM docs WHERE %s ORDER BY %s", name, where, order), got)
 		slices.Sort(keys)
@@ -177,7 +180,8 @@ func (s *sqlRun) count() {
 		"GROUP BY v ORDER BY 2 DESC, v LIMIT %d", field, where, limit), groupRows(top))
 }
 
-// patchAndDelete marks old documents, and deletes those of them that have the mark. It then deletes by age alone.
+// patchAndDelete patches a mark into the old documents that match a random filter, and deletes all marked documents. It
+// then deletes documents by their creation time alone.
 func (s *sqlRun) patchAndDelete() {
 	ctx := s.t.Context()
 	f, where := s.filter()
@@ -201,7 +205,7 @@ func (s *sqlRun) patchAndDelete() {
 	s.expect("SELECT changes()", []string{fmt.Sprint(deleted)})
 }
 
-// compare runs the statements.
+// compare runs the recorded statements in SQLite, and compares their results with snipdb's.
 func (s *sqlRun) compare() {
 	const program = `import json, sqlite3, sys
 db = sqlite3.connect(":memory:")

@@ -55,7 +55,7 @@ func putListed(t *testing.T, cl *client.Client, prefix string, count int, metada
 	}
 }
 
-// allPages reads a list to its end, and calls between before each further page.
+// allPages returns the documents of all pages of a list. It calls the function between before each page but the first.
 func allPages(t *testing.T, cl *client.Client, q client.ListQuery, between func()) (all []wire.Document) {
 	t.Helper()
 	for {
@@ -125,7 +125,7 @@ func TestPagingByAFieldWhileOthersWrite(t *testing.T) {
 	}
 }
 
-// keepRewriting gives some documents ever new values of the field n, until stop is called.
+// keepRewriting keeps changing the metadata field n of a few documents, until stop is called.
 func keepRewriting(t *testing.T, cl *client.Client) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
@@ -144,7 +144,8 @@ func keepRewriting(t *testing.T, cl *client.Client) (stop func()) {
 	}
 }
 
-// The values don't fit into the memory of one count, and the documents not into one change or deletion.
+// The field has more distinct values than one count can hold in memory, and there are more documents than one request
+// can patch or delete.
 func TestManyValuesAndManyDocuments(t *testing.T) {
 	withOneAndTwoShards(t, func(t *testing.T, cl *client.Client) {
 		const documents = 1200
@@ -177,7 +178,8 @@ func TestManyValuesAndManyDocuments(t *testing.T) {
 	})
 }
 
-// A shard of a release without created_before and order_by would ignore them, and lose all its documents.
+// A shard that runs a release without created_before and order_by would ignore these parameters, so a deletion by age
+// would delete all its documents. Such requests must be refused.
 //
 //test:shards
 func TestAnOldShardIgnoresNoCondition(t *testing.T) {
@@ -206,7 +208,8 @@ func TestAnOldShardIgnoresNoCondition(t *testing.T) {
 	}
 }
 
-// The new node finds the documents itself, and sends the leader only their ids.
+// The leader's release doesn't know created_before. The deletion still works, because the upgraded follower finds the
+// documents itself, and sends the leader only their ids.
 func TestADeletionByAgeThroughAnOldLeader(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Release(t, fifthRelease)

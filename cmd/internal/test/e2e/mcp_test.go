@@ -101,7 +101,8 @@ func TestFlagsAndCredentialsOfMCP(t *testing.T) {
 	a2.must("remember", map[string]any{"id": "profile", "text": "Likes juice."})
 	a2.must("search", nil, "juice", "!tea")
 	a1.must("search", nil, "tea", "!juice")
-	// The certificate in --certs-dir gives an HTTP client no rights.
+	// An HTTP client of the MCP server needs its own token. It doesn't inherit the rights of the certificate in
+	// --certs-dir.
 	status, _ := nodetest.Send(t, http.MethodPost, url, `{"jsonrpc":"2.0","id":1,"method":"tools/list"}`)
 	if status != http.StatusUnauthorized {
 		t.Errorf("without a token, the status is %d", status)

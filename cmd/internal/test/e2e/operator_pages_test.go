@@ -13,8 +13,9 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// These tests run the examples of the manual's pages for operators. Pages that name machines and system paths run on a
-// lan, and the others in a terminal. `make test-host` runs the examples that need Docker or Kubernetes.
+// These tests run the examples of the manual's pages for operators. Pages that name machines and system paths run on
+// simulated machines (type lan), and the other pages in a plain shell (type terminal). `make test-host` runs the
+// examples that need Docker or Kubernetes.
 
 const (
 	securityPage = "deploy/manual/SECURITY.md"
@@ -26,7 +27,7 @@ func TestInstallPage(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	o := newOperator(t, 0)
-	o.desk.must("ln -s /mnt/bin bin") // in place of the first command, which builds them
+	o.desk.must("ln -s /mnt/bin bin") // replaces the page's first command, which builds the programs
 	o.follow(commandsUnder(t, "deploy/manual/INSTALL.md", "From source")[1:])
 	o.expect("test -d data/state")
 }
@@ -44,7 +45,8 @@ func TestConsistencyAndQuotasPages(t *testing.T) {
 	term.run(`test "$(snipctl export orders - | grep -c 'oak table')" = 1`)
 }
 
-// The models are the real ones, because the page promises hits by meaning. A second node is the model server.
+// The test uses real models, because the page shows hits that only a semantic search finds. A second snipdb node acts
+// as the external model server.
 func TestModelsPage(t *testing.T) {
 	skipIfShort(t)
 	const model = "sentence-transformers/all-MiniLM-L6-v2"
@@ -115,7 +117,7 @@ func TestRunbookPage(t *testing.T) {
 	o.follow(commandsUnder(t, runbookPage, "Searches are slow")[:1])
 	slow := commandsUnder(t, runbookPage, "The leader is slow")
 	o.follow(slow[:1])
-	// The exit code depends on the speed of this disk.
+	// Ignore the exit code, which depends on the speed of this machine's disk.
 	measured, _ := o.server.as("root").run(strings.TrimPrefix(slow[1], "sudo "))
 	wantText(t, measured, "fsync")
 
@@ -155,7 +157,8 @@ func TestUpgradePage(t *testing.T) {
 	o.expect("snipctl doc get notes first", "Stored on three machines.")
 }
 
-// This runs all of the page but "Restore all shards", which TestClusterPage has, and the runbook's steps for shards.
+// This test runs the commands of SHARDS.md, and the runbook's steps for shards. It leaves out the section "Restore all
+// shards", which TestClusterPage covers.
 //
 //test:shards
 func TestShardsPage(t *testing.T) {
@@ -166,7 +169,8 @@ func TestShardsPage(t *testing.T) {
 	const halved = `snipctl shards -o json | grep -c '"slots": 128'`
 	o.followSections(clusterPage, "Start a cluster")
 	o.expect("for i in $(seq 20); do echo raft | snipctl doc put notes d$i; done") // enough to reach both shards
-	// A scheduled backup that coincides with the join may have no restore point, which would fail the verification.
+	// Wait for the first scheduled backup before adding the shard. A backup that is made while the shard joins may have
+	// no restore point, which would fail the verification.
 	o.desk.eventually(o.exports+"snipctl backup list -o json", `"taken"`)
 	o.followSections(shardsPage, "Add a shard")
 	o.desk.eventually(o.exports+halved, "2")

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// After each copy of SECURITY.md's steps, every node serves the administrator. In the end they refuse the old one, and
-// an application's token still works.
+// The test follows the steps in SECURITY.md that replace the CA. After each step that copies files to the nodes, every
+// node must accept the administrator's requests. In the end, the nodes must refuse the administrator's old certificate,
+// and an application's token must still work.
 func TestSecurityPageReplacesALostAndAnOldCA(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

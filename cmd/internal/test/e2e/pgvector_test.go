@@ -15,8 +15,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// pgvectorTable returns CSV with so many rows without a vector, and then three with one. With 32 dimensions and no
-// shift, the vectors are those of modelServer.
+// pgvectorTable returns a table as CSV: first nulls rows without a vector, and then three rows with a vector. If
+// dimensions is 32 and shift is 0, the vectors equal what modelServer computes for the rows' texts.
 func pgvectorTable(nulls, dimensions, shift int) string {
 	table := "id,content,who,metadata,embedding\n"
 	for i := range nulls {
@@ -55,7 +55,8 @@ func TestMovingFromPgvector(t *testing.T) {
 		return strings.Join(result.Notes, "\n")
 	}
 
-	// Leading nulls don't give a new collection the default embedder, which has another dimension.
+	// Even if the first rows have no vectors, the new collection must not get the default embedder, whose dimension
+	// differs from the later rows' vectors.
 	wantText(t, sh.run(0, pgvectorTable(300, 8, 0), "import imported -"), "embedding = vector of 8",
 		"(300×): the text gets no vector")
 	wantText(t, upload("uploaded", pgvectorTable(600, 8, 0)), "embedding = vector of 8", "who = owner")
@@ -91,7 +92,8 @@ func TestMovingFromPgvector(t *testing.T) {
 	wantText(t, sh.run(0, pgvectorTable(0, 8, 0), "import same - --wait"), misfit)
 	wantText(t, upload("same", pgvectorTable(0, 8, 0)), misfit)
 
-	// After a timeout, the next import doesn't ask the embedder, which would answer by now.
+	// An import compares its vectors with the embedder's. After that comparison has timed out once, the next import
+	// skips it, even though the embedder would answer by then.
 	hanging, release := context.WithCancel(t.Context())
 	defer release()
 	model.set(func(int, []string, http.ResponseWriter) bool {
@@ -102,12 +104,15 @@ func TestMovingFromPgvector(t *testing.T) {
 	release()
 	wantText(t, sh.run(0, pgvectorTable(0, 32, 0), "import same -"), "were not compared")
 
-	// A collection is sampled by its first ids, and these have no vectors.
+	// The check of a collection's vectors samples the documents with the lowest ids. Here, those documents have no
+	// vectors.
 	upload("late", strings.ReplaceAll(pgvectorTable(1000, 32, 1), "null", "a"))
 	wantText(t, sh.run(0, "", "collection update late --embedder local"), "the first documents have no vectors")
 }
 
-// snipctl of e9a9273 has had the texts of such a table embedded, and their search must go on working.
+// The snipctl of fifthRelease ignored the vector column of a pgvector table, so the node embedded the texts itself.
+// After a sync with the current snipctl, the texts must still have the embedder's vectors, so that searches keep
+// working.
 //
 //test:upgrade
 func TestUpgradeOfASyncedPgvectorTable(t *testing.T) {

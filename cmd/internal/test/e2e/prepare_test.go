@@ -23,8 +23,8 @@ const clusterPage = "deploy/manual/CLUSTER.md"
 
 var backupDone = regexp.MustCompile(`"backup task done".* action=create`)
 
-// A user who isn't root runs the commands of CLUSTER.md as they are written, with their addresses and paths, and
-// goes on to add a shard and to restore both.
+// A user who isn't root runs the commands of CLUSTER.md as they are written, with their addresses and paths. The user
+// then adds a second shard, and restores both shards.
 func TestClusterPage(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -89,7 +89,7 @@ func TestClusterPage(t *testing.T) {
 	o.expect("snipctl export notes - --token "+o.values["TOKEN"]+" | grep -c '\"id\"'", "22")
 }
 
-// The first steps stay short.
+// CLUSTER.md must get to the first write in at most six commands, not counting scp.
 func TestClusterPageBeginsWithSixCommands(t *testing.T) {
 	start := commandsUnder(t, clusterPage, "Start a cluster")
 	write := slices.IndexFunc(start, func(command string) bool { return strings.Contains(command, "Bearer TOKEN") })

@@ -15,7 +15,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/apitest"
 )
 
-// nginxFrame is what nginx.conf has around a site's settings, so that nginx writes only to its own folder.
+// nginxFrame is the nginx.conf into which a site's settings are inserted. It makes nginx write only to its own folder.
 const nginxFrame = `daemon off; pid pid; user root; events {}
 http {
 	access_log off; client_body_temp_path tmp; proxy_temp_path tmp;
@@ -23,8 +23,8 @@ http {
 	%s
 }`
 
-// startProxy runs nginx or haproxy with settings for port 443, and returns the address that it has instead. The
-// program inherits the listening socket, so it can be used at once.
+// startProxy runs nginx or haproxy, and returns its address. It replaces port 443 in settings with a free local port.
+// The proxy inherits a socket that is already listening, so callers can connect at once.
 func startProxy(t *testing.T, program, settings string) string {
 	t.Helper()
 	if _, err := exec.LookPath(program); err != nil {
@@ -58,7 +58,8 @@ func startProxy(t *testing.T, program, settings string) string {
 	cmd.ExtraFiles = []*os.File{socket}
 	cmd.Stderr = &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // SIGKILL would leave the worker of nginx
+	// SIGKILL would leave nginx's worker process running.
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = proctest.Timeout
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -79,11 +80,12 @@ func startDefaultNginx(t *testing.T) string {
 	return "http://" + startProxy(t, "nginx", "server { listen 443; location / { proxy_pass "+node.URL+"; } }")
 }
 
-// startCurrentNginx is startDefaultNginx with the defaults of 1.29.7 and later, and further settings. It runs the nginx
-// of .ci/install-nginx. Without that, the one in PATH is given those defaults.
+// startCurrentNginx is like startDefaultNginx, but uses the defaults of nginx 1.29.7 and later, and adds settings. It
+// runs the nginx that .ci/install-nginx installs. If that nginx is missing, it runs the nginx in PATH, configured to
+// imitate the newer defaults.
 func startCurrentNginx(t *testing.T, settings string) string {
 	t.Helper()
-	cache, _ := os.UserCacheDir() // without one, the program isn't found
+	cache, _ := os.UserCacheDir() // if there is no cache folder, LookPath fails below
 	program := filepath.Join(cache, "snipdb", "nginx", "sbin", "nginx")
 	if _, err := exec.LookPath(program); err != nil {
 		t.Logf("an older nginx stands in for a current one: %v", err)
@@ -137,8 +139,10 @@ func testBehindNginx(t *testing.T, url string) {
 	expect("notes 300 3000 | post a/nothing", "route_not_found")
 }
 
-// nginx stops sending when the response begins, which for some clients is after 20 seconds. The rate limit spends them
-// on short lines, while the padding of the last ones is more than the node and the sockets can take ahead.
+// nginx stops forwarding a request's body once the response begins. For some clients, the node begins an import's
+// response after 20 seconds. Here a rate limit makes the short lines take longer than that. The last lines are padded
+// to more bytes than the node's read-ahead and the socket buffers hold, so nginx is still sending at that time.
+// The node must therefore keep holding back its response to this request (see transport.HoldFor).
 func TestALongImportBehindACurrentNginx(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -179,7 +183,7 @@ if (count !== 802 || !error.message.includes("client_max_body_size")) throw new 
 	client.Run(t, "node", "--input-type=module", "-e", program, startDefaultNginx(t))
 }
 
-// The proxies' settings in CLUSTER.md run as they are written, but for their addresses and paths.
+// The test runs the proxy settings in CLUSTER.md, and changes only their addresses and paths.
 func TestProxyPage(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -26,7 +26,8 @@ var (
 	hexPattern    = regexp.MustCompile(`7A71(?:[67][0-9A-F])+?717A`)
 )
 
-// postingsKeyEnd follows the term in the key of a row with postings. A packed row has further terms in its value.
+// postingsKeyEnd is the bytes that follow the term in the key of a postings row of the text index. A packed row holds
+// more terms in its value.
 var postingsKeyEnd = append([]byte{0}, bytes.Repeat([]byte{0xff}, 12)...)
 
 // markersIn returns each marker in the files below a directory, with the kinds of the files that have it.

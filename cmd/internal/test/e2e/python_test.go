@@ -78,7 +78,7 @@ func TestPythonQdrant(t *testing.T) {
 	t.Log(mustRun(t, pythonCommand(t, c, qdrantTests, python, "-m", "pytest", "-q", "-p", "no:cacheprovider")))
 }
 
-// The points of each request are in two shards.
+// Qdrant's API is tested on two shards, so the points of one request are spread over both.
 //
 //test:clients
 func TestPythonQdrantAcrossGroups(t *testing.T) {
@@ -148,8 +148,8 @@ assert snipdb.Client(url, token).collection("notes").count() == 1`
 	mustRun(t, cmd)
 }
 
-// Users install client and server with one command, and begin with the examples of the client's README. pip gets them
-// by `make wheel`, so this tests that wheel too.
+// Users install the client and the server with one pip command, and begin with the examples in the client's README. pip
+// builds the package by running `make wheel`, so this test covers that target too.
 //
 //test:clients
 func TestPythonInstalledWithTheServer(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// The releases before the last one. Their clients and their data keep working, but their nodes needn't fit into a
-// cluster with these sources.
+// These are releases older than the last one. Their clients and their data must keep working, but their nodes don't
+// have to work in one cluster with nodes of the current version.
 const (
 	firstRelease  = "bb483d4"
 	secondRelease = "8bf4aba"

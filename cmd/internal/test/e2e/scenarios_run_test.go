@@ -43,7 +43,8 @@ type folderRun struct {
 	except  exceptions
 }
 
-// exception is a difference between the ways that the manual documents. These ways may also report a refusal.
+// exception describes a documented case in which some ways of storing a folder give a different result than the others.
+// The ways that it lists are also allowed to report a refusal.
 type exception struct {
 	ways waySet
 	why  string

@@ -14,8 +14,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// During a rolling upgrade, one shard runs the released server and the other runs these sources. A search returns what
-// it returns from a single node, whichever of the two coordinates it, and still does after the upgrade has finished.
+// During a rolling upgrade, one shard runs the last release and the other runs the current version. A search must
+// return the same results as on a single node, whichever shard coordinates it, both during and after the upgrade.
 //
 //test:shards
 func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
@@ -105,11 +105,13 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		}
 		return others
 	}
-	// readOwners returns how many reads of several owners were refused. All others must keep to the owners.
+	// readOwners makes reads that name several owners, and returns how many were refused. A read that succeeds must
+	// find only the documents of those owners.
 	readOwners := func() (refusals int) {
 		for _, n := range []*proctest.Node{old, current} {
 			for _, route := range []string{"/list?limit=200&", "/count?", "/count?group_by=n&", "/recall?"} {
-				// A shard that ignores the owners is noticed only if it has the omitted one, so each is omitted once.
+				// Each read names all owners but one. A shard that ignores the list is caught only if it holds the
+				// omitted owner, so omit each owner in turn.
 				for omitted := range owners {
 					found, refused := readOfOwners(t, n, collection+route, allBut(omitted))
 					if refused {
@@ -138,8 +140,8 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	wantOwnerFeaturesWork(t, current, old)
 }
 
-// wantPages checks that the hits from all shards have their pages. During an upgrade, a search for neighbours may be
-// refused, but must not return hits without them.
+// wantPages checks that the hits from all shards have their PDF page numbers. During an upgrade, a search that asks for
+// neighbouring snippets may be refused, but it must not return hits without their neighbours.
 func wantPages(t *testing.T, n *proctest.Node, upgrading bool) {
 	const path = "/v1/collections/manuals/search?consistency=linearizable"
 	for neighbors := range 2 {
@@ -169,7 +171,8 @@ func putManuals(n *proctest.Node) {
 	}
 }
 
-// readOfOwners returns how many documents a list, a count or a recall finds, or that an older node has refused it.
+// readOfOwners returns how many documents of the owners a list, a count or a recall finds. refused is true if the
+// request failed because a node runs an older release.
 func readOfOwners(t *testing.T, n *proctest.Node, path string, owners []wire.Owner) (found int, refused bool) {
 	body := map[string]any{"owners": owners}
 	if strings.Contains(path, "/recall") {
@@ -193,8 +196,8 @@ func readOfOwners(t *testing.T, n *proctest.Node, path string, owners []wire.Own
 	return len(result.Items) + len(result.Facts) + result.Documents, false
 }
 
-// A shard of the second release lacks the routes to be searched or backed up together with one of these sources. Such
-// requests fail, rather than leave a shard out, until its node is upgraded.
+// A shard that runs the second release lacks the routes that the current version uses to search or back up several
+// shards. Until that shard is upgraded, such requests must fail instead of leaving the shard out.
 //
 //test:shards
 func TestAShardThatIsSeveralReleasesBehindFailsClearly(t *testing.T) {

@@ -47,7 +47,8 @@ func statusAt(t *testing.T, node string) (s wire.Status) {
 	return s
 }
 
-// A node's status describes its own shard in the fields that a cluster without shards has, and also lists all shards.
+// The top-level fields of a node's status describe the node's own shard, as in a cluster without shards. The status
+// also lists all shards.
 //
 //test:shards
 func TestStatusOfShards(t *testing.T) {

@@ -12,7 +12,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// While documents move to a new shard, searches of one owner and of the whole collection return the same hits with the same scores.
+// While documents move to a new shard, searches keep returning the same hits with the same scores. This holds for
+// searches of one owner and of the whole collection.
 //
 //test:shards
 func TestScoresStayWhileDocumentsChangeShards(t *testing.T) {

@@ -35,8 +35,8 @@ func restartAfterFailpoint(t *testing.T, c *proctest.Cluster, n *proctest.Node, 
 	c.WaitReady()
 }
 
-// A node is killed at each step of staging a document for another shard than the router's. All nodes then have the old
-// version or the new one, and a retry applies the write once.
+// A large document is staged in chunks in shard b, through a node of another shard (the router). The test kills a node
+// at each step of the staging. All nodes then have the old version or the new one, and a retry applies the write once.
 //
 //test:shards
 func TestKillsWhileStagingInAnotherShard(t *testing.T) {

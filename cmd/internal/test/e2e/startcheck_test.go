@@ -121,7 +121,8 @@ func TestGapBetweenStateAndLogIsRefused(t *testing.T) {
 	wantText(t, refusedStart(t, n), "I2")
 }
 
-// I6: the snapshot was deleted, or a part of it. The state is whole, so the node takes another.
+// Invariant I6: a node's snapshot, or a part of it, was deleted. The node's state is intact, so the node takes a new
+// snapshot when it starts.
 func TestLostSnapshotIsReplaced(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -144,7 +145,7 @@ func TestLostSnapshotIsReplaced(t *testing.T) {
 	}
 }
 
-// Without the snapshot, nothing on this node can replace a part of the state.
+// Files of the state are missing, and the node has no snapshot to restore them from. It must refuse to start.
 func TestIncompleteStateIsRefusedWithAdvice(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

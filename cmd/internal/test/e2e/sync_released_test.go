@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// A folder that snipctl of 5a00bf7 has synchronised loses nothing, and nothing is stored twice.
+// The current snipctl syncs a folder that an earlier release has synced before. No document is lost or stored twice.
 //
 //test:upgrade
 func TestUpgradeOfASyncedFolder(t *testing.T) {
@@ -32,7 +32,7 @@ func TestUpgradeOfASyncedFolder(t *testing.T) {
 	f.Succeed("0 66 0 0")
 	f.Has("Note number", 90)
 
-	// The release takes back the documents that this version has marked.
+	// The earlier release takes back the documents that the current version has marked.
 	half := f.CopyTo("notes", foldertest.Below(30))
 	half.Run("0 60 0 0", "--sync", "--no-ignore")
 	f.ComeBack(half)

@@ -68,7 +68,7 @@ func TestFlagsAndMessagesOfASync(t *testing.T) {
 	f.Write("two.txt", "The first paragraph.\n\nAnd the second one.")
 	f.Dir = filepath.Join(f.Dir, "two.txt")
 	f.Run("1 0 0 0", "--target", "20")
-	f.Has("paragraph.\nAnd", 1) // two snippets
+	f.Has("paragraph.\nAnd", 1) // the file was split into two snippets, which Has joins with a newline
 }
 
 func TestAWatchEndsWithCtrlC(t *testing.T) {
@@ -82,7 +82,7 @@ func TestAWatchEndsWithCtrlC(t *testing.T) {
 	f.WaitFor("a.md=A")
 	f.Write("a.md", "", "b.md", "B")
 	f.WaitFor("b.md=B")
-	_ = command.Process.Signal(os.Interrupt) // Wait reports a failure
+	_ = command.Process.Signal(os.Interrupt) // if this fails, so does Wait below
 	if err := command.Wait(); err != nil {
 		t.Errorf("after Ctrl-C: %v", err)
 	}
@@ -106,7 +106,7 @@ func TestSyncWithShardsAndAnOwnersToken(t *testing.T) {
 		f := newFolder(t, n.URL, "c", filepath.Join(t.TempDir(), "notes"))
 		f.Write("a.md", "A", "b.md", "B", "t.csv", "id,text\n"+rows.String())
 		f.Run("1202 0 0 0", flags...)
-		f = f.MoveTo("moved") // which is recorded in all shards
+		f = f.MoveTo("moved") // the next sync must record the new path in all shards
 		f.Run("0 1202 0 0", flags...)
 		f.Write("t.csv", "")
 		f.Run("0 2 1200 0", flags...)

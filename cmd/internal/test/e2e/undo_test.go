@@ -47,7 +47,8 @@ func TestTheWayOutOfARefusedUndoKeepsTheLaterWrites(t *testing.T) {
 	}
 }
 
-// The model server gets other weights under the same name, so that no node can tell the export's vectors from new ones.
+// The model server changes its weights but keeps the model's name. So the name doesn't tell a node whether the vectors
+// in an export are outdated.
 func TestAnUndoEmbedsAgainOnlyAfterAChangeOfModel(t *testing.T) {
 	t.Parallel()
 	model := newModelServer(t)
@@ -96,10 +97,11 @@ func TestAnUndoEmbedsAgainOnlyAfterAChangeOfModel(t *testing.T) {
 	undo(deleteDocuments, "", len(texts))
 	undo(deleteCollection, "--only-missing", len(texts))
 	s.run(0, "", "export c "+file)
-	undo(deleteCollection, "--only-missing", 1) // only the sample
+	undo(deleteCollection, "--only-missing", 1) // one document is embedded again, to check that the model is the same
 }
 
-// The export is from before a model with longer vectors took over the name of an embedder, which isn't the default one.
+// After the export was made, the collection's embedder was given a new model with longer vectors, and kept its name.
+// That embedder isn't the nodes' default embedder.
 func TestADeletedCollectionComesBackWithTheNewModelOfItsEmbedder(t *testing.T) {
 	t.Parallel()
 	base, stop := runningWith(t, newModelServer(t).config("words"), t.TempDir(), nodetest.Log(t))

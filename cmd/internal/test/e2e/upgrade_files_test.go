@@ -11,7 +11,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// The node that gets an upload decides whose it is, so an older shard needn't know the parameters.
+// The node that receives an upload decides who owns its documents. So a shard on an older release doesn't need to know
+// the upload's parameters, such as force_owner.
 //
 //test:upgrade
 func TestUploadsOfAnOwnerAcrossShardsOfTwoReleases(t *testing.T) {

@@ -177,8 +177,9 @@ func wantOwnerFeaturesWork(t *testing.T, nodes ...*proctest.Node) {
 	mirror.catchUp(t, first)
 }
 
-// A node opens the data directory of an earlier release, whose process was killed. That of the second release has
-// neither a feed nor a usage yet. `make upgrade` also runs this with the first release, which takes minutes to compile.
+// A node opens the data directory that a killed process of an earlier release has left. A directory of the second
+// release has no change feed and no usage counters yet. `make upgrade` also runs this test with the first release,
+// which takes minutes to compile.
 //
 //test:upgrade
 func TestUpgradeOfAKilledNode(t *testing.T) {

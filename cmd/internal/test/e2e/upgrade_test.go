@@ -152,7 +152,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 	upgradeOneShardAndTwo(t, old, next, "")
 }
 
-// The invented release changes the format level, which a real one may not.
+// The test builds a made-up next release that raises the format level, because a real release doesn't always raise it.
 //
 //test:upgrade
 func TestUpgradeToAnInventedRelease(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// The text index isn't replicated state, but it travels in snapshots, and a node that goes back finds it on its disk.
-// The old release here is the last one with another format of that index.
+// The text index isn't replicated state, but an older release still has to read it: the index is sent in snapshots, and
+// a downgraded node finds it on its disk. The old release in this test is the last one with a different index format.
 //
 //test:upgrade
 func TestUpgradeKeepsTheTextIndexReadableForAnOlderRelease(t *testing.T) {
@@ -62,13 +62,14 @@ func TestUpgradeKeepsTheTextIndexReadableForAnOlderRelease(t *testing.T) {
 	}
 }
 
-// segmentDocuments documents of 512 snippets fill a segment of the text index.
+// segmentDocuments is how many documents of 512 snippets fill one segment of the text index.
 const segmentDocuments = 32
 
 // segmentWord is the id of a document, and the text of its snippets.
 func segmentWord(segment, document int) string { return fmt.Sprint(1000*segment + document) }
 
-// writeSegment gives the nodes their n-th segment, and then deletes the first document in it.
+// writeSegment writes enough documents to fill the n-th segment of the text index, and waits until the nodes have
+// written that segment. It then deletes the first of these documents.
 func writeSegment(t *testing.T, c *proctest.Cluster, n int, nodes ...*proctest.Node) {
 	t.Helper()
 	const docs = "/v1/collections/words/docs/"
@@ -97,7 +98,8 @@ func writeSegment(t *testing.T, c *proctest.Cluster, n int, nodes ...*proctest.N
 	}
 }
 
-// wantSegmentsFound searches a node for each document of writeSegment.
+// wantSegmentsFound checks that n finds each document that writeSegment has written and not deleted, and that n hasn't
+// had to rebuild its text index.
 func wantSegmentsFound(t *testing.T, n *proctest.Node, segments int) {
 	t.Helper()
 	for segment := 1; segment <= segments; segment++ {

@@ -28,7 +28,7 @@ func (f *Folder) Texts() string {
 	return strings.Join(all, " ")
 }
 
-// Want checks what Texts returns.
+// Want fails the test unless Texts returns texts.
 func (f *Folder) Want(texts string) {
 	f.T.Helper()
 	if got := f.Texts(); got != texts {
@@ -60,7 +60,7 @@ func (f *Folder) Documents() (all []wire.Document) {
 	return all
 }
 
-// TextOfDocuments returns the snippets, one a line.
+// TextOfDocuments returns the texts of the documents' snippets, each followed by a newline.
 func TextOfDocuments(docs ...wire.Document) string {
 	var text strings.Builder
 	for _, doc := range docs {
@@ -71,7 +71,7 @@ func TextOfDocuments(docs ...wire.Document) string {
 	return text.String()
 }
 
-// Has checks how often the collection has a text.
+// Has checks that text occurs exactly want times in the collection's snippets.
 func (f *Folder) Has(text string, want int) {
 	f.T.Helper()
 	if got := strings.Count(TextOfDocuments(f.Documents()...), text); got != want {
@@ -108,15 +108,17 @@ func (f *Folder) WantField(name, want string) {
 	}
 }
 
-// AsReleased removes what f7ad437 didn't write into the origins.
+// AsReleased makes the documents look as if an earlier release had imported them. It removes the metadata fields
+// _import.inode and _import.fields, which that release didn't write.
 func (f *Folder) AsReleased() {
 	nodetest.Request(f.T, "PATCH", f.URL()+"/docs?filter="+url.QueryEscape(`{"_import.source":{"$exists":true}}`),
 		`{"metadata":{"_import":{"inode":null,"fields":null}}}`)
 }
 
-// RefusingBatch returns the folder with a proxy in front of the node, which refuses the nth batch and all later ones.
+// RefusingBatch returns a copy of f that reaches the node through a proxy. The proxy refuses the nth batch request and
+// all later ones.
 func (f *Folder) RefusingBatch(n int32) *Folder {
-	node, _ := url.Parse(f.Base) // the tests have used it
+	node, _ := url.Parse(f.Base) // the URL is valid, because the test has already used it
 	var batches atomic.Int32
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/batch") && batches.Add(1) >= n {

@@ -19,7 +19,7 @@ func (f *Folder) Write(files ...string) {
 		name := filepath.Join(f.Dir, files[i])
 		err := os.RemoveAll(name)
 		if files[i+1] != "" {
-			_ = os.MkdirAll(filepath.Dir(name), 0o700) // WriteFile reports a failure
+			_ = os.MkdirAll(filepath.Dir(name), 0o700) // if this fails, so does WriteFile
 			err = os.WriteFile(name, []byte(files[i+1]), 0o600)
 		}
 		if err != nil {
@@ -28,7 +28,7 @@ func (f *Folder) Write(files ...string) {
 	}
 }
 
-// Notes writes n files, whose names have the number at %d.
+// Notes writes n files, numbered from 0. name is the format of their names, such as "%d.md".
 func (f *Folder) Notes(name string, n int) {
 	for i := range n {
 		f.Write(fmt.Sprintf(name, i), fmt.Sprintf("Note number %d.", i))
@@ -39,7 +39,7 @@ func (f *Folder) Notes(name string, n int) {
 func (f *Folder) Create(name string, content []byte) {
 	f.T.Helper()
 	name = filepath.Join(f.Dir, name)
-	_ = os.MkdirAll(filepath.Dir(name), 0o700) // WriteFile reports a failure
+	_ = os.MkdirAll(filepath.Dir(name), 0o700) // if this fails, so does WriteFile
 	if err := os.WriteFile(name, content, 0o600); err != nil {
 		f.T.Fatal(err)
 	}
@@ -53,11 +53,11 @@ func (f *Folder) Truncate(name string) {
 	}
 }
 
-// Move renames a file or subfolder. The names may lead out of the folder.
+// Move renames a file or subfolder. Both paths are relative to the folder, and may point outside it.
 func (f *Folder) Move(from, to string) {
 	f.T.Helper()
 	to = filepath.Join(f.Dir, to)
-	_ = os.MkdirAll(filepath.Dir(to), 0o700) // Rename reports a failure
+	_ = os.MkdirAll(filepath.Dir(to), 0o700) // if this fails, so does Rename
 	if err := os.Rename(filepath.Join(f.Dir, from), to); err != nil {
 		f.T.Fatal(err)
 	}
@@ -69,10 +69,12 @@ func (f *Folder) MoveTo(name string) *Folder {
 	return f.At(filepath.Join(f.Dir, "..", name))
 }
 
-// Elsewhere is the name of a folder while a test plays another machine. Nothing looks for it there.
+// Elsewhere is where CopyTo hides the original folder while a test simulates another machine. A sync doesn't look for
+// the folder there.
 const Elsewhere = "../elsewhere/original"
 
-// CopyTo plays another machine: the folder is out of sight, and a new one with this name has some of its files.
+// CopyTo simulates a partial copy of the folder on another machine. It moves the original to Elsewhere, and returns a
+// new folder with the given name. The new folder has only the files for which arrived returns true.
 func (f *Folder) CopyTo(name string, arrived func(file string) bool) *Folder {
 	f.Move(".", Elsewhere)
 	copied := f.At(filepath.Join(f.Dir, "..", name))
@@ -80,7 +82,7 @@ func (f *Folder) CopyTo(name string, arrived func(file string) bool) *Folder {
 	return copied
 }
 
-// Receive goes on with the copy that CopyTo has begun.
+// Receive continues the copy that CopyTo has begun: it copies the original's files for which arrived returns true.
 func (f *Folder) Receive(arrived func(file string) bool) {
 	f.T.Helper()
 	if err := os.MkdirAll(f.Dir, 0o700); err != nil {
@@ -100,13 +102,13 @@ func (f *Folder) Receive(arrived func(file string) bool) {
 	}
 }
 
-// ComeBack ends CopyTo: the original is at its path again, and the copy is out of sight.
+// ComeBack undoes CopyTo: it deletes the copy, and moves the original back to its path.
 func (f *Folder) ComeBack(copied *Folder) {
 	copied.Write(".", "")
 	f.Move(Elsewhere, ".")
 }
 
-// Unmount leaves an empty subfolder. The files are in ../drive.
+// Unmount simulates unmounting a drive from the subfolder dir. It moves the files to ../drive, and leaves dir empty.
 func (f *Folder) Unmount(dir string) {
 	f.Move(dir, "../drive")
 	f.Write(dir+"/x", "x", dir+"/x", "")
@@ -118,8 +120,8 @@ func (f *Folder) Mount(dir string) {
 	f.Move("../drive", dir)
 }
 
-// NeedInodes skips a test unless the file system records when a folder was created. Without that, a sync takes every
-// folder for a copy, and holds more back.
+// NeedInodes skips a test unless the file system records when a folder was created. Without the creation time, a sync
+// treats every folder as a copy of the original, and holds back more deletions.
 func NeedInodes(t *testing.T) {
 	t.Helper()
 	var info unix.Statx_t
@@ -139,14 +141,14 @@ func NumberedRows(first, last int) string {
 	return text.String()
 }
 
-// DeleteNotes deletes the files with the numbers from first to before end.
+// DeleteNotes deletes the files of Notes that have the numbers first to end-1.
 func (f *Folder) DeleteNotes(name string, first, end int) {
 	for i := first; i < end; i++ {
 		f.Write(fmt.Sprintf(name, i), "")
 	}
 }
 
-// Below returns a condition for CopyTo: the notes with smaller numbers have arrived, in any subfolder.
+// Below returns a predicate for CopyTo that selects the files of Notes whose number is below number, in any subfolder.
 func Below(number int) func(file string) bool {
 	return func(file string) bool {
 		var n int

@@ -1,5 +1,5 @@
-// Package foldertest changes a folder, imports it, and checks the collection. The tests of package ingest import it in
-// their own process, and the end-to-end tests with snipctl.
+// Package foldertest helps tests to change a folder, import it, and check the resulting collection. The tests of
+// package ingest run the import in their own process, and the end-to-end tests run it with snipctl.
 package foldertest
 
 import (
@@ -33,13 +33,14 @@ func (f *Folder) At(dir string) *Folder {
 	return &other
 }
 
-// Run imports the folder, and checks the report: "written unchanged deleted failed". It returns the messages.
+// Run imports the folder, checks the report, and returns the import's messages. want has the numbers of written,
+// unchanged, deleted and failed documents, such as "2 1 0 0".
 func (f *Folder) Run(want string, flags ...string) string {
 	f.T.Helper()
 	return f.Check(f.Importer(f, flags...), want)
 }
 
-// Succeed is Run with --sync, which must end without an error.
+// Succeed is like Run with the flag --sync, and also fails the test if the import returns an error.
 func (f *Folder) Succeed(want string) string {
 	f.T.Helper()
 	result := f.Importer(f, "--sync")
@@ -49,7 +50,8 @@ func (f *Folder) Succeed(want string) string {
 	return f.Check(result, want)
 }
 
-// Check checks the report of any import as Run does.
+// Check compares the report in result with want, which has the same format as for Run. It returns the import's
+// messages.
 func (f *Folder) Check(result Result, want string) string {
 	f.T.Helper()
 	got := "no report"

@@ -84,7 +84,7 @@ type test struct {
 	paused    bool // it waits for its turn among the parallel tests
 }
 
-// lists get one line for each test that was skipped or has failed.
+// lists holds the two writers that get one line for each skipped test and for each failed test.
 type lists struct{ skipped, failed io.Writer }
 
 // report reads the events of `go test -json`, and writes results to out.
@@ -140,7 +140,8 @@ func report(events io.Reader, out io.Writer, to lists) error {
 	return nil
 }
 
-// failures names what has made a package fail.
+// failures returns the names of the tests in pkg that failed or didn't finish. If there are none, it blames the
+// package's build or its TestMain.
 func failures(pkg string, open []*test) []string {
 	var names []string
 	for _, t := range open {

@@ -16,8 +16,8 @@ fail() {
   exit 1
 }
 
-# provide NAME FUNCTION shares a folder of the cache. If it is missing, the function fills the folder that it is given,
-# and may use $scratch.
+# provide NAME FUNCTION makes the cached folder NAME available to the test host. If the cache lacks the folder, provide
+# first calls FUNCTION with the path of a folder to fill. FUNCTION may use $scratch for temporary files.
 provide() {
   local folder=$cache/$1 scratch=$cache/$1.scratch
   if [ ! -d "$folder" ]; then
@@ -40,11 +40,12 @@ package_last_release() {
 
 download_model() { HF_HUB_CACHE=$1 bin/snipdb pull sentence-transformers/all-MiniLM-L6-v2; }
 
-# make_base_image makes a stand-in for both base images of the Dockerfile: a minimal Debian, whose apt finds poppler in
-# a folder. Its go and make do nothing, because the emulator would take hours to compile snipdb.
+# make_base_image makes a stand-in for both base images of the Dockerfile: a minimal Debian, whose apt installs poppler
+# from a local folder. The commands `go` and `make` in this image do nothing, because the emulator would take hours to
+# compile snipdb.
 make_base_image() {
   local mirror
-  # shellcheck disable=SC2016 # apt-get replaces the name
+  # shellcheck disable=SC2016 # apt-get expands $(REPO_URI), not the shell
   mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | awk 'NR == 1')
   unshare --mount debootstrap --variant=minbase trixie "$scratch" "$mirror" >/dev/null
   chroot "$scratch" sh -e <<'END'

@@ -45,7 +45,7 @@ step() {
 
 # debian_mirror prints the address from which apt gets Debian's packages, or nothing on another system.
 debian_mirror() {
-  # shellcheck disable=SC2016 # apt-get replaces the name
+  # shellcheck disable=SC2016 # apt-get expands $(REPO_URI), not the shell
   apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Origin: Debian' 'Label: Debian' | awk 'NR == 1'
 }
 
@@ -56,7 +56,7 @@ install_tools() {
   apt-get install -y --no-install-recommends qemu-system-x86 debootstrap debian-archive-keyring e2fsprogs
 }
 
-# inside runs a command in the new system. Its mounts end with it.
+# inside runs a command in a chroot of the system that is being built. The command's mounts disappear when it exits.
 inside() { unshare --mount --pid --fork --mount-proc="$root/proc" chroot "$root" "$@"; }
 
 # put writes standard input to a file of the new system, with the mode $2.
@@ -81,7 +81,8 @@ install_packages() {
 configure() {
   echo testhost | put /etc/hostname
   echo '127.0.0.1 localhost testhost' | put /etc/hosts
-  # No name server runs at these addresses of the test host, so look-ups fail at once. Docker would turn to a public one.
+  # Point DNS at the test host's own addresses, where no name server runs, so that look-ups fail at once. Without its
+  # dns setting, Docker would fall back to a public name server.
   echo 'nameserver 127.0.0.1' | put /etc/resolv.conf
   echo '{"bip": "172.17.0.1/16", "dns": ["172.17.0.1"]}' | put /etc/docker/daemon.json
   put /etc/fstab <<'END'
@@ -116,7 +117,7 @@ exec systemctl poweroff
 END
   inside systemctl enable vm-script.service docker.socket
   inside systemctl disable docker.service containerd.service
-  # These only cost time. Docker loads its own AppArmor profile.
+  # Mask the units that only cost time here. Docker loads its own AppArmor profile, so it doesn't need apparmor.service.
   inside systemctl mask apparmor.service getty.target apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer \
     fstrim.timer ldconfig.service systemd-hwdb-update.service
 }
@@ -147,8 +148,8 @@ run() {
   trap '[ -z "$qemu" ] || kill "$qemu" 2>/dev/null; rm -rf "$control"' EXIT
   echo "./${script##*/}" >"$control/script"
   : >"$control/output"
-  # With ERMS and FSRM, programs would copy memory with an instruction that QEMU emulates byte by byte.
-  # With snapshot=on, changes to the disk last over a reboot, and are dropped at the end.
+  # The CPU features ERMS and FSRM are off, because they make programs copy memory with an instruction that QEMU
+  # emulates byte by byte. With snapshot=on, changes to the disk survive a reboot, and are dropped when QEMU exits.
   TMPDIR=$dir timeout "${VM_TIMEOUT:-7200}" qemu-system-x86_64 -nodefaults -display none -nic none \
     -machine q35 -accel tcg -cpu "${VM_CPU:-max},-erms,-fsrm" -smp 1 -icount shift=0 -m "${VM_MEMORY:-4G}" \
     -kernel "$dir/vmlinuz" -initrd "$dir/initrd.img" \

@@ -158,7 +158,7 @@ func Decode[T any](t *testing.T, text []byte) (out T) {
 	return out
 }
 
-// bearer returns the header with a token, or none for "".
+// bearer returns the name and the value of the Authorization header for token, or nil if token is "".
 func bearer(token string) []string {
 	if token == "" {
 		return nil
@@ -166,8 +166,9 @@ func bearer(token string) []string {
 	return []string{"Authorization", "Bearer " + token}
 }
 
-// NewToken creates a token, which is limited to the owner agent/ID unless agentID is "". A node's first token needs
-// no admin's token; from then on, every request needs one.
+// NewToken creates a token with the given role. If agentID is set, the token is limited to the owner agent/agentID.
+// admin is the token that authorizes the request. It may be "" for a node's first token, because a node requires tokens
+// only once one exists.
 func NewToken(t *testing.T, base, admin, role, agentID string) string {
 	t.Helper()
 	body := fmt.Sprintf(`{"role":%q}`, role)
@@ -177,8 +178,8 @@ func NewToken(t *testing.T, base, admin, role, agentID string) string {
 	return Decode[wire.Token](t, Request(t, http.MethodPost, base+"/v1/tokens", body, bearer(admin)...)).Token
 }
 
-// Holds checks the documents of the small collection at a URL, given as "id@owner=text" in alphabetical order. The
-// token may be "".
+// Holds checks that the collection at the given URL has exactly the documents in want, which lists them as
+// "id@owner=text" in alphabetical order. It reads only one page, so the collection must be small. token may be "".
 func Holds(t *testing.T, collection, token, want string) {
 	t.Helper()
 	list := Request(t, http.MethodGet, collection+"/docs?with_snippets=true", "", bearer(token)...)

@@ -124,8 +124,9 @@ func BuildFlags(tags ...string) []string {
 	return []string{"-trimpath", "-buildvcs=false", "-tags=" + strings.Join(tags, ",")}
 }
 
-// SkipSecondBuild skips a test that compiles with BuildFlags under a plain `go test`. That has compiled everything with
-// other flags, and doing so again could outlast its timeout. A test that -run selects is never skipped.
+// SkipSecondBuild is for tests that compile programs with BuildFlags. It skips the test under a plain `go test`, which
+// has compiled all packages with different flags. Compiling them a second time could exceed the timeout of `go test`. A
+// test that -run selects is never skipped.
 func SkipSecondBuild(tb testing.TB) {
 	tb.Helper()
 	info, ok := debug.ReadBuildInfo()
@@ -248,7 +249,7 @@ func (c *Cluster) AddShard(name string, nodes int) []*Node {
 	return shard
 }
 
-// StartShard is AddShard without the wait.
+// StartShard starts the nodes of a new shard. Unlike AddShard, it doesn't wait until the shard has joined.
 func (c *Cluster) StartShard(name string, nodes int) (shard []*Node) {
 	c.tb.Helper()
 	join := c.join
@@ -264,7 +265,7 @@ func (c *Cluster) StartShard(name string, nodes int) (shard []*Node) {
 	return shard
 }
 
-// CheckJoined returns nil if every running node reports that a shard has slots, and that none are moving.
+// CheckJoined returns nil if every running node reports that the named shard has slots, and that no slots are moving.
 func (c *Cluster) CheckJoined(name string) error {
 	for _, n := range c.Nodes {
 		if !n.Running() {
@@ -390,7 +391,7 @@ type Node struct {
 	Env []string
 	// Binary is the program that the next start runs; "" is the one of Options.Tags.
 	Binary string
-	// Syncs, if set, can delay the syncs of the processes that are started from then on.
+	// Syncs, if set, can delay the node's fsync calls. It takes effect at the node's next start.
 	Syncs *Syncs
 
 	tb      testing.TB

@@ -18,11 +18,13 @@ import (
 // seccomp_unotify(2), so it works for any program and without root. It needs Linux 5.19.
 type Syncs struct {
 	delay atomic.Int64 // a time.Duration
-	// onThread runs functions on the thread that has the seccomp filter, which its children inherit.
+	// onThread takes functions to run on the OS thread that has the seccomp filter. A process that is started from that
+	// thread inherits the filter.
 	onThread chan func()
 }
 
-// NewSyncs returns a Syncs without a delay. Its processes must end before the cleanup that it registers.
+// NewSyncs returns a Syncs whose delay is zero. It registers a cleanup with tb, and all processes that the Syncs has
+// started must exit before that cleanup runs.
 func NewSyncs(tb testing.TB) *Syncs {
 	tb.Helper()
 	s := &Syncs{onThread: make(chan func())}
@@ -53,7 +55,7 @@ func NewSyncs(tb testing.TB) *Syncs {
 	return s
 }
 
-// Start is cmd.Start for a process whose syncs s delays. With a nil s, it starts an ordinary process.
+// Start starts cmd so that s can delay the process's syncs. If s is nil, Start just calls cmd.Start.
 func (s *Syncs) Start(cmd *exec.Cmd) error {
 	if s == nil {
 		return cmd.Start()
@@ -61,7 +63,7 @@ func (s *Syncs) Start(cmd *exec.Cmd) error {
 	return s.do(cmd.Start)
 }
 
-// Delay adds a time to each sync that begins from now on.
+// Delay makes each sync that begins from now on take d longer. It replaces the previous delay.
 func (s *Syncs) Delay(d time.Duration) { s.delay.Store(int64(d)) }
 
 func (s *Syncs) do(f func() error) error {
@@ -83,7 +85,7 @@ func trapSyncs() (listener int, err error) {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return 0, fmt.Errorf("prctl: %w", err)
 	}
-	// With the second flag, a signal doesn't interrupt the delay, as it doesn't interrupt a real sync.
+	// WAIT_KILLABLE_RECV keeps signals from interrupting the delay, just as they can't interrupt a real sync.
 	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
 	program := &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP,
@@ -113,7 +115,8 @@ func (s *Syncs) serve(ctx context.Context, listener int) {
 	defer delayed.Wait()
 	for ctx.Err() == nil {
 		polled := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-		_, _ = unix.Poll(polled, int(pollInterval.Milliseconds())) // after an error there is no event
+		// If Poll fails, Revents stays zero, and the loop polls again.
+		_, _ = unix.Poll(polled, int(pollInterval.Milliseconds()))
 		var trapped syncNotification
 		if polled[0].Revents&unix.POLLIN == 0 || !notifyIoctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, &trapped) {
 			continue
@@ -129,7 +132,8 @@ func (s *Syncs) serve(ctx context.Context, listener int) {
 	}
 }
 
-// notifyIoctl reports whether an ioctl has succeeded. It fails if the process of the sync was killed meanwhile.
+// notifyIoctl makes an ioctl on the listener, and reports whether it succeeded. The ioctl fails if the process that is
+// waiting for its sync has been killed.
 func notifyIoctl[T any](listener int, request uintptr, argument *T) bool {
 	for {
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), request, uintptr(unsafe.Pointer(argument)))

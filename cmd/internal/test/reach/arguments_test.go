@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// arguments are those of a condition, with the values as the table writes them.
+// arguments maps the argument names of a condition to their values, as they are written in table_test.go.
 type arguments map[string]string
 
 // absent stands for JSON's null, and for None, undefined and nil.
@@ -47,7 +47,7 @@ func (a arguments) given() arguments {
 	return rest
 }
 
-// list returns the items of an argument. An empty list isn't nil.
+// list splits the named argument at commas. For an empty value, it returns an empty slice, not nil.
 func (a arguments) list(name string) []string {
 	if a[name] == "" {
 		return []string{}
@@ -57,7 +57,7 @@ func (a arguments) list(name string) []string {
 
 type object = map[string]any
 
-// value returns an argument as the body of a request has it.
+// value returns the named argument as a value for a request's JSON body.
 func (a arguments) value(name string) any {
 	text := a[name]
 	if text == absent {
@@ -86,7 +86,7 @@ func (a arguments) value(name string) any {
 	return text
 }
 
-// text returns an argument as a URL or a command line has it.
+// text returns the named argument as a string for a URL or a command line.
 func (a arguments) text(name string) string {
 	switch value := a.value(name).(type) {
 	case string:
@@ -107,7 +107,7 @@ func (a arguments) ownerTexts(name string) []string {
 	return owners
 }
 
-// user returns the owner with an id, and for "" the zero value.
+// user returns the owner user/id, or the zero Owner if id is "".
 func user(id string) wire.Owner {
 	if id == "" {
 		return wire.Owner{}

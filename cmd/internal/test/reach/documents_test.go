@@ -15,8 +15,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// The text and the metadata of each document have a marker, so a result of any form shows which documents it has.
-// The id wouldn't do, because a response may repeat the ids that it didn't find.
+// Each document has a marker in its text and in its metadata, so the test can tell which documents a result contains,
+// whatever the result's format. Looking for ids wouldn't work, because a response may repeat ids that weren't found.
 var (
 	marker = regexp.MustCompile(`secret of (\w+)`)
 	count  = regexp.MustCompile(`(?:^|"documents": ?|documents=)(\d+)`)
@@ -30,10 +30,11 @@ func documentsIn(output string) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// countIn returns a result that is a number, or the sum of its fields "documents".
+// countIn returns the count in a call's output. The output is either a plain number, or has fields named "documents",
+// which are added up.
 func countIn(output string) (sum int) {
 	for _, match := range count.FindAllStringSubmatch(output, -1) {
-		n, _ := strconv.Atoi(match[1]) // it has only digits
+		n, _ := strconv.Atoi(match[1]) // can't fail, because the pattern matches only digits
 		sum += n
 	}
 	return sum
@@ -41,7 +42,7 @@ func countIn(output string) (sum int) {
 
 func ownerOf(id string) string { return strings.TrimRight(id, "12") }
 
-// original returns one of the six documents.
+// original returns the initial version of one of the six test documents.
 func original(id string) *wire.DocumentInput {
 	text := "secret of " + id
 	color, year := "red", 2020
@@ -50,7 +51,7 @@ func original(id string) *wire.DocumentInput {
 	}
 	metadata := object{
 		"marker": text, "color": color, "tags": []string{color},
-		// These make it a node of LlamaIndex, and an item of LangGraph.
+		// With these fields, the document is also a valid LlamaIndex node and a valid LangGraph item.
 		"ref_doc_id": id, "_node_type": "TextNode", "_node_content": toJSON(object{"id_": id}),
 		"key": id, "namespaces": []string{"notes"}, "value": object{"marker": text, "color": color},
 	}
@@ -66,7 +67,8 @@ func original(id string) *wire.DocumentInput {
 type collection struct {
 	node      *proctest.Node
 	name, ids string
-	// seen has the documents as they were last read, by their names in the table. It is nil without a collection.
+	// seen holds the documents as they were last read, keyed by their names in table_test.go. It is nil if the
+	// collection doesn't exist.
 	seen map[string]wire.Document
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// goArguments has the arguments of each method after the context and the collection. The conditions are set in the
-// first struct by reflection, so a field that is added later is tested too.
+// goArguments lists the arguments that each method gets after the context and the collection. The test sets the
+// conditions by reflection in the first argument that is a struct, so a field that is added later is tested too.
 var goArguments = map[string][]any{
 	"Search":              {wire.SearchInput{Text: "secret"}},
 	"Recall":              {wire.RecallInput{}},
@@ -66,7 +66,8 @@ func startGo(t *testing.T, node *proctest.Node) driver {
 	return d
 }
 
-// goClient gives all methods one shape: the conditions are in a struct, and the first result has the documents.
+// goClient wraps the Go client so that all methods can be called in the same way: they take the conditions in a struct,
+// and return the documents in their first result.
 type goClient struct{ *client.Client }
 
 func (c goClient) call(t *testing.T, r request) outcome {
@@ -96,7 +97,8 @@ func (c goClient) call(t *testing.T, r request) outcome {
 	return outcomeWithNotes(toJSON(out[0].Interface()))
 }
 
-// setField sets a condition in a struct. It returns false if no field has that name, or can hold that value.
+// setField sets the struct field that corresponds to the named argument. It returns false if there is no such field, or
+// if the field can't hold the value.
 func setField(in reflect.Value, name string, args arguments) bool {
 	if match := in.FieldByName("Match"); name == "where" && match.IsValid() {
 		if args[name] != absent {

@@ -101,13 +101,15 @@ func (op operation) send(t *testing.T, node *proctest.Node, r request) outcome {
 	switch {
 	case answer.Status >= 500:
 		t.Errorf("%v: %s", r.args, text)
-	case answer.Status >= 400, strings.Contains(text, `"code":`): // an import refuses a line in its body
+	// An import reports a refused line in the response body, not in the status.
+	case answer.Status >= 400, strings.Contains(text, `"code":`):
 		return outcome{Refusal: text}
 	}
 	return outcomeWithNotes(text)
 }
 
-// place puts each argument into the JSON body, unless the operation has none, or has such a query parameter.
+// place divides the arguments between the query string and the JSON body. An argument goes into the body, unless the
+// operation has no JSON body or has a query parameter of that name.
 func (op operation) place(r request) (url.Values, object) {
 	query := url.Values{}
 	body := object{}
@@ -132,7 +134,8 @@ func (op operation) place(r request) (url.Values, object) {
 	return query, body
 }
 
-// outcomeWithNotes returns the outcome of a call whose warnings are the notes in its JSON.
+// outcomeWithNotes returns the outcome of a successful call, and takes the field "notes" of its JSON result as the
+// warnings.
 func outcomeWithNotes(result string) outcome {
 	_, notes, _ := strings.Cut(result, `"notes":["`)
 	return outcome{Output: result, Warnings: notes}

@@ -21,7 +21,7 @@ var mcpArguments = map[string]object{
 	"remember (replaces)": {"id": "successor", "replaces": []string{target}, "text": "new"},
 }
 
-// mcpNames has the conditions that the tools have under other names.
+// mcpNames maps the name of a condition in the table to its name in the MCP tools, where the two differ.
 var mcpNames = map[string]string{"where": "filter", "saved_since": "since", "saved_before": "until"}
 
 // mcpServers runs one `snipctl mcp` for each set of flags, until the test of the front end is over.

@@ -21,7 +21,8 @@ type frontEnd struct {
 	start  func(*testing.T, *proctest.Node) driver
 	calls  []call
 	others string
-	// ignores is a part of the warning with which the front end may ignore an unknown option. Without one, it refuses.
+	// ignores matches the warning that the front end gives when it ignores an unknown option. If ignores is empty, the
+	// front end must refuse unknown options.
 	ignores string
 }
 
@@ -60,7 +61,7 @@ type outcome struct {
 	Output   string
 	Refusal  string
 	Warnings string
-	// Inexpressible says that there was no call, because the front end has no way to write its arguments.
+	// Inexpressible means that the call wasn't made, because the front end has no way to express these arguments.
 	Inexpressible bool
 }
 
@@ -155,7 +156,7 @@ func (f frontEnd) checkCell(t *testing.T, d driver, docs *collection, row call, 
 // newCollection stores the six documents in a collection whose name puts Ana and the team into different shards.
 func newCollection(t *testing.T, node *proctest.Node, prefix, ids string) *collection {
 	c := &collection{node: node, name: prefix + "-" + ids, ids: ids}
-	inSecondShard := func(id string) bool { // which gets the lower half of the slots
+	inSecondShard := func(id string) bool { // the second shard gets the lower half of the slots
 		return command.Slot(c.name, command.OwnerKey(snippet.Owner(user(id)))) < 128
 	}
 	for inSecondShard("ana") == inSecondShard("team") {

@@ -15,7 +15,7 @@ type call struct {
 	obeys string
 }
 
-// method returns the name of a call without that of its form.
+// method returns the name of a call without its variant in parentheses: "get (ids)" becomes "get".
 func method(name string) string {
 	name, _, _ = strings.Cut(name, " (")
 	return name
@@ -25,15 +25,15 @@ func method(name string) string {
 type kind int
 
 const (
-	finds         kind = iota // returns them
-	counts                    // returns their number
-	readsOne                  // returns the target, if it is among them
-	readsListed               // returns them, and needs ids: it gets all six, unless the condition has some
-	changes                   // changes or deletes them, and needs a condition
-	clears                    // deletes them, and without a condition all
-	changesOne                // changes or deletes the target, if it is among them
-	changesListed             // deletes them, and needs ids, like readsListed
-	stores                    // replaces the target, if it is among them
+	finds         kind = iota // returns the selected documents
+	counts                    // returns the number of selected documents
+	readsOne                  // returns the document target, if it is selected
+	readsListed               // like finds, but needs ids: the test passes all six unless the condition has ids
+	changes                   // changes or deletes the selected documents, and requires a condition
+	clears                    // deletes the selected documents, or all documents if there is no condition
+	changesOne                // changes or deletes the document target, if it is selected
+	changesListed             // deletes the selected documents, and needs ids like readsListed
+	stores                    // replaces the document target, if it is selected
 	uploads                   // stores a file
 )
 
@@ -43,7 +43,8 @@ func (k kind) needsIDs() bool { return k == readsListed || k == changesListed }
 
 // columns returns the conditions that a row is tried with.
 func (f frontEnd) columns(row call) (columns []condition) {
-	// To a front end, a name that none of its calls obeys is one more misspelling.
+	// vocabulary lists the argument names that this front end knows. Conditions with other names are skipped, because
+	// they would only repeat the tests of misspelt names.
 	vocabulary := "owner owners ids filter file earlier"
 	for _, other := range f.calls {
 		vocabulary += " " + other.obeys
@@ -60,11 +61,11 @@ func (f frontEnd) columns(row call) (columns []condition) {
 		switch {
 		case !isUnknown && !args.within(vocabulary):
 		case isUnknown && row.kind != uploads && !parseArguments(rest).within(row.obeys):
-			// The other arguments would be refused in any case.
+			// Skip: the call may refuse the other arguments, so a refusal would say nothing about the unknown name.
 		case tried[first] && !args.within(row.obeys) && row.kind != changes && row.kind != uploads:
-			// The call has had these arguments one by one.
+			// Skip: the call has already been tried with these arguments one by one.
 		case row.kind == stores && !args.within("as owner onwer repeated_owner read_owner"):
-			// Other arguments, such as tags, are the document's content.
+			// Skip: when a call stores a document, other arguments such as tags are content, not conditions.
 		case row.kind.needsIDs() && args["ids"] == absent:
 		default:
 			tried[first] = true
@@ -84,22 +85,23 @@ type condition struct {
 type flags int
 
 const (
-	mayRefuse flags = 1 << iota // even a call that obeys each of these arguments may refuse them
-	onlyReads                   // a write must change nothing
-	warns                       // the caller must be told which owner counts
-	misspelt                    // like label, but a call of the kind "changes" must refuse it
-	label                       // an unknown name: refused, or ignored with the front end's warning
+	mayRefuse flags = 1 << iota // a call may refuse this condition, even if it obeys each of its arguments
+	onlyReads                   // only reads obey this condition; a write must change nothing
+	warns                       // the call must warn the caller about which of two owners applies
+	misspelt                    // a misspelt name: like label, but a call of the kind changes must refuse it
+	label                       // an unknown name: the call must refuse it, or ignore it with a warning
 )
 
 func (f flags) has(some flags) bool { return f&some != 0 }
 
-// exception replaces the conditions with the same arguments, for some calls of some front ends.
+// exception overrides the expected results for some calls of some front ends. Each of its conditions replaces the
+// table's condition that has the same arguments.
 type exception struct {
 	frontEnds, calls string
 	conditions       []condition
 }
 
-// withException returns a condition as it applies to a call.
+// withException returns the exception that replaces c for this call of this front end, or c if there is none.
 func (c condition) withException(frontEnd, call string) condition {
 	for _, e := range exceptions {
 		i := slices.IndexFunc(e.conditions, func(other condition) bool { return other.arguments == c.arguments })
@@ -120,7 +122,7 @@ type expectation struct {
 	warning string
 }
 
-// expect applies the rules to a cell.
+// expect returns the outcomes that are allowed when the call in row is made with the condition c.
 func (f frontEnd) expect(row call, c condition) expectation {
 	args := parseArguments(c.arguments)
 	want := expectation{
@@ -140,13 +142,14 @@ func (f frontEnd) expect(row call, c condition) expectation {
 	}
 	if row.kind.namesOne() {
 		want.documents = slices.DeleteFunc(want.documents, func(id string) bool { return id != target })
-		want.mayRefuse = want.mayRefuse || len(want.documents) == 0 // "not found"
+		want.mayRefuse = want.mayRefuse || len(want.documents) == 0 // the call may answer "not found"
 	}
 	if strings.HasSuffix(row.name, "(replaces)") && len(want.documents) > 0 {
 		want.documents = append(want.documents, "ben:successor")
 	}
 	if row.kind == changes && args.given().within("as") {
-		// A collection's owner alone is no condition. Go's OwnedBy is one, because the call itself names it.
+		// A bulk change requires a condition, and the owner of a client's collection object doesn't count as one. Go's
+		// OwnedBy does count, because it is passed to the call itself.
 		want.mayRefuse = true
 		want.mustRefuse = len(args.given()) == 0 || f.name != "go"
 	}

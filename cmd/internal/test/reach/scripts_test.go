@@ -14,7 +14,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/apitest"
 )
 
-// The drivers in Python and JavaScript are among the tests of their packages, whose linters check them.
+// clients is the folder of the client packages. The Python and JavaScript drivers live among those packages' tests, so
+// that the packages' linters check them.
 const clients = "../../../../httpapi/clients"
 
 func python(folder string, args ...string) func(*testing.T, *proctest.Node) driver {
@@ -33,10 +34,10 @@ func typescript(mode string) func(*testing.T, *proctest.Node) driver {
 	}
 }
 
-// startScript starts a driver that speaks lines of JSON. It prints the names of the calls, and then the outcome of each
-// request that it reads.
+// startScript starts a driver program that reads and writes one JSON value per line. The program first prints the names
+// of its calls, and then the outcome of each request that it reads.
 func startScript(t *testing.T, dir, program string, args ...string) driver {
-	// The context isn't the test's, which would kill the program before it has seen the end of its input.
+	// Don't use t.Context, which would kill the program before it has seen the end of its input.
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, program, args...)
@@ -69,7 +70,9 @@ func startScript(t *testing.T, dir, program string, args ...string) driver {
 		options := object{}
 		for name, text := range r.args {
 			options[name] = r.args.value(name)
-			if text == "" && (name == "as" || name == "owner") { // unlike Go's zero value, this one is falsy
+			// Pass an empty owner as "", which is falsy in Python and JavaScript. Go's zero Owner would arrive as an
+			// object.
+			if text == "" && (name == "as" || name == "owner") {
 				options[name] = ""
 			}
 		}

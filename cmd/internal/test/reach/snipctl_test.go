@@ -29,7 +29,8 @@ func (s snipctl) command(ctx context.Context, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, s.program, append([]string{"--endpoints", s.endpoint}, args...)...)
 }
 
-// commands returns the commands that a shell's completion offers, and those of the groups "doc" and "collection".
+// commands returns the names of snipctl's commands, as its shell completion lists them. The groups "doc" and
+// "collection" are expanded into their subcommands, such as "doc-list".
 func (s snipctl) commands(t *testing.T, group ...string) (names []string) {
 	completions := s.run(t, slices.Concat([]string{"__complete"}, group, []string{""})).Output
 	for line := range strings.Lines(completions) {
@@ -56,7 +57,7 @@ func (s snipctl) call(t *testing.T, r request) outcome {
 	if r.kind == uploads {
 		line = append(line, filepath.Dir(r.file))
 	}
-	// An empty list is one empty word, as a shell makes of a quoted variable.
+	// An empty list is passed as one empty argument, which is what a shell does with "$IDS" if the variable is empty.
 	for name, value := range args {
 		switch name {
 		case "ids":

@@ -1,5 +1,6 @@
-// Package reach tests that no call reaches further than its arguments say. It makes each call of each front end with
-// each condition, on two shards, and checks which documents were returned or changed.
+// Package reach tests that no call returns or changes documents that its arguments exclude. A front end is a way to use
+// snipdb, such as the HTTP API, a client library or snipctl. The test makes each call of each front end with each
+// condition, on two shards, and checks which documents were returned or changed.
 //
 // This file is the table. rules_test.go judges the outcomes, and each front end has a driver that makes its calls.
 // To run one row:
@@ -7,21 +8,24 @@
 //	go test ./cmd/internal/test/reach -run TestCalls/typescript/search
 package reach
 
-// Three owners have two documents each. The first is red and was created in 2020; the second is blue and from 2022.
+// Three owners have two documents each. Each owner's first document is red and was created in 2020. The second is blue
+// and was created in 2022.
 const (
 	all  = "ana1 ana2 ben1 ben2 team1 team2"
 	red  = "ana1 ben1 team1"
 	blue = "ana2 ben2 team2"
 	none = ""
 
-	// target is the document that calls by id name. Most conditions exclude it, so a dropped condition shows.
+	// target is the document for the calls that take a single id. Most conditions exclude it, so the test notices a
+	// call that drops its condition.
 	target = "ben2"
 )
 
-// conditions are given to every call but uploads. "as" is the owner of a client's collection, of Go's OwnedBy, or of
-// `snipctl mcp`. Empty and misspelt conditions stand beside a valid one, because a deletion without any is refused.
+// conditions are tried with every call except uploads. The argument "as" is the owner that the caller acts as: the
+// owner of a client's collection object, of Go's OwnedBy, or of `snipctl mcp`. Empty and misspelt arguments are also
+// combined with a valid argument, because a deletion without any condition would be refused anyway.
 var conditions = []condition{
-	// Given.
+	// One argument.
 	{"as=ana", "ana1 ana2", 0},
 	{"as=ben", "ben1 ben2", 0},
 	{"owner=ana", "ana1 ana2", 0},
@@ -30,7 +34,7 @@ var conditions = []condition{
 	{"owners=ben,ana", "ana1 ana2 ben1 ben2", onlyReads},
 	{"ids=ana1,team2", "ana1 team2", 0},
 	{"where=red", red, 0},
-	{"filter=red", red, 0}, // the clients' "where" by its name in the HTTP API
+	{"filter=red", red, 0}, // "filter" is the HTTP API's name for the clients' "where"
 	{"tags=red", red, 0},
 	{"created_before=2021", red, 0},
 	{"created_since=2021", blue, 0},
@@ -39,7 +43,7 @@ var conditions = []condition{
 	{"saved_before=2019", none, 0},
 	{"saved_since=2100", none, 0},
 
-	// Several are given.
+	// Several arguments.
 	{"as=ana where=red", "ana1", 0},
 	{"as=ana ids=ana1,ben2", "ana1", 0},
 	{"owner=ana where=red", "ana1", 0},
@@ -52,13 +56,13 @@ var conditions = []condition{
 	{"filter=red owner=ana", "ana1", 0},
 	{"tags=red where=blue", none, 0},
 
-	// snipctl's --owner is given twice, and its MCP server has a --read-owner.
+	// repeated_owner passes snipctl's --owner twice. read_owner is the flag --read-owner of `snipctl mcp`.
 	{"repeated_owner=ana,ben", "ben1 ben2", warns},
 	{"read_owner=ben as=ana", "ana1 ana2 ben1 ben2", onlyReads},
 	{"read_owner=ben as=ana owner=ben", "ben1 ben2", onlyReads},
 	{"read_owner=team as=ana owner=ben", none, mayRefuse},
 
-	// Empty.
+	// Arguments with empty values.
 	{"owners=", none, mayRefuse},
 	{"owners= where=blue", none, mayRefuse},
 	{"owners= as=ana", "ana1 ana2", onlyReads},
@@ -84,7 +88,8 @@ var conditions = []condition{
 	{"where=null as=ana", "ana1 ana2", 0},
 	{"created_before=null as=ana", "ana1 ana2", 0},
 
-	// Misspelt. The documents are those that a call reaches if it ignores the name, with a warning.
+	// Misspelt names. Each row lists the documents that a call reaches if it ignores the misspelt argument with a
+	// warning.
 	{"onwer=ana", all, misspelt},
 	{"ownres=ana,team where=blue", blue, misspelt},
 	{"doc_ids=ana1 where=blue", blue, misspelt},
@@ -94,9 +99,10 @@ var conditions = []condition{
 	{"status=done where=blue", blue, label},
 }
 
-// uploadConditions are given to uploads, in a collection with ids per owner. "file" lists the file's records as
-// OWNER:ID. A document that is stored under another owner than its id says is written in the same way. "earlier" is an
-// upload with the same name, by a caller without an owner.
+// uploadConditions are tried with uploads, in a collection with ids per owner. "file" lists the file's records as
+// OWNER:ID. The expected documents use the same notation if the owner isn't the one that the id suggests: "ana:ben2" is
+// the document ben2, stored under the owner ana. "earlier" lists the records of a previous upload with the same file
+// name, by a caller without an owner.
 var uploadConditions = []condition{
 	{"file=ben:ben2", "ben2", 0},
 	{"file=:ben2 owner=ana", "ana:ben2", 0},
@@ -110,7 +116,7 @@ var uploadConditions = []condition{
 	{"file=ben:ben2 as=ana owner_field=author", "ben2", 0},
 	{"file=ben:ben2 owner=ana owner_field=author", "ben2", 0},
 
-	// The ids would collide.
+	// Two records have the same id, so they would collide if both were stored under one owner.
 	{"file=ben:same,team:same as=ana", none, mayRefuse},
 	{"file=ben:same,team:same owner=ana force_owner=true", none, mayRefuse},
 
@@ -131,8 +137,8 @@ const (
 	files   = " owner force_owner owner_field sync"
 )
 
-// Each row has a call, its kind, and the conditions that it must obey. It must obey or refuse all the others.
-// A word in parentheses tells apart the forms of a call.
+// Each row has a call, its kind, and the conditions that the call must obey. The call may obey or refuse any other
+// condition. A word in parentheses distinguishes variants of the same call.
 
 var httpCalls = []call{
 	{"search", finds, "owners ids" + filters},
@@ -207,7 +213,8 @@ var goCalls = []call{
 	{"ImportFile", uploads, "as" + files},
 }
 
-// clientCalls are those of Python, with and without asyncio, and in camel case those of TypeScript.
+// clientCalls are the calls of the Python client, with and without asyncio. The TypeScript client has the same calls,
+// with names in camel case.
 var clientCalls = []call{
 	{"search", finds, "as owners ids" + filters},
 	{"recall", finds, "as owners ids" + facts},
@@ -299,17 +306,18 @@ var llamaIndexCalls = []call{
 	{"async_add", stores, "as"},
 }
 
-// LangGraph makes every call of a store through these two. The table has searches, because the other operations derive
-// their ids from the owner.
+// LangGraph sends every operation on a store through batch or abatch. Only searches are tested here, because the other
+// operations derive their document ids from the owner.
 var langGraphCalls = []call{
 	{"batch", finds, "as where"},
 	{"batch (text)", finds, "as where"},
 	{"abatch", finds, "as where"},
 }
 
-// exceptions are the cells in which a condition has another meaning.
+// exceptions lists the combinations of call and condition whose expected result differs from the tables above.
 var exceptions = []exception{
-	// The nodes refuse to delete by the filter {}, which may be an unset variable.
+	// The nodes refuse to delete by the empty filter {}, because it may come from a variable that the caller forgot to
+	// set.
 	{"go python asyncio typescript typescript-strict langchain-js", "delete DeleteDocuments DeleteMatching",
 		[]condition{{"where= as=ana", none, mayRefuse}}},
 
@@ -318,8 +326,9 @@ var exceptions = []exception{
 
 	// An agent forgets its own memories, and none of those that it only reads.
 	{"mcp", "forget", []condition{{"read_owner=ben as=ana", "ana1 ana2", 0}}},
-	// Models send an empty value for an optional argument that they don't use. A write still reaches only the
-	// ids that it names, and with ids per owner only the caller's own or ownerless memories.
+	// Language models send an empty value for an optional argument that they don't use, so the tools treat it as
+	// absent. A write still reaches only the ids that it names. With ids per owner, it also reaches only the caller's
+	// own memories or memories without an owner.
 	{"mcp", "search read remember forget", []condition{{"owner=", all, 0}}},
 	{"mcp", "search read", []condition{
 		{"owners=", all, 0},
@@ -328,23 +337,28 @@ var exceptions = []exception{
 		{"ids=", all, 0},
 	}},
 
-	// A server with only --owner doesn't let the model choose owners.
+	// An MCP server that was started with --owner and without --read-owner doesn't let the language model choose
+	// owners.
 	{"mcp", "search", []condition{{"owners=ana,team as=ana", "ana1 ana2", label}}},
-	// Beside "id", its synonym is an unknown argument.
+	// The tool read accepts "ids" as a synonym of "id". If both are given, "ids" is treated as an unknown argument.
 	{"mcp", "read", []condition{{"ids=ana1,team2", all, label}}},
 
-	// These describe a document, and select none. An empty owner, as from an empty cell of a table, is no owner.
+	// In these calls, owner and tags describe the document to write, and don't select documents. An empty owner, such
+	// as from an empty table cell, means that the document has no owner.
 	{"python asyncio", "put put_many", []condition{{"owner=", all, 0}}},
 	{"typescript", "append update", []condition{{"tags=red", all, label}}},
 
-	// A client in Go sends null for a list to which nothing was appended, so these routes refuse it.
+	// A Go program encodes a nil slice as null, so null may mean an empty list of ids. These routes therefore refuse
+	// it.
 	{"http", "listDocumentsByPost deleteDocumentsByPost", []condition{
 		{"ids=null where=red", red, mayRefuse},
 	}},
 
-	// Go can't tell false from absent. File.Owner without OwnedBy lets the file decide.
+	// The Go client can't tell force_owner=false from an absent value. To let the file's records keep their own owners,
+	// a caller sets File.Owner and omits OwnedBy.
 	{"go", "ImportFile", []condition{{"file=ben:ben2 as=ana force_owner=false", "ana:ben2", warns}}},
-	// In these clients, a call's owner binds a file like that of the collection.
+	// In these clients, a call's owner argument overrides the owners in the file, just as the collection object's owner
+	// does.
 	{"python asyncio typescript typescript-strict", "put_file put_folder", []condition{
 		{"file=ben:ben2 owner=ana", "ana:ben2", warns},
 		{"file=ben:ben2 owner=ana froce_owner=true", "ana:ben2", misspelt},
@@ -355,13 +369,13 @@ var exceptions = []exception{
 		{"file=ben:ben2 owner=ana owner_field=author", "ana:ben2", label},
 	}},
 
-	// LlamaIndex passes node_ids=[] for all nodes.
+	// LlamaIndex passes node_ids=[] to mean all nodes.
 	{"llamaindex", "query aquery", []condition{
 		{"ids=", all, 0},
 		{"ids= as=ben", "ben1 ben2", 0},
 		{"ids= where=blue", blue, 0},
 	}},
-	// The frameworks pass their own options on to a store, so an unknown one is no sign of a mistake.
+	// The frameworks pass their own options on to a store, so the store ignores unknown options without a warning.
 	{"langchain langchain-js llamaindex", "add_texts add_documents add_vectors add async_add", []condition{
 		{"onwer=ana", all, 0},
 	}},

@@ -44,8 +44,9 @@ func run(args []string) (string, error) {
 	case args[1] == "skip":
 		return pattern(s.names), nil
 	}
-	// Both flags select the same tests. The shorter one keeps the command below the kernel's limit. Without any -run,
-	// package teststep would leave out the longer steps.
+	// Listing the selected tests in -run and listing the others in -skip have the same effect. Use the shorter list, to
+	// stay below the kernel's limit on the length of an argument. -skip comes with "-run .", because without a -run
+	// flag, package teststep would leave out the tests of the longer steps.
 	flag := "-run '" + pattern(s.names) + "'"
 	if len(s.others) < len(s.names) {
 		flag = "-run . -skip '" + pattern(s.others) + "'"
@@ -76,10 +77,10 @@ func findTests(known []string) ([]test, error) {
 	return all, nil
 }
 
-// selection is the tests of some steps.
+// selection holds the tests that belong to the requested steps.
 type selection struct {
 	names    []string
-	packages []string // only those with such a test, which saves linking the others
+	packages []string // only the packages with a selected test, so that the others needn't be linked
 	others   []string // the names of the other tests in these packages
 }
 
@@ -103,7 +104,8 @@ func selectTests(tests []test, steps []string) (selection, error) {
 		if slices.Contains(steps, t.step) || !slices.Contains(s.packages, t.pkg) {
 			continue
 		}
-		// `go test` applies one pattern to all packages, so it would run both tests or neither.
+		// Two tests with the same name can't be in different steps: `go test` applies one pattern to all packages, so
+		// it would run both tests or neither.
 		if namesake, ok := selected[t.name]; ok {
 			return s, fmt.Errorf("%s belongs to %s in %s, and to %s in %s; rename one of them",
 				t.name, namesake.step, namesake.pkg, t.step, t.pkg)
@@ -113,8 +115,9 @@ func selectTests(tests []test, steps []string) (selection, error) {
 	return s, nil
 }
 
-// largestFirst takes one package for each test, and returns the distinct ones by descending number of tests. `go test`
-// starts packages in this order, and a large one that starts late would run alone at the end.
+// largestFirst takes a list that names each package once per test, and returns the distinct packages, those with the
+// most tests first. `go test` starts packages in this order, and a large package that starts late would run alone at
+// the end.
 func largestFirst(packages []string) []string {
 	tests := map[string]int{}
 	for _, pkg := range packages {

@@ -7,7 +7,8 @@ import (
 	"testing/fstest"
 )
 
-// runIn runs the command in a module with the packages a and b. It takes the declarations of b's test file.
+// runIn runs the command with args in a temporary module that has the packages a and b. The parameter b holds the
+// declarations in package b's test file.
 func runIn(t *testing.T, b, args string) (string, error) {
 	t.Helper()
 	const a = "package a\nfunc TestShards()\nfunc FuzzA()\nfunc Example()\nfunc BenchmarkA()\n" +

@@ -16,7 +16,8 @@ import (
 
 const (
 	collModels = "models"
-	// It has modelDocuments documents that are written once, and as many that are replaced and deleted.
+	// The collection has modelDocuments documents that are written once, and up to as many again that keep being
+	// replaced and deleted.
 	modelDocuments = 40
 	modelSnippets  = 2 // in each document
 	stablePrefix   = "stable"
@@ -25,19 +26,19 @@ const (
 	roundOff   = 1e-4
 )
 
-// Models is a collection with an embedder, which is written and searched while a test changes its model. Its methods
-// are for the test's goroutine.
+// Models is a collection with an embedder. Clients write to the collection and search it while a test changes its
+// embedding model. Only the test's goroutine may call the exported methods.
 type Models struct {
 	load   *Workload
 	client *client.Client
-	latest int // the index in modelNames of the model that serves, or will after the switch
+	latest int // the index in modelNames of the current model or, during a change, of the new model
 
-	// These belong to the searching client until it has stopped.
+	// Only the searching client's goroutine may use these fields until it has stopped.
 	searches int
 	found    Violations
 }
 
-// Models returns the collection of Options.Models.
+// Models returns the collection that Options.Models adds, or nil if that option is off.
 func (w *Workload) Models() *Models { return w.models }
 
 // newModels creates the collection, and waits for its vectors.
@@ -67,7 +68,7 @@ func modelDocument(text string) (in wire.DocumentInput) {
 	return in
 }
 
-// Change waits for the switch of the last change, and begins one to the other model.
+// Change waits until the previous model change has taken effect, and then begins a change to the other model.
 func (m *Models) Change() error {
 	if err := m.awaitSwitch(); err != nil {
 		return err
@@ -75,7 +76,7 @@ func (m *Models) Change() error {
 	return m.reembed(wire.ReembedInput{Embedder: &modelNames[1-m.latest]})
 }
 
-// Cancel cancels the last change, unless the switch has come first.
+// Cancel cancels the last model change. It does nothing if the collection has already switched to the new model.
 func (m *Models) Cancel() error {
 	if err := m.reembed(wire.ReembedInput{Cancel: true}); !client.IsConflict(err) {
 		return err
@@ -83,7 +84,8 @@ func (m *Models) Cancel() error {
 	return nil
 }
 
-// reembed sends a request after which the other model is the latest.
+// reembed sends a request that begins or cancels a model change. Either way, the collection will end up with the other
+// model, so m.latest flips on success.
 func (m *Models) reembed(in wire.ReembedInput) error {
 	if _, _, err := m.client.Reembed(m.load.tb.Context(), collModels, in); err != nil {
 		return fmt.Errorf("reembed %s: %w", asJSON(in), err)
@@ -92,7 +94,7 @@ func (m *Models) reembed(in wire.ReembedInput) error {
 	return nil
 }
 
-// awaitSwitch waits until the latest model serves.
+// awaitSwitch waits until the collection uses the model m.latest, and no change is in progress.
 func (m *Models) awaitSwitch() error {
 	return proctest.Until(proctest.Timeout, func() error {
 		linearizable := client.WithConsistency(client.Linearizable())
@@ -121,7 +123,8 @@ func (m *Models) repeat(call func(ctx context.Context, rng *rand.Rand)) {
 	}
 }
 
-// write replaces or deletes a document. The outcome doesn't matter, because a vector is checked against its own text.
+// write replaces or deletes a random document. It ignores errors, because the checks compare each vector with the text
+// that is stored beside it, and so don't need to know which writes succeeded.
 func (m *Models) write(ctx context.Context, rng *rand.Rand) {
 	id := fmt.Sprint("d", rng.IntN(modelDocuments))
 	if rng.IntN(5) == 0 {
@@ -131,21 +134,23 @@ func (m *Models) write(ctx context.Context, rng *rand.Rand) {
 	_, _, _ = m.client.PutDocument(ctx, collModels, id, modelDocument(fmt.Sprint("text ", rng.Uint32())))
 }
 
-// search ranks all snippets at any node. Few queries are used, so that some come from the node's cache.
+// search runs a vector search over all snippets at a random node. There are only 20 different queries, so that some
+// query vectors come from the node's cache.
 func (m *Models) search(ctx context.Context, rng *rand.Rand) {
 	n := m.load.nodes[rng.IntN(len(m.load.nodes))]
 	level := []client.Consistency{client.Local(), client.Linearizable()}[rng.IntN(2)]
 	query := fmt.Sprint("query ", rng.IntN(20))
 	in := wire.SearchInput{Text: query, Mode: "vector", Limit: new(2 * modelDocuments * modelSnippets)}
 	result, _, err := m.client.Search(ctx, collModels, in, client.OnEndpoint(n.URL), client.WithConsistency(level))
-	if err == nil { // an error is no violation, because a fault may have hit the node or its majority
+	if err == nil { // An error isn't a violation, because a fault may have hit this node or a majority of the nodes.
 		m.checkSearch(n.ID, level, query, result)
 	}
 }
 
 // checkSearch notes what is wrong with a node's answer.
 func (m *Models) checkSearch(node string, level client.Consistency, query string, result *wire.SearchResult) {
-	// Both models always work, and a search that lacks a majority fails. So no fault excuses a search by words.
+	// A fallback to keyword search is a violation under any fault: both models are always available, and a search that
+	// needs a majority and can't reach one fails instead.
 	hits := slices.DeleteFunc(result.Hits, func(h wire.Hit) bool { return h.Similarity == nil })
 	if len(hits) == 0 && result.Warning != "" {
 		m.found.Add("model_gap", collModels, "a %s search at %s has used words: %s", level.Level, node, result.Warning)
@@ -198,7 +203,7 @@ func (m *Models) checkVectors(n *proctest.Node) error {
 	return nil
 }
 
-// checkComplete waits until the last change has switched, and all nodes have its vectors.
+// checkComplete waits until the collection has switched to the latest model, and all nodes have that model's vectors.
 func (m *Models) checkComplete(nodes []*proctest.Node) error {
 	err := m.awaitSwitch()
 	for i := 0; err == nil && i < len(nodes); i++ {
@@ -207,7 +212,7 @@ func (m *Models) checkComplete(nodes []*proctest.Node) error {
 	return err
 }
 
-// verify reports the searches, and checks the vectors of the nodes, if there are any.
+// verify adds the results of the search checks to v. Unless nodes is empty, it also checks the vectors on those nodes.
 func (m *Models) verify(v *Verdict, nodes []*proctest.Node) {
 	v.add("searches that use one model", m.searches, 0.1, m.found)
 	if len(nodes) == 0 {
@@ -215,7 +220,8 @@ func (m *Models) verify(v *Verdict, nodes []*proctest.Node) {
 	}
 	defer m.client.Close()
 	err := m.checkComplete(nodes)
-	// The API doesn't show whether the old vectors are gone, but another change can switch only then.
+	// The API doesn't show whether the old model's vectors have been removed. But another model change can complete
+	// only after their removal, so run one more change as the check.
 	if err == nil {
 		err = m.Change()
 	}

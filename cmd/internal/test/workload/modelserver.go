@@ -16,7 +16,7 @@ import (
 // modelNames are the names of two embedders, and of their models.
 var modelNames = [2]string{"first", "second"}
 
-// Both models have the same dimension, so that a node can't tell their vectors apart by that.
+// Both models have the same dimension, so that a node can't tell their vectors apart by length.
 const modelDimension = 16
 
 // modelLatency makes a change of the model last a few seconds, so that faults can hit it.

@@ -31,7 +31,8 @@ func (w *worker) search() {
 		if err != nil {
 			return nil, meta, err
 		}
-		// A local search may meet a moving document in both shards. It shows it once, but BM25 counts both copies.
+		// A search with local consistency may see a document in both shards while the document moves. The search
+		// returns the document once, but BM25's statistics count both copies.
 		mayCountTwice := w.load.o.Shards && o.Level == client.LevelLocal
 		return seeHits(in, r.Hits, o.Key, mayCountTwice), meta, nil
 	})

@@ -130,7 +130,7 @@ func (s *NodeState) list(
 			break
 		}
 	}
-	coll.Embedding = nil // the leader knows more of it than the others
+	coll.Embedding = nil // not compared, because the leader knows more about the embedding status than followers
 	s.Facts["collection "+coll.Name] = asJSON(coll)
 	if documents != coll.Documents || snippets != coll.Snippets {
 		s.wrong.Add("equal_state", coll.Name, "%s has %d documents with %d snippets, and counts %d with %d",
@@ -220,7 +220,7 @@ func CompareStates(states []*NodeState) (found Violations) {
 	return found
 }
 
-// seenKeyOf is where NodeState.seen has a register or a collection.
+// seenKeyOf converts the key of a register or a collection to its key in NodeState.seen.
 func seenKeyOf(key string) string {
 	if strings.HasPrefix(key, collLife) {
 		return key
@@ -231,7 +231,7 @@ func seenKeyOf(key string) string {
 // reads returns a read of everything that a client ever wrote, except created
 // documents and queues. A document that nobody wrote is a violation.
 func (s *NodeState) reads(ops []*Op) (reads []*Op, found Violations) {
-	seenKeys := map[string]string{} // to the key under which the writes are recorded
+	seenKeys := map[string]string{} // maps a key of s.seen to the key under which the writes are recorded
 	for _, o := range ops {
 		switch o.Kind {
 		case KindImport:

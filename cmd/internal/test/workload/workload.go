@@ -45,10 +45,11 @@ type Options struct {
 	// They are not part of the history. The cluster must be healthy when New is called.
 	Owners bool
 	// Large adds a client that writes documents which are larger than a log entry (large.go), and a consumer of their
-	// feed. The same holds for them as for Owners.
+	// feed. As with Owners, they are not part of the history, and the cluster must be healthy when New is called.
 	Large bool
-	// Models adds a collection whose model a test can change, with a client that writes and one that searches
-	// (models.go). The same holds for them as for Owners. The nodes need the flags of ServeModels.
+	// Models adds a collection whose embedding model a test can change, with one client that writes and one that
+	// searches (models.go). As with Owners, these clients are not part of the history, and the cluster must be healthy
+	// when New is called. The nodes need the flags that ServeModels returns.
 	Models bool
 	// Pictures is a folder for pictures of histories that are not linearizable.
 	Pictures string
@@ -152,7 +153,7 @@ func (w *Workload) newClientWith(token string) *client.Client {
 		MaxBackoff:     500 * time.Millisecond,
 		Budget:         client.RetryBudget{Ratio: 1, Burst: 1e6, PerSecond: 1000},
 		NoDiscovery:    true,
-		OnWarning:      func(string) {}, // nodes with embedders warn of each collection without one
+		OnWarning:      func(string) {}, // nodes that have embedders warn about each collection that uses none
 	})
 	if err != nil {
 		w.tb.Fatal(err)

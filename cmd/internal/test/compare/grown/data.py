@@ -12,11 +12,12 @@ from collections.abc import Iterable, Sequence
 
 from texts import zipf
 
-DIMENSION = 384  # a multiple of 3, so that vectors can be joined in base64
+# A multiple of 3, so that a vector's base64 has no padding, and several can be concatenated into a longer vector.
+DIMENSION = 384
 TOPICS = 500
-SNIPPETS_PER_DOCUMENT = 4.5  # the mean of 1 to 8
+SNIPPETS_PER_DOCUMENT = 4.5  # on average; a document has 1 to 8 snippets
 SNIPPETS_PER_OWNER = 100
-IMPORT_BATCH = 400  # documents with vectors of DIMENSION, which are about 4 MB
+IMPORT_BATCH = 400  # documents per import request, or about 4 MB with vectors of length DIMENSION
 
 
 def _owner(rank: int) -> dict[str, str]:
@@ -28,9 +29,10 @@ def _bits(form: str, values: Iterable[float]) -> int:
 
 
 class Data:
-    """Document number n always has the same id, owner and length. Its texts and vectors are new each time.
+    """Generates documents and queries.
 
-    An owner is known by its rank, where 0 is the largest. Vectors are `vector_parts` times as long as DIMENSION.
+    Document number n always has the same id, owner and number of snippets, but gets new texts and vectors each time. An
+    owner is identified by its rank by size, where 0 is the largest. A vector has `vector_parts` * DIMENSION elements.
     """
 
     def __init__(self, snippets: int, pieces: Sequence[str], vector_parts: int = 1) -> None:
@@ -39,7 +41,7 @@ class Data:
         self.snippets = snippets
         self.documents = round(snippets / SNIPPETS_PER_DOCUMENT)
         self.batch_size = IMPORT_BATCH // vector_parts
-        self.raw_bytes = 0  # of all ids, owners, metadata, texts and vectors so far
+        self.raw_bytes = 0  # the total size of the ids, owners, metadata, texts and vectors generated so far
         self._owners = max(snippets // SNIPPETS_PER_OWNER, 10)
         self._owner_weights = zipf(self._owners)
         self._unused = itertools.count(self.documents)
@@ -54,8 +56,8 @@ class Data:
         return "".join(self._vector_part(topic + i) for i in range(parts or self._vector_parts))
 
     def _vector_part(self, topic: int) -> str:
-        # The centre gets random mantissas, and a tenth of its signs flipped. As one large integer, that is fast enough
-        # for millions of vectors without numpy.
+        # Take the topic's centre, randomize the mantissas of its floats, and flip a tenth of their signs. Treating the
+        # whole vector as one large integer makes this fast enough for millions of vectors without numpy.
         signs = self.random.choice(self._signs) ^ self.random.choice(self._signs)
         mantissas = self.random.getrandbits(32 * DIMENSION) & self._mantissas
         vector = self._centres[topic % TOPICS] ^ signs ^ mantissas
@@ -89,7 +91,7 @@ class Data:
         return self.document(next(self._unused), length)
 
     def changes(self, snippets: float) -> list[int]:
-        """Return the numbers of documents with so many snippets: half of them new, half existing."""
+        """Return document numbers to write, half new and half existing, that add up to about `snippets` snippets."""
         documents = round(snippets / SNIPPETS_PER_DOCUMENT)
         return [next(self._unused) if i % 2 else self.random.randrange(self.documents) for i in range(documents)]
 
@@ -102,9 +104,9 @@ class Data:
         return self.random.randrange(self._owners // 10, self._owners)
 
     def random_owner_of(self, snippets: int) -> int:
-        """Return an owner with about so many snippets, or with the nearest number that an owner has."""
+        """Return the rank of an owner that has about `snippets` snippets, or else of the owner closest to that size."""
         largest = self.snippets / self._owner_weights[-1]
-        place = round(largest / snippets * self.random.uniform(0.8, 1.25))  # Zipf's law
+        place = round(largest / snippets * self.random.uniform(0.8, 1.25))  # owner sizes follow Zipf's law
         return min(max(place, 1), self._owners) - 1
 
     def query(self, rank: int, **more: object) -> str:

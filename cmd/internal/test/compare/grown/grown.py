@@ -14,7 +14,7 @@ from steps import STEPS
 from table import print_header
 from texts import generated_pieces, pieces_from
 
-MIN_SIZE = 1000  # snippets, so that small owners have documents
+MIN_SIZE = 1000  # snippets; with fewer, the small owners might have no documents
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -49,7 +49,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="snipdb-bench-") as temporary:
         folder = Path(args.keep or temporary).resolve()
         folder.mkdir(parents=True, exist_ok=True)
-        # Queries would find nothing in a node that was loaded with other texts.
+        # The folder's name includes a checksum of the texts, because queries would find nothing in a node that an
+        # earlier run loaded with different texts.
         loaded = folder / f"loaded-{args.size}-{zlib.crc32(ascii(pieces).encode()):08x}"
         settings = Settings(args.snipdb.resolve(), args.snipctl.resolve(), loaded, args.flags, args.small_memory)
         names = [name for name in args.steps or STEPS if name != "load"]

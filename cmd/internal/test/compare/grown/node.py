@@ -12,15 +12,15 @@ from process import MB, Process, StepError, wait_until
 COLLECTION = "/v1/collections/memory"
 WRITE_PATH = re.compile(r"/(docs|import)\b")
 CALL_TIMEOUT = 600  # seconds
-MAX_IDLE = 30  # seconds after which a connection isn't used again, because the node may be closing it
-ATTEMPTS = 100  # of a request, a second apart
+MAX_IDLE = 30  # seconds; a connection that was idle for longer isn't reused, because the node may be closing it
+ATTEMPTS = 100  # how often a request is tried, with a second between attempts
 NO_RESPONSE = 0
 RETRIED = (NO_RESPONSE, 429, 503, 504)
-QUIET_CPU = 0.025  # of a core
+QUIET_CPU = 0.025  # a node counts as quiet while it uses less than this fraction of a core
 
 
 class Node:
-    """Each thread has a connection of its own."""
+    """An HTTP client for one node. Each thread uses its own connection."""
 
     def __init__(self, process: Process) -> None:
         self.process = process
@@ -65,7 +65,7 @@ class Node:
 
     def _before_retry(self, response: str, *, is_write: bool) -> None:
         self.retries += 1
-        if is_write:  # the step fails, but goes on for its measurements
+        if is_write:  # A retried write fails the step, but the step continues so that its measurements are complete.
             self._failed_writes.append(response.strip()[:300])
         time.sleep(1)
 
@@ -93,7 +93,10 @@ class Node:
         return int(self.call("GET", f"{COLLECTION}/count?owner_type=user&owner_id=u{rank}")["documents"])
 
     def metric(self, name: str, label: str = "") -> float:
-        """Add up the series whose name ends in a pattern, and that have a label with this value."""
+        """Return the sum of the series whose name ends in the regular expression `name`.
+
+        If `label` is given, only series that have a label with that value count.
+        """
         labels = rf'{{.*"{label}".*}}' if label else r"(?:{.*})?"
         values = re.findall(rf"^snipdb_\w*{name}{labels} (\S+)$", self._send("GET", "/metrics"), re.MULTILINE)
         if not values:  # otherwise a renamed metric would turn a check off
@@ -114,11 +117,12 @@ class Node:
         return f"{self.metric('blob_relocated_bytes_total') / MB:,.0f} MB of old vectors rewritten"
 
     def failures(self) -> list[str]:
-        """Say whether the node has failed writes or run out of memory since its start."""
+        """Return messages about the writes that have failed since the node's start, and about memory over its limit."""
         failures = []
         if self._failed_writes:
             failures.append(f"{len(self._failed_writes)} writes were retried, the last after {self._failed_writes[-1]}")
-        # The metric also has the refusals that snipctl, or an import within the node, has retried.
+        # The metric also counts refusals that this client never sees, because snipctl or the node's own import code has
+        # retried the write.
         refusals = self.metric("cluster_refusals_total", "memory_low")
         if refusals:
             failures.append(f"{refusals:.0f} writes were refused with memory_low")
@@ -132,13 +136,13 @@ class Node:
         return self
 
     def settle(self, seconds: float = 2) -> "Node":
-        """Wait until the node has done no background work for so long."""
+        """Wait until the node has done no background work for the given number of seconds."""
 
         def is_quiet() -> bool:
             before = self.process.usage().cpu_seconds
             time.sleep(seconds)
             used = self.process.usage().cpu_seconds - before
-            # Work that waits for a slow disk takes little CPU time.
+            # Check the metrics too, because work that waits for a slow disk takes little CPU time.
             running = self.metric("(?:running_compactions|running_flushes|vector_loading_collections)")
             return used < QUIET_CPU * seconds and not running
 

@@ -1,4 +1,4 @@
-"""Counts what a request reads from the disk, by emptying the page cache before it and looking at it afterwards."""
+"""Counts a request's disk reads: empties the page cache before the request, and sees which pages are cached after."""
 
 import ctypes
 import errno
@@ -13,7 +13,7 @@ from typing import BinaryIO, NamedTuple
 LIBC = ctypes.CDLL(None, use_errno=True)
 SYS_PROCESS_MADVISE = 440  # on amd64 and arm64
 MADV_PAGEOUT = 21
-MAX_ADVISED_BYTES = 1 << 30  # one call takes less than 2 GiB
+MAX_ADVISED_BYTES = 1 << 30  # one call of process_madvise handles less than 2 GiB
 DATA_SUFFIXES = (".sst", ".blob", ".cache")
 MAX_READ_BYTES = 256 << 10  # cloud disks count a longer read as several
 ONE_READ = re.compile(b"\x01{1,%d}" % (MAX_READ_BYTES // mmap.PAGESIZE))
@@ -46,7 +46,7 @@ class PageCache:
         self._unmap()
         self._before = {}
         for file in self._files():
-            os.fdatasync(file)  # dirty pages would stay
+            os.fdatasync(file)  # fadvise doesn't evict dirty pages
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
             self._before[file.name] = _cached_pages(file)
         pages = b"".join(self._before.values())
@@ -54,7 +54,7 @@ class PageCache:
             raise UnmeasurableError("the files stay in memory: set TMPDIR to a folder on a disk")
 
     def _unmap(self) -> None:
-        """Take the pages of mapped files from the process, because fadvise skips them."""
+        """Page out the data files that the process has memory-mapped, because fadvise doesn't evict mapped pages."""
         for line in Path(f"/proc/{self._pid}/maps").read_text().splitlines():
             if str(self._folder) in line and line.endswith(DATA_SUFFIXES):
                 start, end = (int(address, 16) for address in line.split()[0].split("-"))
@@ -75,7 +75,8 @@ class PageCache:
         requests = 0
         pages = 0
         for file in self._files():
-            before = self._before.get(file.name, b"")  # pages beyond these were written, not read
+            # Ignore pages that were appended since drop. They are cached because they were written, not read.
+            before = self._before.get(file.name, b"")
             now = _cached_pages(file)[: len(before)]
             entered = int.from_bytes(now, "little") & ~int.from_bytes(before, "little")
             runs = ONE_READ.findall(entered.to_bytes(len(now), "little"))

@@ -45,16 +45,17 @@ class Usage(NamedTuple):
 
 
 class Process:
-    """Its creator must call wait or stop."""
+    """A child process whose resource usage is measured. Its creator must call wait or stop."""
 
     def __init__(self, command: Sequence[str], log: Path, data_dir: Path | None = None) -> None:
         self.log = log
         self.data_dir = data_dir
         self.peak_memory = 0
-        self.row_memory = 0  # the peak since a row of the table has reset it
+        self.row_memory = 0  # the peak memory during the current row of the table; Row resets it
         self.ended = threading.Event()
         self._final_usage = Usage(0, 0)
-        # These variables are settings for another cluster, which the benchmark must not touch.
+        # Drop the user's SNIPDB* and SNIPCTL* variables. They could point at a real cluster, which the benchmark must
+        # not touch.
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("SNIPDB", "SNIPCTL"))}
         with log.open("w") as output:
             self._child = subprocess.Popen(command, stdout=output, stderr=output, env=environment)  # noqa: S603
@@ -81,7 +82,7 @@ class Process:
         return Usage((user + system) / os.sysconf("SC_CLK_TCK"), int(io["write_bytes"]))
 
     def has_exited(self) -> bool:
-        # Popen.poll would reap the process, and so lose its usage.
+        # Popen.poll would reap the process, and its resource usage would be lost.
         return self.ended.is_set() or bool(os.waitid(os.P_PID, self._child.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT))
 
     def wait(self) -> int:

@@ -34,7 +34,7 @@ class Run:
         self.backups = folder / "backups"
         self.backups.mkdir()
         self.processes: list[Process] = []
-        self.nodes: list[Node] = []  # those that the step hasn't stopped
+        self.nodes: list[Node] = []  # the nodes that the step hasn't stopped yet
         self.failures: list[str] = []
 
     def _spawn(self, program: Path, *arguments: str, data_dir: Path | None = None) -> Process:
@@ -66,7 +66,7 @@ class Run:
             node.process.succeed()
 
     def copy_loaded(self) -> None:
-        """Give the node n1 the loaded data."""
+        """Copy the data directory that the step "load" has left, as the data directory of node n1."""
         if not self.settings.loaded.exists():
             raise StepError("the data isn't loaded")
         shutil.copytree(self.settings.loaded, self.folder / "n1", copy_function=_link_or_copy)
@@ -95,7 +95,7 @@ def _link_or_copy(source: str, target: str) -> None:
 
 
 def run_step(step: Callable[[Run], None], settings: Settings, data: Data) -> list[str]:
-    """Return the failures of a step."""
+    """Run a step in a temporary folder, and return its failure messages."""
     with tempfile.TemporaryDirectory(prefix="run-", dir=settings.loaded.parent) as folder:
         run = Run(settings, data, Path(folder))
         try:

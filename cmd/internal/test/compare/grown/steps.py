@@ -1,4 +1,4 @@
-"""What an operator does with a node. Each step but the load begins with a copy of the loaded node."""
+"""The benchmark's steps, each an operator's task. Every step except "load" begins with a copy of the loaded node."""
 
 import json
 import shutil
@@ -15,7 +15,7 @@ from table import Row
 
 CLEANUP_SECONDS = 12  # a node may be quiet for a while before it reclaims the space of deleted documents
 HALF_OF_THE_SLOTS = 128
-COLD_SEARCHES = 10  # in each row
+COLD_SEARCHES = 10  # searches per row of the table
 READ_AHEAD_SECONDS = 0.01  # the kernel may still be reading ahead when the response arrives
 
 
@@ -118,7 +118,7 @@ def restore(run: Run) -> None:
         run.snipctl(run.start("past").ready(), "export", "memory", str(export), f"--owner=user/u{rank}").succeed()
         run.snipctl(node, "import", "memory", str(export)).succeed()
         has = node.count(rank)
-        if has < had:  # the light load may have added some
+        if has < had:  # more is fine, because Row's background writes may have added documents
             raise StepError(f"only {has} of {had} documents are back")
         row.notes.append(f"{had} documents, {export.stat().st_size / MB:.2f} MB")
 
@@ -162,7 +162,7 @@ def cold(run: Run) -> None:
     data = run.data
     limit = run.settings.small_memory
     node = run.start("n1", f"--memory-limit={limit}").ready().settle()
-    # These fill the node's own caches, and start the loads of its indexes.
+    # These searches warm the node's own caches, and make it start loading its indexes.
     node.search(data.query(0, owners=None))
     node.search(data.query(0, filter={"kind": "fact"}))
     for _ in range(200):
@@ -183,7 +183,7 @@ def cold(run: Run) -> None:
 
 def _measure_reads(run: Run, node: Node, name: str, queries: list[str]) -> None:
     cache = PageCache(node.process.pid, run.folder / "n1" / "state")
-    with Row(run, name) as row:  # without the light load, whose reads would count too
+    with Row(run, name) as row:  # no background writes here, because their disk reads would be counted too
         measured = []
         try:
             for query in queries:

@@ -24,7 +24,7 @@ class Row:
 
     def __init__(self, run: Run, name: str, node: Node | None = None) -> None:
         self.notes: list[str] = []
-        self.sent_bytes = 0.0  # to another node; what goes to the backup store is added
+        self.sent_bytes = 0.0  # bytes sent to another node; Row itself adds the bytes that go to the backup store
         self._run = run
         self._name = name
         self._node = node
@@ -55,7 +55,7 @@ class Row:
         cells = [f"{self._name:{NAME_WIDTH}}", f"{cpu:6.2f}", *(f"{size / MB:6,.0f}" for size in sizes)]
         print("|", " | ".join([*cells, f"{seconds:6.1f}", "; ".join(self.notes)]), "|", flush=True)
         if not error:
-            self._light_load.result()  # raises what has ended it early
+            self._light_load.result()  # re-raises the exception, if any, that ended the background writes
 
     def _totals(self) -> tuple[float, ...]:
         used = [process.usage() for process in self._run.processes]

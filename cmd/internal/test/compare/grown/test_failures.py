@@ -1,4 +1,4 @@
-"""The benchmark notices what it promises to."""
+"""Tests that the benchmark detects failures, such as failed writes and memory use above the limit."""
 
 import signal
 import subprocess

@@ -1,4 +1,4 @@
-"""The short run for the gate. Long vectors fill a small node within seconds."""
+"""A short run of the benchmark for the regular test suite. Long vectors fill a small node within seconds."""
 
 from data import Data
 from run import Run, Settings, run_step
@@ -18,7 +18,7 @@ def outgrow_the_caches(run: Run) -> None:
             for rank in range(20):
                 node.search(data.query(rank, filter={"kind": "fact"}))
             node.search(data.query(0, owners=None, limit=50))
-            assert node.failures() == []  # such a node would take minutes for the other rounds
+            assert node.failures() == []  # stop early: a failing node would take minutes for the remaining rounds
         caches = node.metric("storage_block_cache_capacity_bytes") + node.metric("storage_vector_memory_limit_bytes")
         stored = node.stored_bytes()
         row.notes.append(f"the data is {stored / caches:.1f} times the caches")

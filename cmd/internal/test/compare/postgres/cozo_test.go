@@ -20,12 +20,13 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// The workers stop after storeDocuments, or begin no document after storeTime. Both are for scale 1. The slowest
-// system would need many minutes for what the fastest stores in seconds.
+// The workers stop when they have stored storeDocuments documents or when storeTime has passed, whichever comes first.
+// Both limits are multiplied by the run's scale. Without the time limit, the slowest system would need many minutes for
+// what the fastest stores in seconds.
 const (
 	storeDocuments = 4800
 	storeTime      = 10 * time.Second
-	storeSnippets  = 8 // of a document
+	storeSnippets  = 8 // snippets per document
 )
 
 // BenchmarkCozo is `make bench-cozo`. Many workers store new documents at once, in snipdb, Postgres and CozoDB, each of
@@ -82,9 +83,10 @@ func BenchmarkCozo(b *testing.B) {
 	fmt.Printf("%s\n\n", strings.Join(rows, "\n"))
 }
 
-// storeLoad is the load of BenchmarkCozo. Each of its methods for a system returns a function that measures it.
+// storeLoad is the workload of BenchmarkCozo. It has one method per database system, which returns a function that
+// measures that system.
 type storeLoad struct {
-	python   string // has CozoDB
+	python   string // a Python interpreter that has CozoDB installed
 	programs string // the folder with Postgres's programs
 	docs     []document
 	duration time.Duration
@@ -106,7 +108,8 @@ func (l *storeLoad) postgres(nodes int, moreIndexes ...string) func(*run) storeR
 	}
 }
 
-// send sends each document to a server once, and checks that all nodes have as many as were acknowledged.
+// send sends each document to db once, until l.duration has passed. It then checks that every node has as many
+// documents as were acknowledged.
 func (l *storeLoad) send(r *run, db database) storeResult {
 	result := storeResult{Version: db.name() + " " + db.version()}
 	var mu sync.Mutex // guards result
@@ -177,9 +180,9 @@ func (l *storeLoad) cozo(flags ...string) func(*run) storeResult {
 // storeResult is a row of the table. cozo/store.py prints it as JSON.
 type storeResult struct {
 	Version   string          `json:"version"`
-	Refused   int             `json:"refused"`      // writes; each retry is one
+	Refused   int             `json:"refused"`      // refused writes, counting every attempt
 	NotStored int             `json:"not_stored"`   // documents whose last write was refused
-	Latencies []time.Duration `json:"latencies_ns"` // of each stored document, including its retries
+	Latencies []time.Duration `json:"latencies_ns"` // one per stored document, including its retries
 	Elapsed   time.Duration   `json:"elapsed_ns"`
 }
 

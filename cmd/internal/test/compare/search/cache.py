@@ -1,4 +1,4 @@
-"""What takes minutes to make is kept in the user's cache folder, under a digest of what it is made from."""
+"""Keeps files that take minutes to build in the user's cache folder, under a digest of their inputs."""
 
 import hashlib
 import inspect
@@ -14,7 +14,7 @@ from report import progress
 
 
 def kept(name: str, inputs: object, make: Callable[[Path], None]) -> Path:
-    """Return a folder that make has filled, now or in an earlier run with the same inputs."""
+    """Return a folder that the callback `make` has filled, now or in an earlier run with the same inputs."""
     digest = hashlib.sha256(json.dumps(inputs).encode()).hexdigest()[:16]
     path = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "snipdb", f"{name}-{digest}")
     if not path.exists():
@@ -29,6 +29,9 @@ def kept(name: str, inputs: object, make: Callable[[Path], None]) -> Path:
 
 
 def kept_index(package: str, build: Callable[[Corpus, Path], None], corpus: Corpus) -> Path:
-    """Return a peer's files. They are built again when the corpus, the peer's package or the code of build changes."""
+    """Return the cached folder with the index of a system that snipdb is compared with.
+
+    The index is rebuilt when the corpus, the version of `package` or the source code of `build` changes.
+    """
     inputs = [corpus.digest(), version(package), inspect.getsource(build)]
     return kept(package, inputs, lambda folder: build(corpus, folder))

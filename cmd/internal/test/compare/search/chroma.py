@@ -16,7 +16,7 @@ from metrics import LIMIT
 from server import CALL_TIMEOUT, JSON, Server, wait_until
 
 COLLECTIONS = "/api/v2/tenants/default_tenant/databases/default_database/collections"
-ADD_BATCH = 5000  # documents. Chroma refuses many more.
+ADD_BATCH = 5000  # documents per request, which is close to Chroma's limit
 
 
 class Chroma:
@@ -31,12 +31,12 @@ class Chroma:
             self.paths[name] = f"{COLLECTIONS}/{server.call('POST', COLLECTIONS, request)['id']}"
 
     def set_ef(self, ef: int) -> None:
-        """Change the collection's setting, which takes effect when the server next loads the index."""
+        """Set the collection's ef_search, which takes effect when the server next loads the index."""
         self.server.call("PUT", self.paths["all"], {"new_configuration": {"hnsw": {"ef_search": ef}}})
 
     def prepare(self, query: Query, collection: str = "all") -> Search:
         request: JSON = {
-            # Chroma's own client also sends numbers here. Rounding them saves the server some parsing.
+            # Chroma's own client also sends the vector as JSON numbers. Rounding them saves the server some parsing.
             "query_embeddings": [np.asarray(query.vector, np.float64).round(8).tolist()],
             "n_results": LIMIT,
             "include": ["documents", "metadatas", "distances"],
@@ -57,7 +57,7 @@ def serve_chroma(corpus: Corpus, folder: Path) -> Iterator[Chroma]:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         host, port = probe.getsockname()
     command = [f"{sysconfig.get_path('scripts')}/chroma", "run", "--path=data", f"--host={host}", f"--port={port}"]
-    # The user's own variables could configure another server, or a collector of traces.
+    # Don't inherit the user's environment, which could hold the settings of another server or of a trace collector.
     environment = {"ANONYMIZED_TELEMETRY": "False", "RUST_LOG": "error"}
     log = folder / "log"
     with log.open("w") as output:

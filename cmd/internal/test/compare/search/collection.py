@@ -28,7 +28,7 @@ class Collection:
         self.node.store("empty", [])
 
     def await_indexes(self) -> None:
-        """A node builds or loads an index in the background, when a search first needs it."""
+        """Run searches that make the node build or load its indexes in the background, and wait until it is done."""
         for tag in ("", *self._corpus.masks):
             self.prepare(Query("tree", self._corpus.vectors[0], tag, approximate=True))()
         wait_until("the node is idle", self.node.is_idle)

@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 
 from metrics import LIMIT
 
-PERCENTS = (1, 10, 50)  # of the documents that a filter matches
+PERCENTS = (1, 10, 50)  # the percentage of the documents that each filter matches
 
 Vectors = NDArray[np.float32]
 
@@ -27,7 +27,7 @@ class Query:
     embed: bool = False  # The server computes the vector from the text.
 
 
-Search = Callable[[], Sequence[int]]  # runs a prepared query, and returns the numbers of its hits
+Search = Callable[[], Sequence[int]]  # runs a prepared query, and returns the document numbers of its hits
 
 
 def encode(vector: Vectors) -> str:
@@ -43,7 +43,7 @@ class Corpus:
         size = len(texts)
         chance = np.random.default_rng(1)
         self.masks = {f"p{percent}": chance.permutation(size) < size * percent // 100 for percent in PERCENTS}
-        # Half of the documents have owners of 100, and half owners of 1,000.
+        # Half of the documents belong to owners with 100 documents each, and half to owners with 1,000 each.
         self.owners = np.array([f"{each}-{number // each}" for each in (100, 1000) for number in range(size // 2)])
 
     def metadata(self, number: int) -> dict[str, str]:
@@ -62,19 +62,22 @@ class Corpus:
         return matches
 
     def nearest(self, query: Query) -> set[int]:
-        """Return the true hits of a vector search, by brute force. All that tie with the last one are included."""
+        """Return the exact nearest neighbours, by brute force, including all documents that tie for the last place."""
         cosines = np.where(self._matches(query), self.vectors @ np.asarray(query.vector), -np.inf)
         last = np.partition(cosines, -LIMIT)[-LIMIT]
         return set(np.flatnonzero(cosines >= last - 1e-6).tolist())
 
     def check(self, system: str, query: Query, hits: Sequence[int]) -> None:
-        """End the run unless the hits are distinct and pass the filter. Only keywords alone may find fewer than ten."""
+        """Exit unless the hits are distinct and match the filter.
+
+        A search that uses a vector must also have ten hits.
+        """
         too_few = len(hits) < LIMIT and (query.embed or query.vector is not None)
         if too_few or len(set(hits)) < len(hits) or not self._matches(query)[list(hits)].all():
             sys.exit(f"{system} returns {hits} for text {query.text!r}, tag {query.tag!r} and owner {query.owner!r}")
 
     def numbers(self, system: str, hits: Iterable[tuple[str, str]]) -> list[int]:
-        """Return the numbers of a server's hits, which are ids with texts. A wrong text ends the run."""
+        """Convert a server's hits, which are (id, text) pairs, to document numbers. Exit if a text is wrong."""
         numbers = []
         for id, text in hits:
             if text != self.texts[int(id)]:

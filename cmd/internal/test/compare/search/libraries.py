@@ -14,12 +14,12 @@ from corpus import Corpus, Query, Search
 from metrics import LIMIT
 from workload import distinct_words
 
-CANDIDATES = 100  # from each side of a hybrid search, as in snipdb
+CANDIDATES = 100  # how many hits a hybrid search takes from its text side and from its vector side, as in snipdb
 
 
 class Setting(NamedTuple):
     effort: int  # ef of an HNSW index, or nprobe of an IVF index
-    oversampling: int  # candidates for each hit that are rescored with the full vectors
+    oversampling: int  # how many candidates per requested hit are rescored with the full vectors
 
 
 def qdrant_bm25() -> qdrant.Bm25:

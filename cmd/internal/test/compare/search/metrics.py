@@ -5,7 +5,7 @@ from collections.abc import Collection, Hashable, Iterable, Sequence
 from statistics import mean
 
 LIMIT = 10
-TARGET_RECALL = 0.99  # of approximate searches that are compared
+TARGET_RECALL = 0.99  # the recall that approximate searches must reach for the comparison
 
 
 def recall(hits: Sequence[Hashable], relevant: Collection[Hashable]) -> float:
@@ -20,5 +20,5 @@ def ndcg(hits: Sequence[Hashable], relevant: Collection[Hashable]) -> float:
 
 
 def neighbour_recall(hits: Iterable[Sequence[int]], nearest: Iterable[set[int]]) -> float:
-    """Return the mean recall of vector searches. The true hits of one are more than ten if some tie."""
+    """Return the mean recall@10 of vector searches. With ties, a set in `nearest` has more than ten documents."""
     return mean(len(true.intersection(found)) for found, true in zip(hits, nearest, strict=True)) / LIMIT

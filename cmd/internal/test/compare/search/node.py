@@ -42,7 +42,7 @@ class Node(Server):
         return not embedding or collection["embedded"] == collection["snippets"]
 
     def search(self, collection: str, request: JSON) -> Any:
-        """Return an answer without a warning. A busy node warns that it has left out the vector or the reranking."""
+        """Search, and retry while the answer has a warning: a busy node may skip the vector search or the reranking."""
         for _ in range(ATTEMPTS):
             answer = self.call("POST", f"/v1/collections/{collection}/search", request)
             if "warning" not in answer:
@@ -54,7 +54,8 @@ class Node(Server):
 @contextmanager
 def serve(program: str, *flags: str, data_dir: Path | None = None) -> Iterator[Node]:
     """Run a node on free loopback ports. Without data_dir, its data is deleted at the end."""
-    # These variables are settings of another node, and could make this one join its cluster.
+    # Drop the user's SNIPDB_* variables. They configure another node, and could make this node join that node's
+    # cluster.
     environment = {name: value for name, value in os.environ.items() if not name.startswith("SNIPDB_")}
     with tempfile.TemporaryDirectory(prefix="snipdb-bench-") as folder:
         log = Path(folder, "log")

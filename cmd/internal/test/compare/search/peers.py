@@ -14,18 +14,19 @@ from timing import Series
 from tuning import tune_chroma, tune_library
 from workload import APPROXIMATE, EMPTY, EXACT, EXACT_FILTERED, OWNER, Rows
 
-# Chroma's filters are so slow that it gets only every fifth of those queries. An odd step keeps both kinds of queries.
+# Chroma's filters are so slow that it runs only every fifth filtered query. The queries alternate between questions and
+# held-out definitions, so the step must be odd to include both kinds.
 CHROMA_FILTER_STEP = 5
 
 
 class Peers:
-    """Their files are copies in a folder, so that nothing changes the kept ones."""
+    """The systems that snipdb is compared with. They work on copies in `folder`, so the cached indexes never change."""
 
     def __init__(
         self, stack: ExitStack, folder: Path, corpus: Corpus, rows: Rows, nearest: dict[str, list[set[int]]]
     ) -> None:
         self._rows = rows
-        # ef is a setting of Chroma's collection, so the default and the tuned one each need a server.
+        # Chroma sets ef per collection, not per query, so the default ef and the tuned ef each need their own server.
         self.default_chroma = folder / "chroma"
         self.tuned_chroma = folder / "chroma-tuned"
         for copy in (self.default_chroma, self.tuned_chroma):
@@ -41,7 +42,7 @@ class Peers:
             for library in libraries
         }
         for row in HYBRID_ROWS:
-            # A hybrid search has no true hits to tune for, so it gets the effort of a vector search.
+            # A hybrid search has no ground truth to tune against, so it uses the efforts tuned for vector search.
             efforts = {setting.effort for setting in self._settings[APPROXIMATE, self._qdrant]}
             self._settings[row, self._qdrant] = [Setting(effort, 1) for effort in efforts]
 

@@ -22,7 +22,7 @@ SETS = {
 }
 CONVERSATIONS = ("locomo", "longmemeval")
 MODES = ("text", "vector", "hybrid")
-RERANK_EVERY = 10  # Reranking all questions would take as long as the rest of the run.
+RERANK_EVERY = 10  # Only every tenth question is reranked. Reranking all would take as long as the rest of the run.
 
 
 def search(node: Node, collection: str, query: Query, options: JSON) -> list[Hit]:
@@ -66,7 +66,7 @@ def with_typo(text: str) -> str:
 
 
 def variants(number: int, question: Query) -> dict[str, JSON]:
-    """Return the rows that a question counts for, with the options of each."""
+    """Return the table rows that a question contributes to, each with its search options."""
     rows: dict[str, JSON] = {
         "text": {"mode": "text"},
         "vector": {"mode": "vector"},
@@ -92,7 +92,7 @@ def recall_conversations(program: str, models: list[str], data: DataSet) -> None
         results = defaultdict(list)
         with serve(program, f"--model={model}", f"--reranker={RERANKER}") as node:
             node.store("locomo", data.documents)
-            # The variants of a question follow each other, so that the node still has its vector in the cache.
+            # Run all variants of a question in a row, so that the node still has the question's vector in its cache.
             for number, question in enumerate(data.queries):
                 for row, options in variants(number, question).items():
                     results[row].append((search(node, "locomo", question, options), question.relevant))
@@ -107,7 +107,11 @@ def only_assistant_answers(data: DataSet, question: Query) -> bool:
 
 
 def recall_chats(program: str, models: list[str], data: DataSet) -> None:
-    """The questions that only the assistant answers have rows of their own, because long turns are demoted."""
+    """Measure how well searches recall the chats of LongMemEval.
+
+    Questions whose answer is only in the assistant's turns also get their own rows, because snipdb ranks long turns
+    lower.
+    """
     by_assistant = [question for question in data.queries if only_assistant_answers(data, question)]
     searches: list[tuple[str, list[Query], JSON]] = [
         ("text", data.queries, {"mode": "text"}),

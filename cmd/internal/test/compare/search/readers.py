@@ -22,7 +22,8 @@ SOURCES = {
     "https://wordnet.princeton.edu (3.0), or Debian's wordnet-base": ["data.noun", "data.verb", "data.adj", "data.adv"],
 }
 
-# The ids of a sample of LongMemEval's questions, of all types. Embedding the sessions of all would take far longer.
+# The ids of a sample of LongMemEval's questions, which covers all question types. Embedding the chat sessions of all
+# questions would take far longer.
 LONGMEMEVAL_SAMPLE = """
     07741c45 10e09553 3ba21379 4b24c848 5c40ec5b 7401057b 89941a93 b01defab d7c942c3 dfde3500 f9e8c073 2788b940
     2e6d26dc 60bf93ed 67e0d0f2 85fa3a3f 9d25d4e0 a4996e51 d905b33f gpt4_31ff4165 gpt4_f2262a51 488d3006 58470ed2
@@ -54,7 +55,7 @@ class DataSet:
 
 
 def read(folder: Path, name: str) -> str:
-    """Return the text of a file at any depth, so that the folder can hold clones and unpacked archives."""
+    """Return the text of the file `name`, at any depth below `folder`, which may hold clones and unpacked archives."""
     paths = sorted(folder.rglob(name))
     if not paths:
         sources = "".join(f"\n  {', '.join(names)}: {source}" for source, names in SOURCES.items())
@@ -107,7 +108,10 @@ def stackfaq(folder: Path) -> DataSet:
 
 
 def cosqa(folder: Path, size: int = 1000) -> DataSet:
-    """Take the judged functions and a sample of the others. Embedding all would take longer than all other sets."""
+    """Read CoSQA: the functions that answer a query, and a random sample of the other functions.
+
+    Embedding all functions would take longer than all other data sets together.
+    """
     functions = {number: code for code, number in json.loads(read(folder, "code_idx_map.txt")).items()}
     searches = json.loads(read(folder, "cosqa-retrieval-test-500.json"))
     judged = {search["retrieval_idx"] for search in searches}
@@ -154,7 +158,7 @@ def turn_text(turn: JSON) -> str:
 
 
 def turn_ids(evidence: list[str]) -> list[str]:
-    """Return ids such as D1:2. A few entries have several of them, an extra colon or a leading zero."""
+    """Return normalized turn ids such as D1:2. A few entries have several ids, an extra colon or a leading zero."""
     return [f"D{session}:{int(turn)}" for session, turn in re.findall(r"D:?(\d+):(\d+)", " ".join(evidence))]
 
 
@@ -162,7 +166,7 @@ def longmemeval(folder: Path, sample: str = LONGMEMEVAL_SAMPLE) -> DataSet:
     """The sessions of all sampled questions are one owner's memory. A session is a document, and a turn a snippet."""
     data = DataSet()
     owner = {"type": "conversation", "id": "user"}
-    ids: dict[str, str] = {}  # of the documents, by session. Questions can share a session.
+    ids: dict[str, str] = {}  # maps session ids to document ids, because questions can share a session
     entries = {entry["question_id"]: entry for entry in json.loads(read(folder, "longmemeval_oracle.json"))}
     for question_id in sample.split():
         entry = entries[question_id]
@@ -179,7 +183,10 @@ def longmemeval(folder: Path, sample: str = LONGMEMEVAL_SAMPLE) -> DataSet:
 
 
 def wordnet(folder: Path) -> list[str]:
-    """Return the distinct entries without their examples. With a colon, snipdb would take the word for a speaker."""
+    """Return WordNet's distinct entries as "word definition", without their examples.
+
+    No colon follows the word, because snipdb would read "word:" as the name of a speaker in a conversation.
+    """
     entries = []
     for name in ("data.noun", "data.verb", "data.adj", "data.adv"):
         for line in read(folder, name).splitlines():

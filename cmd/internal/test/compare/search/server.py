@@ -13,7 +13,7 @@ JSON = dict[str, Any]
 
 CALL_TIMEOUT = 120  # seconds
 WAIT_TIMEOUT = 3600  # seconds to download a model, or to embed a data set
-ATTEMPTS = 20  # of a request, a second apart
+ATTEMPTS = 20  # how often a request is tried, with a second between attempts
 
 
 def wait_until(what: str, done: Callable[[], object]) -> None:
@@ -52,7 +52,8 @@ class Server:
         sys.exit(f"{method} {path}: {answer}")
 
     def cpu_seconds(self) -> float:
-        # This is the id that clock_getcpuclockid(3) returns on Linux. /proc has the time only in steps of 10 ms.
+        # The argument is the id of the process's CPU clock, as clock_getcpuclockid(3) computes it on Linux. /proc
+        # reports CPU time only in steps of 10 ms.
         return time.clock_gettime((~self._pid << 3) | 2)
 
     def is_idle(self) -> bool:

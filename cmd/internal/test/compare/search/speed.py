@@ -57,7 +57,7 @@ class Benchmark:
             yield Collection(node, self._corpus)
 
     def run(self, peers: Peers) -> Run:
-        """Start the servers anew, so that they have no query or hit of an earlier run in their caches."""
+        """Measure one run. The servers start anew, so that their caches hold nothing from an earlier run."""
         with (
             self.serve_snipdb() as snipdb,
             serve_chroma(self._corpus, peers.default_chroma) as default,

@@ -1,4 +1,4 @@
-"""The tables of make bench-search. A system has one figure for a row, in whichever tables that row appears."""
+"""The tables of make bench-search. A row that appears in several tables shows the same measurement in each."""
 
 import sys
 from collections.abc import Sequence
@@ -20,11 +20,11 @@ class Figure(NamedTuple):
     row: str
     system: str
     microseconds: float
-    recall: float | None = None  # Only a search by vector alone has true hits.
+    recall: float | None = None  # Only a pure vector search has a ground truth to compute the recall from.
 
 
 def medians(runs: Sequence[Sequence[Figure]]) -> list[Figure]:
-    """Each run has the same series in the same order."""
+    """Return each figure's median across the runs. All runs must list the same series in the same order."""
     figures = []
     for same in zip(*runs, strict=True):
         recalls = [figure.recall for figure in same if figure.recall is not None]
@@ -51,7 +51,7 @@ def cells(ours: Figure, theirs: Figure) -> list[str]:
 
 
 def print_servers(figures: list[Figure]) -> None:
-    """There is no mean, because Chroma's slow filters would decide it."""
+    """Print snipdb's figures beside Chroma's. No mean is printed, because Chroma's slow filters would dominate it."""
     lines = [[row, *cells(cheapest(figures, row, "snipdb"), cheapest(figures, row, "Chroma"))] for row in SERVER_ROWS]
     print_table(["snipdb / Chroma", "µs of CPU time", "ratio", "recall@10"], lines)
 
@@ -70,7 +70,8 @@ def print_libraries(figures: list[Figure]) -> None:
     ratios = []
     for row in (rows.EXACT, *TUNED_ROWS, *TEXT_ROWS, *HYBRID_ROWS):
         ours = cheapest(figures, row, "snipdb")
-        # The libraries' search is the same beside both of snipdb's, so it is timed once.
+        # snipdb's exact search and its approximate search are both compared with the libraries' approximate search,
+        # which is timed only once.
         theirs = cheapest(figures, rows.APPROXIMATE if row == rows.EXACT else row, *LIBRARIES)
         lines.append([row, theirs.system, *cells(ours, theirs)])
         ratios.append(ours.microseconds / theirs.microseconds)
@@ -80,7 +81,7 @@ def print_libraries(figures: list[Figure]) -> None:
 
 
 def print_low_recalls(figures: list[Figure]) -> None:
-    """Only Chroma's default settings needn't reach the target."""
+    """Print each figure that misses the target recall. Chroma with its default settings is exempt."""
     for row, system, _, recall in figures:
         must_reach = system == "snipdb" or row in TUNED_ROWS
         if must_reach and recall is not None and recall < TARGET_RECALL:

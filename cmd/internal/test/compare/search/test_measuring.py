@@ -1,4 +1,4 @@
-"""Tests of the parts whose mistakes a table wouldn't show."""
+"""Tests of the measuring code, in which a bug wouldn't be visible in the printed tables."""
 
 import os
 import sys

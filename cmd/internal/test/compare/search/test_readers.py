@@ -1,4 +1,4 @@
-"""The files here are made up, with the quirks of the published ones."""
+"""Tests of the data set readers. The input files are made up, but have the quirks of the published files."""
 
 import json
 from pathlib import Path

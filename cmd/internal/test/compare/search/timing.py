@@ -15,7 +15,7 @@ ROUNDS = (QUERIES - WARM_UP) // ROUND
 
 @dataclass
 class Series:
-    """One system's searches for a row, each of which runs once. With a step of n, only every nth query runs."""
+    """One system's searches for one table row. Each search runs once. With a step of n, only every nth search runs."""
 
     row: str
     system: str
@@ -23,7 +23,8 @@ class Series:
     clock: Callable[[], float] = time.process_time
     step: int = 1
     hits: dict[int, Sequence[int]] = field(default_factory=dict)  # by the number of the query
-    rounds: list[float] = field(default_factory=list)  # µs of a search. The first round is the warm-up.
+    # The mean µs per search in each round. The first round is the warm-up.
+    rounds: list[float] = field(default_factory=list)
 
     def run(self, first: int, count: int) -> None:
         numbers = range(first, first + count, self.step)
@@ -37,7 +38,7 @@ class Series:
 
 
 def measure(all_series: list[Series], before_round: Callable[[], None]) -> None:
-    """The series take turns, so that a slow moment of the machine doesn't fall on one of them."""
+    """Time all series in interleaved rounds, so that a brief slowdown of the machine doesn't hit only one series."""
     first = 0
     for count in [WARM_UP] + [ROUND] * ROUNDS:
         before_round()

@@ -1,4 +1,4 @@
-"""The cheapest settings with which the peers reach the target recall, on the queries that are then timed."""
+"""Finds the cheapest settings with which the other systems reach the target recall on the benchmark's queries."""
 
 import sys
 from bisect import bisect_left
@@ -20,7 +20,10 @@ def least_effort(recall: Callable[[int], float]) -> int | None:
 
 
 def tune_library(library: Qdrant | Faiss, queries: list[Query], nearest: list[set[int]]) -> list[Setting]:
-    """Return a setting for each oversampling that can reach the target. Only timing them tells which is cheapest."""
+    """Return, for each oversampling factor, the setting with the least effort that reaches the target recall, if any.
+
+    The caller has to time these settings to find the cheapest.
+    """
 
     def recall(oversampling: int, effort: int) -> float:
         return neighbour_recall((library.prepare(query, Setting(effort, oversampling))() for query in queries), nearest)
@@ -30,11 +33,11 @@ def tune_library(library: Qdrant | Faiss, queries: list[Query], nearest: list[se
 
 
 def tune_chroma(corpus: Corpus, folder: Path, queries: list[Query], nearest: list[set[int]]) -> int:
-    """Store the setting in the server's folder, and return it."""
+    """Find the smallest ef that reaches the target recall, store it in the collection in `folder`, and return it."""
 
     def recall(ef: int) -> float:
         with serve_chroma(corpus, folder) as chroma:
-            chroma.set_ef(ef)  # The first search loads the index.
+            chroma.set_ef(ef)  # This takes effect, because the server doesn't load the index until the first search.
             return neighbour_recall((chroma.prepare(query)() for query in queries), nearest)
 
     ef = least_effort(recall)

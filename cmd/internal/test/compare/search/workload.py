@@ -14,9 +14,9 @@ from cache import kept
 from corpus import PERCENTS, Corpus, Query, Vectors
 from node import MINILM, serve
 
-SIZE = 100_000  # Below this, snipdb's searches are always exact.
-HELD_OUT = 2000  # definitions that can serve as queries
-QUERIES = 140  # of a row. XQuAD has enough questions for eight rows.
+SIZE = 100_000  # documents. In a smaller collection, snipdb's searches are always exact.
+HELD_OUT = 2000  # WordNet definitions that are left out of the corpus, to serve as queries
+QUERIES = 140  # queries per table row. XQuAD has enough questions for eight rows.
 EMBED_BATCH = 100  # texts
 
 # The names of the rows
@@ -33,13 +33,13 @@ HYBRID_OWNER = "hybrid, owner of 100"
 HYBRID_LARGE_OWNER = "hybrid, owner of 1,000"
 EMBEDDED = "embedded"
 EMBEDDED_OWNER = "embedded, owner of 100"
-EMPTY = "an empty collection"  # It repeats the queries of EXACT.
+EMPTY = "an empty collection"  # This row repeats the queries of EXACT.
 
 Rows = dict[str, list[Query]]
 
 
 def embed(program: str, texts: list[str]) -> Vectors:
-    """Return unit vectors by snipdb's model."""
+    """Embed the texts with the model of a snipdb node, and return the vectors scaled to unit length."""
 
     def make(folder: Path) -> None:
         with serve(program, f"--model={MINILM}") as node, (folder / "float32").open("wb") as file:
@@ -64,8 +64,8 @@ def keywords(text: str) -> str:
 def make_rows(questions: list[Query], held_out: Vectors) -> Rows:
     """Return the queries of each row. All are distinct, because a repeated query would find its hits cached.
 
-    The vector rows reuse the vectors of the first five rows' questions, whose hits are others: they come from
-    keywords, or from one owner. No owner of 100 is searched twice.
+    The vector rows reuse the vectors of the questions in the first five rows. They still get different hits, because
+    those five rows search by keywords or within one owner. No owner with 100 documents is searched twice.
     """
     unused = iter(questions)
     vectors = chain.from_iterable(zip((question.vector for question in questions), held_out, strict=False))

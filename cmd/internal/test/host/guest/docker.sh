@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# The image of `make package` under Docker. Then Compose: the quick start, a PDF file, backups and a restore.
+# Tests the image of `make package` under Docker. Then tests Compose with the quick start, a PDF file, backups and a
+# restore.
 . /host/lib.sh
 
 export PATH=/root/bin:$PATH COMPOSE_FILE=deploy/compose.yaml
@@ -8,7 +9,8 @@ readonly parcels='Parcels arrive within two days.'
 
 show_logs() { docker ps -aq | xargs -r -n 1 docker logs --tail 30; }
 
-# tour TEXT INTERPRETER... runs the quick start's example with that text. Its comment says what it must find.
+# tour TEXT INTERPRETER... runs the example in QUICKSTART.md that contains TEXT. The output must contain the text that
+# the example names in its comment # finds "...".
 tour() {
   local code want
   code=$(example deploy/manual/QUICKSTART.md "$1")
@@ -64,7 +66,7 @@ dockerfile_exports_the_programs() {
 
 tour_writes_and_searches() { tour 'curl -X PUT' bash -ec; }
 
-# The emulator is too slow to embed the whole page.
+# The example imports RUNBOOK.md. One line stands in for that page, because the emulator is too slow to embed all of it.
 tour_searches_a_file() {
   mkdir -p deploy/manual
   echo 'A full volume stops all writes.' >deploy/manual/RUNBOOK.md
@@ -91,7 +93,7 @@ backups_are_scheduled_and_can_be_copied() {
 
 data_and_backups_survive_down() {
   docker compose down
-  docker network create other # takes the nodes' former IP addresses
+  docker network create other # occupies the nodes' former IP addresses, so that the nodes get new ones
   SNIPDB_MODEL='' docker compose up --wait # the emulator takes minutes to load a model
   has shipping "$parcels"
   snipctl backup verify

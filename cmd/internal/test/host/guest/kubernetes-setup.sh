@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Turns the test host into a Kubernetes cluster of one machine. The servers run as systemd units, because there is no
-# registry for their images. They share one key and one administrator's token.
+# Turns the test host into a Kubernetes cluster of one machine. Its components run as systemd units, because there is
+# no registry for their images. They share one key and one administrator's token.
 
 readonly machine=10.0.0.1 pods=10.244.0.0/24 services=10.96.0.0/24 etc=/etc/kubernetes
 export KUBECONFIG=$etc/kubeconfig
@@ -86,7 +86,8 @@ END
   daemon kube-proxy --kubeconfig "$KUBECONFIG" --cluster-cidr $pods
 }
 
-# Answers are cached for 30 seconds, as with kubeadm. For that long, a new pod's name may have the old pod's address.
+# DNS answers are cached for 30 seconds, as with kubeadm. During that time, the name of a recreated pod may still
+# resolve to the old pod's address.
 start_dns() {
   cat >$etc/Corefile <<END
 . {

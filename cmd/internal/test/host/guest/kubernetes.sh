@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# The manifests on Kubernetes, with the commands of KUBERNETES.md: a rolling restart, recovery, a restore, and a shard.
+# Tests the manifests on Kubernetes, with the commands of KUBERNETES.md: a rolling restart, a recovery, a restore, and
+# adding a shard.
 . /host/lib.sh
 . /host/kubernetes-setup.sh
 export PAGE=deploy/manual/reference/KUBERNETES.md
@@ -10,10 +11,10 @@ show_logs() {
   kubectl logs --prefix --tail 30 -l app.kubernetes.io/name=snipdb
 }
 
-# in_pod runs snipctl where it can reach each node.
+# in_pod runs snipctl inside the pod snipdb-0, from where it can reach every node.
 in_pod() { kubectl exec -i snipdb-0 -- snipctl --token-file /dev/stdin "$@" <k8s/admin/token; }
 
-# adapt copies a manifest with these changes: it fits on one small machine, and has a shared folder for backups.
+# adapt copies a manifest, and changes the copy to fit on one small machine and to share one folder for backups.
 adapt() {
   kubectl create --dry-run=client --validate=false -o json -f "/host/$1" | jq '
     if .kind == "ConfigMap" then

@@ -45,7 +45,7 @@ eventually() {
   "$@"
 }
 
-# example PAGE TEXT prints the first block of code in a page that contains the text.
+# example PAGE TEXT prints the first code block of PAGE that contains TEXT.
 example() {
   awk -v text="$2" '
     /^```/ && inside && index(block, text) { printf "%s", block; found = 1; exit }
@@ -68,7 +68,7 @@ start_hub() {
   eventually curl -s "http://$1"
 }
 
-# put ID TEXT stores a document, and has ID TEXT requires that it is there.
+# `put ID TEXT` stores a document. `has ID TEXT` fails unless the document exists and contains TEXT.
 put() { snipctl doc put faq "$1" <<<"$2" >/dev/null; }
 has() { prints "$2" snipctl doc get faq "$1" --consistency linearizable; }
 

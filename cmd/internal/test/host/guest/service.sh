@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# The .deb under systemd: an upgrade from the last release, the unit's sandbox, a new installation and a reboot.
+# Tests the .deb under systemd: an upgrade from the last release, the unit's sandbox, a new installation and a reboot.
 . /host/lib.sh
 
-# Places for data and backups. Each of systemd's stricter options would hide, protect or empty one of them.
+# The unit's sandbox must allow data and backups in all these folders. Each of systemd's stricter sandbox options would
+# hide one of them, make it read-only, or replace it with an empty folder.
 readonly places=(/home/ana/snipdb /mnt/disk /tmp/snipdb /var/tmp/snipdb /dev/shm/snipdb)
 readonly refunds='Refunds are paid within five days.'
 export DEBIAN_FRONTEND=noninteractive
@@ -11,7 +12,7 @@ show_logs() { journalctl -u snipdb --no-pager -o cat -n 60; }
 property() { systemctl show --value -p "$1" snipdb; }
 ready() { snipctl wait --quiet --timeout 3m; }
 
-# restart_with restarts the node with its arguments as the lines of the settings.
+# restart_with LINE... replaces the node's configuration file with these lines, and restarts the node.
 restart_with() {
   printf '%s\n' "$@" >/etc/snipdb/snipdb.yaml
   systemctl restart snipdb
@@ -49,7 +50,7 @@ upgrade_restarts_the_node_with_its_settings_and_data() {
 
 unit_is_sandboxed() {
   systemd-analyze verify --man=no snipdb.service
-  systemd-analyze security --threshold 29 snipdb.service | tail -n 1 # in tenths
+  systemd-analyze security --threshold 29 snipdb.service | tail -n 1 # 29 means an exposure score of 2.9
   prints $'Seccomp:\t2' cat "/proc/$(property MainPID)/status"
 }
 
@@ -136,6 +137,6 @@ if [ "$BOOT" = 1 ]; then
   check new_installation_starts_with_the_commands_that_it_prints
   check prepared_node_downloads_its_model_and_makes_backups
   check node_starts_after_root_has_recovered_it
-  exit 194 # vm.sh reboots
+  exit 194 # this status makes vm.sh reboot the host and run this script again
 fi
 check node_starts_at_boot_without_the_hub

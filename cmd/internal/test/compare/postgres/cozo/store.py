@@ -89,7 +89,7 @@ class Worker:
     def put(self, rows: Rows) -> bool:
         try:
             self.db.run_script(PUT, {"rows": rows}, immutable=False)
-        except Exception as error:  # CozoDB has no class of its own
+        except Exception as error:  # CozoDB has no exception class of its own
             if any(conflict in str(error) for conflict in CONFLICTS):
                 return False
             raise
@@ -106,7 +106,7 @@ def main() -> None:
     parser.add_argument("--single-writer", action="store_true")
     args = parser.parse_args()
 
-    gc.disable()  # a collection would stop all workers while it walks the documents
+    gc.disable()  # a garbage collection would stop all workers while it walks the documents
     documents = read_documents(sys.stdin)
     db = CozoDbPy("rocksdb", args.folder, "{}")
     db.run_script(RELATION, {}, immutable=False)
