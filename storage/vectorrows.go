@@ -172,7 +172,7 @@ func (v vectorView) VectorsFrom(coll uint32, from vectorcache.Key) vectorcache.S
 	return scanOf(v.View, r, session.vectors)
 }
 
-func (v vectorView) Digests(space uint32) (scans []vectorcache.Scan[uint64], err error) {
+func (v vectorView) Digests(space uint32, owner *snippet.Owner) (scans []vectorcache.Scan[uint64], err error) {
 	coll, err := read(v.View, func(s session) (uint32, error) { return readCollectionOfSpace(s, space) })
 	if err != nil {
 		return nil, err
@@ -180,8 +180,11 @@ func (v vectorView) Digests(space uint32) (scans []vectorcache.Scan[uint64], err
 	digests := func(s session, ctx context.Context, r keyRange, failed *error) iter.Seq2[vectorcache.Key, uint64] {
 		return s.vectorDigests(ctx, coll, space, r, failed)
 	}
-	lo := appendCollectionPrefix(nil, coll)
-	ranges, err := v.split(cfSnippetMeta, keyRange{lo, prefixEnd(lo)}, vectorcache.Splits)
+	// The keys of meta rows begin like the keys of vectors, with the collection and the owner.
+	ranges := []keyRange{vectorRange(coll, owner)}
+	if owner == nil {
+		ranges, err = v.split(cfSnippetMeta, ranges[0], vectorcache.Splits)
+	}
 	for _, r := range ranges {
 		scans = append(scans, scanOf(v.View, r, digests))
 	}

@@ -371,26 +371,39 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	if c.ctx.Err() != nil {
 		return nil, nil, ErrClosed
 	}
-	if whole := c.loads[all]; whole != nil && whole.quickerThanOwners(r) {
+	whole := c.loads[all]
+	if whole != nil && whole.quickerThanOwners(r) {
 		missing = []setKey{all}
 	}
-	var loads []*load
+	loads := c.loadsOf(missing, r)
+	if loads == nil && whole != nil && whole.quickerThanDatabase(r) { // there is no room for the owners' sets
+		loads = c.loadsOf([]setKey{all}, r)
+	}
+	if loads == nil {
+		return nil, nil, nil
+	}
+	c.loadWaits++
+	// A load reads a newer view than the search has, so the search starts again afterwards.
+	return nil, loads, ErrStale
+}
+
+// loadsOf returns the loads of the sets that a request lacks, and starts the loads that aren't running. It returns nil
+// if there is no room for the sets.
+func (c *Cache) loadsOf(missing []setKey, r Request) (loads []*load) {
 	need := r.Vectors*vector.BytesPerVector(r.Collection.Dimension) + min(r.OwnerCount, r.Vectors)*bytesPerOwner
 	for _, key := range missing {
 		load := c.loads[key]
 		if load == nil {
 			load = c.startLoadIfRoom(key, r.Collection, need)
 			if load == nil {
-				return nil, nil, nil
+				return nil
 			}
-			need = 0 // the first load has reserved the memory of all
+			need = 0 // the first load has reserved the memory for all sets
 		}
 		load.searched = c.now()
 		loads = append(loads, load)
 	}
-	c.loadWaits++
-	// A load reads a newer view than the search has, so the search starts again afterwards.
-	return nil, loads, ErrStale
+	return loads
 }
 
 // snapshotOf returns the vectors of a request from the set of the whole collection.

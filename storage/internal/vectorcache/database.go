@@ -6,6 +6,7 @@
 //	owners.go    the rows of each owner
 //	load.go      loading a set from the database
 //	loadfile.go  loading a set with the help of its spill file
+//	loadowner.go loading one large owner from the spill file
 //	catchup.go   the commits that a load has missed
 //	spill.go     writing and removing the spill files
 //	rewrite.go   sorting a spill file by owner
@@ -54,8 +55,9 @@ type View interface {
 	Vectors(coll uint32, owner *snippet.Owner, split bool) ([]Scan[snippet.Vector], error)
 	// VectorsFrom returns a scan of a collection's vectors that begins at a key. The zero Key is the first.
 	VectorsFrom(coll uint32, from Key) Scan[snippet.Vector]
-	// Digests returns scans that together yield the XXH64 of each vector of a collection, without reading the vectors.
-	Digests(coll uint32) ([]Scan[uint64], error)
+	// Digests returns scans that together yield the XXH64 of each vector of an owner, or of the whole collection if
+	// owner is nil. The scans don't read the vectors.
+	Digests(coll uint32, owner *snippet.Owner) ([]Scan[uint64], error)
 	// Vector returns a vector, or nil.
 	Vector(coll uint32, key Key) (snippet.Vector, error)
 	Close()

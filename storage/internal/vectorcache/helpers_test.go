@@ -253,9 +253,9 @@ func (v *memoryView) VectorsFrom(coll uint32, from Key) Scan[snippet.Vector] {
 	return memoryScans(v.colls[coll], 1, func(k Key) bool { return compareKeys(k, from) >= 0 }, slices.Clone)[0]
 }
 
-func (v *memoryView) Digests(coll uint32) ([]Scan[uint64], error) {
+func (v *memoryView) Digests(coll uint32, o *snippet.Owner) ([]Scan[uint64], error) {
 	digest := func(v snippet.Vector) uint64 { return xxhash.Sum64(v) }
-	return memoryScans(v.colls[coll], 3, func(Key) bool { return true }, digest), nil
+	return memoryScans(v.colls[coll], 3, func(k Key) bool { return o == nil || k.Owner == *o }, digest), nil
 }
 
 func (v *memoryView) Vector(coll uint32, key Key) (snippet.Vector, error) {

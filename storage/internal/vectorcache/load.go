@@ -61,12 +61,16 @@ func newLoad(bytes int64, spilled bool) *load {
 	return l
 }
 
-// storedReadCost is about how many vectors a load takes from a spill file in the time of reading one stored vector.
-const storedReadCost = 32
-
-// quickerThanOwners reports whether the load of a whole collection will probably end before a load of the request's
-// owners would. That is so for the few owners who have a large part of a large collection.
+// quickerThanOwners reports whether the load of a whole collection will probably end before the loads of the request's
+// owners would. That is so if one owner has most of a large collection, or if many owners have much of it together.
 func (l *load) quickerThanOwners(r Request) bool {
+	all := int64(r.Collection.Embedded)
+	return l.quickerThanDatabase(r) && fileReadCost(r.Vectors, int64(len(r.Owners)), all) >= all
+}
+
+// quickerThanDatabase reports whether the load of a whole collection will probably end before the request's vectors
+// could be read from the database.
+func (l *load) quickerThanDatabase(r Request) bool {
 	if l.withoutFile.Load() {
 		return false
 	}
@@ -120,7 +124,9 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 
 // install adds a set that was read at a log index to the cache, and applies the changes that were committed since.
 func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
-	if load.abandoned {
+	// Searches prefer the set of the whole collection, so an owner's set that is ready later would only take memory.
+	tooLate := !key.all && c.sets[setKey{coll: key.coll, all: true}] != nil
+	if load.abandoned || tooLate {
 		return
 	}
 	set := &cachedSet{setKey: key, ownedSet: read, loadedAt: at, searched: load.searched, indexState: load.inherited}
@@ -263,8 +269,10 @@ func (c *Cache) readView(key setKey, load *load) (*ownedSet, uint64, error) {
 	var set *ownedSet
 	if key.all {
 		set, err = c.readWithFile(v, key.coll, load)
+	} else {
+		set, err = c.readOwnerWithFile(v, key)
 	}
-	if !key.all || errors.Is(err, errFileUseless) { // the sets of single owners have no files
+	if errors.Is(err, errFileUseless) {
 		set, err = c.readDatabase(v, key, load)
 	}
 	if err != nil {

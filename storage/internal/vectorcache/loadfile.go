@@ -25,22 +25,31 @@ type fileContents struct {
 	mu    sync.Mutex // guards the owners
 }
 
-// openSpillFile reads a spill file without the quantized values, up to where a crash may have truncated it.
-func openSpillFile(path string) (*fileContents, error) {
+// openSpillFile opens a spill file, and returns the dimension of its vectors. The file's end is at its first chunk.
+func openSpillFile(path string) (_ spillFile, dimension int, err error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return nil, err
+		return spillFile{}, 0, err
 	}
 	head := make([]byte, fileHeaderBytes)
 	if _, err := file.ReadAt(head, 0); err != nil || string(head[:len(fileMagic)]) != fileMagic {
-		return nil, errors.Join(err, errors.New("it is of another release"), file.Close())
+		return spillFile{}, 0, errors.Join(err, errors.New("it is of another release"), file.Close())
 	}
-	dimension := int(binary.LittleEndian.Uint32(head[len(fileMagic):]))
+	dimension = int(binary.LittleEndian.Uint32(head[len(fileMagic):]))
 	if dimension < 1 || dimension > snippet.MaxDimension {
-		return nil, errors.Join(fmt.Errorf("it has vectors of %d dimensions", dimension), file.Close())
+		return spillFile{}, 0, errors.Join(fmt.Errorf("it has vectors of %d dimensions", dimension), file.Close())
+	}
+	return spillFile{vector.NewFile(file), int64(fileHeaderBytes)}, dimension, nil
+}
+
+// readSpillFile reads a spill file without the quantized values, up to where a crash may have truncated it.
+func readSpillFile(path string) (*fileContents, error) {
+	file, dimension, err := openSpillFile(path)
+	if err != nil {
+		return nil, err
 	}
 	s := &fileContents{ownedSet: newOwnedSet(dimension)}
-	s.file = spillFile{vector.NewFile(file), int64(fileHeaderBytes)}
+	s.file = file
 	for {
 		digests, end, err := s.AddSpilled(s.file.File, s.file.end)
 		if err != nil {
@@ -83,7 +92,7 @@ var errFileUseless = errors.New("vectorcache: most vectors are not in the file")
 
 // match claims the rows whose vectors the database still has, and returns the vectors that are not in the file.
 func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err error) {
-	scans, err := v.Digests(coll)
+	scans, err := v.Digests(coll, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -134,15 +143,8 @@ func (s *fileContents) compact(c *Cache, coll uint32, load *load) (*ownedSet, er
 	live := newOwnedSet(s.dimension)
 	buffer := vector.NewBuffer(s.dimension)
 	for _, chunk := range s.Chunks() {
-		block := chunk.Read(buffer)
-		if block == nil {
-			return nil, errFileUseless
-		}
-		for row := range chunk.Len() {
-			if owner, ok := chunk.Owner(row); ok {
-				rows := live.rowsOf(s.owners[owner])
-				live.addRow(rows, live.Copy(chunk, block, row, rows.number))
-			}
+		if err := live.copyClaimed(chunk, buffer, s.owners); err != nil {
+			return nil, err
 		}
 		if err := c.spill(live, coll, load); err != nil {
 			return nil, err
@@ -152,10 +154,26 @@ func (s *fileContents) compact(c *Cache, coll uint32, load *load) (*ownedSet, er
 	return live, nil
 }
 
+// copyClaimed appends the claimed rows of another set's chunk. owners are that set's owners, by number. The error is
+// errFileUseless if the chunk is damaged.
+func (s *ownedSet) copyClaimed(chunk *vector.Chunk, buffer vector.Block, owners []snippet.Owner) error {
+	block := chunk.Read(buffer)
+	if block == nil {
+		return errFileUseless
+	}
+	for row := range chunk.Len() {
+		if owner, ok := chunk.Owner(row); ok {
+			rows := s.rowsOf(owners[owner])
+			s.addRow(rows, s.Copy(chunk, block, row, rows.number))
+		}
+	}
+	return nil
+}
+
 // readWithFile loads a collection's vectors with the help of its file. The error is errFileUseless if the file is
 // missing or doesn't help.
 func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, err error) {
-	s, err := openSpillFile(c.spillPath(coll))
+	s, err := readSpillFile(c.spillPath(coll))
 	if err != nil {
 		return nil, errFileUseless // there is none yet, or it is of no use
 	}
@@ -179,13 +197,7 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 	// The missing vectors are read in batches, so that a set that doesn't fit can spill each before the next.
 	batch := max(writeBytes/int(vector.BytesPerVector(s.dimension))/minWriteRows, 1) * minWriteRows
 	for some := range slices.Chunk(missing, batch) {
-		parts, err := inParallel(c.ctx, slices.Collect(slices.Chunk(some, minWriteRows)),
-			func(ctx context.Context, list []Key) (*ownedSet, error) {
-				if err := ctx.Err(); err != nil {
-					return nil, err
-				}
-				return readEach(v, coll, list)
-			})
+		parts, err := readMissing(c.ctx, v, coll, some)
 		if err == nil {
 			all, err = joined(append([]*ownedSet{all}, parts...))
 		}
@@ -197,6 +209,17 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 		}
 	}
 	return all, nil
+}
+
+// readMissing reads the vectors that a spill file lacks from the database, in parallel.
+func readMissing(ctx context.Context, v View, coll uint32, missing []Key) ([]*ownedSet, error) {
+	parts := slices.Collect(slices.Chunk(missing, minWriteRows))
+	return inParallel(ctx, parts, func(ctx context.Context, list []Key) (*ownedSet, error) {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		return readEach(v, coll, list)
+	})
 }
 
 // readEach reads some vectors from the database, one by one.

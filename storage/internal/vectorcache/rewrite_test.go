@@ -242,7 +242,7 @@ func TestOldViewsAfterManyCommits(t *testing.T) {
 	}
 }
 
-func TestOnlyALargeOwnerWaitsForTheLoadOfItsCollection(t *testing.T) {
+func TestOnlyAnOwnerOfMostVectorsWaitsForTheLoadOfItsCollection(t *testing.T) {
 	db := newDB(t)
 	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
 	whole := newLoad(0, true)
@@ -251,10 +251,15 @@ func TestOnlyALargeOwnerWaitsForTheLoadOfItsCollection(t *testing.T) {
 		_, loads, _ := db.find(Request{Collection: c, Owners: []snippet.Owner{owner(who)}, Vectors: vectors})
 		return slices.Contains(loads, whole)
 	}
-	if waits(1, 10_000) || !waits(2, 800_000) {
-		t.Error("the small owner waits, or the large one reads its stored vectors")
+	db.setLimit(16 << 30) // each of the owners would fit
+	if waits(1, 10_000) || waits(2, 800_000) {
+		t.Error("an owner of a small share waits for the whole collection")
 	}
-	if whole.markSlow(); waits(3, 800_000) {
+	if !waits(3, 6_000_000) {
+		t.Error("most of the collection is loaded twice")
+	}
+	whole.markSlow()
+	if waits(4, 6_000_000) {
 		t.Error("an owner waits while the spill file is written")
 	}
 }
@@ -402,7 +407,7 @@ func TestNoOwnerWaitsForALoadOfAllStoredVectors(t *testing.T) {
 	_, _, err := db.read(setKey{coll: c.ID, all: true}, whole)
 	must(t, err)
 	c.Embedded = 10_000_000
-	if whole.quickerThanOwners(Request{Collection: c, Vectors: 800_000}) {
+	if whole.quickerThanDatabase(Request{Collection: c, Vectors: 800_000}) {
 		t.Error("an owner waits for a load that has no spill file")
 	}
 }

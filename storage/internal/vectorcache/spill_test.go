@@ -206,7 +206,7 @@ func TestSpillFilesGiveWayOnAFullDisk(t *testing.T) {
 	check(enough)
 	outOfSpace = false
 	check(enough, b)
-	file, err := openSpillFile(db.spillPath(b.ID))
+	file, err := readSpillFile(db.spillPath(b.ID))
 	must(t, err)
 	if file.Len() < 3*minWriteRows-vector.ChunkRows {
 		t.Errorf("the new file has %d of %d vectors", file.Len(), 3*minWriteRows)

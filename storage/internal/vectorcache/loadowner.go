@@ -1,0 +1,148 @@
+package vectorcache
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Until a collection is loaded, each searched owner gets a set of its own. A small owner's set is read from the
+// database. That would take too long for an owner with hundreds of thousands of vectors, so a large owner's rows are
+// copied from the collection's spill file.
+
+// The costs below are rough estimates. Their unit is the time that the load of a whole collection spends on one row of
+// the spill file.
+const (
+	// storedReadCost is the cost of reading and quantizing one stored vector.
+	storedReadCost = 32
+	// rowCopyCost is the cost of checking one of an owner's rows and copying it from the spill file.
+	rowCopyCost = 2
+	// headerRowsPerCost is how many rows can be skipped in the headers of the file's chunks for one unit.
+	headerRowsPerCost = 4
+)
+
+// fileReadCost estimates the cost of copying some owners' vectors from a spill file that has fileRows rows. The file
+// doesn't name the owners, so the load of each owner reads the headers of all chunks.
+func fileReadCost(vectors, owners, fileRows int64) int64 {
+	return vectors*rowCopyCost + owners*fileRows/headerRowsPerCost
+}
+
+// chunksPerPart is how many chunks one goroutine copies at a time.
+const chunksPerPart = 16
+
+// readOwnerWithFile loads one owner's vectors with the help of the collection's spill file. The returned set is
+// resident, and doesn't depend on the file. The error is errFileUseless if the file is missing, or if reading the
+// stored vectors is quicker.
+func (c *Cache) readOwnerWithFile(v View, key setKey) (*ownedSet, error) {
+	file, dimension, err := openSpillFile(c.spillPath(key.coll))
+	if err != nil {
+		return nil, errFileUseless
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return nil, errFileUseless
+	}
+	wanted, err := ownerDigests(c.ctx, v, key)
+	if err != nil {
+		return nil, err
+	}
+	vectors := int64(len(wanted))
+	fileRows := info.Size() / vector.FileBytesPerVector(dimension)
+	if fileReadCost(vectors, 1, fileRows) >= vectors*storedReadCost {
+		return nil, errFileUseless
+	}
+
+	chunks, err := claimRows(c.ctx, file, dimension, wanted)
+	if err != nil {
+		return nil, err
+	}
+	// Chunks are read whole. That doesn't pay if the file lacks most vectors, or has them thinly spread among others.
+	claimed := vectors - int64(len(wanted))
+	if claimed <= vectors/2 || int64(len(chunks))*vector.ChunkRows*rowCopyCost >= claimed*storedReadCost {
+		return nil, errFileUseless
+	}
+	copied, err := inParallel(c.ctx, slices.Collect(slices.Chunk(chunks, chunksPerPart)),
+		func(ctx context.Context, chunks []*vector.Chunk) (*ownedSet, error) {
+			return copyOwner(ctx, chunks, dimension, key.owner)
+		})
+	if err != nil {
+		return nil, err
+	}
+
+	var missing []Key
+	for _, number := range slices.Sorted(maps.Keys(wanted)) {
+		missing = append(missing, Key{Owner: key.owner, Number: number})
+	}
+	stored, err := readMissing(c.ctx, v, key.coll, missing)
+	if err != nil {
+		return nil, err
+	}
+	c.fromFile.Add(uint64(claimed))
+	c.fromDatabase.Add(uint64(len(missing)))
+	return joined(append(copied, stored...))
+}
+
+// ownerDigests returns the digests of an owner's stored vectors, by snippet number.
+func ownerDigests(ctx context.Context, v View, key setKey) (map[uint64]uint64, error) {
+	scans, err := v.Digests(key.coll, &key.owner)
+	if err != nil {
+		return nil, err
+	}
+	digests := map[uint64]uint64{}
+	for _, scan := range scans {
+		for at, digest := range scan(ctx, &err) {
+			digests[at.Number] = digest
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return digests, nil
+}
+
+// claimRows looks for the wanted vectors in the headers of a spill file. It claims their rows for owner number 0,
+// deletes them from wanted, and returns the chunks that have a claimed row.
+func claimRows(ctx context.Context, file spillFile, dimension int, wanted map[uint64]uint64) ([]*vector.Chunk, error) {
+	var chunks []*vector.Chunk
+	for len(wanted) > 0 && ctx.Err() == nil {
+		// Each chunk gets a temporary set, so that the chunks of other owners don't stay in memory.
+		set := vector.NewSet(dimension)
+		digests, end, err := set.AddSpilled(file.File, file.end)
+		if err != nil {
+			break // the end of the file, or of its intact part
+		}
+		file.end = end
+		chunk := set.Chunks()[0]
+		before := len(wanted)
+		for row, inFile := range digests {
+			if stored, ok := wanted[chunk.Number(row)]; ok && stored == inFile {
+				chunk.Claim(row, 0)
+				delete(wanted, chunk.Number(row))
+			}
+		}
+		if len(wanted) < before {
+			chunks = append(chunks, chunk)
+		}
+	}
+	return chunks, ctx.Err()
+}
+
+// copyOwner returns a resident set with the rows that claimRows has claimed in some chunks.
+func copyOwner(ctx context.Context, chunks []*vector.Chunk, dimension int, owner snippet.Owner) (*ownedSet, error) {
+	set := newOwnedSet(dimension)
+	buffer := vector.NewBuffer(dimension)
+	for _, chunk := range chunks {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		if err := set.copyClaimed(chunk, buffer, []snippet.Owner{owner}); err != nil {
+			return nil, err
+		}
+	}
+	set.Trim()
+	return set, nil
+}

@@ -1,0 +1,95 @@
+package vectorcache
+
+import (
+	"os"
+	"testing"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// largeOwnerVectors is the number of vectors that owner 0 has in withLargeOwner. They are the first in the file.
+const largeOwnerVectors = 3000
+
+// withLargeOwner returns a restarted cache. The collection has a spill file, one large owner and many small ones.
+func withLargeOwner(t *testing.T) (*memoryDB, *snippet.Collection) {
+	db := newDB(t)
+	c := db.embed("c", largeOwnerVectors, 1, 384)
+	var changes []Change
+	for i := range 9000 {
+		changes = append(changes, Change{Key: Key{owner(1 + i/20), c.NextSnippet}, Vector: randomVector(384, uint64(i))})
+		c.NextSnippet++
+	}
+	db.commit(c, changes)
+	db.writeAll()
+	db.restart()
+	return db, c
+}
+
+func TestOnlyLargeOwnersAreCopiedFromTheSpillFile(t *testing.T) {
+	db, c := withLargeOwner(t)
+	db.check(c, owner(1))
+	if s := db.Stats(); s.FromFile != 0 || s.FromDatabase != 20 {
+		t.Errorf("a small owner: %+v", s)
+	}
+
+	// Since the file was written, one vector is deleted, one is replaced, and five are new.
+	db.commit(c, []Change{{Key: Key{owner(0), 7}}, {Key: Key{owner(0), 8}, Vector: randomVector(384, 1e6)}})
+	db.embedMore(c, 5, 1)
+	db.restart()
+	db.check(c, owner(0))
+	if s := db.Stats(); s.FromFile != largeOwnerVectors-2 || s.FromDatabase != 6 {
+		t.Errorf("the large owner: %+v", s)
+	}
+
+	// The owner's set needs no file any more, and takes further writes.
+	must(t, os.Truncate(db.spillPath(c.ID), 0))
+	db.embedMore(c, 5, 1)
+	if !db.check(c, owner(0)) || db.Stats().Loads != 1 {
+		t.Errorf("the owner's set wasn't kept: %+v", db.Stats())
+	}
+}
+
+func TestALargeOwnerIsReadFromTheDatabaseIfItsRowsAreDamaged(t *testing.T) {
+	db, c := withLargeOwner(t)
+	data, err := os.ReadFile(db.spillPath(c.ID))
+	must(t, err)
+	data[largeOwnerVectors/2*vector.FileBytesPerVector(384)] ^= 1
+	must(t, os.WriteFile(db.spillPath(c.ID), data, 0o600))
+	db.check(c, owner(0))
+	if s := db.Stats(); s.FromFile != 0 || s.FromDatabase != largeOwnerVectors {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestALargeOwnerWaitsForTheCollectionOnlyIfItsOwnSetDoesNotFit(t *testing.T) {
+	db, c := withLargeOwner(t)
+	for _, fits := range []bool{true, false} {
+		db.restart()
+		if !fits {
+			db.setLimit(largeOwnerVectors * vector.BytesPerVector(384) / 2)
+		}
+		whole := newLoad(0, true)
+		db.loads[setKey{coll: c.ID, all: true}] = whole
+		r := Request{Collection: c, Owners: []snippet.Owner{owner(0)}, Vectors: largeOwnerVectors, OwnerCount: 1}
+		_, loads, _ := db.find(r)
+		if len(loads) != 1 || (loads[0] == whole) == fits {
+			t.Errorf("fits: %v; the search waits for %v, and the collection's load is %p", fits, loads, whole)
+		}
+	}
+}
+
+func TestAnOwnersSetIsNotKeptBesideThatOfTheCollection(t *testing.T) {
+	db, c := withLargeOwner(t)
+	db.warm()
+	key := setKey{coll: c.ID, owner: owner(0)}
+	db.mu.Lock()
+	late := db.startLoad(key, 0, false)
+	db.mu.Unlock()
+	<-late.done
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.sets[key] != nil {
+		t.Error("the owner's set takes memory, although no search will use it")
+	}
+}
