@@ -115,8 +115,9 @@ func (c *Client) StartVerification(
 	return call[wire.Verification](ctx, c, r)
 }
 
-// Report returns what one node sees around it. only limits it to the probes of that name, and store is the URL of a
-// folder to look at instead of the backup store in the node's settings. Both may be empty.
+// Report returns the results of one node's diagnostic probes. If only is set, the report is limited to the probes with
+// that name, such as "raft port". If store is set, the node checks the folder at that URL instead of its configured
+// backup store.
 func (c *Client) Report(ctx context.Context, endpoint, only, store string) (*wire.Report, Meta, error) {
 	query := url.Values{}
 	if only != "" {

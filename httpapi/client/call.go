@@ -48,7 +48,8 @@ type request struct {
 	pin string
 	// resumes is set for imports: a retry sends only the lines without a result.
 	resumes bool
-	// proxyLimit bounds the bodies of an import once a proxy has refused one; until then it is 0.
+	// proxyLimit is the maximum body size of an import request, in bytes. It is 0, which means no limit, until a proxy
+	// refuses a request as too large.
 	proxyLimit *atomic.Int64
 	// stopOnError ends an import at the first refused line.
 	stopOnError bool
@@ -219,7 +220,7 @@ func call[T any](ctx context.Context, c *Client, r *request) (*T, Meta, error) {
 	return out, meta, err
 }
 
-// callWithHeader is call, and also returns the header of a successful response.
+// callWithHeader is like call, but also returns the header of a successful response.
 func callWithHeader[T any](ctx context.Context, c *Client, r *request) (*T, http.Header, Meta, error) {
 	r.session = c.session
 	a, meta, err := c.core.do(ctx, r)

@@ -162,9 +162,10 @@ func WithoutIdempotencyKey() WriteOption {
 // It lets RemoveShard give up a shard. Other calls ignore it.
 func Force() WriteOption { return writeOption(func(cfg *callConfig) { cfg.force = true }) }
 
-// WaitEmbedded makes a write return only when its texts have their vectors, so that vector searches find them. It
-// waits while its documents make progress, within the context's deadline and an Options.Timeout that you have set. The
-// first vector must come within Options.AttemptTimeout, and each further one within Options.Timeout.
+// WaitEmbedded makes a write return only when its texts have their vectors, so that vector searches find them. The call
+// keeps waiting as long as new vectors arrive: the first must come within Options.AttemptTimeout, and each further one
+// within Options.Timeout. The context's deadline limits the total wait, and so does Options.Timeout if you have set it
+// explicitly.
 //
 // If the wait ends early, or the collection has no embedder, the write is still stored. Meta.Status is then 202, and
 // there is a warning: see Options.OnWarning.
@@ -225,8 +226,9 @@ type Meta struct {
 	Replayed bool
 	// Vectors counts the vectors of a write that the collection could not simply take.
 	Vectors wire.VectorReport
-	// Warning is set if the call expected vectors of texts, but the collection has no embedder, if WaitEmbedded has
-	// ended early, or if OrderBy seems to be meant as Order. It says what to do.
+	// Warning describes a likely problem and says what to do. It is set if the call expected texts to be embedded but
+	// the collection has no embedder, if WaitEmbedded ended early, or if OrderBy seems to have been used by mistake for
+	// Order, as in OrderBy: "-created_at".
 	Warning string
 	// Attempts is the number of requests sent, Endpoint where the last one went.
 	Attempts int

@@ -26,7 +26,8 @@ type core struct {
 	pool     *pool
 	budget   *budget
 	warnings *warnings
-	// hasOwnTimeout is set if the caller has chosen opts.Timeout, which then bounds a wait for vectors too.
+	// hasOwnTimeout is true if the caller set opts.Timeout explicitly. Unlike the default, such a timeout also limits
+	// the total time of WaitEmbedded.
 	hasOwnTimeout bool
 	// own is the transport to close, nil if the caller passed an HTTPClient.
 	own *http.Transport

@@ -10,14 +10,16 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Only returns a list of ids or owners that limits a call even if it has no entries:
+// Only turns a nil list of ids or owners into an empty list, so that a selection without entries matches nothing
+// instead of everything:
 //
 //	db.DeleteDocuments(ctx, "notes", client.Filter{IDs: client.Only(ticked), Owner: &user})
 //	db.Search(ctx, "notes", wire.SearchInput{Text: text, Owners: client.Only(teams)})
 //
-// A slice to which nothing was appended is nil, and a nil list is no condition: without Only, these calls would delete
-// all of the user's documents, and search everybody's. A call with a list that is empty but not nil sends no request,
-// and returns an empty result. The exception is an empty list of owners beside OwnedBy, which leaves that owner.
+// A slice to which nothing was appended is nil, and a nil list doesn't restrict a call. Without Only, the calls above
+// would then delete all of the user's documents, and search everybody's. A call with an empty, non-nil list sends no
+// request and returns an empty result. There is one exception: a read with both OwnedBy and an empty list of owners
+// reads the documents of the owner in OwnedBy.
 func Only[T string | wire.Owner](list []T) []T {
 	if list == nil {
 		return []T{}
@@ -28,7 +30,8 @@ func Only[T string | wire.Owner](list []T) []T {
 // isEmptyList reports whether a list was given, and has no entries.
 func isEmptyList[T any](list []T) bool { return list != nil && len(list) == 0 }
 
-// ownersBeside returns the list of owners that a read sends. It is nil if OwnedBy says whose documents are read.
+// ownersBeside returns the list of owners that a read should send. That is normally owners itself. If the call has the
+// option OwnedBy, an empty list becomes nil, and a non-empty list is an error.
 func (cfg *callConfig) ownersBeside(owners []wire.Owner) ([]wire.Owner, error) {
 	switch {
 	case cfg.owner == nil:
@@ -42,8 +45,9 @@ func (cfg *callConfig) ownersBeside(owners []wire.Owner) ([]wire.Owner, error) {
 // errOwners refuses Filter.Owners in a deletion, a patch or an export.
 var errOwners = errors.New("client: only lists and counts take Filter.Owners; make this call for one Owner at a time")
 
-// readMatching sends a list or a count, whose route ends with segment. q has the values of f and the call's other
-// parameters. nothing is the result if the filter has an empty list.
+// readMatching sends a list or count request to the route that ends with segment. q must already hold the query
+// parameters of f, and the call's other parameters. If the filter has an empty list of ids or owners, readMatching
+// sends no request and returns the argument named nothing.
 func readMatching[T any](
 	ctx context.Context, c *Client, coll, segment string, f Filter, q url.Values, opts []ReadOption, nothing *T,
 ) (*T, Meta, error) {
@@ -58,7 +62,9 @@ func readMatching[T any](
 	if isEmptyList(owners) || isEmptyList(f.IDs) {
 		return nothing, Meta{}, nil
 	}
-	if owners != nil { // only the body form can name them, so this request must never fall back to the query form
+	// A list of owners can only be sent in a POST body. This request must never fall back to a GET with query
+	// parameters, which would lose the list.
+	if owners != nil {
 		r.path = path("collections", coll, bodyForms[r.method+" "+segment])
 		r.method = http.MethodPost
 		r.query.Del(wire.ParamID)

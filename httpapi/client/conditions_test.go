@@ -46,7 +46,7 @@ func TestAnEmptyListSendsNoRequest(t *testing.T) {
 	}
 }
 
-// Programs also encode the types of package wire themselves.
+// An empty list must survive JSON encoding, because some programs encode the types of package wire without this client.
 func TestEmptyListsAreEncoded(t *testing.T) {
 	for _, in := range []any{
 		wire.SearchInput{IDs: []string{}}, wire.SearchInput{Owners: []wire.Owner{}},

@@ -59,9 +59,9 @@ func (c *Client) GetDocument(ctx context.Context, coll, id string, opts ...ReadO
 // Filter selects documents. They must match all fields that are set. A nil list is not set, whereas an empty list
 // matches nothing: see Only.
 type Filter struct {
-	// IDs selects these documents, up to 1,000, for ListDocuments, in this order, and for
-	// DeleteDocuments. It can't be combined with other fields, except Owner or Owners. If ids are
-	// per owner and both are nil, a listing has these ids of all owners, and a deletion deletes only
+	// IDs selects up to 1,000 documents for ListDocuments, which returns them in this order, or for DeleteDocuments. It
+	// can't be combined with other fields, except Owner or Owners. If the collection has ids per owner and neither
+	// Owner nor Owners is set, a listing returns every owner's documents with these ids, but a deletion deletes only
 	// ownerless documents.
 	IDs []string
 	// Owner selects the documents of one owner.
@@ -113,8 +113,8 @@ type ListQuery struct {
 	// Order is "id", "created_at" or "updated_at"; a leading "-" reverses it. The
 	// default is "updated_at" if the filter bounds that time, and "id" otherwise.
 	Order string
-	// OrderBy sorts by a field of the metadata instead, such as "due", or "-priority" for the highest first. Documents
-	// without a value are last.
+	// OrderBy is an alternative to Order that sorts by a metadata field, such as "due", or "-priority" for the highest
+	// first. Documents without a value come last.
 	OrderBy string
 	// Limit is the maximum number of documents, 0 for the node's default.
 	Limit int
@@ -123,7 +123,8 @@ type ListQuery struct {
 	// WithSnippets includes the snippets, and with the option WithEmbeddings their
 	// vectors. Pages are then also limited to a few MiB.
 	WithSnippets bool
-	// WithSavedAt includes RenewedAt and SavedAt, for a copy. A cluster below format level 10 refuses it.
+	// WithSavedAt includes each document's RenewedAt and SavedAt, so that you can write a copy with the same times. A
+	// cluster below format level 10 refuses this option.
 	WithSavedAt bool
 	// Partial leaves out the shards that are down, instead of failing. The page's MissingShards names them.
 	Partial bool

@@ -25,7 +25,7 @@ type ExportQuery struct {
 	// Partial leaves out the shards that are down, instead of failing. The summary names them.
 	Partial bool
 	// WithSavedAt adds saved_at to the lines of documents that have changed since their text was written. A cluster
-	// refuses that, and such lines, below format level 10.
+	// below format level 10 refuses this option, and also refuses to import lines that have saved_at.
 	WithSavedAt bool
 }
 
@@ -110,7 +110,8 @@ func (c *Client) Export(
 		if err != nil {
 			return sum, err
 		}
-		// Only the wait for the header is watched, because an export can't resume at another node.
+		// The export may switch to another node only while it waits for the response header. Once the body has begun,
+		// it can't resume elsewhere.
 		attempt, abandon := context.WithCancelCause(ctx)
 		end := t.watch(ep, abandon)
 		resp, fail := c.core.open(attempt, ep, r)

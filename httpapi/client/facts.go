@@ -9,17 +9,19 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Remember stores a fact. The facts in Replaces become its former versions in the same atomic write, and IsConflict
-// reports that another fact has replaced one of them first. The result has similar facts, which may be outdated too.
-// With WaitEmbedded, the next Recall finds the fact by its meaning.
+// Remember stores a fact. The facts in in.Replaces become its former versions in the same atomic write. If another fact
+// has replaced one of them first, the call fails with an error for which IsConflict is true. The result lists similar
+// facts, which the new fact may also have made outdated. With WaitEmbedded, the next Recall finds the fact by its
+// meaning.
 func (c *Client) Remember(
 	ctx context.Context, coll string, in wire.RememberInput, opts ...WriteOption,
 ) (*wire.RememberResult, Meta, error) {
 	return write[wire.RememberResult](ctx, c, http.MethodPost, path("collections", coll, "remember"), in, opts)
 }
 
-// Recall searches the current facts, or lists them if there is no text. A match of a former version counts for its
-// successor. A collection that doesn't exist has no facts. Pass in.Owners and in.IDs through Only if they may be nil.
+// Recall searches the current facts, or lists them if in.Text is empty. If the text matches a former version of a fact,
+// Recall returns the current version instead. A collection that doesn't exist gives an empty result. Pass in.Owners and
+// in.IDs through Only if they may be nil.
 func (c *Client) Recall(
 	ctx context.Context, coll string, in wire.RecallInput, opts ...ReadOption,
 ) (_ *wire.RecallResult, _ Meta, err error) {
@@ -54,7 +56,8 @@ func (c *Client) Recall(
 	return call[wire.RecallResult](ctx, c, r)
 }
 
-// Forget deletes current facts with their former versions. Given a former version, it deletes only that one.
+// Forget deletes current facts together with their former versions. If an id names a former version, Forget deletes
+// only that version.
 func (c *Client) Forget(
 	ctx context.Context, coll string, in wire.ForgetInput, opts ...WriteOption,
 ) (*wire.ForgetResult, Meta, error) {

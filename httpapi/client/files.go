@@ -25,8 +25,8 @@ type File struct {
 	// IDField, TitleField and TextFields name the fields of records. If they are empty, common names are tried.
 	IDField, TitleField string
 	TextFields          []string
-	// VectorField names the field with the vector, and OwnerField that with the owner's id, as "TYPE/FIELD", or "FIELD"
-	// for the type "user".
+	// VectorField names the field of a record that holds its vector. OwnerField names the field that holds its owner's
+	// id. Write OwnerField as "TYPE/FIELD", such as "agent/agent_id", or as just "FIELD" if the owner type is "user".
 	VectorField, OwnerField string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have.
 	Sync bool
@@ -50,12 +50,14 @@ const ownerNotForced = "a node is too old to force the owner of an upload, so do
 // result's Failed. A file that is slow to parse or store needs a longer Options.AttemptTimeout, of up to a minute.
 //
 // With OwnedBy or File.ForceOwner, the upload changes only that owner's documents. A node that is too old for
-// File.ForceOwner, File.Metadata or File.ExpiresAt refuses the upload. With only OwnedBy, such a node gets the file
-// anyway, with a warning.
+// File.ForceOwner, File.Metadata or File.ExpiresAt refuses the upload. If you use OwnedBy but none of those fields, the
+// client warns and sends the file again without forcing the owner, so owners named in the file then apply.
 func (c *Client) ImportFile(
 	ctx context.Context, coll string, f File, opts ...WriteOption,
 ) (*wire.FileResult, Meta, error) {
-	// The retry may reach a newer node, so the client can't leave it to the nodes to refuse metadata or an expiry.
+	// If an old node refuses force_owner, only a plain upload is retried without it. An upload with metadata or an
+	// expiry must fail instead. The client enforces that itself, because the retry could reach a newer node, which
+	// would accept it.
 	mayFallBack := !f.ForceOwner && len(f.Metadata) == 0 && f.ExpiresAt.IsZero()
 	if writeConfig(opts).owner != nil && f.OwnerField == "" {
 		f.ForceOwner = true
@@ -73,16 +75,18 @@ func (c *Client) ImportFile(
 	return result, meta, err
 }
 
-// listedIDs is how many ids the result of an upload has without all_ids.
+// listedIDs is the maximum number of ids in the result of an upload, unless the request sets all_ids.
 const listedIDs = 1000
 
-// upload sends a file. For WaitEmbedded it asks for the ids of all documents, which the caller doesn't get.
+// upload sends a file. With WaitEmbedded, it asks for the ids of all stored documents in order to poll them. The caller
+// still gets only the first listedIDs.
 func (c *Client) upload(ctx context.Context, coll string, f *File, opts []WriteOption) (*wire.FileResult, Meta, error) {
 	r := &request{
 		method: http.MethodPost, path: path("collections", coll, "files"), query: f.values(), keyed: true,
 		body: f.Data, contentType: wire.TypeFile,
 	}
-	// The caller's own key may repeat an upload that didn't wait, so the parameters must stay the same.
+	// Don't add all_ids if the caller has supplied the idempotency key. The call may be repeating an upload that was
+	// sent without WaitEmbedded, and a repeat must have the same parameters.
 	if cfg := writeConfig(opts); cfg.waitEmbedded && cfg.key == "" {
 		r.query.Set(wire.ParamAllIDs, "true")
 	}

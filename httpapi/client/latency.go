@@ -13,24 +13,25 @@ const (
 	slowMargin = 30 * time.Millisecond
 	// probeTimeout is enough for a new TLS connection over a round trip of 300 ms.
 	probeTimeout = 1500 * time.Millisecond
-	// A measurement stands for pauseFactor times as long as it took, within these bounds.
+	// After a successful probe, the client waits pauseFactor times the probe's duration before it probes that node
+	// again. The pause is at least minPause and at most maxPause.
 	pauseFactor = 5
 	minPause    = time.Second
 	maxPause    = 30 * time.Second
 
-	// These two latencies rank below all measured ones. A failing node has failed a request or is not ready, and a
-	// silent node has not responded to its probe.
+	// failing and silent are sentinel latencies, higher than any real one, so that such nodes are chosen last. A
+	// failing node has failed a request or is not ready. A silent node has not responded to its probe.
 	failing = time.Hour
 	silent  = 100 * time.Hour
 )
 
 // health is what the client has measured of a node. The zero value counts as quick.
 type health struct {
-	// latency is the time of the last probe, or of a quicker request since then.
+	// latency is the duration of the last probe, or of a later request if that was quicker.
 	latency time.Duration
 	// suspect is set after a slow read. Only a probe can tell whether the node or the query was slow.
 	suspect bool
-	// failingUntil is the time before which a good probe doesn't bring the node back.
+	// Until failingUntil, the node counts as failing even if it passes a probe.
 	failingUntil time.Time
 
 	probing     bool
@@ -45,7 +46,8 @@ func pauseAfter(took time.Duration) time.Duration {
 	return min(max(pauseFactor*took, minPause), maxPause)
 }
 
-// serves reports whether the node may get a write, or else a read.
+// serves reports whether the node may get a write (if write is true) or a read (if it is false). A node that was
+// discovered rather than configured gets only writes.
 func (e *endpoint) serves(write bool) bool { return write || !e.learned }
 
 // quickest returns the lowest latency among the nodes that are not in tried. p.mu must be held.
@@ -80,7 +82,8 @@ func (p *pool) pick(write bool, tried map[*endpoint]bool) (chosen *endpoint, due
 		return chosen, nil
 	}
 	for _, e := range p.list {
-		// A suspect node is probed beside its next read, so that the probe waits for the same log index as that read.
+		// A node is suspect after a slow read. Probe it in parallel with its next read, so that the probe waits for the
+		// same log index as the read, and shows whether the node is lagging.
 		slowForReads := isSlow(e.latency, quickest) || e.suspect && e == chosen
 		inDoubt := e.latency >= failing || !write && slowForReads
 		wanted := !e.learned || write && e == p.leader
@@ -97,7 +100,8 @@ func (p *pool) hasOther(e *endpoint, write bool) bool {
 	return slices.ContainsFunc(p.list, func(other *endpoint) bool { return other != e && other.serves(write) })
 }
 
-// untried reports whether there is a node that is not in tried. A silent node counts only with evenSilent.
+// untried reports whether the request could go to a node that is not in tried. A node that didn't respond to its last
+// probe counts only if evenSilent is true.
 func (p *pool) untried(write bool, tried map[*endpoint]bool, evenSilent bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,8 +110,9 @@ func (p *pool) untried(write bool, tried map[*endpoint]bool, evenSilent bool) bo
 	})
 }
 
-// review decides whether a request that has waited for e for at least probeDelay should leave e. It should if e has
-// failed a probe within that time, and another node has passed one quickly. The caller must probe the nodes in due.
+// review decides whether a request that has waited at least probeDelay for node e should be abandoned and sent to
+// another node. leave is true if, within the last probeDelay, e has failed a probe and another node has passed one
+// quickly. The caller must probe the nodes in due.
 func (p *pool) review(e *endpoint, write bool, probeDelay time.Duration) (leave bool, due []*endpoint) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -133,7 +138,7 @@ func (p *pool) review(e *endpoint, write bool, probeDelay time.Duration) (leave 
 	return leave, due
 }
 
-// probed records the result of a probe: its time, or failing, or silent.
+// probed records the result of a probe, which is its duration or one of the constants failing and silent.
 func (p *pool) probed(e *endpoint, result time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -152,13 +157,14 @@ func (p *pool) probed(e *endpoint, result time.Duration) {
 	}
 }
 
-// served records the time of a request that the node has served. That time includes the work, so it is only an upper
-// bound of the latency.
+// served records the duration of a request that the node has served. The duration includes the node's work on the
+// request, so it may lower the node's estimated latency, but never raises it.
 func (p *pool) served(e *endpoint, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if time.Since(e.probedAt) < took {
-		return // a probe has ended since the request began, and knows better
+		// If a probe has finished since the request began, keep the probe's result, which is more up to date.
+		return
 	}
 	e.latency = min(e.latency, took)
 	e.failingUntil = time.Time{}
@@ -179,7 +185,8 @@ func (p *pool) failed(e *endpoint, wasted time.Duration) {
 		e.latency = failing
 		e.nextProbe = time.Now().Add(minPause)
 	}
-	// Probes miss some faults: a proxy may respond to them itself, and an older node doesn't report its lag.
+	// If a request timed out although the last probe was fine, avoid the node for a while, whatever further probes say.
+	// Probes miss some faults: a proxy may answer them itself, and an older node doesn't report its lag.
 	if wasted > 0 && e.probeResult < failing {
 		e.failingUntil = time.Now().Add(pauseAfter(wasted))
 	}

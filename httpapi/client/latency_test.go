@@ -19,7 +19,7 @@ import (
 // illness is how a node of a timedCluster behaves.
 type illness struct {
 	distance  time.Duration // delays every response
-	lag       time.Duration // delays whatever has a min_index
+	lag       time.Duration // delays requests that have a min_index
 	work      time.Duration // delays everything but probes
 	old       bool          // /readyz takes no parameters
 	forgotten bool          // calls hang until the idle connections are closed
@@ -27,7 +27,7 @@ type illness struct {
 	unready   bool          // everything is refused
 }
 
-// timedCluster is the transport to the nodes a, b and c, on the clock of a synctest bubble.
+// timedCluster is an HTTP transport that simulates the nodes a, b and c, using the fake clock of synctest.
 type timedCluster struct {
 	mu     sync.Mutex
 	nodes  map[string]illness
@@ -45,7 +45,7 @@ func withTimedCluster(t *testing.T, test func(*testing.T, *timedCluster, *Client
 	})
 }
 
-// set changes the nodes whose letters are given, and resets the counts.
+// set gives an illness to the named nodes ("ab" means a and b), and resets the request counts.
 func (c *timedCluster) set(nodes string, ill illness) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -90,7 +90,8 @@ func (c *core) sendEpoch(
 		case fail == nil:
 			return n, resumes, nil
 		case fail.err.tooLargeForProxy() && len(l) > 1:
-			*maybe = true // a proxy that streams may have passed the first lines on
+			// A streaming proxy may have forwarded the first lines before it refused the request.
+			*maybe = true
 			return 0, resumes, errSendFewer
 		case fail.err.tooLargeForProxy() && len(l) == 1:
 			return 1, resumes, refuseLine(r, ep, tooLargeResult(l[0], fail.err), fn)
@@ -107,7 +108,8 @@ func (c *core) sendEpoch(
 	}
 }
 
-// errSendFewer ends an epoch whose request was too large for a proxy.
+// errSendFewer tells the caller of sendEpoch to retry with fewer lines, because a proxy has refused the request as too
+// large.
 var errSendFewer = errors.New("client: too many lines for a proxy")
 
 // refuseLine reports the result of a request's only line, as if a node had refused it.

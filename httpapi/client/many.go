@@ -18,8 +18,8 @@ func (c *Client) PatchDocuments(
 	return writeMatching[wire.PatchDocumentsResult](ctx, c, http.MethodPatch, coll, f, in, opts)
 }
 
-// PatchMatching repeats PatchDocuments until all matching documents have the patch, and returns how many it has
-// changed, also with an error. It isn't atomic, and can be called again after a failure.
+// PatchMatching repeats PatchDocuments until all matching documents have the patch. It returns the number of documents
+// changed so far, even if it fails. It isn't atomic, and can be called again after a failure.
 func (c *Client) PatchMatching(
 	ctx context.Context, coll string, f Filter, in wire.MetadataPatch, opts ...WriteOption,
 ) (int, Meta, error) {
@@ -32,8 +32,8 @@ func (c *Client) PatchMatching(
 	})
 }
 
-// DeleteMatching repeats DeleteDocuments until no document matches, and returns how many it has deleted, also with an
-// error. It isn't atomic, and can be called again after a failure.
+// DeleteMatching repeats DeleteDocuments until no document matches. It returns the number of documents deleted so far,
+// even if it fails. It isn't atomic, and can be called again after a failure.
 func (c *Client) DeleteMatching(ctx context.Context, coll string, f Filter, opts ...WriteOption) (int, Meta, error) {
 	return repeatWhileMore(opts, func() (int, bool, Meta, error) {
 		result, meta, err := c.DeleteDocuments(ctx, coll, f, opts...)
@@ -44,9 +44,10 @@ func (c *Client) DeleteMatching(ctx context.Context, coll string, f Filter, opts
 	})
 }
 
-// repeatWhileMore repeats a write by filter, and adds up its documents.
+// repeatWhileMore repeats a write by filter until no documents remain, and returns the total number that it affected.
 func repeatWhileMore(opts []WriteOption, write func() (n int, more bool, _ Meta, _ error)) (int, Meta, error) {
-	if writeConfig(opts).key != "" { // the nodes would replay the first result forever
+	// If every round had the same idempotency key, the nodes would replay the first result forever.
+	if writeConfig(opts).key != "" {
 		return 0, Meta{}, errors.New("client: this call makes several writes, so it takes no idempotency key")
 	}
 	total := 0
@@ -66,7 +67,7 @@ func repeatWhileMore(opts []WriteOption, write func() (n int, more bool, _ Meta,
 }
 
 // CountDocuments counts the documents that match the filter. If groupBy names a metadata field, the result also has a
-// count for each of its values, of which there may be 1,000.
+// count for each value of the field. The call fails if there are more than 1,000 distinct values.
 func (c *Client) CountDocuments(
 	ctx context.Context, coll string, f Filter, groupBy string, opts ...ReadOption,
 ) (*wire.CountResult, Meta, error) {
@@ -77,8 +78,8 @@ func (c *Client) CountDocuments(
 	return readMatching(ctx, c, coll, "count", f, q, opts, &wire.CountResult{Exact: true})
 }
 
-// CountMostFrequent is CountDocuments for a field with any number of values. The result has the most frequent limit of
-// them, up to 1,000.
+// CountMostFrequent is like CountDocuments, but works for a field with any number of distinct values. It returns only
+// the most frequent values. limit says how many, and is at most 1,000.
 func (c *Client) CountMostFrequent(
 	ctx context.Context, coll string, f Filter, groupBy string, limit int, opts ...ReadOption,
 ) (*wire.CountResult, Meta, error) {

@@ -17,10 +17,11 @@ const (
 	requestProbeDelay = 500 * time.Millisecond
 	// pollProbeDelay replaces requestProbeDelay for a long poll, which is expected to wait.
 	pollProbeDelay = 3 * time.Second
-	// reviewsPerDelay is how often a waiting request looks at the probes' results within that time.
+	// reviewsPerDelay is how many times per probe delay a waiting request checks the results of the probes.
 	reviewsPerDelay = 5
-	// maxLeaves is how often a call may leave a node. The request itself may be what makes the probes fail, as under a
-	// limit of connections, and would then never get to its end.
+	// maxLeaves is how many times a call may abandon a pending attempt and switch to another node. The request itself
+	// may be what makes the probes fail, for example by occupying the only allowed connection. Without a limit, such a
+	// request would be abandoned every time and never finish.
 	maxLeaves = 2
 	// maxProbeBytes is how much of a probe's response is read, so that its connection can be reused.
 	maxProbeBytes = 64 << 10
@@ -41,7 +42,8 @@ func (c *core) startProbes(nodes []*endpoint, r *request) {
 	}
 }
 
-// probe returns how long a node takes to get ready for a read with that consistency, or failing, or silent.
+// probe measures how long a node takes to become ready for a read with the given consistency. It returns the constant
+// failing if the node responds with a server error, and silent if the node doesn't respond.
 func (c *core) probe(ep *endpoint, consistency url.Values) time.Duration {
 	ctx, cancel := context.WithTimeout(c.ctx, probeTimeout)
 	defer cancel()
@@ -65,8 +67,9 @@ func (c *core) probe(ep *endpoint, consistency url.Values) time.Duration {
 	return time.Since(begun)
 }
 
-// watch is the failure detector of one attempt. While the attempt waits, it has the node probed, and calls abandon if
-// the request should go elsewhere. Call end with the attempt's failure, or nil, to record what the attempt has shown.
+// watch is the failure detector of one attempt. While the attempt waits for a response, watch probes the node, and
+// calls abandon if the request should switch to another node. When the attempt is over, call end with its failure, or
+// with nil, to update the node's latency.
 func (t *retryState) watch(ep *endpoint, abandon context.CancelCauseFunc) (end func(*failure)) {
 	c, r := t.c, t.r
 	mayLeave := r.repeatable() && t.leaves < maxLeaves
@@ -103,7 +106,8 @@ func (t *retryState) watch(ep *endpoint, abandon context.CancelCauseFunc) (end f
 			f.timeout = false
 		}
 		served := f == nil || f.err.Status != 0 && f.err.Status < http.StatusInternalServerError
-		if served && r.kind != kindNode { // a node that is behind still reports its own status at once
+		// Requests about the node itself don't count, because even a lagging node reports its own status at once.
+		if served && r.kind != kindNode {
 			c.pool.served(ep, took)
 		}
 		if r.kind == kindRead && !r.isLongPoll() {
@@ -112,7 +116,8 @@ func (t *retryState) watch(ep *endpoint, abandon context.CancelCauseFunc) (end f
 	}
 }
 
-// progressed records that a result of an import has arrived, which proves more than a probe can.
+// progressed records that a result of an import has arrived. The node is evidently working, so the attempt stays with
+// it for another probeTimeout, even if probes fail.
 func (t *retryState) progressed() { t.stayUntil.Store(int64(time.Since(t.begun) + probeTimeout)) }
 
 func (r *request) isLongPoll() bool { return r.kind == kindRead && r.wait > 0 }

@@ -8,8 +8,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// explainRefusal completes the error for a response without problem details, if it shows that no node has got the whole
-// request.
+// explainRefusal recognizes two responses that have no problem details: a proxy's 413, and the refusal of plain HTTP on
+// a TLS port. It gives the error a helpful message. No node has received the whole request in either case, so it also
+// marks a write as not applied.
 func explainRefusal(e *Error, requestBytes int) {
 	switch {
 	case e.tooLargeForProxy():
@@ -29,8 +30,8 @@ func (e *Error) tooLargeForProxy() bool {
 	return e.Status == http.StatusRequestEntityTooLarge && e.Problem.Code == ""
 }
 
-// within returns the first lines that fit into a body of limit bytes, but at least one, and the size of their body. A
-// limit of 0 is none.
+// within returns the longest prefix of l that fits into a body of limit bytes, and the size of that body. The first
+// line is always included, even if it is too large. A limit of 0 means no limit.
 func (l lines) within(limit int64) (_ lines, size int64) {
 	for i, line := range l {
 		next := size + int64(len(line)+len("\n"))
@@ -42,7 +43,7 @@ func (l lines) within(limit int64) (_ lines, size int64) {
 	return l, size
 }
 
-// tooLargeResult returns the result of a line that a proxy refuses even alone.
+// tooLargeResult returns the import result for a line that is too large for a proxy even in a request of its own.
 func tooLargeResult(line []byte, refusal *Error) wire.ImportResult {
 	var doc struct {
 		ID string `json:"id"`

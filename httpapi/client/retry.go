@@ -37,7 +37,8 @@ type retryState struct {
 	hops  int
 	// begun is the start of the call.
 	begun time.Time
-	// leaves counts the attempts that watch has abandoned. It abandons none before stayUntil, a duration since begun.
+	// leaves counts the attempts that watch has abandoned to switch nodes. watch abandons no attempt before the time
+	// begun + stayUntil.
 	leaves    int
 	stayUntil atomic.Int64
 	// delays counts the delays so far, for the exponential backoff.
@@ -125,8 +126,8 @@ func (t *retryState) judge(f *failure) verdict {
 	return verdict{maybe: maybe}
 }
 
-// mayBeApplied reports whether a failed attempt may have been applied. Once it was
-// sent, only a node or explainRefusal can rule that out.
+// mayBeApplied reports whether a failed attempt may have been applied. A write that was sent may have been, unless the
+// node's response or explainRefusal says that it was not.
 func (t *retryState) mayBeApplied(f *failure) bool {
 	p := &f.err.Problem
 	switch {
@@ -145,8 +146,9 @@ func (t *retryState) judgeLost(f *failure) verdict {
 		return verdict{maybe: maybe} // the next response would be as large
 	}
 	v := verdict{again: !maybe || t.r.repeatable(), maybe: maybe, elsewhere: true, down: true}
-	// A timeout may mean overload, so retrying it is not free. A refused connection
-	// is: from now on the pool avoids that node. So is leaving a node, which was the client's own choice.
+	// A free retry isn't charged to the retry budget. A timeout may mean overload, so its retry is charged. The retry
+	// is free after a refused connection, because the pool avoids that node from now on. It is also free if the client
+	// itself chose to abandon the attempt.
 	v.free = !f.timeout && (!f.sent || errors.Is(f.err.Cause, errAbandoned) || t.firstLoss())
 	v.election = v.free
 	return v
@@ -238,7 +240,8 @@ func (t *retryState) learn(ctx context.Context, ep *endpoint, f *failure, v verd
 		}
 		p.failed(ep, wasted)
 		if f.timeout && f.sent || errors.Is(f.err.Cause, errAbandoned) {
-			// A NAT that has forgotten this connection has forgotten the idle ones too, and each would cost a retry.
+			// A NAT may have dropped this connection silently. It has then dropped the idle connections too, and each
+			// of them would cost another retry.
 			t.c.http.CloseIdleConnections()
 		}
 	}
@@ -279,7 +282,8 @@ func (t *retryState) delay(ep *endpoint, f *failure, v verdict) time.Duration {
 				return 0
 			}
 		}
-		// A silent node may only be busy, so it is the last resort once the others have refused for long.
+		// A node that doesn't respond to probes may only be busy. Try it as a last resort, once the other nodes have
+		// been refusing the call for as long as one attempt may take.
 		evenSilent := time.Since(t.begun) >= t.c.opts.AttemptTimeout
 		if v.elsewhere && t.c.pool.untried(t.r.kind == kindWrite, t.tried, evenSilent) {
 			return 0

@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file implements WaitEmbedded. A node waits for the time of one attempt, and then responds with 202. The client
-// goes on by polling the written documents, for as long as they get vectors.
+// This file implements WaitEmbedded. The node waits for the vectors first. If some are still missing when the attempt's
+// time is up, it responds with 202. The client then polls the written documents for as long as new vectors arrive.
 
 const (
 	firstPollPause = 50 * time.Millisecond
@@ -26,8 +26,8 @@ const (
 const waitEndedEarly = "the write is stored, but the wait for its vectors has ended early. Until its texts are " +
 	"embedded, only their words find them; \"snipctl wait COLLECTION\" waits for the rest, or says why they fail"
 
-// callAndWait is call for a write with WaitEmbedded, whose body is in. The write is stored before the polls begin, so
-// their failure is only a warning.
+// callAndWait is like call, for a write with WaitEmbedded. The parameter in is the request's body. The write is already
+// stored when polling begins, so a failed poll causes a warning instead of an error.
 func callAndWait[T any](ctx context.Context, c *Client, r *request, in any) (*T, Meta, error) {
 	w := &vectorWait{client: c, write: r, began: time.Now(), newTexts: newTexts(in)}
 	out, header, meta, err := callWithHeader[T](ctx, c, r)
@@ -47,13 +47,14 @@ func callAndWait[T any](ctx context.Context, c *Client, r *request, in any) (*T,
 	return out, meta, nil
 }
 
-// vectorWait is the wait of one write.
+// vectorWait is the state of one write's wait for its vectors.
 type vectorWait struct {
 	client   *Client
 	write    *request
 	began    time.Time
 	portions []*portion
-	// newTexts is how many texts the write has stored beside a document's older ones, or 0 if all may be new.
+	// newTexts is how many texts the write has added or changed in an existing document. It is 0 if the number is
+	// unknown or the write stores whole documents. All texts then count as new.
 	newTexts int
 }
 
@@ -70,7 +71,7 @@ func newTexts(in any) int {
 	return 0
 }
 
-// portion has the documents that one poll reads.
+// portion is a group of documents with the same owner, which are polled together.
 type portion struct {
 	owner *wire.Owner
 	// ids are those of the documents that may still lack vectors.
@@ -90,10 +91,10 @@ func (p *portion) add(id string) {
 	}
 }
 
-// pathAfter returns the collection's name or the document's id from the path of the write.
+// pathAfter returns the segment that follows prefix in the write's URL path: a collection's name or a document's id.
 func (w *vectorWait) pathAfter(prefix string) string {
 	escaped, _, _ := strings.Cut(strings.TrimPrefix(w.write.path, prefix+"/"), "/")
-	name, _ := url.PathUnescape(escaped) // the function path has escaped it
+	name, _ := url.PathUnescape(escaped) // can't fail, because path() did the escaping
 	return name
 }
 
@@ -101,7 +102,8 @@ func (w *vectorWait) collection() string { return w.pathAfter(path("collections"
 
 func (w *vectorWait) docsPath() string { return path("collections", w.collection(), "docs") }
 
-// addWritten adds the documents of the write, given its body and its result. It reports whether it knows them all.
+// addWritten adds the written documents to the portions to poll. in is the write's body, and out is its result.
+// addWritten returns false if some documents are unknown, because the result of an upload doesn't list all ids.
 func (w *vectorWait) addWritten(in, out any) bool {
 	var owner *wire.Owner
 	if q := w.write.query; q.Has(wire.ParamOwnerType) {
@@ -148,14 +150,16 @@ func (w *vectorWait) add(owner *wire.Owner, ids ...string) {
 	}
 }
 
-// run waits within the limits that the caller has set, and reports whether all texts have their vectors. It then
-// advances meta and the client's session to a state with those vectors, which other nodes may not have yet.
+// run waits within the limits that the caller has set, and reports whether all texts have their vectors. On success it
+// advances meta and the client's session to a log index that includes those vectors. Later reads then see the vectors
+// even on a node that is lagging.
 func (w *vectorWait) run(ctx context.Context, meta *Meta) bool {
 	if len(w.portions) == 0 {
 		return false
 	}
 	var cancel context.CancelFunc
-	if deadline, ok := ctx.Deadline(); ok { // like the node, leave the caller a tenth of the time
+	// Stop early, as the node does, so that the caller has a tenth of its time left.
+	if deadline, ok := ctx.Deadline(); ok {
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-deadline.Sub(w.began)/10))
 		defer cancel()
 	}
@@ -178,10 +182,11 @@ func (w *vectorWait) run(ctx context.Context, meta *Meta) bool {
 	return w.client.session.observe(true, a.status, a.header) == nil
 }
 
-// follow polls until all texts have their vectors. It returns false after a stall or an error.
+// follow polls until all texts have their vectors. It returns false if vectors stop arriving, or after an error.
 func (w *vectorWait) follow(ctx context.Context) bool {
 	opts := &w.client.core.opts
-	// Until the first vector, the wait is short, or an embedder that is down would hold up every write for long.
+	// Wait only briefly for the first vector. Otherwise an embedder that is down would delay every write for a long
+	// time.
 	giveUp := w.began.Add(opts.AttemptTimeout)
 	for pause := firstPollPause; ; pause = min(2*pause, maxPollPause) {
 		roundBegan := time.Now()
@@ -195,7 +200,9 @@ func (w *vectorWait) follow(ctx context.Context) bool {
 				giveUp = time.Now().Add(opts.Timeout)
 				stalled = false
 			}
-			if len(p.ids) > 0 && !stalled { // the later portions matter only before giving up
+			// A round normally stops at the first unfinished portion. Only when the wait is about to give up does it
+			// check the later portions for progress too.
+			if len(p.ids) > 0 && !stalled {
 				break
 			}
 		}
@@ -211,7 +218,8 @@ func (w *vectorWait) follow(ctx context.Context) bool {
 	}
 }
 
-// poll takes the finished documents out of a portion, and reports whether the portion has got more vectors.
+// poll reads a portion's documents and removes the fully embedded ones from the portion. It reports whether any new
+// vectors have arrived.
 func (w *vectorWait) poll(ctx context.Context, p *portion) (advanced bool, _ error) {
 	docs, err := w.read(ctx, p)
 	if err != nil {
@@ -227,7 +235,9 @@ func (w *vectorWait) poll(ctx context.Context, p *portion) (advanced bool, _ err
 			p.add(doc.ID)
 		}
 	}
-	if p.missing == 0 { // in the first poll, the vectors of older texts are no progress
+	// The first poll has no earlier count to compare with. It compares with the number of new texts, so that vectors
+	// from before the write don't count as progress.
+	if p.missing == 0 {
 		p.missing = missing
 		return missing < cmp.Or(w.newTexts, texts), nil
 	}
@@ -247,7 +257,8 @@ func (w *vectorWait) read(ctx context.Context, p *portion) (docs []wire.Document
 		docs = append(docs, page.Items...)
 		query.Cursor = page.NextCursor
 	}
-	// If ids are per owner, the id of an ownerless document also finds its namesakes of all owners.
+	// If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore those
+	// documents if there is an ownerless one, because that is the one that was written.
 	ownerless := map[string]bool{}
 	for _, doc := range docs {
 		ownerless[doc.ID] = ownerless[doc.ID] || doc.Owner == nil

@@ -12,7 +12,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// slowEmbedder plays a node with one document of 20 texts, which get a vector every 5 seconds.
+// slowEmbedder simulates a node with one document of 20 texts. Every 5 seconds, one more text gets its vector.
 type slowEmbedder struct {
 	began time.Time
 	// old is how many texts have a vector before the write.

@@ -33,7 +33,7 @@ func TestAWarningIsReportedOnce(t *testing.T) {
 	}
 }
 
-// warningClient returns a client of a handler, and the warnings that it reports.
+// warningClient returns a client whose requests go to handler, and a string that collects the client's warnings.
 func warningClient(t *testing.T, handler http.HandlerFunc) (*Client, *string) {
 	t.Helper()
 	node := httptest.NewServer(handler)

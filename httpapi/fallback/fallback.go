@@ -1,5 +1,6 @@
-// Package fallback lets snipctl use facts with nodes of any release. It sends each call to a node, and if that lacks
-// the route, it runs the server's own rules here, over listings, searches and batches.
+// Package fallback lets snipctl remember, recall and forget facts with nodes of any release. Each call first goes to a
+// node. If the node is too old to have the route, this package runs the server's code for facts on the client side,
+// using ordinary listings, searches and batches.
 //
 // It is importable only because Go has no internal packages between top-level folders. Use package client instead.
 package fallback
@@ -17,7 +18,8 @@ import (
 // linearizable makes a read see every earlier write, also those of other processes.
 var linearizable = client.WithConsistency(client.Linearizable())
 
-// Remember is Client.Remember with WaitEmbedded. token is the client's. warning comes from the node's response.
+// Remember is like Client.Remember with WaitEmbedded, but also works with older nodes. token must be the token that cl
+// authenticates with. warning comes from the node's response.
 func Remember(
 	ctx context.Context, cl *client.Client, collection, token string, in wire.RememberInput,
 ) (out *wire.RememberResult, warning string, err error) {
@@ -35,7 +37,7 @@ func Remember(
 	return out, warning, nil
 }
 
-// Recall is Client.Recall. warning comes from the node's response.
+// Recall is like Client.Recall, but also works with older nodes. warning comes from the node's response.
 func Recall(
 	ctx context.Context, cl *client.Client, collection string, in wire.RecallInput, opts ...client.ReadOption,
 ) (out *wire.RecallResult, warning string, err error) {
@@ -43,7 +45,8 @@ func Recall(
 	if in.BySaved && refusesField(err) {
 		out, meta, err = cl.Recall(ctx, collection, byLastChange(in), opts...)
 	}
-	if !lacksRoute(err) || in.Owners != nil { // a node without the route can't list several owners either
+	// There is no fallback for in.Owners, because a node without the route can't list several owners' documents either.
+	if !lacksRoute(err) || in.Owners != nil {
 		return out, meta.Warning, err
 	}
 	s := &store{cl: cl, collection: collection, reads: opts}
@@ -51,7 +54,8 @@ func Recall(
 	return out, s.warning, asResponse(err)
 }
 
-// byLastChange returns a recall for older releases, in which the last change stands in for the time of saving.
+// byLastChange adapts a recall to older releases, which don't know saved_at: it filters and sorts by updated_at
+// instead.
 func byLastChange(in wire.RecallInput) wire.RecallInput {
 	in.UpdatedSince = cmp.Or(in.UpdatedSince, in.SavedSince)
 	in.UpdatedBefore = cmp.Or(in.UpdatedBefore, in.SavedBefore)
@@ -61,7 +65,7 @@ func byLastChange(in wire.RecallInput) wire.RecallInput {
 	return in
 }
 
-// Forget is Client.Forget.
+// Forget is like Client.Forget, but also works with older nodes.
 func Forget(
 	ctx context.Context, cl *client.Client, collection string, in wire.ForgetInput,
 ) (*wire.ForgetResult, error) {
@@ -75,7 +79,8 @@ func Forget(
 
 func lacksRoute(err error) bool { return client.CodeOf(err) == wire.CodeRouteNotFound }
 
-// asResponse returns a refusal by the rules as a node would have sent it.
+// asResponse converts a *facts.Error to the *client.Error that the caller would have got from a node. It returns other
+// errors unchanged.
 func asResponse(err error) error {
 	refused, ok := errors.AsType[*facts.Error](err)
 	if !ok {

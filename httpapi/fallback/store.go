@@ -30,7 +30,7 @@ func (s *store) Access(ctx context.Context) (facts.Access, error) {
 	switch {
 	case err == nil:
 		access.IDsPerOwner = c.IDs == wire.IDsPerOwner
-	case client.CodeOf(err) == wire.CodeForbidden: // such a token can list documents, but not read the settings
+	case client.CodeOf(err) == wire.CodeForbidden: // a token for one owner may not read the settings
 		access.OneOwner = true
 	case !client.IsNotFound(err):
 		return access, err
@@ -59,7 +59,8 @@ func (s *store) List(ctx context.Context, q facts.Query) (*wire.DocumentList, er
 	if client.IsNotFound(err) {
 		return &wire.DocumentList{}, nil
 	}
-	if err == nil && q.Owner != nil { // the second request finds the documents of all owners
+	// The retry above has no owner, so it may have returned other owners' documents. Remove them.
+	if err == nil && q.Owner != nil {
 		isForeign := func(d wire.Document) bool { return d.Owner == nil || *d.Owner != *q.Owner }
 		page.Items = slices.DeleteFunc(page.Items, isForeign)
 	}
@@ -116,7 +117,8 @@ func (s *store) Search(ctx context.Context, in wire.SearchInput) (*wire.SearchRe
 	return found, err
 }
 
-// Write waits for the vectors of the texts, so that the next search finds them. The client applies every write once.
+// Write applies ops and waits for the vectors of their texts, so that the next search finds them. It ignores its last
+// parameter, because the client's idempotency keys already keep every write from being applied twice.
 func (s *store) Write(ctx context.Context, ops []wire.Operation, _ bool) (facts.Written, error) {
 	written, err := s.send(ctx, ops)
 	if refusesField(err) {
@@ -128,7 +130,7 @@ func (s *store) Write(ctx context.Context, ops []wire.Operation, _ bool) (facts.
 	return written, facts.WriteError(client.CodeOf(err), err)
 }
 
-// send makes one request. A single put has its own route, which takes larger documents than a batch.
+// send sends ops in one request, normally a batch. A single put uses PutDocument, which accepts larger documents.
 func (s *store) send(ctx context.Context, ops []wire.Operation) (facts.Written, error) {
 	first := ops[0]
 	if len(ops) > 1 || first.Op != wire.OpPutDoc {
@@ -151,7 +153,8 @@ func (s *store) send(ctx context.Context, ops []wire.Operation) (facts.Written, 
 // refusesField reports whether a node has refused a field that its release doesn't know.
 func refusesField(err error) bool { return client.CodeOf(err) == wire.CodeInvalidJSON }
 
-// refusesOwner reports whether a node takes no owner beside an id. Its cluster has no collection with ids per owner.
+// refusesOwner reports whether err comes from an older node that doesn't accept an owner in a request by id. All ids in
+// such a cluster are global, so the request can be repeated without the owner.
 func refusesOwner(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.Problem.Code != wire.CodeInvalidParameter {
