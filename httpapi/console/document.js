@@ -51,7 +51,7 @@ export function documentPage(collection, id, params, tools) {
   /** @type {Document | undefined} */
   let doc;
   /**
-   * If the document is a former version, it and its current one.
+   * If the document is a former version of a fact, this holds both that version and the current version.
    * @type {import("./facts.js").Facts}
    */
   let versions = new Map();

@@ -1,5 +1,6 @@
-// What an agent remembers: the texts of documents without a title, and the versions of replaced facts. Only the node
-// decides what a former version is.
+// Helpers for showing the facts that an agent has remembered. They load the text of untitled documents, and group the
+// versions of replaced facts. The console asks the node which documents are former versions, and never decides that
+// itself.
 
 import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
 
@@ -14,12 +15,12 @@ import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
  */
 /** @typedef {Map<string, Fact>} Facts by documentKey */
 
-/** How much of a text is read. */
+/** The maximum number of bytes that are loaded of each text. */
 const textBytes = 1000;
-/** How many characters of a text stand in for a title. */
+/** How many characters of its text are shown as the heading of an untitled document. */
 const headlineCharacters = 160;
 
-/** The fields of the metadata that recognise a text and link its versions. They mean nothing to a reader. */
+/** Internal metadata fields, which identify a fact's text and link its versions. They mean nothing to a user. */
 export const reservedFields = ["text_sha256", "_snipdb_replaced_by", "_snipdb_replaced_text"];
 
 /** @param {Document | Hit} one */
@@ -38,7 +39,8 @@ export function headline(text) {
 export const tagsOf = ({ metadata }) => [metadata?.tags].flat().filter((tag) => typeof tag === "string");
 
 /**
- * Reads documents as facts, and the current versions of those that are replaced, as far as these match the filter.
+ * Loads the given documents as facts. For each one that has been replaced, it also loads the current version, provided
+ * that the current version matches `filter`.
  * @param {string} collection @param {(Document | Hit)[]} documents @param {unknown} [filter]
  * @param {AbortSignal} [signal] @returns {Promise<Facts>}
  */
@@ -74,7 +76,8 @@ export async function loadFacts(collection, documents, filter, signal) {
 }
 
 /**
- * Whether a fact may have former versions, which stay when it is deleted. True if the node can't be asked.
+ * Reports whether a fact may have former versions, which deleting the document would leave behind. Returns true if the
+ * request to the node fails.
  * @param {string} collection @param {Document} doc
  */
 export async function mayHaveFormerVersions(collection, doc) {
@@ -91,7 +94,8 @@ export async function mayHaveFormerVersions(collection, doc) {
 }
 
 /**
- * The current version below which a document is shown, if any.
+ * If a document is a former version, returns the current version, below which it is shown. Returns undefined for any
+ * other document, or if the current version isn't in `facts`.
  * @param {Document | Hit} one @param {Facts} facts
  */
 export function currentOf(one, facts) {
@@ -100,8 +104,9 @@ export function currentOf(one, facts) {
 }
 
 /**
- * Puts each former version below its current one, the later first. A history takes the place of its first member. If
- * the current version isn't among the items, `itemOf` makes it from its fact and that member.
+ * Reorders items so that each current version is followed by its former versions, newest first. Such a group appears
+ * where the first of its members was in `items`. If the current version isn't in `items`, `itemOf` builds an item for
+ * it from its fact and that first member.
  * @template {Document | Hit} T
  * @param {T[]} items @param {Facts} facts @param {(current: Fact, first: T) => T} itemOf @returns {T[]}
  */

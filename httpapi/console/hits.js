@@ -14,7 +14,7 @@ const shown = 360;
 const rendered = 600;
 /** How many lines of source code are shown. */
 const codeLines = 8;
-/** How many tags are shown, and how many other fields. */
+/** The maximum number of tags shown. The same limit applies to the other metadata fields. */
 const mostTags = 5;
 /** Finds signs of Markdown: a heading, a list, a quote, a table, code, bold text or a link. */
 const markup = /^(#{1,6}|[-*>]|\d+\.) \S|^\||`|\*\*\S|\]\(/m;
@@ -218,7 +218,11 @@ const relevance = (value) =>
 const figure = (name, value, digits) =>
   h("span.figure", null, h("span", null, name), h("span", null, value?.toFixed(digits) ?? "–"));
 
-/** A memory has neither a title nor an id that could head it, so its text does. @param {Hit} hit */
+/**
+ * Whether a hit has no title and only a generated id, as is usual for a fact. Its text then serves as its heading.
+ *
+ * @param {Hit} hit
+ */
 const isNameless = (hit) => !hit.title && isGenerated(hit.id);
 
 /** @param {string} collection @param {Hit} hit */
@@ -242,7 +246,8 @@ export function formerMark(collection, fact) {
 }
 
 /**
- * A current version that the search hasn't found has the score of its former one.
+ * Builds a hit for a fact's current version when the search has found only a former version. The new hit gets the
+ * former version's score.
  * @param {import("./facts.js").Fact} current @param {Hit} former @returns {Hit}
  */
 function inPlaceOf(current, { score, relevance }) {
