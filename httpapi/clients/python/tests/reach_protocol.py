@@ -1,4 +1,4 @@
-"""What the Python drivers of the table of calls share. The table is in cmd/internal/test/reach."""
+"""Shared code of the Python programs that make the calls for the table-driven test in cmd/internal/test/reach."""
 
 from __future__ import annotations
 
@@ -33,7 +33,10 @@ Client = snipdb.Client | snipdb.AsyncClient
 
 
 def serve(db: Client, call: Call, *classes: type) -> None:
-    """Print the public methods that snipdb gives the classes, and then the outcome of each request of the input."""
+    """Print the public methods that snipdb defines for the classes.
+
+    Then run each request from stdin, and print its outcome.
+    """
     own = [base for cls in classes for base in cls.__mro__ if "snipdb" in base.__module__]
     methods = [name for cls in own for name, member in vars(cls).items() if inspect.isfunction(member)]
     public = [name for name in methods if not name.startswith("_") and name != "model_post_init"]  # pydantic adds that
@@ -67,7 +70,7 @@ async def _completed(result: object) -> object:
 
 
 def _value(name: str, value: Any) -> Any:
-    """Return a condition as a Python program writes it."""
+    """Convert a condition from JSON to the value that a Python program would pass."""
     if not value:
         return value
     if name in ("as", "owner"):

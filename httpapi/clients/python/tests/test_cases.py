@@ -24,7 +24,7 @@ NODES = ["http://n1:8001", "http://n2:8001"]
 
 @pytest.fixture(autouse=True)
 def no_probes(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The threads of probes don't follow the fake clock. test_routing.py tests them."""
+    """Disable probes, because their threads don't follow the fake clock. test_routing.py tests them."""
     monkeypatch.setattr("snipdb._probes.Watch._start_probes", lambda *_: None)
 
 

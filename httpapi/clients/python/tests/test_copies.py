@@ -42,7 +42,7 @@ def source(db: Any) -> Any:
 
 
 def as_arguments(doc: snipdb.Document) -> dict[str, Any]:
-    """Convert a Document as a program does that knows nothing of original_times."""
+    """Convert a Document to the arguments of put, like a program that doesn't know about original_times."""
     fields = asdict(doc)
     fields["text"] = fields.pop("texts")
     return {name: value for name, value in fields.items() if name not in ("embedded", "revision", "updated_at")}
@@ -111,7 +111,7 @@ def test_a_copy_to_an_older_cluster(
     send = Connections.send
 
     def older(self: Connections, request: httpx.Request, **_: object) -> httpx.Response:
-        """Misspell the times, so that the node doesn't know them."""
+        """Simulate an older node: misspell the timestamp fields, so that the real node refuses them as unknown."""
         body = request.content
         for name in unknown:
             body = body.replace(name.encode(), name.replace("_at", "_xx").encode())

@@ -12,7 +12,8 @@ import pytest
 import snipdb
 from snipdb._http import Connections
 
-# A released class gets no further field. Add an attribute instead, as Hit has for its times.
+# Don't add a dataclass field to a released class, because that changes the results of asdict and astuple. Add a plain
+# attribute instead, as Hit does for its timestamps.
 RELEASED = {
     "Change": "id owner deleted document cursor reset",
     "CollectionInfo": (
@@ -78,7 +79,7 @@ def test_pages_leave_pickles_working_both_ways(monkeypatch: pytest.MonkeyPatch, 
 
 @pytest.mark.parametrize("name", ["Fact", "Hit"])
 def test_a_subclass_keeps_its_own_page(name: str) -> None:
-    """Programs for released clients take the page from the text themselves."""
+    """Programs written for older clients may define `page` in a subclass, and derive it from the text."""
     values = RELEASED[name].split()
     bases = (getattr(snipdb, name),)
     with_field = make_dataclass("Cited", [("page", int, field(default=0))], bases=bases)
@@ -87,7 +88,7 @@ def test_a_subclass_keeps_its_own_page(name: str) -> None:
         assert (cited.page, cited.slide) == (9, None)
 
 
-# Client("http://n1:8001").collection("notes", owner=("user", "ana")), as a51f90c pickles it.
+# Client("http://n1:8001").collection("notes", owner=("user", "ana")), as pickled by an earlier release.
 RELEASED_COLLECTION = """
 gASVyQMAAAAAAACMDnNuaXBkYi5fY2xpZW50lIwKQ29sbGVjdGlvbpSTlCmBlH2UKIwHX2NsaWVudJRoAIwGQ2xpZW50lJOUKYGUfZQojAhfY2x1c3RlcpSM
 D3NuaXBkYi5fY2x1c3RlcpSMB0NsdXN0ZXKUk5QpgZR9lCiMBW5vZGVzlIwNc25pcGRiLl9ub2Rlc5SMBU5vZGVzlJOUKYGUfZQojAVfbG9ja5SMD3NuaXBk
@@ -104,7 +105,7 @@ iHVijAVfcGF0aJRoZWhiaGOMBW93bmVylIwMc25pcGRiLl9kYXRhlIwFT3duZXKUk5SMBHVzZXKUjANh
 
 
 def test_a_released_collection_loads() -> None:
-    """A task queue can hold one while its workers are upgraded."""
+    """A task queue can hold a collection that an older client has pickled, while its workers are upgraded."""
 
     def answer(request: httpx.Request) -> httpx.Response:
         assert (request.url.host, request.url.params["owner_id"]) == ("n1", "ana")

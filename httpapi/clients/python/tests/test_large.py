@@ -195,7 +195,8 @@ def test_parts_keep_the_times_of_a_former_version(mine: Any, proxy: Proxy, endpo
         mine.put("n1", TEXTS)
     assert not changed()
 
-    for saved_at in (line["saved_at"], "2023-01-01T00:00:00.000Z"):  # a new text must not expire with the successor
+    # A former version that gets a new text must lose the expiry that it inherited from its successor.
+    for saved_at in (line["saved_at"], "2023-01-01T00:00:00.000Z"):
         mine.delete("n1")
         mine.put_many([line, line | {"saved_at": saved_at, "snippets": [{"content": text} for text in TEXTS[:2]]}])
         assert changed() == {"snippets", "saved_at", "expires_at"}
@@ -337,7 +338,7 @@ def test_patches_between_parts(db: Any, proxy: Proxy, *, split: bool) -> None:
     assert (notes.get("n1").title, notes.get("n1").texts) == ("tag 2", want)
 
     seen.clear()
-    with pytest.raises(snipdb.Error, match="undone"):  # the undo has parts too
+    with pytest.raises(snipdb.Error, match="undone"):  # the old version is restored in parts too
         notes.put("n1", [*PARAGRAPHS[1:], TEXTS[0]], split=split)
     assert notes.get("n1").texts == want
 

@@ -72,7 +72,7 @@ def test_a_document_that_was_read_gets_the_owner_of_the_collection(db: Any) -> N
         (BEN, replace(doc, owner=doc.owner._replace(id="ben"))),
         (BEN, replace(doc, owner=doc.owner._make(BEN))),  # as copy.replace does
     ]
-    with pytest.warns(RuntimeWarning, match="as a pair"):  # of the copy by asdict
+    with pytest.warns(RuntimeWarning, match="as a pair"):  # the warning is about the copy made by asdict
         ids = account.put_many(replace(one, id=str(n)) for n, (_, one) in enumerate(copies))
     assert [one.owner for one in everybody.get(ids)] == [owner for owner, _ in copies]
     everybody.put_many([replace(doc, id="kept")])
@@ -125,7 +125,7 @@ def test_a_document_without_its_texts_is_not_put(notes: Any) -> None:
             notes.put(doc.id, doc.texts)
     assert [(one.texts, one.vectors) for one in notes.list(vectors=True)] == [(["text"], [[1, 0]])]
     notes.put_many([replace(doc, texts=[])])
-    notes.put_many(notes.list(texts=False))  # now it has none to lose
+    notes.put_many(notes.list(texts=False))  # now the document has no texts to lose
     assert notes.get("a").texts == []
 
 

@@ -1,4 +1,4 @@
-"""Which node gets a request: with mock nodes on real sockets, and the rule itself with a fake clock."""
+"""Tests the choice of nodes: end to end with mock nodes on real sockets, and in isolation with a fake clock."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class Handler(BaseHTTPRequestHandler):
 class MockNode(ThreadingHTTPServer):
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
-        self.calls: list[str | None] = []  # their idempotency keys
+        self.calls: list[str | None] = []  # the idempotency key of each call
         self.probes: list[str | None] = []
         self.before: Callable[[Handler], int | None] = lambda _: None
         self.send_body: Callable[[Handler, bytes], object] = lambda request, body: request.wfile.write(body)
@@ -108,7 +108,8 @@ def test_a_write_leaves_a_frozen_leader(
     caplog.set_level("INFO", "snipdb")
     leader, follower = nodes
     known = getattr(db, "target", db)._cluster.nodes
-    known.leads(known._list[0])  # a first write could fail a probe on a busy machine
+    # Set the leader directly. If a first write had to discover it, a probe could fail on a busy machine.
+    known.leads(known._list[0])
     leader.before = leader.hang
     notes.put("n1", "x" * size)
     assert "another node is ready" in caplog.text

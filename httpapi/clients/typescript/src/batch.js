@@ -5,7 +5,8 @@ import { idOf, revisionOf } from "./values.js";
 /** @import { Warner } from "./documents.js" */
 
 /**
- * Returns the operations of a batch as the API takes them, and the documents that are put without their vectors.
+ * Returns the operations of a batch in the API's format. Also returns the documents to be put that were read without
+ * their vectors, and so may lose them.
  *
  * @param {Iterable<Operation<object>>} operations
  * @param {Owner | undefined} defaultOwner
@@ -25,7 +26,7 @@ export function operationsOf(operations, defaultOwner, warner) {
 }
 
 /**
- * Returns an operation of a batch as the API takes it. The nodes refuse the fields that it can't have.
+ * Converts an operation of a batch to the API's format. Invalid fields are passed on, for the nodes to refuse.
  *
  * @param {Operation<object> & { new?: boolean }} operation
  * @param {Owner | undefined} defaultOwner

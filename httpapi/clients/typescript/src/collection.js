@@ -357,7 +357,8 @@ export class Collection {
     this.#check.refuseMisplaced("delete", misplaced);
     const { ids, ...others } = this.#accepted(options?.ids ? "delete by ids" : "delete", options);
     const { conditions, rest: call } = conditionsOf(others);
-    const hasIDs = (ids ?? false) !== false; // an id such as "" is an error, and no reason to delete by filter
+    // A blank id such as "" counts as given, so that it causes an error instead of a deletion by filter.
+    const hasIDs = (ids ?? false) !== false;
     if (hasIDs === selects(conditions)) {
       throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
     }
@@ -401,7 +402,7 @@ export class Collection {
   }
 
   /**
-   * Repeats a write by filter while there are more documents, and adds up a counter of the responses.
+   * Repeats a write by filter until no documents remain, and returns the sum of the responses' `counter` field.
    *
    * @param {Omit<Relative, "path">} request
    * @param {"deleted" | "updated"} counter
@@ -483,7 +484,8 @@ export class Collection {
   async #patch(id, change, { wait, ...call }) {
     const vectorWait = new VectorWait(this.#scope, call);
     const request = { path: `/docs/${inPath(id)}`, body: toJSON(change), wait: wait === "embedded", ...call };
-    const check = call.revision ? undefined : id; // a revision is that of a document which the owner has read
+    // With a revision, ownership needs no check: the revision comes from a document that this owner has read.
+    const check = call.revision ? undefined : id;
     const { stored, reply } = await this.#scope.store({ method: "PATCH", ...request }, check);
     if (wait) stored.embedded = await vectorWait.after(reply, [{ owner: stored.owner, ids: [id] }]);
     return stored;
@@ -560,7 +562,7 @@ export class Collection {
   async forget(ids, options) {
     const { timeout, signal, ...unknown } = this.#accepted("forget", options);
     const nothing = { forgotten: [], formerVersions: 0, kept: [], notFound: [], notes: [] };
-    // The node refuses an unknown option, such as dryRun, which must not be ignored.
+    // Send unknown options along, so that the node refuses them. Ignoring one such as dryRun would delete the facts.
     const body = { owner: this.#scope.owner, ...toJSON(unknown), ids: idsOf(ids) };
     if (body.ids.length === 0) return nothing;
     const reply = await this.#scope.call({ method: "POST", path: "/forget", body, write: true, timeout, signal });

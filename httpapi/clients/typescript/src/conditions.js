@@ -1,4 +1,5 @@
-// Turns the conditions of a call into those of a request. An empty list is sent as it is, and the node refuses it.
+// Converts the conditions of a call (filter, owners and times) to request parameters. An empty list isn't dropped,
+// which would select every document. It is sent, and the node refuses it.
 import { filterOf, ownerOf, toJSON } from "./documents.js";
 import { idsOf, isList } from "./values.js";
 
@@ -17,8 +18,8 @@ export function conditionsOf({ where, owner, createdSince, createdBefore, update
 }
 
 /**
- * Reports whether a write by filter has a condition. A read ignores one such as "" or NaN, but a write would then
- * change too much, so that is an error.
+ * Reports whether a write by filter has a condition. Throws if a condition is blank, such as "" or NaN. A read ignores
+ * such a value, but a write that ignored it would change too many documents.
  *
  * @param {FilterOptions<object>} conditions
  */
@@ -32,10 +33,11 @@ export function selects(conditions) {
 }
 
 /**
- * Returns the owners that a read names, or undefined if it is for the collection's owner, or for all.
+ * Returns the list of owners that a read should send, or undefined if it should send no list. Without a list, the read
+ * covers the collection's owner, or all owners if the collection has none.
  *
  * @param {Iterable<OwnerInput> | undefined | null | false} owners
- * @param {Owner | undefined} own the owner of the collection, for whom an empty list stands
+ * @param {Owner | undefined} own the owner of the collection, which applies if `owners` is empty
  */
 export function ownersOf(owners, own) {
   if (owners === undefined || owners === null || owners === false) return undefined;
@@ -64,7 +66,8 @@ export function queryOf({ where, owner, owners, ...times }, own) {
 }
 
 /**
- * Returns the request of a list or a count. The nodes take `owners` only in a body, where older ones refuse it.
+ * Returns the request for a list or a count. It is a POST if the query has `owners`, because nodes accept a list of
+ * owners only in the body. Older nodes refuse it there, so it is never silently ignored.
  *
  * @param {"/docs" | "/count"} path
  * @param {URLSearchParams} query

@@ -1,21 +1,27 @@
-// The times of a document that is copied or put back. The nodes take each part of a document for an edit, which changes
-// saved_at, and ends the expiry of a former version.
+// Preserves the timestamps of a document that is copied, or restored after a failed write.
+//
+// When a document is written in parts, the nodes treat each part as an edit. An edit changes saved_at. In a former
+// version of a fact, it also cancels the expiry inherited from the successor. The client corrects both with patches
+// afterwards.
 import { isObject } from "./documents.js";
 
 /**
  * @typedef {Partial<Record<"created_at" | "renewed_at" | "saved_at" | "expires_at", string>>} Times
  * @typedef {Times & { snippets: { content?: string }[], title?: string, metadata?: Record<string, any> }} Body
- * @typedef {Body & { updatedAt: Date }} Replaced a line of an export, with the time of its revision
+ * @typedef {Body & { updatedAt: Date }} Replaced the exported document that a put replaces, with its updatedAt
  */
 
-// How an older node refuses a time, and how a new one does for an older shard. An import's results name no field.
+// Matches the messages that refuse saved_at or renewed_at. The first comes from an older node, and the second from a
+// new node whose shard isn't fully upgraded. The client must match the text, because the results of an import don't
+// report the refused field separately.
 const timeRefusal = /^the field "(?:\S+\.doc\.)?(saved_at|renewed_at)" is unknown|^(saved_at) needs all nodes/;
 export const oldClusterWarning =
   "the cluster is too old to store when copies were last changed; they are stored without that time";
 const maxExpiresMs = 253_402_300_799_999; // the end of the year 9999, the last time that the API takes
 
 /**
- * Removes from puts the time for which a refusal says the cluster is too old, and reports whether any had it.
+ * If the error message `detail` says that the cluster is too old for saved_at or renewed_at, removes that field from
+ * all `puts`. Returns whether it has removed anything.
  *
  * @param {Record<string, any>[]} puts
  * @param {string} [detail]
@@ -29,8 +35,8 @@ export function dropRefusedTime(puts, detail = "") {
 }
 
 /**
- * Returns the patches that give parts the times of one put. They are separate, because an older cluster refuses
- * saved_at.
+ * Returns the patches that give a document written in parts the timestamps that a single put would have set. expires_at
+ * and saved_at get separate patches, so that the expiry is set even if an older cluster refuses saved_at.
  *
  * @param {Body} body
  * @param {Replaced | undefined} old
@@ -44,7 +50,9 @@ export function timePatches(body, old) {
 }
 
 /**
- * Returns the expiry after a put that has one. A former version's new text must not expire with its successor.
+ * Returns the expiry that the nodes would store for a single put with expires_at. That is normally the given expiry.
+ * The exception is a former version of a fact that has inherited this expiry from its successor: if the put changes the
+ * text, the document gets its original expiry back.
  *
  * @param {Body} body
  * @param {Body | undefined} old
@@ -59,7 +67,7 @@ function expiryAfter(body, old) {
 }
 
 /**
- * Returns the time of the last change after a put, or nothing for an edit.
+ * Returns the saved_at that a single put would store, or nothing if the put is an edit and gets the current time.
  *
  * @param {Body} body
  * @param {Replaced | undefined} old
@@ -85,7 +93,7 @@ const expiryOf = (doc) => (doc.expires_at ? Date.parse(doc.expires_at) : 0);
 const textsOf = (doc) => JSON.stringify(doc.snippets.map(({ content }) => content));
 
 /**
- * Returns what an edit changes, as canonical JSON.
+ * Returns the fields that are compared to decide whether a put is an edit, as canonical JSON.
  *
  * @param {Body} doc
  */

@@ -7,7 +7,8 @@ import { decodeVector, encodeVector, revivedVector } from "./vectors.js";
 
 // Every cluster takes a write of up to 2 MiB as stored. This leaves room for the metadata.
 export const maxWriteBytes = 1_900_000;
-// The JSON of a part's snippets. nginx takes 1 MiB by default, and the first part also has the title and the metadata.
+// The size limit for the snippets in one part of an oversized document, in bytes of JSON. It is half of nginx's default
+// limit of 1 MiB, to leave room for the title and the metadata in the first part.
 const maxPartBytes = 512 << 10;
 const encoder = new TextEncoder();
 
@@ -27,8 +28,8 @@ const clientFields = ["snipdbOwner", "snipdbTimes"];
  * Returns the id of a document, and its other fields under the API's names. `bytes` is about the size of its
  * snippets as stored.
  *
- * @param {DocumentInput<object> & { snippets?: Snippet[], snippetCount?: number }} input may have been read
- * @param {Owner | undefined} owner of documents that name none
+ * @param {DocumentInput<object> & { snippets?: Snippet[], snippetCount?: number }} input new, or returned by a read
+ * @param {Owner | undefined} owner the default for a document that names no owner
  * @param {Warner} [warner]
  */
 export function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
@@ -53,7 +54,7 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   for (const [i, text] of texts.entries()) {
     const numbers = given?.[i];
     const dimension = numbers ? revivedVector(numbers).length : 0;
-    bytes += encoder.encode(text).length + 4 * dimension + 64; // with what belongs to a snippet
+    bytes += encoder.encode(text).length + 4 * dimension + 64; // 64 is for the overhead of a snippet
     const vectorFields = numbers && {
       vector_base64: encodeVector(numbers),
       model: model ?? read[i]?.model,
@@ -66,7 +67,8 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
 }
 
 /**
- * Returns the renewed_at and saved_at with which a document was read, unless the program has dated it anew.
+ * Returns the renewed_at and saved_at with which a document was read, so that its copy can keep them. They are left out
+ * if the program has changed the document's creation time since.
  *
  * @param {{ snipdbTimes?: Record<string, string>, title?: string }} doc
  * @param {Record<string, any>} fields
@@ -96,7 +98,7 @@ export function partsOf(snippets) {
 }
 
 /**
- * Returns about how much snippets count toward a quota. An embedder's vectors are free.
+ * Estimates how many bytes of a quota the snippets use. Vectors that an embedder has made don't count.
  *
  * @param {{ content?: string, vector_base64?: string, embedded_by?: string }[]} snippets
  */
@@ -109,7 +111,7 @@ export function quotaBytes(snippets) {
 }
 
 /**
- * Reports whether a document was read without the vectors that it has, and wasn't given others.
+ * Reports whether a document has stored vectors, but was read without them and hasn't been given new ones.
  *
  * @param {{ content?: unknown, snippets?: Snippet[], vector?: unknown, vectors?: unknown }} doc
  */
@@ -117,9 +119,9 @@ export const omitsVectors = ({ snippets = [], vector, vectors }) =>
   !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
 
 /**
- * The owner with which each document was read: the object, and its key at that time. Unlike `snipdbOwner`, this
- * shows whether a program has named the same owner again. It is found by the document's `updatedAt`, because a copy
- * such as `{ ...doc, title }` shares that object.
+ * Remembers the owner with which each document was read: the owner object, and its `keyOf` at that time. Comparing
+ * object identity shows whether the program has assigned an owner, even an equal one, which `snipdbOwner` can't show.
+ * The map's key is the document's `updatedAt` object, because a shallow copy such as `{ ...doc, title }` shares it.
  *
  * @type {WeakMap<Date, { owner: Owner | undefined, key: string }>}
  */
@@ -129,8 +131,8 @@ const readOwners = new WeakMap();
 const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
 
 /**
- * Returns the owner under which a document is stored: the one that the program has given it, else the collection's,
- * else the one with which it was read.
+ * Returns the owner under which a document is stored. In order of precedence, that is the owner that the program has
+ * assigned to the document, the collection's owner, or the owner with which the document was read.
  *
  * @param {{ owner?: OwnerInput, snipdbOwner?: string, updatedAt?: Date, snippetCount?: number }} doc
  * @param {Owner | undefined} ofCollection
@@ -142,9 +144,11 @@ function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, ofCollecti
   if (keyOf(given) === keyOf(ofCollection)) return given;
   const read = updatedAt && readOwners.get(updatedAt);
   if (read) return read.owner === owner && read.key === keyOf(given) ? ofCollection : given;
-  // Only a document that was read has a snippetCount, and no owner is read as a pair.
+  // The program must have chosen this owner if the document doesn't come from a read (it has no snippetCount), or if
+  // the owner is a [type, id] pair, which reads never return.
   if (snippetCount === undefined || Array.isArray(owner)) return given;
-  // This is a deep copy, as from JSON. One that an older client has saved doesn't show whether its owner was changed.
+  // The document is a deep copy, for example from JSON, so only snipdbOwner can show whether its owner was changed. A
+  // copy that an older client has saved lacks that field, and counts as unchanged.
   const changed = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
   warner?.warnOnce(changed ? changedOwnerWarning : copyWarning);
   return changed ? given : ofCollection;
@@ -167,7 +171,8 @@ export function fromJSON(json) {
   }
   const { updatedAt, owner, snippetCount } = shown;
   if (updatedAt && snippetCount !== undefined) {
-    // A string, because a clone would keep sharing an object with `owner`, and so follow its changes.
+    // Store a string. If this were the `owner` object, both fields would still share one object in a clone, and a
+    // change to `owner` would go unnoticed.
     shown["snipdbOwner"] = keyOf(owner);
     readOwners.set(updatedAt, { owner, key: keyOf(owner) });
   }

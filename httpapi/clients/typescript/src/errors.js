@@ -70,7 +70,8 @@ export function amended(error, { detail = error.detail, ...changes }) {
 export const hasCode = (error, ...codes) => error instanceof SnipdbError && codes.includes(error.code);
 
 /**
- * Throws the error of a read with an outcome, because the caller sees it as that of the write which was to follow.
+ * Rethrows the error of a read that prepares a write, with the outcome "not_applied". To the caller, it is the write
+ * that has failed, and a failed write must have an outcome.
  *
  * @param {unknown} error
  * @returns {never}
@@ -80,7 +81,8 @@ export function failBeforeWrite(error) {
 }
 
 /**
- * Returns the error for a call that has changed documents. The outcome "not_applied" would promise that it has not.
+ * Returns the error with the outcome "unknown", for a call that has already changed documents. "not_applied" would
+ * wrongly promise that nothing has changed.
  *
  * @param {unknown} error
  */

@@ -1,4 +1,4 @@
-// The requests and results of an agent's memory. The nodes have the rules.
+// The requests and results of the calls on facts, such as remember and recall. Their logic runs on the nodes.
 import { ownersOf, rankingBody } from "./conditions.js";
 import { fromJSON, ownerOf, toJSON } from "./documents.js";
 import { idOf, idsOf } from "./values.js";
@@ -48,7 +48,7 @@ export function recallBody({ owner, owners, tags, bySaved, ...others }, own) {
  * @returns {Facts<any>}
  */
 export function factsOf({ facts, more, next_cursor: nextCursor, warning, unembedded = 0, corrections = [] }) {
-  // Not enumerable, because the result is compared and copied as a list.
+  // These properties aren't enumerable, so that programs can compare and copy the result like a plain array.
   const about = Object.entries({ more, nextCursor, warning, unembedded, corrections });
   return Object.defineProperties(facts.map(fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
 }

@@ -63,7 +63,7 @@ export async function putMany(scope, docs, options) {
     ids.push(id);
     if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });
     if (bytes > maxWriteBytes) {
-      // A put of its own has more time than an import, and can fall back to parts.
+      // Send a large document as a separate put, which gets a longer timeout and can be written in parts.
       if (waiting.length > 0) await flush();
       try {
         await putInput(scope, input, { wait, ...call });
@@ -87,8 +87,9 @@ export async function putMany(scope, docs, options) {
 }
 
 /**
- * Imports as many documents as a proxy accepts in one request. If it refuses several as too large, there are no
- * results, and the next request is half as large. If it refuses a single one, that gets a put of its own.
+ * Imports as many of `docs` as fit into `proxy.maxChars`, and returns their results. If a proxy refuses the request as
+ * too large, it sets the limit to half the request's size and returns no results, so that the caller tries again. If
+ * the refused request had only one document, it sends that document as a put instead.
  *
  * @param {Scope} scope
  * @param {{ maxChars: number }} proxy
@@ -115,7 +116,8 @@ async function importWithin(scope, proxy, docs, options) {
 }
 
 /**
- * Puts a line that a proxy has refused, because a put can fall back to parts. Returns the line's result or refusal.
+ * Sends a document that was too large for a proxy as a put, because a put, unlike an import, can be written in parts.
+ * Returns the document's result, or its error if it is refused.
  *
  * @param {Scope} scope
  * @param {Line} line
@@ -123,7 +125,7 @@ async function importWithin(scope, proxy, docs, options) {
  * @param {CallOptions} options
  */
 async function putLine(scope, { input }, tooLarge, options) {
-  // A part has at least one snippet.
+  // A document is only split between snippets, so it needs at least two to be written in parts.
   if (input.fields.snippets.length < 2) return { status: 413, code: "body_too_large", detail: tooLarge.detail };
   try {
     await putInput(scope, input, options);
@@ -135,7 +137,8 @@ async function putLine(scope, { input }, tooLarge, options) {
 }
 
 /**
- * Sends documents, and returns the results of the first ones.
+ * Imports documents, and returns their results in order. If there are fewer results than documents, the caller must
+ * send the remaining documents again.
  *
  * @param {Scope} scope
  * @param {Line[]} docs
@@ -152,7 +155,8 @@ async function importLines(scope, docs, options) {
     if (!dropRefusedTime(puts, detail)) continue;
     scope.transport.warnOnce(oldClusterWarning);
     for (const doc of docs) doc.line = JSON.stringify({ id: doc.input.id, ...doc.input.fields });
-    results.length = i; // the later lines are sent again too, because one may have the same id
+    // Resend this line and all later ones, because a later line may have the same id and must be written last.
+    results.length = i;
     break;
   }
   const sum = (/** @type {string} */ name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
@@ -161,7 +165,8 @@ async function importLines(scope, docs, options) {
 }
 
 /**
- * Reads back documents that were put without the vectors they had: a copy loses them, the original doesn't.
+ * Warns if documents that were read without their vectors, and then put, now have none. A document that is written over
+ * its original keeps the stored vectors, but a copy has none. Only reading the documents back shows which has happened.
  *
  * @param {Scope} scope
  * @param {{ id: string, owner?: Owner }[]} written

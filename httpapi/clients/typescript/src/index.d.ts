@@ -21,8 +21,8 @@ export interface SnipdbOptions {
   /** How many milliseconds a call may take, including its retries. Default: 30,000. */
   timeout?: number;
   /**
-   * Makes every unknown option a `TypeError`, which is recommended. Otherwise a call refuses the conditions that it
-   * can't obey, but only warns of an option such as `status`, and ignores it.
+   * Makes every unknown option a `TypeError`, which is recommended. By default, a call throws for a condition that it
+   * doesn't support, such as `where` in `get`. Other unknown options, such as `status`, are ignored with a warning.
    */
   strict?: boolean | undefined;
   /** Replaces the global `fetch`, for example to use a proxy. */
@@ -127,8 +127,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    * Creates or replaces any number of documents, and returns their ids. A refused document doesn't stop the others: a
    * `PutManyError` lists it after they are stored.
    *
-   * In a collection with an owner, a document that was read is stored under that owner, whoever had it before. The same
-   * goes for `put` and `batch`. An owner that you have given it wins: `{ ...doc, owner: ["user", "ben"] }`.
+   * If the collection was opened with an owner, a document that you have read is stored under the collection's owner,
+   * not under its previous owner. The same goes for `put` and `batch`. To choose another owner, set it yourself: `{
+   * ...doc, owner: ["user", "ben"] }`.
    */
   putMany(
     docs: Iterable<DocumentInput<Meta>> | AsyncIterable<DocumentInput<Meta>>,
@@ -183,25 +184,30 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   search(query: string | Vector, options?: SearchOptions<Meta>): Promise<Hits<Meta>>;
 
   /**
-   * Stores a fact once, and returns similar ones, which it may make outdated. To undo a wrong replacement, remember the
-   * replaced text again.
+   * Stores a fact unless it is already stored. The result lists similar facts, which may now be outdated. To undo a
+   * wrong replacement, remember the replaced text again.
    */
   remember(text: string, options?: RememberOptions<Meta>): Promise<Remembered<Meta>>;
 
   /**
-   * Finds the current facts for a question, the best first. Without one, it lists the last changed. A match of a former
-   * version counts for its successor, and the conditions apply to that.
+   * Finds the current facts for a question, best first. Without a question, it lists the most recently changed facts.
+   * If the question matches a former version, the current version is returned instead, provided that it meets the
+   * call's conditions.
    */
   recall(text?: string, options?: RecallOptions<Meta>): Promise<Facts<Meta>>;
 
-  /** Deletes up to 1,000 current facts with their former versions. Given a former version, it deletes only that. */
+  /**
+   * Deletes up to 1,000 current facts together with their former versions. If an id names a former version, only that
+   * version is deleted.
+   */
   forget(ids: ID | Iterable<ID>, options?: CallOptions): Promise<Forgotten>;
 
   /**
    * Changes parts of a document. A change without `content` is one request.
    *
-   * If `change` is a function and somebody else changes the document at the same moment, it is called again with the
-   * new state. If it returns nothing, the document stays as it is, also if it has changed its own copy.
+   * If `change` is a function and somebody else changes the document concurrently, the function is called again with
+   * the new state. Only its return value is stored. If it returns nothing, the stored document stays as it is, even if
+   * the function has modified its argument.
    */
   update(
     id: ID,
@@ -211,10 +217,10 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
     options?: CallOptions,
   ): Promise<Stored<Meta>>;
 
-  /** Merges metadata into that of all documents that match, and returns how many have changed. It isn't atomic. */
+  /** Merges `metadata` into every matching document's metadata, and returns how many have changed. Not atomic. */
   updateMany(options: UpdateManyOptions<Meta>): Promise<number>;
 
-  /** Returns `limit` documents of a list, or fewer at its end. */
+  /** Returns one page of a listing. It has `limit` documents, unless it is the last page. */
   page(options?: ListOptions<Meta>): Promise<Page<Meta>>;
 
   /** Reads all documents, or those that match a filter. */
@@ -224,8 +230,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   count(options?: CountOptions<Meta>): Promise<number>;
 
   /**
-   * Counts the documents by the values of a metadata field, the most frequent first. `limit` keeps the first 1 to 1,000
-   * of any number of values. Without it, more than 1,000 values are the error `limit_exceeded`.
+   * Counts the documents by the values of a metadata field, the most frequent first. With `limit` (1 to 1,000), only
+   * that many values are returned, and the field may have any number of distinct values. Without `limit`, the call
+   * fails with `limit_exceeded` if there are more than 1,000.
    */
   countBy(
     field: string,
@@ -321,9 +328,9 @@ export interface Stored<Meta extends object = Record<string, unknown>> {
   title: string;
   metadata: Meta;
   owner?: Owner;
-  /** Lets `put` tell whether the `owner` of a copy was changed. It is never sent. */
+  /** The owner as read, which lets `put` tell whether you have changed `owner` in a copy. It is never sent. */
   snipdbOwner?: string;
-  /** Lets `put` give a copy the time of the last change. It counts while `createdAt` is as it was read. */
+  /** The timestamps as read, which `put` passes on to a copy. They are ignored if you change `createdAt`. */
   snipdbTimes?: Record<string, string>;
   createdAt: Date;
   updatedAt: Date;
@@ -377,11 +384,11 @@ export type Patch<T> = T extends readonly unknown[]
     ? { [Name in keyof T]?: Patch<T[Name]> | null }
     : T;
 
-/** Where a text stands in an imported file. */
+/** The location of a text in an imported file. */
 export interface Place {
-  /** In a PDF file, counted from 1. */
+  /** The page in a PDF file, counted from 1. */
   page?: number;
-  /** In a presentation. */
+  /** The slide in a presentation. */
   slide?: number;
 }
 
@@ -414,7 +421,7 @@ export interface Hit<Meta extends object = Record<string, unknown>> extends Plac
   title: string;
   metadata: Meta;
   owner?: Owner;
-  /** The times are those of the document. Nodes of older releases send none. */
+  /** This and the next two timestamps belong to the hit's document. Nodes of older releases don't send them. */
   createdAt?: Date;
   updatedAt?: Date;
   expiresAt?: Date;
@@ -440,14 +447,14 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
 
 export interface RememberOptions<Meta extends object = Record<string, unknown>> extends CallOptions {
   /**
-   * These facts become former versions, and pass on the tags, metadata and lifetime that aren't given. If another fact
-   * has replaced one of them first, the error is "revision_mismatch".
+   * These facts become former versions of the new fact. It inherits their tags, metadata and lifetime, except where the
+   * call gives its own. If another fact has replaced one of them first, the error is "revision_mismatch".
    */
   replaces?: ID | Iterable<ID>;
   title?: string;
   tags?: string | readonly string[];
   metadata?: Partial<Meta>;
-  /** The lifetime. */
+  /** The fact expires after this many days. */
   days?: number;
   /** A document that has this id is overwritten. With `new`, the error is "already_exists" instead. */
   id?: ID;
@@ -462,9 +469,9 @@ export interface Remembered<Meta extends object = Record<string, unknown>> {
   owner?: Owner;
   expiresAt?: Date;
   replaced: string[];
-  /** The metadata that it has taken over from the replaced facts. */
+  /** The metadata that the new fact has inherited from the replaced facts. */
   inherited: Partial<Meta>;
-  /** What an overwritten document had besides its text, and this one lacks. */
+  /** If a document was overwritten: what it had, such as a title or metadata, that the new fact lacks. */
   lost?: { title?: string; metadata?: Partial<Meta>; expiresAt?: Date; snippetCount?: number };
   /** Current facts that the text may make outdated. To replace one, call again with its id in `replaces`. */
   similar: Fact<Meta>[];
@@ -478,60 +485,60 @@ export interface RecallOptions<Meta extends object = Record<string, unknown>>
     Pick<SearchOptions<Meta>, "createdSince" | "createdBefore" | "updatedSince" | "updatedBefore"> {
   /** Only facts with all these tags. */
   tags?: string | readonly string[];
-  /** Lists these documents. It excludes a question, `limit` and `cursor`. */
+  /** Lists the documents with these ids. It can't be combined with a question, `limit` or `cursor`. */
   ids?: readonly ID[];
   /** Sorts a list by `savedAt` instead of `updatedAt`. */
   bySaved?: boolean;
   savedSince?: Date;
   savedBefore?: Date;
-  /** Returns former versions themselves. */
+  /** Returns former versions as results of their own, instead of substituting their current versions. */
   history?: boolean;
   /** Continues a list: the `nextCursor` of the previous result. */
   cursor?: string;
   /** Returns every text that matches, such as several turns of a chat. By default, a document is returned once. */
   allSnippets?: boolean;
-  /** Returns only the beginning of longer texts. */
+  /** Truncates each returned text to this many bytes. */
   maxTextBytes?: number;
 }
 
-/** A document with the text that matches best, or else its first one. */
+/** A document with one of its texts: the text that matches the question best, or the first if none has matched. */
 export interface Fact<Meta extends object = Record<string, unknown>> extends Place {
   id: string;
   text: string;
   title?: string;
   metadata: Meta;
   owner?: Owner;
-  /** Which of the document's texts it is. */
+  /** The position of this text among the document's texts. */
   index: number;
   snippetCount: number;
   createdAt: Date;
   updatedAt: Date;
   expiresAt?: Date;
-  /** The last change, except that a copy has that of its original. Nodes of older releases send none. */
+  /** When the fact was last changed. A copy keeps the original's time. Nodes of older releases don't send this. */
   savedAt?: Date;
-  /** From 0 to 1, as in a search. Absent in a list. */
+  /** From 0 to 1, as in a search. Absent if `recall` was called without a question. */
   relevance?: number;
-  /** The former version whose match has counted for this fact. */
+  /** If this fact was found because one of its former versions matched, the id of that version. */
   matchedId?: string;
-  /** The successor, if this is a former version. */
+  /** If this is a former version, the id of the fact that directly replaced it. */
   replacedBy?: string;
-  /** The last successor, if this is a former version. */
+  /** If this is a former version, the id of the newest version. */
   currentId?: string;
 }
 
 export interface Facts<Meta extends object = Record<string, unknown>>
   extends Array<Fact<Meta>>,
     Pick<Hits<Meta>, "warning" | "unembedded" | "corrections"> {
-  /** The result was cut. Continue a list with `nextCursor`. For a question, raise the limit. */
+  /** True if there are more facts. Continue a listing with `nextCursor`. For a question, raise the limit. */
   readonly more: boolean;
   readonly nextCursor?: string;
 }
 
 export interface Forgotten {
   forgotten: string[];
-  /** How many further documents were deleted, as their history. */
+  /** How many former versions of the forgotten facts were deleted with them. */
   formerVersions: number;
-  /** Replaced documents whose text `remember` didn't write. They are current again. */
+  /** The ids of former versions that were kept because `remember` didn't write their text. They are current again. */
   kept: string[];
   notFound: string[];
   notes: string[];
@@ -546,21 +553,24 @@ export interface CallOptions {
   signal?: AbortSignal;
 }
 
-/** By default, the old vectors serve until the new ones are complete. Then the collection switches. */
+/**
+ * By default, searches use the old vectors until the new ones are complete. Then the collection switches to the new
+ * model.
+ */
 export interface ReembedOptions extends CallOptions {
   /** Saves disk: drops the old vectors first, so a snippet is found only by its words until it has a new one. */
   dropFirst?: boolean;
-  /** Ends a change before its switch, and keeps the old model. */
+  /** Aborts a change of model that is still under way, and keeps the old model. */
   cancel?: boolean;
-  /** Switches although the new model has refused over 1 % of the texts. */
+  /** Allows the switch to the new model even though it has refused over 1 % of the texts. */
   confirm?: boolean;
 }
 
 export interface PutOptions extends CallOptions {
   /**
-   * `embedded`: the call returns once the texts have their vectors. It waits while they make progress, within the
-   * `timeout` of the call or the client if you have set one. If the wait ends early, or the collection has no embedder,
-   * the write is still stored, with a warning.
+   * `embedded`: the call returns once the texts have their vectors. It waits as long as new vectors keep arriving, but
+   * no longer than the `timeout` of the call or the client if you have set one. If the wait ends early, or the
+   * collection has no embedder, the write is still stored, with a warning.
    */
   wait?: "embedded";
 }
@@ -568,16 +578,17 @@ export interface PutOptions extends CallOptions {
 export interface FileOptions extends PutOptions {
   /** Tells the format, and is the id of a document that has none. Default: the name of a `File`. */
   name?: string;
-  /** Every document gets this owner, or else the collection's, whatever the file says. */
+  /** Every document gets this owner, whatever the file says. The default is the collection's owner. */
   owner?: OwnerInput;
   /**
-   * false lets the file name its documents' owners, as `ownerField` does. true makes it an error, instead of a warning,
-   * if the node is too old to overrule the file.
+   * By default, `owner` overrides the owners named in the file, and there is a warning if the node is too old to do
+   * that. `true` turns the warning into an error. `false` lets the file name its documents' owners, as `ownerField`
+   * does.
    */
   forceOwner?: boolean;
-  /** Is written with each document, and wins over the file's fields of the same names. */
+  /** Metadata for every document. It overrides fields with the same names in the file. */
   metadata?: object;
-  /** Is written with each document, and wins over the file's expiry. */
+  /** The expiry of every document. It overrides any expiry in the file. */
   expiresAt?: Date | string;
   /** Is put in front of every id. */
   idPrefix?: string;
@@ -586,7 +597,10 @@ export interface FileOptions extends PutOptions {
   titleField?: string;
   textFields?: readonly string[];
   vectorField?: string;
-  /** The field with the owners' ids: "user_id" for the type "user", or "agent/agent_id". */
+  /**
+   * The field that holds the owner's id, as "TYPE/FIELD" ("agent/agent_id"), or as "FIELD" ("user_id") if the owner
+   * type is "user".
+   */
   ownerField?: string;
   /** How a table's ambiguous values, such as 01/02/2024 and 1,234, are read. */
   dates?: "day-first" | "month-first" | "text";
@@ -653,9 +667,9 @@ export interface GetOptions extends ReadOptions {
 export interface FilterOptions<Meta extends object = Record<string, unknown>> {
   where?: Where<Meta>;
   owner?: OwnerInput;
-  /** Only documents that were created then or later. */
+  /** Only documents that were created at or after this time. */
   createdSince?: Date | string;
-  /** Only documents that were created before. */
+  /** Only documents that were created before this time. */
   createdBefore?: Date | string;
   /** Only documents that were changed then or later. */
   updatedSince?: Date | string;
@@ -665,8 +679,8 @@ export interface FilterOptions<Meta extends object = Record<string, unknown>> {
 
 export interface OwnersOptions {
   /**
-   * Only the documents of these owners, instead of the collection's owner. An empty list means the collection's owner,
-   * and is the error `invalid_field` if there is none.
+   * Selects the documents of these owners, instead of those of the collection's owner. An empty list means the
+   * collection's owner. If the collection was opened without one, an empty list fails with `invalid_field`.
    */
   owners?: readonly OwnerInput[];
 }
@@ -685,7 +699,7 @@ export interface UpdateManyOptions<Meta extends object = Record<string, unknown>
   metadata: Patch<Meta>;
 }
 
-/** A part of a list. */
+/** One page of a listing. */
 export interface Page<Meta extends object = Record<string, unknown>> {
   documents: Document<Meta>[];
   /** Where the next page begins, or undefined at the end. */
@@ -696,7 +710,10 @@ export interface ListOptions<Meta extends object = Record<string, unknown>>
   extends FilterOptions<Meta>, OwnersOptions, GetOptions {
   /** Default: `id`, or `updated_at` if that is filtered. */
   order?: "id" | "-id" | "created_at" | "-created_at" | "updated_at" | "-updated_at";
-  /** Sorts by a metadata field instead: `due`, or `-priority` for the highest first. Missing values are last. */
+  /**
+   * An alternative to `order` that sorts by a metadata field: `due`, or `-priority` for the highest first. Documents
+   * without a value come last.
+   */
   orderBy?: string;
   /** The `nextCursor` of a page with the same filter, times and order. */
   cursor?: string | null | undefined;
@@ -737,7 +754,10 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   rerank?: boolean;
   /** false turns the correction of typos off. */
   typos?: boolean;
-  /** false ignores the speakers and the dates that the query names, and doesn't demote long turns. */
+  /**
+   * By default, a search favours the turns of a speaker that the query names, and treats a date in the query as
+   * `around`. A hybrid search also demotes long turns of a conversation. `false` turns all of that off.
+   */
   understand?: boolean;
   /** Prefers new documents, with this half-life: milliseconds, or a string such as `30d`. */
   recency?: number | string;

@@ -5,9 +5,9 @@
  *
  * @typedef {object} Node
  * @property {string} url its base URL, without a slash at the end
- * @property {number} latency the time of the last probe, or of a quicker request since then
- * @property {boolean} suspect a read was slow. Only a probe can tell whether the node or the query was
- * @property {number} failingUntil before this time of performance.now(), a good probe doesn't bring the node back
+ * @property {number} latency the duration of the last probe, or of a later request if that was quicker
+ * @property {boolean} suspect set after a slow read. Only a probe can tell whether the node or the query was slow
+ * @property {number} failingUntil until this performance.now(), the node counts as failing even if it passes a probe
  * @property {number} probeResult
  * @property {number} probedAt
  * @property {number} nextProbe
@@ -17,11 +17,12 @@
 const slowFactor = 2;
 const slowMargin = 30;
 export const probeTimeout = 1500; // enough for a new TLS connection over a round trip of 300 ms
-// A measurement stands for pauseFactor times as long as it took, within these bounds.
+// After a successful probe, the client waits pauseFactor times the probe's duration before it probes that node
+// again. The pause is at least minPause and at most maxPause.
 const pauseFactor = 5;
 const minPause = 1000;
 const maxPause = 30_000;
-// These two latencies rank below all measured ones.
+// These are sentinel latencies, higher than any real one, so that such nodes are chosen last.
 export const failing = 3_600_000; // the node has failed a request, or is not ready
 export const silent = Infinity; // the node has not responded to its probe
 
@@ -53,7 +54,7 @@ export class Nodes {
    *
    * @param {boolean} write
    * @param {ReadonlySet<Node>} tried nodes that have just refused the call
-   * @returns {{ node: Node, due: Node[] }} also the nodes to probe
+   * @returns {{ node: Node, due: Node[] }} `due` lists the nodes that the caller must probe
    */
   pick(write, tried) {
     const leader = this.#leader;
@@ -64,7 +65,8 @@ export class Nodes {
     this.#next++;
     const chosen = /** @type {Node} */ (quick[this.#next % quick.length]);
     const due = this.#list.filter((node) => {
-      // A suspect node is probed beside its next read, so that both wait for the same log index.
+      // A node is suspect after a slow read. Probe it in parallel with its next read, so that the probe waits for the
+      // same log index as the read, and shows whether the node is lagging.
       const slowForReads = node.latency > limit || (node.suspect && node === chosen);
       const inDoubt = node.latency >= failing || (slowForReads && !write);
       return inDoubt && this.size > 1 && performance.now() >= node.nextProbe;
@@ -92,12 +94,12 @@ export class Nodes {
   }
 
   /**
-   * Tells whether a request that has waited for `probeDelay` should leave its node. It should if the node has failed a
-   * probe within that time, and another node has passed one quickly.
+   * Decides whether a request that has waited for `probeDelay` should switch to another node. It should if, within the
+   * last `probeDelay`, its node has failed a probe and another node has passed one quickly.
    *
    * @param {Node} node
    * @param {number} probeDelay
-   * @returns {{ leave: boolean, due: Node[] }} also the nodes to probe
+   * @returns {{ leave: boolean, due: Node[] }} `due` lists the nodes that the caller must probe
    */
   review(node, probeDelay) {
     const fresh = this.#list.filter(({ probedAt }) => performance.now() - probedAt < probeDelay);
@@ -109,7 +111,7 @@ export class Nodes {
 
   /**
    * @param {Node} node
-   * @param {number} result the time of its probe, or failing, or silent
+   * @param {number} result the duration of the node's probe, or one of the constants `failing` and `silent`
    */
   probed(node, result) {
     const now = performance.now();
@@ -121,13 +123,15 @@ export class Nodes {
   }
 
   /**
-   * Records a request that the node has served. Its time includes the work, so it only bounds the latency.
+   * Records a request that the node has served. The duration includes the node's work on the request, so it may lower
+   * the node's estimated latency, but never raises it.
    *
    * @param {Node} node
    * @param {number} began
    */
   served(node, began) {
-    if (began < node.probedAt) return; // a probe that has ended since then knows better
+    // If a probe has finished since the request began, keep the probe's result, which is more up to date.
+    if (began < node.probedAt) return;
     node.latency = Math.min(node.latency, performance.now() - began);
     node.failingUntil = 0;
   }
@@ -141,7 +145,7 @@ export class Nodes {
   }
 
   /**
-   * @param {Node} node it has failed a request
+   * @param {Node} node the node that has failed a request
    * @param {number} wasted how long the request waited until it timed out, or 0
    */
   failed(node, wasted) {
@@ -150,7 +154,8 @@ export class Nodes {
       node.latency = failing;
       node.nextProbe = now + minPause;
     }
-    // Probes miss some faults: a proxy may respond to them itself, and an older node doesn't report its lag.
+    // If a request timed out although the last probe was fine, avoid the node for a while, whatever further probes say.
+    // Probes miss some faults: a proxy may answer them itself, and an older node doesn't report its lag.
     if (wasted > 0 && node.probeResult < failing) node.failingUntil = now + pauseAfter(wasted);
     this.follows(node);
   }

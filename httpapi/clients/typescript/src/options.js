@@ -1,4 +1,5 @@
-// Which options each call has, and what happens to others. Every call passes its options through an OptionCheck.
+// Lists the options of each call, and decides what happens to unknown options. Every call passes its options through an
+// OptionCheck.
 import { conditionNames } from "./conditions.js";
 import { isObject, ownerOf } from "./documents.js";
 import { isCondition, isGuard, resemblesOwner, restricts } from "./restrictions.js";
@@ -22,10 +23,11 @@ const counting = [...read, ...conditionNames, "owners"];
 const ranking = ["ids", "limit", "minRelevance", "recency", "around", "rerank"];
 const upload = [...write, "owner", "forceOwner", "metadata", "expiresAt", "idPrefix"];
 const settings = ["embedder", "analyzer", "metric", "dimension", "approximate", "alpha", "rerank", "quota"];
-// A program may pass the same options to a list and to another call. These don't say which documents are meant.
+// These options don't affect which documents are selected, so a call that doesn't have them can ignore them. That lets
+// a program pass the same options object to `list` and to another call.
 const harmless = [...read, ...presentation];
 
-/** @type {Rule} The node refuses the fields of a body that it doesn't know. */
+/** @type {Rule} Sends an unknown option in the body, where the node refuses fields that it doesn't know. */
 const leaveToNode = (_, value) => (value === null ? "ignore" : "send");
 
 /** @type {Rule} */
@@ -40,18 +42,33 @@ function forChange(name, value, owner) {
   return verdict === "warn" && isGuard(name) ? "refuse" : verdict;
 }
 
-/** @type {Rule} Here `tags` describe a document, and a text as `ids` is the collection's setting. */
+/**
+ * Like forChange, except that two options only cause a warning, because they aren't conditions in a write: `tags`,
+ * which describe the document, and `ids` with a string value, which is a setting of the collection.
+ *
+ * @type {Rule}
+ */
 function forWrite(name, value, owner) {
   const describes = name === "tags" || (name === "ids" && typeof value === "string");
   return describes ? "warn" : forChange(name, value, owner);
 }
 
-/** @type {Rule} The node sees the settings only at the first write, which is too late for a misspelt owner. */
+/**
+ * Leaves unknown settings for the node to check, but refuses conditions and misspellings of `owner` at once. The node
+ * sees the settings only at the first write. Until then, reads would return the documents of all owners.
+ *
+ * @type {Rule}
+ */
 function forSettings(name, value) {
   return forWrite(resemblesOwner(name) ? "owner" : name, value) === "refuse" ? "refuse" : "send";
 }
 
-/** @type {Rule} Released programs pass labels to a deletion, such as a rule's `description`. */
+/**
+ * Refuses an unknown option that may be meant to restrict a deletion. Others only cause a warning, because existing
+ * programs pass objects with descriptive fields, such as the `description` of a retention rule.
+ *
+ * @type {Rule}
+ */
 function allowLabels(name, value) {
   if (harmless.includes(name)) return "ignore";
   return restricts(name, value) || isCondition(name) ? "refuse" : "warn";
@@ -137,7 +154,7 @@ export class OptionCheck {
     const [known, rule] = calls[call];
     /** @type {any} */
     const accepted = {};
-    // A known option may also be inherited, or a getter of a class.
+    // Look up the known names too, because Object.keys misses inherited properties and the getters of a class.
     for (const name of new Set([...known, ...Object.keys(options ?? {})])) {
       const value = /** @type {any} */ (options)?.[name];
       if (value === undefined) continue;
@@ -156,7 +173,8 @@ export class OptionCheck {
   }
 
   /**
-   * Refuses conditions in the second argument of a call that has only one. Other calls have their options there.
+   * Throws if a call that takes only one argument was given conditions in a second one, where they would be ignored.
+   * The mistake is easy to make, because other calls take their options as the second argument.
    *
    * @param {Call} call
    * @param {unknown} argument
@@ -187,7 +205,7 @@ export class OptionCheck {
 }
 
 /**
- * Reports whether a call reaches the same documents whether it obeys an option or not.
+ * Reports whether an option is safe to ignore because it wouldn't narrow the selection, such as `where: {}`.
  *
  * @param {string} name
  * @param {any} value

@@ -1,7 +1,9 @@
-// Writes texts whole, or after a 413 in parts, and puts the stored version back if that fails.
+// Writes texts in one request, or in several ("parts") if that request is refused as too large (413). If a part fails,
+// the previous version of the document is restored.
 //
-// Each part is conditional on the revision of the previous one (optimistic concurrency), so two writers' texts can't be
-// mixed. A conflict that has left the texts alone, such as a patch of the metadata, only changes the expected revision.
+// Each part is conditional on the revision that the previous part produced (optimistic concurrency), so two writers'
+// texts can't be mixed. If somebody else changes the document but not its texts, for example by patching the metadata,
+// the part is retried with the new revision.
 import { queryOf } from "./conditions.js";
 import { timePatches } from "./copies.js";
 import { maxWriteBytes, partsOf, quotaBytes } from "./documents.js";
@@ -18,17 +20,24 @@ import { VectorWait } from "./waiting.js";
  * @import { Request, Write } from "./transport.js"
  * @typedef {Times & { snippets: object[], split?: boolean, owner?: Owner }} Texts the body of a put or an append
  * @typedef {Omit<Request, "body" | "wait"> & { body: Texts }} TextsRequest
- * @typedef {{ revision: number, texts: unknown[], updatedAt: Date, line?: string }} Version line of an export
+ * @typedef {{ revision: number, texts: unknown[], updatedAt: Date, line?: string }} Version
+ *   a stored version of a document. `line` is the document as an export returns it
  */
 
-// A write gets its timeout once for each maxWriteBytes, up to this factor. By default an attempt then has a minute,
-// which is the most that nodes allow.
+// A write's timeout is multiplied by its size in units of maxWriteBytes, up to this factor. At this factor, the default
+// timeout gives each attempt a minute, which is the most that nodes allow.
 const maxTimeoutFactor = 6;
-const maxPartAttempts = 5; // how often the stored version is read, if others keep changing it before the first part
-const maxConflicts = 20; // attempts of one later write, while others change the document but not its texts
-const minUndoTimeout = 30_000; // milliseconds; a short timeout of the call must not cost the stored text
+// The maximum number of attempts to read the stored version and write the first part, if other writers keep changing
+// the document in between.
+const maxPartAttempts = 5;
+// The maximum number of attempts for each write after the first part, if other writers keep changing the document
+// without touching its texts.
+const maxConflicts = 20;
+// An undo gets at least this many milliseconds, so that a short call timeout can't cause the old text to be lost.
+const minUndoTimeout = 30_000;
 const maxBatch = 1000; // operations
-// What a line of an export has before its snippets is put back unparsed, so numbers keep their digits.
+// To restore a document, the client cuts its exported JSON at this field, and sends everything before the cut verbatim.
+// Parsing and encoding it again could round numbers in the metadata.
 const snippetsField = ',"snippets":';
 const timeWarning = (/** @type {string} */ id) =>
   `check the saved_at and expires_at of document ${JSON.stringify(id)}, which couldn't be set after its parts`;
@@ -62,7 +71,8 @@ export function putInput(scope, { id, fields, bytes }, options) {
 export async function storeTexts(scope, { wait, ...request }, id, bytes) {
   const { method, body, timeout = scope.transport.timeout } = request;
   const vectorWait = new VectorWait(scope, request);
-  // The first part keeps the idempotency key: an earlier attempt may have stored the whole at another node.
+  // The first part reuses the idempotency key of the whole write. An earlier attempt through another node may have
+  // stored everything, and the first part must not be applied on top of that.
   const shared = { key: newID(), mayBeApplied: false };
   try {
     const whole = { ...request, shared, wait: wait === "embedded", timeout: sizeFactor(bytes) * timeout };
@@ -81,7 +91,7 @@ export async function storeTexts(scope, { wait, ...request }, id, bytes) {
   return stored;
 }
 
-/** The conditional writes to one document, and what they have stored so far. */
+/** Writes the parts of one document with conditional requests, and tracks what has been stored so far. */
 class Writer {
   #scope;
   #id;
@@ -93,7 +103,7 @@ class Writer {
   #revision = 0;
   /** @type {unknown[]} */
   #texts = [];
-  #snippetCount = 0; // it differs from the number of texts if the nodes split them
+  #snippetCount = 0; // differs from #texts.length if the nodes split the texts
   /**
    * A write with an unknown outcome, and the document's texts if it is applied.
    *
@@ -114,7 +124,10 @@ class Writer {
     this.#call = { signal: whole.signal, timeout: whole.timeout ?? scope.transport.timeout };
   }
 
-  /** Repeats the write with its first part only, and appends the others. After any exception, it undoes that. */
+  /**
+   * Resends the refused write with only its first part, then appends the other parts. After any exception, the parts
+   * written so far are undone.
+   */
   async run() {
     const { body } = this.#whole;
     const [first = [], ...others] = partsOf(body.snippets);
@@ -131,7 +144,7 @@ class Writer {
       throw this.#revision || this.#inDoubt ? await this.#undoAfter(error, count) : error;
     }
     if (!body.created_at && !body.expires_at) return stored;
-    this.#call.signal = undefined; // the texts are complete, and are to get their times
+    this.#call.signal = undefined; // all texts are stored, so set the timestamps even if the caller aborts now
     const replaced = this.#old?.line && { ...JSON.parse(this.#old.line), updatedAt: this.#old.updatedAt };
     return (await this.#keepTimes(body, replaced)) ?? stored;
   }
@@ -154,7 +167,8 @@ class Writer {
       });
       if (!old && !isPut) throw missing(this.#id);
       this.#old = old;
-      // Without a condition, an undo could lose what another writer stores in between.
+      // Make the first part conditional on the version just read. Otherwise another writer could store a version in
+      // between, which an undo would replace with the older one.
       const condition = old ? { revision: old.revision } : { absent: true };
       const texts = [...(old && !isPut ? old.texts : []), ...contentsOf(snippets)];
       try {
@@ -167,7 +181,8 @@ class Writer {
           throw amended(/** @type {SnipdbError} */ (error), { code: "owner_conflict", status: 409 });
         }
       }
-      shared.key = newID(); // the nodes have stored their refusal under the old key
+      // The retry needs a new idempotency key, because the nodes have stored their refusal under the old key.
+      shared.key = newID();
     }
   }
 
@@ -181,8 +196,8 @@ class Writer {
   }
 
   /**
-   * Gives parts the times of one put, and returns the document if that has changed it. The texts are stored already, so
-   * a failure only causes a warning.
+   * Patches the document's timestamps to those that a single put would have set. Returns the patched document, or
+   * undefined if no patch was applied. The texts are already stored, so a failure only causes a warning.
    *
    * @param {Texts} put
    * @param {Replaced} [old]
@@ -190,12 +205,14 @@ class Writer {
   async #keepTimes(put, old) {
     let patched;
     try {
-      const { snippets } = (old && put.split && (await this.#read())) || put; // only the nodes know how they are split
+      // If the nodes have split the texts, compare the stored snippets: the client can't predict the split.
+      const { snippets } = (old && put.split && (await this.#read())) || put;
       for (const body of timePatches({ ...put, snippets }, old)) {
         patched = await this.#write({ method: "PATCH", path: this.#path, body }, this.#texts);
       }
     } catch (error) {
-      // With these codes, the cluster is too old for saved_at, or the texts have changed since.
+      // These codes need no warning. They mean that the cluster is too old for saved_at, or that somebody else has
+      // since changed the texts or deleted the document.
       const isExpected = hasCode(error, "invalid_json", "invalid_field", "revision_mismatch", "not_found");
       if (!isExpected) this.#scope.transport.warnOnce(timeWarning(this.#id));
     }
@@ -203,7 +220,8 @@ class Writer {
   }
 
   /**
-   * Undoes the parts, and returns the error for the caller. That, or a warning, says what has become of the document.
+   * Undoes the parts, and returns the error to throw. A SnipdbError is amended to say what has become of the document.
+   * With any other error, a failed undo is reported in a warning.
    *
    * @param {unknown} error
    * @param {number} count how many texts are known to be stored
@@ -215,22 +233,26 @@ class Writer {
       : "the beginning alone may be stored";
     const state = failure ? `${partly}, and undoing that has failed: ${failure}` : "the earlier parts were undone";
     if (error instanceof SnipdbError) {
-      const outcome = failure ? "unknown" : "not_applied"; // which promises that the old version is there
+      const outcome = failure ? "unknown" : "not_applied"; // "not_applied" promises that the old version is stored
       return amended(error, { detail: `${error.detail}; ${state}`, outcome, id: this.#id });
     }
     if (failure) console.warn(`snipdb: document ${JSON.stringify(this.#id)}: ${state}`);
     return error;
   }
 
-  /** Brings the stored version back, or deletes a new document, unless somebody else has changed the texts. */
+  /**
+   * Restores the previous version, or deletes the document if it is new. The undo fails if somebody else has changed
+   * the texts meanwhile.
+   */
   async #undo() {
     const old = this.#old;
     const timeout = Math.max(this.#call.timeout, minUndoTimeout);
     const forWrites = sizeFactor(old?.line?.length ?? 0) * timeout;
     this.#scope = this.#scope.until(performance.now() + timeout + forWrites);
-    this.#call = { timeout, signal: undefined }; // an abort must not cost the text
-    // A first part may still be on its way, and texts that the nodes have split can't be recognized. Repeating the
-    // write with its idempotency key tells its result.
+    this.#call = { timeout, signal: undefined }; // ignore an abort, or the old text would be lost
+    // Reading the document usually shows whether a write with an unknown outcome was applied. That doesn't work for the
+    // first part, which may still be in flight, or for texts that the nodes split, which no longer equal what was sent.
+    // In those cases, repeat the write with the same idempotency key to learn its result.
     if (this.#inDoubt && (this.#whole.body.split || !this.#revision)) {
       try {
         await this.#attempt(this.#inDoubt.request, this.#inDoubt.texts);
@@ -246,7 +268,8 @@ class Writer {
   }
 
   /**
-   * Stores a line of an export in as few writes as pass.
+   * Restores a document from its exported line. The first request has all snippets, and each 413 halves the number of
+   * snippets per request.
    *
    * @param {string} line
    */
@@ -275,7 +298,7 @@ class Writer {
   /**
    * Deletes the snippets that were appended.
    *
-   * @param {number} length how many stay
+   * @param {number} length the number of snippets to keep
    */
   async #truncate(length) {
     const target = { op: "delete_snippet", id: this.#id, owner: this.#scope.owner };
@@ -292,10 +315,10 @@ class Writer {
   }
 
   /**
-   * Sends a write, on condition that the document still has this writer's texts.
+   * Sends a write, on condition that nobody else has changed the document's texts.
    *
    * @param {Relative} request
-   * @param {unknown[]} texts those of the document afterwards
+   * @param {unknown[]} texts the document's texts after the write
    */
   #write(request, texts) {
     return this.#whileOwn(() => {
@@ -305,7 +328,7 @@ class Writer {
   }
 
   /**
-   * Repeats a conditional write after each conflict that has left the texts alone.
+   * Runs a conditional write. After a revision conflict it retries, unless the other writer has changed the texts.
    *
    * @template Result
    * @param {() => Promise<Result>} write
@@ -322,7 +345,8 @@ class Writer {
   }
 
   /**
-   * Sends a write, and records its result. An exception other than a certain refusal leaves the write in doubt.
+   * Sends a write, and records its result. After an exception, the write is recorded as possibly applied ("in doubt"),
+   * unless the error proves that it was refused.
    *
    * @param {Relative} request
    * @param {unknown[]} texts
@@ -340,7 +364,10 @@ class Writer {
     }
   }
 
-  /** Reads the document, and takes its revision if its texts are still this writer's. */
+  /**
+   * Reads the document, and reports whether its texts are still those that this writer has stored. If so, the next
+   * write expects the document's current revision.
+   */
   async #adoptRevision() {
     const found = await this.#read();
     if (!found) return false;
@@ -351,7 +378,9 @@ class Writer {
       this.#record(found, this.#inDoubt.texts);
       return true;
     }
-    // The revisions of the snippets also cover texts that the nodes have split. But a client's vector raises one.
+    // The texts are unchanged if no snippet is newer than this writer's last write, or if their contents are equal.
+    // Both checks are needed. Contents differ if the nodes have split the texts, and a snippet's revision also rises
+    // when a client only sets its vector.
     const isUntouched =
       snippets.length === this.#snippetCount && snippets.every(({ revision }) => revision <= this.#revision);
     if (!this.#revision || !(isUntouched || has(this.#texts))) return false;
@@ -371,17 +400,19 @@ class Writer {
     this.#revision = revision;
     this.#snippetCount = snippetCount;
     this.#texts = texts;
-    this.#inDoubt = undefined; // its condition can't hold any more
+    // A write that was in doubt can no longer be applied, because it expects an older revision.
+    this.#inDoubt = undefined;
   }
 }
 
 /**
- * Reads what an undo needs of a document. Only an export has all that a put needs, but it has no revision. It is read
- * second, so a write on condition of that revision proves that both belong together.
+ * Reads the stored version of a document, so that an undo can restore it. This takes two reads: a get for the revision,
+ * and then an export, which has all the data to restore but no revision. If a write that is conditional on the revision
+ * succeeds later, the document can't have changed between the two reads.
  *
  * @param {Scope} scope
  * @param {string} id
- * @param {object[] | undefined} texts the snippets that are to replace its own; none for an append
+ * @param {object[] | undefined} texts the new snippets of a put, or undefined for an append
  * @param {CallOptions} options
  * @returns {Promise<Version | null>}
  */
@@ -391,7 +422,7 @@ async function storedVersion(scope, id, texts, options) {
     if (!found) return null;
     const version = { revision: found.revision, texts: contentsOf(found.snippets), updatedAt: found.updatedAt };
     const exported = exportedLine(scope, found, options);
-    // The undo of an append needs the line only for its time.
+    // Undoing an append needs the exported line only to restore timestamps, so a failed export is tolerated.
     if (!texts) return { ...version, line: await exported.catch(() => undefined) };
     const line = await exported;
     if (!line) continue;
@@ -403,7 +434,7 @@ async function storedVersion(scope, id, texts, options) {
 }
 
 /**
- * Returns a document's line of an export, unless it has changed since it was read.
+ * Exports one document and returns its line. Returns undefined if the document has changed since it was read.
  *
  * @param {Scope} scope
  * @param {Pick<Document, "id" | "owner" | "updatedAt">} found
@@ -416,7 +447,7 @@ async function exportedLine(scope, { id, owner, updatedAt }, options) {
   const withTimes = new URLSearchParams([...query, ["with_saved_at", "true"]]);
   const read = { path: "/export", consistency: "linearizable", asText: true, ...options };
   const { body } = await scope.call({ method: "GET", ...read, query: withTimes }).catch((error) => {
-    if (!hasCode(error, "invalid_parameter")) throw error; // which an older cluster responds with
+    if (!hasCode(error, "invalid_parameter")) throw error; // an older cluster refuses with_saved_at
     return scope.call({ method: "GET", ...read, query });
   });
   return body.split("\n").slice(0, -1).find((/** @type {string} */ line) => {
@@ -426,8 +457,9 @@ async function exportedLine(scope, { id, owner, updatedAt }, options) {
 }
 
 /**
- * Refuses to replace a document of an owner that is above its quota and would stay so. The first part would pass if
- * it is smaller. But the last wouldn't, and neither would the stored version.
+ * Refuses to replace a document if its owner is over quota, both now and after the replacement. The nodes would accept
+ * the first part if it shrinks the document. They would then refuse a later part, and also the undo, which would leave
+ * the document truncated.
  *
  * @param {Scope} scope
  * @param {number} growth bytes
@@ -436,7 +468,8 @@ async function exportedLine(scope, { id, owner, updatedAt }, options) {
 async function checkQuota(scope, growth, options) {
   const { body } = await scope.call({ method: "GET", path: "", ...options }).catch((error) => {
     if (!hasCode(error, "forbidden")) throw error;
-    // A token for one owner gets the settings only as the response to a put that changes nothing.
+    // A token that is limited to one owner may not GET the settings. It may send an empty PUT, which changes nothing
+    // and returns them.
     return scope.call({ method: "PUT", path: "", body: {}, write: true, ...options });
   });
   const limit = body.quota?.bytes;

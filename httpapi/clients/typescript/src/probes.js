@@ -3,10 +3,10 @@ import { failing, probeTimeout, silent } from "./nodes.js";
 /** @import { Node, Nodes } from "./nodes.js" */
 
 const requestProbeDelay = 500; // milliseconds that a request waits before its node is probed, and between probes
-const pollProbeDelay = 3000; // the same for a long poll, which is expected to wait
+const pollProbeDelay = 3000; // the probe delay for a long poll, which is expected to wait
 const reviewsPerDelay = 5;
 const idleCheck = 100; // how often a probe checks whether it is still needed
-const newConnectionTrips = 3; // TCP, TLS and the request
+const newConnectionTrips = 3; // the round trips of a request on a new connection: TCP, TLS and the request itself
 const consistencyNames = ["consistency", "min_index", "max_staleness"];
 
 /** The probes that measure nodes, and the failure detector of attempts. */
@@ -16,7 +16,7 @@ export class Probes {
   #headers;
   /** @type {Set<Node>} */
   #probing = new Set();
-  #attempts = 0; // under way
+  #attempts = 0; // the number of attempts in progress
 
   /**
    * @param {Nodes} nodes
@@ -30,10 +30,10 @@ export class Probes {
   }
 
   /**
-   * Probes nodes in the background, unless that is under way.
+   * Probes nodes in the background. Skips a node that is already being probed.
    *
    * @param {Node[]} nodes
-   * @param {URLSearchParams} query of the request whose consistency the probes get
+   * @param {URLSearchParams} query the request's query, from which the probes copy the consistency parameters
    */
   start(nodes, query) {
     for (const node of nodes) {
@@ -48,12 +48,12 @@ export class Probes {
   }
 
   /**
-   * Has the node of an attempt probed while the attempt waits.
+   * Probes an attempt's node periodically while the attempt waits for its response.
    *
    * @param {Node} node
    * @param {URLSearchParams} query
    * @param {boolean} longPoll
-   * @param {(reason: Error) => void} abandon called at each review that finds a better node
+   * @param {(reason: Error) => void} abandon called whenever the probes show that the request should switch nodes
    * @returns {() => void} to call when the attempt has ended
    */
   watch(node, query, longPoll, abandon) {
@@ -74,7 +74,8 @@ export class Probes {
   }
 
   /**
-   * Returns how long a node takes to get ready for a read with that consistency, or failing, or silent.
+   * Measures how long a node takes to become ready for a read with the given consistency. Returns `failing` if the node
+   * responds with a server error, and `silent` if it doesn't respond.
    *
    * @param {Node} node
    * @param {string} consistency
@@ -85,7 +86,8 @@ export class Probes {
     let checkedAt = began;
     const took = () => performance.now() - began;
     const abort = new AbortController();
-    // A fetch keeps the process alive. So without a call under way, a probe ends once the node has proved slow.
+    // A pending fetch keeps the process from exiting. So if no call is in progress, abort the probe as soon as it has
+    // taken long enough to show that the node is slow.
     const check = () => {
       // The time for which the event loop was blocked doesn't count against the node.
       began += Math.max(performance.now() - checkedAt - idleCheck, 0);
@@ -95,7 +97,7 @@ export class Probes {
       else timer = setTimeout(check, idleCheck);
     };
     let timer = setTimeout(check, idleCheck);
-    const fetch = this.#fetch; // browsers refuse it as a method of another object
+    const fetch = this.#fetch; // browsers throw if fetch is called as a method of another object
     try {
       const response = await fetch(`${node.url}/readyz${consistency && "?"}${consistency}`, {
         method: "GET",

@@ -1,9 +1,10 @@
-// The MCP server has the same lists for `restricts`, and ../../option-names.json tests both.
+// Guesses from an unknown option's name whether it is meant to restrict a call. The MCP server has a copy of the word
+// lists that `restricts` uses. Both copies are tested against ../../option-names.json.
 
 /** @param {string[]} lines of alternatives, separated by spaces */
 const anyOf = (...lines) => lines.join(" ").replaceAll(" ", "|");
 
-// These match anywhere in a name, so that it needs no separators.
+// These stems match anywhere in an option's name, even if the name doesn't separate its words.
 const stems = anyOf(
   "limit ^max count offset cursor keep retain retention skip amount quantity sample preserv protect",
   "dry preview simulat pretend whatif noop only rehears",
@@ -14,7 +15,7 @@ const stems = anyOf(
   "earlier later between within recent stale",
 );
 
-// These match whole words, because they are also parts of harmless ones, as "id" is of "provider".
+// These match only as whole words, because they also occur inside harmless words, like "id" in "provider".
 const words = anyOf(
   "n k max min top first last take most size cap num number page",
   "test testing trial fake mock check plan validate soft (no|not|dont|donot|never)delete",
@@ -24,18 +25,20 @@ const words = anyOf(
   "second minute hour day week month year",
 );
 
-// These say nothing alone, but join those words in a name without separators, such as "batchsize".
+// These words don't suggest a restriction on their own. They are listed so that `words` are also recognized in
+// compounds without separators, such as "batchsize" ("batch" + "size").
 const fillers = anyOf("is per up prior ago run mode batch list row item record session memory");
 
 const restrictingStem = new RegExp(stems, "i");
 const restrictingWord = new RegExp(`^(${fillers})*(${words})s?((${words}|${fillers})s?)*$`, "i");
-// A switch that asks for the deletion if it is true, and forbids it otherwise.
+// Options such as `confirm`. Any value other than true means "don't really delete", and must not be ignored.
 const consent = /^(confirm|permanent|hard|commit|execute|apply)/i;
-// These have a restricting word, but describe the request and not its documents.
+// These names contain a restricting word, like "id" in "requestid", but are harmless: they describe the request, and
+// don't select documents.
 const aboutRequest = /^((request|trace|span|correlation)id|idempotencykey|useragent|max(retries|attempts))$/;
 
 /**
- * Returns a word, and its forms with one letter left out. A word and a typo of it have one of these in common.
+ * Returns a word and all its variants with one letter left out. Two words that differ by one typo share a variant.
  *
  * @param {string} word
  */
@@ -53,7 +56,8 @@ export function restricts(name, value) {
   if (consent.test(name) && value !== true) return true;
   const parts = name.match(/[A-Z]?[a-z]+|[A-Z]+s?/g) ?? [];
   const joined = parts.join("").toLowerCase();
-  if (!joined) return true; // nothing shows that it is harmless: it may be an index in a list of ids
+  // A name without letters may be an array index, if the caller has passed a list of ids as the options.
+  if (!joined) return true;
   if (aboutRequest.test(joined)) return false;
   if (variants(joined).some((variant) => typos.has(variant))) return true;
   return restrictingStem.test(joined) || [joined, ...parts].some((word) => restrictingWord.test(word));
@@ -63,8 +67,9 @@ export function restricts(name, value) {
 export const resemblesOwner = (name) => variants(name).some((variant) => variants("owner").includes(variant));
 
 /**
- * Returns a test for some names, in any case, with or without underscores, or with two adjacent letters swapped. Other
- * typos would also match ordinary words, such as "lower" for "owner".
+ * Returns a function that tests whether a name is one of `names`. It ignores case and underscores, and tolerates two
+ * swapped adjacent letters. It tolerates no other typos, because ordinary words would then match, such as "lower" for
+ * "owner".
  *
  * @param {string[]} names
  */
@@ -75,11 +80,11 @@ function matcherOf(names) {
   return (/** @type {string} */ name) => forms.has(name.replaceAll("_", "").toLowerCase());
 }
 
-/** Matches the conditions that some read obeys, in the client or in the HTTP API. */
+/** Matches the names of options that select documents in at least one read, in this client or in the HTTP API. */
 export const isCondition = matcherOf([
   "ids", "tags", "where", "filter", "owner", "owners", "ownertype", "ownerid", "createdsince", "createdbefore",
   "updatedsince", "updatedbefore", "savedsince", "savedbefore",
 ]);
 
-/** Matches the options that would hold a write back, but mean nothing to a read. */
+/** Matches the names of options that are meant to keep a write from being applied. A read can ignore them. */
 export const isGuard = matcherOf(["revision", "dryrun"]);

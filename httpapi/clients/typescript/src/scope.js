@@ -12,10 +12,12 @@ import { idOf } from "./values.js";
  * @typedef {Pick<ListOptions, keyof GetOptions | "texts" | "onMissingShards">} PageOptions
  */
 
-const maxIDChars = 6000; // characters of the ids in a URL: proxies refuse a first line of more than 8 KiB
-const shortestTimeout = 3000; // of a request shortly before a deadline; with less, a healthy node would seem down
+const maxIDChars = 6000; // limits the ids in one URL, because proxies refuse a request line of more than 8 KiB
+// The minimum timeout of a request in milliseconds, even if the deadline is closer. With less, a healthy node could
+// time out and be marked as down.
+const shortestTimeout = 3000;
 
-/** A collection as one owner sees it: the requests that all calls are built from. */
+/** The low-level requests on a collection, optionally limited to one owner. The public calls are built on them. */
 export class Scope {
   /**
    * @param {object} fields
@@ -56,7 +58,7 @@ export class Scope {
   async store(request, check) {
     const { method, body } = request;
     const write = { ...request, write: true };
-    const isPut = method === "PUT" && typeof body === "object"; // which has the owner in its body
+    const isPut = method === "PUT" && typeof body === "object"; // a put names the owner in its body, not in the query
     const reply = await (isPut ? this.sendPuts(write, [body]) : this.byID(write, check));
     warnOfVectors(Number(reply.headers.get("X-Snipdb-Reembedded")), Number(reply.headers.get("X-Snipdb-Other-Model")));
     return { stored: fromJSON(reply.body ?? {}), reply };
@@ -128,14 +130,15 @@ export class Scope {
   }
 
   /**
-   * Sends a request that names documents by id, and names the owner in it.
+   * Sends a request that selects documents by id, with this scope's owner added to the query.
    *
-   * The owner is always named, because the collection may have ids per owner whatever it was opened with. A node of an
-   * older release refuses that. Its cluster has only global ids, so the request is repeated without the owner, and the
-   * client must compare the owner itself.
+   * The owner is always sent, because the collection may have ids per owner even if it wasn't opened with that setting.
+   * A node of an older release refuses the owner. Its cluster has only global ids, so the request is repeated without
+   * the owner, and the client must check ownership itself. If `check` is given, this method does so before the repeat:
+   * it fails with "not_found" unless that document belongs to the owner.
    *
    * @param {Relative} request
-   * @param {string} [check] the id of a document whose owner is compared here in that case
+   * @param {string} [check] the id of the document whose owner is checked
    * @returns {Promise<Reply>}
    */
   async byID(request, check) {
@@ -155,10 +158,11 @@ export class Scope {
   }
 
   /**
-   * Sends a write with puts, and repeats it without each time that the cluster is too old for.
+   * Sends a write that contains puts. If the cluster is too old for saved_at or renewed_at, it removes that field and
+   * retries.
    *
    * @param {Relative} request
-   * @param {object[]} puts those of its body, from which the times are removed
+   * @param {object[]} puts the puts within the request's body, which are modified in place
    */
   async sendPuts({ shared = { key: newID(), mayBeApplied: false }, ...request }, puts) {
     for (;;) {
@@ -168,7 +172,9 @@ export class Scope {
         if (!(error instanceof SnipdbError) || !dropRefusedTime(puts, error.detail)) throw error;
       }
       this.transport.warnOnce(oldClusterWarning);
-      if (!shared.mayBeApplied) shared.key = newID(); // otherwise only the same key keeps it from being applied twice
+      // The changed body gets a new idempotency key, unless an earlier attempt may have been applied. In that case only
+      // the old key keeps the write from being applied twice.
+      if (!shared.mayBeApplied) shared.key = newID();
     }
   }
 
@@ -200,7 +206,8 @@ export class Scope {
 }
 
 /**
- * Warns of the vectors of a write that the collection could not simply take.
+ * Warns if a write had vectors that were dropped for the collection's embedder to recompute (`reembedded`), or vectors
+ * from a different model than the embedder's (`otherModel`).
  *
  * @param {number} reembedded
  * @param {number} otherModel
@@ -216,13 +223,13 @@ export function warnOfVectors(reembedded, otherModel) {
 export const collectionPath = (name) => `/v1/collections/${inPath(name)}`;
 
 /**
- * A request with a path below that of the collection, and with a body that need not be encoded yet.
+ * A request whose path is relative to the collection's path, and whose body may still be an unencoded object.
  *
  * @typedef {Omit<Request, "body"> & { body?: object | string }} Relative
  */
 
 /**
- * Reports whether a node takes no owner in a request by id, as those of older releases don't.
+ * Reports whether the error comes from an older node that doesn't accept an owner in a request by id.
  *
  * @param {unknown} error
  */
@@ -234,7 +241,7 @@ export const missing = (id) =>
   new SnipdbError("there is no such document", { code: "not_found", status: 404, outcome: "not_applied", id });
 
 /**
- * Returns a name as a part of a path.
+ * Escapes a name for use as a segment of a URL path.
  *
  * @param {string} name
  */

@@ -101,12 +101,13 @@ export class Settings {
     if (action) {
       await this.#call({ ...options, method: "POST", body: JSON.stringify(settings), write: true }, `/${action}`);
     } else {
-      await this.info(options).catch(failBeforeWrite); // a PUT would create it
+      // Fail if the collection doesn't exist, because the PUT would create it.
+      await this.info(options).catch(failBeforeWrite);
       await this.put(settings, options);
     }
     for (const [name, value] of Object.entries(given(settings))) if (name in this.#wanted) this.#wanted[name] = value;
     const info = await this.info(options);
-    // The wanted embedder may be that of the model that was given up.
+    // After a cancelled change of model, the wanted settings may still name the abandoned embedder.
     if (settings.cancel && "embedder" in this.#wanted) this.#wanted["embedder"] = info.embedder;
     return info;
   }

@@ -18,7 +18,7 @@ export class Snipdb {
   constructor(options) {
     const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, strict = false } = options;
     this.#endpoints = [endpoints].flat();
-    const token = options.token?.trim(); // files with a token end with a line break
+    const token = options.token?.trim(); // a token that was read from a file usually ends with a line break
     this.#transport = new Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
     this.#ownTimeout = options.timeout;
     this.#check = new OptionCheck(strict, this.#transport);

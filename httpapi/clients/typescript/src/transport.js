@@ -10,7 +10,7 @@ import { revisionOf } from "./values.js";
  */
 
 /**
- * A call of the API. All attempts send the same.
+ * A request to the API. Every attempt sends the same request.
  *
  * @typedef {object} Request
  * @property {"GET" | "PUT" | "POST" | "PATCH" | "DELETE"} method
@@ -18,15 +18,15 @@ import { revisionOf } from "./values.js";
  * @property {URLSearchParams} [query]
  * @property {string | Blob} [body]
  * @property {string} [type] of the body, if it isn't JSON
- * @property {boolean} [write] it goes to the leader, with a key, so that it is applied once
- * @property {number} [revision] what it changes must have this revision
- * @property {boolean} [absent] it must not exist
+ * @property {boolean} [write] send it to the leader, with an idempotency key so that it is applied only once
+ * @property {number} [revision] apply the write only if its target has this revision
+ * @property {boolean} [absent] apply the write only if its target doesn't exist
  * @property {boolean} [advancesSession] later reads must include the log index of the response, as after a write
- * @property {boolean} [wait] the texts that it writes are to have their vectors
+ * @property {boolean} [wait] ask the node to wait until the written texts have their vectors
  * @property {boolean} [asText] the body of a successful response isn't parsed
  * @property {boolean} [slow] one attempt may take all the time of the call
  * @property {number} [maxWait] for a long poll: how many milliseconds the node may hold it, in addition to `timeout`
- * @property {Write} [shared] with other forms of the same write
+ * @property {Write} [shared] the idempotency key and state, shared with fallback requests for the same write
  * @property {string} [consistency] of a read. Default: it sees the client's own writes
  * @property {number} [timeout] milliseconds
  * @property {AbortSignal} [signal]
@@ -63,17 +63,18 @@ import { revisionOf } from "./values.js";
  * @property {number} status
  * @property {Headers} headers
  * @property {any} body
- * @property {number} index the state that it shows
+ * @property {number} index the log index of the state that the response reflects
  * @property {unknown} [lost] why there is no response
  * @property {string} [refusal] why no node has got the whole request
- * @property {boolean} [late] it was given up after its time
- * @property {boolean} [abandoned] it has left its node for a better one
+ * @property {boolean} [late] the attempt has timed out
+ * @property {boolean} [abandoned] the client has cancelled the attempt to switch to a healthier node
  */
 
 const maxAttempts = 10; // not counting those that cost the cluster nothing
 const maxHops = 2; // to leaders that nodes name; during an election two may name each other
-// How often a call may leave a node. The request itself may be what makes the probes fail, as under a limit of
-// connections, and would then never get to its end.
+// How many times a call may abandon a pending attempt and switch to another node. The request itself may be what makes
+// the probes fail, for example by occupying the only allowed connection. Without a limit, such a request would be
+// abandoned every time and never finish.
 const maxLeaves = 2;
 const attemptShare = 3; // an attempt gets this part of the call's time, so that a node that hangs doesn't take it all
 const firstDelay = 100; // milliseconds; the bound of the random delay doubles from here
@@ -116,7 +117,8 @@ export class Transport {
       }
       if (lower !== "authorization" || !options.token) this.#headers[name] = value;
     }
-    // With this profile, documents have the times that a copy needs. Older nodes ignore it.
+    // "profile=times" asks for each document's renewed_at and saved_at, so that a copy of the document can keep those
+    // times. Older nodes ignore the profile.
     this.#headers["Accept"] ??= "application/json;profile=times, */*";
     if (options.token) this.#headers["Authorization"] = `Bearer ${options.token}`;
     this.#nodes = new Nodes(options.endpoints);
@@ -145,7 +147,8 @@ export class Transport {
     const { write = false, signal, shared } = request;
     let deadline = performance.now() + (request.timeout ?? this.#options.timeout);
     const left = () => deadline - performance.now();
-    // A silent node may only be busy, so it is the last resort once the others have refused for long.
+    // A node that doesn't respond to probes may only be busy. Try it as a last resort, once the other nodes have been
+    // refusing the call for as long as one attempt may take.
     const trySilentAt = performance.now() + left() / attemptShare;
     const init = this.#prepare(request);
     const inBody = bodyForm(init);
@@ -177,7 +180,8 @@ export class Transport {
       }
       attempts++;
       if (reply.abandoned) leaves++;
-      // An aborted read counts too, or an application with short deadlines would never find a frozen node.
+      // Record the wait even if the read was cancelled. Otherwise an application with short deadlines would cancel
+      // every read from a frozen node, and the client would never notice that the node is slow.
       if (!write && !maxWait) this.#nodes.waited(node, performance.now() - sentAt);
       signal?.throwIfAborted();
       this.#measure(node, write, reply, sentAt);
@@ -238,7 +242,7 @@ export class Transport {
   }
 
   /**
-   * Records what an attempt has shown about its node.
+   * Updates what the client knows about a node from the outcome of an attempt.
    *
    * @param {Node} node
    * @param {boolean} write
@@ -285,7 +289,7 @@ export class Transport {
    * @param {Node} node
    * @param {Request} request
    * @param {Prepared} init
-   * @param {number} left the milliseconds that the call has
+   * @param {number} left the milliseconds until the call's deadline
    * @param {boolean} mayLeave whether to give up on a node that fails a probe
    * @param {number} [maxWait] further milliseconds, for which the node may hold a long poll
    * @returns {Promise<Reply>}
@@ -303,7 +307,8 @@ export class Transport {
     const timer = setTimeout(stop, maxWait + time);
     signal?.addEventListener("abort", stop);
     let abandoned = false;
-    let stayUntil = 0; // results of an import prove more than a probe can
+    // While results of an import keep arriving, the attempt stays with its node, even if probes fail.
+    let stayUntil = 0;
     const progressed = () => void (stayUntil = performance.now() + probeTimeout);
     const endWatch = this.#probes.watch(node, init.query, maxWait > 0, (reason) => {
       if (!mayLeave || performance.now() < stayUntil) return;
@@ -512,7 +517,8 @@ function resultsOf(headers, lines) {
   const results = again < 0 ? lines : lines.slice(0, again);
   const index = Math.max(0, ...results.map(({ revision = 0 }) => revision));
   const first = lines[0];
-  // The headers were sent before the node had seen a line, so its warning is in the last one.
+  // The node sends the response headers before it reads any document. So an import's warning comes in the last line of
+  // the response instead of in a header.
   const warning = lines.at(-1)?.warning;
   if (warning) {
     headers = new Headers(headers);

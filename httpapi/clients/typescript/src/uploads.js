@@ -1,4 +1,4 @@
-// The calls that have a node read files.
+// The calls that upload files for a node to parse and store.
 import { queryOf } from "./conditions.js";
 import { toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, afterChanges, amended, errorOf } from "./errors.js";
@@ -14,7 +14,7 @@ import { VectorWait } from "./waiting.js";
  * @import { OwnerIDs } from "./waiting.js"
  */
 
-const maxResultIDs = 1000; // of putFile
+const maxResultIDs = 1000; // the maximum number of ids in the result of putFile
 const oldNodeWarning =
   "the node is too old to keep an upload to its owner, so a file that names another owner is stored under that one. " +
   "Upgrade the cluster; to refuse such uploads until then, pass forceOwner: true";
@@ -40,7 +40,7 @@ export async function putFile(scope, file, options) {
   const vectorWait = new VectorWait(scope, options);
   const { result, refused, replaced, byOwner, reply } = await send(scope, file, query, options);
   result.ids = result.ids.slice(0, maxResultIDs);
-  // A name with a folder in it is unlikely to be that of two files.
+  // If the name includes a folder, the replaced text was probably an earlier version of the same file.
   const doubt = replaced && !sync && !name.includes("/");
   const place = [scope.name, query.get("owner_type"), query.get("owner_id")];
   const clash = nameClash(scope.transport.uploaded, { scope: place, name: (idPrefix ?? "") + name, doubt });
@@ -72,7 +72,8 @@ export async function putFolder(scope, folder, options) {
   /** @type {SnipdbError[]} */
   const errors = [];
   /** @type {Map<string, string>} */
-  const fileOf = new Map(); // by a document's owner and id
+  // Maps a document's owner and id to the name of the file that it came from.
+  const fileOf = new Map();
   /** @type {OwnerIDs[]} */
   const written = [];
   const place = [scope.name, query.get("owner_type"), query.get("owner_id")];
@@ -103,7 +104,8 @@ export async function putFolder(scope, folder, options) {
       const [one, other, example] = [name, fileOf.get(shared), id].map((text) => JSON.stringify(text));
       idClashes.push(`${one} has replaced documents of ${other} with the same ids, such as ${example}`);
     }
-    const doubt = replaced && !shared && !idPrefix; // a prefix is unlikely to be that of two folders
+    // With an id prefix, the replaced text was probably an earlier version from the same folder.
+    const doubt = replaced && !shared && !idPrefix;
     const clash = nameClash(scope.transport.uploaded, { scope: place, name: (idPrefix ?? "") + name, path, doubt });
     if (clash) clashes.push(clash);
     for (const key of keys) fileOf.set(key, name);
@@ -121,7 +123,7 @@ export async function putFolder(scope, folder, options) {
 }
 
 /**
- * Returns the parameters for what the caller decides about each document, whatever the file says.
+ * Returns the query parameters that override the file's owner, metadata and expiry for every document.
  *
  * @param {Scope} scope
  * @param {FileOptions} options
@@ -136,7 +138,8 @@ function imposed(scope, { owner, ownerField, forceOwner, metadata, expiresAt }) 
 }
 
 /**
- * Sends a file. Returns what is stored, what is refused, and whether it has replaced another text.
+ * Uploads a file. Returns the result, the errors of refused documents, and whether the upload has replaced a different
+ * text.
  *
  * @param {Scope} scope
  * @param {Blob | Uint8Array | ArrayBuffer} file
@@ -163,7 +166,7 @@ async function send(scope, file, query, { forceOwner, wait, timeout, signal }) {
 }
 
 /**
- * Sends an upload. If an older node refuses a parameter that the call can do without, it sends the upload again.
+ * Uploads a file. If an older node refuses a dispensable parameter, the upload is repeated without it.
  *
  * @param {Scope} scope
  * @param {Request} request
@@ -179,7 +182,8 @@ async function writeToAnyRelease(scope, request, mustForce) {
       if (!(error instanceof SnipdbError)) throw error;
       const { detail, field = "" } = error;
       if (!detail.includes("has no parameter") || !query.has(field)) throw error;
-      // If a new node may have stored the file, another form of the upload could store it a second time.
+      // Don't fall back if the caller needs a feature of newer nodes, or if an earlier attempt may have stored the file
+      // through a newer node. A retry with different parameters could store the file a second time.
       const needsNewNode = mustForce || shared.mayBeApplied || query.has("metadata") || query.has("expires_at");
       if (needsNewNode || !["force_owner", "all_ids"].includes(field)) {
         throw amended(error, { detail: `the node is too old for this upload; upgrade the cluster (${detail})` });

@@ -18,7 +18,8 @@ export function encodeVector(given) {
 }
 
 /**
- * Returns a vector as it is, unless it is a typed array that JSON has turned into an object with the keys 0, 1, 2, …
+ * Restores a typed array that JSON has turned into an object with the keys 0, 1, 2, … Returns any other vector
+ * unchanged.
  *
  * @param {Vector} vector
  * @returns {Vector}

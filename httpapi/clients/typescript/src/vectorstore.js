@@ -56,14 +56,16 @@ export class SnipdbVectorStore extends VectorStore {
         const text = pageContent === "" ? { content: [] } : { content: pageContent, vector: vectors[i] };
         return { id: ids?.[i] ?? id, metadata, ...text };
       }),
-      "owner" in others ? /** @type {object} */ ({ owner: others.owner }) : {}, // putMany refuses another owner
+      // Pass `owner` on, so that putMany throws if it differs from the collection's owner.
+      "owner" in others ? /** @type {object} */ ({ owner: others.owner }) : {},
     );
   }
 
   /** @param {DeleteParams} params */
   async delete({ ids, filter, ...others }) {
     if ("where" in others) throw new TypeError('snipdb: the conditions of a deletion are "ids" or "filter"');
-    // The collection refuses ids together with a filter, and judges the other options.
+    // Collection.delete refuses ids together with a filter, so leave out a filter that makes no difference. It also
+    // validates the other options.
     const onlyIDs = ids && (ids.length === 0 || filterOf(filter ?? {}) === "{}");
     await this.#collection.delete({ ...others, ids, where: onlyIDs ? undefined : filter });
   }

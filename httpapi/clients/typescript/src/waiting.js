@@ -1,4 +1,4 @@
-// wait: "embedded". Polls the documents of a call for as long as they get vectors.
+// Implements `wait: "embedded"`: polls the written documents for as long as new vectors keep arriving.
 import { SnipdbError } from "./errors.js";
 import { inURLs } from "./scope.js";
 import { sleep } from "./transport.js";
@@ -8,13 +8,17 @@ import { sleep } from "./transport.js";
  * @import { Scope } from "./scope.js"
  * @import { Reply } from "./transport.js"
  * @typedef {{ owner?: Owner, ids: string[] }} OwnerIDs documents that have the same owner
- * @typedef {OwnerIDs & { missing?: number }} Portion one request's, with the fewest texts without a vector so far
+ * @typedef {OwnerIDs & { missing?: number }} Portion documents that one request polls. `missing` is the lowest number
+ *   of texts without a vector that any poll has found
  */
 
 const firstPause = 50; // milliseconds between polls
 const maxPause = 1000;
 
-/** The wait of one call. It ends early at a timeout that the caller has set, or else after one without progress. */
+/**
+ * Waits for the vectors of one call's documents. If the caller has set a timeout, it limits the total wait. Otherwise
+ * the wait gives up once no new vector has arrived for the length of the default timeout.
+ */
 export class VectorWait {
   #scope;
   #call;
@@ -31,24 +35,27 @@ export class VectorWait {
   }
 
   /**
-   * Goes on after a write for which the node has waited, and returns whether all texts have their vectors.
+   * Returns whether all texts have their vectors, after a write that has asked the node to wait for them. If the node's
+   * wait has ended early (status 202), the client first continues the wait by polling.
    *
    * @param {Reply} reply
    * @param {OwnerIDs[]} written
    */
   async after({ status, headers }, written) {
     if (status !== 202) return true;
-    if (headers.get("X-Snipdb-Warning")?.includes("has no embedder")) return false; // the caller has got that warning
+    // No vectors will come without an embedder. The caller has already been shown the node's warning.
+    if (headers.get("X-Snipdb-Warning")?.includes("has no embedder")) return false;
     return await this.#follow(written).catch((error) => this.#giveUp(error));
   }
 
   /**
-   * Waits after writes for which the nodes haven't waited. The collection must have an embedder.
+   * Waits for the vectors of writes that were sent without `wait`. The collection must have an embedder.
    *
    * @param {OwnerIDs[]} written
    */
   async poll(written) {
-    if (this.#gaveUp) return false; // each further wait would take another timeout
+    // Once the call has given up, don't spend another timeout on each of its later writes.
+    if (this.#gaveUp) return false;
     this.#began = performance.now();
     return await this.#follow(written).catch((error) => this.#giveUp(error));
   }
@@ -64,7 +71,10 @@ export class VectorWait {
     return false;
   }
 
-  /** Gives the nodes' warning for a write with `wait`, in a call in which the client does the waiting. */
+  /**
+   * Warns that the collection has no embedder. A node gives this warning for a write with `wait`, but not if the client
+   * leaves `wait` out and polls instead.
+   */
   warnOfNoEmbedder() {
     const { name, transport } = this.#scope;
     transport.warnOnce(
@@ -75,7 +85,7 @@ export class VectorWait {
   }
 
   /**
-   * Polls until all texts have their vectors. Returns false after a stall; the deadline is an error.
+   * Polls until all texts have their vectors. Returns false if vectors stop arriving, and throws at the deadline.
    *
    * @param {OwnerIDs[]} written
    */
@@ -93,23 +103,28 @@ export class VectorWait {
           progressed = performance.now();
           isStalled = false;
         }
-        if (portion.ids.length > 0 && !isStalled) break; // the later portions matter only before giving up
+        // A round normally stops at the first unfinished portion. Only when the wait is about to give up does it check
+        // the later portions for progress too.
+        if (portion.ids.length > 0 && !isStalled) break;
       }
       portions = portions.filter(({ ids }) => ids.length > 0);
       if (portions.length === 0) {
         await this.#advanceSession();
       } else if (isStalled) {
-        this.#gaveUp = progressed === this.#began; // otherwise the embedder may only have refused some texts
+        // Skip the call's later waits only if no vector has arrived at all. If some have, the embedder works, and may
+        // just have refused the remaining texts.
+        this.#gaveUp = progressed === this.#began;
         return this.#warn(`none of them got a vector for ${stallTimeout / 1000} seconds`);
       } else {
         const now = performance.now();
-        await sleep(Math.max(Math.min(Math.max(pause, now - began), deadline - now), 0), signal); // longer if slow
+        // Pause at least as long as the polls took, but not beyond the deadline.
+        await sleep(Math.max(Math.min(Math.max(pause, now - began), deadline - now), 0), signal);
       }
     }
     return true;
   }
 
-  /** Makes later reads include the vectors, which other nodes may not have yet. */
+  /** Advances the session to the newest log index, so that later reads see the vectors even on a lagging node. */
   #advanceSession() {
     const query = new URLSearchParams({ limit: "1" });
     const read = { path: "/docs", query, consistency: "linearizable", advancesSession: true, ...this.#call };
@@ -154,7 +169,7 @@ function portionsOf(written) {
 }
 
 /**
- * Takes the finished documents out of a portion, and returns whether it has got vectors since the last poll.
+ * Removes the fully embedded documents from a portion, and reports whether any new vectors have arrived.
  *
  * @param {Scope} scope
  * @param {Portion} portion
@@ -162,7 +177,8 @@ function portionsOf(written) {
  */
 async function hasAdvanced(scope, portion, options) {
   const docs = await scope.getMany(portion.ids, options);
-  // Without an owner, ids find the namesakes of all owners too.
+  // If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore those
+  // documents if there is an ownerless one, because that is the one that was written.
   const ownerless = new Set(docs.filter(({ owner }) => !owner).map(({ id }) => id));
   const own = docs.filter(({ id, owner }) => !owner || !ownerless.has(id));
   const texts = own.flatMap(({ id, snippets }) => snippets.map(({ embedded }) => ({ id, embedded })));

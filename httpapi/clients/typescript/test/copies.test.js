@@ -12,7 +12,7 @@ const times = {
 
 const newCollection = (options) => new Snipdb({ endpoints, ...options }).collection(`copies-${randomUUID()}`);
 
-/** Misspells some times, so that the nodes don't know them. */
+/** Simulates older nodes: misspells some timestamp fields, so that the real nodes refuse them as unknown. */
 const olderCollection = (unknown) => newCollection({
   async fetch(url, init) {
     const response = await fetch(url, { ...init, body: init.body?.replace(unknown, "$1_xx") });

@@ -13,10 +13,10 @@ const roomForTwo = { quota: { bytes: 2_000_000 } };
 /** Stands between the client and the nodes. With a `limit`, it refuses large writes as an older release does. */
 class Proxy {
   limit = Infinity;
-  isNginx = false; // its refusal has no problem details
+  isNginx = false; // if true, a refusal has no problem details, as with nginx
   urls = [];
   before;
-  refused; // a pattern for URLs
+  refused; // a pattern for the URLs to refuse
 
   fetch = async (url, init) => {
     if (new URL(url).pathname === "/readyz") return await fetch(url, init); // a probe, which may come at any time
@@ -204,7 +204,8 @@ withDocument("parts keep the times of a former version", async ({ all, mine, pro
   await mine.put({ ...copy, content: texts.slice(0, 2) });
   await assertEdited(true);
 
-  // A new text must not expire with the successor, even if it brings its own time.
+  // A former version that gets a new text must lose the expiry that it inherited from its successor, even if the put
+  // brings its own timestamp.
   await mine.delete({ ids: ["n1"] });
   await mine.put(copy);
   await mine.put({ ...copy, content: texts.slice(0, 2), createdAt: new Date("2023-01-01") });

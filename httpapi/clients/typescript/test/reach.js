@@ -32,7 +32,7 @@ function clientArguments({ call, id, file }, options) {
   }[call] ?? [options];
 }
 
-/** Returns nothing if the call has no place for the options. */
+/** Returns the arguments for a call of the vector store, or undefined if that call can't take these options. */
 function storeArguments({ call, id }, { where: filter, ...others }) {
   const documents = [{ id, pageContent: "new", metadata: {} }];
   return {

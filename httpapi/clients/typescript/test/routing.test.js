@@ -12,7 +12,10 @@ const sleep = (milliseconds, signal) =>
     signal?.addEventListener("abort", () => reject(signal.reason));
   });
 
-/** Nodes a, b and c. `distance` delays every response, `lag` whatever has a min_index, and `work` all but probes. */
+/**
+ * Simulates the nodes a, b and c. `distance` delays every response, `lag` delays requests that have a min_index, and
+ * `work` delays all requests except probes.
+ */
 class Cluster {
   nodes = {};
   probes = 0;

@@ -198,13 +198,17 @@ class SnipdbVectorStore(BasePydanticVectorStore):
 
 
 def _check_unknown(call: str, unknown: dict[str, Any], *, deletes_all: bool) -> None:
-    """Refuse the arguments without which a deletion would delete too much. LlamaIndex also passes on unrelated ones."""
+    """Raise TypeError for an unknown argument if ignoring it could make a deletion delete too much.
+
+    Other unknown arguments only cause a warning, because LlamaIndex also passes on arguments that aren't meant for the
+    store.
+    """
     for name, value in unknown.items():
         if value is None:
             continue
         if deletes_all or name in CONDITIONS:
             raise TypeError(f"{call} has no argument {name!r}. Select nodes with delete_nodes(node_ids, filters)")
-        if name != "delete_from_docstore":  # which is meant for the index
+        if name != "delete_from_docstore":  # this argument is meant for LlamaIndex's index, not for the store
             warnings.warn(f"snipdb: {call} has no argument {name!r}, and ignores it", RuntimeWarning, stacklevel=3)
 
 

@@ -33,17 +33,17 @@ BODY_FORMS = {
 
 @dataclass(slots=True)
 class Route:
-    """The node of an attempt, and what it takes to probe that node and the others."""
+    """The node that an attempt goes to, and the data needed to probe that node and the others."""
 
     nodes: Nodes
     node: Node
     due: list[Node]
-    """The nodes to probe beside the attempt."""
+    """The nodes to probe in parallel with the attempt."""
     write: bool
     long_poll: bool
     query: dict[str, Any]
     headers: dict[str, str]
-    """The client's own, without those of the call."""
+    """The headers that the client sends with every request, without those specific to this call."""
     may_leave: bool
 
 
@@ -76,7 +76,7 @@ class Callback:
 
 @dataclass(slots=True)
 class Shielded:
-    """Carry out some steps to their end, even if the task is cancelled meanwhile. They must have a deadline."""
+    """Run `steps` to completion even if the task is cancelled. They can't be interrupted, so they need a deadline."""
 
     steps: Steps[None]
 

@@ -235,11 +235,12 @@ class _Client(Generic[H, C]):
         certs_dir: str | Path | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> None:
-        """Give the addresses of several nodes: then a call succeeds although one of them is down.
+        """Create a client. Give it the addresses of several nodes, so that calls succeed even if one node is down.
 
-        A call ends after `timeout` seconds, with all its retries. By default that is 30, and wait="embedded" goes on
-        for as long as its texts get vectors. `certs_dir` has the cluster's ca.crt, and client.crt and client.key if
-        the client has a certificate. `headers` are sent with every request.
+        `timeout` limits a call, including its retries, in seconds. If you don't set it, the limit is 30, but a call
+        with wait="embedded" may take longer, as long as new vectors keep arriving. `certs_dir` is a folder with the
+        cluster's ca.crt, and with client.crt and client.key if the client has a certificate. `headers` are sent with
+        every request.
         """
         addresses = [endpoints] if isinstance(endpoints, str) else [*endpoints]
         self._cluster = Cluster(addresses, token, DEFAULT_TIMEOUT if timeout is None else timeout, headers or {})
@@ -343,7 +344,7 @@ class Client(_Client[Connections, Collection]):
             except BaseException as error:
                 if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:
                     raise
-                # The call gets the exception of its step, because it may have something to undo.
+                # Throw the step's exception into the call's generator, which may have something to undo.
                 resume = steps.throw
                 result = error
 
@@ -392,7 +393,7 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
             except BaseException as error:
                 if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:
                     raise
-                # The call gets the exception of its step, because it may have something to undo.
+                # Throw the step's exception into the call's generator, which may have something to undo.
                 resume = steps.throw
                 result = error
 
@@ -401,7 +402,10 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
 
 
 async def _to_the_end(work: Coroutine[Any, Any, None]) -> None:
-    """Put off a cancellation until some work is done. After asyncio.shield, the caller could close the client."""
+    """Run `work` to completion, and only then raise a cancellation that has arrived meanwhile.
+
+    asyncio.shield isn't enough: it raises at once, so the caller could close the client while the work still needs it.
+    """
     task = asyncio.create_task(work)
     cancellation = None
     while not task.done():

@@ -44,7 +44,8 @@ RETRY_STATUS = {429: "pause", 502: "node", 503: "node", 504: "node"}
 NO_ROUTE = ("route_not_found", "method_not_allowed")
 NO_PROOF = ("", "idempotency_key_reused", "route_not_found", "write_conflict")
 CALL_HEADERS = ("content-length", "content-type", "idempotency-key", "if-match", "if-none-match", "x-snipdb-timeout")
-# With this profile, documents have the times that a copy needs. Older nodes ignore it.
+# "profile=times" asks for each document's renewed_at and saved_at, so that a copy of the document can keep those times.
+# Older nodes ignore the profile.
 ACCEPT = "application/json;profile=times, */*"
 
 MAX_SPENT = 10  # failed attempts of one call, not counting free retries
@@ -118,7 +119,7 @@ class Cluster:
     """What all calls of a client share."""
 
     has_own_timeout = False
-    """The caller has set the timeout, which then also ends a wait for vectors that makes progress."""
+    """True if the caller has set the timeout. It then ends a wait for vectors even while vectors keep arriving."""
 
     def __init__(self, endpoints: list[str], token: str | None, timeout: float, headers: Mapping[str, str]) -> None:
         if not timeout > 0:
@@ -208,7 +209,7 @@ class Cluster:
         return Send(request.method, url, headers, request.body, timeout, route)
 
     def _measure(self, node: Node, request: Request, reply: Reply, begin: float) -> None:
-        """Record what an attempt has shown about its node."""
+        """Update what the client knows about a node from the outcome of an attempt."""
         node.id = reply.node or node.id
         if not reply.error and reply.status < 500:
             self.nodes.served(node, begin)
@@ -235,7 +236,8 @@ class _RetryState:
         self.cluster = cluster
         self.request = request
         self.deadline = monotonic() + cluster.timeout * request.timeout_factor
-        # A silent node may only be busy, so it is the last resort once the others have refused for long.
+        # A node that doesn't respond to probes may only be busy. Try it as a last resort, once the other nodes have
+        # been refusing the call for as long as one attempt may take.
         self.try_silent_at = monotonic() + cluster.timeout / 3
         self.attempts = 0
         self.leaves = 0
@@ -349,7 +351,7 @@ class _RetryState:
 
 
 def _refusal_before_node(node: Node, reply: Reply) -> str:
-    """Explain a response which shows that no node has got the whole request, or return ""."""
+    """If the reply shows that no node has received the whole request, return an explanation. Otherwise return ""."""
     if _problem(reply):
         return ""
     if reply.status == 413:

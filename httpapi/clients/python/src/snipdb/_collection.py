@@ -158,14 +158,17 @@ class Calls(FactCalls, UploadCalls):
     def reembed(
         self, embedder: str | None = None, *, drop_first: bool = False, cancel: bool = False, confirm: bool = False
     ) -> Steps[CollectionInfo]:
-        """Replace all vectors in the background, by those of the collection's embedder or of another one.
+        """Recompute all vectors in the background, with the collection's embedder or with another one.
 
-        The old vectors serve until the new ones are complete, unless `drop_first` saves that disk space. Before the
-        switch, `cancel` keeps the old model, and `confirm` switches although the new one refuses over 1 % of the texts.
+        Searches use the old vectors until the new ones are complete, and then the collection switches to the new model.
+        `drop_first` deletes the old vectors first, to save disk space. While a change is under way, `cancel` aborts it
+        and keeps the old model, and `confirm` allows the switch even though the new model has refused over 1 % of the
+        texts.
         """
         self._whole("reembed")
         options = {"drop_first": drop_first, "cancel": cancel, "confirm": confirm}
-        chosen = {name: True for name, value in options.items() if value}  # older nodes refuse the fields
+        # Send only the options that are set, because older nodes refuse these fields even if they are false.
+        chosen = {name: True for name, value in options.items() if value}
         return (yield from self._settings.change(given({"embedder": embedder}) | chosen, "reembed"))
 
     def drop(self) -> Steps[bool]:
@@ -192,17 +195,18 @@ class Calls(FactCalls, UploadCalls):
     ) -> Steps[Document]:
         """Create or replace a document with one text, or with several that are searched separately.
 
-        Without an id it gets a new one. With wait="embedded", searches by meaning find it when this returns. The call
-        waits while the texts get vectors, within the client's timeout if you have set one. If the wait ends early, or
-        the collection has no embedder, the write is still stored, with a RuntimeWarning, and `embedded` is false.
+        Without an id, the document gets a new one. With wait="embedded", searches by meaning find the document when
+        this returns. The call waits as long as new vectors keep arriving, but no longer than the client's timeout if
+        you have set one. If the wait ends early, or the collection has no embedder, the write is still stored, with a
+        RuntimeWarning, and `embedded` is false.
 
         With new=True nothing is replaced: if the document exists, the error is "already_exists".
         With split=True, the node splits each text into snippets that fit the collection's model.
-        `original_times` is the field of a Document that is copied together with its `created_at`.
+        To copy a Document with its times, pass both its `created_at` and its `original_times`.
 
-        The write is atomic, and above 2 MiB it gets up to six times the client's timeout. If the nodes refuse it as too
-        large, the document is written in parts, with a RuntimeWarning. After an exception or a cancellation, the
-        stored version is put back.
+        The write is atomic, and above 2 MiB it gets up to six times the client's timeout. If it is refused as too
+        large, the document is written in several requests instead, with a RuntimeWarning. If an exception or a
+        cancellation interrupts those requests, the client restores the previous version.
         """
         body = self._input(
             text, title=title, metadata=metadata, vectors=vectors, model=model, owner=owner,
@@ -240,11 +244,13 @@ class Calls(FactCalls, UploadCalls):
         Document, or an id and a text. A refused document doesn't stop the others: PutManyError lists it after
         they are stored. AsyncClient also takes an asynchronous iterable.
 
-        In a collection with an owner, a Document that was read is stored under that owner, whoever had it before. An
-        owner that you have given it, or that a mapping names, wins.
+        If the collection was opened with an owner, a Document that you have read is stored under the collection's
+        owner, not under its previous owner. To choose another owner, set the Document's `owner` yourself, or name the
+        owner in a mapping.
 
-        A Document that was returned without its texts is a ValueError. If one was read without its vectors and so loses
-        them, there is a RuntimeWarning, unless the collection's embedder makes new ones.
+        Putting a Document that was returned without its texts raises ValueError. Copying a Document that was read
+        without its vectors leaves the copy without vectors. That causes a RuntimeWarning, unless the collection has an
+        embedder to make new ones.
         """
         yield from self._settings.prepare()
         embedder = wait and (yield from self._settings.embedder())
@@ -323,7 +329,7 @@ class Calls(FactCalls, UploadCalls):
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
     ) -> Steps[int]:
-        """Delete documents by their ids, or all that match a filter and the times, and return how many there were.
+        """Delete documents by id, or all that match a filter and time conditions. Return how many were deleted.
 
         All documents of an owner are deleted if the call names the owner, and no filter. If ids are per owner and
         the collection was opened without an owner, ids mean the documents without an owner.
@@ -434,11 +440,13 @@ class Calls(FactCalls, UploadCalls):
     def update(self, id: Id, change: Mapping[str, Any] | Callable[[Document], Any]) -> Steps[Document]:
         """Change parts of a document.
 
-        `change` is {"metadata": {…}}, which is merged into the old one (a None removes a field), or has "title",
-        "text", "vectors" or "expires_at". Without a text or vectors that is one request, and the result has no texts.
+        `change` is a mapping with any of "metadata", "title", "text", "vectors" and "expires_at". "metadata" is merged
+        into the stored metadata, and a None in it removes a field. A change without "text" or "vectors" takes a single
+        request, and the returned Document then has no texts.
 
-        It may also be a function that gets the document and returns such a change, or None to leave it as it is. It is
-        called again after a concurrent change. What it changes in its own copy isn't stored.
+        `change` may also be a function that receives the document and returns such a mapping, or None to change
+        nothing. The function is called again if somebody else changes the document concurrently. Only its return value
+        is stored: modifying the Document that it receives doesn't change the stored document.
         """
         id = identifier(id)
         if not callable(change):
@@ -486,7 +494,7 @@ class Calls(FactCalls, UploadCalls):
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
     ) -> Steps[int]:
-        """Merge `metadata` into that of all documents that match, and return how many have changed.
+        """Merge `metadata` into the metadata of every matching document, and return how many have changed.
 
         A None removes a field. where={} means all documents. It isn't atomic, and can be repeated after a failure.
         """
@@ -516,16 +524,17 @@ class Calls(FactCalls, UploadCalls):
         on_missing_shards: Callable[[Sequence[str]], object] | None = None,
         consistency: Consistency | None = None,
     ) -> Iterator[Steps[Iterable[Document]]]:
-        """Go through all documents that match a filter, or those after the `cursor` of a page.
+        """Iterate over the documents that match a filter. With `cursor`, start after the page that returned it.
 
-        `owners` reads the documents of several owners, instead of the collection's. An empty list means the
-        collection's owner, and is the error "invalid_field" if there is none.
+        `owners` selects the documents of several owners, instead of those of the collection's owner. An empty list
+        means the collection's owner. If the collection was opened without one, an empty list fails with
+        "invalid_field".
 
         Instead of `order`, `order_by` sorts by a field of the metadata: "due", or "-priority" for the highest first.
-        Documents without a value are last. Without texts it is quicker.
+        Documents without a value come last. Listing is quicker with texts=False.
 
-        With `partial`, shards that are down are left out. For each page that lacks some, their names are logged and
-        given to `on_missing_shards`.
+        With `partial`, shards that are down are left out. For each page that is affected, the names of the missing
+        shards are logged and passed to `on_missing_shards`.
         """
         times = time_conditions(created_since, created_before, updated_since, updated_before)
         query = read_query(self.owner, where, owner, owners, times)
@@ -566,7 +575,7 @@ class Calls(FactCalls, UploadCalls):
         on_missing_shards: Callable[[Sequence[str]], object] | None = None,
         consistency: Consistency | None = None,
     ) -> Steps[Page]:
-        """Return `limit` documents of a list, or fewer at its end.
+        """Return one page of a listing. It has `limit` documents, unless it is the last page.
 
         For the next page, pass `next_cursor` of the result as `cursor`, with the same filter, times and order.
         """
@@ -614,8 +623,8 @@ class Calls(FactCalls, UploadCalls):
     ) -> Steps[Sequence[tuple[Any, int]]]:
         """Return each value of a metadata field with the number of its documents, the most frequent first.
 
-        `limit` keeps the first 1 to 1,000 of any number of values. Without it, more than 1,000 values are the error
-        "limit_exceeded".
+        With `limit` (1 to 1,000), only that many values are returned, and the field may have any number of distinct
+        values. Without `limit`, the call fails with "limit_exceeded" if there are more than 1,000.
         """
         times = time_conditions(created_since, created_before, updated_since, updated_before)
         query = read_query(self.owner, where, owner, owners, times)
@@ -771,7 +780,11 @@ class Calls(FactCalls, UploadCalls):
         return None
 
     def _warn_of_lost_vectors(self, written: set[tuple[Owner | None, str]]) -> Steps[None]:
-        """Read back documents that were put without the vectors they had: a copy loses them, the original doesn't."""
+        """Warn if documents that were read without their vectors, and then put, now have none.
+
+        A document that is written over its original keeps the stored vectors, but a copy has none. Only reading the
+        documents back shows which has happened.
+        """
         try:
             for some in id_portions([id for _, id in written]):
                 found = yield from self.get(some)
@@ -792,7 +805,7 @@ class Calls(FactCalls, UploadCalls):
             raise ValueError(f'"op" is one of {", ".join(OPERATION_FIELDS)}, not {op!r}')
         id = new_id() if id is None and op == "put" else identifier(id)
         owner = fields.pop("owner", None)
-        if op != "put":  # for which the owner is no condition
+        if op != "put":  # in a put, the owner is a field to store; in other operations, it selects the document
             owner = chosen_owner(owner, self.owner)
         if unknown := fields.keys() - OPERATION_FIELDS[op]:
             raise ValueError(f"the {op} of {id!r} can't have {', '.join(sorted(unknown))}")
@@ -885,7 +898,8 @@ class Calls(FactCalls, UploadCalls):
         if doc.owner != self.owner and owner_is_in_doubt(doc):
             self._cluster.warn_once(COPY_WARNING)
         given: object = doc.owner
-        # JSON makes a list of an owner, whether or not the program has named it.
+        # A round trip through JSON turns an owner into a list. The client then can't tell whether the program chose
+        # that owner or the Document was read with it.
         if doc.revision and isinstance(given, list) and tuple(given) != self.owner:
             self._cluster.warn_once(JSON_OWNER_WARNING)
         return named_owner(doc)
@@ -904,7 +918,7 @@ class Calls(FactCalls, UploadCalls):
         return self._repeat("DELETE", query, "deleted")
 
     def _repeat(self, method: str, query: dict[str, Any], counter: str, body: object = None) -> Steps[int]:
-        """Repeat a write by filter while there are more documents, and add up a counter of the responses."""
+        """Repeat a write by filter until no documents remain, and return the sum of the responses' `counter` field."""
         yield from self._settings.prepare()
         total = 0
         while True:
@@ -927,9 +941,9 @@ def _listing(order: Order | None, order_by: str | None, *, texts: bool, vectors:
 
 
 def _written_by(writes: Iterable[Mapping[str, Any]]) -> Iterator[OwnerIds]:
-    """Go through the documents of an import's lines, or of a batch's operations."""
+    """Yield the owner and id of each document that an import's lines or a batch's operations write."""
     for write in writes:
-        with suppress(ValueError):  # the node has refused a line with such an owner
+        with suppress(ValueError):  # skip a line with an invalid owner, which the node has refused
             yield as_owner(write.get("doc", write).get("owner")), [write["id"]]
 
 

@@ -1,4 +1,6 @@
-"""Turns the conditions of a call into those of a request. An empty list is sent as it is, and the node refuses it.
+"""Converts the conditions of a call (filter, owners and times) to request parameters.
+
+An empty list isn't dropped, which would select every document. It is sent, and the node refuses it.
 
 The parameter `own` is the owner of the collection, which applies unless the call names others.
 """
@@ -18,18 +20,26 @@ from ._values import json_value
 Where: TypeAlias = Mapping[str, Any]
 OwnerPair: TypeAlias = Sequence[Id]
 
-# One request for documents by id. Proxies refuse a first line of more than 8 KiB.
+# Limits for one request that selects documents by id. The ids go into the URL, and proxies refuse a request line of
+# more than 8 KiB.
 MAX_IDS = 1000
 MAX_IDS_BYTES = 6000
 
 
 def chosen_owner(owner: OwnerPair | None, own: Owner | None) -> Owner | None:
-    """Return the one owner of a call. An unset value such as "" is refused where it would stand for all owners."""
+    """Return the owner that the call names, or else the collection's owner.
+
+    If the collection has no owner, a blank value such as "" raises an error, because ignoring it would apply the call
+    to all owners.
+    """
     return own if own and not owner else as_owner(owner)
 
 
 def named_owners(owners: Iterable[OwnerPair] | None, own: Owner | None) -> list[dict[str, str]] | None:
-    """Return the owners that a read names, or None if it is for the collection's owner, or for all."""
+    """Return the list of owners that a read should send, or None if it should send no list.
+
+    Without a list, the read covers the collection's owner, or all owners if the collection has none.
+    """
     if owners is None:
         return None
     named = [owner_json(owner) for owner in owners]
@@ -43,7 +53,7 @@ def read_query(
     owners: Iterable[OwnerPair] | None,
     times: Mapping[str, Any],
 ) -> dict[str, Any]:
-    """Return the query of a list or a count. With "owners" in it, it must go through owners_in_body."""
+    """Return the query of a list or a count. A query with "owners" must be converted by owners_in_body."""
     named = named_owners(owners, own)
     query = owner_query(chosen_owner(owner, own if named is None else None)) | given({"owners": named})
     if where is not None and (conditions := where_json(where)):
@@ -52,7 +62,10 @@ def read_query(
 
 
 def owners_in_body(path: str, query: Mapping[str, Any]) -> tuple[str, dict[str, Any], dict[str, Any]]:
-    """Return the path, query and body of a read. The nodes take owners only in a body, where older ones refuse them."""
+    """Convert a read with "owners" to its POST form, and return the new path, query and body.
+
+    Nodes accept a list of owners only in the body. Older nodes refuse it there, so it is never silently ignored.
+    """
     rest = dict(query)
     body = {"owners": rest.pop("owners")}
     if "filter" in rest:
@@ -65,7 +78,8 @@ def write_query(
 ) -> dict[str, Any] | None:
     """Return the query of a write by filter, or None if there is no condition.
 
-    Unlike a read, it sends an empty filter or time, which may be an unset variable, for the nodes to judge.
+    A read drops an empty filter or time. A write sends it for the node to validate, because it may come from an unset
+    variable, and dropping it would change too many documents.
     """
     owner = as_owner(owner)
     if where is None and owner is None and not times:
@@ -98,7 +112,7 @@ def where_json(where: Where) -> Any:
 
 
 def id_portions(ids: list[str]) -> Iterator[list[str]]:
-    """Split ids so that each part fits into the address of a request."""
+    """Split ids into groups that each fit into the URL of one request."""
     some: list[str] = []
     size = 0
     for id in dict.fromkeys(ids):

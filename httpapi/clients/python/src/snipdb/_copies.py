@@ -1,6 +1,7 @@
-"""The times of a document that is copied or put back.
+"""Preserves the timestamps of a document that is copied, or restored after a failed write.
 
-The nodes take each part of a document for an edit, which changes saved_at, and ends the expiry of a former version.
+When a document is written in parts, the nodes treat each part as an edit. An edit changes saved_at. In a former version
+of a fact, it also cancels the expiry inherited from the successor. The client corrects both with patches afterwards.
 """
 
 from __future__ import annotations
@@ -15,7 +16,9 @@ from ._calls import to_json
 from ._data import parse_time
 from ._values import json_value
 
-# How an older node refuses a time, and how a new one does for an older shard. An import's results name no field.
+# Matches the messages that refuse saved_at or renewed_at. The first comes from an older node, and the second from a new
+# node whose shard isn't fully upgraded. The client must match the text, because the results of an import don't report
+# the refused field separately.
 TIME_REFUSAL = re.compile(r'the field "(saved_at|renewed_at)" is unknown|(saved_at) needs all nodes')
 OLD_CLUSTER_WARNING = "the cluster is too old to store when copies were last changed; they are stored without that time"
 
@@ -25,7 +28,7 @@ MAX_EXPIRES_MS = 253_402_300_799_999  # the end of the year 9999, the last time 
 
 
 class Version(NamedTuple):
-    """A stored document, with its line of an export."""
+    """A stored version of a document. `line` is the document as an export returns it."""
 
     revision: int
     updated_at: datetime
@@ -33,18 +36,25 @@ class Version(NamedTuple):
 
 
 def times_of_copy(original_times: object, created_at: object) -> dict[str, str]:
-    """Return the renewed_at and saved_at with which a Document was read, unless the program has dated it anew."""
+    """Return the renewed_at and saved_at with which a document was read, so that its copy can keep them.
+
+    They are left out if the program has changed the document's creation time since.
+    """
     times = json_value(original_times, "original_times") or {}
     if not isinstance(times, dict) or times.keys() - {"created_at", "renewed_at", "saved_at"}:
         raise ValueError(f"original_times must be as a Document has them, not {original_times!r:.100}")
     if isinstance(created_at, str):  # the Document is from JSON
-        with suppress(ValueError):  # the node judges other forms
+        with suppress(ValueError):  # leave other formats for the node to validate
             created_at = parse_time(created_at)
     return times if parse_time(times.pop("created_at", None)) == created_at else {}
 
 
 def without_refused_time(put: bytes, detail: str) -> bytes | None:
-    """Return a put without the time for which a refusal says the cluster is too old, or None if it has no such time."""
+    """Return the body `put` without the timestamp that an older cluster has refused.
+
+    `detail` is the error message. Return None if it isn't a refusal of saved_at or renewed_at, or if `put` doesn't have
+    the refused field.
+    """
     refusal = TIME_REFUSAL.match(detail)
     if not refusal:
         return None
@@ -53,9 +63,9 @@ def without_refused_time(put: bytes, detail: str) -> bytes | None:
 
 
 def time_patches(new: dict[str, Any], replaced: Version | None) -> list[dict[str, Any]]:
-    """Return the patches that give parts the times of one put.
+    """Return the patches that give a document written in parts the timestamps that a single put would have set.
 
-    They are separate, because an older cluster refuses saved_at.
+    expires_at and saved_at get separate patches, so that the expiry is set even if an older cluster refuses saved_at.
     """
     old = json.loads(replaced.line) | {"updated_at": replaced.updated_at.isoformat()} if replaced else None
     patches: list[dict[str, Any]] = []
@@ -67,7 +77,11 @@ def time_patches(new: dict[str, Any], replaced: Version | None) -> list[dict[str
 
 
 def _expiry_after(new: dict[str, Any], old: dict[str, Any] | None) -> str | None:
-    """Return the expiry after a put that has one. A former version's new text must not expire with its successor."""
+    """Return the expiry that the nodes would store for a single put with expires_at.
+
+    That is normally the given expiry. The exception is a former version of a fact that has inherited this expiry from
+    its successor: if the put changes the text, the document gets its original expiry back.
+    """
     given: str = new["expires_at"]
     if old is None or _texts(new) == _texts(old) or _expiry(new) != _expiry(old):
         return given
@@ -83,7 +97,7 @@ def _expiry_after(new: dict[str, Any], old: dict[str, Any] | None) -> str | None
 
 
 def _saved_after(new: dict[str, Any], old: dict[str, Any] | None) -> str | None:
-    """Return the time of the last change after a put, or None for an edit."""
+    """Return the saved_at that a single put would store, or None if the put is an edit and gets the current time."""
     if not new.get("created_at"):
         return None
     if old is None:
@@ -103,7 +117,7 @@ def _last_change(doc: dict[str, Any]) -> str:
 
 
 def _unix_ms(text: str) -> int:
-    # Python 3.10 knows no Z, and not every length of a fraction.
+    # Python 3.10 can't parse the suffix Z, and accepts only 3 or 6 digits of fractional seconds.
     as_stored = re.sub(r"\.\d+", lambda fraction: f"{fraction[0]}00"[:4], text).replace("Z", "+00:00")
     return (datetime.fromisoformat(as_stored) - EPOCH) // MILLISECOND
 
@@ -117,6 +131,7 @@ def _expiry(doc: dict[str, Any]) -> int | None:
 
 
 def _content(doc: dict[str, Any]) -> tuple[object, ...]:
-    as_sent = json.loads(json.dumps(doc.get("metadata") or {}))  # whose keys are all strings, and can be sorted
-    metadata = json.dumps(as_sent, sort_keys=True)  # as JSON, because 1 == True
+    # The round trip through JSON turns all keys into strings, so that they can be sorted.
+    as_sent = json.loads(json.dumps(doc.get("metadata") or {}))
+    metadata = json.dumps(as_sent, sort_keys=True)  # compare as JSON, because in Python 1 == True
     return _texts(doc), doc.get("title") or "", metadata, _unix_ms(_written(doc)), _expiry(doc)

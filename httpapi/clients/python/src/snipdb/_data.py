@@ -29,7 +29,9 @@ class Owner(NamedTuple):
 
 
 class _PicklesTimes:
-    """Pickles original_times as an argument of __new__. Older clients ignore that, but refuse an unknown slot.
+    """Pickles original_times as an argument of __new__, so that older clients can load the pickle.
+
+    They ignore the extra argument, but would fail on an unknown slot.
 
     It is a base class, because a __new__ in Document would hide the constructor's signature.
     """
@@ -38,7 +40,8 @@ class _PicklesTimes:
 
     def __new__(cls, times: object = None, /, *_args: object, **_kwargs: object) -> Self:
         doc = super().__new__(cls)
-        object.__setattr__(doc, "original_times", times if isinstance(times, dict) else None)  # or it is an id
+        # Unpickling passes the times as the first argument. An ordinary Document(...) call passes the id there.
+        object.__setattr__(doc, "original_times", times if isinstance(times, dict) else None)
         return doc
 
     def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
@@ -66,7 +69,7 @@ class Document(_PicklesTimes):
     updated_at: datetime | None = None
     expires_at: datetime | None = None
     original_times: dict[str, str] | None = field(default=None, repr=False, compare=False, kw_only=True)
-    """Lets put_many give a copy the time of the last change. It counts while `created_at` is as it was read."""
+    """The timestamps as read, which put_many passes on to a copy. They are ignored if you change `created_at`."""
 
     @property
     def text(self) -> str:
@@ -75,7 +78,7 @@ class Document(_PicklesTimes):
 
 @dataclass(slots=True)
 class Page:
-    """A part of a list."""
+    """One page of a listing."""
 
     documents: list[Document]
     next_cursor: str | None
@@ -86,13 +89,14 @@ class Neighbor(NamedTuple):
     """A text near a hit, in the same document."""
 
     text: str
-    index: int  # type: ignore[assignment]  # as in a hit; it hides tuple.index
+    index: int  # type: ignore[assignment]  # named like Hit.index, although that hides tuple.index
     page: int | None
     slide: int | None
 
 
-# The times of a hit are attributes but not fields, because programs pass dataclasses.asdict(hit) to json.dumps, which
-# refuses a datetime. So are its page and neighbours, because programs rely on the number of fields.
+# The timestamps of a Hit are plain attributes instead of dataclass fields, because programs pass
+# dataclasses.asdict(hit) to json.dumps, which refuses a datetime. page, slide, before and after aren't fields either,
+# because programs rely on the number of fields.
 if TYPE_CHECKING:
     _HitTime: TypeAlias = datetime | None
     _HitNumber: TypeAlias = int | None
@@ -113,7 +117,7 @@ class Hit:
     text: str
     score: float
     index: int
-    """Which of the document's texts it is."""
+    """The position of this text among the document's texts."""
     title: str
     metadata: Metadata
     owner: Owner | None
@@ -133,7 +137,7 @@ class Hit:
     None if the node is of a release without it.
     """
     created_at: _HitTime = None
-    """The times are those of the document. Nodes of older releases send none."""
+    """This and the next two timestamps belong to the hit's document. Nodes of older releases don't send them."""
     updated_at: _HitTime = None
     expires_at: _HitTime = None
     _: KW_ONLY
@@ -147,7 +151,9 @@ class Hit:
 
     def __post_init__(self, *attributes: Any) -> None:
         names: Sequence[str] = _HIT_ATTRIBUTES
-        if len(attributes) < len(names):  # a subclass has a field such as page, or passes only the times
+        # There are fewer values than names if a subclass has redefined one, such as page, as a field of its own, or if
+        # the subclass passes only the timestamps.
+        if len(attributes) < len(names):
             taken = {one.name for one in fields(self)}
             names = [name for name in names if name not in taken]
         vars(self).update(zip(names, attributes, strict=False))  # setattr would fail on a subclass's property
@@ -276,7 +282,10 @@ class OperationResult(NamedTuple):
 
 
 class _UnreadTexts(list[str]):
-    """The empty `texts` of a Document whose texts weren't in the response. Writing them would erase the stored ones."""
+    """Marks the empty `texts` of a Document that was returned without its texts.
+
+    Such a Document must not be put, because that would erase the stored texts.
+    """
 
 
 def as_texts(value: object) -> list[str]:
@@ -385,10 +394,11 @@ def owner_of(raw: Mapping[str, Any]) -> Owner | None:
 
 
 class _ReadOwner(Owner):
-    """The owner of a Document that was read, as opposed to one that the program has given it."""
+    """Marks an owner that came with a Document from a read, as opposed to an owner that the program has assigned."""
 
-    # That Document and its copies share these very objects, while others may only have equal times and revisions.
-    # A copy by dataclasses.asdict has none.
+    # The datetime objects of the Document that this owner was read with. They are compared by identity to recognize
+    # that Document and its copies, because an unrelated Document can have equal times and an equal revision. The tuple
+    # is empty in a copy made by dataclasses.asdict.
     times: tuple[datetime | None, ...] = ()
 
     def __repr__(self) -> str:
@@ -396,7 +406,7 @@ class _ReadOwner(Owner):
 
     @classmethod
     def _make(cls, iterable: Iterable[str]) -> Owner:  # type: ignore[override]
-        """Make an owner that the program has named. _replace and copy.replace call this too."""
+        """Return a plain Owner, which counts as assigned by the program. _replace and copy.replace call this too."""
         return Owner(*iterable)
 
 
@@ -409,7 +419,7 @@ def _read_owner(raw: Mapping[str, Any], *times: datetime | None) -> Owner | None
 
 
 def named_owner(doc: Document) -> Owner | None:
-    """Return the owner of a Document, unless it is only the one with which it was read."""
+    """Return the owner that the program has assigned to a Document, or None if the owner is still as it was read."""
     if not isinstance(doc.owner, _ReadOwner):
         return doc.owner
     as_read = not doc.owner.times or any(time is doc.created_at or time is doc.updated_at for time in doc.owner.times)
@@ -417,7 +427,11 @@ def named_owner(doc: Document) -> Owner | None:
 
 
 def owner_is_in_doubt(doc: Document) -> bool:
-    """Report whether an owner that counts as read may have been taken from another Document."""
+    """Report whether named_owner may be wrong to treat a Document's owner as unchanged since the read.
+
+    If the Document doesn't share all its datetime objects with the owner, the program may have taken the owner from
+    another Document.
+    """
     if not isinstance(doc.owner, _ReadOwner) or named_owner(doc):
         return False
     pairs = zip(doc.owner.times, (doc.created_at, doc.updated_at), strict=False)

@@ -103,14 +103,20 @@ class PutManyError(Error):
 
 
 def after_changes(error: Error, *, changed: bool) -> None:
-    """Correct the outcome of a call that has `changed` documents: "not_applied" would promise that it has not."""
+    """Set the error's outcome to "unknown" if the call has already changed documents.
+
+    "not_applied" would wrongly promise that nothing has changed.
+    """
     if changed:
         error.outcome = "unknown"
 
 
 @contextmanager
 def before_write() -> Iterator[None]:
-    """Give the error of a read an outcome, because the caller sees it as that of the write which was to follow."""
+    """Wrap a read that prepares a write, and give the read's error the outcome "not_applied".
+
+    To the caller, it is the write that has failed, and a failed write must have an outcome.
+    """
     try:
         yield
     except Error as error:

@@ -1,4 +1,4 @@
-"""The calls of an agent's memory, and their results. The nodes have the rules."""
+"""The requests and results of the calls on facts, such as remember and recall. Their logic runs on the nodes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ if TYPE_CHECKING:
 
 
 class _HasPlace:
-    """Gives a fact attributes that aren't fields. They are pickled as an argument of __new__, as in _PicklesTimes."""
+    """Gives Fact the attributes page and slide, without making them dataclass fields.
+
+    They are pickled as an argument of __new__, for the reason given in _PicklesTimes.
+    """
 
     __slots__ = ("page", "slide")
 
@@ -34,7 +37,8 @@ class _HasPlace:
 
     def __new__(cls, place: object = None, /, *_args: object, **_kwargs: object) -> Self:
         fact = super().__new__(cls)
-        numbers = place if isinstance(place, tuple) else (None, None)  # or it is an id
+        # Unpickling passes (page, slide) as the first argument. An ordinary Fact(...) call passes the id there.
+        numbers = place if isinstance(place, tuple) else (None, None)
         for name, number in zip(_HasPlace.__slots__, numbers, strict=False):
             with suppress(AttributeError):  # a subclass has a property of that name
                 setattr(fact, name, number)
@@ -50,7 +54,7 @@ class _HasPlace:
 
 @dataclass(slots=True)
 class Fact(_HasPlace):
-    """A document with the text that matches best, or else its first one."""
+    """A document with one of its texts: the text that matches the question best, or the first if none has matched."""
 
     id: str
     text: str
@@ -58,21 +62,21 @@ class Fact(_HasPlace):
     metadata: Metadata
     owner: Owner | None
     index: int
-    """Which of the document's texts it is."""
+    """The position of this text among the document's texts."""
     snippet_count: int
     created_at: datetime | None
     updated_at: datetime | None
     expires_at: datetime | None
     relevance: float | None
-    """From 0 to 1, as in a search. None in a list."""
+    """From 0 to 1, as in a search. None if recall was called without a question."""
     matched_id: str | None
-    """The former version whose match has counted for this fact."""
+    """If this fact was found because one of its former versions matched, the id of that version."""
     replaced_by: str | None
-    """The successor, if this is a former version."""
+    """If this is a former version, the id of the fact that directly replaced it."""
     current_id: str | None
-    """The last successor, if this is a former version."""
+    """If this is a former version, the id of the newest version."""
     saved_at: datetime | None = None
-    """The last change, except that a copy has that of its original. Nodes of older releases send none."""
+    """When the fact was last changed. A copy keeps the original's time. Nodes of older releases don't send this."""
 
     def __setstate__(self, state: tuple[dict[str, Any] | None, dict[str, Any]]) -> None:
         """Load a pickle, which lacks saved_at if an older client has made it."""
@@ -85,7 +89,7 @@ class Facts(list[Fact]):
     """The result of recall."""
 
     more: bool = False
-    """The result was cut. Continue a list with `next_cursor`. For a question, raise the limit."""
+    """True if there are more facts. Continue a listing with `next_cursor`. For a question, raise the limit."""
     next_cursor: str | None = None
     warning: str = ""
     unembedded: int = 0
@@ -104,9 +108,9 @@ class Remembered:
     expires_at: datetime | None
     replaced: list[str]
     inherited: Metadata
-    """The metadata that it has taken over from the replaced facts."""
+    """The metadata that the new fact has inherited from the replaced facts."""
     lost: dict[str, Any]
-    """What an overwritten document had besides its text, and this one lacks."""
+    """If a document was overwritten: what it had, such as a title or metadata, that the new fact lacks."""
     similar: list[Fact]
     """Current facts that the text may make outdated. To replace one, call again with its id in `replaces`."""
     notes: list[str]
@@ -118,9 +122,9 @@ class Forgotten:
 
     forgotten: list[str]
     former_versions: int
-    """How many further documents were deleted, as their history."""
+    """How many former versions of the forgotten facts were deleted with them."""
     kept: list[str]
-    """Replaced documents whose text remember didn't write. They are current again."""
+    """The ids of former versions that were kept because `remember` didn't write their text. They are current again."""
     not_found: list[str]
     notes: list[str]
 
@@ -141,11 +145,11 @@ class FactCalls(Scope):
         new: bool = False,
         wait: Literal["embedded"] | None = "embedded",
     ) -> Steps[Remembered]:
-        """Store a fact once, and return similar ones, which it may make outdated.
+        """Store a fact unless it is already stored. The result lists similar facts, which may now be outdated.
 
-        The facts in `replaces` become its former versions, and pass on the tags, metadata and lifetime that aren't
-        given. If another fact has replaced one of them first, the error is "revision_mismatch". To undo a wrong
-        replacement, remember the replaced text again.
+        The facts in `replaces` become former versions of the new fact. It inherits their tags, metadata and lifetime,
+        except where the call gives its own. If another fact has replaced one of them first, the error is
+        "revision_mismatch". To undo a wrong replacement, remember the replaced text again.
 
         A document that has `id` is overwritten. With new=True, the error is "already_exists" instead.
         """
@@ -158,7 +162,7 @@ class FactCalls(Scope):
             id=None if id is None else identifier(id),
             if_absent=new or None,
         )
-        if metadata is not None:  # unlike a filter, it may have missing values
+        if metadata is not None:  # converted separately, because metadata, unlike a filter, may contain NaN or NA
             body["metadata"] = json_value(metadata, "metadata")
         request = Request("POST", f"{self._settings.path}/remember", query=given({"wait": wait}), body=body, write=True)
         vector_wait = VectorWait(self)
@@ -204,10 +208,11 @@ class FactCalls(Scope):
         understand: bool | None = None,
         consistency: Literal["session", "local", "linearizable"] | None = None,
     ) -> Steps[Facts]:
-        """Find the current facts for a question, best first. Without one, list the last changed.
+        """Find the current facts for a question, best first. Without a question, list the most recently changed.
 
-        A match of a former version counts for its successor, and the conditions apply to that. With `history`, former
-        versions are returned themselves. openapi.json explains each parameter.
+        If the question matches a former version, the current version is returned instead, provided that it meets the
+        call's conditions. With `history`, former versions are returned as results of their own. openapi.json explains
+        each parameter.
         """
         body = self._fact_body(
             text=text,
@@ -246,7 +251,10 @@ class FactCalls(Scope):
         return found
 
     def forget(self, ids: Id | Iterable[Id]) -> Steps[Forgotten]:
-        """Delete up to 1,000 current facts with their former versions. Given a former version, delete only that."""
+        """Delete up to 1,000 current facts together with their former versions.
+
+        If an id names a former version, only that version is deleted.
+        """
         body = self._fact_body(ids=as_ids(ids))
         raw: dict[str, Any] = {}
         if body["ids"]:

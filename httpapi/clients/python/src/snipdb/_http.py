@@ -72,8 +72,9 @@ def request(send: Send, **extensions: Any) -> httpx.Request:
 class Pool(Generic[C]):
     """An httpx client that is replaced when a request gets no response.
 
-    A NAT that has forgotten one connection has forgotten the idle ones too, and each would cost a retry. httpx can't
-    close only those, so the old client is closed once the attempts that may use it have ended.
+    A NAT may have dropped the connection silently. It has then dropped the idle connections too, and each of them would
+    cost another retry. httpx can't close just the idle connections, so the whole client is replaced. The old client is
+    closed once all attempts that may be using it have ended.
     """
 
     def __init__(self, make: Callable[[], C]) -> None:
@@ -88,7 +89,7 @@ class Pool(Generic[C]):
             self._attempts.add(attempt)
 
     def end(self, attempt: ResponseReader) -> list[C]:
-        """Return the clients that the caller must close."""
+        """Record the end of an attempt. Return the replaced clients that are now unused, for the caller to close."""
         reply = attempt.reply
         unanswered = (reply.timeout and reply.sent) or isinstance(reply.error, AbandonedError)
         with self._lock:
@@ -139,7 +140,7 @@ class Connections:
 
 
 class AsyncConnections:
-    """A Pool for each process and event loop, because none can use the connections of another."""
+    """Keeps one Pool per process and event loop, because connections can't be shared between them."""
 
     def __init__(self, **options: Any) -> None:
         self._options = options
@@ -175,7 +176,8 @@ class AsyncConnections:
 
     async def aclose(self) -> None:
         self._for_probes.get().close()
-        self._for_probes = PerProcess(partial(httpx.Client, **self._options))  # other event loops may go on
+        # Replace the closed probe client, because other event loops may still be making calls.
+        self._for_probes = PerProcess(partial(httpx.Client, **self._options))
         await self._pool().client.aclose()
 
 

@@ -31,7 +31,7 @@ class Import(Request):
         self.size = 0
         self.added = 0
         self.proxy_limit = math.inf
-        """Bounds the bytes of a request once a proxy has refused one."""
+        """The maximum size of a request in bytes. It is infinite until a proxy refuses a request as too large."""
         self.refused: list[Error] = []
         self.too_large: list[tuple[str, bytes]] = []
         """The lines that need a put of their own."""
@@ -42,7 +42,7 @@ class Import(Request):
         return bool(self.lines) and (len(self.lines) == MAX_LINES or self.size + len(line) > MAX_BYTES)
 
     def has_stored(self) -> bool:
-        """Report whether any line is neither refused nor still to be sent."""
+        """Report whether any line has been stored, which is true of each line that is neither refused nor pending."""
         return self.added > len(self.refused) + len(self.lines) + len(self.too_large)
 
     def add(self, id: str, line: bytes) -> None:
@@ -56,7 +56,11 @@ class Import(Request):
     def send(
         self, call: Callable[[Request], Steps[Reply]], divide: Callable[[str, bytes], Steps[Error | None]]
     ) -> Steps[None]:
-        """Send the lines. `divide` puts one that a proxy refuses even alone, and returns its refusal, if any."""
+        """Send the lines.
+
+        If a single line is too large for a proxy, `divide` is called to write that document in parts. `divide` returns
+        the error if the document is refused, and otherwise None.
+        """
         while self.lines:
             sizes = accumulate(len(line) + 1 for _, line in self.lines)
             count = max(sum(size <= self.proxy_limit for size in sizes), 1)
@@ -64,20 +68,25 @@ class Import(Request):
             try:
                 yield from call(self)
             except Error as error:
-                if error.status != 413 or error.code:  # only a proxy's has no code
+                if error.status != 413 or error.code:  # a 413 without an error code comes from a proxy
                     after_changes(error, changed=self.has_stored())
                     raise
                 if count > 1:
                     self.proxy_limit = len(self.body) // 2
-                    self.in_doubt = True  # a proxy that streams may have passed the first lines on
+                    # A streaming proxy may have forwarded the first lines before it refused the request.
+                    self.in_doubt = True
                 else:
                     yield from self._send_in_parts(divide, error)
         self.size = 0
 
     def _send_in_parts(self, divide: Callable[[str, bytes], Steps[Error | None]], too_large: Error) -> Steps[None]:
-        """Take the first line out. It is written at once, because a later line may have the same id."""
+        """Remove the first line from the queue, and write its document in parts.
+
+        This can't wait until the end, because a later line may have the same id and must be written last.
+        """
         id, line = self.lines.pop(0)
-        if len(json.loads(line).get("snippets") or ()) < 2:  # a part has at least one
+        # A document is only split between snippets, so it needs at least two to be written in parts.
+        if len(json.loads(line).get("snippets") or ()) < 2:
             self.refused.append(_refusal({"status": 413, "code": "body_too_large", "detail": too_large.detail}, id))
         elif refusal := (yield from divide(id, line)):
             if refusal.status == 413:
@@ -98,7 +107,8 @@ class Import(Request):
                 failed = result
                 break
             if without_refused_time(self.lines[done][1], result.get("detail", "")):
-                # The later lines are sent again too, because one may have the same id.
+                # Resend this line and all later ones, because a later line may have the same id and must be written
+                # last.
                 self.lines = [(id, without_refused_time(line, result["detail"]) or line) for id, line in self.lines]
                 too_old = True
                 break
@@ -116,7 +126,8 @@ class Import(Request):
         self.size = sum(len(line) + 1 for _, line in self.lines)
         self.in_doubt = bool(self.lines)
         if done or too_old:
-            # The headers were sent before the node had seen a line, so its warning is in the last one.
+            # The node sends the response headers before it reads any document. So an import's warning comes in the last
+            # line of the response instead of in a header.
             warning = OLD_CLUSTER_WARNING if too_old else (failed or {}).get("warning", "")
             return Reply(200, {**reply.headers, "x-snipdb-index": str(revision), "x-snipdb-warning": warning})
         if failed and failed.get("code"):

@@ -1,4 +1,4 @@
-"""Ends the wait for a response when its Watch says so, without a thread or a task for each request."""
+"""Interrupts a waiting request when its Watch decides to switch nodes, without an extra thread or task per request."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from functools import partial
 from socket import socket
 from typing import Any, TypeVar
 
-import anyio  # httpx depends on both
+import anyio  # anyio and httpcore are installed as dependencies of httpx
 import httpcore
 import httpx
 
@@ -29,7 +29,7 @@ class AbandonedError(httpx.TransportError):
 
 @contextmanager
 def watching_task(watch: Watch) -> Iterator[None]:
-    """Raise AbandonedError from the block's await, once the request should leave its node."""
+    """Cancel the `with` block and raise AbandonedError when `watch` decides that the request should switch nodes."""
     loop = get_running_loop()
     timer: TimerHandle
 
@@ -47,12 +47,12 @@ def watching_task(watch: Watch) -> Iterator[None]:
         finally:
             timer.cancel()
         return
-    raise AbandonedError  # the scope has swallowed its own cancellation
+    raise AbandonedError  # reached only if review() has cancelled the scope, which swallows the cancellation
 
 
 @contextmanager
 def watching_thread(watch: Watch) -> Iterator[None]:
-    """Do the same for blocking requests that have make_interruptible as their trace extension."""
+    """Like watching_task, for blocking requests. They must have make_interruptible as their httpx trace extension."""
     token = _watch.set(watch)
     try:
         yield
@@ -61,13 +61,18 @@ def watching_thread(watch: Watch) -> Iterator[None]:
 
 
 def make_interruptible(event: str, info: dict[str, Any]) -> None:
-    """Make each new connection wait in short slices, because httpx has no way to cancel a blocking request."""
+    """Patch each new connection to block only briefly at a time, and to check the Watch in between.
+
+    This is needed because httpx has no way to cancel a blocking request.
+    """
     if not event.endswith(("connect_tcp.complete", "start_tls.complete")):
         return
     stream = info["return_value"]
     if isinstance(stream.get_extra_info("ssl_object"), ssl.SSLObject):
-        return  # with TLS inside a proxy's TLS, only the stream itself can encrypt
-    # These use the socket, because the stream's write doesn't say how much it has sent before a timeout.
+        # This is TLS tunnelled through a proxy's TLS. Using the socket directly would bypass the inner encryption.
+        return
+    # The replacements use the socket directly. The stream's own write can't be resumed after a timeout, because it
+    # doesn't say how much it has sent.
     stream.read = partial(_read, stream.get_extra_info("socket"))
     stream.write = partial(_write, stream.get_extra_info("socket"))
 

@@ -16,15 +16,17 @@ from ._process import PerProcess, new_lock
 SLOW_FACTOR = 2
 SLOW_MARGIN = 0.03
 PROBE_TIMEOUT = 1.5  # enough for a new TLS connection over a round trip of 300 ms
-# A measurement stands for PAUSE_FACTOR times as long as it took, within these bounds.
+# After a successful probe, the client waits PAUSE_FACTOR times the probe's duration before it probes that node
+# again. The pause is at least MIN_PAUSE and at most MAX_PAUSE.
 PAUSE_FACTOR = 5
 MIN_PAUSE = 1.0
 MAX_PAUSE = 30.0
-# These two latencies rank below all measured ones.
+# These are sentinel latencies, higher than any real one, so that such nodes are chosen last.
 FAILING = 3600.0  # the node has failed a request, or is not ready
 SILENT = math.inf  # the node has not responded to its probe
-# How often a call may leave a node. The request itself may be what makes the probes fail, as under a limit of
-# connections, and would then never get to its end.
+# How many times a call may abandon a pending attempt and switch to another node. The request itself may be what makes
+# the probes fail, for example by occupying the only allowed connection. Without a limit, such a request would be
+# abandoned every time and never finish.
 MAX_LEAVES = 2
 
 MAX_NODES = 64
@@ -37,24 +39,27 @@ class Node:
     """A node whose address was learned from a response gets only writes, never reads."""
     id: str = ""
     latency: float = 0
-    """The time of the last probe, or of a quicker request since then."""
+    """The duration of the last probe, or of a later request if that was quicker."""
     suspect: bool = False
-    """A read was slow. Only a probe can tell whether the node or the query was."""
+    """Set after a slow read. Only a probe can tell whether the node or the query was slow."""
     failing_until: float = -math.inf
-    """Before this time, a good probe doesn't bring the node back."""
+    """Until this time, the node counts as failing even if it passes a probe."""
     probe_result: float = 0
     probed_at: float = -math.inf
     next_probe: float = -math.inf
     probing_until: float = -math.inf
-    """A lease instead of a flag, because a forked child doesn't inherit the thread that would clear a flag."""
+    """A probe counts as running until this time.
+
+    A flag would stay set forever in a forked child, which doesn't inherit the thread that clears it.
+    """
 
     def __setstate__(self, state: tuple[None, dict[str, Any]]) -> None:
-        """Load a node that an older client has pickled. Its other fields were measurements, which start anew."""
+        """Unpickle a node that an older client has pickled. Its measurements are discarded."""
         _, slots = state
         Node.__init__(self, slots["url"], slots["learned"], slots["id"])
 
     def claim_probe(self, now: float) -> bool:
-        """Tell whether the caller is the one to probe the node, because no probe is under way."""
+        """Claim the node's next probe for the caller. Return False if a probe is already running."""
         if now < self.probing_until:
             return False
         self.probing_until = now + PROBE_TIMEOUT + MIN_PAUSE
@@ -84,14 +89,17 @@ class Nodes:
         self._next = random.randrange(len(self._list))  # not every client begins with the same node
 
     def __reduce__(self) -> tuple[type[Nodes], tuple[list[str]]]:
-        """Let a copy measure for itself: it may run on another machine, with another clock."""
+        """Pickle only the addresses. Measurements would be wrong on another machine, which has another clock."""
         return Nodes, (self.endpoints,)
 
     def _serving(self, tried: Container[Node] = (), *, write: bool) -> list[Node]:
         return [node for node in self._list if node not in tried and (write or not node.learned)]
 
     def pick(self, tried: set[Node], *, write: bool) -> tuple[Node, list[Node]]:
-        """Return the leader for a write, if it is known, or the next quick node; and the nodes to probe."""
+        """Return the node for an attempt, and the nodes that the caller must probe.
+
+        A write goes to the leader if the leader is known. Any other request goes to the next quick node.
+        """
         with self._lock.get():
             leader = self._leader
             if write and leader and leader not in tried and leader.latency < FAILING:
@@ -107,7 +115,8 @@ class Nodes:
             now = monotonic()
             due = []
             for node in serving:
-                # A suspect node is probed beside its next read, so that both wait for the same log index.
+                # A node is suspect after a slow read. Probe it in parallel with its next read, so that the probe waits
+                # for the same log index as the read, and shows whether the node is lagging.
                 slow_for_reads = _is_slow(node.latency, quickest) or (node.suspect and node is chosen)
                 in_doubt = node.latency >= FAILING or (slow_for_reads and not write)
                 wanted = not node.learned or node is leader
@@ -120,9 +129,10 @@ class Nodes:
             return any(even_silent or node.latency < SILENT for node in self._serving(tried, write=write))
 
     def review(self, node: Node, delay: float, *, write: bool) -> tuple[bool, list[Node]]:
-        """Tell whether a request that has waited for `delay` should leave its node, and return the nodes to probe.
+        """Return whether a request that has waited for `delay` should switch nodes, and which nodes to probe.
 
-        It should if the node has failed a probe within that time, and another node has passed one quickly.
+        The request should switch if, within the last `delay` seconds, its node has failed a probe and another node has
+        passed one quickly.
         """
         with self._lock.get():
             serving = self._serving(write=write)
@@ -136,7 +146,7 @@ class Nodes:
             return leave, [other for other in wanted if other not in fresh and other.claim_probe(now)]
 
     def probed(self, node: Node, result: float) -> None:
-        """Record the result of a probe: its time, or FAILING, or SILENT."""
+        """Record the result of a probe, which is its duration, FAILING or SILENT."""
         with self._lock.get():
             now = monotonic()
             node.probing_until = now
@@ -147,9 +157,14 @@ class Nodes:
             node.latency = max(result, FAILING) if now < node.failing_until else result
 
     def served(self, node: Node, begin: float) -> None:
-        """Record a request that the node has served. Its time includes the work, so it only bounds the latency."""
+        """Record a request that the node has served.
+
+        The duration includes the node's work on the request, so it may lower the node's estimated latency, but never
+        raises it.
+        """
         with self._lock.get():
-            if begin >= node.probed_at:  # a probe that has ended since then knows better
+            # If a probe has finished since the request began, keep the probe's result, which is more up to date.
+            if begin >= node.probed_at:
                 node.latency = min(node.latency, monotonic() - begin)
                 node.failing_until = -math.inf
 
@@ -160,13 +175,15 @@ class Nodes:
                 node.suspect |= _is_slow(took, min(other.latency for other in self._serving(write=False)))
 
     def failed(self, node: Node, wasted: float) -> None:
-        """Record that the node has failed a request, which has waited for `wasted` seconds if it timed out."""
+        """Record that the node has failed a request. `wasted` is the seconds until the request timed out, or 0."""
         with self._lock.get():
             now = monotonic()
             if node.latency < FAILING:
                 node.latency = FAILING
                 node.next_probe = now + MIN_PAUSE
-            # Probes miss some faults: a proxy may respond to them itself, and an older node doesn't report its lag.
+            # If a request timed out although the last probe was fine, avoid the node for a while, whatever further
+            # probes say. Probes miss some faults: a proxy may answer them itself, and an older node doesn't report its
+            # lag.
             if wasted and node.probe_result < FAILING:
                 node.failing_until = now + _pause_after(wasted)
             if self._leader is node:

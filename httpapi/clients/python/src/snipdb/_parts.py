@@ -1,7 +1,10 @@
-"""Writes a document in parts after a 413, and puts the stored version back if that fails.
+"""Writes a document in several requests ("parts") after it was refused as too large (413).
 
-Each write is conditional on the revision of the previous one (optimistic concurrency), so two writers' texts can't be
-mixed. A conflict that has left the texts alone, such as a patch of the metadata, only changes the expected revision.
+If a part fails, the previous version of the document is restored.
+
+Each part is conditional on the revision that the previous part produced (optimistic concurrency), so two writers' texts
+can't be mixed. If somebody else changes the document but not its texts, for example by patching the metadata, the part
+is retried with the new revision.
 """
 
 from __future__ import annotations
@@ -23,37 +26,46 @@ from ._errors import Error, error_of
 from ._scope import MAX_TIMEOUT_FACTOR, Scope, consistency_query, doc_path, size_factor
 from ._settings import given
 
-# A document that is refused as too large is written in parts with this much JSON. nginx takes 1 MiB by default, and the
-# first part also has the title and the metadata.
+# The size limit for the snippets in one part of an oversized document, in bytes of JSON. It is half of nginx's default
+# limit of 1 MiB, to leave room for the title and the metadata in the first part.
 PART_BYTES = 512 << 10
-# It names no document, so that Python shows it once.
+# The warning doesn't name the document. Its text is thus always the same, and Python shows it only once.
 PARTS_WARNING = (
     "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and it "
     "stays so if this program is killed. Upgrade the cluster, raise a proxy's limit, or write smaller documents"
 )
 TIMES_WARNING = "check the saved_at and expires_at of document %r, which couldn't be set after its parts: %s"
-# How often the stored version is read, if others keep changing it before the first part.
+# The maximum number of attempts to read the stored version and write the first part, if other writers keep changing the
+# document in between.
 MAX_PART_ATTEMPTS = 5
-# What a line of an export has before its snippets is put back unparsed, so numbers keep their digits.
+# To restore a document, the client cuts its exported JSON at this field, and sends everything before the cut verbatim.
+# Parsing and encoding it again could round numbers in the metadata.
 SNIPPETS_FIELD = b',"snippets":'
-MAX_CONFLICTS = 20  # attempts of one later write, while others change the document but not its texts
-MIN_UNDO_TIMEOUT = 30.0  # seconds; a short timeout of the client must not cost the stored text
+# The maximum number of attempts for each write after the first part, if other writers keep changing the document
+# without touching its texts.
+MAX_CONFLICTS = 20
+# An undo gets at least this many seconds, so that a short client timeout can't cause the old text to be lost.
+MIN_UNDO_TIMEOUT = 30.0
 
 
 def put_in_parts(scope: Scope, id: str, whole: Request, body: dict[str, Any]) -> Steps[Reply]:
-    """Repeat a put with its first part only, and append the others. After any exception, undo that."""
+    """Resend the refused write with only its first part, then append the other parts.
+
+    After any exception, the parts written so far are undone.
+    """
     warnings.warn(PARTS_WARNING, RuntimeWarning, stacklevel=1)
     first, *others = parts_of(body["snippets"])
-    # The idempotency key stays the same: an earlier attempt may have stored the whole document at another node.
+    # The first part reuses the idempotency key of the whole write. An earlier attempt through another node may have
+    # stored everything, and the first part must not be applied on top of that.
     whole.body = to_json(body | {"snippets": first})
     whole.timeout_factor = 1
-    whole.query.pop("wait", None)  # the document would be incomplete for longer
+    whole.query.pop("wait", None)  # waiting for vectors here would leave the document incomplete for longer
     writer = _Writer(scope, id, split=bool(body.get("split")))
     try:
         reply = yield from writer.begin(whole, first, body["snippets"])
         for part in others:
             reply = yield from writer.append(part)
-    except GeneratorExit:  # nobody carries out further steps
+    except GeneratorExit:  # the generator is being closed, so it can't yield the steps of an undo
         raise
     except BaseException as error:
         if writer.revision or writer.in_doubt:
@@ -67,7 +79,7 @@ def _undo_after(error: BaseException, writer: _Writer, total: int) -> Steps[None
     stored = len(writer.texts)
     try:
         yield from writer.undo()
-    except Exception as failure:  # noqa: BLE001  # the caller is to get the first error
+    except Exception as failure:  # noqa: BLE001  # the caller must get the original error
         state = f"only the beginning was stored, at least {stored} of {total} texts"
         if not stored:
             state = "the beginning alone may be stored"
@@ -84,7 +96,7 @@ def _undo_after(error: BaseException, writer: _Writer, total: int) -> Steps[None
 
 
 class _Writer:
-    """The conditional writes to one document, and what they have stored so far."""
+    """Writes the parts of one document with conditional requests, and tracks what has been stored so far."""
 
     def __init__(self, scope: Scope, id: str, *, split: bool) -> None:
         self.scope = scope
@@ -94,7 +106,7 @@ class _Writer:
         self.revision = 0
         self.texts: list[str] = []
         self.snippet_count = 0
-        """It differs from the number of texts if the nodes split them."""
+        """The number of stored snippets. It differs from len(self.texts) if the nodes split the texts."""
         self.in_doubt: tuple[Request, list[str]] | None = None
         """A write with an unknown outcome, and the document's texts if it is applied."""
 
@@ -113,7 +125,9 @@ class _Writer:
                 error.outcome = "unknown" if request.in_doubt else "not_applied"
                 raise
             self.old = old
-            if not own_condition:  # otherwise an undo could lose what another writer stores in between
+            # Make the first part conditional on the version just read. Otherwise another writer could store a version
+            # in between, which an undo would replace with the older one.
+            if not own_condition:
                 request.headers = headers | ({"If-Match": f'"{old.revision}"'} if old else {"If-None-Match": "*"})
             try:
                 return (yield from self._attempt(self.scope._send_put, request, _contents(part)))
@@ -124,39 +138,47 @@ class _Writer:
                     if not old and self.scope.owner:  # the id is taken, but this owner can't read the document
                         error.code, error.status = "owner_conflict", 409
                     raise
-            headers = headers | {"Idempotency-Key": new_id()}  # the nodes have stored their refusal under the old one
+            # The retry needs a new idempotency key, because the nodes have stored their refusal under the old key.
+            headers = headers | {"Idempotency-Key": new_id()}
 
     def append(self, part: Sequence[Any]) -> Steps[Reply]:
         body = given({"snippets": part, "split": self.split or None})
         return self._write("POST", to_json(body), self.texts + _contents(part), "/snippets")
 
     def keep_times(self, new: dict[str, Any], old: Version | None, written: Reply) -> Steps[Reply]:
-        """Give parts the times of one put, and return the reply to the last part, with the new revision.
+        """Patch the document's timestamps to those that a single put would have set.
 
-        The texts are stored already, so a failure is only logged.
+        Return `written`, the reply to the last part, updated to the new revision. The texts are already stored, so a
+        failure is only logged.
         """
         if not new.get("created_at") and not new.get("expires_at"):
             return written
         try:
             if old and self.split and (stored := (yield from self.scope.get(self.id, consistency="linearizable"))):
-                new = new | {"snippets": snippets(stored.texts, None, None)}  # only the nodes know how they are split
+                # If the nodes have split the texts, compare the stored snippets: the client can't predict the split.
+                new = new | {"snippets": snippets(stored.texts, None, None)}
             for patch in time_patches(new, old):
                 written.body = (yield from self._write("PATCH", to_json(patch), self.texts)).body
         except Error as error:
-            # With these codes, the cluster is too old for saved_at, or the texts have changed since.
+            # These codes need no warning. They mean that the cluster is too old for saved_at, or that somebody else has
+            # since changed the texts or deleted the document.
             if error.code not in ("invalid_json", "invalid_field", "revision_mismatch", "not_found"):
                 log.warning(TIMES_WARNING, self.id, error)
-        except ValueError as error:  # the nodes have taken a time that datetime can't hold
+        except ValueError as error:  # the nodes have accepted a timestamp that datetime can't represent
             log.warning(TIMES_WARNING, self.id, error)
         return written
 
     def undo(self) -> Steps[None]:
-        """Put the stored version back, or delete a new document, unless somebody else has changed the texts."""
+        """Restore the previous version, or delete the document if it is new.
+
+        The undo fails if somebody else has changed the texts meanwhile.
+        """
         timeout = max(self.scope._cluster.timeout, MIN_UNDO_TIMEOUT)
         line = self.old.line if self.old else None
         self.scope = self.scope.until(monotonic() + timeout * (1 + size_factor(line)))
-        # A first part may still be on its way, and texts that the nodes have split can't be recognized. Repeating the
-        # write with its idempotency key tells its result.
+        # Reading the document usually shows whether a write with an unknown outcome was applied. That doesn't work for
+        # the first part, which may still be in flight, or for texts that the nodes split, which no longer equal what
+        # was sent. In those cases, repeat the write with the same idempotency key to learn its result.
         if self.in_doubt and (self.split or not self.revision):
             try:
                 yield from self._attempt(self.scope._call, *self.in_doubt)
@@ -169,7 +191,10 @@ class _Writer:
             yield from self._write("DELETE", None, [])
 
     def _put_back(self, line: bytes) -> Steps[None]:
-        """Store a line of an export in as few writes as pass."""
+        """Restore a document from its exported line.
+
+        The first request has all snippets, and each 413 halves the number of snippets per request.
+        """
         head = line.rpartition(SNIPPETS_FIELD)[0]
         original = json.loads(line)
         texts = original["snippets"]
@@ -194,13 +219,13 @@ class _Writer:
                 return
 
     def _write(self, method: str, body: bytes | None, texts: list[str], subpath: str = "") -> Steps[Reply]:
-        """Send a write after which the document has these texts, on condition that it still has this writer's."""
+        """Send a write, on condition that nobody else has changed the texts. `texts` are the texts after the write."""
         conflicts = 0
         while True:
             path = doc_path(self.id) + subpath
             request = self.scope._request(method, path, {} if body else None, revision=self.revision)
             request.body = body
-            if self.scope._deadline < math.inf:  # a write of the undo may take all the time that is left
+            if self.scope._deadline < math.inf:  # only an undo has a deadline, and may use all the time that is left
                 request.timeout_factor = math.inf
             try:
                 return (yield from self._attempt(self.scope._by_id, request, texts))
@@ -211,7 +236,11 @@ class _Writer:
                     raise
 
     def _attempt(self, send: Callable[[Request], Steps[Reply]], request: Request, texts: list[str]) -> Steps[Reply]:
-        """Send a write, and record its result. An exception other than a certain refusal leaves the write in doubt."""
+        """Send a write, and record its result.
+
+        After an exception, the write is recorded as possibly applied ("in doubt"), unless the error proves that it was
+        refused.
+        """
         earlier = self.in_doubt
         self.in_doubt = (request, texts)
         try:
@@ -225,13 +254,18 @@ class _Writer:
         return reply
 
     def _adopt_revision(self) -> Steps[bool]:
-        """Read the document, and take its revision if its texts are still this writer's."""
+        """Read the document, and report whether its texts are still those that this writer has stored.
+
+        If so, the next write expects the document's current revision.
+        """
         found = yield from self.scope._read_by_id(doc_path(self.id), consistency_query("linearizable"))
         stored = found.get("snippets", [])
         if self.in_doubt and _contents(stored) == self.in_doubt[1]:
             self._record(found, self.in_doubt[1])
             return True
-        # The revisions of the snippets also cover texts that the nodes have split. But a client's vector raises one.
+        # The texts are unchanged if no snippet is newer than this writer's last write, or if their contents are equal.
+        # Both checks are needed. Contents differ if the nodes have split the texts, and a snippet's revision also rises
+        # when a client only sets its vector.
         is_untouched = len(stored) == self.snippet_count and all(one["revision"] <= self.revision for one in stored)
         if not self.revision or not (is_untouched or _contents(stored) == self.texts):
             return False
@@ -242,7 +276,8 @@ class _Writer:
         self.texts = texts
         self.snippet_count = doc["snippet_count"]
         self.revision = doc["revision"]
-        self.in_doubt = None  # its condition can't hold any more
+        # A write that was in doubt can no longer be applied, because it expects an older revision.
+        self.in_doubt = None
 
 
 def _contents(part: Sequence[Any]) -> list[str]:
@@ -250,10 +285,11 @@ def _contents(part: Sequence[Any]) -> list[str]:
 
 
 def _stored_version(scope: Scope, id: str) -> Steps[Version | None]:
-    """Return what an undo needs of a document, if it exists.
+    """Read the stored version of a document, so that an undo can restore it. Return None if there is none.
 
-    Only an export has all that a put needs, but it has no revision. It is read second, so a write on condition of
-    that revision proves that both belong together.
+    This takes two reads: a get for the revision, and then an export, which has all the data to restore but no revision.
+    If a write that is conditional on the revision succeeds later, the document can't have changed between the two
+    reads.
     """
     for _ in range(MAX_PART_ATTEMPTS):
         found = yield from scope.get(id, consistency="linearizable")
@@ -265,7 +301,7 @@ def _stored_version(scope: Scope, id: str) -> Steps[Version | None]:
         try:
             lines = yield from _export(scope, query | {"with_saved_at": "true"})
         except Error as error:
-            if error.code != "invalid_parameter":  # which an older cluster responds with
+            if error.code != "invalid_parameter":  # an older cluster refuses with_saved_at
                 raise
             lines = yield from _export(scope, query)
         for line in lines.splitlines():
@@ -282,9 +318,10 @@ def _export(scope: Scope, query: dict[str, Any]) -> Steps[bytes]:
 
 
 def _check_quota(scope: Scope, old: dict[str, Any], texts: Sequence[Any]) -> Steps[None]:
-    """Refuse to replace a document of an owner that is above its quota and would stay so.
+    """Refuse to replace a document if its owner is over quota, both now and after the replacement.
 
-    The first part would pass if it is smaller. But the last wouldn't, and neither would the stored version.
+    The nodes would accept the first part if it shrinks the document. They would then refuse a later part, and also the
+    undo, which would leave the document truncated.
     """
     owner = owner_of(old)
     if owner is None:
@@ -294,7 +331,8 @@ def _check_quota(scope: Scope, old: dict[str, Any], texts: Sequence[Any]) -> Ste
     except Error as error:
         if error.status != 403:
             raise
-        # A token for one owner gets the settings only as the response to a put that changes nothing.
+        # A token that is limited to one owner may not GET the settings. It may send an empty PUT, which changes nothing
+        # and returns them.
         settings = json.loads((yield from scope._call(scope._request("PUT", "", {}))).body)
     limit = settings.get("quota", {}).get("bytes")
     if not limit:
@@ -309,7 +347,7 @@ def _check_quota(scope: Scope, old: dict[str, Any], texts: Sequence[Any]) -> Ste
 
 
 def parts_of(texts: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
-    """Split the texts of a document."""
+    """Group the texts of a document into parts of up to PART_BYTES. A larger text gets a part of its own."""
     part: list[dict[str, Any]] = []
     size = 0
     for text in texts:
@@ -323,6 +361,6 @@ def parts_of(texts: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
 
 
 def _quota_bytes(texts: Sequence[Any]) -> int:
-    """Return about how much snippets count toward a quota. An embedder's vectors are free."""
+    """Estimate how many bytes of a quota the snippets use. Vectors that an embedder has made don't count."""
     vectors = (text.get("vector_base64", "") for text in texts if text.get("embedded_by") != "embedder")
     return sum(len(text["content"].encode()) for text in texts) + sum(map(len, vectors)) * 3 // 4

@@ -1,4 +1,4 @@
-"""The probes that measure nodes, and the failure detector of an attempt. _nodes.py decides what follows from them."""
+"""Sends the probes that measure nodes, and watches waiting attempts. _nodes.py chooses nodes from the results."""
 
 from __future__ import annotations
 
@@ -13,13 +13,17 @@ from ._calls import Route
 from ._nodes import FAILING, PROBE_TIMEOUT, SILENT, Node
 
 PROBE_DELAY = 0.5  # how long a request waits before its node is probed, and between further probes
-POLL_PROBE_DELAY = 3.0  # the same for a long poll, which is expected to wait
+POLL_PROBE_DELAY = 3.0  # the probe delay for a long poll, which is expected to wait
 REVIEWS_PER_DELAY = 5
 CONSISTENCY = ("consistency", "min_index", "max_staleness")
 
 
 class Watch:
-    """The failure detector of one attempt. Whoever waits for the response asks should_leave at each interval."""
+    """The failure detector of one attempt.
+
+    The code that awaits the response calls should_leave every `interval` seconds, to learn whether to switch to another
+    node.
+    """
 
     def __init__(self, route: Route, http: httpx.Client) -> None:
         self._route = route
@@ -34,12 +38,16 @@ class Watch:
         return self
 
     def __exit__(self, *_: object) -> None:
-        # A cancelled read counts too, or an application with short deadlines would never find a frozen node.
+        # Record the wait even if the read was cancelled. Otherwise an application with short deadlines would cancel
+        # every read from a frozen node, and the client would never notice that the node is slow.
         if not self._route.write and not self._route.long_poll:
             self._route.nodes.waited(self._route.node, monotonic() - self._begin)
 
     def progressed(self) -> None:
-        """Record that a part of the response has arrived, which proves more than a probe can."""
+        """Record that a part of the response has arrived.
+
+        The node is evidently working, so the attempt stays with it for another PROBE_TIMEOUT, even if probes fail.
+        """
         self._stay_until = monotonic() + PROBE_TIMEOUT
 
     def should_leave(self) -> bool:
@@ -61,7 +69,10 @@ class Watch:
             self._route.nodes.probed(node, self._measure(node, consistency))
 
     def _measure(self, node: Node, consistency: dict[str, Any]) -> float:
-        """Return how long a node takes to get ready for a read with that consistency, or FAILING, or SILENT."""
+        """Measure how long a node takes to become ready for a read with the given consistency.
+
+        Return FAILING if the node responds with a server error, and SILENT if it doesn't respond.
+        """
         url = f"{node.url}/readyz"
         begin = monotonic()
         try:

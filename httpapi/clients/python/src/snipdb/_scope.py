@@ -1,4 +1,4 @@
-"""A collection as one owner sees it: the requests that all calls are built from."""
+"""The low-level requests on a collection, optionally limited to one owner. The public calls are built on them."""
 
 from __future__ import annotations
 
@@ -21,12 +21,14 @@ from ._values import identifier
 Consistency: TypeAlias = Literal["session", "local", "linearizable"]
 S = TypeVar("S", bound="Scope")
 
-# A put gets the client's timeout once for each BYTES_PER_TIMEOUT. At MAX_TIMEOUT_FACTOR, an attempt has a minute by
-# default, which is the most that nodes allow.
+# A put's timeout is multiplied by its size in units of BYTES_PER_TIMEOUT, up to MAX_TIMEOUT_FACTOR. At that factor, the
+# default timeout gives each attempt a minute, which is the most that nodes allow.
 BYTES_PER_TIMEOUT = 2 << 20
 MAX_TIMEOUT_FACTOR = 6
 
-SHORTEST_TIMEOUT = 3.0  # seconds of a request shortly before a deadline; with less, a healthy node would seem down
+# The minimum timeout of a request in seconds, even if the deadline is closer. With less, a healthy node could time out
+# and be marked as down.
+SHORTEST_TIMEOUT = 3.0
 
 
 class Scope:
@@ -58,10 +60,10 @@ class Scope:
         vectors: bool = False,
         consistency: Consistency | None = None,
     ) -> Steps[Any]:
-        """Return the document with an id, or None; of several ids, a list of the documents that exist.
+        """Given one id, return its document or None. Given several ids, return a list of the documents that exist.
 
-        If ids are per owner and the collection was opened without an owner, one id means the document without an owner,
-        but a list of ids finds those of all owners.
+        If ids are per owner and the collection was opened without an owner, a single id finds only the ownerless
+        document, but a list of ids finds the documents of all owners.
         """
         query = {**vectors_query(vectors), **consistency_query(consistency)}
         if is_one_id(ids):
@@ -107,11 +109,12 @@ class Scope:
         return json.loads(reply.body)
 
     def _by_id(self, request: Request, *, check: str | None = None) -> Steps[Reply]:
-        """Send a request that names documents by id, and name the owner in it.
+        """Send a request that selects documents by id, with this scope's owner added to the query.
 
-        The owner is always named, because the collection may have ids per owner whatever it was opened with. A node of
-        an older release refuses that. Its cluster has only global ids, so the request is repeated without the owner,
-        and the client must compare the owner itself. It does so here for the document `check`.
+        The owner is always sent, because the collection may have ids per owner even if it wasn't opened with that
+        setting. A node of an older release refuses the owner. Its cluster has only global ids, so the request is
+        repeated without the owner, and the client must check ownership itself. If `check` is given, this method does so
+        before the repeat: it fails with "not_found" unless that document belongs to the owner.
         """
         if request.write:
             yield from self._settings.prepare()
@@ -136,7 +139,7 @@ class Scope:
         revision: int = 0,
         new: bool = False,
     ) -> Request:
-        """Return a write."""
+        """Build a write request, without sending it."""
         request = Request(method, self._path + path, query=query, body=body, write=True)
         if revision:
             request.headers["If-Match"] = f'"{revision}"'
@@ -145,7 +148,7 @@ class Scope:
         return request
 
     def _send_put(self, request: Request) -> Steps[Reply]:
-        """Send a put, and repeat it without each time that the cluster is too old for."""
+        """Send a put. If the cluster is too old for saved_at or renewed_at, remove that field and retry."""
         while True:
             try:
                 return (yield from self._settings.write(request))
@@ -155,12 +158,14 @@ class Scope:
                     raise
             self._cluster.warn_once(OLD_CLUSTER_WARNING)
             request.body = body
-            if not request.in_doubt:  # otherwise only the same key keeps it from being applied twice
+            # The changed body gets a new idempotency key, unless an earlier attempt may have been applied. In that case
+            # only the old key keeps the write from being applied twice.
+            if not request.in_doubt:
                 request.renew_key()
 
 
 def size_factor(body: bytes | None) -> int:
-    """Return how many times the client's timeout a write may take."""
+    """Return the factor by which the client's timeout is multiplied for a write with this body."""
     return min(math.ceil(len(body or b"") / BYTES_PER_TIMEOUT), MAX_TIMEOUT_FACTOR)
 
 
@@ -181,5 +186,5 @@ def consistency_query(consistency: Consistency | None) -> dict[str, Any]:
 
 
 def refuses_owner(error: Error) -> bool:
-    """Tell whether a node takes no owner in a request by id, as those of older releases don't."""
+    """Report whether the error comes from an older node that doesn't accept an owner in a request by id."""
     return error.code == "invalid_parameter" and error.field in ("owner_type", "owner_id")

@@ -80,11 +80,13 @@ class Settings:
             yield from self._cluster.call(Request("POST", f"{self.path}/{action}", body=settings, write=True))
         else:
             with before_write():
-                yield from self._get()  # a PUT would create it
+                # Fail if the collection doesn't exist, because the PUT would create it.
+                yield from self._get()
             yield from self.put(settings)
         self.wanted |= {name: value for name, value in settings.items() if name in self.wanted}
         info = yield from self.info()
-        if settings.get("cancel") and "embedder" in self.wanted:  # it may name the model that was given up
+        # After a cancelled change of model, the wanted settings may still name the abandoned embedder.
+        if settings.get("cancel") and "embedder" in self.wanted:
             self.wanted["embedder"] = info.embedder
         return info
 

@@ -1,4 +1,4 @@
-"""The calls that have a node read files."""
+"""The calls that upload files for a node to parse and store."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from ._settings import given
 from ._values import json_value
 from ._waiting import OwnerIds, VectorWait
 
-MAX_RESULT_IDS = 1000  # of put_file
+MAX_RESULT_IDS = 1000  # the maximum number of ids in the result of put_file
 OLD_NODE_WARNING = (
     "the node is too old to keep an upload to its owner, so a file that names another owner is stored under that one. "
     "Upgrade the cluster; to refuse such uploads until then, pass force_owner=True"
@@ -52,20 +52,26 @@ class UploadCalls(Scope):
     ) -> Steps[FileResult]:
         """Have a node read a file as `snipctl import` does, and store its documents.
 
-        The file is a path, bytes, or a file opened in binary mode. Its `name` tells the format, and is the id of a
-        document that has none; the default is the last part of the path. The fields are those of records, as in a CSV
-        file. If only some documents are refused, PutManyError lists them after the others are stored. With sync=True,
-        the documents of an earlier upload under this name are deleted if the file no longer has them. `dates` and
-        `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are read. `owner_field` has the
-        owners' ids: "user_id" for the type "user", or "agent/agent_id".
+        The file is a path, bytes, or a file opened in binary mode. `name` determines the format, and is the id of a
+        document that has none. It defaults to the last part of the path. If only some documents are refused,
+        PutManyError lists them after the others are stored. With sync=True, the documents of an earlier upload under
+        this name are deleted if the file no longer has them.
 
-        Every document gets the owner of the call or of the collection, whatever the file says, unless there is an
-        `owner_field` or force_owner=False. A node that is too old for that gives a RuntimeWarning, or with
-        force_owner=True an error. `metadata` and `expires_at` are written with each document, and win over the file's.
+        Parameters such as `id_field` name the fields of records, for example the columns of a CSV file. `owner_field`
+        names the field with the owner's id, as "TYPE/FIELD" ("agent/agent_id"), or as "FIELD" ("user_id") if the owner
+        type is "user". `dates` and `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are
+        read.
 
-        Files with the same name replace each other, with a RuntimeWarning; put_folder names them by their paths. So do
-        records with the same id of their own, of which the first 250 are compared: give each file an `id_prefix`. With
-        sync=True or a folder in `name`, it only warns if this client has read files of one name from different paths.
+        Every document gets the owner of the call or of the collection, whatever the file says, unless you pass
+        `owner_field` or force_owner=False. If the node is too old to enforce the owner, there is a RuntimeWarning, or
+        an error with force_owner=True. `metadata` and `expires_at` are written with each document, and override the
+        values in the file.
+
+        A file replaces an earlier file with the same name, with a RuntimeWarning. put_folder avoids that by naming
+        files by their paths. A record with its own id also replaces another file's record with that id, so give each
+        file an `id_prefix`. Only the first 250 records are checked for the warning. With sync=True or a folder in
+        `name`, a replacement is taken to be intended, and the client warns only if it has itself uploaded that name
+        from a different path.
         """
         path = file if isinstance(file, str | os.PathLike) else getattr(file, "name", None)
         name = name or (Path(path).name if isinstance(path, str | os.PathLike) else None)
@@ -88,7 +94,7 @@ class UploadCalls(Scope):
         result.ids = result.ids[:MAX_RESULT_IDS]
         source = Path(path) if isinstance(path, str | os.PathLike) else None
         scope = (self.name, owner)
-        # A name with a folder is unlikely to be that of two files.
+        # If the name includes a folder, the replaced text was probably an earlier version of the same file.
         doubt = raw.get("replaced", False) and not sync and "/" not in name
         if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, source, doubt=doubt):
             warn(
@@ -121,17 +127,18 @@ class UploadCalls(Scope):
         Nothing is deleted; `snipctl import --sync` does that. The owner, `metadata` and `expires_at` are as
         in put_file.
 
-        Give each folder of a collection its own `id_prefix`, or files with the same path replace each other, with a
-        RuntimeWarning. Without a prefix, it also warns of an edited file, unless this client has stored it before.
-        Records with the same id of their own, as in two CSV files, also replace each other, with a RuntimeWarning;
-        `snipctl import` keeps both.
+        If you store several folders in one collection, give each its own `id_prefix`. Otherwise files with the same
+        relative path replace each other, with a RuntimeWarning. Without a prefix, an edited file causes that warning
+        too, unless this client has stored the earlier version. Records that have the same id, as in two CSV files, also
+        replace each other, with a RuntimeWarning; `snipctl import` keeps both.
         """
         owner = chosen_owner(owner, self.owner)
         query = given({"id_prefix": id_prefix, "in_folder": "true", "all_ids": "true"})
         query |= _imposed(owner, metadata, expires_at, force_owner=force_owner)
         result = FolderResult()
         errors: list[Error] = []
-        file_of: dict[tuple[Owner | None, str], str] = {}  # by a document's owner and id
+        # Maps a document's owner and id to the name of the file that it came from.
+        file_of: dict[tuple[Owner | None, str], str] = {}
         written: list[OwnerIds] = []
         scope = (self.name, owner)
         clashes: list[str] = []
@@ -160,7 +167,7 @@ class UploadCalls(Scope):
                 id_clashes.append(
                     f"{name!r} has replaced documents of {file_of[shared]!r} with the same ids, such as {shared[1]!r}"
                 )
-            # A prefix is unlikely to be that of two folders.
+            # With an id prefix, the replaced text was probably an earlier version from the same folder.
             doubt = raw.get("replaced", False) and not shared and not id_prefix
             if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, path, doubt=doubt):
                 clashes.append(clash)
@@ -176,7 +183,7 @@ class UploadCalls(Scope):
         return result
 
     def _upload(self, data: bytes, query: dict[str, Any], *, must_force: bool) -> Steps[Reply]:
-        """Send a file. If an older node refuses a parameter that the call can do without, send it again."""
+        """Upload a file. If an older node refuses a dispensable parameter, the upload is repeated without it."""
         request = Request("POST", f"{self._path}/files", query=query, write=True)
         request.body, request.slow = data, True
         request.headers["Content-Type"] = "application/octet-stream"
@@ -186,7 +193,8 @@ class UploadCalls(Scope):
             except Error as error:  # noqa: PERF203
                 if "has no parameter" not in error.detail or error.field not in request.query:
                     raise
-                # If a new node may have stored the file, another form of the upload could store it a second time.
+                # Don't fall back if the caller needs a feature of newer nodes, or if an earlier attempt may have stored
+                # the file through a newer node. A retry with different parameters could store the file a second time.
                 needs_new_node = must_force or request.in_doubt or "metadata" in query or "expires_at" in query
                 if needs_new_node or error.field not in ("force_owner", "all_ids"):
                     error.detail = f"the node is too old for this upload; upgrade the cluster ({error.detail})"
@@ -199,7 +207,7 @@ class UploadCalls(Scope):
 def _imposed(
     owner: Owner | None, metadata: Mapping[str, Any] | None, expires_at: datetime | None, *, force_owner: bool | None
 ) -> dict[str, Any]:
-    """Return the parameters for what the caller decides about each document, whatever the file says."""
+    """Return the query parameters that override the file's owner, metadata and expiry for every document."""
     query = owner_query(owner) | given({"expires_at": json_value(expires_at, "expires_at")})
     if force_owner or (owner and force_owner is None):
         query["force_owner"] = "true"
@@ -210,7 +218,7 @@ def _imposed(
 
 
 def _result_of(reply: Reply, name: str) -> tuple[FileResult, PutManyError | None, Any]:
-    """Return what is stored, what is refused, and the whole response."""
+    """Return an upload's result, an error that lists the refused documents (or None), and the parsed response."""
     raw = json.loads(reply.body)
     result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
     result.stale, result.deleted = raw.get("stale", 0), raw.get("deleted", 0)
@@ -224,5 +232,5 @@ def _result_of(reply: Reply, name: str) -> tuple[FileResult, PutManyError | None
 
 
 def _ids_by_owner(response: Any) -> list[OwnerIds]:
-    """Return the ids that an upload has stored. Global ids come without an owner, and need none."""
+    """Return the ids that an upload has stored, grouped by owner. If ids are global, the owner is None."""
     return [(owner_of(group), group["ids"]) for group in response.get("by_owner", [response])]

@@ -1,4 +1,4 @@
-"""wait="embedded": polls the documents of a call for as long as they get vectors."""
+"""Implements wait="embedded": polls the written documents for as long as new vectors keep arriving."""
 
 from __future__ import annotations
 
@@ -28,11 +28,15 @@ class _Portion:
     owner: Owner | None
     ids: list[str]
     missing: int | None = None
-    """The fewest texts without a vector that a poll has found."""
+    """The lowest number of texts without a vector that any poll has found, or None before the first poll."""
 
 
 class VectorWait:
-    """The wait of one call. It ends early at a timeout that the caller has set, or else after one without progress."""
+    """Waits for the vectors of one call's documents.
+
+    If the caller has set a timeout, it limits the total wait. Otherwise the wait gives up once no new vector has
+    arrived for the length of the default timeout.
+    """
 
     def __init__(self, scope: Scope) -> None:
         self._scope = scope
@@ -40,16 +44,21 @@ class VectorWait:
         self._gave_up = False
 
     def after(self, reply: Reply, written: Iterable[OwnerIds]) -> Steps[bool]:
-        """Go on after a write for which the node has waited, and return whether all texts have their vectors."""
+        """Return whether all texts have their vectors, after a write that has asked the node to wait for them.
+
+        If the node's wait has ended early (status 202), the client first continues the wait by polling.
+        """
         if reply.status != 202:
             return True
-        if "has no embedder" in reply.headers.get("x-snipdb-warning", ""):  # the caller has got that warning
+        # No vectors will come without an embedder. The caller has already been shown the node's warning.
+        if "has no embedder" in reply.headers.get("x-snipdb-warning", ""):
             return False
         return (yield from self._wait(written))
 
     def poll(self, written: Iterable[OwnerIds]) -> Steps[bool]:
-        """Wait after writes for which the nodes haven't waited. The collection must have an embedder."""
-        if self._gave_up:  # each further wait would take another timeout
+        """Wait for the vectors of writes that were sent without `wait`. The collection must have an embedder."""
+        # Once the call has given up, don't spend another timeout on each of its later writes.
+        if self._gave_up:
             return False
         self._began = monotonic()
         return (yield from self._wait(written))
@@ -78,7 +87,7 @@ class VectorWait:
         return self._warn(f"none of them got a vector for {self._scope._cluster.timeout:g} seconds")
 
     def _follow(self, portions: list[_Portion]) -> Steps[bool]:
-        """Poll until all texts have their vectors. Return False after a stall; the deadline is an Error."""
+        """Poll until all texts have vectors. Return False if vectors stop arriving; raise Error at the deadline."""
         cluster = self._scope._cluster
         deadline = self._began + cluster.timeout if cluster.has_own_timeout else math.inf
         progressed = self._began
@@ -91,13 +100,17 @@ class VectorWait:
                 if (yield from _has_advanced(scope, portion)):
                     progressed = monotonic()
                     is_stalled = False
-                if portion.ids and not is_stalled:  # the later portions matter only before giving up
+                # A round normally stops at the first unfinished portion. Only when the wait is about to give up does it
+                # check the later portions for progress too.
+                if portion.ids and not is_stalled:
                     break
             portions = [portion for portion in portions if portion.ids]
             if not portions:
                 yield from _advance_session(scope)
             elif is_stalled:
-                self._gave_up = progressed == self._began  # otherwise the embedder may only have refused some texts
+                # Skip the call's later waits only if no vector has arrived at all. If some have, the embedder works,
+                # and may just have refused the remaining texts.
+                self._gave_up = progressed == self._began
                 return False
             else:
                 now = monotonic()
@@ -114,9 +127,10 @@ class VectorWait:
 
 
 def _has_advanced(scope: Scope, portion: _Portion) -> Steps[bool]:
-    """Take the finished documents out of a portion, and return whether it has got vectors since the last poll."""
+    """Remove the fully embedded documents from a portion, and report whether any new vectors have arrived."""
     docs = yield from scope._read_many(portion.ids, {"with_snippets": "true"})
-    # Without an owner, ids find the namesakes of all owners too.
+    # If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore those
+    # documents if there is an ownerless one, because that is the one that was written.
     ownerless = {doc["id"] for doc in docs if not doc.get("owner")}
     own = [doc for doc in docs if not doc.get("owner") or doc["id"] not in ownerless]
     texts = [(doc["id"], snippet["embedded"]) for doc in own for snippet in doc.get("snippets", ())]
@@ -128,7 +142,7 @@ def _has_advanced(scope: Scope, portion: _Portion) -> Steps[bool]:
 
 
 def _advance_session(scope: Scope) -> Steps[None]:
-    """Make later reads include the vectors, which other nodes may not have yet."""
+    """Advance the session to the newest log index, so that later reads see the vectors even on a lagging node."""
     newest = Request("GET", scope._path + "/docs", query={"limit": 1, **consistency_query("linearizable")})
     newest.advances_session = True
     yield from scope._cluster.call(newest)
